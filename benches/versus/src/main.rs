@@ -11,7 +11,9 @@ use std::{alloc::System, path::PathBuf};
 use clap::{Parser, Subcommand};
 use stats_alloc::{INSTRUMENTED_SYSTEM, StatsAlloc};
 
-#[global_allocator]
+/// Counts allocations, with the feature `allocations`. All threads share its counters, so it slows
+/// code that allocates in several threads.
+#[cfg_attr(feature = "allocations", global_allocator)]
 static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
 
 #[derive(Debug, Parser)]

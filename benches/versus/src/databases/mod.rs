@@ -3,6 +3,7 @@
 
 mod bare_sync;
 mod fjall;
+mod opening;
 mod palisade;
 mod redb;
 #[cfg(feature = "rocksdb")]
@@ -10,6 +11,7 @@ mod rocksdb;
 mod tasks;
 
 use std::{
+    iter,
     path::Path,
     time::{Duration, Instant},
 };
@@ -17,7 +19,8 @@ use std::{
 use clap::Args;
 use comfy_table::Table;
 
-use tasks::{TASKS, Task};
+use bare_sync::BareSync;
+use tasks::{Run, SINGLE_PUTS, TASKS, Task};
 
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
@@ -87,42 +90,71 @@ fn key(number: u64) -> [u8; 16] {
 }
 
 pub(crate) fn compare(dir: &Path, arguments: &Arguments) -> anyhow::Result<()> {
-    let duration = Duration::from_millis(arguments.millis);
-    bare_sync::print(dir, duration)?;
     let memory_bytes = arguments.memory_mib << 20;
-    let mut subjects = Vec::new();
-    for (name, open) in DATABASES.iter().filter(|(name, _)| name.contains(&arguments.database)) {
-        let start = Instant::now();
-        drop(open(&dir.join(format!("empty {name}")), memory_bytes)?);
-        println!("{name}: an empty database is created and closed in {:.1?}", start.elapsed());
+    let databases = DATABASES.iter().filter(|(name, _)| name.contains(&arguments.database));
+    let mut table = Table::new();
+    table.set_header(iter::once("median").chain(databases.clone().map(|(name, _)| *name)));
+    if opening::ROWS.iter().any(|name| name.contains(&arguments.only)) {
+        let measure = |(_, open): &_| opening::measure(dir, *open, memory_bytes, arguments.rounds);
+        let columns = databases.clone().map(measure).collect::<Result<Vec<_>, _>>()?;
+        for (row, name) in opening::ROWS.into_iter().enumerate() {
+            table.add_row(iter::once(name).chain(columns.iter().map(|column| &column[row][..])));
+        }
+    }
+    let load = |(name, open): &(&str, Open)| {
         let subject = open(&dir.join(name), memory_bytes)?;
         let start = Instant::now();
         subject.load(&mut (0..arguments.keys).map(|number| (key(number), [7; 256])))?;
         println!("{name}: {} keys loaded in {:.1?}", arguments.keys, start.elapsed());
         drop(subject);
         let start = Instant::now();
-        subjects.push((*name, open(&dir.join(name), memory_bytes)?));
+        let subject = open(&dir.join(name), memory_bytes)?;
         println!("{name}: opened again in {:.1?}", start.elapsed());
-    }
-    let tasks: Vec<_> = TASKS.iter().filter(|task| task.name.contains(&arguments.only)).collect();
-    let mut table = Table::new();
-    table.set_header(std::iter::once("median").chain(subjects.iter().map(|(name, _)| *name)));
-    for Task { name, threads, operation } in tasks {
-        let mut runs = vec![Vec::new(); subjects.len()];
-        for _ in 0..arguments.rounds {
-            for ((_, subject), runs) in subjects.iter().zip(&mut runs) {
-                let operation = |random: &mut _| operation(&**subject, arguments.keys, random);
-                runs.push(tasks::run(*threads, duration, operation)?);
-            }
+        anyhow::Ok(subject)
+    };
+    let subjects = databases.map(load).collect::<Result<Vec<_>, _>>()?;
+    let bare_sync = BareSync::create(dir)?;
+    for task in TASKS.iter().filter(|task| task.name.contains(&arguments.only)) {
+        let bare_sync = (task.name == SINGLE_PUTS).then_some(&bare_sync);
+        let cells = measure(task, &subjects, bare_sync, arguments)?;
+        let (cells, bare) = cells.split_at(subjects.len());
+        table.add_row(iter::once(task.name).chain(cells.iter().map(String::as_str)));
+        if let [direct, cached] = bare {
+            println!("bare sync, direct: {direct}\nbare sync, through the page cache: {cached}");
         }
-        let cells = runs.iter_mut().map(|runs| {
-            runs.sort_by(|one, other| one.per_s.total_cmp(&other.per_s));
-            let tasks::Run { per_s, p50, p999 } = runs[runs.len() / 2];
-            let [p50, p999] = [p50, p999].map(|latency| latency.as_secs_f64() * 1e6);
-            format!("{per_s:.0}/s, p50 {p50:.1} µs, p99.9 {p999:.0} µs")
-        });
-        table.add_row(std::iter::once((*name).to_owned()).chain(cells));
-        println!("{table}");
     }
+    println!("{table}");
     Ok(())
+}
+
+/// Runs a task in all databases by turns. Returns the median of each, and then those of the bare
+/// syncs.
+fn measure(
+    task: &Task,
+    subjects: &[Box<dyn Database>],
+    bare_sync: Option<&BareSync>,
+    arguments: &Arguments,
+) -> anyhow::Result<Vec<String>> {
+    let duration = Duration::from_millis(arguments.millis);
+    let mut columns = Vec::new();
+    for _ in 0..arguments.rounds {
+        let mut round = Vec::new();
+        for subject in subjects {
+            let operation = |random: &mut _| (task.operation)(&**subject, arguments.keys, random);
+            round.push(tasks::run(task.threads, duration, operation)?);
+        }
+        if let Some(bare_sync) = bare_sync {
+            round.extend(bare_sync.run(duration)?);
+        }
+        columns.resize(round.len(), Vec::new());
+        columns.iter_mut().zip(round).for_each(|(column, run)| column.push(run));
+    }
+    Ok(columns.into_iter().map(median).collect())
+}
+
+fn median(mut runs: Vec<Run>) -> String {
+    runs.sort_by(|one, other| one.per_s.total_cmp(&other.per_s));
+    let Run { per_s, p50, p999 } = runs[runs.len() / 2];
+    let [p50, p999] = [p50, p999].map(|latency| latency.as_secs_f64() * 1e6);
+    format!("{per_s:.0}/s, p50 {p50:.2} µs, p99.9 {p999:.0} µs")
 }

@@ -17,12 +17,15 @@ pub(super) struct Task {
     pub(super) operation: fn(&dyn Database, u64, &mut Rng) -> anyhow::Result<()>,
 }
 
+/// The task that is compared with a bare sync.
+pub(super) const SINGLE_PUTS: &str = "put, 1 thread";
+
 pub(super) const TASKS: [Task; 8] = [
     Task { name: "get, 1 thread", threads: 1, operation: get },
     Task { name: "get, 2 threads", threads: 2, operation: get },
     Task { name: "get, 64 threads", threads: 64, operation: get },
     Task { name: "scan of 100 rows, 2 threads", threads: 2, operation: scan },
-    Task { name: "put, 1 thread", threads: 1, operation: put },
+    Task { name: SINGLE_PUTS, threads: 1, operation: put },
     Task { name: "put, 16 threads", threads: 16, operation: put },
     Task { name: "put, 64 threads", threads: 64, operation: put },
     Task { name: "increment, 16 threads", threads: 16, operation: increment },

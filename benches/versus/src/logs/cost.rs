@@ -50,7 +50,11 @@ pub(crate) fn measure(dir: &Path) -> anyhow::Result<()> {
                 records.to_string(),
                 format!("{:.0}", written as f64 / syncs as f64),
                 format!("{:.2}", written as f64 / unavoidable as f64),
-                format!("{:.4}", allocations as f64 / (syncs * records) as f64),
+                if cfg!(feature = "allocations") {
+                    format!("{:.4}", allocations as f64 / (syncs * records) as f64)
+                } else {
+                    "needs --features allocations".to_owned()
+                },
             ]);
             drop(log);
             fs::remove_dir_all(&own)?;
