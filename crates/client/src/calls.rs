@@ -210,8 +210,9 @@ pub struct Locks {
     pub exclusive: bool,
     /// False if a read neither waits for the locks of others nor takes them.
     pub waits: bool,
-    /// The key of a read that may have taken locks although it has no answer.
-    pub unanswered: Option<Bytes>,
+    /// The reads that may have taken locks although the transaction has not seen their answers.
+    /// Each went to the range in which its span begins, or ends if it is read backward.
+    pub unanswered: Vec<ScanSpan>,
 }
 
 impl Locks {

@@ -1,5 +1,8 @@
 //! Scans: the keys of a span, one page at a time.
 
+use std::mem;
+
+use futures_lite::future::yield_now;
 use palisade_wire::{Outcome, Page, Rejection, Row};
 
 use crate::{Client, ClientError, KeySpan, Prefix, Snapshot, calls::ScanSpan, error::unexpected};
@@ -75,13 +78,16 @@ pub struct Scan {
     left: Option<ScanSpan>,
     /// The number of rows that are still to be read, at most.
     max_rows: usize,
+    /// True once a page was read.
+    has_begun: bool,
     /// Whether the bounds have the size of a key.
     checked: Result<(), Rejection>,
 }
 
 impl Scan {
     fn new(snapshot: Snapshot, span: ScanSpan) -> Self {
-        Self { snapshot, checked: span.check(), left: Some(span), max_rows: usize::MAX }
+        let checked = span.check();
+        Self { snapshot, checked, left: Some(span), max_rows: usize::MAX, has_begun: false }
     }
 
     /// Makes the scan return keys in descending order.
@@ -166,6 +172,10 @@ impl Scan {
         while self.max_rows > 0
             && let Some(span) = self.left.clone().filter(|span| !span.is_empty())
         {
+            if mem::replace(&mut self.has_begun, true) && self.snapshot.is_in_process() {
+                // Rows in memory are read without waiting, which would starve other tasks.
+                yield_now().await;
+            }
             let max_rows = u32::try_from(self.max_rows).unwrap_or(u32::MAX).min(span.max_rows);
             let span = ScanSpan { max_rows, ..span };
             let Page { rows, resume, .. } = match self.snapshot.page(&span).await? {

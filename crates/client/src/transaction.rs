@@ -14,7 +14,7 @@ use palisade_wire::{
 
 use crate::{
     Client, ClientError,
-    calls::{Call, Locks, ReadMode},
+    calls::{Call, Locks, ReadMode, ScanSpan},
     error::unexpected,
     results::Committed,
 };
@@ -33,6 +33,9 @@ impl Client {
     /// Waits for locks of older transactions, and for the commit as [`Client::commit`] does. A
     /// transaction holds at most 16,384 locks: one for each key that it reads, and one for each
     /// page of a scan.
+    ///
+    /// The future may be dropped at any time, which releases the locks. If `body` has returned by
+    /// then, the commit may still take effect, as a whole.
     ///
     /// # Errors
     ///
@@ -148,6 +151,8 @@ pub struct Transaction {
     client: Client,
     deadline: Instant,
     locks: Locks,
+    /// The last read that takes locks, until its answer has come.
+    reading: Option<ScanSpan>,
     writes: BTreeMap<Bytes, Option<Bytes>>,
     /// The spans that its commit deletes before these writes. Its own reads do not know of them.
     deleted_spans: Vec<Span>,
@@ -163,11 +168,12 @@ pub struct Transaction {
 impl Transaction {
     fn new(client: Client, deadline: Instant, start_ts: Option<Timestamp>) -> Self {
         let owner = client.next_owner();
-        let (tokens, unanswered) = (Vec::new(), None);
+        let (tokens, unanswered) = (Vec::new(), Vec::new());
         Self {
             client,
             deadline,
             locks: Locks { owner, start_ts, tokens, exclusive: false, waits: true, unanswered },
+            reading: None,
             writes: BTreeMap::new(),
             deleted_spans: Vec::new(),
             read_for_update: BTreeSet::new(),
@@ -259,7 +265,7 @@ impl Transaction {
         if let Some(own) = self.writes.get(&key) {
             return Ok(own.clone());
         }
-        let locks = Locks { waits: false, ..self.locks(&key, true) };
+        let locks = Locks { waits: false, ..self.locks(ScanSpan::new(key.clone(), None), true) };
         Ok(self.get_locked(key, locks).await?.1)
     }
 
@@ -457,7 +463,7 @@ impl Transaction {
         key: Bytes,
         exclusive: bool,
     ) -> Result<(Timestamp, Option<Bytes>), ClientError> {
-        let locks = self.locks(&key, exclusive);
+        let locks = self.locks(ScanSpan::new(key.clone(), None), exclusive);
         self.get_locked(key, locks).await
     }
 
@@ -477,10 +483,11 @@ impl Transaction {
         }
     }
 
-    /// Returns the locks to request for a read that begins at `key`.
-    pub(crate) fn locks(&mut self, key: &Bytes, exclusive: bool) -> Locks {
-        self.locks.unanswered = Some(key.clone());
-        Locks { exclusive, unanswered: None, ..self.locks.clone() }
+    /// Returns the locks to request for a read of the first keys of a span.
+    pub(crate) fn locks(&mut self, span: ScanSpan, exclusive: bool) -> Locks {
+        // The future of the read before may have been dropped.
+        self.locks.unanswered.extend(self.reading.replace(span));
+        Locks { exclusive, unanswered: Vec::new(), ..self.locks.clone() }
     }
 
     pub(crate) async fn call(&mut self, call: Call) -> Result<Outcome, ClientError> {
@@ -499,10 +506,10 @@ impl Transaction {
             Err(ClientError::Aborted) => {
                 self.is_aborted = true;
                 // The range that has answered so holds none of its locks.
-                self.locks.unanswered = None;
+                self.reading = None;
             }
             // The transaction may continue with other keys.
-            Err(ClientError::Rejected(Rejection::LockHeld)) => self.locks.unanswered = None,
+            Err(ClientError::Rejected(Rejection::LockHeld)) => self.reading = None,
             Err(error) => self.failed = Some(error.clone()),
             Ok(_) => {}
         }
@@ -510,7 +517,7 @@ impl Transaction {
             && let Basis::Locked(grant) = basis
         {
             self.locks.start_ts = Some(grant.start_ts);
-            self.locks.unanswered = None;
+            self.reading = None;
             if !self.locks.tokens.contains(&grant.token) {
                 self.locks.tokens.push(grant.token);
             }
@@ -536,6 +543,7 @@ impl Transaction {
     }
 
     async fn commit_writes(&mut self) -> Result<Option<Committed>, ClientError> {
+        self.locks.unanswered.extend(self.reading.take());
         if let Some(error) = self.failed.take() {
             return Err(error);
         }
@@ -580,9 +588,10 @@ impl Drop for Transaction {
     /// Releases the locks, without waiting for the answer.
     fn drop(&mut self) {
         self.client.state.transactions.end(self.locks.owner);
+        self.locks.unanswered.extend(self.reading.take());
         // If they are lost in one range, others still hold theirs. An older transaction may even
         // have taken them before this one had the token.
-        if self.locks.is_any() || self.locks.unanswered.is_some() {
+        if self.locks.is_any() || !self.locks.unanswered.is_empty() {
             self.client.send(Call::Rollback(self.locks.clone()));
         }
     }

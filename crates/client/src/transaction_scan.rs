@@ -193,7 +193,8 @@ impl<'a> TransactionScan<'a> {
         self
     }
 
-    /// Returns the next keys and values, at least one, or `None` at the end of the span.
+    /// Returns the next keys and values, at least one, or `None` at the end of the span. A future
+    /// that is dropped loses no row.
     ///
     /// # Errors
     ///
@@ -231,7 +232,7 @@ impl<'a> TransactionScan<'a> {
 
     async fn next_rows(&mut self) -> Result<Option<Vec<(Bytes, Bytes)>>, ClientError> {
         while let Some(span) = self.left.clone().filter(|span| !span.is_empty()) {
-            let mode = ReadMode::Locked(self.transaction.locks(&span.begin, self.exclusive));
+            let mode = ReadMode::Locked(self.transaction.locks(span.clone(), self.exclusive));
             let call = Call::Scan { span: span.clone(), mode };
             let page = match self.transaction.call(call).await? {
                 Outcome::Page { page, .. } => page,
@@ -270,8 +271,9 @@ impl<'a> TransactionScan<'a> {
 
     /// Returns the next rows that no other transaction has locked.
     async fn next_free_rows(&mut self) -> Result<Option<Vec<(Bytes, Bytes)>>, ClientError> {
-        let mut free = Vec::new();
-        while let Some(span) = self.left.clone().filter(|span| !span.is_empty()) {
+        // The scan advances only when the rows are returned: this future may be dropped before.
+        let (mut free, mut left) = (Vec::new(), self.left.clone());
+        while let Some(span) = left.filter(|span| !span.is_empty()) {
             let max_rows = span.max_rows.clamp(1, MAX_PAGE_ROWS) as usize;
             let candidates = ScanSpan { max_rows: CANDIDATES, ..span.clone() };
             let call = Call::Scan { span: candidates, mode: ReadMode::Latest };
@@ -279,7 +281,7 @@ impl<'a> TransactionScan<'a> {
                 Outcome::Page { page, .. } => page,
                 other => return Err(unexpected(&other)),
             };
-            self.left = page.resume.map(|resume| span.clone().split(resume).1);
+            left = page.resume.map(|resume| span.clone().split(resume).1);
             for row in page.rows {
                 match self.transaction.try_get_for_update(row.key.clone()).await {
                     Ok(Some(value)) => free.push((row.key.clone(), value)),

@@ -113,7 +113,6 @@ impl Database {
                 commit.keys().next().or(span.map(|span| &span.begin))
             }
             Call::Get { key, .. } => Some(key),
-            Call::Rollback(locks) => locks.unanswered.as_ref(),
             Call::Scan { span, .. } => return self.shard_of_scan(span),
             _ => None,
         };
@@ -192,7 +191,7 @@ impl InProcess for Database {
 
     fn submit(&self, command: Command) -> Submission<Result<Outcome, ClientError>> {
         if let Call::Rollback(locks) = &command.call
-            && locks.unanswered.is_some()
+            && !locks.unanswered.is_empty()
         {
             // Any router may have a read of the transaction that would take locks later.
             self.shards.cancel_reads(locks, &command);

@@ -10,7 +10,7 @@ use std::{
 use bytes::Bytes;
 use palisade_client::{
     ClientError, Command,
-    router::{Call, Locks},
+    router::{Call, Locks, ScanSpan},
 };
 use palisade_shard::LoadedRows;
 use palisade_sync::group_commit::Machine;
@@ -89,7 +89,7 @@ impl EmbeddedMachine {
         // The first call that locks or writes begins the term. Reads may then be immediate. This
         // one releases locks that do not exist: it has no effect, and waits for nothing.
         let owner = TxnId { session: SessionId(0), sequence: 0 };
-        let (tokens, unanswered) = (Vec::new(), Some(key));
+        let (tokens, unanswered) = (Vec::new(), vec![ScanSpan::new(key, None)]);
         let none =
             Locks { owner, start_ts: None, tokens, exclusive: false, waits: false, unanswered };
         let (call, timeout) = (Call::Rollback(none), START_TIMEOUT);

@@ -1,9 +1,6 @@
 //! The shards of a database, which its callers run.
 
-use std::{
-    ptr,
-    sync::{Arc, OnceLock, Weak},
-};
+use std::sync::{Arc, OnceLock, Weak};
 
 use palisade_client::{
     Command,
@@ -71,13 +68,11 @@ impl Shards {
         now.wall.has_passed(at_ts.saturating_add_us(RENEWAL_US / 2))
     }
 
-    /// Cancels the reads of a transaction that ends, in all shards but that of its unanswered read,
-    /// where the rollback begins.
+    /// Cancels the reads of a transaction that ends, in all shards but the first one, where the
+    /// rollback begins.
     pub(crate) fn cancel_reads(&self, locks: &Locks, rollback: &Command) {
-        let own = locks.unanswered.as_ref().map(|key| self.of_key(key));
-        let others = self.all.iter().filter(|shard| own.is_none_or(|own| !ptr::eq(own, *shard)));
-        for shard in others {
-            let none = Locks { tokens: Vec::new(), unanswered: None, ..locks.clone() };
+        for shard in &self.all[1..] {
+            let none = Locks { tokens: Vec::new(), unanswered: Vec::new(), ..locks.clone() };
             let Command { deadline, timeout_us, .. } = *rollback;
             let call = Command { call: Call::Rollback(none), deadline, timeout_us };
             shard.machine.post(Request::Call(call));

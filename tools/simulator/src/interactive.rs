@@ -97,7 +97,7 @@ impl Interactive {
         }
         let (tokens, exclusive) = (Vec::new(), false);
         let locks =
-            Locks { owner, start_ts: None, tokens, exclusive, waits: true, unanswered: None };
+            Locks { owner, start_ts: None, tokens, exclusive, waits: true, unanswered: Vec::new() };
         let (seen, steps) = (Vec::new(), plan.clone());
         let (writes, deleted_span) = (Vec::new(), None);
         let mut drawn = Self { locks, seen, writes, deleted_span, steps, plan };

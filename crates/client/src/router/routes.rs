@@ -56,16 +56,9 @@ impl Routes {
 
     /// Returns the range that serves a call. `None` for calls of one shard.
     pub(super) fn range_for(&self, call: &Call) -> Option<RangeId> {
-        let ranges = &self.topology.ranges;
         match call {
-            Call::Get { key, .. } => Some(ranges.find(key).range),
-            // The range that holds the next page.
-            Call::Scan { span: ScanSpan { begin, backward: false, .. }, .. } => {
-                Some(ranges.find(begin).range)
-            }
-            Call::Scan { span: ScanSpan { end, .. }, .. } => {
-                Some(ranges.find_before(end.as_deref()).range)
-            }
+            Call::Get { key, .. } => Some(self.range_of(key)),
+            Call::Scan { span, .. } => Some(self.range_of_page(span)),
             Call::Release { range, .. }
             | Call::KeepLocks { range, .. }
             | Call::Transfer { range, .. } => Some(*range),
@@ -73,6 +66,15 @@ impl Routes {
             // The router names a commit with its range, and makes several calls of a rollback.
             Call::Commit { .. } | Call::Rollback(_) => None,
             Call::Topology | Call::FetchTopology | Call::Status(_) => None,
+        }
+    }
+
+    /// Returns the range that holds the next page of a span.
+    pub(super) fn range_of_page(&self, span: &ScanSpan) -> RangeId {
+        if span.backward {
+            self.topology.ranges.find_before(span.end.as_deref()).range
+        } else {
+            self.range_of(&span.begin)
         }
     }
 

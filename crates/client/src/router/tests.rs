@@ -489,7 +489,8 @@ fn shard_that_answers_anything_keeps_its_requests() {
 /// Returns the locks of a transaction that has read [`KEY`] and got no answer.
 fn locks(owner: TxnId) -> Locks {
     let (start_ts, tokens) = (None, Vec::new());
-    Locks { owner, start_ts, tokens, exclusive: true, waits: true, unanswered: Some(KEY.into()) }
+    let unanswered = vec![ScanSpan::new(KEY.into(), None)];
+    Locks { owner, start_ts, tokens, exclusive: true, waits: true, unanswered }
 }
 
 /// Returns the ids of the requests that are sent, and of the calls that end.

@@ -165,7 +165,7 @@ impl Router {
     /// Releases the locks of a transaction in all ranges. The call ends with the first answer.
     pub(super) fn roll_back(&mut self, locks: &Locks, call: NewCall) {
         let mut ranges: BTreeSet<_> = locks.tokens.iter().map(|token| token.range).collect();
-        ranges.extend(locks.unanswered.iter().map(|key| self.routes.range_of(key)));
+        ranges.extend(locks.unanswered.iter().map(|span| self.routes.range_of_page(span)));
         // A read of the transaction that is sent later would take its locks once more.
         while let Some(request_id) = self.requests.locking_for(locks.owner) {
             let pending = self.requests.get_mut(request_id);

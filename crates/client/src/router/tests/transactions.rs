@@ -52,7 +52,8 @@ fn coordinator_is_the_written_range_that_was_locked_last() {
     let mut coordinator = |locked: [u32; 2], commit: Commit| {
         let token = |range| LockToken { range: RangeId(range), term: 1, number: 1 };
         let owner = TxnId { session: SessionId(1), sequence: 1 };
-        let locks = Locks { tokens: locked.map(token).to_vec(), unanswered: None, ..locks(owner) };
+        let locks =
+            Locks { tokens: locked.map(token).to_vec(), unanswered: Vec::new(), ..locks(owner) };
         let (locks, protocol) = (Some(locks), CommitProtocol::default());
         match operations(cluster.start(Call::Commit { commit, locks, protocol })).remove(0) {
             (_, Operation::CommitDistributed { range, .. }) => range.0,
@@ -73,7 +74,7 @@ fn parts_with_locks_go_directly_to_their_participants() {
     let mut commit = |exclusive| {
         let commit = Commit::new().put(KEY, "value").put(OTHER_KEY, "value");
         let tokens = [1, 2].map(token).to_vec();
-        let locks = Some(Locks { tokens, exclusive, unanswered: None, ..locks(owner) });
+        let locks = Some(Locks { tokens, exclusive, unanswered: Vec::new(), ..locks(owner) });
         cluster.start(Call::Commit { commit, locks, protocol: CommitProtocol::default() })
     };
     let both = operations(commit(true));
