@@ -9,8 +9,9 @@ use std::{
 };
 
 use palisade::{
-    Arithmetic, BlockingTransaction, Bytes, Client, ClientError, Commit, DataChange, Error,
-    Expected, Prefix, Rejection, Rows, StorageOptions, Transaction, WatchEvent,
+    Arithmetic, BlockingClient, BlockingTransaction, Bytes, Client, ClientError, Commit,
+    DataChange, Error, Expected, Prefix, Rejection, Rows, StorageOptions, Table, Transaction,
+    WatchEvent,
 };
 use palisade_cluster::Cluster;
 use support::{options, run};
@@ -42,6 +43,38 @@ async fn suite(db: &Client) {
     counters(db).await;
     integers(db).await;
     watches(db).await;
+    let db = BlockingClient::from(db.clone());
+    tokio::task::spawn_blocking(move || blocking_calls(&db)).await.unwrap();
+}
+
+/// Takes jobs from a typed table, in transactions that the caller ends.
+fn blocking_calls(db: &BlockingClient) {
+    let jobs: Table<(String, i32), u64, _> = Table::new(db, "jobs");
+    for number in [1, -1] {
+        jobs.put(("mail", number), &7).unwrap();
+    }
+    let take = || {
+        let mut tx = db.begin();
+        let free = tx.scan(jobs.starting_with(("mail",))).skip_locked().limit(1).next_page();
+        let (key, _) = free.unwrap().unwrap().remove(0);
+        tx.delete(key).unwrap();
+        tx
+    };
+    let (first, second) = (take(), take());
+    first.rollback();
+    second.commit().unwrap();
+    assert_eq!(jobs.all().unwrap(), [(("mail".to_owned(), -1), 7)]);
+
+    let ((), committed) = db.run_committed(|tx| tx.put(key("stamp"), "1")).unwrap();
+    let found = db.snapshot().get_many([key("stamp")]).unwrap().remove(0);
+    assert_eq!(found.unwrap().version_ts, committed.unwrap().commit_ts);
+    let mut shards = db.status().unwrap().into_iter().flat_map(|node| node.shards);
+    assert!(shards.any(|shard| shard.applied_entries > 0));
+
+    let db = db.inner().clone();
+    let read = async |tx: &mut Transaction| tx.get(key("stamp")).await;
+    let read = smol::spawn(async move { db.run(read).await });
+    assert_eq!(smol::block_on(read), Ok(Some("1".into())));
 }
 
 async fn single_keys(db: &Client) {

@@ -11,7 +11,7 @@ use palisade_wire::{BytesLike, Commit, Expected, NodeStatus};
 use crate::ClientOptions;
 use crate::{
     BlockingScan, BlockingWatch, Client, ClientError, Committed, KeySpan, Snapshot, Versioned,
-    blocking_transaction::BlockingTransaction, transaction::Tries, transport::block_on,
+    blocking_transaction::BlockingTransaction, transaction::tries::Tries, transport::block_on,
 };
 
 /// A [`Client`] whose calls block the calling thread, at most for the time limit of
@@ -417,14 +417,35 @@ impl BlockingClient {
     /// ```
     pub fn run<T, E: From<ClientError>>(
         &self,
-        mut body: impl FnMut(&mut BlockingTransaction) -> Result<T, E>,
+        body: impl FnMut(&mut BlockingTransaction) -> Result<T, E>,
     ) -> Result<T, E> {
+        self.run_committed(body).map(|(value, _)| value)
+    }
+
+    /// Runs a transaction and also returns its commit, like [`Client::run_committed`].
+    ///
+    /// # Errors
+    ///
+    /// As for [`Client::run`].
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # use palisade_client::*; fn example(client: BlockingClient) -> Result<(), ClientError> {
+    /// let ((), committed) = client.run_committed(|tx| tx.put("key", "value"))?;
+    /// assert_eq!(client.get("key")?.unwrap().version_ts, committed.unwrap().commit_ts);
+    /// # Ok(()) }
+    /// ```
+    pub fn run_committed<T, E: From<ClientError>>(
+        &self,
+        mut body: impl FnMut(&mut BlockingTransaction) -> Result<T, E>,
+    ) -> Result<(T, Option<Committed>), E> {
         let mut tries = Tries::new(self.client.clone());
         loop {
             let mut transaction = BlockingTransaction { transaction: tries.begin() };
             let result = body(&mut transaction);
             if let Some(result) = block_on(tries.end(transaction.transaction, result)) {
-                return result.map(|(value, _)| value);
+                return result;
             }
         }
     }
@@ -534,6 +555,26 @@ impl BlockingSnapshot {
     /// ```
     pub fn get(&self, key: impl AsRef<[u8]>) -> Result<Option<Versioned>, ClientError> {
         block_on(self.snapshot.get(key))
+    }
+
+    /// Reads several keys, like [`Snapshot::get_many`].
+    ///
+    /// # Errors
+    ///
+    /// As for [`Snapshot::get`].
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # use palisade_client::*; fn example(client: BlockingClient) -> Result<(), ClientError> {
+    /// assert_eq!(client.snapshot().get_many(["one", "other"])?.len(), 2);
+    /// # Ok(()) }
+    /// ```
+    pub fn get_many<K: AsRef<[u8]>>(
+        &self,
+        keys: impl IntoIterator<Item = K>,
+    ) -> Result<Vec<Option<Versioned>>, ClientError> {
+        block_on(self.snapshot.get_many(keys))
     }
 
     /// Returns a scan of a span of keys, like [`Snapshot::scan`]. It reads nothing yet.

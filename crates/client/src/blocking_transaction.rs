@@ -305,6 +305,27 @@ impl BlockingTransactionScan<'_> {
         Self { scan: self.scan.skip_locked() }
     }
 
+    /// Returns the next rows, or `None` at the end, like [`TransactionScan::next_page`].
+    ///
+    /// # Errors
+    ///
+    /// As for [`TransactionScan::next_page`].
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # use palisade_client::*;
+    /// # fn example(tx: &mut BlockingTransaction) -> Result<(), ClientError> {
+    /// let mut jobs = tx.scan_prefix("jobs/");
+    /// while let Some(page) = jobs.next_page()? {
+    ///     println!("{} more jobs", page.len());
+    /// }
+    /// # Ok(()) }
+    /// ```
+    pub fn next_page(&mut self) -> Result<Option<Vec<(Bytes, Bytes)>>, ClientError> {
+        block_on(self.scan.next_page())
+    }
+
     /// Reads all rows into memory. Their total size is not limited.
     ///
     /// # Errors

@@ -1,0 +1,191 @@
+//! Runs a transaction again until it keeps its locks.
+
+use std::time::Instant;
+
+use palisade_clock::Timestamp;
+use palisade_wire::Commit;
+
+use super::Transaction;
+use crate::{Client, ClientError, results::Committed};
+
+impl Client {
+    /// Runs a transaction: reads, then writes, atomically and strictly serializable. Other clients
+    /// see its writes only after the commit, and cannot change what it has read.
+    ///
+    /// `body` is run again from its start if the transaction loses its locks, to an older
+    /// transaction or to a change of leader. So `body` should have no effects beside calls of the
+    /// transaction. A transaction loses its locks after 4 seconds without a call. If `body` returns
+    /// an error, the transaction is rolled back. An error that it returns after the loss of the
+    /// locks is discarded, because `body` runs again. All tries together end by the client's
+    /// deadline, apart from the time that `body` itself takes.
+    ///
+    /// Waits for locks of older transactions, and for the commit as [`Client::commit`] does. A
+    /// transaction holds at most 16,384 locks: one for each key that it reads, and one for each
+    /// page of a scan.
+    ///
+    /// The future may be dropped at any time, which releases the locks. If `body` has returned by
+    /// then, the commit may still take effect, as a whole.
+    ///
+    /// # Errors
+    ///
+    /// - The errors of `body`. Nothing was changed.
+    /// - The last error of a call in `body` other than [`ClientError::Aborted`], even if `body`
+    ///   ignored it. Nothing was changed. `LockHeld` and
+    ///   errors of sizes and conditions are excepted.
+    /// - [`ClientError::Deadline`]: the time limit passed. Retryable. Its field `outcome_unknown`
+    ///   states whether the commit may have taken effect.
+    /// - Those of [`Client::commit`], except for a failed condition. The limits on the size of a
+    ///   commit hold for all writes of the transaction.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # use palisade_client::*; async fn example(client: Client) -> Result<(), ClientError> {
+    /// let visits = client
+    ///     .run(async |tx: &mut Transaction| {
+    ///         let before = tx.get_for_update("visits").await?;
+    ///         let visits = before.map_or(0, |before| before.len()) + 1;
+    ///         tx.put("visits", "*".repeat(visits))?;
+    ///         Ok::<_, ClientError>(visits)
+    ///     })
+    ///     .await?;
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// In a task that may move between threads, `body` must own what it uses:
+    ///
+    /// ```no_run
+    /// # use palisade_client::*; fn example(client: Client, key: Bytes) {
+    /// tokio::spawn(async move {
+    ///     client.run(async move |tx: &mut Transaction| tx.put(key.clone(), "value")).await
+    /// });
+    /// # }
+    /// ```
+    pub async fn run<T, E: From<ClientError>>(
+        &self,
+        body: impl AsyncFnMut(&mut Transaction) -> Result<T, E>,
+    ) -> Result<T, E> {
+        self.run_committed(body).await.map(|(value, _)| value)
+    }
+
+    /// Runs a transaction as [`Client::run`] does, and also returns its commit, with the timestamp.
+    /// There is no commit if `body` has neither read nor written anything.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Client::run`].
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # use palisade_client::*; async fn example(client: Client) -> Result<(), ClientError> {
+    /// let put = async |tx: &mut Transaction| tx.put("key", "value");
+    /// let ((), committed) = client.run_committed(put).await?;
+    /// assert_eq!(client.get("key").await?.unwrap().version_ts, committed.unwrap().commit_ts);
+    /// # Ok(()) }
+    /// ```
+    pub async fn run_committed<T, E: From<ClientError>>(
+        &self,
+        mut body: impl AsyncFnMut(&mut Transaction) -> Result<T, E>,
+    ) -> Result<(T, Option<Committed>), E> {
+        let mut tries = Tries::new(self.clone());
+        loop {
+            let mut transaction = tries.begin();
+            let result = body(&mut transaction).await;
+            if let Some(result) = tries.end(transaction, result).await {
+                return result;
+            }
+        }
+    }
+
+    /// Begins a transaction that the caller ends, with [`Transaction::commit`] or
+    /// [`Transaction::rollback`]. If it loses its locks, its calls fail with
+    /// [`ClientError::Aborted`], and the caller must begin another one. [`Client::run`] does that,
+    /// and lets a transaction that has lost its locks win the next conflicts.
+    ///
+    /// All calls of the transaction end by the client's time limit from now. It loses its locks
+    /// after 4 seconds without a call. Waits for nothing.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # use palisade_client::*; async fn example(client: Client) -> Result<(), ClientError> {
+    /// let mut tx = client.begin();
+    /// if tx.get("seats/2").await?.is_some() {
+    ///     tx.rollback();
+    /// } else {
+    ///     tx.put("seats/2", "ann")?;
+    ///     tx.commit().await?;
+    /// }
+    /// # Ok(()) }
+    /// ```
+    pub fn begin(&self) -> Transaction {
+        Tries::new(self.clone()).begin()
+    }
+
+    /// Commits writes under conditions that lie in several ranges.
+    pub(crate) async fn commit_in_transaction(
+        &self,
+        commit: &Commit,
+    ) -> Result<Committed, ClientError> {
+        let mut tries = Tries::new(self.clone());
+        loop {
+            let mut transaction = tries.begin();
+            let result = transaction.write_if_all_hold(commit).await;
+            if let Some(result) = tries.end(transaction, result).await {
+                let ((), committed) = result?;
+                return Ok(committed.expect("the transaction has read something"));
+            }
+        }
+    }
+}
+
+/// The tries of a transaction.
+#[derive(Debug)]
+pub(crate) struct Tries {
+    client: Client,
+    deadline: Instant,
+    /// The first try's start. It is the priority of all tries: older transactions win conflicts.
+    start_ts: Option<Timestamp>,
+}
+
+impl Tries {
+    pub(crate) fn new(client: Client) -> Self {
+        Self { deadline: client.deadline(), client, start_ts: None }
+    }
+
+    pub(crate) fn begin(&self) -> Transaction {
+        Transaction::new(self.client.clone(), self.deadline, self.start_ts)
+    }
+
+    /// Ends a try. Returns the result, or `None` if the transaction must run again. No pause is
+    /// needed between tries: wound-wait makes a try wait for older transactions, and its age gives
+    /// it precedence over younger ones in the end.
+    pub(crate) async fn end<T, E: From<ClientError>>(
+        &mut self,
+        mut transaction: Transaction,
+        result: Result<T, E>,
+    ) -> Option<Result<(T, Option<Committed>), E>> {
+        match result {
+            Err(error) if !transaction.is_aborted => match transaction.confirm_reads().await {
+                Ok(()) => return Some(Err(error)),
+                Err(ClientError::Aborted) => {}
+                Err(failed) => return Some(Err(failed.into())),
+            },
+            Ok(value) if !transaction.is_aborted => match transaction.commit_writes().await {
+                Ok(committed) => return Some(Ok((value, committed))),
+                Err(ClientError::Aborted) => {}
+                Err(error) => return Some(Err(error.into())),
+            },
+            _ => {}
+        }
+        self.start_ts = transaction.locks.start_ts;
+        self.client.count_rerun();
+        if Instant::now() < self.deadline {
+            return None;
+        }
+        let after = self.client.timeout;
+        let reason = "the transaction lost its locks again and again";
+        Some(Err(ClientError::Deadline { after, reason, outcome_unknown: false }.into()))
+    }
+}
