@@ -10,6 +10,10 @@ use palisade_wire::{
 /// Bytes of a request beside its keys and values, about.
 const OVERHEAD_BYTES: usize = 64;
 
+/// Calls without an outcome, and the bytes of their requests, at which further calls are refused.
+pub(crate) const MAX_PENDING: usize = 256 * 1024;
+pub(crate) const MAX_PENDING_BYTES: usize = 256 * 1024 * 1024;
+
 /// Identifies a call. The driver chooses it; it is unique among the calls that have not completed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct CallId(pub u64);

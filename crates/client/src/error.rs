@@ -1,11 +1,13 @@
 //! The errors of a call.
 
-use std::time::Duration;
+use std::{error, fmt, ops::Deref, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
 use palisade_wire::{MAX_SNAPSHOT_AGE_US, Outcome, Refusal, Rejection};
 use thiserror::Error;
+
+use crate::calls::{MAX_PENDING, MAX_PENDING_BYTES};
 
 /// An error of a call.
 ///
@@ -95,7 +97,11 @@ pub enum ClientError {
     },
     /// Too many calls of this client, or too many bytes, have no answer yet. Nothing was sent.
     /// Retryable, once some have ended.
-    #[error("the client has too many calls without an answer: wait for some before the next")]
+    #[error(
+        "the client has {MAX_PENDING} calls, or {} MiB of requests, without an answer: wait for \
+         some before the next",
+        MAX_PENDING_BYTES >> 20
+    )]
     TooManyCalls,
     /// No address answers as a node of the cluster. Only connecting fails with it. Nothing was
     /// changed. Retryable.
@@ -134,12 +140,13 @@ pub enum ClientError {
     /// inconsistency. Acknowledged writes are durable. Not retryable: open the database again, once
     /// the cause is removed.
     #[error(
-        "the database has stopped{}: {reason}",
+        "the database has stopped{}: {cause}",
         if *outcome_unknown { ", and the outcome of this call is unknown" } else { "" }
     )]
     Stopped {
         /// The error that stopped it.
-        reason: String,
+        #[source]
+        cause: Cause,
         /// True if the call was in progress when the database stopped. A change may have taken
         /// effect.
         outcome_unknown: bool,
@@ -216,6 +223,40 @@ impl ClientError {
         }
     }
 }
+
+/// The error that has stopped a database, shared by all calls that fail because of it. For a failed
+/// disk, its sources lead to the [`std::io::Error`]. A cause equals only its clones.
+#[derive(Clone, Debug)]
+pub struct Cause(Arc<dyn error::Error + Send + Sync>);
+
+impl Cause {
+    /// Wraps an error or a message.
+    pub fn new(error: impl Into<Box<dyn error::Error + Send + Sync>>) -> Self {
+        Self(Arc::from(error.into()))
+    }
+}
+
+impl Deref for Cause {
+    type Target = dyn error::Error + Send + Sync;
+
+    fn deref(&self) -> &Self::Target {
+        &*self.0
+    }
+}
+
+impl fmt::Display for Cause {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+impl PartialEq for Cause {
+    fn eq(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+}
+
+impl Eq for Cause {}
 
 fn row_name(key: Option<&Bytes>) -> String {
     key.map_or(String::new(), |key| format!(", at the key {key:?}"))

@@ -74,7 +74,7 @@ pub use blocking_transaction::{BlockingTransaction, BlockingTransactionScan};
 pub use bytes::Bytes;
 pub use client::{Client, ClientOptions};
 pub use client_state::ClientState;
-pub use error::ClientError;
+pub use error::{Cause, ClientError};
 pub use in_process::{Command, InProcess};
 pub use palisade_clock::{BoundSource, Timestamp};
 pub use palisade_control::{

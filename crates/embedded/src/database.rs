@@ -230,6 +230,7 @@ impl fmt::Debug for Database {
 #[cfg(test)]
 mod tests {
     use std::{
+        error::Error,
         io,
         pin::pin,
         task::{Context, Waker},
@@ -237,7 +238,7 @@ mod tests {
     };
 
     use palisade_client::{
-        BlockingClient, Client, ClientOptions,
+        BlockingClient, Cause, Client, ClientOptions,
         router::{Call, ReadMode},
     };
     use palisade_wire::{Commit, CommitProtocol};
@@ -282,6 +283,8 @@ mod tests {
             let error = error.unwrap_err();
             assert_eq!(error.is_outcome_unknown(), outcome_is_unknown, "{error}");
             assert!(error.to_string().contains("Input/output error"), "{error}");
+            let source = error.source().and_then(Error::source).unwrap();
+            assert_eq!(source.downcast_ref::<io::Error>().unwrap().raw_os_error(), Some(5));
         }
         assert!(!machine.needs_flush() && machine.begin_flush().is_none());
         recover().expect("the directory is free");
@@ -319,8 +322,8 @@ mod tests {
         let (database, client) = two_shards();
         let client = BlockingClient::from(client);
         client.put("pear", "1").unwrap();
-        let reason = "the disk has failed".to_owned();
-        let stopped = ClientError::Stopped { reason, outcome_unknown: false };
+        let cause = Cause::new("the disk has failed");
+        let stopped = ClientError::Stopped { cause, outcome_unknown: false };
         let message = Request::Message(Message::Stopped(stopped.clone()));
         database.shards.all[0].machine.call(message).unwrap();
         assert_eq!(client.put("apple", "1"), Err(stopped.clone()));

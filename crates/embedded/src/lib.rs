@@ -47,6 +47,6 @@ mod split_keys;
 pub use database::Database;
 pub use error::OpenError;
 pub use log::StorageOptions;
-pub use palisade_shard::Compression;
-pub use palisade_wal::{Backend, DataDirError};
+pub use palisade_shard::{Compression, ReplayError, ShardError};
+pub use palisade_wal::{Backend, DataDirError, WalError};
 pub use split_keys::SplitKeysError;

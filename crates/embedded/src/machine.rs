@@ -9,12 +9,12 @@ use std::{
 
 use bytes::Bytes;
 use palisade_client::{
-    ClientError, Command,
+    Cause, ClientError, Command,
     router::{Call, Locks, ScanSpan},
 };
 use palisade_shard::LoadedRows;
 use palisade_sync::group_commit::Machine;
-use palisade_wal::{Backend, BlockingSync, SyncPlan};
+use palisade_wal::{Backend, BlockingSync, SyncPlan, WalError};
 use palisade_wire::{Outcome, SessionId, TxnId};
 
 use crate::{
@@ -172,8 +172,8 @@ impl EmbeddedMachine {
 }
 
 /// Returns the error of the calls in progress when the database stops.
-fn stopped(reason: String) -> ClientError {
-    ClientError::Stopped { reason, outcome_unknown: true }
+fn stopped(cause: Cause) -> ClientError {
+    ClientError::Stopped { cause, outcome_unknown: true }
 }
 
 impl Machine for EmbeddedMachine {
@@ -215,7 +215,7 @@ impl Machine for EmbeddedMachine {
         if let (None, Some(shard)) = (&self.ended, &mut self.shard)
             && let Err(error) = shard.run(replies)
         {
-            self.end(stopped(error.to_string()));
+            self.end(stopped(Cause::new(error)));
         }
         for (id, _) in &replies[first..] {
             self.pending.remove(id);
@@ -248,15 +248,17 @@ impl Machine for EmbeddedMachine {
             (Ok(()), Some(shard)) => {
                 shard.synced(plan, u64::try_from(took.as_micros()).unwrap_or(u64::MAX));
             }
-            (Err(error), _) => {
-                let path = plan.path.display();
-                self.end(stopped(format!("a sync of {path} failed: {error}")));
+            (Err(source), _) => {
+                let path = plan.path.to_path_buf();
+                self.end(stopped(Cause::new(WalError::Io { action: "sync", path, source })));
             }
             (Ok(()), None) => {}
         }
     }
 
     fn broken() -> Self::Reply {
-        Err(stopped("a call has panicked: open the database again, and report this bug".to_owned()))
+        Err(stopped(Cause::new(
+            "a call has panicked: drop all clients, open the database again, and report this bug",
+        )))
     }
 }

@@ -108,10 +108,10 @@ pub use palisade_backup as backup;
 // Calls, and what they return.
 pub use palisade_client::{
     Arithmetic, BlockingClient, BlockingScan, BlockingSnapshot, BlockingTransaction,
-    BlockingTransactionScan, BlockingWatch, Bytes, Client, ClientError, ClientOptions, ClientStats,
-    Commit, Committed, Condition, DataChange, Expected, KeySpan, NewValue, Prefix, Rejection, Row,
-    Rows, Scan, Snapshot, Span, Timestamp, Transaction, TransactionScan, Versioned, Watch,
-    WatchEvent, Write,
+    BlockingTransactionScan, BlockingWatch, Bytes, BytesLike, Cause, Client, ClientError,
+    ClientOptions, ClientStats, Commit, Committed, Condition, DataChange, Expected, KeySpan,
+    NewValue, Prefix, Rejection, Row, Rows, Scan, Snapshot, Span, Timestamp, Transaction,
+    TransactionScan, Versioned, Watch, WatchEvent, Write,
 };
 
 // The state of a cluster.
@@ -129,5 +129,6 @@ pub use palisade_client::{
 
 #[cfg(feature = "embedded")]
 pub use palisade_embedded::{
-    Backend, Compression, DataDirError, OpenError as EmbeddedError, SplitKeysError, StorageOptions,
+    Backend, Compression, DataDirError, OpenError as EmbeddedError, ReplayError, ShardError,
+    SplitKeysError, StorageOptions, WalError,
 };

@@ -36,12 +36,10 @@ pub enum Rejection {
         "the shard's log is full: if that lasts, raise log.limit_bytes or make room on the disk"
     )]
     LogFull,
-    /// The state of the shard's ranges has reached what its log can hold, so commits that write
-    /// values are refused. Deletes are accepted. Not retryable: delete data, or raise
-    /// `log.limit_bytes`.
-    #[error(
-        "the shard's state has reached what its log can hold: delete data or raise log.limit_bytes"
-    )]
+    /// The file of the shard's tables can't grow, and its log can hold no more rows, so commits
+    /// that write values are refused. Deletes are accepted. Not retryable: delete data, raise
+    /// `data_limit_bytes`, or make room on the disk.
+    #[error("the shard is full: delete data, raise data_limit_bytes, or make room on the disk")]
     StateTooLarge,
     /// The key is empty or longer than [`MAX_KEY_BYTES`]. Not retryable.
     #[error("a key of {bytes} bytes is not allowed (1 to {MAX_KEY_BYTES})")]

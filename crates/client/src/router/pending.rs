@@ -24,13 +24,9 @@ use palisade_wire::{
 use super::windows::{WindowKey, Windows};
 use crate::{
     ClientError,
-    calls::{Call, CallId, ScanSpan},
+    calls::{Call, CallId, MAX_PENDING, MAX_PENDING_BYTES, ScanSpan},
     sessions::Sessions,
 };
-
-/// Calls without an outcome, and the bytes of their requests, at which further calls are refused.
-const MAX_PENDING: usize = 256 * 1024;
-const MAX_PENDING_BYTES: usize = 256 * 1024 * 1024;
 
 /// Requests from which on deadlines are not checked at once.
 const MANY: usize = 1024;
