@@ -35,7 +35,7 @@ pub enum Error {
         /// The feature that is missing.
         feature: &'static str,
     },
-    /// The name of a node cannot be resolved. Retryable.
+    /// None of the nodes' names can be resolved. Retryable.
     #[error("the address of a node, {name:?}, cannot be resolved: {source}")]
     Name {
         /// The name, with its port.
