@@ -6,7 +6,7 @@ use std::{
     env, fs,
     future::Future,
     io::{BufRead, BufReader, Read, Write},
-    path::Path,
+    path::{Path, PathBuf},
     pin::pin,
     process::{Child, Command, Stdio},
     task::{Context, Poll, Waker},
@@ -18,6 +18,7 @@ use palisade::{
     Backend, BlockingClient, BlockingTransaction, Bytes, Client, ClientError, ClientOptions,
     Commit, Compression, EmbeddedError, Error, StorageOptions, Transaction,
 };
+use palisade_wal::{DataDir, Owner};
 
 const COUNTER: &str = "counter";
 
@@ -351,26 +352,80 @@ fn kill_and_wait(mut child: Child) {
     child.wait().unwrap();
 }
 
+/// Returns why a directory can't be opened.
+fn error(path: &Path) -> String {
+    let opened = palisade::open_directory(path, StorageOptions::default(), Default::default());
+    match opened.unwrap_err() {
+        Error::Embedded(error @ (EmbeddedError::DataDir(_) | EmbeddedError::Wal(_))) => {
+            error.to_string()
+        }
+        other => panic!("unexpected error: {other}"),
+    }
+}
+
+/// Runs a test again in a process that may mount file systems. There, returns a disk of 100 MB.
+fn own_disk(test: &str) -> Option<PathBuf> {
+    let Some(dir) = env::var_os(INSIDE) else {
+        let dir = tempfile::tempdir().unwrap();
+        let this = inside(test, dir.path());
+        let mut unshare = Command::new("unshare");
+        unshare.args(["--map-root-user", "--mount"]).arg(this.get_program()).args(this.get_args());
+        let status = unshare.env(INSIDE, dir.path()).status().unwrap();
+        assert!(status.success(), "inside: {status} (is a user namespace allowed?)");
+        return None;
+    };
+    mount("size=100m", dir.as_ref());
+    Some(dir.into())
+}
+
+fn mount(options: &str, dir: &Path) {
+    let arguments = ["-t", "tmpfs", "-o", options, "tmpfs"];
+    assert!(Command::new("mount").args(arguments).arg(dir).status().unwrap().success());
+}
+
+#[test]
+fn embedded_read_only_directory_is_refused() {
+    let Some(dir) = own_disk("embedded_read_only_directory_is_refused") else { return };
+    drop(open(&dir.join("existing")));
+    mount("remount,ro", &dir);
+    for path in ["existing", "new"].map(|name| dir.join(name)) {
+        assert!(error(&path).contains("Read-only file system"), "{}", error(&path));
+    }
+}
+
+#[test]
+fn embedded_relative_directory_outlasts_change_of_working_directory() {
+    const TEST: &str = "embedded_relative_directory_outlasts_change_of_working_directory";
+    let Some(dir) = own_disk(TEST) else { return };
+    env::set_current_dir(dir).unwrap();
+    let db = BlockingClient::from(open(Path::new("new/db")));
+    env::set_current_dir("/").unwrap();
+    // More than a segment of the log.
+    for _ in 0..40 {
+        db.put("key", vec![1; 256 * 1024]).unwrap();
+    }
+}
+
 #[test]
 fn embedded_directory_errors_name_their_cause() {
+    if let Some(dir) = env::var_os(INSIDE) {
+        return assert!(error(dir.as_ref()).contains("in use by another process"));
+    }
     let dir = tempfile::tempdir().unwrap();
-    let error = |path: &Path| {
-        let opened =
-            palisade::open_directory(path, StorageOptions::default(), ClientOptions::default());
-        match opened.unwrap_err() {
-            Error::Embedded(error @ (EmbeddedError::DataDir(_) | EmbeddedError::Wal(_))) => {
-                error.to_string()
-            }
-            other => panic!("unexpected error: {other}"),
-        }
-    };
     let file = dir.path().join("file");
     fs::write(&file, "no directory").unwrap();
     assert!(error(&file).contains(file.to_str().unwrap()), "{}", error(&file));
     assert!(error(Path::new("/proc/palisade")).contains("/proc/palisade"));
+    assert!(error(dir.path()).contains("other files, such as \"file\""), "{}", error(dir.path()));
+    assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1, "the directory is unchanged");
+    let of_node = dir.path().join("node");
+    DataDir::open(&of_node, Owner { cluster_id: 7, node: 2, shards: 1 }).unwrap();
+    assert!(error(&of_node).contains("holds node 2 of cluster 7"), "{}", error(&of_node));
 
     let db = open(&dir.path().join("db"));
     assert!(error(&dir.path().join("db")).contains("in use"));
+    let mut other = inside("embedded_directory_errors_name_their_cause", &dir.path().join("db"));
+    assert!(other.status().unwrap().success());
     db.close().unwrap();
     let after = futures_lite::future::block_on(open(&dir.path().join("db")).get("key"));
     assert_eq!(after, Ok(None), "a closed database is free at once");
@@ -412,18 +467,7 @@ fn embedded_database_reads_rows_of_each_compression() {
 #[test]
 fn embedded_database_on_full_disk_refuses_writes_and_serves_reads() {
     const TEST: &str = "embedded_database_on_full_disk_refuses_writes_and_serves_reads";
-    let Some(dir) = env::var_os(INSIDE) else {
-        let dir = tempfile::tempdir().unwrap();
-        let this = inside(TEST, dir.path());
-        let mut unshare = Command::new("unshare");
-        unshare.args(["--map-root-user", "--mount"]).arg(this.get_program()).args(this.get_args());
-        let status = unshare.env(INSIDE, dir.path()).status().unwrap();
-        assert!(status.success(), "inside: {status} (is a user namespace allowed?)");
-        return;
-    };
-    let dir = Path::new(&dir);
-    let mount = ["-t", "tmpfs", "-o", "size=100m", "tmpfs"];
-    assert!(Command::new("mount").args(mount).arg(dir).status().unwrap().success());
+    let Some(dir) = &own_disk(TEST) else { return };
     let db = BlockingClient::from(open(dir)).with_timeout(Duration::from_secs(1));
     let mut written = 0_u32;
     let refused = loop {

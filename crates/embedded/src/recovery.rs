@@ -60,15 +60,19 @@ pub(crate) fn recover_machines(
     served: &Served,
 ) -> Result<Recovered, OpenError> {
     split_keys::check(&storage.split_keys)?;
-    let split_keys = match directory {
-        Some(path) => split_keys::recorded_or(&storage.split_keys, path)?,
-        None => storage.split_keys.clone(),
+    let (lock, split_keys) = match directory {
+        Some(path) => {
+            DataDir::check_unused(path, &[split_keys::FILE])?;
+            let lock = DataDir::create(path)?;
+            let split_keys = split_keys::record(&storage.split_keys, path, &lock)?;
+            (Some(Arc::new(lock)), split_keys)
+        }
+        None => (None, storage.split_keys.clone()),
     };
     let shards = u16::try_from(split_keys.len() + 1).expect("there are few split keys");
     let owner = Owner { cluster_id: CLUSTER_ID, node: 0, shards };
-    let lock = directory.map(|path| DataDir::open(path, owner)).transpose()?.map(Arc::new);
-    if let (Some(path), Some(lock)) = (directory, &lock) {
-        split_keys::record(&split_keys, path, lock)?;
+    if let Some(lock) = &lock {
+        lock.claim(owner)?;
     }
     let ranges = range_map_of_one_node(NodeId(owner.node), &split_keys);
     let keyed = &ranges.ranges()[1..];

@@ -1,7 +1,7 @@
 //! The keys at which a database is split into shards, and the file that records them.
 //!
-//! The file is written before any data, and never changed. It has a line for each key, in
-//! hexadecimal digits. A database with one shard has no such file.
+//! The file is written before the directory has an owner, and never changed after that. It has a
+//! line for each key, in hexadecimal digits. A database with one shard has no such file.
 
 use std::{
     fs,
@@ -15,7 +15,7 @@ use palisade_wire::MAX_KEY_BYTES;
 use thiserror::Error;
 
 /// The file in the directory of the database.
-const FILE: &str = "split-keys";
+pub(crate) const FILE: &str = "split-keys";
 
 /// Limit on the shards of a database: as many ranges as one commit may cover.
 const MAX_SHARDS: usize = 64;
@@ -33,7 +33,8 @@ pub enum SplitKeysError {
     Invalid,
     /// The database was created with other keys. Not retryable.
     #[error(
-        "the database was created with other split keys, which {path} lists: use those, or none",
+        "the database was created with other split keys: use none, or those that {path} lists if \
+         it exists",
         path = path.display()
     )]
     Changed {
@@ -60,40 +61,26 @@ pub(crate) fn check(keys: &[Bytes]) -> Result<(), SplitKeysError> {
     if are_valid { Ok(()) } else { Err(SplitKeysError::Invalid) }
 }
 
-/// Returns the keys that a directory records, or else those of the options.
-pub(crate) fn recorded_or(keys: &[Bytes], directory: &Path) -> Result<Vec<Bytes>, SplitKeysError> {
-    let path = directory.join(FILE);
-    match read(&path)? {
-        Some(found) if !keys.is_empty() && found != keys => Err(SplitKeysError::Changed { path }),
-        Some(found) => Ok(found),
-        None => Ok(keys.to_vec()),
-    }
-}
-
-/// Records the keys of a new database durably. `lock` is that of the directory.
+/// Returns the keys of a database. A new one records `keys` durably, and an existing one must have
+/// the same, if there are any. `lock` is that of the directory.
 pub(crate) fn record(
     keys: &[Bytes],
     directory: &Path,
     lock: &DataDir,
-) -> Result<(), SplitKeysError> {
+) -> Result<Vec<Bytes>, SplitKeysError> {
     let path = directory.join(FILE);
-    match read(&path)? {
-        Some(found) if found != keys => Err(SplitKeysError::Changed { path }),
-        None if !keys.is_empty() => {
-            let lines: String = keys.iter().map(|key| format!("{key:x}\n")).collect();
-            Ok(lock.write_file(FILE, &lines)?)
-        }
-        _ => Ok(()),
+    if !keys.is_empty() && !DataDir::is_claimed(directory)? {
+        let lines: String = keys.iter().map(|key| format!("{key:x}\n")).collect();
+        lock.write_file(FILE, &lines)?;
     }
+    let found = read(&path)?.unwrap_or_default();
+    if keys.is_empty() || found == keys { Ok(found) } else { Err(SplitKeysError::Changed { path }) }
 }
 
 fn read(path: &Path) -> Result<Option<Vec<Bytes>>, SplitKeysError> {
     let text = match fs::read_to_string(path) {
         Ok(text) => text,
-        // If it is no directory, its lock is refused with a better message.
-        Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {
-            return Ok(None);
-        }
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
         Err(source) => {
             let path = path.to_owned();
             return Err(DataDirError::Io { action: "read", path, source }.into());
@@ -125,19 +112,19 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path();
         let (first, other) = (keys(&[b"\0\x0f", b"m", b"\xff"]), keys(&[b"m"]));
-        assert_eq!(recorded_or(&first, path).unwrap(), first);
-        let lock = DataDir::open(path, Owner { cluster_id: 1, node: 0, shards: 4 }).unwrap();
+        let lock = DataDir::create(path).unwrap();
+        // A crash before the directory has an owner leaves the choice open.
+        record(&other, path, &lock).unwrap();
         record(&first, path, &lock).unwrap();
-        record(&first, path, &lock).unwrap();
+        DataDir::check_unused(path, &[FILE]).unwrap();
+        lock.claim(Owner { cluster_id: 1, node: 0, shards: 4 }).unwrap();
         for given in [&first[..], &[]] {
-            assert_eq!(recorded_or(given, path).unwrap(), first);
+            assert_eq!(record(given, path, &lock).unwrap(), first);
         }
-        let error = recorded_or(&other, path).unwrap_err().to_string();
-        assert!(error.contains("other split keys"), "{error}");
         assert!(matches!(record(&other, path, &lock), Err(SplitKeysError::Changed { .. })));
         for damage in ["", "zz\n", "6d6\n", "6e\n6d\n"] {
             fs::write(path.join("split-keys"), damage).unwrap();
-            let found = recorded_or(&[], path);
+            let found = record(&[], path, &lock);
             assert!(matches!(found, Err(SplitKeysError::Damaged { .. })), "{found:?}");
         }
     }

@@ -4,17 +4,22 @@
 use std::{
     fs::{self, File, OpenOptions},
     io,
-    path::{Path, PathBuf},
+    path::{self, Path, PathBuf},
 };
 
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
+use crate::directory::{create_durably, sync};
+
 const FORMAT_VERSION: u32 = 7;
 
 /// The file that names the owner.
 const IDENTITY: &str = "identity.toml";
+
+/// The file that a process locks.
+const LOCK: &str = "LOCK";
 
 /// The node that a data directory belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,8 +71,8 @@ pub enum DataDirError {
         /// The data directory.
         path: PathBuf,
     },
-    /// The directory belongs to another node or cluster, or has another number of shards or format
-    /// version. Not retryable.
+    /// The directory belongs to another node, cluster or program, or has another number of shards
+    /// or format version. Not retryable.
     #[error(
         "the data directory {path} holds {found}, but is opened for {expected}: correct that, or use \
          another directory",
@@ -109,15 +114,75 @@ impl DataDir {
     ///   can't be parsed. Not retryable.
     /// - [`DataDirError::Io`] if a file operation failed.
     pub fn open(path: &Path, owner: Owner) -> Result<Self, DataDirError> {
-        fs::create_dir_all(path).map_err(failed("create", path))?;
-        if let Some(parent) = path.parent().filter(|parent| !parent.as_os_str().is_empty()) {
-            sync(parent).map_err(failed("sync", parent))?;
-        }
-        let dir = Self::lock(path, true)?;
+        let dir = Self::create(path)?;
+        dir.claim(owner)?;
+        Ok(dir)
+    }
+
+    /// Locks a directory, which is created if it does not exist. [`DataDir::claim`] must follow
+    /// before its logs are opened.
+    ///
+    /// # Errors
+    /// [`DataDirError::InUse`] and [`DataDirError::Io`], as for [`DataDir::open`].
+    pub fn create(path: &Path) -> Result<Self, DataDirError> {
+        create_durably(path).map_err(failed("create", path))?;
+        // The working directory of the process may change while the directory is in use.
+        Self::lock(&path::absolute(path).map_err(failed("find", path))?, true)
+    }
+
+    /// Checks that the directory belongs to `owner`. Records that if it has no owner yet.
+    ///
+    /// # Errors
+    /// [`DataDirError::Foreign`], [`DataDirError::Damaged`] and [`DataDirError::Io`], as for
+    /// [`DataDir::open`].
+    pub fn claim(&self, owner: Owner) -> Result<(), DataDirError> {
         let Owner { cluster_id, node, shards } = owner;
         let expected = Identity { format_version: FORMAT_VERSION, cluster_id, node, shards };
-        dir.check_identity(&expected)?;
-        Ok(dir)
+        match Identity::read(&self.path.join(IDENTITY))? {
+            Some(found) if found != expected => {
+                Err(Identity::differs(&self.path, &found, &expected))
+            }
+            Some(_) => Ok(()),
+            None => {
+                let text = toml::to_string(&expected).expect("an identity always encodes");
+                self.write_file(IDENTITY, &text)
+            }
+        }
+    }
+
+    /// Returns true if a directory has an owner.
+    ///
+    /// # Errors
+    /// [`DataDirError::Io`] if the directory can't be read.
+    pub fn is_claimed(path: &Path) -> Result<bool, DataDirError> {
+        path.join(IDENTITY).try_exists().map_err(failed("read", path))
+    }
+
+    /// Checks that a directory without an owner holds no files of other programs. `own` are the
+    /// files that the caller writes before [`DataDir::claim`]. Hidden files are ignored.
+    ///
+    /// # Errors
+    /// [`DataDirError::Foreign`] (not retryable), or [`DataDirError::Io`].
+    pub fn check_unused(path: &Path, own: &[&str]) -> Result<(), DataDirError> {
+        let entries = match fs::read_dir(path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+            entries => entries.map_err(failed("list", path))?,
+        };
+        for entry in entries {
+            let name = entry.map_err(failed("list", path))?.file_name();
+            let mut known = own.iter().chain(&[IDENTITY, LOCK, "lost+found"]).map(Path::new);
+            let is_known = name.as_encoded_bytes().starts_with(b".")
+                || known.any(|known| name == known || name == unfinished(known));
+            // The owner is looked up last, because another process may be creating the database.
+            if !is_known && !Self::is_claimed(path)? {
+                return Err(DataDirError::Foreign {
+                    path: path.to_owned(),
+                    found: format!("other files, such as {name:?}"),
+                    expected: "a new database".to_owned(),
+                });
+            }
+        }
+        Ok(())
     }
 
     /// Locks an existing directory, whose files are only read. Returns its owner, too.
@@ -141,7 +206,7 @@ impl DataDir {
     }
 
     fn lock(path: &Path, creates: bool) -> Result<Self, DataDirError> {
-        let lock_path = path.join("LOCK");
+        let lock_path = path.join(LOCK);
         let lock = OpenOptions::new()
             .create(creates)
             .truncate(false)
@@ -164,7 +229,7 @@ impl DataDir {
     /// [`DataDirError::Io`] if a file operation failed.
     pub fn write_file(&self, name: &str, text: &str) -> Result<(), DataDirError> {
         let path = self.path.join(name);
-        let unfinished = path.with_extension("tmp");
+        let unfinished = unfinished(&path);
         fs::write(&unfinished, text).map_err(failed("write", &unfinished))?;
         sync(&unfinished).map_err(failed("sync", &unfinished))?;
         fs::rename(&unfinished, &path).map_err(failed("rename", &unfinished))?;
@@ -184,23 +249,11 @@ impl DataDir {
     fn shard_dir(&self, shard: u16) -> PathBuf {
         self.path.join(format!("shard-{shard:03}"))
     }
-
-    fn check_identity(&self, expected: &Identity) -> Result<(), DataDirError> {
-        match Identity::read(&self.path.join(IDENTITY))? {
-            Some(found) if found != *expected => {
-                Err(Identity::differs(&self.path, &found, expected))
-            }
-            Some(_) => Ok(()),
-            None => {
-                let text = toml::to_string(expected).expect("an identity always encodes");
-                self.write_file(IDENTITY, &text)
-            }
-        }
-    }
 }
 
-fn sync(path: &Path) -> io::Result<()> {
-    File::open(path)?.sync_all()
+/// Returns the name under which a file is written.
+fn unfinished(path: &Path) -> PathBuf {
+    path.with_extension("tmp")
 }
 
 impl Identity {

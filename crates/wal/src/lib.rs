@@ -31,6 +31,7 @@
 
 mod blocking_sync;
 mod data_dir;
+mod directory;
 mod error;
 mod inspect;
 mod length;

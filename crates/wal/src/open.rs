@@ -10,7 +10,7 @@
 
 use std::{
     collections::{BTreeMap, VecDeque},
-    fs::{self, File},
+    fs,
     os::unix::fs::FileExt,
     path::{Path, PathBuf},
     sync::atomic::{AtomicU64, AtomicUsize, Ordering},
@@ -19,6 +19,7 @@ use std::{
 
 use crate::{
     LogOptions, OpenProgress, Position, Record, WalError,
+    directory::create_durably,
     recovery::{Records, Scan, was_durable_beyond},
     retention::{Note, Retention},
     segment::{
@@ -71,18 +72,6 @@ pub(crate) fn slot_path(dir: &Path, slot: u64) -> PathBuf {
     dir.join(format!("{slot:08}.{SEGMENT_EXTENSION}"))
 }
 
-/// Creates a directory. Syncs its parent and that one's parent, even if the directory existed: the
-/// start that created it may have crashed before a sync.
-fn create_durably(dir: &Path) -> Result<(), WalError> {
-    fs::create_dir_all(dir).map_err(WalError::io("create", dir))?;
-    let parents = dir.ancestors().skip(1).take(2).filter(|parent| !parent.as_os_str().is_empty());
-    for parent in parents {
-        let synced = File::open(parent).and_then(|directory| directory.sync_all());
-        synced.map_err(WalError::io("sync", parent))?;
-    }
-    Ok(())
-}
-
 /// Reads a directory, replays its log, and prepares its files for appends.
 pub(crate) fn open_directory(
     dir: &Path,
@@ -90,7 +79,10 @@ pub(crate) fn open_directory(
     progress: &(dyn Fn(OpenProgress) + Sync),
     mut visit: impl FnMut(Record<'_>),
 ) -> Result<Opened, WalError> {
-    create_durably(dir)?;
+    let of_shard = dir.parent().filter(|parent| !parent.as_os_str().is_empty());
+    for dir in of_shard.into_iter().chain([dir]) {
+        create_durably(dir).map_err(WalError::io("create", dir))?;
+    }
     let Listed { slots: listed, unfinished } = list_slots(dir)?;
     let slots = listed.iter().map(|(slot, _)| slot + 1).max().unwrap_or(0);
     let paths: Vec<_> = listed.into_iter().map(|(_, path)| path).collect();
