@@ -269,14 +269,22 @@ fn embedded_database_closes_in_destructor_of_thread() {
 fn embedded_acknowledged_writes_survive_kills() {
     const TEST: &str = "embedded_acknowledged_writes_survive_kills";
     const WRITERS: usize = 4;
+    const KILLS_OF_DIRECTORY: u64 = 25;
     if let Some(dir) = env::var_os(INSIDE) {
-        write_until_killed(&open(Path::new(&dir)).into(), WRITERS);
+        let log_backend = if fastrand::bool() { Backend::Direct } else { Backend::Mapped };
+        let storage = StorageOptions { log_backend, ..Default::default() };
+        let db = palisade::open_directory(dir, storage, ClientOptions::default());
+        write_until_killed(&db.unwrap().into(), WRITERS);
     }
     let kills = env::var("PALISADE_KILLS").map_or(20_u64, |kills| kills.parse().unwrap());
-    for split_keys in [vec![], vec!["1".into(), "2".into(), "copy/".into()]] {
-        let dir = tempfile::tempdir().unwrap();
-        drop(open_split(dir.path(), split_keys));
-        survive_kills(kills / 2, dir.path(), || inside(TEST, dir.path()), WRITERS);
+    // Each check reads all rows, so long runs use several directories.
+    for _ in 0..kills.div_ceil(2 * KILLS_OF_DIRECTORY) {
+        for split_keys in [vec![], vec!["1".into(), "2".into(), "copy/".into()]] {
+            let dir = tempfile::tempdir().unwrap();
+            drop(open_split(dir.path(), split_keys));
+            let kills = KILLS_OF_DIRECTORY.min(kills / 2);
+            survive_kills(kills, dir.path(), || inside(TEST, dir.path()), WRITERS);
+        }
     }
 }
 
@@ -284,20 +292,21 @@ fn survive_kills(kills: u64, dir: &Path, writer: impl Fn() -> Command, writers: 
     let mut acknowledged = vec![0_u64; writers];
     let mut random = fastrand::Rng::with_seed(7);
     for kill in 0..kills {
-        let mut writer = writer().stdout(Stdio::piped()).spawn().unwrap();
-        let mut lines = BufReader::new(writer.stdout.take().unwrap());
-        let mut line = String::new();
-        for _ in 0..random.u32(1..3_000) {
-            line.clear();
-            lines.read_line(&mut line).unwrap();
-            record(&line, &mut acknowledged);
+        // The second process is killed at any time of its start, often while it recovers.
+        for (writes, delay_us) in [(random.u32(1..3_000), 0), (0, random.u64(..60_000))] {
+            let mut writer = writer().stdout(Stdio::piped()).spawn().unwrap();
+            let mut lines = BufReader::new(writer.stdout.take().unwrap());
+            for line in lines.by_ref().lines().take(writes as usize) {
+                record(&line.unwrap(), &mut acknowledged);
+            }
+            thread::sleep(Duration::from_micros(delay_us));
+            kill_and_wait(writer);
+            let mut rest = String::new();
+            lines.read_to_string(&mut rest).unwrap();
+            // The last line may be incomplete.
+            let complete = rest.rfind('\n').map_or("", |end| &rest[..end]);
+            complete.lines().for_each(|line| record(line, &mut acknowledged));
         }
-        kill_and_wait(writer);
-        let mut rest = String::new();
-        lines.read_to_string(&mut rest).unwrap();
-        // The last line may be incomplete.
-        let complete = rest.rfind('\n').map_or("", |end| &rest[..end]);
-        complete.lines().for_each(|line| record(line, &mut acknowledged));
 
         let db = BlockingClient::from(open(dir));
         for (writer, acknowledged) in acknowledged.iter_mut().enumerate() {
@@ -323,7 +332,8 @@ fn record(line: &str, acknowledged: &mut [u64]) {
         words.and_then(|(writer, count)| Some((writer.parse().ok()?, count.parse().ok()?)));
     if let Some((writer, count)) = numbers {
         let (writer, count): (usize, u64) = (writer, count);
-        acknowledged[writer] = acknowledged[writer].max(count);
+        assert!(count >= acknowledged[writer], "writer {writer} has lost writes after {count}");
+        acknowledged[writer] = count;
     }
 }
 
@@ -333,13 +343,13 @@ fn write_until_killed(db: &BlockingClient, writers: usize) -> ! {
             scope.spawn(move || {
                 let first = db.scan_prefix(format!("{writer}/")).all().unwrap().len();
                 for number in first.. {
+                    writeln!(std::io::stdout().lock(), "{writer} {number}").unwrap();
                     let keys =
                         [format!("{writer}/{number:09}"), format!("copy/{writer}/{number:09}")];
                     let commit = keys
                         .iter()
                         .fold(Commit::new(), |commit, key| commit.put(key.clone(), "value"));
                     db.commit(commit).unwrap();
-                    writeln!(std::io::stdout().lock(), "{writer} {}", number + 1).unwrap();
                 }
             });
         }
@@ -348,6 +358,7 @@ fn write_until_killed(db: &BlockingClient, writers: usize) -> ! {
 }
 
 fn kill_and_wait(mut child: Child) {
+    assert_eq!(child.try_wait().unwrap(), None, "the writer has failed");
     child.kill().unwrap();
     child.wait().unwrap();
 }
