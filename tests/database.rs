@@ -1,6 +1,9 @@
 //! One suite for all kinds of database: in memory, in a directory, and a cluster of processes.
 #![allow(clippy::disallowed_methods, reason = "tests run on the real machine")]
 
+#[path = "../crates/palisade/examples/cluster.rs"]
+#[expect(dead_code, reason = "its main function is not called here")]
+mod example;
 mod support;
 
 use std::{
@@ -476,6 +479,7 @@ fn database_on_cluster_passes_common_suite() {
         let nodes: Vec<_> = cluster.addresses().iter().map(ToString::to_string).collect();
         let db = palisade::open(&format!("palisade://{}", nodes.join(","))).await.unwrap();
         suite(&db).await;
+        example::visit(&nodes.join(",")).await.unwrap();
     });
 }
 

@@ -15,11 +15,11 @@ impl Client {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; async fn example(client: Client) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
     /// let topology = client.topology().await?;
     /// println!("{} nodes, {} ranges", topology.nodes.len(), topology.ranges.ranges().len());
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn topology(&self) -> Result<Topology, ClientError> {
         decoded(&self.call(Call::Topology).await?)
@@ -35,10 +35,10 @@ impl Client {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; async fn example(client: Client) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
     /// let moving = client.fetch_topology().await?.ranges.ranges().iter().any(|r| r.is_moving);
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn fetch_topology(&self) -> Result<Topology, ClientError> {
         self.call(Call::FetchTopology).await?;
@@ -59,11 +59,11 @@ impl Client {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; async fn example(client: Client) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
     /// let at = PeerAddress { node: NodeId(0), shard: ShardId(0) };
     /// println!("{} bytes left", client.shard_status(at).await?.log_left_bytes);
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn shard_status(&self, at: PeerAddress) -> Result<ShardStatus, ClientError> {
         match self.call(Call::Status(at)).await? {
@@ -86,12 +86,12 @@ impl Client {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; async fn example(client: Client) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
     /// for node in client.status().await? {
     ///     println!("{}: {} shards", node.node, node.shards.len());
     /// }
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn status(&self) -> Result<Vec<NodeStatus>, ClientError> {
         // Nodes may have been added. If no shard answers, none of those below will.
@@ -138,11 +138,11 @@ impl Client {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; async fn example(client: Client) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
     /// let change = Change::RemoveFromChain { range: RangeId(3), epoch: 1, node: NodeId(2) };
     /// client.change_ranges(&change).await?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn change_ranges(&self, change: &Change) -> Result<(), ClientError> {
         match self.call(Call::Control(change.to_bytes())).await? {
@@ -166,11 +166,11 @@ impl Client {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; async fn example(client: Client) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
     /// let to = PeerAddress { node: NodeId(2), shard: ShardId(0) };
     /// client.transfer_leadership(RangeId(3), to).await?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn transfer_leadership(
         &self,

@@ -19,12 +19,12 @@ impl Client {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; async fn example(client: Client) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
     /// client.add("visits", 1).await?;
     /// let visits = client.get("visits").await?.expect("it was written");
     /// println!("{}", i64::from_be_bytes(visits.value[..].try_into().unwrap()));
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn add(&self, key: impl BytesLike, number: i64) -> Result<Committed, ClientError> {
         self.commit(Commit::new().compute(key, Arithmetic::Add(number))).await
@@ -38,10 +38,10 @@ impl Client {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; async fn example(client: Client) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
     /// client.min("fastest_lap_ms", 71_352).await?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn min(&self, key: impl BytesLike, number: i64) -> Result<Committed, ClientError> {
         self.commit(Commit::new().compute(key, Arithmetic::Min(number))).await
@@ -56,10 +56,10 @@ impl Client {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; async fn example(client: Client) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
     /// client.max("last_seen_s", 1_797_000_000).await?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn max(&self, key: impl BytesLike, number: i64) -> Result<Committed, ClientError> {
         self.commit(Commit::new().compute(key, Arithmetic::Max(number))).await

@@ -57,10 +57,10 @@ impl BlockingClient {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; fn example(client: BlockingClient) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
     /// let impatient = client.with_timeout(std::time::Duration::from_millis(200));
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(())
     /// ```
     #[must_use]
     pub fn with_timeout(&self, timeout: Duration) -> Self {
@@ -75,10 +75,10 @@ impl BlockingClient {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; fn example(client: BlockingClient) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
     /// let committed = client.put("key", "value")?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(())
     /// ```
     pub fn put(
         &self,
@@ -96,10 +96,10 @@ impl BlockingClient {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; fn example(client: BlockingClient) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
     /// client.insert("locks/printer", "ann")?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(())
     /// ```
     pub fn insert(
         &self,
@@ -117,10 +117,10 @@ impl BlockingClient {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; fn example(client: BlockingClient) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
     /// client.compare_and_set("state", Expected::Value("ready".into()), "running")?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(())
     /// ```
     pub fn compare_and_set(
         &self,
@@ -139,10 +139,10 @@ impl BlockingClient {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; fn example(client: BlockingClient) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
     /// client.delete("key")?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(())
     /// ```
     pub fn delete(&self, key: impl BytesLike) -> Result<Committed, ClientError> {
         block_on(self.client.delete(key))
@@ -156,10 +156,10 @@ impl BlockingClient {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; fn example(client: BlockingClient) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
     /// client.add("visits", 1)?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(())
     /// ```
     pub fn add(&self, key: impl BytesLike, number: i64) -> Result<Committed, ClientError> {
         block_on(self.client.add(key, number))
@@ -173,10 +173,10 @@ impl BlockingClient {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; fn example(client: BlockingClient) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
     /// client.min("fastest_lap_ms", 71_352)?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(())
     /// ```
     pub fn min(&self, key: impl BytesLike, number: i64) -> Result<Committed, ClientError> {
         block_on(self.client.min(key, number))
@@ -190,10 +190,10 @@ impl BlockingClient {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; fn example(client: BlockingClient) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
     /// client.max("last_seen_s", 1_797_000_000)?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(())
     /// ```
     pub fn max(&self, key: impl BytesLike, number: i64) -> Result<Committed, ClientError> {
         block_on(self.client.max(key, number))
@@ -207,10 +207,10 @@ impl BlockingClient {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; fn example(client: BlockingClient) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
     /// client.commit(Commit::new().put("seats/2", "ann").delete("seats/1"))?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(())
     /// ```
     pub fn commit(&self, commit: Commit) -> Result<Committed, ClientError> {
         block_on(self.client.commit(commit))
@@ -242,11 +242,11 @@ impl BlockingClient {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; fn example(client: BlockingClient) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
     /// let committed = client.put("key", "value")?;
     /// let later = client.watch_after(.., committed.commit_ts)?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(())
     /// ```
     pub fn watch_after(
         &self,
@@ -264,10 +264,10 @@ impl BlockingClient {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; fn example(client: BlockingClient) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
     /// client.delete_span("users/a".."users/b")?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(())
     /// ```
     pub fn delete_span(&self, span: impl KeySpan) -> Result<Committed, ClientError> {
         block_on(self.client.delete_span(span))
@@ -277,12 +277,12 @@ impl BlockingClient {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; fn example(client: BlockingClient) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
     /// for row in client.scan("users/a".."users/b") {
     ///     println!("{:?}", row?.key);
     /// }
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(())
     /// ```
     pub fn scan(&self, span: impl KeySpan) -> BlockingScan {
         BlockingScan::new(self.client.scan(span))
@@ -293,10 +293,10 @@ impl BlockingClient {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; fn example(client: BlockingClient) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
     /// let newest = client.scan_prefix("events/").backward().limit(10).all()?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(())
     /// ```
     pub fn scan_prefix(&self, prefix: impl AsRef<[u8]>) -> BlockingScan {
         BlockingScan::new(self.client.scan_prefix(prefix))
@@ -310,10 +310,10 @@ impl BlockingClient {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; fn example(client: BlockingClient) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
     /// let value = client.get("key")?.map(|read| read.value);
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(())
     /// ```
     pub fn get(&self, key: impl AsRef<[u8]>) -> Result<Option<Versioned>, ClientError> {
         block_on(self.client.get(key))
@@ -327,10 +327,10 @@ impl BlockingClient {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; fn example(client: BlockingClient) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
     /// let values = client.get_many(["one", "other"])?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(())
     /// ```
     pub fn get_many<K: AsRef<[u8]>>(
         &self,
@@ -347,10 +347,10 @@ impl BlockingClient {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; fn example(client: BlockingClient) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
     /// let value = client.get_linearizable_by_key("key")?.map(|read| read.value);
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(())
     /// ```
     pub fn get_linearizable_by_key(
         &self,
@@ -363,10 +363,10 @@ impl BlockingClient {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; fn example(client: BlockingClient) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
     /// let value = client.snapshot().get("key")?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(())
     /// ```
     pub fn snapshot(&self) -> BlockingSnapshot {
         BlockingSnapshot { snapshot: self.client.snapshot() }
@@ -376,11 +376,11 @@ impl BlockingClient {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; fn example(client: BlockingClient) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
     /// let written = client.put("key", "value")?;
     /// let value = client.snapshot_at(written.commit_ts).get("key")?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(())
     /// ```
     pub fn snapshot_at(&self, at_ts: Timestamp) -> BlockingSnapshot {
         BlockingSnapshot { snapshot: self.client.snapshot_at(at_ts) }
@@ -390,10 +390,10 @@ impl BlockingClient {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; fn example(client: BlockingClient) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
     /// let value = client.stale_snapshot(std::time::Duration::from_millis(500)).get("key")?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(())
     /// ```
     pub fn stale_snapshot(&self, max_staleness: Duration) -> BlockingSnapshot {
         BlockingSnapshot { snapshot: self.client.stale_snapshot(max_staleness) }
@@ -407,13 +407,13 @@ impl BlockingClient {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; fn example(client: BlockingClient) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
     /// client.run(|tx: &mut BlockingTransaction| {
     ///     let length = tx.get_for_update("key")?.map_or(0, |value| value.len());
     ///     tx.put("key", vec![b'x'; length + 1])
     /// })?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(())
     /// ```
     pub fn run<T, E: From<ClientError>>(
         &self,
@@ -430,11 +430,11 @@ impl BlockingClient {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; fn example(client: BlockingClient) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
     /// let ((), committed) = client.run_committed(|tx| tx.put("key", "value"))?;
     /// assert_eq!(client.get("key")?.unwrap().version_ts, committed.unwrap().commit_ts);
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(())
     /// ```
     pub fn run_committed<T, E: From<ClientError>>(
         &self,
@@ -454,12 +454,12 @@ impl BlockingClient {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; fn example(client: BlockingClient) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
     /// let mut tx = client.begin();
     /// tx.put("key", "value")?;
     /// tx.commit()?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(())
     /// ```
     pub fn begin(&self) -> BlockingTransaction {
         BlockingTransaction { transaction: self.client.begin() }
@@ -478,11 +478,11 @@ impl BlockingClient {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; fn example(client: BlockingClient) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
     /// let shard = &client.status()?[0].shards[0];
     /// println!("{} bytes of rows, {} in memory", shard.data_bytes, shard.row_memory_bytes);
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(())
     /// ```
     pub fn status(&self) -> Result<Vec<NodeStatus>, ClientError> {
         block_on(self.client.status())
@@ -496,10 +496,10 @@ impl BlockingClient {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; fn example(client: BlockingClient) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
     /// client.close()?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(())
     /// ```
     pub fn close(self) -> Result<(), ClientError> {
         self.client.close()
@@ -509,10 +509,10 @@ impl BlockingClient {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; fn example(client: BlockingClient) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
     /// println!("{} retries", client.inner().stats().retries);
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(())
     /// ```
     pub fn inner(&self) -> &Client {
         &self.client
@@ -530,10 +530,10 @@ impl BlockingSnapshot {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; fn example(client: BlockingClient) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
     /// assert_eq!(client.snapshot().at_ts(), None);
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(())
     /// ```
     pub fn at_ts(&self) -> Option<Timestamp> {
         self.snapshot.at_ts()
@@ -547,11 +547,11 @@ impl BlockingSnapshot {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; fn example(client: BlockingClient) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
     /// let snapshot = client.snapshot();
     /// let (one, other) = (snapshot.get("one")?, snapshot.get("other")?);
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(())
     /// ```
     pub fn get(&self, key: impl AsRef<[u8]>) -> Result<Option<Versioned>, ClientError> {
         block_on(self.snapshot.get(key))
@@ -565,10 +565,10 @@ impl BlockingSnapshot {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; fn example(client: BlockingClient) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
     /// assert_eq!(client.snapshot().get_many(["one", "other"])?.len(), 2);
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(())
     /// ```
     pub fn get_many<K: AsRef<[u8]>>(
         &self,
@@ -581,12 +581,12 @@ impl BlockingSnapshot {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; fn example(client: BlockingClient) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
     /// for row in client.snapshot().scan("users/a".."users/b") {
     ///     println!("{:?}", row?.key);
     /// }
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(())
     /// ```
     pub fn scan(&self, span: impl KeySpan) -> BlockingScan {
         BlockingScan::new(self.snapshot.scan(span))
@@ -597,10 +597,10 @@ impl BlockingSnapshot {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; fn example(client: BlockingClient) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
     /// let newest = client.snapshot().scan_prefix("events/").backward().limit(10).all()?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(())
     /// ```
     pub fn scan_prefix(&self, prefix: impl AsRef<[u8]>) -> BlockingScan {
         BlockingScan::new(self.snapshot.scan_prefix(prefix))

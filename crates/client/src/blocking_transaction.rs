@@ -20,11 +20,11 @@ impl BlockingTransaction {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*;
-    /// # fn example(tx: &mut BlockingTransaction) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
+    /// # let mut tx = client.begin();
     /// let value = tx.get("key")?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(())
     /// ```
     pub fn get(&mut self, key: impl BytesLike) -> Result<Option<Bytes>, ClientError> {
         block_on(self.transaction.get(key))
@@ -38,11 +38,11 @@ impl BlockingTransaction {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*;
-    /// # fn example(tx: &mut BlockingTransaction) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
+    /// # let mut tx = client.begin();
     /// let length = tx.get_for_update("key")?.map_or(0, |value| value.len());
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(())
     /// ```
     pub fn get_for_update(&mut self, key: impl BytesLike) -> Result<Option<Bytes>, ClientError> {
         block_on(self.transaction.get_for_update(key))
@@ -56,11 +56,11 @@ impl BlockingTransaction {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*;
-    /// # fn example(tx: &mut BlockingTransaction) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
+    /// # let mut tx = client.begin();
     /// tx.put("key", "value")?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(())
     /// ```
     pub fn put(&mut self, key: impl BytesLike, value: impl BytesLike) -> Result<(), ClientError> {
         self.transaction.put(key, value)
@@ -75,11 +75,11 @@ impl BlockingTransaction {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*;
-    /// # fn example(tx: &mut BlockingTransaction) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
+    /// # let mut tx = client.begin();
     /// let last = tx.try_get_for_update("lock/report")?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(())
     /// ```
     pub fn try_get_for_update(
         &mut self,
@@ -96,11 +96,11 @@ impl BlockingTransaction {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*;
-    /// # fn example(tx: &mut BlockingTransaction) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
+    /// # let mut tx = client.begin();
     /// tx.insert("key", "value")?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(())
     /// ```
     pub fn insert(
         &mut self,
@@ -118,11 +118,11 @@ impl BlockingTransaction {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*;
-    /// # fn example(tx: &mut BlockingTransaction) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
+    /// # let mut tx = client.begin();
     /// tx.compare_and_set("state", Expected::Value("ready".into()), "running")?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(())
     /// ```
     pub fn compare_and_set(
         &mut self,
@@ -141,11 +141,11 @@ impl BlockingTransaction {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*;
-    /// # fn example(tx: &mut BlockingTransaction) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
+    /// # let mut tx = client.begin();
     /// tx.delete("key")?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(())
     /// ```
     pub fn delete(&mut self, key: impl BytesLike) -> Result<(), ClientError> {
         self.transaction.delete(key)
@@ -155,11 +155,11 @@ impl BlockingTransaction {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*;
-    /// # fn example(tx: &mut BlockingTransaction) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
+    /// # let mut tx = client.begin();
     /// let users = tx.scan("users/a".."users/b").all()?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(())
     /// ```
     pub fn scan(&mut self, span: impl KeySpan) -> BlockingTransactionScan<'_> {
         BlockingTransactionScan { scan: self.transaction.scan(span) }
@@ -170,11 +170,11 @@ impl BlockingTransaction {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*;
-    /// # fn example(tx: &mut BlockingTransaction) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
+    /// # let mut tx = client.begin();
     /// let users = tx.scan_prefix("users/").all()?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(())
     /// ```
     pub fn scan_prefix(&mut self, prefix: impl AsRef<[u8]>) -> BlockingTransactionScan<'_> {
         BlockingTransactionScan { scan: self.transaction.scan_prefix(prefix) }
@@ -188,11 +188,11 @@ impl BlockingTransaction {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*;
-    /// # fn example(tx: &mut BlockingTransaction) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
+    /// # let mut tx = client.begin();
     /// let deleted = tx.delete_span("users/a".."users/b")?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(())
     /// ```
     pub fn delete_span(&mut self, span: impl KeySpan) -> Result<u64, ClientError> {
         block_on(self.transaction.delete_span(span))
@@ -206,12 +206,12 @@ impl BlockingTransaction {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; fn example(client: BlockingClient) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
     /// let mut tx = client.begin();
     /// tx.put("key", "value")?;
     /// tx.commit()?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(())
     /// ```
     pub fn commit(self) -> Result<Option<Committed>, ClientError> {
         block_on(self.transaction.commit())
@@ -221,12 +221,12 @@ impl BlockingTransaction {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; fn example(client: BlockingClient) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
     /// let mut tx = client.begin();
     /// tx.put("key", "value")?;
     /// tx.rollback();
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(())
     /// ```
     pub fn rollback(self) {
         self.transaction.rollback();
@@ -244,11 +244,11 @@ impl BlockingTransactionScan<'_> {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*;
-    /// # fn example(tx: &mut BlockingTransaction) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
+    /// # let mut tx = client.begin();
     /// let last = tx.scan_prefix("events/").backward().limit(1).all()?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(())
     /// ```
     #[must_use]
     pub fn backward(self) -> Self {
@@ -259,11 +259,11 @@ impl BlockingTransactionScan<'_> {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*;
-    /// # fn example(tx: &mut BlockingTransaction) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
+    /// # let mut tx = client.begin();
     /// let first = tx.scan_prefix("jobs/").limit(10).all()?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(())
     /// ```
     #[must_use]
     pub fn limit(self, rows: usize) -> Self {
@@ -274,13 +274,13 @@ impl BlockingTransactionScan<'_> {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*;
-    /// # fn example(tx: &mut BlockingTransaction) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
+    /// # let mut tx = client.begin();
     /// for (key, _) in tx.scan_prefix("jobs/").for_update().all()? {
     ///     tx.put(key, "done")?;
     /// }
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(())
     /// ```
     #[must_use]
     pub fn for_update(self) -> Self {
@@ -292,13 +292,13 @@ impl BlockingTransactionScan<'_> {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*;
-    /// # fn example(tx: &mut BlockingTransaction) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
+    /// # let mut tx = client.begin();
     /// for (key, _) in tx.scan_prefix("jobs/").skip_locked().limit(1).all()? {
     ///     tx.delete(key)?;
     /// }
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(())
     /// ```
     #[must_use]
     pub fn skip_locked(self) -> Self {
@@ -313,14 +313,14 @@ impl BlockingTransactionScan<'_> {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*;
-    /// # fn example(tx: &mut BlockingTransaction) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
+    /// # let mut tx = client.begin();
     /// let mut jobs = tx.scan_prefix("jobs/");
     /// while let Some(page) = jobs.next_page()? {
     ///     println!("{} more jobs", page.len());
     /// }
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(())
     /// ```
     pub fn next_page(&mut self) -> Result<Option<Vec<(Bytes, Bytes)>>, ClientError> {
         block_on(self.scan.next_page())
@@ -334,11 +334,11 @@ impl BlockingTransactionScan<'_> {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*;
-    /// # fn example(tx: &mut BlockingTransaction) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
+    /// # let mut tx = client.begin();
     /// let rows = tx.scan(..).all()?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(())
     /// ```
     pub fn all(self) -> Result<Vec<(Bytes, Bytes)>, ClientError> {
         block_on(self.scan.all())

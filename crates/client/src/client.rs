@@ -126,11 +126,11 @@ impl Client {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; async fn example(client: Client) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
     /// client.put("key", "value").await?;
     /// client.close()?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub fn close(self) -> Result<(), ClientError> {
         match &self.transport {
@@ -145,11 +145,11 @@ impl Client {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; async fn example(client: Client) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
     /// let impatient = client.with_timeout(std::time::Duration::from_millis(200));
     /// impatient.get("key").await?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     #[must_use]
     pub fn with_timeout(&self, timeout: Duration) -> Self {
@@ -164,11 +164,11 @@ impl Client {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; async fn example(client: Client) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
     /// let committed = client.put("key", "value").await?;
     /// assert!(committed.commit_ts <= client.session_token());
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn put(
         &self,
@@ -186,14 +186,14 @@ impl Client {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; async fn example(client: Client) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
     /// match client.insert("locks/printer", "ann").await {
     ///     Ok(_) => println!("ann holds the lock"),
     ///     Err(ClientError::ConditionFailed { .. }) => println!("the lock is held"),
     ///     Err(error) => return Err(error),
     /// }
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn insert(
         &self,
@@ -213,13 +213,13 @@ impl Client {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; async fn example(client: Client) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
     /// if let Some(read) = client.get("key").await? {
     ///     let unchanged = Expected::Version(read.version_ts);
     ///     client.compare_and_set("key", unchanged, "new value").await?;
     /// }
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn compare_and_set(
         &self,
@@ -239,10 +239,10 @@ impl Client {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; async fn example(client: Client) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
     /// client.delete("key").await?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn delete(&self, key: impl BytesLike) -> Result<Committed, ClientError> {
         self.commit(Commit::new().delete(key)).await
@@ -266,11 +266,11 @@ impl Client {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; async fn example(client: Client) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
     /// client.delete_span("users/a".."users/b").await?;
     /// client.delete_span(Prefix("sessions/")).await?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn delete_span(&self, span: impl KeySpan) -> Result<Committed, ClientError> {
         self.commit(Commit::new().delete_span(span)).await
@@ -314,11 +314,11 @@ impl Client {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; async fn example(client: Client) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
     /// let free = Commit::new().expect("seats/2", Expected::Absent);
     /// client.commit(free.put("seats/2", "ann").delete("seats/1")).await?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn commit(&self, commit: Commit) -> Result<Committed, ClientError> {
         commit.check().map_err(ClientError::Rejected)?;
@@ -359,12 +359,12 @@ impl Client {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; async fn example(client: Client) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
     /// if let Some(read) = client.get("key").await? {
     ///     println!("{:?}, written at {}", read.value, read.version_ts);
     /// }
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn get(&self, key: impl AsRef<[u8]>) -> Result<Option<Versioned>, ClientError> {
         self.get_as(key.as_ref(), ReadMode::Latest).await
@@ -379,11 +379,11 @@ impl Client {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; async fn example(client: Client) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
     /// let values = client.get_many(["one", "other"]).await?;
     /// assert_eq!(values.len(), 2);
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn get_many<K: AsRef<[u8]>>(
         &self,
@@ -407,11 +407,11 @@ impl Client {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; async fn example(client: Client) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
     /// let read = client.get_linearizable_by_key("key").await?;
     /// assert!(read.is_none_or(|read| read.value.len() <= MAX_VALUE_BYTES));
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn get_linearizable_by_key(
         &self,
@@ -433,10 +433,10 @@ impl Client {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; async fn example(client: Client) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
     /// println!("{} retries", client.stats().retries);
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub fn stats(&self) -> ClientStats {
         let ClientState { retries, reruns, .. } = &*self.state;

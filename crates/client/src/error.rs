@@ -16,14 +16,14 @@ use crate::calls::{MAX_PENDING, MAX_PENDING_BYTES};
 ///
 /// # Examples
 ///
-/// ```no_run
-/// # use palisade_client::*; async fn example(client: Client) -> Result<(), ClientError> {
+/// ```
+/// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
 /// match client.put("key", "value").await {
 ///     Err(error) if error.is_outcome_unknown() => println!("read the key: {error}"),
 ///     Err(error) if error.is_retryable() => println!("nothing was changed, try again: {error}"),
 ///     result => println!("written at {}", result?.commit_ts),
 /// }
-/// # Ok(()) }
+/// # Ok::<(), Error>(()) }).unwrap();
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]

@@ -17,13 +17,13 @@ impl Scan {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; async fn example(client: Client) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
     /// let mut users = client.scan_prefix("users/").rows();
     /// while let Some(row) = users.next().await {
     ///     println!("{:?}", row?.key);
     /// }
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub fn rows(self) -> Rows {
         Rows { page: Vec::new().into_iter(), next: Next::after(self) }
@@ -55,11 +55,11 @@ impl Rows {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; async fn example(client: Client) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
     /// let mut rows = client.scan(..).rows();
     /// let first = rows.next().await.transpose()?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn next(&mut self) -> Option<Result<Row, ClientError>> {
         StreamExt::next(self).await
@@ -154,10 +154,10 @@ impl BlockingScan {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; fn example(client: BlockingClient) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
     /// let last = client.scan_prefix("events/").backward().limit(1).next().transpose()?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(())
     /// ```
     #[must_use]
     pub fn backward(self) -> Self {
@@ -169,10 +169,10 @@ impl BlockingScan {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; fn example(client: BlockingClient) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
     /// let first = client.scan("users/"..).limit(20).all()?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(())
     /// ```
     #[must_use]
     pub fn limit(self, rows: usize) -> Self {
@@ -187,10 +187,10 @@ impl BlockingScan {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; fn example(client: BlockingClient) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
     /// let rows = client.scan("users/a".."users/b").all()?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(())
     /// ```
     pub fn all(self) -> Result<Vec<Row>, ClientError> {
         match self.state {

@@ -13,10 +13,10 @@ impl Client {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; async fn example(client: Client) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
     /// let users = client.scan("users/a".."users/b").limit(20).all().await?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub fn scan(&self, span: impl KeySpan) -> Scan {
         self.snapshot().scan(span)
@@ -27,10 +27,10 @@ impl Client {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; async fn example(client: Client) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
     /// let rows = client.scan_prefix("users/").all().await?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub fn scan_prefix(&self, prefix: impl AsRef<[u8]>) -> Scan {
         self.snapshot().scan_prefix(prefix)
@@ -42,10 +42,10 @@ impl Snapshot {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; async fn example(client: Client) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
     /// let rows = client.snapshot().scan("users/a".."users/b").all().await?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub fn scan(&self, span: impl KeySpan) -> Scan {
         Scan::new(self.clone(), ScanSpan::over(span))
@@ -55,10 +55,10 @@ impl Snapshot {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; async fn example(client: Client) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
     /// let rows = client.snapshot().scan_prefix("users/").all().await?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub fn scan_prefix(&self, prefix: impl AsRef<[u8]>) -> Scan {
         Scan::new(self.clone(), ScanSpan::over(Prefix(prefix)))
@@ -94,11 +94,11 @@ impl Scan {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; async fn example(client: Client) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
     /// let mut newest = client.scan_prefix("events/").backward().page_rows(1);
     /// let last_event = newest.next_page().await?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     #[must_use]
     pub fn backward(mut self) -> Self {
@@ -111,10 +111,10 @@ impl Scan {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; async fn example(client: Client) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
     /// let first = client.scan_prefix("users/").page_rows(20).next_page().await?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     #[must_use]
     pub fn page_rows(mut self, max_rows: u32) -> Self {
@@ -126,10 +126,10 @@ impl Scan {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; async fn example(client: Client) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
     /// let last_events = client.scan_prefix("events/").backward().limit(100).all().await?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     #[must_use]
     pub fn limit(mut self, rows: usize) -> Self {
@@ -159,13 +159,13 @@ impl Scan {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; async fn example(client: Client) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
     /// let mut users = client.scan_prefix("users/");
     /// while let Some(page) = users.next_page().await? {
     ///     page.iter().for_each(|row| println!("{:?}: {:?}", row.key, row.value));
     /// }
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn next_page(&mut self) -> Result<Option<Vec<Row>>, ClientError> {
         self.checked.map_err(ClientError::Rejected)?;
@@ -200,11 +200,11 @@ impl Scan {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; async fn example(client: Client) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
     /// let rows = client.scan(..).all().await?;
     /// let bytes: usize = rows.iter().map(|row| row.value.len()).sum();
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn all(mut self) -> Result<Vec<Row>, ClientError> {
         let mut all = Vec::new();

@@ -29,12 +29,12 @@ impl Client {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; async fn example(client: Client) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
     /// let snapshot = client.snapshot();
     /// let (one, other) = (snapshot.get("one").await?, snapshot.get("other").await?);
     /// assert!(snapshot.at_ts().is_some());
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub fn snapshot(&self) -> Snapshot {
         Snapshot::new(self.clone(), First::Fresh)
@@ -49,12 +49,12 @@ impl Client {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; async fn example(client: Client) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
     /// let written = client.put("key", "value").await?;
     /// let then = client.snapshot_at(written.commit_ts);
     /// assert_eq!(then.get("key").await?.unwrap().value, "value");
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub fn snapshot_at(&self, at_ts: Timestamp) -> Snapshot {
         Snapshot::new(self.clone(), First::At(at_ts))
@@ -71,11 +71,11 @@ impl Client {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; async fn example(client: Client) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
     /// let recent = client.stale_snapshot(std::time::Duration::from_millis(500));
     /// let read = recent.get("key").await?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub fn stale_snapshot(&self, max_staleness: Duration) -> Snapshot {
         let max_us = u64::try_from(max_staleness.as_micros()).unwrap_or(u64::MAX);
@@ -158,11 +158,11 @@ impl Snapshot {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; async fn example(client: Client) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
     /// let snapshot = client.snapshot();
     /// assert_eq!(snapshot.at_ts(), None);
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub fn at_ts(&self) -> Option<Timestamp> {
         self.open.get().map(|open| open.at_ts)
@@ -185,12 +185,12 @@ impl Snapshot {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; async fn example(client: Client) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
     /// if let Some(read) = client.snapshot().get("key").await? {
     ///     println!("{:?}, written at {}", read.value, read.version_ts);
     /// }
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn get(&self, key: impl AsRef<[u8]>) -> Result<Option<Versioned>, ClientError> {
         let key = key.as_ref();
@@ -208,10 +208,10 @@ impl Snapshot {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; async fn example(client: Client) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
     /// let values = client.snapshot().get_many(["one", "other"]).await?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn get_many<K: AsRef<[u8]>>(
         &self,

@@ -94,12 +94,12 @@ impl Transaction {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*;
-    /// # async fn example(tx: &mut Transaction) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
+    /// # let mut tx = client.begin();
     /// let greeting = tx.get("greeting").await?.unwrap_or_else(|| "hello".into());
     /// tx.put("greeting/copy", greeting)?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn get(&mut self, key: impl BytesLike) -> Result<Option<Bytes>, ClientError> {
         self.read(key.into_bytes_like(), false).await
@@ -115,12 +115,12 @@ impl Transaction {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*;
-    /// # async fn example(tx: &mut Transaction) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
+    /// # let mut tx = client.begin();
     /// let length = tx.get_for_update("key").await?.map_or(0, |value| value.len());
     /// tx.put("key", vec![b'x'; length + 1])?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn get_for_update(
         &mut self,
@@ -141,14 +141,14 @@ impl Transaction {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*;
-    /// # async fn example(tx: &mut Transaction) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
+    /// # let mut tx = client.begin();
     /// match tx.try_get_for_update("lock/report").await {
     ///     Err(ClientError::Rejected(Rejection::LockHeld)) => {} // Another process writes it.
     ///     last => tx.put("lock/report", format!("after {:?}", last?))?,
     /// }
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn try_get_for_update(
         &mut self,
@@ -173,12 +173,12 @@ impl Transaction {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*;
-    /// # async fn example(tx: &mut Transaction) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
+    /// # let mut tx = client.begin();
     /// tx.put("key", "value")?;
     /// assert_eq!(tx.get("key").await?.unwrap(), "value");
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub fn put(&mut self, key: impl BytesLike, value: impl BytesLike) -> Result<(), ClientError> {
         let value = value.into_bytes_like();
@@ -196,13 +196,13 @@ impl Transaction {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*;
-    /// # async fn example(tx: &mut Transaction) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
+    /// # let mut tx = client.begin();
     /// if let Err(ClientError::ConditionFailed { .. }) = tx.insert("key", "first").await {
     ///     tx.put("key", "second")?;
     /// }
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn insert(
         &mut self,
@@ -222,11 +222,11 @@ impl Transaction {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*;
-    /// # async fn example(tx: &mut Transaction) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
+    /// # let mut tx = client.begin();
     /// tx.compare_and_set("state", Expected::Value("ready".into()), "running").await?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn compare_and_set(
         &mut self,
@@ -258,11 +258,11 @@ impl Transaction {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*;
-    /// # async fn example(tx: &mut Transaction) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
+    /// # let mut tx = client.begin();
     /// tx.delete("key")?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub fn delete(&mut self, key: impl BytesLike) -> Result<(), ClientError> {
         self.write(key.into_bytes_like(), None)
@@ -281,12 +281,12 @@ impl Transaction {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; async fn example(client: Client) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
     /// let mut tx = client.begin();
     /// tx.put("key", "value")?;
     /// let committed = tx.commit().await?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn commit(mut self) -> Result<Option<Committed>, ClientError> {
         if self.is_aborted {
@@ -300,13 +300,13 @@ impl Transaction {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; async fn example(client: Client) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
     /// let mut tx = client.begin();
     /// tx.put("key", "value")?;
     /// tx.rollback();
     /// assert!(client.get("key").await?.is_none());
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub fn rollback(self) {}
 

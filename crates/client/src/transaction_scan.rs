@@ -20,12 +20,12 @@ impl Transaction {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*;
-    /// # async fn example(tx: &mut Transaction) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
+    /// # let mut tx = client.begin();
     /// let users = tx.scan("users/a".."users/b").all().await?;
     /// tx.put("users/count", users.len().to_string())?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub fn scan(&mut self, span: impl KeySpan) -> TransactionScan<'_> {
         TransactionScan::new(self, ScanSpan::over(span))
@@ -36,12 +36,12 @@ impl Transaction {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*;
-    /// # async fn example(tx: &mut Transaction) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
+    /// # let mut tx = client.begin();
     /// let users = tx.scan_prefix("users/").all().await?.len();
     /// tx.put("users/count", users.to_string())?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub fn scan_prefix(&mut self, prefix: impl AsRef<[u8]>) -> TransactionScan<'_> {
         TransactionScan::new(self, ScanSpan::over(Prefix(prefix)))
@@ -62,12 +62,12 @@ impl Transaction {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*;
-    /// # async fn example(tx: &mut Transaction) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
+    /// # let mut tx = client.begin();
     /// let deleted = tx.delete_span("users/a".."users/b").await?;
     /// tx.put("users/deleted", deleted.to_string())?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn delete_span(&mut self, span: impl KeySpan) -> Result<u64, ClientError> {
         let rows = self.scan(span).for_update().all().await?;
@@ -104,11 +104,11 @@ impl<'a> TransactionScan<'a> {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*;
-    /// # async fn example(tx: &mut Transaction) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
+    /// # let mut tx = client.begin();
     /// let last = tx.scan_prefix("events/").backward().page_rows(1).next_page().await?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     #[must_use]
     pub fn backward(mut self) -> Self {
@@ -123,11 +123,11 @@ impl<'a> TransactionScan<'a> {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*;
-    /// # async fn example(tx: &mut Transaction) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
+    /// # let mut tx = client.begin();
     /// let first = tx.scan_prefix("jobs/").page_rows(1).next_page().await?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     #[must_use]
     pub fn page_rows(mut self, max_rows: u32) -> Self {
@@ -139,11 +139,11 @@ impl<'a> TransactionScan<'a> {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*;
-    /// # async fn example(tx: &mut Transaction) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
+    /// # let mut tx = client.begin();
     /// let first = tx.scan_prefix("jobs/").limit(10).all().await?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     #[must_use]
     pub fn limit(mut self, rows: usize) -> Self {
@@ -155,14 +155,14 @@ impl<'a> TransactionScan<'a> {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*;
-    /// # async fn example(tx: &mut Transaction) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
+    /// # let mut tx = client.begin();
     /// let jobs = tx.scan_prefix("jobs/").for_update().all().await?;
     /// for (key, _) in jobs {
     ///     tx.put(key, "done")?;
     /// }
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     #[must_use]
     pub fn for_update(mut self) -> Self {
@@ -178,14 +178,14 @@ impl<'a> TransactionScan<'a> {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*;
-    /// # async fn example(tx: &mut Transaction) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
+    /// # let mut tx = client.begin();
     /// let job = tx.scan_prefix("jobs/").skip_locked().page_rows(1).next_page().await?;
     /// for (key, _) in job.unwrap_or_default() {
     ///     tx.delete(key)?;
     /// }
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     #[must_use]
     pub fn skip_locked(mut self) -> Self {
@@ -204,12 +204,12 @@ impl<'a> TransactionScan<'a> {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*;
-    /// # async fn example(tx: &mut Transaction) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
+    /// # let mut tx = client.begin();
     /// let mut jobs = tx.scan_prefix("jobs/").page_rows(10);
     /// let first = jobs.next_page().await?.unwrap_or_default();
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn next_page(&mut self) -> Result<Option<Vec<(Bytes, Bytes)>>, ClientError> {
         self.checked.map_err(ClientError::Rejected)?;
@@ -309,11 +309,11 @@ impl<'a> TransactionScan<'a> {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*;
-    /// # async fn example(tx: &mut Transaction) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
+    /// # let mut tx = client.begin();
     /// let jobs = tx.scan_prefix("jobs/").all().await?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn all(mut self) -> Result<Vec<(Bytes, Bytes)>, ClientError> {
         let mut all = Vec::new();

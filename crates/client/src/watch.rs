@@ -273,11 +273,11 @@ impl BlockingWatch {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; fn example(client: BlockingClient) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
     /// let watch = client.watch(..)?;
     /// println!("all changes after {} follow", watch.seen_ts());
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(())
     /// ```
     pub fn seen_ts(&self) -> Timestamp {
         self.0.seen_ts()

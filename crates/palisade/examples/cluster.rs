@@ -1,7 +1,7 @@
 //! A cluster: the same calls, over the network.
 //!
 //! `cargo run -p palisade --example cluster -- HOST:PORT,HOST:PORT`, with the client addresses of a
-//! running cluster (see `palisade start` in the README)
+//! running cluster (see `palisade start` in docs/operations.md)
 #![allow(clippy::print_stdout, reason = "it shows what it does")]
 
 use palisade::{ClientError, Error, Transaction};
@@ -9,6 +9,10 @@ use palisade::{ClientError, Error, Transaction};
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Error> {
     let nodes = std::env::args().nth(1).unwrap_or_else(|| "127.0.0.1:7000".to_owned());
+    visit(&nodes).await
+}
+
+pub(crate) async fn visit(nodes: &str) -> Result<(), Error> {
     let db = palisade::open(&format!("palisade://{nodes}")).await?;
     let visits = db
         .run(async |tx: &mut Transaction| {

@@ -7,6 +7,12 @@ use palisade::{BlockingTransaction, ClientError, Error};
 
 fn main() -> Result<(), Error> {
     let directory = std::env::args().nth(1).unwrap_or_else(|| "palisade-example".to_owned());
+    println!("visit {} to {directory}", visit(&directory)?);
+    Ok(())
+}
+
+/// Counts a visit, and returns the number of all visits.
+pub(crate) fn visit(directory: &str) -> Result<u64, Error> {
     let db = palisade::open_blocking(&format!("file:{directory}"))?;
     let visits = db.run(|tx: &mut BlockingTransaction| {
         let before = tx.get_for_update("visits")?;
@@ -15,6 +21,5 @@ fn main() -> Result<(), Error> {
         tx.put("visits", visits.to_string())?;
         Ok::<_, ClientError>(visits)
     })?;
-    println!("visit {visits} to {directory}");
-    Ok(())
+    Ok(visits)
 }

@@ -78,6 +78,24 @@
 //! [`ClientError::is_outcome_unknown`] whether a change may have taken effect. Each call documents
 //! its errors, and [`Client`] the limits.
 //!
+//! A future may be dropped at any time. A write that it has sent may still take effect, as a whole.
+//! Scans and watches lose nothing, and a transaction releases its locks.
+//!
+//! # Deployment
+//!
+//! | address | survives | shared by |
+//! | --- | --- | --- |
+//! | `mem:` | nothing: it is for tests | the clones of one client |
+//! | `file:DIRECTORY` | crashes and power losses | the clones of one client |
+//! | `palisade://HOST:PORT,…` | also the loss of a minority of nodes | any number of programs |
+//!
+//! Open the database once, and clone the client for each thread or task. The directory of a new
+//! database must be empty or missing. `open_directory` takes `StorageOptions`, with the limits on
+//! memory and disk. Call [`Client::close`] at the end, which reports errors of the disk.
+//!
+//! The program `palisade` runs the nodes of a cluster: see `docs/operations.md`. Name several nodes
+//! in the address. One must answer, and the client learns the others from it.
+//!
 //! # Features
 //!
 //! `embedded` builds databases in the process, without network code. `remote` builds clients of a
@@ -132,3 +150,7 @@ pub use palisade_embedded::{
     Backend, Compression, DataDirError, OpenError as EmbeddedError, ReplayError, ShardError,
     SplitKeysError, StorageOptions, WalError,
 };
+
+#[cfg(all(doctest, feature = "embedded"))]
+#[doc = include_str!("../../../README.md")]
+struct Readme;

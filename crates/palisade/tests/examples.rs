@@ -1,11 +1,16 @@
-//! Runs the examples that need no arguments.
+//! Runs the examples that need no cluster.
 
+#[path = "../examples/bank.rs"]
+mod bank;
 #[path = "../examples/counter.rs"]
 mod counter;
-#[path = "../examples/in_memory.rs"]
-mod in_memory;
+#[path = "../examples/hello.rs"]
+mod hello;
 #[path = "../examples/job_queue.rs"]
 mod job_queue;
+#[path = "../examples/on_disk.rs"]
+#[expect(dead_code, reason = "its main function is not called here")]
+mod on_disk;
 #[path = "../examples/time_series.rs"]
 mod time_series;
 #[path = "../examples/watch.rs"]
@@ -13,9 +18,17 @@ mod watch;
 
 #[test]
 fn examples_end_without_error() {
+    bank::main().unwrap();
     counter::main().unwrap();
-    in_memory::main().unwrap();
+    hello::main().unwrap();
     job_queue::main().unwrap();
     time_series::main().unwrap();
     watch::main().unwrap();
+}
+
+#[test]
+fn example_on_disk_counts_over_restarts() {
+    let dir = tempfile::tempdir().unwrap();
+    let visit = || on_disk::visit(dir.path().to_str().unwrap()).unwrap();
+    assert_eq!([visit(), visit()], [1, 2]);
 }

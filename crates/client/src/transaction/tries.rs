@@ -39,8 +39,8 @@ impl Client {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; async fn example(client: Client) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
     /// let visits = client
     ///     .run(async |tx: &mut Transaction| {
     ///         let before = tx.get_for_update("visits").await?;
@@ -49,7 +49,7 @@ impl Client {
     ///         Ok::<_, ClientError>(visits)
     ///     })
     ///     .await?;
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     ///
     /// In a task that may move between threads, `body` must own what it uses:
@@ -77,12 +77,12 @@ impl Client {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; async fn example(client: Client) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
     /// let put = async |tx: &mut Transaction| tx.put("key", "value");
     /// let ((), committed) = client.run_committed(put).await?;
     /// assert_eq!(client.get("key").await?.unwrap().version_ts, committed.unwrap().commit_ts);
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn run_committed<T, E: From<ClientError>>(
         &self,
@@ -108,8 +108,8 @@ impl Client {
     ///
     /// # Examples
     ///
-    /// ```no_run
-    /// # use palisade_client::*; async fn example(client: Client) -> Result<(), ClientError> {
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
     /// let mut tx = client.begin();
     /// if tx.get("seats/2").await?.is_some() {
     ///     tx.rollback();
@@ -117,7 +117,7 @@ impl Client {
     ///     tx.put("seats/2", "ann")?;
     ///     tx.commit().await?;
     /// }
-    /// # Ok(()) }
+    /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub fn begin(&self) -> Transaction {
         Tries::new(self.clone()).begin()

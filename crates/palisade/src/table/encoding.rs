@@ -1,23 +1,23 @@
 //! The encoding of typed keys. The order of the bytes is the order of the values.
-//!
-//! | type | bytes |
-//! | --- | --- |
-//! | `bool` | `00` or `01` |
-//! | `u8` to `u128` | big-endian, as long as the type |
-//! | `i8` to `i128` | the same, with the first bit flipped |
-//! | `f32`, `f64` | IEEE 754, big-endian, with the first bit flipped, or all bits if it was set |
-//! | `[u8; N]` | the bytes |
-//! | `String`, `Bytes` | the bytes, with `00` written as `00 ff`, then `00 01` |
-//! | `Option<T>` | `00`, or `01` and the value |
-//! | tuples of 2 to 6 | one part after the other |
-//!
-//! ```text
-//! ("ann", 7_u16, None::<u8>)    61 6e 6e 00 01   00 07   00
-//! ```
 
 use palisade_client::Bytes;
 
 /// A type whose values can be keys of a [`Table`](crate::Table).
+///
+/// | type | bytes |
+/// | --- | --- |
+/// | `bool` | `00` or `01` |
+/// | `u8` to `u128` | big-endian, as long as the type |
+/// | `i8` to `i128` | the same, with the first bit flipped |
+/// | `f32`, `f64` | IEEE 754, big-endian, with the first bit flipped, or all bits if it was set |
+/// | `[u8; N]` | the bytes |
+/// | `String`, `Bytes` | the bytes, with `00` written as `00 ff`, then `00 01` |
+/// | `Option<T>` | `00`, or `01` and the value |
+/// | tuples of 2 to 6 | one part after the other |
+///
+/// ```text
+/// ("ann", 7_u16, None::<u8>)    61 6e 6e 00 01   00 07   00
+/// ```
 ///
 /// To use a type of your own, implement `Key` and `KeyFor<Self>`. The encoded bytes must sort as
 /// the values do, and no encoding may be a prefix of another one.
