@@ -47,6 +47,7 @@ mod segment;
 mod spare;
 mod table_file;
 mod table_readers;
+mod tail;
 
 pub use blocking_sync::BlockingSync;
 pub use data_dir::{DataDir, DataDirError, Owner};

@@ -271,8 +271,7 @@ impl Log {
     pub fn pages(&self, plan: &SyncPlan) -> &[u8] {
         let segment = self.sealing.front().map_or(&self.active, |sealed| &sealed.segment);
         assert_eq!(segment.path, plan.path, "the pages of another plan were asked for");
-        let at = |offset| usize::try_from(offset).expect("it is in memory");
-        &segment.map[at(plan.pages.start)..at(plan.pages.end)]
+        segment.bytes(in_memory(plan.pages.start)..in_memory(plan.pages.end))
     }
 
     /// Reports to the log that a plan was carried out.
@@ -286,8 +285,9 @@ impl Log {
         assert!(up_to <= self.end(), "a sync was reported beyond the end of the log");
         assert!(up_to >= self.durable, "the durable position went back");
         self.durable = up_to;
+        self.active.synced(in_memory(up_to.saturating_sub(self.base())));
         while let Some(sealed) = self.sealing.pop_front_if(|sealed| sealed.end <= up_to) {
-            self.spares.order(Order::LetGo(sealed.segment));
+            self.spares.order(Order::Close(sealed.segment));
         }
         while let Some((_, note)) = self.unsynced.pop_front_if(|(end, _)| *end <= up_to) {
             self.retention.observe(note);
@@ -369,7 +369,8 @@ impl Log {
 
     /// Returns true if `bytes` fit the active segment and leave room for its seal.
     fn fits(&self, bytes: usize) -> bool {
-        !self.sealed && self.offset + bytes + RECORD_HEADER_BYTES <= self.active.map.len()
+        !self.sealed
+            && self.offset + bytes + RECORD_HEADER_BYTES <= in_memory(self.options.segment_bytes)
     }
 
     fn write(&mut self, record: &Record<'_>) {
@@ -379,8 +380,9 @@ impl Log {
             previous_crc: self.last_crc,
             durable: self.durable,
         };
-        self.last_crc = encode(record, place, &mut self.active.map[self.offset..]);
-        self.offset += record_bytes(record.payload.len());
+        let end = self.offset + record_bytes(record.payload.len());
+        self.last_crc = encode(record, place, self.active.bytes_mut(self.offset..end));
+        self.offset = end;
     }
 
     fn start_next_segment(&mut self) -> Result<(), WalError> {
@@ -485,7 +487,7 @@ impl Log {
         match prepared {
             Ok(segment) if self.blanks.len() >= self.options.segments_ahead() => {
                 self.idle.push(segment.path.to_path_buf());
-                self.spares.order(Order::LetGo(segment));
+                self.spares.order(Order::Close(segment));
                 self.has_failed = false;
             }
             Ok(segment) => {
@@ -537,4 +539,9 @@ impl Log {
             self.preparing = Some(Preparing::Reserve);
         }
     }
+}
+
+/// Converts an offset in a segment.
+fn in_memory(offset: u64) -> usize {
+    usize::try_from(offset).expect("a segment fits the address space")
 }

@@ -348,7 +348,7 @@ impl Verified {
             return Ok(None);
         }
         Ok(Some(End {
-            active: Segment::reopen(&path, scan.end, options)?,
+            active: Segment::open(&path, scan.end, options)?,
             sequence: start.sequence,
             offset: scan.end,
             last_crc: scan.last_crc,

@@ -22,19 +22,24 @@
 use std::{
     fs::{File, OpenOptions},
     io,
+    ops::Range,
     os::unix::fs::FileExt,
     path::{Path, PathBuf},
     sync::Arc,
 };
 
 use memmap2::{Advice, Mmap, MmapMut, MmapOptions};
-use rustix::fs::{OFlags, fcntl_getfl, fcntl_setfl};
+use rustix::fs::{Advice as FileAdvice, OFlags, fadvise, fcntl_getfl, fcntl_setfl};
 use zerocopy::{
     FromBytes, Immutable, IntoBytes, KnownLayout,
     little_endian::{U16, U32, U64},
 };
 
-use crate::{Backend, LogOptions, Position, WalError, options::PAGE_BYTES};
+use crate::{
+    Backend, LogOptions, Position, WalError,
+    options::PAGE_BYTES,
+    tail::{Tail, page_of},
+};
 
 /// Size of the header page before the first record, in bytes.
 pub(crate) const SEGMENT_HEADER_BYTES: usize = 4096;
@@ -66,19 +71,21 @@ struct SegmentHeader {
     first_needed: U64,
 }
 
-/// A segment's file and the memory that appends go to: a mapping of the file ([`Backend::Mapped`]),
-/// or anonymous memory of the same size, whose pages the driver writes ([`Backend::Direct`]).
+/// A segment's file and the memory that appends go to.
 #[derive(Debug)]
 pub(crate) struct Segment {
     pub(crate) path: Arc<Path>,
-    pub(crate) map: MmapMut,
-    pub(crate) file: File,
+    memory: Memory,
+    file: File,
 }
 
-/// Memory of a closed segment, to be reused with [`Backend::Direct`]. Its content belongs to an
-/// earlier sequence, as in a reused file.
 #[derive(Debug)]
-pub(crate) struct Memory(MmapMut);
+enum Memory {
+    /// A mapping of the file, for [`Backend::Mapped`].
+    Mapped(MmapMut),
+    /// The pages that the driver writes, for [`Backend::Direct`].
+    Direct(Tail),
+}
 
 /// Fills a file with zeros through the page cache.
 fn prewrite(
@@ -154,7 +161,6 @@ impl Segment {
         path: &Path,
         options: &LogOptions,
         burst_bytes: u64,
-        memory: Option<Memory>,
     ) -> Result<Self, WalError> {
         let file = OpenOptions::new()
             .read(true)
@@ -170,51 +176,55 @@ impl Segment {
             }
         }
         file.sync_all().map_err(WalError::io("sync", path))?;
-        Self::with_memory(file, path, options, memory)
+        Self::with_memory(file, path, 0, options)
     }
 
-    /// Opens a file that [`Segment::create`] made earlier, to overwrite its content.
-    pub(crate) fn open(
-        path: &Path,
-        options: &LogOptions,
-        memory: Option<Memory>,
-    ) -> Result<Self, WalError> {
-        Self::with_memory(open_file(path, options.segment_bytes)?, path, options, memory)
-    }
-
-    /// Closes the file. With [`Backend::Direct`], returns the memory for reuse by another segment.
-    pub(crate) fn let_go(self, options: &LogOptions) -> Option<Memory> {
-        (options.backend == Backend::Direct).then_some(Memory(self.map))
-    }
-
-    /// Opens a file to append after its first `used` bytes.
-    pub(crate) fn reopen(path: &Path, used: usize, options: &LogOptions) -> Result<Self, WalError> {
-        let file = open_file(path, options.segment_bytes)?;
-        let mut segment = Self::with_memory(file, path, options, None)?;
-        if options.backend == Backend::Direct {
-            let read = segment.file.read_exact_at(&mut segment.map[..used], 0);
-            read.map_err(WalError::io("read", path))?;
-        }
-        Ok(segment)
+    /// Opens a file that [`Segment::create`] made earlier, to append after its first `used` bytes.
+    pub(crate) fn open(path: &Path, used: usize, options: &LogOptions) -> Result<Self, WalError> {
+        Self::with_memory(open_file(path, options.segment_bytes)?, path, used, options)
     }
 
     fn with_memory(
         file: File,
         path: &Path,
+        used: usize,
         options: &LogOptions,
-        memory: Option<Memory>,
     ) -> Result<Self, WalError> {
-        let map = match (options.backend, memory) {
-            (Backend::Mapped, _) => Self::map(&file, path)?,
-            (Backend::Direct, Some(Memory(map))) => map,
-            // Populated now, because the first access to each page costs a fault.
-            (Backend::Direct, None) => MmapOptions::new()
-                .len(usize::try_from(options.segment_bytes).expect("a segment fits memory"))
-                .populate()
-                .map_anon()
-                .map_err(WalError::io("find memory for", path))?,
+        let memory = match options.backend {
+            Backend::Mapped => Memory::Mapped(Self::map(&file, path)?),
+            Backend::Direct => {
+                let (mut tail, from) = (Tail::at(used), page_of(used));
+                let read = file.read_exact_at(tail.get_mut(from..used), from as u64);
+                read.map_err(WalError::io("read", path))?;
+                // Recovery has left pages in the cache. If this fails, direct writes evict them.
+                let _ = fadvise(&file, 0, None, FileAdvice::DontNeed);
+                Memory::Direct(tail)
+            }
         };
-        Ok(Self { path: path.into(), map, file })
+        Ok(Self { path: path.into(), memory, file })
+    }
+
+    /// Returns bytes of pages that were written, and are not durable in full.
+    pub(crate) fn bytes(&self, range: Range<usize>) -> &[u8] {
+        match &self.memory {
+            Memory::Mapped(map) => &map[range],
+            Memory::Direct(tail) => tail.get(range),
+        }
+    }
+
+    /// Returns bytes to be written, beyond the durable ones.
+    pub(crate) fn bytes_mut(&mut self, range: Range<usize>) -> &mut [u8] {
+        match &mut self.memory {
+            Memory::Mapped(map) => &mut map[range],
+            Memory::Direct(tail) => tail.get_mut(range),
+        }
+    }
+
+    /// Takes in that the segment is durable up to an offset.
+    pub(crate) fn synced(&mut self, durable: usize) {
+        if let Memory::Direct(tail) = &mut self.memory {
+            tail.release(durable);
+        }
     }
 
     #[expect(unsafe_code, reason = "a file mapping is shared memory that the compiler can't see")]
@@ -245,12 +255,12 @@ impl Segment {
             first_needed: U64::new(start.first_needed),
         };
         header.crc = U32::new(crc32fast::hash(header.as_bytes()));
-        self.map[..size_of::<SegmentHeader>()].copy_from_slice(header.as_bytes());
+        self.bytes_mut(0..size_of::<SegmentHeader>()).copy_from_slice(header.as_bytes());
     }
 
     /// Makes the header durable before the first record is written.
     pub(crate) fn sync_header(&self) -> Result<(), WalError> {
-        let header = self.map[..SEGMENT_HEADER_BYTES].to_vec();
+        let header = self.bytes(0..SEGMENT_HEADER_BYTES).to_vec();
         self.file.write_all_at(&header, 0).map_err(WalError::io("write", &self.path))?;
         self.file.sync_data().map_err(WalError::io("sync", &self.path))
     }

@@ -1,8 +1,8 @@
 //! Prepares new segments and closes old ones on a thread of its own.
 //!
 //! The shard's thread can't wait for any of this. Pre-writing takes tens of milliseconds of disk
-//! time, and reading a reused file back into the page cache may take as long. Allocating memory
-//! touches every page of it, and unmapping walks them.
+//! time, and reading a reused file back into the page cache may take as long. Unmapping a file
+//! walks all of its pages.
 
 use std::{
     fs::File,
@@ -14,7 +14,7 @@ use crossbeam::channel::{Receiver, Sender, TryRecvError, bounded, unbounded};
 
 use crate::{
     LogOptions, WalError,
-    segment::{Memory, PREWRITE_BURST_BYTES, Segment},
+    segment::{PREWRITE_BURST_BYTES, Segment},
 };
 
 /// The handle of the thread that prepares and closes segments.
@@ -36,7 +36,7 @@ pub(crate) enum Order {
     /// Reuse a file that is no longer needed.
     Recycle(PathBuf),
     /// Close a segment that is sealed and durable.
-    LetGo(Segment),
+    Close(Segment),
 }
 
 impl SpareSegments {
@@ -52,18 +52,15 @@ impl SpareSegments {
         let thread = thread::Builder::new()
             .name("palisade-spare".to_owned())
             .spawn(move || {
-                let mut memory = None;
                 for order in incoming {
                     let prepared = match order {
-                        Order::Create(path) => {
-                            create(&dir, &path, &options, PREWRITE_BURST_BYTES, memory.take())
-                        }
+                        Order::Create(path) => create(&dir, &path, &options, PREWRITE_BURST_BYTES),
                         Order::CreateFirst(path) => {
-                            create(&dir, &path, &options, options.segment_bytes, memory.take())
+                            create(&dir, &path, &options, options.segment_bytes)
                         }
-                        Order::Recycle(path) => Segment::open(&path, &options, memory.take()),
-                        Order::LetGo(segment) => {
-                            memory = segment.let_go(&options);
+                        Order::Recycle(path) => Segment::open(&path, 0, &options),
+                        Order::Close(segment) => {
+                            drop(segment);
                             continue;
                         }
                     };
@@ -114,16 +111,14 @@ fn create(
     path: &Path,
     options: &LogOptions,
     burst_bytes: u64,
-    memory: Option<Memory>,
 ) -> Result<Segment, WalError> {
     // Created under a temporary name. After a crash, the next start removes the unfinished file,
     // and finds no segment of the wrong length.
     let unfinished = path.with_extension("tmp");
-    let mut segment =
-        Segment::create(&unfinished, options, burst_bytes, memory).inspect_err(|_| {
-            // Frees space on a full disk. If this fails, the next start removes the file.
-            let _ = std::fs::remove_file(&unfinished);
-        })?;
+    let mut segment = Segment::create(&unfinished, options, burst_bytes).inspect_err(|_| {
+        // Frees space on a full disk. If this fails, the next start removes the file.
+        let _ = std::fs::remove_file(&unfinished);
+    })?;
     std::fs::rename(&unfinished, path).map_err(WalError::io("rename", &unfinished))?;
     let directory = File::open(dir).map_err(WalError::io("open", dir))?;
     directory.sync_all().map_err(WalError::io("sync", dir))?;
