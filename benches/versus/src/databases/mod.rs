@@ -110,6 +110,9 @@ pub(crate) fn compare(dir: &Path, arguments: &Arguments) -> anyhow::Result<()> {
         let start = Instant::now();
         let subject = open(&dir.join(name), memory_bytes)?;
         println!("{name}: opened again in {:.1?}", start.elapsed());
+        // Fills the caches, with as many rows as fit.
+        let cached_keys = arguments.keys.min(memory_bytes / size_of::<Pair>() as u64);
+        (0..cached_keys).try_for_each(|number| subject.get(&key(number)).map(drop))?;
         anyhow::Ok(subject)
     };
     let subjects = databases.map(load).collect::<Result<Vec<_>, _>>()?;
