@@ -14,7 +14,7 @@
 //!   correct.
 //! - After a crash, [`Log::open`] recovers every needed record below a position that was reported
 //!   durable, or it fails.
-//! - A mapped file has no holes: every byte of a segment is written before it is mapped.
+//! - A mapped file has no holes: every byte of a segment is allocated before it is mapped.
 //! - [`Log::append`] never blocks: another thread prepares the segments.
 //! - A file is reused only when no later restart can need any record in it.
 //! - After a failed sync, nothing is appended and nothing is reported durable.

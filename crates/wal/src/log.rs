@@ -13,7 +13,7 @@ use crate::{
     options::PAGE_BYTES,
     record::{MAX_PAYLOAD_BYTES, Place, RECORD_HEADER_BYTES, encode, record_bytes},
     retention::{Note, Retention},
-    segment::{SEGMENT_HEADER_BYTES, Segment, SegmentStart, segment_position},
+    segment::{Filling, SEGMENT_HEADER_BYTES, Segment, SegmentStart, segment_position},
     spare::{Order, SpareSegments},
 };
 
@@ -139,10 +139,12 @@ impl Log {
         let end = match end {
             Some(end) => end,
             None => {
+                let filling =
+                    if options.waits_for_ahead { Filling::Written } else { Filling::Allocated };
                 let order = idle.pop().map_or_else(
                     || {
                         slots += 1;
-                        Order::CreateFirst(slot_path(dir, slots - 1))
+                        Order::Create(slot_path(dir, slots - 1), filling)
                     },
                     Order::Recycle,
                 );
@@ -523,7 +525,7 @@ impl Log {
             self.spares.order(Order::Recycle(path.clone()));
             self.preparing = Some(Preparing::Old(path));
         } else if self.failure.is_none() && self.slots < self.options.max_segments() {
-            self.spares.order(Order::Create(slot_path(&self.dir, self.slots)));
+            self.spares.order(Order::Create(slot_path(&self.dir, self.slots), Filling::Written));
             self.slots += 1;
             self.preparing = Some(Preparing::New);
         }
@@ -534,7 +536,7 @@ impl Log {
         let free = (self.blanks.len() + self.idle.len() + self.released.len()) as u64;
         let idle = self.preparing.is_none() && self.failure.is_none();
         if idle && free < self.reserved_files && self.slots < self.options.max_segments() {
-            self.spares.order(Order::Create(slot_path(&self.dir, self.slots)));
+            self.spares.order(Order::Create(slot_path(&self.dir, self.slots), Filling::Written));
             self.slots += 1;
             self.preparing = Some(Preparing::Reserve);
         }

@@ -26,7 +26,8 @@ pub struct LogOptions {
     /// How appended bytes get to the files.
     pub backend: Backend,
     /// True if opening the log waits until `ahead_bytes` are ready, so that a full disk is noticed
-    /// then. Otherwise they are prepared with the first call of [`Log::prepare`](crate::Log).
+    /// then. Otherwise they are prepared with the first call of [`Log::prepare`](crate::Log), and
+    /// the first segment of a new log is allocated without being written.
     pub waits_for_ahead: bool,
 }
 

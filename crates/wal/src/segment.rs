@@ -29,7 +29,9 @@ use std::{
 };
 
 use memmap2::{Advice, Mmap, MmapMut, MmapOptions};
-use rustix::fs::{Advice as FileAdvice, OFlags, fadvise, fcntl_getfl, fcntl_setfl};
+use rustix::fs::{
+    Advice as FileAdvice, FallocateFlags, OFlags, fadvise, fallocate, fcntl_getfl, fcntl_setfl,
+};
 use zerocopy::{
     FromBytes, Immutable, IntoBytes, KnownLayout,
     little_endian::{U16, U32, U64},
@@ -49,8 +51,8 @@ const BLANK_PAGE: [u8; PAGE_BYTES as usize] = [0; PAGE_BYTES as usize];
 const MAGIC: [u8; 8] = *b"PALISWAL";
 const FORMAT_VERSION: u32 = 3;
 
-/// Bytes that are pre-written between two syncs while the log is in use.
-pub(crate) const PREWRITE_BURST_BYTES: u64 = 1024 * 1024;
+/// Bytes that are pre-written between two syncs.
+const PREWRITE_BURST_BYTES: u64 = 1024 * 1024;
 
 /// Bytes that are requested at once when a file is read: the kernel ignores the rest of a longer
 /// request.
@@ -87,17 +89,21 @@ enum Memory {
     Direct(Tail),
 }
 
+/// How a new file gets its blocks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Filling {
+    /// They are written with zeros, so that later syncs write no metadata.
+    Written,
+    /// They are only allocated, which is fast. The first sync of each page also writes metadata.
+    Allocated,
+}
+
 /// Fills a file with zeros through the page cache.
-fn prewrite(
-    file: &File,
-    path: &Path,
-    segment_bytes: u64,
-    burst_bytes: u64,
-) -> Result<(), WalError> {
+fn prewrite(file: &File, path: &Path, segment_bytes: u64) -> Result<(), WalError> {
     for offset in (0..segment_bytes).step_by(BLANK_PAGE.len()) {
         file.write_all_at(&BLANK_PAGE, offset).map_err(WalError::io("pre-write", path))?;
         // Small bursts, because the log's own syncs queue behind these writes.
-        if (offset + PAGE_BYTES).is_multiple_of(burst_bytes) {
+        if (offset + PAGE_BYTES).is_multiple_of(PREWRITE_BURST_BYTES) {
             file.sync_data().map_err(WalError::io("sync", path))?;
         }
     }
@@ -107,17 +113,12 @@ fn prewrite(
 /// Fills a file with zeros past the page cache (`O_DIRECT`). If pages were left in the cache, each
 /// later direct write would have to evict them, and the kernel moves such writes to a worker
 /// thread. Falls back to [`prewrite`] on a file system without direct writes.
-fn prewrite_past_cache(
-    file: &File,
-    path: &Path,
-    segment_bytes: u64,
-    burst_bytes: u64,
-) -> Result<(), WalError> {
+fn prewrite_past_cache(file: &File, path: &Path, segment_bytes: u64) -> Result<(), WalError> {
     let flags = fcntl_getfl(file).and_then(|flags| fcntl_setfl(file, flags | OFlags::DIRECT));
     if flags.is_err() {
-        return prewrite(file, path, segment_bytes, burst_bytes);
+        return prewrite(file, path, segment_bytes);
     }
-    let len = usize::try_from(burst_bytes.min(segment_bytes)).expect("it fits memory");
+    let len = usize::try_from(PREWRITE_BURST_BYTES.min(segment_bytes)).expect("it fits memory");
     // Memory from a mapping is page-aligned, as direct writes require.
     let zeros = MmapOptions::new()
         .len(len)
@@ -155,12 +156,12 @@ pub(crate) enum Header {
 }
 
 impl Segment {
-    /// Creates a spare. The file is written to its last byte and synced before it is mapped, so
+    /// Creates a spare. The file has all of its blocks and is synced before it is mapped, so
     /// that a full disk is an error here and never a fault in the mapping.
     pub(crate) fn create(
         path: &Path,
         options: &LogOptions,
-        burst_bytes: u64,
+        filling: Filling,
     ) -> Result<Self, WalError> {
         let file = OpenOptions::new()
             .read(true)
@@ -169,11 +170,14 @@ impl Segment {
             .truncate(true)
             .open(path)
             .map_err(WalError::io("create", path))?;
+        let bytes = options.segment_bytes;
+        // A file system that can't allocate gets zeros. So does a full one, which then reports it.
+        let is_allocated = filling == Filling::Allocated
+            && fallocate(&file, FallocateFlags::empty(), 0, bytes).is_ok();
         match options.backend {
-            Backend::Mapped => prewrite(&file, path, options.segment_bytes, burst_bytes)?,
-            Backend::Direct => {
-                prewrite_past_cache(&file, path, options.segment_bytes, burst_bytes)?;
-            }
+            _ if is_allocated => {}
+            Backend::Mapped => prewrite(&file, path, bytes)?,
+            Backend::Direct => prewrite_past_cache(&file, path, bytes)?,
         }
         file.sync_all().map_err(WalError::io("sync", path))?;
         Self::with_memory(file, path, 0, options)
@@ -295,8 +299,8 @@ pub(crate) fn zero_from(file: &File, path: &Path, offset: u64) -> Result<(), Wal
         let bytes = &mut buffer[..left.min(READ_AHEAD_BYTES)];
         file.read_exact_at(bytes, at).map_err(WalError::io("read", path))?;
         for page in bytes.chunks(BLANK_PAGE.len()) {
-            if page.iter().any(|byte| *byte != 0) {
-                let zeros = &BLANK_PAGE[..page.len()];
+            let zeros = &BLANK_PAGE[..page.len()];
+            if page != zeros {
                 file.write_all_at(zeros, at).map_err(WalError::io("write", path))?;
             }
             at += page.len() as u64;

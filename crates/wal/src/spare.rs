@@ -14,7 +14,7 @@ use crossbeam::channel::{Receiver, Sender, TryRecvError, bounded, unbounded};
 
 use crate::{
     LogOptions, WalError,
-    segment::{PREWRITE_BURST_BYTES, Segment},
+    segment::{Filling, Segment},
 };
 
 /// The handle of the thread that prepares and closes segments.
@@ -30,9 +30,7 @@ pub(crate) struct SpareSegments {
 #[derive(Debug)]
 pub(crate) enum Order {
     /// Create a new segment file.
-    Create(PathBuf),
-    /// Create the first file of a log, for which the caller waits. No sync is disturbed yet.
-    CreateFirst(PathBuf),
+    Create(PathBuf, Filling),
     /// Reuse a file that is no longer needed.
     Recycle(PathBuf),
     /// Close a segment that is sealed and durable.
@@ -54,10 +52,7 @@ impl SpareSegments {
             .spawn(move || {
                 for order in incoming {
                     let prepared = match order {
-                        Order::Create(path) => create(&dir, &path, &options, PREWRITE_BURST_BYTES),
-                        Order::CreateFirst(path) => {
-                            create(&dir, &path, &options, options.segment_bytes)
-                        }
+                        Order::Create(path, filling) => create(&dir, &path, &options, filling),
                         Order::Recycle(path) => Segment::open(&path, 0, &options),
                         Order::Close(segment) => {
                             drop(segment);
@@ -110,12 +105,12 @@ fn create(
     dir: &Path,
     path: &Path,
     options: &LogOptions,
-    burst_bytes: u64,
+    filling: Filling,
 ) -> Result<Segment, WalError> {
     // Created under a temporary name. After a crash, the next start removes the unfinished file,
     // and finds no segment of the wrong length.
     let unfinished = path.with_extension("tmp");
-    let mut segment = Segment::create(&unfinished, options, burst_bytes).inspect_err(|_| {
+    let mut segment = Segment::create(&unfinished, options, filling).inspect_err(|_| {
         // Frees space on a full disk. If this fails, the next start removes the file.
         let _ = std::fs::remove_file(&unfinished);
     })?;
