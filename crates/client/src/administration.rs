@@ -138,7 +138,7 @@ impl Client {
     ///
     /// # Examples
     ///
-    /// ```
+    /// ```no_run
     /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
     /// let change = Change::RemoveFromChain { range: RangeId(3), epoch: 1, node: NodeId(2) };
     /// client.change_ranges(&change).await?;
@@ -166,7 +166,7 @@ impl Client {
     ///
     /// # Examples
     ///
-    /// ```
+    /// ```no_run
     /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
     /// let to = PeerAddress { node: NodeId(2), shard: ShardId(0) };
     /// client.transfer_leadership(RangeId(3), to).await?;

@@ -119,6 +119,7 @@ impl BlockingClient {
     ///
     /// ```
     /// # use palisade::*; let client = open_blocking("mem:")?;
+    /// client.put("state", "ready")?;
     /// client.compare_and_set("state", Expected::Value("ready".into()), "running")?;
     /// # Ok::<(), Error>(())
     /// ```

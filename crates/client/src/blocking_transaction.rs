@@ -121,6 +121,7 @@ impl BlockingTransaction {
     /// ```
     /// # use palisade::*; let client = open_blocking("mem:")?;
     /// # let mut tx = client.begin();
+    /// tx.put("state", "ready")?;
     /// tx.compare_and_set("state", Expected::Value("ready".into()), "running")?;
     /// # Ok::<(), Error>(())
     /// ```

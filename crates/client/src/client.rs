@@ -191,7 +191,7 @@ impl Client {
     /// match client.insert("locks/printer", "ann").await {
     ///     Ok(_) => println!("ann holds the lock"),
     ///     Err(ClientError::ConditionFailed { .. }) => println!("the lock is held"),
-    ///     Err(error) => return Err(error),
+    ///     Err(error) => return Err(error.into()),
     /// }
     /// # Ok::<(), Error>(()) }).unwrap();
     /// ```

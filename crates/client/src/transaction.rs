@@ -225,6 +225,7 @@ impl Transaction {
     /// ```
     /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
     /// # let mut tx = client.begin();
+    /// tx.put("state", "ready")?;
     /// tx.compare_and_set("state", Expected::Value("ready".into()), "running").await?;
     /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
