@@ -21,14 +21,17 @@ pub(crate) fn encode_entries(entries: &[Entry], out: &mut BytesMut) {
     }
 }
 
+/// Entries for which memory is reserved before they are decoded, at most.
+const RESERVED_ENTRIES: usize = 256;
+
 pub(crate) fn decode_entries(reader: &mut Reader) -> Result<Vec<Entry>, WireError> {
     let count = reader.u32()?;
     if count == 0 {
         return Ok(Vec::new());
     }
     let first = reader.count()?;
-    // Reserves no capacity for `count`, which is unverified input.
-    let mut entries = Vec::new();
+    // `count` is unverified input.
+    let mut entries = Vec::with_capacity((count as usize).min(RESERVED_ENTRIES));
     for at in 0..u64::from(count) {
         let term = reader.count()?;
         let kind = match reader.u8()? {

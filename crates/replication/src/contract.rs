@@ -194,6 +194,30 @@ impl<M> Default for Effects<M> {
 }
 
 impl<M> Effects<M> {
+    /// Adds all effects to `out`, with wrapped messages. Keeps the memory for the next ones.
+    pub fn move_to<N>(&mut self, out: &mut Effects<N>, wrap: impl Fn(M) -> N) {
+        let Self { appends, sends, committed, reads, refused_reads, lagging, revoked, invalid } =
+            self;
+        let wrap = |Outgoing { to, message, after }| Outgoing { to, message: wrap(message), after };
+        out.appends.append(appends);
+        out.sends.extend(sends.drain(..).map(wrap));
+        out.committed.append(committed);
+        out.reads.append(reads);
+        // These are rare, so their memory is not kept.
+        out.refused_reads.extend(std::mem::take(refused_reads));
+        out.lagging.extend(std::mem::take(lagging));
+        out.revoked.extend(std::mem::take(revoked));
+        out.invalid.extend(std::mem::take(invalid));
+    }
+
+    /// Frees the memory that [`Effects::move_to`] has kept.
+    pub fn shrink_to_fit(&mut self) {
+        self.appends.shrink_to_fit();
+        self.sends.shrink_to_fit();
+        self.committed.shrink_to_fit();
+        self.reads.shrink_to_fit();
+    }
+
     pub(crate) fn send(&mut self, to: PeerAddress, message: M, after: After) {
         self.sends.push(Outgoing { to, message, after });
     }

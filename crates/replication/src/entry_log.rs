@@ -132,8 +132,11 @@ impl EntryLog {
             bytes += bytes_of(entry);
             first || bytes <= max_bytes
         };
-        let entries = self.entries.iter_from(from).take(MAX_MESSAGE_ENTRIES);
-        entries.take_while(within).cloned().collect()
+        let entries = || self.entries.iter_from(from).take(MAX_MESSAGE_ENTRIES);
+        let count = entries().take_while(within).count();
+        let mut slice = Vec::with_capacity(count);
+        slice.extend(entries().take(count).cloned());
+        slice
     }
 
     /// Appends an entry in memory, and requests its write.

@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use palisade_control::{Finding, Placement, RangeDescriptor, RangeReport};
 use palisade_replication::{
-    Context, Departure, Effects, Entry, Members, Membership, Outgoing, Peers, Protocol,
-    RecoveredGroup, Refusal, Revocation, SnapshotPart,
+    Context, Departure, Effects, Entry, Members, Membership, Peers, Protocol, RecoveredGroup,
+    Refusal, Revocation, SnapshotPart,
     chain::{self, Chain},
     raft::{self, Raft},
 };
@@ -357,22 +357,28 @@ impl Group {
         }
     }
 
-    /// Ends the turn and returns all effects since the last one. The writes among them are the
-    /// shard's writes from `written + 1` on.
+    /// Ends the turn and adds all effects since the last one to `out`. The writes among them are
+    /// the shard's writes from `written + 1` on.
     pub(crate) fn flush(
         &mut self,
         range: RangeId,
         written: u64,
         cx: Context<'_>,
-    ) -> Effects<PeerBody> {
+        out: &mut Effects<PeerBody>,
+    ) {
         match self {
             Self::Raft(running) => {
-                running.flush(written, cx, |message| PeerBody::Raft { range, message })
+                running.flush(written, cx, out, |message| PeerBody::Raft { range, message });
             }
             Self::Chain(running) => {
-                running.flush(written, cx, |message| PeerBody::Chain { range, message })
+                running.flush(written, cx, out, |message| PeerBody::Chain { range, message });
             }
         }
+    }
+
+    /// Frees the memory that the group keeps for the effects of its next turn.
+    pub(crate) fn shrink_effects(&mut self) {
+        either!(self, running => running.effects.shrink_to_fit());
     }
 
     /// Returns the number of the group's last write that is not durable, or 0.
@@ -534,24 +540,10 @@ impl<P: Protocol> Running<P> {
         &mut self,
         written: u64,
         cx: Context<'_>,
+        out: &mut Effects<PeerBody>,
         wrap: impl Fn(P::Message) -> PeerBody,
-    ) -> Effects<PeerBody> {
+    ) {
         self.protocol.flush(written, cx, &mut self.effects);
-        let effects = std::mem::take(&mut self.effects);
-        let wrap = |send: Outgoing<P::Message>| Outgoing {
-            to: send.to,
-            message: wrap(send.message),
-            after: send.after,
-        };
-        Effects {
-            appends: effects.appends,
-            sends: effects.sends.into_iter().map(wrap).collect(),
-            committed: effects.committed,
-            reads: effects.reads,
-            refused_reads: effects.refused_reads,
-            lagging: effects.lagging,
-            revoked: effects.revoked,
-            invalid: effects.invalid,
-        }
+        self.effects.move_to(out, wrap);
     }
 }

@@ -7,6 +7,10 @@ use std::{
 
 use bytes::Bytes;
 use palisade_wire::{Span, TxnId};
+use smallvec::SmallVec;
+
+/// The holders of a key or a piece. Most have one, which takes no allocation.
+type Holds = SmallVec<[Hold; 1]>;
 
 /// Which locks of other transactions a lock excludes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -21,7 +25,7 @@ pub enum Strength {
 #[derive(Debug, Default)]
 pub(crate) struct LockSpans {
     /// The holds on single keys, each list sorted by owner and not empty.
-    keys: BTreeMap<Bytes, Vec<Hold>>,
+    keys: BTreeMap<Bytes, Holds>,
     /// The holds on longer spans.
     pieces: Pieces,
 }
@@ -32,7 +36,7 @@ pub(crate) struct LockSpans {
 struct Pieces {
     /// The holds of each piece by its first key, sorted by owner. `hold` may leave neighbours with
     /// equal holds; `release` merges those within its span.
-    pieces: BTreeMap<Bytes, Vec<Hold>>,
+    pieces: BTreeMap<Bytes, Holds>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -107,7 +111,7 @@ impl<'a> Reach<'a> {
 
 /// Adds a lock to the holds of some keys. If its owner has one already, the stronger of the two
 /// remains.
-fn add(holds: &mut Vec<Hold>, hold: Hold) {
+fn add(holds: &mut Holds, hold: Hold) {
     match holds.binary_search_by_key(&hold.owner, |hold| hold.owner) {
         Ok(at) => holds[at].strength = holds[at].strength.max(hold.strength),
         Err(at) => holds.insert(at, hold),
@@ -195,7 +199,7 @@ impl Pieces {
         }
     }
 
-    fn inside_mut(&mut self, span: &Span) -> impl Iterator<Item = (&Bytes, &mut Vec<Hold>)> {
+    fn inside_mut(&mut self, span: &Span) -> impl Iterator<Item = (&Bytes, &mut Holds)> {
         assert!(!span.is_empty(), "there are no keys in {span:?} to lock");
         self.pieces.range_mut::<[u8], _>(span.bounds())
     }
@@ -210,7 +214,7 @@ impl Pieces {
     /// Makes a piece begin at a key.
     fn cut(&mut self, at: &Bytes) {
         if !self.pieces.contains_key(at) {
-            let holds = self.before(at).to_vec();
+            let holds = self.before(at).into();
             self.pieces.insert(at.clone(), holds);
         }
     }

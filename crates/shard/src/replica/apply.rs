@@ -153,8 +153,8 @@ impl Proposals {
 
 fn digest(before: u32, index: u64, term: u64, payload: &[u8]) -> u32 {
     let mut hasher = crc32fast::Hasher::new_with_initial(before);
-    hasher.update(&index.to_le_bytes());
-    hasher.update(&term.to_le_bytes());
+    // Together, because CRC-32 takes a slower path for less than 16 bytes.
+    hasher.update([index, term].map(u64::to_le_bytes).as_flattened());
     hasher.update(payload);
     hasher.finalize()
 }

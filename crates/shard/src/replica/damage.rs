@@ -159,7 +159,7 @@ impl Replica {
                 turn.reject(origin, Rejection::NotServing { hint: None });
             }
         }
-        let has_others = self.has_others();
+        let has_others = self.repair.is_some() && self.has_others();
         let Some(repair) = &mut self.repair else { return };
         let tables = self.readable.current();
         let is_over = if repair.catches_up {

@@ -48,7 +48,6 @@ use palisade_clock::Timestamp;
 use palisade_control::{MapUpdate, RangeDescriptor};
 use palisade_replication::{
     After, Append, Effects, Entry, InvalidMessage, MAX_UNCOMMITTED_BYTES, Outgoing, Refusal,
-    Revocation,
 };
 use palisade_storage::{Evicted, LiveData};
 use palisade_txn::Prepared;
@@ -169,18 +168,6 @@ pub(crate) struct Start {
     pub(crate) first_stream: u64,
     pub(crate) first_token: u64,
     pub(crate) logged_ts: Timestamp,
-}
-
-/// A replica's effects of a turn, for the shard to carry out.
-pub(crate) struct Outbox {
-    pub(crate) appends: Vec<Append>,
-    pub(crate) sends: Vec<Outgoing<PeerBody>>,
-    /// Peers that must no longer rely on this replica.
-    pub(crate) revoked: Vec<(PeerAddress, Revocation)>,
-    /// Number of the group's last write that is not durable, or 0.
-    pub(crate) last_unsynced: u64,
-    /// The lowest timestamp read at in this turn.
-    pub(crate) read_ts: Option<Timestamp>,
 }
 
 impl Replica {
@@ -380,44 +367,44 @@ impl Replica {
     }
 
     /// Ends the turn: applies committed entries and answers requests, as far as the turn's work
-    /// allows, and returns the remaining effects. Versions that a read at `oldest_ts` or later sees
-    /// are kept. The writes are the shard's writes from `written + 1` on.
+    /// allows. Leaves writes, messages and revocations in `effects`. Versions that a read at
+    /// `oldest_ts` or later sees are kept. The writes are the shard's writes from `written + 1` on.
+    /// Returns the lowest timestamp read at in this turn.
     pub(crate) fn flush(
         &mut self,
         written: u64,
         oldest_ts: Timestamp,
+        effects: &mut Effects<PeerBody>,
         turn: &mut Turn<'_>,
-    ) -> Outbox {
+    ) -> Option<Timestamp> {
         let range = self.descriptor.range;
         self.decide_ready(turn);
-        let effects = self.group.flush(range, written, turn.context());
-        let Effects { appends, mut sends, committed, reads, refused_reads, .. } = effects;
-        let Effects { lagging, revoked, invalid, .. } = effects;
-        invalid.into_iter().for_each(|message| turn.invalid(range, message));
+        self.group.flush(range, written, turn.context(), effects);
+        let Effects { appends, sends, committed, reads, refused_reads, .. } = effects;
+        effects.invalid.drain(..).for_each(|message| turn.invalid(range, message));
         // Do this before applying entries of a later leader, which ignored the locks held here.
         self.check_leadership(turn);
         turn.effects.installs.append(&mut self.map_updates);
-        self.committed.extend(committed);
+        self.committed.extend(committed.drain(..));
         self.apply_committed(oldest_ts, turn);
-        for token in reads {
+        for token in reads.drain(..) {
             self.confirmed(token, turn);
         }
         self.answer_applied_reads(turn);
         self.answer_safe_reads(turn);
-        for token in refused_reads {
+        for token in refused_reads.drain(..) {
             self.not_confirmed(token, turn);
         }
         if !self.group.holds_proposals() {
             self.proposals.lost(turn);
         }
-        self.send_snapshots(lagging, turn);
+        self.send_snapshots(mem::take(&mut effects.lagging), turn);
         sends.append(&mut self.outgoing);
-        if let Some(completed_by) = self.schedule.wrote(&appends, written) {
+        if let Some(completed_by) = self.schedule.wrote(appends, written) {
             turn.tables.free_after(completed_by, mem::take(&mut self.obsolete));
         }
-        self.count_unapplied(&appends);
-        let last_unsynced = self.group.last_unsynced();
-        Outbox { appends, sends, revoked, last_unsynced, read_ts: self.read_ts.take() }
+        self.count_unapplied(appends);
+        self.read_ts.take()
     }
 
     /// Applies committed entries, and drops replaced states, as far as the turn's work allows.

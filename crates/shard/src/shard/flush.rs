@@ -4,11 +4,11 @@ use std::{mem, ops::Bound};
 
 use palisade_clock::Now;
 use palisade_control::MapUpdate;
-use palisade_replication::After;
+use palisade_replication::{After, Effects};
 use palisade_wire::{Mode, PeerAddress, RangeId};
 
 use super::{Shard, lent};
-use crate::{messages::PeerBody, replica::Outbox};
+use crate::messages::PeerBody;
 
 impl Shard {
     /// Flushes the replicas that were called in this turn, and those with work that the last turn
@@ -36,8 +36,9 @@ impl Shard {
         let oldest_ts = self.protections.oldest_ts(now);
         let known = self.effects.installs.len();
         let mut turn = lent!(self, now);
-        let Outbox { appends, sends: of_replica, revoked, last_unsynced, read_ts } =
-            replica.flush(self.appends, oldest_ts, &mut turn);
+        let read_ts = replica.flush(self.appends, oldest_ts, &mut self.of_replica, &mut turn);
+        let Effects { appends, sends: of_replica, revoked, .. } = &mut self.of_replica;
+        let last_unsynced = replica.group.last_unsynced();
         if range == RangeId::CONTROL && replica.group.orders_writes() {
             // Heartbeats would spread the changes too, but later.
             let changes = &turn.effects.installs[known..];
@@ -65,9 +66,10 @@ impl Shard {
             self.active.insert(range);
         } else {
             self.active.remove(&range);
+            replica.group.shrink_effects();
         }
         let is_chain = replica.group.mode() == Mode::Chain;
-        for (peer, revocation) in revoked {
+        for (peer, revocation) in revoked.drain(..) {
             self.peers.revoke(peer, revocation);
             if is_chain {
                 self.peers.hasten_heartbeat(peer);
@@ -76,11 +78,11 @@ impl Shard {
         if !appends.is_empty() {
             self.appends += appends.len() as u64;
             self.unsynced.push_back((self.appends, range));
-            self.effects.appends.extend(appends.into_iter().map(|append| (range, append)));
+            self.effects.appends.extend(appends.drain(..).map(|append| (range, append)));
         }
         let sent_bytes = of_replica.iter().map(|send| send.message.log_bytes()).sum();
         self.work.send(sent_bytes);
-        for send in of_replica {
+        for send in of_replica.drain(..) {
             match send.after {
                 After::Appends if self.durable_appends < last_unsynced => {
                     self.held.push_back((last_unsynced, send.to, send.message));

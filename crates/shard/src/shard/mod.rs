@@ -24,7 +24,7 @@ use std::{
 use bytes::Bytes;
 use palisade_clock::{BoundSource, Hlc, Interval, Now, Timestamp};
 use palisade_control::{Balance, Bootstrap, Decision, MapUpdate, RangeMap, Repairs};
-use palisade_replication::{Context, Peers};
+use palisade_replication::{Context, Effects, Peers};
 use palisade_wire::{Admission as Admitted, ExecutorStatus, PeerAddress, RangeId};
 
 use crate::{
@@ -188,6 +188,10 @@ pub struct Shard {
     bound_source: BoundSource,
     executor: ExecutorStatus,
     effects: ShardEffects,
+    /// The effects of the replica that is flushed, and the messages of a turn. Empty between turns;
+    /// kept for their capacity.
+    of_replica: Effects<PeerBody>,
+    sends: Vec<(PeerAddress, PeerBody)>,
     /// Messages from the shard itself in this turn: heartbeats and range maps.
     hellos: Vec<(PeerAddress, PeerBody)>,
 }
@@ -334,6 +338,8 @@ impl Shard {
             bound_source: BoundSource::default(),
             executor: ExecutorStatus::default(),
             effects: ShardEffects::default(),
+            of_replica: Effects::default(),
+            sends: Vec::new(),
             hellos: Vec::new(),
         })
     }
@@ -530,7 +536,7 @@ impl Shard {
         if ticked && self.admission.is_admitted() {
             self.advance_checkpoints(now);
         }
-        let mut sends = Vec::new();
+        let mut sends = mem::take(&mut self.sends);
         if let Some(record) = self.admission.record(self.appends) {
             self.effects.appends.push((SHARD_RECORD, record));
             self.appends += 1;
@@ -580,8 +586,10 @@ impl Shard {
             let sent_ts = self.hlc.tick(now.wall);
             let session = self.admission.session();
             let message = |(to, body)| (to, PeerMessage { session, sent_ts, body });
-            out.sends.extend(sends.into_iter().map(message));
+            out.sends.extend(sends.drain(..).map(message));
         }
+        sends.shrink_to(MAX_IDLE_QUEUE);
+        self.sends = sends;
         let unfinished_us = (!self.unfinished.is_empty()).then_some(0);
         let waits_us = [
             self.early_reads.next_us(now),
