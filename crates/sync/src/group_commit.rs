@@ -39,9 +39,12 @@ use std::{
     task::{Context, Poll, Waker},
 };
 
-use crate::primitives::{
-    Arc, LOCK_TRIES, Mutex, Ordering, RwLock, RwLockWriteGuard, SegQueue, enter, fence, spin_loop,
-    wait_for,
+use crate::{
+    primitives::{
+        Arc, LOCK_TRIES, Mutex, Ordering, RwLock, RwLockWriteGuard, SegQueue, enter, fence,
+        spin_loop, wait_for,
+    },
+    yielding::Yielding,
 };
 
 /// How often a thread that leaves the machine runs it again for requests that were queued
@@ -132,6 +135,7 @@ pub struct GroupCommit<M: Machine> {
     queued: SegQueue<Queued<M>>,
     /// Where the thread of [`GroupCommit::flush_until_closed`] waits. The reply ends it.
     flusher: Arc<Call<()>>,
+    yielding: Yielding,
 }
 
 struct Queued<M: Machine> {
@@ -178,7 +182,12 @@ impl<M: Machine> GroupCommit<M> {
             is_nominated: false,
             is_running: false,
         };
-        Self { inner: RwLock::new(inner), queued: SegQueue::default(), flusher: Arc::default() }
+        Self {
+            inner: RwLock::new(inner),
+            queued: SegQueue::default(),
+            flusher: Arc::default(),
+            yielding: Yielding::default(),
+        }
     }
 
     /// Sends a request and blocks this thread until the reply. The thread may flush for others, but
@@ -190,6 +199,7 @@ impl<M: Machine> GroupCommit<M> {
             self.lead(inner, &call);
         }
         loop {
+            self.yielding.wait(|| call.has_event());
             match wait_for(|cx| call.poll(cx)) {
                 Event::Replied(reply) => return reply,
                 Event::Nominated => self.lead_nominated(&call),
@@ -513,6 +523,11 @@ impl<R> Call<R> {
 
     fn end_to_lead(&self) {
         self.state.lock().leads = false;
+    }
+
+    fn has_event(&self) -> bool {
+        let state = self.state.lock();
+        state.is_nominated || state.reply.is_some()
     }
 
     fn has_reply(&self) -> bool {

@@ -41,6 +41,7 @@
 #![deny(unsafe_code)]
 
 mod primitives;
+mod yielding;
 
 pub mod group_commit;
 pub mod mailbox;

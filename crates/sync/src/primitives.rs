@@ -32,7 +32,7 @@ mod real {
     pub(crate) use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering, fence};
 
     /// How often a thread tries to take a lock before it leaves its work to the holder.
-    pub(crate) const LOCK_TRIES: u32 = 64;
+    pub(crate) const LOCK_TRIES: u32 = 8;
 
     /// Takes a lock, unless another thread has it for itself. Waits for readers to leave: if this
     /// only tried, overlapping readers could keep it out for long.
