@@ -443,8 +443,8 @@ impl Client {
         ClientStats { retries: retries.load(Ordering::Relaxed) + reruns.load(Ordering::Relaxed) }
     }
 
-    pub(crate) async fn call(&self, call: Call) -> Result<Outcome, ClientError> {
-        self.call_until(call, self.deadline()).await
+    pub(crate) fn call(&self, call: Call) -> impl Future<Output = Result<Outcome, ClientError>> {
+        self.call_until(call, self.deadline())
     }
 
     pub(crate) async fn call_until(

@@ -18,7 +18,9 @@ pub(crate) struct Remote {
 impl Remote {
     pub(crate) async fn call(&self, command: Command) -> Result<Outcome, ClientError> {
         let (reply, answer) = oneshot::channel();
-        self.calls.send(Queued { command, reply }).await.map_err(|_| ClientError::Closed)?;
+        // The place comes first, so that the large command is not copied into another future.
+        let place = self.calls.reserve().await.map_err(|_| ClientError::Closed)?;
+        place.send(Queued { command, reply });
         answer.await.map_err(|_| ClientError::Closed)?
     }
 

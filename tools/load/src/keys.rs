@@ -1,7 +1,5 @@
 //! The keys of a load, spread evenly over the ranges of one mode.
 
-use std::fmt::Write as _;
-
 use bytes::{Bytes, BytesMut};
 use palisade_client::{Mode, RangeId, Topology};
 use rand::{RngExt, rngs::SmallRng};
@@ -87,7 +85,11 @@ impl Keys {
     pub(crate) fn row(&self, table: &str, row: u64) -> Bytes {
         let range = row % self.ranges.len() as u64;
         let mut key = self.prefix(table, range as usize);
-        write!(key, "{row:010}").expect("memory takes all writes");
+        // Ten digits at least. `write!` pads them one character at a time, which slows the load.
+        let mut digits = itoa::Buffer::new();
+        let digits = digits.format(row).as_bytes();
+        key.resize(key.len() + 10_usize.saturating_sub(digits.len()), b'0');
+        key.extend_from_slice(digits);
         key.freeze()
     }
 
