@@ -10,6 +10,7 @@ use palisade_compare::{
     results::{Phase, Results, Settings},
     run_trial, write_history_file, write_results,
 };
+use palisade_control::REPLICAS;
 use palisade_load::{Workload, Ycsb};
 
 use crate::{Failure, failed, key, output::print_line};
@@ -249,8 +250,9 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let data_dir = arguments.data_dir.clone().unwrap_or_else(std::env::temp_dir);
     let mut machine = palisade_compare::machine(&data_dir);
     let mut clock_bound_us = None;
+    let replicas = usize::from(arguments.nodes).min(REPLICAS);
     let floor = match arguments.connect.is_empty() {
-        true => Some(Floor::measure(&data_dir).map_err(failed)?),
+        true => Some(Floor::measure(&data_dir, replicas).map_err(failed)?),
         false => None,
     };
     let servers = if arguments.connect.is_empty() {
@@ -285,10 +287,11 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     }
     print(&runs[0], clock_bound_us)?;
     if let Some(floor) = floor {
-        let Floor { sync_us, round_trip_us } = floor;
+        let Floor { sync_us, shared_sync_us, round_trip_us } = floor;
         print_line(format_args!(
-            "this machine: {sync_us} µs for a sync of 4 KiB, {round_trip_us} µs for a round trip over \
-             the loopback to another core; p50 is {:.1} times one sync and two round trips",
+            "this machine: {sync_us} µs for a sync of 4 KiB, {shared_sync_us} µs with {replicas} at \
+             once, {round_trip_us} µs for a round trip over the loopback to another core; p50 is \
+             {:.2} times one such sync and two round trips",
             runs[0].latency_us.p50 as f64 / floor.commit_us().max(1) as f64
         ))?;
     }
@@ -372,7 +375,10 @@ fn print(run: &palisade_compare::results::Run, clock_bound_us: Option<u64>) -> R
     ))?;
     let entries = match run.kernel_entries {
         0 => String::new(),
-        count => format!("; {:.1} entries into the kernel per operation", per_op(count)),
+        count => format!(
+            "; {:.1} entries into the kernel per operation and node",
+            per_op(count) / f64::from(run.nodes)
+        ),
     };
     print_line(format_args!("executor: {}{entries}", run.executor))?;
     if let Some(bound_us) = clock_bound_us {

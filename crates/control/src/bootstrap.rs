@@ -14,7 +14,7 @@ use crate::{RangeDescriptor, RangeMap};
 pub const MAX_RANGES: usize = 32 * 1024;
 
 /// Replicas of a range, or one per node in a smaller cluster.
-pub(crate) const REPLICAS: usize = 3;
+pub const REPLICAS: usize = 3;
 
 /// The shape of a cluster: the settings from which the first range map is computed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

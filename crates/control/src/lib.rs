@@ -27,7 +27,7 @@ mod version;
 mod zones;
 
 pub use balance::Balance;
-pub use bootstrap::{Bootstrap, MAX_RANGES, ShapeChanged, range_map_of_one_node};
+pub use bootstrap::{Bootstrap, MAX_RANGES, REPLICAS, ShapeChanged, range_map_of_one_node};
 pub use change::{Change, InvalidChange};
 pub use decision::{Decision, Reason};
 pub use node::{NodeDescriptor, NodeLocation};

@@ -2,7 +2,7 @@
 //! round trips, one between client and server and one between replicas.
 
 use std::{
-    fs::{self, File},
+    fs::File,
     io::{self, Read, Write},
     net::{TcpListener, TcpStream},
     os::unix::fs::FileExt,
@@ -28,6 +28,8 @@ const ROUND_TRIPS: usize = 1001;
 pub struct Floor {
     /// The time to overwrite and sync one existing page of a file.
     pub sync_us: u64,
+    /// The same while the other replicas sync their files on the same disk.
+    pub shared_sync_us: u64,
     /// The round-trip time of a small message over the loopback to another core, if there is one.
     /// Both ends are pinned: on one core a round trip takes a third of that, and the scheduler does
     /// not reliably place two of several processes on one core.
@@ -35,19 +37,20 @@ pub struct Floor {
 }
 
 impl Floor {
-    /// Measures the floor, with a temporary file in `dir`. Nothing else should run on the machine.
+    /// Measures the floor for ranges with this many replicas, with temporary files in `dir`.
+    /// Nothing else should run on the machine.
     ///
     /// # Errors
     ///
     /// Returns the error of the file system, the sockets or the pinning.
-    pub fn measure(dir: &Path) -> io::Result<Self> {
-        let sync_us = median_sync_us(dir)?;
-        Ok(Self { sync_us, round_trip_us: median_round_trip_us()? })
+    pub fn measure(dir: &Path, replicas: usize) -> io::Result<Self> {
+        let (sync_us, shared_sync_us) = (median_sync_us(dir)?, shared_sync_us(dir, replicas)?);
+        Ok(Self { sync_us, shared_sync_us, round_trip_us: median_round_trip_us()? })
     }
 
-    /// Returns the minimum time of a commit, in microseconds: one sync and two round trips.
+    /// Returns the minimum time of a commit, in microseconds: a shared sync and two round trips.
     pub fn commit_us(&self) -> u64 {
-        self.sync_us + 2 * self.round_trip_us
+        self.shared_sync_us + 2 * self.round_trip_us
     }
 }
 
@@ -57,20 +60,29 @@ impl Floor {
 ///
 /// Returns the error of the file system.
 pub fn median_sync_us(dir: &Path) -> io::Result<u64> {
-    let path = dir.join(format!(".palisade-floor-{}", std::process::id()));
-    let measured = sync_pages(&path);
-    // If this fails, a file of 64 KiB is left behind.
-    let _ = fs::remove_file(&path);
-    measured
+    sync_pages(&written_file(dir)?)
 }
 
-fn sync_pages(path: &Path) -> io::Result<u64> {
-    let mut file = File::create(path)?;
+fn shared_sync_us(dir: &Path, replicas: usize) -> io::Result<u64> {
+    let files = (0..replicas).map(|_| written_file(dir)).collect::<io::Result<Vec<_>>>()?;
+    thread::scope(|scope| {
+        let threads: Vec<_> = files.iter().map(|file| scope.spawn(|| sync_pages(file))).collect();
+        let medians = threads.into_iter().map(|thread| thread.join().expect("no sync panics"));
+        Ok(medians.sum::<io::Result<u64>>()? / replicas.max(1) as u64)
+    })
+}
+
+fn written_file(dir: &Path) -> io::Result<File> {
+    let mut file = tempfile::tempfile_in(dir)?;
     // Write one page at a time: the page cache syncs as much at once as was written at once.
     for _ in 0..16 {
         file.write_all(&[0; PAGE_BYTES])?;
     }
     file.sync_all()?;
+    Ok(file)
+}
+
+fn sync_pages(file: &File) -> io::Result<u64> {
     median(SYNCS, |number| {
         let page = [number as u8 | 1; PAGE_BYTES];
         file.write_all_at(&page, (number % 16 * PAGE_BYTES) as u64)?;

@@ -236,6 +236,9 @@ pub struct Run {
     pub log_bytes: u64,
     /// Entries written to the logs by all servers together in the measured part, a count.
     pub log_entries: u64,
+    /// Entries written for each sync, on average.
+    #[serde(default)]
+    pub entries_per_sync: f64,
     /// Messages between the servers in the measured part, without heartbeats, a count.
     pub messages: u64,
     /// How often the executors of all servers together have entered the kernel in the measured
@@ -410,7 +413,7 @@ impl Summary {
                 run.busiest_server_cpu_us_per_op.unwrap_or(f64::NAN)
             }),
             syncs_per_s: of(|run| run.log_syncs as f64 / run.seconds),
-            entries_per_sync: of(|run| run.log_entries as f64 / run.log_syncs.max(1) as f64),
+            entries_per_sync: of(|run| run.entries_per_sync),
             violations: runs
                 .iter()
                 .filter(|run| !run.check.passed())
@@ -479,6 +482,7 @@ pub(crate) mod sample {
             log_entries: 20_100,
             messages: 24_000,
             kernel_entries: 60_000,
+            entries_per_sync: 6.7,
             executor: "ring, because the configuration names it".to_string(),
             check: Check { name: "linearizable".to_string(), verdict: "ok".to_string() },
             series: (0..20_u32)

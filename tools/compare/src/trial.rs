@@ -267,6 +267,7 @@ async fn run(servers: Servers, trial: &Trial) -> Result<Finished, TrialError> {
         log_bytes: totals.bytes,
         log_entries: totals.entries,
         messages: totals.messages,
+        entries_per_sync: totals.entries as f64 / totals.syncs.max(1) as f64,
         kernel_entries: totals.kernel_entries,
         executor,
         check: check(measured.audit.as_ref()),
