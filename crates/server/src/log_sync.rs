@@ -1,11 +1,13 @@
-//! Syncs the log of a shard. The next sync starts when the last one returns.
+//! Syncs the log of a shard. Each sync covers all entries that have arrived when it starts.
 
 use std::{io, process, rc::Rc, time::Duration};
+
+use futures_lite::future;
 
 use crate::{
     config::LogConfig,
     executor::Executor,
-    reactor::{LogFile, sleep},
+    reactor::{LogFile, sleep, yield_now},
 };
 
 /// The kernel's error number for an I/O error.
@@ -22,10 +24,12 @@ pub(crate) async fn sync_log(executor: Rc<Executor>, log: LogConfig, fails_after
     let mut file = LogFile::new(log.backend.into());
     let mut syncs = 0;
     loop {
-        let Some(plan) = executor.next_sync() else {
+        if executor.next_sync().is_none() {
             executor.appended.wait().await;
             continue;
-        };
+        }
+        append_arrived().await;
+        let plan = executor.next_sync().expect("only this task syncs");
         let began_us = executor.clock.now().monotonic_us;
         let synced = file.carry_out(&plan, |at, out| executor.copy_pages(&plan, at, out)).await;
         syncs += 1;
@@ -49,4 +53,15 @@ pub(crate) async fn sync_log(executor: Rc<Executor>, log: LogConfig, fails_after
         }
         executor.synced(&plan, began_us);
     }
+}
+
+/// Lets the shard append the entries that have arrived, which would otherwise miss this sync and
+/// wait for a whole further one. Waits for no event or timer, and for a few turns at most.
+async fn append_arrived() {
+    // Messages leave, and the readers take in what the kernel has received.
+    yield_now().await;
+    // The readers have woken the turn, which appends.
+    future::yield_now().await;
+    // The turn has woken the writers, whose messages leave together with the sync.
+    future::yield_now().await;
 }
