@@ -8,32 +8,19 @@
 mod support;
 
 use std::{
-    collections::BTreeMap,
     net::SocketAddr,
     sync::{Arc, atomic::AtomicU64},
     time::{Duration, Instant},
 };
 
-use palisade_client::{Client, Mode, RangeId};
+use palisade_client::Mode;
 use palisade_cluster::{Cluster, ClusterOptions};
-use support::{keys, options, proxy::start_delaying_proxy, run, wait_until_all_serve};
+use support::{keys, options, proxy::start_delaying_proxy, run, terms, wait_until_all_serve};
 
 const DELAY: Duration = Duration::from_millis(100);
 
 /// How long the cluster is used.
 const TIME: Duration = Duration::from_secs(10);
-
-/// Returns the highest term or epoch of each range. It rises with each election and repair.
-async fn terms(client: &Client) -> BTreeMap<RangeId, u64> {
-    let mut terms = BTreeMap::new();
-    for shard in client.status().await.unwrap().iter().flat_map(|node| &node.shards) {
-        for replica in &shard.ranges {
-            let known = terms.entry(replica.range).or_default();
-            *known = replica.term.max(*known);
-        }
-    }
-    terms
-}
 
 #[test]
 fn distant_nodes_keep_their_leaders_and_chains() {

@@ -55,3 +55,12 @@ fn doctor_rejects_volatile_file_system_and_missing_directory() {
     assert!(String::from_utf8_lossy(&output.stderr).contains("file system"));
     assert_eq!(doctor("/nowhere", false).status.code(), Some(2));
 }
+
+#[test]
+fn doctor_warns_of_more_shards_than_cores() {
+    for (shards, expected) in [("1", "ok"), ("60000", "slow")] {
+        let mut doctor = Command::new(env!("CARGO_BIN_EXE_palisade"));
+        let output = doctor.args(["doctor", "--json", "--shards", shards]).output().unwrap();
+        assert_eq!(verdict(&output, "cores"), expected);
+    }
+}

@@ -4,12 +4,13 @@
 pub(crate) mod proxy;
 
 use std::{
+    collections::BTreeMap,
     path::PathBuf,
     process::{Command, Output},
     time::{Duration, Instant},
 };
 
-use palisade_client::{Client, Mode};
+use palisade_client::{Client, Mode, RangeId};
 use palisade_cluster::{
     Cluster, ClusterOptions, Compression, ExecutorConfig, LogBackend, LogConfig,
 };
@@ -82,6 +83,18 @@ pub(crate) async fn wait_until_all_serve(client: &Client) {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
     panic!("{nodes:?}");
+}
+
+/// Returns the highest term or epoch of each range. It rises with each election and repair.
+pub(crate) async fn terms(client: &Client) -> BTreeMap<RangeId, u64> {
+    let mut terms = BTreeMap::new();
+    for shard in client.status().await.unwrap().iter().flat_map(|node| &node.shards) {
+        for replica in &shard.ranges {
+            let known = terms.entry(replica.range).or_default();
+            *known = replica.term.max(*known);
+        }
+    }
+    terms
 }
 
 pub(crate) async fn keys(client: &Client, mode: Mode) -> Keys {
