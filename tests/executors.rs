@@ -86,7 +86,8 @@ fn executor_keeps_heartbeats_going_under_load() {
             let gets = load(Workload::Get, Duration::from_secs(6));
             let gets = LoadOptions { clients: 2_000, record: false, ..gets };
             let before = terms(&client).await;
-            palisade_load::run(&client, &keys, gets, Instant::now(), Vec::new(), async |_| {}).await;
+            palisade_load::run(&client, &keys, gets, Instant::now(), Vec::new(), async |_| {})
+                .await;
             assert_eq!(terms(&client).await, before, "{name}");
         });
     }

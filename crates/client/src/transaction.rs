@@ -456,7 +456,8 @@ impl Transaction {
         if commit.is_empty() && self.locks.tokens.is_empty() {
             return Ok(None);
         }
-        // While the outcome is the cluster's, `drop` must not send a rollback.
+        // While the outcome is the cluster's, `drop` must not release these locks. Its rollback of
+        // an unanswered read may still abort the commit, as a whole.
         let tokens = std::mem::take(&mut self.locks.tokens);
         let mut writes = commit.writes.iter();
         let exclusive = commit.deleted_spans().is_empty()

@@ -10,7 +10,7 @@ use palisade_wal::{
 };
 use palisade_wire::MAX_SNAPSHOT_AGE_US;
 
-/// The smallest size, because segments are written in full before use.
+/// The smallest size, because several segments are kept ready on the disk.
 const SEGMENT_BYTES: u64 = LogOptions::MIN_SEGMENT_BYTES;
 
 /// The least limit on the log of a shard. With less, a log that is almost empty would count as
@@ -137,9 +137,13 @@ impl ShardLog for EmbeddedLog {
 
     fn space(&self) -> LogSpace {
         match self {
-            Self::Memory { end, .. } => {
-                LogSpace { first: *end, end: *end, left_bytes: u64::MAX, limit_bytes: u64::MAX }
-            }
+            Self::Memory { end, .. } => LogSpace {
+                first: *end,
+                active: *end,
+                end: *end,
+                left_bytes: u64::MAX,
+                limit_bytes: u64::MAX,
+            },
             Self::Directory { log, .. } => ShardLog::space(&**log),
         }
     }

@@ -61,8 +61,8 @@ pub(crate) fn check(keys: &[Bytes]) -> Result<(), SplitKeysError> {
     if are_valid { Ok(()) } else { Err(SplitKeysError::Invalid) }
 }
 
-/// Returns the keys of a database. A new one records `keys` durably, and an existing one must have
-/// the same, if there are any. `lock` is that of the directory.
+/// Returns the keys of a database. A new one records `keys` durably. Unless `keys` is empty, an
+/// existing one must have the same. `lock` is that of the directory.
 pub(crate) fn record(
     keys: &[Bytes],
     directory: &Path,
@@ -113,7 +113,7 @@ mod tests {
         let path = directory.path();
         let (first, other) = (keys(&[b"\0\x0f", b"m", b"\xff"]), keys(&[b"m"]));
         let lock = DataDir::create(path).unwrap();
-        // A crash before the directory has an owner leaves the choice open.
+        // After a crash before the directory has an owner, other keys replace the first ones.
         record(&other, path, &lock).unwrap();
         record(&first, path, &lock).unwrap();
         DataDir::check_unused(path, &[FILE]).unwrap();

@@ -23,7 +23,7 @@
 //!
 //! A disk may become full while the log is far below its limit. If a rewrite of the whole state
 //! does not make enough room then, deletes are accepted without room: only they make the state
-//! smaller.
+//! smaller. Followers drop them like other entries, so a quorum must have room.
 //!
 //! # The room
 //!
@@ -80,6 +80,8 @@ impl LogReserve {
 pub struct LogSpace {
     /// The first position that is kept.
     pub first: Position,
+    /// Where the active segment begins. No rewrite releases the log beyond it.
+    pub active: Position,
     /// The end of the last record.
     pub end: Position,
     /// Bytes that can be appended before the log is full: up to its limit, or less on a full disk.
@@ -132,8 +134,8 @@ pub struct LogRoom {
     gained_bytes: u64,
     /// Bytes that the state may take, counted up to four times, and still grow.
     usable_bytes: u64,
-    /// True if the disk became full, and the state can't be rewritten, or leaves too little room
-    /// for any write after that. Only deletes help.
+    /// True if the state can't be rewritten, or leaves too little room for values after that, as on
+    /// a full disk. Only deletes help.
     is_stuck: bool,
 }
 
@@ -169,9 +171,9 @@ impl LogRoom {
             rewrite_bytes: 0,
             gained_bytes: 0,
             usable_bytes,
-            is_stuck: (space.end - space.first).saturating_add(left_bytes)
-                < state.needed_bytes() + state.total_bytes + reserve.0
-                || left_bytes < state.largest_bytes + reserve.checkpoint_bytes(),
+            is_stuck: emptying_gain_bytes(space, left_bytes, state, reserve).is_none_or(|gain| {
+                left_bytes.saturating_add(gain) < state.needed_bytes() + reserve.0
+            }),
         }
     }
 
@@ -234,9 +236,24 @@ impl LogRoom {
         state: StateSize,
         reserve: LogReserve,
     ) -> bool {
-        let gained_bytes = (space.end - space.first).saturating_sub(2 * state.total_bytes);
-        let fits = state.total_bytes + reserve.checkpoint_bytes() <= self.left_bytes;
-        self.room_bytes < reserve.0 && fits && gained_bytes > reserve.0 / 2
+        // With less gain, deletes have room already, or the log counts as stuck and accepts them.
+        let least_bytes = reserve.0 - reserve.peer_bytes();
+        let gain_bytes = emptying_gain_bytes(space, self.left_bytes, state, reserve);
+        self.room_bytes < reserve.0 && gain_bytes.is_some_and(|gain| gain > least_bytes)
+    }
+
+    /// Returns the room while a checkpoint is written. Deletes must not take the log that it needs.
+    pub(crate) fn during_checkpoint(self) -> Self {
+        Self { is_stuck: false, ..self }
+    }
+
+    /// Returns the size of the largest checkpoint that may begin. [`LogRoom::accepts_checkpoint`]
+    /// holds until its end, and the last bytes are left for deletes of spans.
+    pub(crate) fn max_checkpoint_bytes(self, reserve: LogReserve) -> u64 {
+        match self.left_bytes.checked_sub(reserve.checkpoint_bytes()) {
+            Some(bytes) => bytes.max(reserve.checkpoint_turn_bytes()),
+            None => self.left_bytes / 2,
+        }
     }
 
     /// Returns true if commits are slowed.
@@ -286,8 +303,7 @@ impl LogRoom {
         }
     }
 
-    /// Returns true if a commit without values is accepted, or the part of a commit that another
-    /// range decides about.
+    /// Returns true if a delete is accepted, or a part of a commit over several ranges.
     pub(crate) fn accepts_part(self, part: &Commit, reserve: LogReserve) -> bool {
         self.accepts_peers(reserve) || self.is_stuck && self.accepts_delete(part, reserve)
     }
@@ -327,6 +343,18 @@ impl LogRoom {
     }
 }
 
+/// Returns how much more is left of the log after a rewrite of the whole state, or `None` if that
+/// does not fit.
+fn emptying_gain_bytes(
+    space: LogSpace,
+    left_bytes: u64,
+    state: StateSize,
+    reserve: LogReserve,
+) -> Option<u64> {
+    let fits = state.total_bytes + reserve.checkpoint_bytes() <= left_bytes;
+    fits.then(|| (space.active - space.first).saturating_sub(state.total_bytes))
+}
+
 /// Returns how much of the usable log a state takes.
 fn grown_bytes(state: StateSize) -> u64 {
     state.needed_bytes().saturating_add(2 * state.total_bytes)
@@ -342,7 +370,13 @@ mod tests {
     const RESERVE: LogReserve = LogReserve(0);
 
     fn space(kept: u64, left_bytes: u64) -> LogSpace {
-        LogSpace { first: 1_000, end: 1_000 + kept, left_bytes, limit_bytes: kept + left_bytes }
+        LogSpace {
+            first: 1_000,
+            active: 1_000 + kept,
+            end: 1_000 + kept,
+            left_bytes,
+            limit_bytes: kept + left_bytes,
+        }
     }
 
     fn rewrite(from: Position, bytes: u64) -> Rewrite {

@@ -103,6 +103,7 @@ impl ShardLog for Log {
     fn space(&self) -> LogSpace {
         LogSpace {
             first: self.first(),
+            active: self.base(),
             end: self.end(),
             left_bytes: self.left_bytes(),
             limit_bytes: self.limit_bytes(),

@@ -144,8 +144,8 @@ pub(crate) struct Turn<'a> {
     pub(crate) effects: &'a mut ShardEffects,
     /// Whether the state of the shard may grow, such that its log can hold it.
     pub(crate) growth: Growth,
-    /// Bytes that can be appended before the log is full.
-    pub(crate) log_left_bytes: u64,
+    /// The largest checkpoint that the log has room for, in bytes.
+    pub(crate) max_checkpoint_bytes: u64,
     pub(crate) work: &'a mut Work,
     /// The slots for tables.
     pub(crate) tables: &'a mut TableSlots,

@@ -105,6 +105,31 @@ fn full_disk_takes_deletes_and_then_writes_in_what_they_release() {
     alone.restart();
 }
 
+/// The disk becomes full before the log has the files that it has reserved.
+#[test]
+fn full_disk_takes_writes_after_deletes_with_any_rest_of_log() {
+    let mut stuck = Vec::new();
+    for overwritten_percent in [0, 40, 80, 120, 200] {
+        for left_kib in (256..1_280).step_by(16) {
+            let mut alone = Alone::new();
+            let keys = alone.fill(320 << 10);
+            (0..keys * overwritten_percent / 100).for_each(|key| drop(alone.put(key % keys, 1)));
+            let log = alone.runtime.log_mut();
+            log.capacity_bytes = log.space().end - log.space().first + (left_kib << 10);
+            alone.run_for(2_000_000);
+            // Some of these are refused. Others let a checkpoint begin that barely fits.
+            (0..keys / 2).for_each(|key| drop(alone.delete(key)));
+            alone.run_for(2_000_000);
+            let all = Commit::new().delete_span("key ".."key!");
+            let is_deleted = (0..500).any(|_| is_committed(&alone.commit(all.clone())));
+            if !is_deleted || !(0..500).any(|_| is_committed(&alone.put(0, 1))) {
+                stuck.push((overwritten_percent, left_kib, is_deleted));
+            }
+        }
+    }
+    assert_eq!(stuck, []);
+}
+
 /// Many ranges of the same size, written evenly: their checkpoints must not use up the room that
 /// each of them alone would leave.
 #[test]

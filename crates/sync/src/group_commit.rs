@@ -336,7 +336,8 @@ impl<M: Machine> GroupCommit<M> {
     }
 
     /// Releases the lock, wakes the callers that have their replies, and runs what was queued
-    /// meanwhile. Another thread wakes the futures: the code that they run may wait for this flush.
+    /// meanwhile. Wakes no future: the code that it runs may wait for this flush. Another thread
+    /// does that, or this one after the flush if there is no other.
     fn release_to_flush<'a>(&'a self, mut inner: Guard<'a, M>) {
         for round in 1.. {
             let hands_over = round >= MAX_ROUNDS || !inner.wakes.is_empty();

@@ -130,7 +130,7 @@ impl DataDir {
         Self::lock(&path::absolute(path).map_err(failed("find", path))?, true)
     }
 
-    /// Checks that the directory belongs to `owner`. Records that if it has no owner yet.
+    /// Checks that the directory belongs to `owner`. A new directory gets this owner.
     ///
     /// # Errors
     /// [`DataDirError::Foreign`], [`DataDirError::Damaged`] and [`DataDirError::Io`], as for

@@ -365,7 +365,8 @@ impl Log {
         })
     }
 
-    fn base(&self) -> Position {
+    /// Returns where the active segment begins.
+    pub fn base(&self) -> Position {
         segment_position(self.sequence, self.options.segment_bytes)
     }
 

@@ -182,6 +182,11 @@ impl MemoryLog {
         self.remains.base + SEGMENT_HEADER_BYTES as u64
     }
 
+    /// Returns where the active segment begins.
+    pub fn base(&self) -> Position {
+        self.first().max(self.end() / self.segment_bytes * self.segment_bytes)
+    }
+
     /// Returns the number of segments that are kept.
     pub fn live_segments(&self) -> usize {
         self.starts.len()

@@ -208,7 +208,7 @@ impl Segment {
         Ok(Self { path: path.into(), memory, file })
     }
 
-    /// Returns bytes of pages that were written, and are not durable in full.
+    /// Returns bytes of the pages from the durable position to the last record.
     pub(crate) fn bytes(&self, range: Range<usize>) -> &[u8] {
         match &self.memory {
             Memory::Mapped(map) => &map[range],
@@ -224,7 +224,7 @@ impl Segment {
         }
     }
 
-    /// Takes in that the segment is durable up to an offset.
+    /// Releases the memory of pages before the durable offset.
     pub(crate) fn synced(&mut self, durable: usize) {
         if let Memory::Direct(tail) = &mut self.memory {
             tail.release(durable);

@@ -44,7 +44,7 @@ impl Tail {
         &mut self.pages[range.start - self.from..end]
     }
 
-    /// Releases the pages before that of the durable offset, once they outweigh the others.
+    /// Releases the durable pages, once they are at least half of the tail.
     pub(crate) fn release(&mut self, durable: usize) {
         let released = page_of(durable) - self.from;
         if released >= RELEASE_BYTES.max(self.pages.len() - released) {

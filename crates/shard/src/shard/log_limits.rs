@@ -14,6 +14,10 @@ impl Shard {
     /// Sets the log's counters. `room` decides which writes are accepted.
     pub fn set_log_counters(&mut self, log: LogCounters) {
         self.log = log;
+        let last = self.replicas.get(&self.last_checkpoint);
+        if last.is_some_and(|replica| replica.is_taking_checkpoint()) {
+            self.log.room = log.room.during_checkpoint();
+        }
         self.growth = log.room.growth(self.state, || self.unapplied_bytes());
         if self.growth == Growth::Refused {
             // The largest replica may have become smaller since it was measured.

@@ -63,7 +63,7 @@ macro_rules! lent {
             peers: &$shard.peers,
             effects: &mut $shard.effects,
             growth: $shard.growth,
-            log_left_bytes: $shard.log.room.left_bytes(),
+            max_checkpoint_bytes: $shard.log.room.max_checkpoint_bytes($shard.log_reserve),
             work: &mut $shard.work,
             tables: &mut $shard.tables,
             table_reads: $shard.table_reads,

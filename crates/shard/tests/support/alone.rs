@@ -55,7 +55,7 @@ impl ShardLog for BoundedLog {
     fn space(&self) -> LogSpace {
         let (first, end) = (self.log.first(), self.log.end());
         let left_bytes = self.capacity_bytes.saturating_sub(end - first);
-        LogSpace { first, end, left_bytes, limit_bytes: LIMIT_BYTES }
+        LogSpace { first, active: self.log.base(), end, left_bytes, limit_bytes: LIMIT_BYTES }
     }
 
     fn sync_plan(&self) -> Option<(Position, u64)> {
