@@ -50,6 +50,9 @@ impl KeyIndex {
         mut is_it: impl FnMut(SlotId) -> bool,
     ) -> Option<SlotId> {
         let table = self.tables.get(self.table_of(hash))?;
+        // The entry is usually in this cache line, which then loads together with the table's tags.
+        let bucket = hash.spread() as usize & (table.slots.num_buckets() - 1);
+        std::hint::black_box(table.slots.get_bucket(bucket).copied());
         let found = table.slots.find(hash.spread(), |(of, id)| *of == hash && is_it(*id));
         found.map(|(_, id)| *id)
     }

@@ -156,6 +156,12 @@ impl Store {
     /// Touches the slots and values of several keys at once, so that their cache misses overlap.
     fn load(&self, keys: &[(Key, SlotId)]) {
         let values = keys.iter().filter_map(|(_, id)| self.slots.get(*id)?.newest.1.as_ref());
+        // Values that were added in order lie side by side, and the processor reads them ahead.
+        if let (Some(first), Some(last)) = (values.clone().next(), values.clone().next_back())
+            && first.as_ptr().addr().abs_diff(last.as_ptr().addr()) < 2 * keys.len() * first.len()
+        {
+            return;
+        }
         let bytes = values.flat_map(|value| value.iter().step_by(CACHE_LINE_BYTES).take(MAX_LINES));
         std::hint::black_box(bytes.fold(0, |sum: u8, byte| sum.wrapping_add(*byte)));
     }
