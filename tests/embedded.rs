@@ -482,7 +482,8 @@ fn embedded_database_reads_rows_of_each_compression() {
 fn embedded_database_on_full_disk_refuses_writes_and_serves_reads() {
     const TEST: &str = "embedded_database_on_full_disk_refuses_writes_and_serves_reads";
     let Some(dir) = &own_disk(TEST) else { return };
-    let db = BlockingClient::from(open(dir)).with_timeout(Duration::from_secs(1));
+    // Longer than the second that a commit may wait for room.
+    let db = BlockingClient::from(open(dir)).with_timeout(Duration::from_secs(4));
     let mut written = 0_u32;
     let refused = loop {
         assert!(written < 1_000, "the disk did not fill up");

@@ -148,6 +148,13 @@ impl ShardLog for EmbeddedLog {
         }
     }
 
+    fn allocated_bytes(&self) -> Option<u64> {
+        match self {
+            Self::Memory { .. } => None,
+            Self::Directory { log, .. } => log.allocated_bytes(),
+        }
+    }
+
     fn sync_plan(&self) -> Option<PendingSync> {
         match self {
             Self::Memory { appends, durable, .. } => {

@@ -199,4 +199,6 @@ pub struct LogCounters {
     pub bytes: u64,
     /// What can still be appended.
     pub room: LogRoom,
+    /// Bytes that commits may write in a tick, while the log waits for new segments.
+    pub allowance_bytes: Option<u64>,
 }

@@ -271,7 +271,9 @@ impl LogRoom {
         let spare_bytes = self.room_bytes.saturating_sub(reserve.0) / 2;
         let ticks = self.rewrite_bytes.div_ceil(reserve.checkpoint_turn_bytes().max(1));
         let ticks = ticks.max(LEAST_TICKS);
-        Some(spare_bytes / ticks)
+        // The last bytes are used up soon, so that commits are refused instead of timing out.
+        let least_bytes = if self.room_bytes >= reserve.0 { reserve.0 / 4096 } else { 0 };
+        Some((spare_bytes / ticks).max(least_bytes))
     }
 
     /// Returns how many bytes commits may write until the next tick, so that the state stays below

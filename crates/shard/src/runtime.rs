@@ -52,6 +52,9 @@ const ROOM_US: u64 = TICK_US;
 /// Interval at which the driver must call [`Runtime::write`] while writes wait, in microseconds.
 const BACKLOG_US: u64 = 1_000;
 
+/// While a segment is created, what the others hold is granted to commits over this many ticks.
+const SEGMENT_TICKS: u64 = 16;
+
 /// The log of a shard.
 pub trait ShardLog {
     /// A sync that is to be carried out.
@@ -66,6 +69,11 @@ pub trait ShardLog {
 
     /// Returns the extent of the log.
     fn space(&self) -> LogSpace;
+
+    /// Returns the bytes that can be appended even if the disk is full, if more count as left.
+    fn allocated_bytes(&self) -> Option<u64> {
+        None
+    }
 
     /// Returns the next sync, or `None` if everything is durable.
     fn sync_plan(&self) -> Option<Self::Plan>;
@@ -108,6 +116,10 @@ impl ShardLog for Log {
             left_bytes: self.left_bytes(),
             limit_bytes: self.limit_bytes(),
         }
+    }
+
+    fn allocated_bytes(&self) -> Option<u64> {
+        self.allocated_bytes()
     }
 
     fn sync_plan(&self) -> Option<SyncPlan> {
@@ -248,7 +260,8 @@ impl<L: ShardLog, T: ShardTables> Runtime<L, T> {
         let space = self.space();
         let room = self.room(space, now);
         let bytes = space.end - self.log_start;
-        self.shard.set_log_counters(LogCounters { syncs: self.syncs, bytes, room });
+        let (syncs, allowance_bytes) = (self.syncs, self.allowance_bytes());
+        self.shard.set_log_counters(LogCounters { syncs, bytes, room, allowance_bytes });
         if let Err(error) = self.follow_tables(now) {
             self.table_failure = Some(error.into());
         }
@@ -288,6 +301,14 @@ impl<L: ShardLog, T: ShardTables> Runtime<L, T> {
         let is_long = self.backlog_bytes > self.shard.log_reserve().turn_bytes();
         let left_bytes = space.left_bytes.saturating_sub(self.backlog_bytes);
         LogSpace { left_bytes: if is_long { 0 } else { left_bytes }, ..space }
+    }
+
+    /// Returns how many bytes commits may write until the next tick, while they outrun the creation
+    /// of segments. A write for which a full disk has no segment would end the shard.
+    fn allowance_bytes(&self) -> Option<u64> {
+        let bytes = self.log.allocated_bytes()?.saturating_sub(self.backlog_bytes);
+        let spare_bytes = bytes.saturating_sub(self.shard.log_reserve().turn_bytes());
+        (bytes < LOG_AHEAD_BYTES).then_some(spare_bytes / SEGMENT_TICKS)
     }
 
     /// Returns what can still be written.
@@ -372,7 +393,8 @@ impl<L: ShardLog, T: ShardTables> Runtime<L, T> {
         if now_us < self.maintain_due_us {
             // The disk may fill up within less than a second.
             let grows_fast = self.needed_log_bytes() > self.reserved_bytes + reserve.0 / 4;
-            return grows_fast.then(|| self.prepare_log());
+            let lacks_segments = self.allowance_bytes().is_some();
+            return (grows_fast || lacks_segments).then(|| self.prepare_log());
         }
         let is_slow = self.room.is_some();
         self.maintain_due_us = now_us + if is_slow { MAINTAIN_SLOW_US } else { MAINTAIN_US };

@@ -105,6 +105,18 @@ fn full_disk_takes_deletes_and_then_writes_in_what_they_release() {
     alone.restart();
 }
 
+/// The next file may turn out not to fit the disk.
+#[test]
+fn commits_stay_within_the_files_that_exist() {
+    let mut alone = Alone::new();
+    let files_end = alone.end() + (512 << 10);
+    alone.runtime.log_mut().files_end = Some(files_end);
+    let written = (0..1_000).take_while(|key| is_committed(&alone.put(*key, 1))).count();
+    assert!(written > 50 && alone.end() < files_end, "{written} were written");
+    alone.runtime.log_mut().files_end = None;
+    assert!(is_committed(&alone.put(0, 1)));
+}
+
 /// The disk becomes full before the log has the files that it has reserved.
 #[test]
 fn full_disk_takes_writes_after_deletes_with_any_rest_of_log() {

@@ -316,6 +316,16 @@ impl Log {
         self.options.segment_bytes - self.offset as u64 + unused * usable
     }
 
+    /// Returns the bytes that can be appended to files that exist, if [`Log::left_bytes`] also
+    /// counts on files that are still to be created. The disk may have no room for those.
+    pub fn allocated_bytes(&self) -> Option<u64> {
+        let usable = self.options.segment_bytes - SEGMENT_HEADER_BYTES as u64;
+        let reused = usize::from(matches!(self.preparing, Some(Preparing::Old(_))));
+        let files = (self.blanks.len() + self.idle.len() + self.released.len() + reused) as u64;
+        let bytes = self.options.segment_bytes - self.offset as u64 + files * usable;
+        (bytes < self.left_bytes()).then_some(bytes)
+    }
+
     /// Returns the number of segments from the first needed one to the active one.
     pub fn live_segments(&self) -> usize {
         self.live.len()

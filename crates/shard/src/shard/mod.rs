@@ -521,9 +521,8 @@ impl Shard {
             self.request(origin, operation, now);
         }
         let room = self.log.room;
-        let growth_bytes = self.growth_allowance_bytes();
-        let allowance =
-            || room.allowance_bytes(self.log_reserve).into_iter().chain(growth_bytes).min();
+        let others = [self.growth_allowance_bytes(), self.log.allowance_bytes].into_iter();
+        let allowance = || others.chain([room.allowance_bytes(self.log_reserve)]).flatten().min();
         self.pacing.begin_interval(allowance, now);
         while self.work.is_left_for_waiting()
             && let Some(waited) = self.pacing.next(now)

@@ -31,12 +31,14 @@ pub(crate) struct BoundedLog {
     pub(crate) reserved_bytes: u64,
     /// What the log can have: its limit, or what it had when the disk became full.
     pub(crate) capacity_bytes: u64,
+    /// Where its files end, while the next one takes long to create.
+    pub(crate) files_end: Option<Position>,
 }
 
 impl BoundedLog {
     fn new() -> Self {
         let log = MemoryLog::new(1, SEGMENT_BYTES);
-        Self { log, appends: 0, reserved_bytes: 0, capacity_bytes: LIMIT_BYTES }
+        Self { log, appends: 0, reserved_bytes: 0, capacity_bytes: LIMIT_BYTES, files_end: None }
     }
 }
 
@@ -56,6 +58,10 @@ impl ShardLog for BoundedLog {
         let (first, end) = (self.log.first(), self.log.end());
         let left_bytes = self.capacity_bytes.saturating_sub(end - first);
         LogSpace { first, active: self.log.base(), end, left_bytes, limit_bytes: LIMIT_BYTES }
+    }
+
+    fn allocated_bytes(&self) -> Option<u64> {
+        Some(self.files_end?.saturating_sub(self.log.end()))
     }
 
     fn sync_plan(&self) -> Option<(Position, u64)> {
@@ -148,7 +154,7 @@ impl Alone {
         Self::start(self.ranges, now_us, tables, memory_bytes, |replayed| {
             let visit = &mut |record: Record<'_>| replayed.visit(record);
             let log = MemoryLog::recover(1, SEGMENT_BYTES, remains, false, visit).unwrap();
-            BoundedLog { log, appends: 0, reserved_bytes: 0, capacity_bytes }
+            BoundedLog { log, appends: 0, reserved_bytes: 0, capacity_bytes, files_end: None }
         })
     }
 
