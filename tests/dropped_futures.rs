@@ -30,7 +30,7 @@ async fn drop_after<T>(mut waits: u32, future: impl Future<Output = T>) -> Optio
 }
 
 fn in_each_database(test: impl AsyncFn(&Client)) {
-    run(async {
+    run(async move {
         let dir = tempfile::tempdir().unwrap();
         let storage = StorageOptions { split_keys: vec!["m".into()], ..Default::default() };
         test(&palisade::open_directory(dir.path(), storage, Default::default()).unwrap()).await;
