@@ -339,7 +339,7 @@ fn record(line: &str, acknowledged: &mut [u64]) {
 
 fn write_until_killed(db: &BlockingClient, writers: usize) -> ! {
     // The test harness may have left a line open.
-    writeln!(std::io::stdout()).unwrap();
+    writeln!(std::io::stdout().lock()).unwrap();
     thread::scope(|scope| {
         for writer in 0..writers {
             scope.spawn(move || {
