@@ -272,7 +272,7 @@ impl LogRoom {
         let ticks = self.rewrite_bytes.div_ceil(reserve.checkpoint_turn_bytes().max(1));
         let ticks = ticks.max(LEAST_TICKS);
         // The last bytes are used up soon, so that commits are refused instead of timing out.
-        let least_bytes = if self.room_bytes >= reserve.0 { reserve.0 / 4096 } else { 0 };
+        let least_bytes = if self.room_bytes > reserve.0 { reserve.0 / 4096 } else { 0 };
         Some((spare_bytes / ticks).max(least_bytes))
     }
 
