@@ -205,7 +205,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("ignore-locks", TRANSACTIONS, 0, |p| plant(p, TestFault::IgnoreLocks)),
     fault("unlocked-spans", TRANSACTIONS, 1, |p| plant(p, TestFault::UnlockedSpans)),
     fault("trust-lost-locks", TRANSACTIONS, 0, |p| plant(p, TestFault::TrustLostLocks)),
-    fault("early-locked-reads", TRANSACTIONS, 1, |p| plant(p, TestFault::EarlyLockedReads)),
+    fault("early-locked-reads", TRANSACTIONS, 2, |p| plant(p, TestFault::EarlyLockedReads)),
     fault("hasty-snapshots", TRANSACTIONS, 2, |p| plant(p, TestFault::HastySnapshots)),
     fault("eager-safe-time", TRANSACTIONS, 5, |p| plant(p, TestFault::EagerSafeTime)),
     fault("forget-prepared", "", 2, |p| plant(p, TestFault::ForgetPrepared)),
@@ -280,7 +280,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         (p.nodes, p.compare_entries) = (3, 16);
     }),
     fault("run-expired", "", 3, |p| plant(p, TestFault::RunExpired)),
-    fault("forget-forwarded", "", 26, |p| plant(p, TestFault::ForgetForwarded)),
+    fault("forget-forwarded", "", 107, |p| plant(p, TestFault::ForgetForwarded)),
     // Shards crash while requests that they passed on wait for a response.
     fault("reuse-forward-ids", "", 133, |p| {
         plant(p, TestFault::ReuseForwardIds);
