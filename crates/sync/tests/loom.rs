@@ -361,7 +361,7 @@ fn wake_queue_interrupts_each_sleep_that_misses_an_item() {
         }
         got.sort_unstable();
         assert_eq!(got, [1, 2]);
-        senders.map(|sender| sender.join().unwrap());
+        senders.into_iter().for_each(|sender| sender.join().unwrap());
     });
 }
 
