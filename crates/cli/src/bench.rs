@@ -289,9 +289,9 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     if let Some(floor) = floor {
         let Floor { sync_us, shared_sync_us, round_trip_us } = floor;
         print_line(format_args!(
-            "this machine: {sync_us} µs for a sync of 4 KiB, {shared_sync_us} µs with {replicas} at \
-             once, {round_trip_us} µs for a round trip over the loopback to another core; p50 is \
-             {:.2} times one such sync and two round trips",
+            "this machine: {sync_us} µs for a sync of 4 KiB, {shared_sync_us} µs with {replicas} \
+             at once, {round_trip_us} µs for a round trip over the loopback to another core; p50 \
+             is {:.2} times one such sync and two round trips",
             runs[0].latency_us.p50 as f64 / floor.commit_us().max(1) as f64
         ))?;
     }

@@ -311,19 +311,26 @@ impl Log {
     /// Returns the bytes that can still be appended before the limit is reached or the disk is
     /// full.
     pub fn left_bytes(&self) -> u64 {
-        let usable = self.options.segment_bytes - SEGMENT_HEADER_BYTES as u64;
-        let unused = (self.spare_files() + self.released.len() as u64).saturating_sub(1);
-        self.options.segment_bytes - self.offset as u64 + unused * usable
+        self.bytes_with((self.spare_files() + self.released.len() as u64).saturating_sub(1))
     }
 
     /// Returns the bytes that can be appended to files that exist, if [`Log::left_bytes`] also
     /// counts on files that are still to be created. The disk may have no room for those.
     pub fn allocated_bytes(&self) -> Option<u64> {
-        let usable = self.options.segment_bytes - SEGMENT_HEADER_BYTES as u64;
-        let reused = usize::from(matches!(self.preparing, Some(Preparing::Old(_))));
-        let files = (self.blanks.len() + self.idle.len() + self.released.len() + reused) as u64;
-        let bytes = self.options.segment_bytes - self.offset as u64 + files * usable;
+        let reused = u64::from(matches!(self.preparing, Some(Preparing::Old(_))));
+        let bytes = self.bytes_with(self.free_files() + reused);
         (bytes < self.left_bytes()).then_some(bytes)
+    }
+
+    /// Returns the bytes that fit the rest of the active segment and this many further files.
+    fn bytes_with(&self, files: u64) -> u64 {
+        let usable = self.options.segment_bytes - SEGMENT_HEADER_BYTES as u64;
+        self.options.segment_bytes - self.offset as u64 + files * usable
+    }
+
+    /// Returns the number of files that hold nothing needed, and are not being prepared.
+    fn free_files(&self) -> u64 {
+        (self.blanks.len() + self.idle.len() + self.released.len()) as u64
     }
 
     /// Returns the number of segments from the first needed one to the active one.
@@ -544,7 +551,7 @@ impl Log {
 
     /// Orders a new file if fewer than those reserved are free, and the limit allows one.
     fn keep_reserve(&mut self) {
-        let free = (self.blanks.len() + self.idle.len() + self.released.len()) as u64;
+        let free = self.free_files();
         let idle = self.preparing.is_none() && self.failure.is_none();
         if idle && free < self.reserved_files && self.slots < self.options.max_segments() {
             self.spares.order(Order::Create(slot_path(&self.dir, self.slots), Filling::Written));

@@ -5,7 +5,6 @@
 //! walks all of its pages.
 
 use std::{
-    fs::File,
     path::{Path, PathBuf},
     thread::{self, JoinHandle},
 };
@@ -13,7 +12,7 @@ use std::{
 use crossbeam::channel::{Receiver, Sender, TryRecvError, bounded, unbounded};
 
 use crate::{
-    LogOptions, WalError,
+    LogOptions, WalError, directory,
     segment::{Filling, Segment},
 };
 
@@ -115,8 +114,7 @@ fn create(
         let _ = std::fs::remove_file(&unfinished);
     })?;
     std::fs::rename(&unfinished, path).map_err(WalError::io("rename", &unfinished))?;
-    let directory = File::open(dir).map_err(WalError::io("open", dir))?;
-    directory.sync_all().map_err(WalError::io("sync", dir))?;
+    directory::sync(dir).map_err(WalError::io("sync", dir))?;
     segment.path = path.into();
     Ok(segment)
 }

@@ -28,7 +28,7 @@ use rustix::{
 };
 
 use crate::{
-    WalError,
+    WalError, directory,
     pages::{Pages, open_direct},
     table_readers::{ReadFile, TableReaders},
 };
@@ -298,8 +298,7 @@ fn carry_out(
     let file = open_direct(path, File::options().create(true).truncate(false).write(true))
         .map_err(WalError::io("open", path))?;
     if is_new && let Some(dir) = path.parent() {
-        let dir_file = File::open(dir).map_err(WalError::io("open", dir))?;
-        dir_file.sync_all().map_err(WalError::io("sync", dir))?;
+        directory::sync(dir).map_err(WalError::io("sync", dir))?;
     }
     let mut pages = Pages::default();
     let mut writes = 0;
