@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
-use palisade_storage::Store;
+use palisade_storage::{MAX_PREFETCHED_KEYS, Store};
 use palisade_wire::{Commit, NewValue, Span, Write};
 
 /// Computes the values that depend on the state. Each write sees those before it.
@@ -40,8 +40,15 @@ pub(super) fn write(store: &mut Store, commit_ts: Timestamp, commit: Commit, old
     // backlog shrinks.
     let collect = 3 * commit.parts() + 2;
     let spans: Vec<_> = commit.deleted_spans().iter().map(Span::detached).collect();
-    for Write { key, value } in commit.writes {
-        store.write_at(commit_ts, &key, value.stored());
+    let mut writes = commit.writes.into_iter();
+    while let rest @ [_, others @ ..] = writes.as_slice() {
+        // Prefetching a single key saves no time.
+        if !others.is_empty() {
+            store.prefetch(rest.iter().map(|write| &write.key[..]));
+        }
+        for Write { key, value } in writes.by_ref().take(MAX_PREFETCHED_KEYS) {
+            store.write_at(commit_ts, &key, value.stored());
+        }
     }
     for Span { begin, end } in spans {
         store.delete_span_at(commit_ts, (begin, end));
