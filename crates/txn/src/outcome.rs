@@ -343,7 +343,12 @@ impl SessionOutcomes {
 
     /// Returns the number of outcomes with a sequence below `settled_below`.
     fn settled(&self, settled_below: u64) -> usize {
-        self.outcomes.partition_point(|outcome| outcome.sequence < settled_below)
+        let is_settled = |outcome: &Remembered| outcome.sequence < settled_below;
+        // Only the first commit of a client's batch settles outcomes.
+        if !self.outcomes.front().is_some_and(is_settled) {
+            return 0;
+        }
+        self.outcomes.partition_point(is_settled)
     }
 
     /// Returns the index of a sequence, or where to insert it. Checks the end first, because
