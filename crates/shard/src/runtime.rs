@@ -338,12 +338,13 @@ impl<L: ShardLog, T: ShardTables> Runtime<L, T> {
     /// # Errors
     ///
     /// An error must end the shard, which is like a crash just before the write.
-    pub fn write(&mut self, appends: Vec<(RangeId, Append)>) -> Result<(), StopError> {
+    pub fn write(&mut self, mut appends: Vec<(RangeId, Append)>) -> Result<(), StopError> {
         if let Some(error) = self.table_failure.take() {
             return Err(error);
         }
         self.backlog_bytes += appends.iter().map(|(_, append)| append.bytes()).sum::<u64>();
-        self.backlog.extend(appends);
+        self.backlog.extend(appends.drain(..));
+        self.shard.reuse_appends(appends);
         self.write_backlog()?;
         Ok(())
     }

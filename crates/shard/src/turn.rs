@@ -1,5 +1,6 @@
 //! A turn of a shard: its inputs, what the shard lends to its replicas, and its effects.
 
+use bytes::BytesMut;
 use palisade_clock::{Hlc, Now};
 use palisade_control::{Decision, MapUpdate};
 use palisade_replication::{Append, Context, InvalidMessage, Peers};
@@ -156,6 +157,8 @@ pub(crate) struct Turn<'a> {
     /// True if the rows take much more memory than they should.
     pub(crate) exceeds_memory: bool,
     pub(crate) metrics: &'a mut Metrics,
+    /// Memory in which short entries are encoded.
+    pub(crate) scratch: &'a mut BytesMut,
 }
 
 impl<'a> Turn<'a> {

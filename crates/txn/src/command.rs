@@ -3,8 +3,8 @@
 use bytes::{BufMut, Bytes, BytesMut};
 use palisade_clock::Timestamp;
 use palisade_wire::{
-    Arithmetic, Commit, CommitRequest, Condition, Decode, Encode, Expected, NewValue, Reader, Span,
-    WireError, Write,
+    Arithmetic, Commit, CommitRequest, Condition, Decode, Encode, Expected, MAX_SHORT_COPY_BYTES,
+    NewValue, Reader, Span, WireError, Write, shared_copy,
 };
 
 /// A commit, with the timestamp proposed by the replica that ordered it.
@@ -21,7 +21,7 @@ pub struct CommitCommand {
 /// (16 bytes), `settled_below` and `expires_ts`.
 const CONDITIONS_OFFSET: usize = 40;
 
-/// Offset of the first key in a payload without conditions: after the numbers of conditions and
+/// Offset of the first key in a payload without deleted spans: after the numbers of conditions and
 /// writes, and the length of the key.
 const KEY_OFFSET: usize = CONDITIONS_OFFSET + 2 + 2 + 4;
 
@@ -43,19 +43,44 @@ impl CommitCommand {
     ///
     /// If the commit has more conditions or writes than a `u16` counts.
     pub fn to_payload(&self) -> Bytes {
-        let mut out = BytesMut::with_capacity(48 + encoded_bytes(&self.request.commit));
-        out.put_u64_le(self.proposed_ts.to_bits());
-        self.request.encode(&mut out);
+        let mut out = BytesMut::with_capacity(self.payload_bytes());
+        self.encode(&mut out);
         out.freeze()
     }
 
-    /// Returns the first key that the payload of an entry writes, without decoding it. `None` if
-    /// the payload is no plain commit, or its first write is not in a fixed place.
+    /// Returns [`CommitCommand::to_payload`] with one fewer allocation if the payload is short. The
+    /// caller keeps `scratch` for its capacity.
+    ///
+    /// # Panics
+    ///
+    /// As [`CommitCommand::to_payload`].
+    pub fn to_payload_through(&self, scratch: &mut BytesMut) -> Bytes {
+        if self.payload_bytes() > MAX_SHORT_COPY_BYTES {
+            return self.to_payload();
+        }
+        scratch.clear();
+        self.encode(scratch);
+        shared_copy(scratch)
+    }
+
+    /// Returns about how many bytes the payload takes.
+    fn payload_bytes(&self) -> usize {
+        KEY_OFFSET + encoded_bytes(&self.request.commit)
+    }
+
+    fn encode(&self, out: &mut BytesMut) {
+        out.put_u64_le(self.proposed_ts.to_bits());
+        self.request.encode(out);
+    }
+
+    /// Returns the first key that the payload of an entry checks or writes, without decoding it.
+    /// `None` if the payload is no commit in one range, or deletes spans.
     pub fn first_key(payload: &[u8]) -> Option<&[u8]> {
         let (head, rest) = payload.split_at_checked(KEY_OFFSET)?;
-        let has_no_conditions = head[CONDITIONS_OFFSET..][..2] == [0; 2];
+        // The highest bit of the number of conditions marks deleted spans, which come first.
+        let has_no_spans = head[CONDITIONS_OFFSET + 1] < 0x80;
         let len = u32::from_le_bytes(*head.last_chunk()?);
-        rest.get(..len as usize).filter(|_| has_no_conditions && is_commit(payload))
+        rest.get(..len as usize).filter(|_| has_no_spans && is_commit(payload))
     }
 
     /// Returns a CRC-32 of the conditions and writes. It distinguishes a retry of a commit from
@@ -123,7 +148,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn first_key_of_commit_with_conditions_is_not_found() {
+    fn first_key_is_found_unless_spans_are_deleted() {
         let request = CommitRequest {
             txn: TxnId { session: SessionId(1), sequence: 1 },
             settled_below: 0,
@@ -134,7 +159,7 @@ mod tests {
         assert_eq!(CommitCommand::first_key(&command.to_payload()), Some(&b"key"[..]));
         let condition = Condition { key: "other".into(), expected: Expected::Absent };
         command.request.commit.conditions.push(condition);
-        assert_eq!(CommitCommand::first_key(&command.to_payload()), None);
+        assert_eq!(CommitCommand::first_key(&command.to_payload()), Some(&b"other"[..]));
         command.request.commit = Commit::new().delete_span("a".."b").put("key", "value");
         assert_eq!(CommitCommand::first_key(&command.to_payload()), None);
         assert_eq!(CommitCommand::first_key(b"short"), None);

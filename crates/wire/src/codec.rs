@@ -3,7 +3,7 @@
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use thiserror::Error;
 
-use crate::{MAX_COUNT, MAX_ENTRY_BYTES};
+use crate::{MAX_COUNT, MAX_ENTRY_BYTES, shared_copy::shared_copy};
 
 /// Why received bytes were rejected. No variant is retryable on the same connection: the rest of
 /// the stream can't be trusted, so the connection is closed.
@@ -163,11 +163,14 @@ impl Reader {
     /// Reads a copy of a payload for the log, preceded by a `u32` length. A copy, because payloads
     /// outlive the receive buffer.
     pub fn payload(&mut self) -> Result<Bytes, WireError> {
-        let payload = self.bytes()?;
-        if payload.len() > MAX_ENTRY_BYTES {
+        let len = self.u32()? as usize;
+        self.need(len)?;
+        if len > MAX_ENTRY_BYTES {
             return Err(WireError::Invalid("an entry is over the limit"));
         }
-        Ok(Bytes::copy_from_slice(&payload))
+        let payload = shared_copy(&self.bytes[..len]);
+        self.bytes.advance(len);
+        Ok(payload)
     }
 
     /// Takes all remaining bytes, possibly none.

@@ -27,6 +27,7 @@ mod read;
 mod rejection;
 mod request;
 mod scan;
+mod shared_copy;
 mod span;
 mod status;
 
@@ -57,6 +58,7 @@ pub use read::{Basis, LockClaim, LockGrant, LockToken, Locking, ReadKind};
 pub use rejection::Rejection;
 pub use request::{Operation, Request};
 pub use scan::{MAX_PAGE_BYTES, MAX_PAGE_ROWS, Page, Row, ScanRequest};
+pub use shared_copy::{MAX_SHORT_COPY_BYTES, shared_copy};
 pub use span::Span;
 pub use status::{
     Admission, DecisionStatus, ExecutorStatus, NodeStatus, PeerStatus, RangeStatus, Role,

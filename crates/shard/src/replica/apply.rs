@@ -33,7 +33,7 @@ impl Applied {
         Self { state: built.state, index, digest: built.digest }
     }
 
-    /// Prefetches the keys that the next entries write. Returns how many entries this covers.
+    /// Prefetches the first key of each of the next entries. Returns how many entries this covers.
     pub(super) fn prefetch(&self, entries: &VecDeque<Entry>) -> usize {
         let count = entries.len().min(MAX_PREFETCHED_KEYS);
         // A single entry would wait for the same memory here.

@@ -88,7 +88,8 @@ impl Replica {
         can_grow?;
         let proposed_ts = self.next_commit_ts(turn)?;
         let command = CommitCommand { proposed_ts, request };
-        let at = self.propose_new(command.to_payload(), turn)?;
+        let payload = command.to_payload_through(turn.scratch);
+        let at = self.propose_new(payload, turn)?;
         if let Some(origin) = origin {
             self.proposals.push(at, origin, turn);
         }

@@ -4,13 +4,32 @@ use std::{mem, ops::Bound};
 
 use palisade_clock::Now;
 use palisade_control::MapUpdate;
-use palisade_replication::{After, Effects};
-use palisade_wire::{Mode, PeerAddress, RangeId};
+use palisade_replication::{After, Append, Effects};
+use palisade_wire::{Mode, PeerAddress, RangeId, Response};
 
-use super::{Shard, lent};
-use crate::messages::PeerBody;
+use super::{MAX_IDLE_QUEUE, Shard, lent};
+use crate::{
+    messages::{PeerBody, PeerMessage},
+    turn::ConnectionId,
+};
 
 impl Shard {
+    /// Takes back lists of [`ShardEffects`](crate::ShardEffects) that were carried out, so that the
+    /// next turn allocates none. A driver may drop them instead.
+    pub fn reuse_lists(
+        &mut self,
+        sends: Vec<(PeerAddress, PeerMessage)>,
+        replies: Vec<(ConnectionId, Response)>,
+    ) {
+        reuse(sends, &mut self.effects.sends);
+        reuse(replies, &mut self.effects.replies);
+    }
+
+    /// Takes back the list of a turn's writes.
+    pub(crate) fn reuse_appends(&mut self, appends: Vec<(RangeId, Append)>) {
+        reuse(appends, &mut self.effects.appends);
+    }
+
     /// Flushes the replicas that were called in this turn, and those with work that the last turn
     /// left over. Each is the first to use the turn's work in some turn.
     pub(super) fn flush_all(&mut self, now: Now, sends: &mut Vec<(PeerAddress, PeerBody)>) {
@@ -90,5 +109,13 @@ impl Shard {
                 After::Appends | After::Nothing => sends.push((send.to, send.message)),
             }
         }
+    }
+}
+
+/// Passes the allocation of `used` to `next` if that has none. Frees a large allocation.
+fn reuse<T>(mut used: Vec<T>, next: &mut Vec<T>) {
+    if next.capacity() == 0 && used.capacity() <= MAX_IDLE_QUEUE {
+        used.clear();
+        *next = used;
     }
 }

@@ -21,7 +21,7 @@ use std::{
     sync::Arc,
 };
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use palisade_clock::{BoundSource, Hlc, Interval, Now, Timestamp};
 use palisade_control::{Balance, Bootstrap, Decision, MapUpdate, RangeMap, Repairs};
 use palisade_replication::{Context, Effects, Peers};
@@ -70,6 +70,7 @@ macro_rules! lent {
             memory_left_bytes: $shard.memory_left_bytes,
             exceeds_memory: $shard.exceeds_memory,
             metrics: &mut $shard.metrics,
+            scratch: &mut $shard.scratch,
         }
     };
 }
@@ -194,6 +195,8 @@ pub struct Shard {
     sends: Vec<(PeerAddress, PeerBody)>,
     /// Messages from the shard itself in this turn: heartbeats and range maps.
     hellos: Vec<(PeerAddress, PeerBody)>,
+    /// See [`Turn::scratch`]; kept for its capacity.
+    scratch: BytesMut,
 }
 
 impl Shard {
@@ -341,6 +344,7 @@ impl Shard {
             of_replica: Effects::default(),
             sends: Vec::new(),
             hellos: Vec::new(),
+            scratch: BytesMut::new(),
         })
     }
 
