@@ -11,7 +11,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use palisade_client::{Client, ShardStatus};
+use palisade_client::{Client, ClientError, Rejection, ShardStatus};
 use palisade_cluster::{Cluster, ClusterOptions};
 use support::{options, pause, run};
 
@@ -133,5 +133,33 @@ fn damaged_data_is_replaced_from_other_nodes() {
         cluster.kill((NODE + 1) % 3).unwrap();
         put_all(&client, 3).await;
         check_all(&client, 3).await;
+    });
+}
+
+/// The reads of clients take another path to the disk than those of a scrub.
+#[test]
+fn cold_read_fails_as_damaged_once_its_file_is_cut() {
+    run(async {
+        let alone = ClusterOptions { nodes: 1, shards: 1, ranges_per_mode: 1, ..options() };
+        let mut cluster = Cluster::start(alone).unwrap();
+        put_all(&cluster.wait_until_serving().await.unwrap(), 1).await;
+        cluster.stop(0).unwrap();
+        cluster.change_config(0, |config| config.memory_limit_bytes = Some(1 << 20));
+        cluster.start_node(0).unwrap();
+        let client = cluster.wait_until_serving().await.unwrap();
+        let rows = client.get_many((0..KEYS).step_by(2).map(key)).await.unwrap();
+        for (number, row) in (0..KEYS).step_by(2).zip(rows) {
+            assert!(row.unwrap().value == value(number, 1), "key {number}");
+        }
+
+        File::create(cluster.dir().join("node-0/shard-000/tables")).unwrap();
+        let mut lost = 0;
+        for number in 0..KEYS {
+            match client.get(key(number)).await {
+                Err(ClientError::Rejected(Rejection::Damaged)) => lost += 1,
+                row => assert!(row.unwrap().unwrap().value == value(number, 1), "key {number}"),
+            }
+        }
+        assert!(lost > 0, "no row was read from the file");
     });
 }

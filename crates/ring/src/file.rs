@@ -15,7 +15,7 @@ use crate::{
     ring::{Operation, check, new_file},
 };
 
-/// A file that is written at given positions.
+/// A file that is read and written at given positions.
 #[derive(Debug)]
 pub struct File(Rc<OwnedFd>);
 
@@ -31,6 +31,24 @@ impl File {
         let (_, result) = operate(Operation::Open { path, flags }).await;
         let file = check(result).map(|_| new_file(result))?;
         Ok(Self(Rc::new(file)))
+    }
+
+    /// Fills pages from a position in bytes. Returns how many bytes were read, which may be fewer,
+    /// and the pages.
+    ///
+    /// # Errors
+    ///
+    /// As pread(2).
+    ///
+    /// # Panics
+    ///
+    /// If the pages take 4 GiB or more.
+    pub async fn read_at(&self, pages: Pages, position: u64) -> (io::Result<usize>, Pages) {
+        let operation = Operation::Read { file: self.0.clone(), pages, position };
+        let (Operation::Read { pages, .. }, result) = operate(operation).await else {
+            unreachable!("an operation returns as it was started");
+        };
+        (check(result), pages)
     }
 
     /// Writes pages at a position in bytes. Returns them for the next write.

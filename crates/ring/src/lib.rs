@@ -55,6 +55,6 @@ mod timers;
 
 pub use executor::{is_running, kernel_entries, run, spawn, yield_now};
 pub use file::File;
-pub use pages::Pages;
+pub use pages::{PAGE_BYTES, Pages};
 pub use sleep::{Sleep, sleep};
 pub use tcp::{ReadHalf, TcpListener, WriteHalf, connect};

@@ -1,39 +1,44 @@
-//! The memory for direct writes.
+//! The memory for direct reads and writes.
 
 use zerocopy::{FromBytes, Immutable, IntoBytes};
 
 /// Length of a page, in bytes.
-const PAGE_BYTES: usize = 4096;
+pub const PAGE_BYTES: usize = 4096;
 
 #[derive(Clone, Debug, FromBytes, Immutable, IntoBytes)]
 #[repr(C, align(4096))]
 struct Page([u8; PAGE_BYTES]);
 
-/// Memory that is aligned as direct writes require.
+/// Memory that is aligned as direct reads and writes require.
 #[derive(Debug, Default)]
 pub struct Pages {
-    /// At least as long as the longest write so far.
+    /// At least as long as the longest operation so far.
     memory: Vec<Page>,
-    /// Bytes of the next write.
+    /// Bytes of the next operation.
     len: usize,
 }
 
 impl Pages {
-    /// Sets the length of the next write, in bytes. Returns them, to be filled: they may hold bytes
-    /// of earlier writes.
+    /// Sets the length of the next operation, in bytes. Returns the buffer, which may hold bytes of
+    /// earlier operations.
     ///
     /// # Panics
     ///
     /// If `len` is not a multiple of 4,096.
     pub fn resize(&mut self, len: usize) -> &mut [u8] {
-        assert_eq!(len % PAGE_BYTES, 0, "direct writes consist of whole pages");
+        assert_eq!(len % PAGE_BYTES, 0, "direct reads and writes consist of whole pages");
         let pages = self.memory.len().max(len / PAGE_BYTES);
         self.memory.resize(pages, Page([0; PAGE_BYTES]));
         self.len = len;
-        &mut self.memory.as_mut_bytes()[..len]
+        self.as_mut_bytes()
     }
 
-    pub(crate) fn as_bytes(&self) -> &[u8] {
+    pub(crate) fn as_mut_bytes(&mut self) -> &mut [u8] {
+        &mut self.memory.as_mut_bytes()[..self.len]
+    }
+
+    /// Returns as many bytes as [`Pages::resize`] has set.
+    pub fn as_bytes(&self) -> &[u8] {
         &self.memory.as_bytes()[..self.len]
     }
 }

@@ -63,6 +63,12 @@ pub(crate) enum Operation {
         path: CString,
         flags: i32,
     },
+    /// Fills pages from a position in bytes.
+    Read {
+        file: Rc<OwnedFd>,
+        pages: Pages,
+        position: u64,
+    },
     /// Writes pages at a position, both in bytes.
     Write {
         file: Rc<OwnedFd>,
@@ -125,6 +131,11 @@ impl Operation {
             }
             Self::Open { path, flags } => {
                 opcode::OpenAt::new(Fd(libc::AT_FDCWD), path.as_ptr()).flags(*flags).build()
+            }
+            Self::Read { file, pages, position } => {
+                let bytes = pages.as_mut_bytes();
+                let len = u32::try_from(bytes.len()).expect("a read is shorter than 4 GiB");
+                opcode::Read::new(fd(file), bytes.as_mut_ptr(), len).offset(*position).build()
             }
             Self::Write { file, pages, position } => {
                 let bytes = pages.as_bytes();

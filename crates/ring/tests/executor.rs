@@ -338,6 +338,13 @@ fn direct_writes_reach_the_file() {
             pages = same;
         }
         file.sync_data().await.unwrap();
+        // The kernel writes to the pages of a dropped read.
+        let mut dropped = Pages::default();
+        dropped.resize(65_536);
+        assert!(futures_lite::future::poll_once(file.read_at(dropped, 0)).await.is_none());
+        pages.resize(8_192).fill(0);
+        let (read, pages) = file.read_at(pages, 3 * 65_536).await;
+        assert_eq!((read.unwrap(), pages.as_bytes()), (8_192, &[3; 8_192][..]));
         file.close().await.unwrap();
         let missing = File::open("/nowhere/log".as_ref(), libc::O_RDWR).await;
         assert_eq!(missing.unwrap_err().kind(), std::io::ErrorKind::NotFound);

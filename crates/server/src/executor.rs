@@ -15,10 +15,10 @@ use palisade_control::{Decision, MapUpdate, NodeDescriptor};
 use palisade_replication::{Append, InvalidMessage};
 use palisade_shard::{
     ConnectionId, Damage, Input, PeerBody, PeerMessage, RangeEnvelope, RejectionStorm, Runtime,
-    SLOW_US, ShardEffects, SlowRequest, TableReadId,
+    SLOW_US, ShardEffects, SlowRequest,
 };
 use palisade_sync::Sender;
-use palisade_wal::{Log, SyncPlan, TableFile};
+use palisade_wal::{Log, SyncPlan};
 use palisade_wire::{Encode, FrameKind, NodeId, PeerAddress, RangeId, Response, write_frame};
 
 use crate::{
@@ -28,6 +28,7 @@ use crate::{
     outbound::{Outbound, QueuedBytes},
     reactor::{kernel_entries, sleep, yield_now},
     signal::Signal,
+    tables::NodeTables,
 };
 
 /// How long the replies of a drained shard are sent at most, in microseconds.
@@ -66,7 +67,7 @@ pub(crate) struct Executor {
     pub(crate) partial_of_peers: PartialFrames,
     /// Raised when a record was appended to the log.
     pub(crate) appended: Signal,
-    runtime: RefCell<Runtime<Log, TableFile<TableReadId>>>,
+    runtime: RefCell<Runtime<Log, NodeTables>>,
     siblings: Vec<Sender<ShardCommand>>,
     /// Changes that a sibling's mailbox had no room for; sent again in the next turn.
     unsent: RefCell<Vec<(usize, MapUpdate)>>,
@@ -87,7 +88,7 @@ impl Executor {
     pub(crate) fn new(
         at: PeerAddress,
         clock: KernelClock,
-        runtime: Runtime<Log, TableFile<TableReadId>>,
+        runtime: Runtime<Log, NodeTables>,
         siblings: Vec<Sender<ShardCommand>>,
         peers: BTreeMap<PeerAddress, Rc<Outbound>>,
     ) -> Rc<Self> {
@@ -280,6 +281,7 @@ impl Executor {
         drop(peers);
         self.send(&sends);
         self.reply(&replies);
+        self.runtime.borrow_mut().shard_mut().reuse_lists(sends, replies);
         relays.into_iter().for_each(|envelope| self.relay(envelope));
         for descriptor in installs {
             self.install(descriptor.clone());
@@ -293,12 +295,11 @@ impl Executor {
     /// the write.
     fn write(&self, appends: Vec<(RangeId, Append)>) {
         let mut runtime = self.runtime.borrow_mut();
-        if appends.is_empty() && runtime.backlog_due_us().is_none() {
-            return;
+        if !appends.is_empty() || runtime.backlog_due_us().is_some() {
+            self.appended.raise();
         }
         let written = runtime.write(appends);
         drop(runtime);
-        self.appended.raise();
         if let Err(error) = written {
             let runtime = self.runtime.borrow();
             let pinning: Vec<_> = runtime.log().pinning().take(8).map(RangeId).collect();

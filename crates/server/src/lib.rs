@@ -31,6 +31,7 @@ mod reactor;
 mod secrets;
 mod signal;
 mod sockets;
+mod tables;
 mod web;
 
 pub use config::{

@@ -14,10 +14,10 @@ use std::{
 use palisade_clock::{Interval, KernelClock, MAX_COMMIT_LEAD_US, Timestamp};
 use palisade_shard::{
     COMPARE_ENTRIES, Input, LOG_RESERVE_BYTES, RecoveryError, Runtime, SNAPSHOT_PART_BYTES,
-    ShardConfig, TABLE_BYTES, TICK_US, TURN_WORK, TableFormat,
+    ShardConfig, TICK_US, TURN_WORK, TableFormat,
 };
 use palisade_sync::{Receiver, Sender, Watermark, mailbox};
-use palisade_wal::{DataDir, DataDirError, Log, Owner, TableFile, WalError};
+use palisade_wal::{DataDir, DataDirError, Log, Owner, WalError};
 use palisade_wire::{AccessRole, ClusterSecret, PeerAddress, ShardId};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use signal_hook::{consts::TERM_SIGNALS, iterator::Signals, low_level::signal_name};
@@ -36,6 +36,7 @@ use crate::{
     peer_connections::{dial_peer, serve_peer},
     reactor::{ExecutorChoice, ExecutorKind, ExecutorThread, TcpListener, sleep, spawn},
     secrets::{SecretError, read_secrets},
+    tables::NodeTables,
     web::{Access, OverviewCache},
 };
 
@@ -403,7 +404,7 @@ async fn run_shard(start: ShardThread) -> Result<(), StartError> {
             let (path, limit_bytes) = (data_dir.tables_path(shard.0), config.log.data_limit_bytes);
             // If the mailbox is full, its messages make a turn due.
             let wake = move || drop(own_mailbox.try_send(ShardCommand::TakeRead));
-            Ok((log, TableFile::open(path, TABLE_BYTES, limit_bytes, wake)?))
+            Ok((log, NodeTables::open(path, limit_bytes, wake)?))
         },
     )?;
     runtime.shard_mut().set_executor(choice.status());

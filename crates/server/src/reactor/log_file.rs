@@ -7,6 +7,8 @@ use palisade_ring::{File, Pages};
 use palisade_wal::{Backend, SyncPlan};
 use rustix::fs::OFlags;
 
+use super::direct_file::open_on_ring;
+
 /// Limit of one direct write, in bytes.
 const MAX_WRITE_BYTES: usize = 1024 * 1024;
 
@@ -81,23 +83,15 @@ impl Opened {
             Backend::Mapped => (OFlags::empty(), OFlags::empty()),
             Backend::Direct => (OFlags::DSYNC, OFlags::DIRECT),
         };
-        let flags = |flags: OFlags| i32::try_from(flags.bits()).expect("low bits");
         if palisade_ring::is_running() {
-            let cached = OFlags::RDWR | dsync;
-            let opened = match File::open(path, flags(cached | direct)).await {
-                // Some file systems have no direct writes.
-                Err(error) if error.kind() == io::ErrorKind::InvalidInput => {
-                    File::open(path, flags(cached)).await
-                }
-                opened => opened,
-            };
-            return Ok(Self::Ring(opened?, Pages::default()));
+            let file = open_on_ring(path, OFlags::RDWR | dsync | direct).await?;
+            return Ok(Self::Ring(file, Pages::default()));
         }
         match backend {
             Backend::Mapped => Ok(Self::GlommioMapped(BufferedFile::open(path).await?)),
             Backend::Direct => {
                 let mut options = OpenOptions::new();
-                options.read(true).write(true).custom_flags(flags(dsync));
+                options.read(true).write(true).custom_flags(dsync.bits().cast_signed());
                 Ok(Self::GlommioDirect(options.dma_open(path).await?))
             }
         }

@@ -27,7 +27,8 @@ pub(crate) async fn sleep(time: Duration) {
     }
 }
 
-/// Lets the tasks run that wait for completions which have arrived.
+/// Lets the tasks run that wait for completions which have arrived. Glommio looks at those
+/// of files only once it is idle, or a socket has an event.
 pub(crate) async fn yield_now() {
     if palisade_ring::is_running() {
         palisade_ring::yield_now().await;

@@ -1,0 +1,124 @@
+//! The file of a shard's tables, as a node reads it.
+//!
+//! Short reads that a request or an entry waits for go through the executor's ring. That saves two
+//! wake-ups of threads for each. The threads of [`TableFile`] carry out:
+//! - long reads and background reads, because threads continue while the shard is busy;
+//! - reads that have failed on the ring, so that one place decides what counts as damage;
+//! - all reads if the executor reads no files.
+
+use std::{cell::RefCell, collections::VecDeque, io, path::PathBuf, rc::Rc};
+
+use bytes::Bytes;
+use palisade_shard::{ShardTables, TABLE_BYTES, TableProgress, TableRead, TableReadId, TableWrite};
+use palisade_wal::{TableFile, WalError};
+use tokio::sync::OnceCell;
+
+use crate::reactor::{DirectFile, spawn};
+
+/// Limit on the pending reads of the ring. Each needs a buffer, which is kept for later reads.
+const MAX_RING_READS: usize = 256;
+
+/// Limit on the length of a read of the ring, in bytes.
+const MAX_RING_READ_BYTES: u32 = 12 * 1024;
+
+/// The file of a shard's tables.
+pub(crate) struct NodeTables {
+    file: TableFile<TableReadId>,
+    ring: Rc<RingReads>,
+    /// Reads of the ring whose results were not taken.
+    pending: usize,
+    /// True if the last result was looked for at the threads first.
+    threads_first: bool,
+}
+
+/// State that the tasks of reads share with the shard.
+struct RingReads {
+    path: PathBuf,
+    /// Opened with the first read: a small database has no file.
+    file: OnceCell<DirectFile>,
+    /// A turn is due while this is not empty.
+    done: RefCell<VecDeque<(TableRead, io::Result<Bytes>)>>,
+    wake: Box<dyn Fn()>,
+}
+
+impl NodeTables {
+    /// Opens the file, which takes at most `limit_bytes`. `wake` makes a turn due, from any thread.
+    pub(crate) fn open(
+        path: PathBuf,
+        limit_bytes: u64,
+        wake: impl Fn() + Clone + Send + Sync + 'static,
+    ) -> Result<Self, WalError> {
+        let file = TableFile::open(path.clone(), TABLE_BYTES, limit_bytes, wake.clone())?;
+        let (done, wake) = (RefCell::default(), Box::new(wake));
+        let ring = Rc::new(RingReads { path, file: OnceCell::new(), done, wake });
+        Ok(Self { file, ring, pending: 0, threads_first: false })
+    }
+}
+
+impl RingReads {
+    async fn carry_out(self: Rc<Self>, read: TableRead) {
+        let position = u64::from(read.slot) * TABLE_BYTES as u64 + u64::from(read.offset);
+        let content = match self.file.get_or_try_init(|| DirectFile::open(&self.path)).await {
+            Ok(file) => file.read(position, read.bytes as usize).await,
+            Err(error) => Err(error),
+        };
+        self.done.borrow_mut().push_back((read, content));
+        if self.done.borrow().len() == 1 {
+            (self.wake)();
+        }
+    }
+}
+
+impl ShardTables for NodeTables {
+    fn read(&mut self, read: TableRead) {
+        let fits = read.bytes <= MAX_RING_READ_BYTES && self.pending < MAX_RING_READS;
+        if read.is_urgent && fits && DirectFile::is_supported() {
+            self.pending += 1;
+            spawn(self.ring.clone().carry_out(read));
+        } else {
+            ShardTables::read(&mut self.file, read);
+        }
+    }
+
+    fn take_read(&mut self) -> Result<Option<(TableReadId, Option<Bytes>)>, WalError> {
+        // Alternates, because a turn may end before it has taken the results of both.
+        self.threads_first = !self.threads_first;
+        if self.threads_first
+            && let Some(read) = self.file.take_read()?
+        {
+            return Ok(Some(read));
+        }
+        while let Some((read, content)) = self.ring.done.borrow_mut().pop_front() {
+            self.pending -= 1;
+            match content {
+                Ok(content) => return Ok(Some((read.id, Some(content)))),
+                Err(_) => ShardTables::read(&mut self.file, read),
+            }
+        }
+        self.file.take_read()
+    }
+
+    fn read_due_us(&self) -> Option<u64> {
+        (self.file.has_read() || !self.ring.done.borrow().is_empty()).then_some(0)
+    }
+
+    fn write(&mut self, write: TableWrite) {
+        ShardTables::write(&mut self.file, write);
+    }
+
+    fn sync(&mut self) {
+        self.file.sync();
+    }
+
+    fn progress(&mut self) -> Result<TableProgress, WalError> {
+        ShardTables::progress(&mut self.file)
+    }
+
+    fn reserve(&mut self, slots: u32) {
+        self.file.reserve(slots);
+    }
+
+    fn retry(&mut self) {
+        self.file.retry();
+    }
+}
