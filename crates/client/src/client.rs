@@ -6,6 +6,7 @@ use std::{
 };
 
 use bytes::Bytes;
+use futures_util::TryFutureExt;
 use palisade_clock::Timestamp;
 use palisade_wire::{
     AccessKey, BytesLike, Commit, CommitProtocol, Expected, KeySpan, Outcome, ReadKind, Rejection,
@@ -447,12 +448,14 @@ impl Client {
         self.call_until(call, self.deadline())
     }
 
-    pub(crate) async fn call_until(
+    /// Starts a call at once, so the caller must await it directly.
+    pub(crate) fn call_until(
         &self,
         call: Call,
         deadline: Instant,
-    ) -> Result<Outcome, ClientError> {
-        Ok(self.seen(self.transport.call(self.command(call, deadline)).await?))
+    ) -> impl Future<Output = Result<Outcome, ClientError>> {
+        let started = self.transport.start(self.command(call, deadline));
+        started.map_ok(|outcome| self.seen(outcome))
     }
 
     /// Starts a call and ignores its answer.

@@ -1,6 +1,10 @@
 //! Calls to a cluster: they are queued for the driver, which keeps the connections.
 
-use std::sync::Arc;
+use std::{
+    pin::Pin,
+    sync::Arc,
+    task::{Context, Poll},
+};
 
 use palisade_wire::Outcome;
 use tokio::sync::{Notify, mpsc, oneshot};
@@ -15,13 +19,41 @@ pub(crate) struct Remote {
     pub(crate) snapshot_opened: Arc<Notify>,
 }
 
+type CallResult = Result<Outcome, ClientError>;
+
+/// A call to a cluster. Dropping it cancels the call only while it waits for room in the queue.
+pub(crate) enum RemoteCall {
+    Queued(oneshot::Receiver<CallResult>),
+    /// The queue was full. Boxed, because this is rare and holds the command.
+    Delayed(Pin<Box<dyn Future<Output = CallResult> + Send + Sync>>),
+}
+
+impl Future for RemoteCall {
+    type Output = CallResult;
+
+    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<CallResult> {
+        match self.get_mut() {
+            Self::Queued(answer) => {
+                Pin::new(answer).poll(cx).map(|answer| answer.map_err(|_| ClientError::Closed)?)
+            }
+            Self::Delayed(call) => call.as_mut().poll(cx),
+        }
+    }
+}
+
 impl Remote {
-    pub(crate) async fn call(&self, command: Command) -> Result<Outcome, ClientError> {
+    /// Queues a call: at once, or when the queue has room.
+    pub(crate) fn start(&self, command: Command) -> RemoteCall {
         let (reply, answer) = oneshot::channel();
-        // The place comes first, so that the large command is not copied into another future.
-        let place = self.calls.reserve().await.map_err(|_| ClientError::Closed)?;
-        place.send(Queued { command, reply });
-        answer.await.map_err(|_| ClientError::Closed)?
+        if let Ok(place) = self.calls.try_reserve() {
+            place.send(Queued { command, reply });
+            return RemoteCall::Queued(answer);
+        }
+        let calls = self.calls.clone();
+        RemoteCall::Delayed(Box::pin(async move {
+            calls.send(Queued { command, reply }).await.map_err(|_| ClientError::Closed)?;
+            answer.await.map_err(|_| ClientError::Closed)?
+        }))
     }
 
     /// Starts a call and ignores its answer. Drops the call if the queue is full.
@@ -32,5 +64,38 @@ impl Remote {
 
     pub(crate) fn snapshot_opened(&self) {
         self.snapshot_opened.notify_one();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Instant;
+
+    use futures_lite::future::{block_on, poll_once};
+
+    use super::*;
+    use crate::calls::Call;
+
+    #[test]
+    #[allow(clippy::disallowed_methods, reason = "the deadline is not used")]
+    fn call_waits_for_room_in_order_and_ends_with_driver() {
+        let (calls, mut driver) = mpsc::channel(1);
+        let remote = Remote { calls, snapshot_opened: Arc::default() };
+        let start = || {
+            let deadline = Instant::now();
+            let mut call = remote.start(Command { call: Call::Topology, deadline, timeout_us: 0 });
+            assert_eq!(block_on(poll_once(&mut call)), None);
+            call
+        };
+        let (first, mut second) = (start(), start());
+        let unanswered = driver.try_recv().unwrap();
+        let third = start();
+        assert!(driver.try_recv().is_err(), "the third call took the room of the second");
+        assert_eq!(block_on(poll_once(&mut second)), None);
+        driver.try_recv().unwrap().reply.send(Ok(Outcome::Kept)).unwrap();
+        assert_eq!(block_on(second), Ok(Outcome::Kept));
+        drop((driver, unanswered));
+        assert_eq!(block_on(first), Err(ClientError::Closed));
+        assert_eq!(block_on(third), Err(ClientError::Closed));
     }
 }

@@ -1,13 +1,20 @@
 //! How the calls of a client reach the database: through connections that a driver keeps, or into a
 //! database in this process.
 
-use std::{cell::Cell, sync::Arc};
+use std::{
+    cell::Cell,
+    future::{Ready, ready},
+    pin::Pin,
+    sync::Arc,
+    task::{Context, Poll},
+};
 
 use palisade_clock::Timestamp;
+use palisade_sync::Submission;
 use palisade_wire::{Outcome, ReadKind};
 
 #[cfg(feature = "remote")]
-use crate::remote::Remote;
+use crate::remote::{Remote, RemoteCall};
 use crate::{ClientError, InProcess, calls::ScanSpan, in_process::Command};
 
 #[derive(Clone, Debug)]
@@ -17,17 +24,40 @@ pub(crate) enum Transport {
     InProcess(Arc<dyn InProcess>),
 }
 
+/// A call that was started. It does not hold the command: each enclosing `async fn` would keep its
+/// own copy of that, in memory that is not in the processor's caches.
+#[must_use = "the result may be an error"]
+pub(crate) enum StartedCall {
+    #[cfg(feature = "remote")]
+    Remote(RemoteCall),
+    Submitted(Submission<Result<Outcome, ClientError>>),
+    Done(Ready<Result<Outcome, ClientError>>),
+}
+
+impl Future for StartedCall {
+    type Output = Result<Outcome, ClientError>;
+
+    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        match self.get_mut() {
+            #[cfg(feature = "remote")]
+            Self::Remote(call) => Pin::new(call).poll(cx),
+            Self::Submitted(call) => Pin::new(call).poll(cx),
+            Self::Done(result) => Pin::new(result).poll(cx),
+        }
+    }
+}
+
 impl Transport {
-    /// Carries out a call.
-    pub(crate) async fn call(&self, command: Command) -> Result<Outcome, ClientError> {
+    /// Starts a call at once. Call this only from a future that is being polled.
+    pub(crate) fn start(&self, command: Command) -> StartedCall {
         match self {
             #[cfg(feature = "remote")]
-            Self::Remote(remote) => remote.call(command).await,
+            Self::Remote(remote) => StartedCall::Remote(remote.start(command)),
             Self::InProcess(database) if MAY_BLOCK.get() => {
                 let _restored = Blocking::forbid();
-                database.call(command)
+                StartedCall::Done(ready(database.call(command)))
             }
-            Self::InProcess(database) => database.submit(command).await,
+            Self::InProcess(database) => StartedCall::Submitted(database.submit(command)),
         }
     }
 
