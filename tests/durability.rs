@@ -5,7 +5,7 @@ mod support;
 
 use std::time::{Duration, Instant};
 
-use palisade_client::Client;
+use palisade_client::{Client, Mode};
 use palisade_cluster::{Cluster, ClusterOptions, LogBackend, LogConfig};
 use palisade_load::Workload;
 use support::{
@@ -29,28 +29,39 @@ fn kill_all_under_load(backend: LogBackend) {
         let mut cluster = Cluster::start(ClusterOptions { log, ..options() }).unwrap();
         cluster.wait_until_serving().await.unwrap();
         for mode in BOTH_MODES {
-            let start = Instant::now();
-            // Calls that the kill interrupts end by this timeout, with an unknown outcome.
-            let client = Client::connect(&cluster.addresses(), cluster.client_options())
-                .await
-                .unwrap()
-                .with_timeout(Duration::from_secs(5));
-            let options = load(Workload::Put, Duration::from_secs(1));
-            let mut history = load_while(&client, mode, options, start, async {
-                pause(Duration::from_millis(700)).await;
-                kill_all(&mut cluster, 3);
-            })
-            .await;
-            let acknowledged =
-                history.iter().filter(|o| o.outcome == palisade_history::Completion::Ok).count();
-            assert!(acknowledged > 500, "only {acknowledged} puts came before the kill");
-            start_all(&mut cluster, 3);
-            let client = cluster.wait_until_serving().await.unwrap();
-            read_all(&client, mode, start, &mut history).await;
-            let checked = palisade_history::check(&history);
-            assert!(checked.is_ok(), "{mode}: {}", checked.unwrap_err());
+            // A slow machine needs longer for enough puts.
+            let mut delay = Duration::from_millis(700);
+            while kill_all_after(delay, &mut cluster, mode).await <= 500 {
+                delay *= 2;
+                assert!(delay < Duration::from_secs(30), "{mode}: the load makes no progress");
+            }
         }
     });
+}
+
+/// Kills all nodes under load, restarts them and checks the history. Returns the number of puts
+/// that were acknowledged.
+async fn kill_all_after(delay: Duration, cluster: &mut Cluster, mode: Mode) -> usize {
+    let start = Instant::now();
+    // Calls that the kill interrupts end by this timeout, with an unknown outcome.
+    let client = Client::connect(&cluster.addresses(), cluster.client_options())
+        .await
+        .unwrap()
+        .with_timeout(Duration::from_secs(5));
+    let options = load(Workload::Put, delay + Duration::from_millis(300));
+    let mut history = load_while(&client, mode, options, start, async {
+        pause(delay).await;
+        kill_all(cluster, 3);
+    })
+    .await;
+    let acknowledged =
+        history.iter().filter(|o| o.outcome == palisade_history::Completion::Ok).count();
+    start_all(cluster, 3);
+    let client = cluster.wait_until_serving().await.unwrap();
+    read_all(&client, mode, start, &mut history).await;
+    let checked = palisade_history::check(&history);
+    assert!(checked.is_ok(), "{mode}: {}", checked.unwrap_err());
+    acknowledged
 }
 
 /// Waits until all shards have written tables.
