@@ -18,6 +18,10 @@ use crate::{
     transport::Transport,
 };
 
+/// Limit on the pending reads of one [`Snapshot::get_many`], so that the client's queue has room
+/// for other calls.
+const MAX_CONCURRENT_GETS: usize = 1024;
+
 impl Client {
     /// Returns a snapshot of all ranges at one timestamp, without locks. It contains every write
     /// that was acknowledged before the snapshot's first read. That read sets the timestamp, and
@@ -222,7 +226,10 @@ impl Snapshot {
         let Some(first) = keys.next() else { return Ok(Vec::new()) };
         // It sets the timestamp, which the others then share.
         let mut values = vec![self.get(first).await?];
-        values.extend(try_join_all(keys.map(|key| self.get(key))).await?);
+        while keys.len() > 0 {
+            let reads = keys.by_ref().take(MAX_CONCURRENT_GETS).map(|key| self.get(key));
+            values.extend(try_join_all(reads).await?);
+        }
         Ok(values)
     }
 
