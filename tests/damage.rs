@@ -151,6 +151,7 @@ fn cold_read_fails_as_damaged_once_its_file_is_cut() {
         for (number, row) in (0..KEYS).step_by(2).zip(rows) {
             assert!(row.unwrap().value == value(number, 1), "key {number}");
         }
+        assert!(!cluster.last_words(0).contains("a thread repeats it"), "the ring reads nothing");
 
         File::create(cluster.dir().join("node-0/shard-000/tables")).unwrap();
         let mut lost = 0;

@@ -6,7 +6,7 @@
 //! - reads that have failed on the ring, so that one place decides what counts as damage;
 //! - all reads if the executor reads no files.
 
-use std::{cell::RefCell, collections::VecDeque, io, path::PathBuf, rc::Rc};
+use std::{cell::RefCell, collections::VecDeque, io, mem, path::PathBuf, rc::Rc};
 
 use bytes::Bytes;
 use palisade_shard::{ShardTables, TABLE_BYTES, TableProgress, TableRead, TableReadId, TableWrite};
@@ -29,6 +29,8 @@ pub(crate) struct NodeTables {
     pending: usize,
     /// True if the last result was looked for at the threads first.
     threads_first: bool,
+    /// True once a failed read of the ring was logged.
+    has_warned: bool,
 }
 
 /// State that the tasks of reads share with the shard.
@@ -51,7 +53,7 @@ impl NodeTables {
         let file = TableFile::open(path.clone(), TABLE_BYTES, limit_bytes, wake.clone())?;
         let (done, wake) = (RefCell::default(), Box::new(wake));
         let ring = Rc::new(RingReads { path, file: OnceCell::new(), done, wake });
-        Ok(Self { file, ring, pending: 0, threads_first: false })
+        Ok(Self { file, ring, pending: 0, threads_first: false, has_warned: false })
     }
 }
 
@@ -92,7 +94,13 @@ impl ShardTables for NodeTables {
             self.pending -= 1;
             match content {
                 Ok(content) => return Ok(Some((read.id, Some(content)))),
-                Err(_) => ShardTables::read(&mut self.file, read),
+                Err(error) => {
+                    if !mem::replace(&mut self.has_warned, true) {
+                        let path = self.ring.path.display();
+                        tracing::warn!("a read of {path} failed, and a thread repeats it: {error}");
+                    }
+                    ShardTables::read(&mut self.file, read);
+                }
             }
         }
         self.file.take_read()
