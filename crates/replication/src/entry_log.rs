@@ -6,6 +6,7 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
+use palisade_prefetch::{prefetch, prefetch_start};
 use palisade_sequence::Sequence;
 use palisade_wire::PeerAddress;
 
@@ -13,6 +14,9 @@ use crate::{
     Append, Effects, Entry, EntryKind, SnapshotPart,
     contract::{Name, RECORD_OVERHEAD_BYTES},
 };
+
+/// Entries that are prefetched ahead of the one that is committed or dropped.
+const PREFETCH_ENTRIES: u64 = 8;
 
 /// The entries of a group after `base`, and its writes that are not durable yet.
 #[derive(Debug)]
@@ -119,6 +123,30 @@ impl EntryLog {
         self.entries.get(index)
     }
 
+    /// Appends the entries after `committed` up to `index` to `out`. Returns the bytes of their
+    /// payloads.
+    ///
+    /// # Panics
+    ///
+    /// If one of them is not in memory.
+    pub(crate) fn copy_committed(&self, committed: u64, index: u64, out: &mut Vec<Entry>) -> usize {
+        let entry = |at| self.entry(at).expect("it is not forgotten before");
+        // They were appended a round trip ago, and are applied next.
+        for at in committed + 1..=index.min(committed + PREFETCH_ENTRIES) {
+            prefetch(&entry(at).payload);
+        }
+        let mut bytes = 0;
+        for at in committed + 1..=index {
+            if at + PREFETCH_ENTRIES <= index {
+                prefetch(&entry(at + PREFETCH_ENTRIES).payload);
+            }
+            let entry = entry(at);
+            bytes += entry.payload.len();
+            out.push(entry.clone());
+        }
+        bytes
+    }
+
     /// Returns at most [`MAX_MESSAGE_ENTRIES`] entries from index `from` on, of at most `max_bytes`
     /// together. A larger first entry is returned alone. Returns none if `from` lies before the
     /// first entry in memory.
@@ -207,6 +235,10 @@ impl EntryLog {
             && first.index <= index
             && self.bytes > keep_bytes
         {
+            if let Some(later) = self.entries.get(first.index + PREFETCH_ENTRIES) {
+                // Its reference count lies just before the payload.
+                prefetch_start(&later.payload);
+            }
             self.base = (first.index, first.term);
             self.bytes -= bytes_of(first);
             self.entries.pop_front();

@@ -13,6 +13,7 @@
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
+use palisade_prefetch::prefetch_before;
 use palisade_sequence::Sequence;
 
 /// A version: its timestamp and its value, or `None` for a delete.
@@ -20,6 +21,9 @@ pub(crate) type Dated = (Timestamp, Option<Bytes>);
 
 /// Number of versions in a full run.
 const RUN: u32 = 32;
+
+/// Distance from a version that is dropped to the one that is prefetched.
+const PREFETCH_VERSIONS: u64 = 8;
 
 /// The number of no version.
 const NONE: u64 = u64::MAX;
@@ -138,6 +142,10 @@ impl History {
 
     /// Drops the first version, whether or not it is still visible.
     pub(crate) fn drop_first(&mut self) {
+        let later = self.past.get(self.past.first() + PREFETCH_VERSIONS);
+        if let Some(Past { version: (_, Some(value)), .. }) = later {
+            prefetch_before(value);
+        }
         if let Some(first) = self.past.pop_front() {
             self.value_bytes -= value_bytes(&first.version);
         }

@@ -5,12 +5,14 @@ mod collection;
 mod delete_span;
 mod memory;
 mod page;
+mod prefetch;
 mod read;
 mod restore;
 mod watch;
 
 pub use memory::{Evicted, WrittenChanges};
 pub use page::TableRow;
+pub use prefetch::MAX_PREFETCHED_KEYS;
 pub use watch::RecentWrite;
 
 use std::{collections::VecDeque, sync::atomic::AtomicBool};
@@ -31,9 +33,6 @@ use crate::{
     recent_writes::RecentWrites,
     slots::{Slot, SlotId, Slots},
 };
-
-/// Keys that [`Store::prefetch`] takes at once, at most.
-pub const MAX_PREFETCHED_KEYS: usize = 16;
 
 /// An ordered map from keys to versions.
 ///
@@ -238,26 +237,6 @@ impl Store {
         if replaced.0 < ts {
             slot.previous = self.history.push(replaced, ts, slot.previous);
         }
-    }
-
-    /// Loads the index entries and slots of some keys into the processor's caches. Each write waits
-    /// for several places in memory, one after the other. Here the waits for different keys
-    /// overlap. Ignores keys beyond the first [`MAX_PREFETCHED_KEYS`].
-    pub fn prefetch<'a>(&self, keys: impl Iterator<Item = &'a [u8]>) {
-        let mut hashes = [KeyHash(0); MAX_PREFETCHED_KEYS];
-        let mut count = 0;
-        for (hash, key) in hashes.iter_mut().zip(keys) {
-            *hash = self.index.hash(key);
-            count += 1;
-        }
-        let mut slots = [None; MAX_PREFETCHED_KEYS];
-        for (slot, hash) in slots.iter_mut().zip(&hashes[..count]) {
-            // Another key may have the same hash. It is then loaded in vain.
-            *slot = self.index.find(*hash, |_| true);
-        }
-        let first_byte = |id: &SlotId| self.slots.get(*id)?.key.first().copied();
-        let bytes = slots.iter().flatten().filter_map(first_byte);
-        std::hint::black_box(bytes.fold(0, u8::wrapping_add));
     }
 
     fn remove(&mut self, id: SlotId) {

@@ -373,12 +373,9 @@ impl Chain {
         // The next generation commits the seal.
         let index = self.seal_at().map_or(index, |(seal, _)| index.min(seal - 1));
         assert!(index <= self.log.last_index(), "{}: commits what it does not hold", self.name);
-        while self.commit_index < index {
-            self.commit_index += 1;
-            let entry = self.log.entry(self.commit_index).expect("it is not forgotten before");
-            self.uncommitted_bytes = self.uncommitted_bytes.saturating_sub(entry.payload.len());
-            effects.committed.push(entry.clone());
-        }
+        let bytes = self.log.copy_committed(self.commit_index, index, &mut effects.committed);
+        self.uncommitted_bytes = self.uncommitted_bytes.saturating_sub(bytes);
+        self.commit_index = self.commit_index.max(index);
     }
 
     /// Tail: commits the entries that are durable everywhere.

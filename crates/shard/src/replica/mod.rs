@@ -387,9 +387,7 @@ impl Replica {
         turn.effects.installs.append(&mut self.map_updates);
         self.committed.extend(committed.drain(..));
         self.apply_committed(oldest_ts, turn);
-        for token in reads.drain(..) {
-            self.confirmed(token, turn);
-        }
+        self.all_confirmed(reads.drain(..).as_slice(), turn);
         self.answer_applied_reads(turn);
         self.answer_safe_reads(turn);
         for token in refused_reads.drain(..) {

@@ -145,6 +145,15 @@ impl PendingReads {
         self.confirming_count += 1;
     }
 
+    /// Returns the key that the request of a token reads, if it is a read of one key.
+    pub(super) fn key_of(&self, token: u64) -> Option<&[u8]> {
+        let at = usize::try_from(token.checked_sub(self.first_token)?).ok()?;
+        match self.confirming.get(at)?.as_ref()? {
+            Confirmation::Read { read: PendingRead { read: Read::Key(key), .. }, .. } => Some(key),
+            _ => None,
+        }
+    }
+
     /// Removes the request of a token that is confirmed or refused.
     ///
     /// # Panics

@@ -24,6 +24,7 @@
 use bytes::Bytes;
 use palisade_clock::Timestamp;
 use palisade_replication::chain::Chain;
+use palisade_storage::MAX_PREFETCHED_KEYS;
 use palisade_wire::{Basis, MAX_PAGE_ROWS, Outcome, Page, ReadKind, Rejection, ScanRequest};
 
 use super::{
@@ -35,7 +36,7 @@ use super::{
 use crate::{
     TestFault,
     metrics::SlowRequest,
-    state_machine::MissingRows,
+    state_machine::{MissingRows, StateMachine},
     tables::{Loaded, Wanted},
     turn::{RequestOrigin, Served, Turn},
     work::Work,
@@ -165,8 +166,18 @@ impl Replica {
         Ok(Served::Pending)
     }
 
+    /// Continues the requests whose checks have succeeded. Their keys are looked up together.
+    pub(super) fn all_confirmed(&mut self, tokens: &[u64], turn: &mut Turn<'_>) {
+        for tokens in tokens.chunks(MAX_PREFETCHED_KEYS) {
+            if let StateMachine::Keys { store, .. } = &self.applied.state {
+                store.prefetch_values(tokens.iter().filter_map(|token| self.reads.key_of(*token)));
+            }
+            tokens.iter().for_each(|token| self.confirmed(*token, turn));
+        }
+    }
+
     /// Continues a request whose check has succeeded: this replica still led when it was queued.
-    pub(super) fn confirmed(&mut self, token: u64, turn: &mut Turn<'_>) {
+    fn confirmed(&mut self, token: u64, turn: &mut Turn<'_>) {
         match self.reads.take(token) {
             Confirmation::Read { after, read } => self.read_once_applied(after, read, turn),
             Confirmation::Abort { origin, lost } => self.answer_aborted(origin, &lost, turn),
