@@ -413,8 +413,8 @@ impl Router {
     fn answer(&mut self, from: PeerAddress, response: Response) {
         let Response { request_id, outcome } = response;
         let pending = self.requests.get_mut(request_id);
+        let key = pending.as_ref().and_then(|pending| pending.window);
         let latency_us = pending.map(|pending| self.now_us.saturating_sub(pending.sent_us));
-        let key = self.requests.get_mut(request_id).and_then(|pending| pending.window);
         if let (Some(key), Some(latency_us)) = (key, latency_us) {
             let is_overloaded = outcome == Outcome::Rejected(Rejection::Overloaded);
             self.windows.get(key).answered(is_overloaded, latency_us, self.now_us);

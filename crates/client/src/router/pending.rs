@@ -10,11 +10,9 @@
 //! - With fewer than [`MANY`] requests, none has a deadline below the bound.
 //! - A request that waits for a retry is in flight at no shard.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Duration,
-};
+use std::{collections::BTreeSet, time::Duration};
 
+use hashbrown::HashMap;
 use palisade_clock::Timestamp;
 use palisade_wire::{
     Commit, CommitRequest, LockClaim, Operation, Participant, PeerAddress, RangeId, Request,
@@ -176,8 +174,9 @@ impl Pending {
 /// The requests without an outcome.
 #[derive(Debug)]
 pub(super) struct Requests {
-    /// By id. Boxed, because removals move their neighbours.
-    pending: BTreeMap<u64, Box<Pending>>,
+    /// By id. The order of the map is random, so lists of its requests are sorted. Boxed, because
+    /// the map keeps its largest size.
+    pending: HashMap<u64, Box<Pending>>,
     /// The requests that wait for a retry, by its time and their id.
     retries: BTreeSet<(u64, u64)>,
     /// The reads that take locks, by their transaction and their id.
@@ -190,7 +189,7 @@ pub(super) struct Requests {
 
 impl Default for Requests {
     fn default() -> Self {
-        let (pending, retries, locking) = (BTreeMap::new(), BTreeSet::new(), BTreeSet::new());
+        let (pending, retries, locking) = (HashMap::new(), BTreeSet::new(), BTreeSet::new());
         Self { pending, retries, locking, next_check_us: u64::MAX, bytes: 0 }
     }
 }
@@ -267,6 +266,7 @@ impl Requests {
             }
             self.next_check_us = next_us.max(earliest_us);
         }
+        late.sort_unstable();
         late
     }
 
@@ -287,7 +287,9 @@ impl Requests {
             pending.may_have_run = true;
             *request_id
         });
-        lost.collect()
+        let mut lost: Vec<_> = lost.collect();
+        lost.sort_unstable();
+        lost
     }
 }
 

@@ -14,8 +14,9 @@
 //! than the shard can serve. The newest is then sent first: some calls are served in time, instead
 //! of all of them just too late.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
+use hashbrown::HashMap;
 use palisade_wire::{PeerAddress, RangeId};
 
 /// Requests of a range in flight at a shard at first, in production.
@@ -41,14 +42,14 @@ pub(super) type WindowKey = (PeerAddress, RangeId);
 /// The windows of all ranges at all shards.
 #[derive(Debug)]
 pub(super) struct Windows {
-    windows: BTreeMap<WindowKey, Window>,
+    windows: HashMap<WindowKey, Window>,
     first: u32,
 }
 
 impl Windows {
     /// Creates windows of `first` requests.
     pub(super) fn new(first: u32) -> Self {
-        Self { windows: BTreeMap::new(), first }
+        Self { windows: HashMap::new(), first }
     }
 
     /// Returns a window.
@@ -58,8 +59,12 @@ impl Windows {
 
     /// Removes and returns all requests that wait for the windows of a shard.
     pub(super) fn take_all(&mut self, at: PeerAddress) -> Vec<u64> {
-        let of_shard = self.windows.range_mut((at, RangeId(0))..=(at, RangeId(u32::MAX)));
-        let waiting = of_shard.flat_map(|(_, window)| std::mem::take(&mut window.waiting));
+        let of_shard = self.windows.iter_mut().filter(|((shard, _), _)| *shard == at);
+        let mut of_shard: Vec<_> = of_shard.collect();
+        // The order of the map is random.
+        of_shard.sort_unstable_by_key(|(key, _)| **key);
+        let waiting =
+            of_shard.into_iter().flat_map(|(_, window)| std::mem::take(&mut window.waiting));
         waiting.map(|(_, request_id)| request_id).collect()
     }
 }
