@@ -179,7 +179,7 @@ impl Scan {
             let max_rows = u32::try_from(self.max_rows).unwrap_or(u32::MAX).min(span.max_rows);
             let span = ScanSpan { max_rows, ..span };
             let Page { rows, resume, .. } = match self.snapshot.page(&span).await? {
-                Outcome::Page { page, .. } => page,
+                Outcome::Page { page, .. } => *page,
                 other => return Err(unexpected(&other)),
             };
             self.max_rows -= rows.len();

@@ -46,8 +46,8 @@ pub enum Outcome {
     Page {
         /// The state that was read.
         basis: Basis,
-        /// The rows, and where to resume.
-        page: Page,
+        /// The rows, and where to resume. Boxed, because each outcome is moved many times.
+        page: Box<Page>,
     },
     /// This replica holds no locks for the claim of the request.
     RolledBack,
@@ -141,7 +141,10 @@ impl Decode for Response {
                 version_ts: Timestamp::from_bits(reader.u64()?),
                 value: if reader.bool()? { Some(reader.bytes()?) } else { None },
             },
-            9 => Outcome::Page { basis: Basis::decode(reader)?, page: Page::decode(reader)? },
+            9 => Outcome::Page {
+                basis: Basis::decode(reader)?,
+                page: Box::new(Page::decode(reader)?),
+            },
             3 => Outcome::RolledBack,
             10 => Outcome::Kept,
             8 => Outcome::ConditionFailed {
@@ -203,23 +206,23 @@ mod tests {
             Outcome::ConditionFailed { condition: 3, as_of_ts: ts },
             Outcome::Page {
                 basis: Basis::Latest,
-                page: Page {
+                page: Box::new(Page {
                     as_of_ts: ts,
                     rows: Vec::new(),
                     deletes: vec![("k".into(), ts)],
                     deleted_spans: vec![(Span::key(b"s"), ts); 2],
                     resume: None,
-                },
+                }),
             },
             Outcome::Page {
                 basis: Basis::AsOf(ts),
-                page: Page {
+                page: Box::new(Page {
                     as_of_ts: ts,
                     rows: vec![Row { key: "k".into(), version_ts: ts, value: "v".into() }; 2],
                     deletes: Vec::new(),
                     deleted_spans: Vec::new(),
                     resume: Some("r".into()),
-                },
+                }),
             },
             Outcome::Value { basis: Basis::AsOf(ts), version_ts: ts, value: None },
             Outcome::Value { basis: Basis::Locked(grant), version_ts: ts, value: Some("v".into()) },

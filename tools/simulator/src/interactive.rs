@@ -246,7 +246,7 @@ impl Interactive {
                 Outcome::Page { basis: Basis::Locked(grant), page },
             ) => {
                 self.granted(*grant);
-                let Page { as_of_ts, rows, resume, .. } = page;
+                let Page { as_of_ts, rows, resume, .. } = &**page;
                 let all = (from, to);
                 let (mut from, mut to) = all;
                 if let Some(resume) = resume {

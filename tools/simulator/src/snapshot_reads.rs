@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use palisade_client::router::{Call, ReadMode, ScanSpan};
 use palisade_clock::Timestamp;
-use palisade_wire::{Basis, Outcome, Page, ReadKind};
+use palisade_wire::{Basis, Outcome, ReadKind};
 
 use crate::{interactive::cell_key, invariants::Seen};
 
@@ -119,7 +119,8 @@ impl SnapshotReads {
                 let found = value.map(|value| Seen { cell, ts: *version_ts, value: Some(value) });
                 seen.push(found.unwrap_or(nothing(cell)));
             }
-            (Some((_, None)), Outcome::Page { page: Page { rows, .. }, .. }) => {
+            (Some((_, None)), Outcome::Page { page, .. }) => {
+                let rows = &page.rows;
                 for cell in 0..self.cells {
                     let row = rows.iter().find(|row| row.key == cell_key(start, cell));
                     let found = row.map(|row| Seen {

@@ -331,7 +331,7 @@ impl Replica {
             Ok(Outcome::Page { basis: Basis::AsOf(at_ts), page })
                 if scan.after_ts.is_some() && self.config.planted.is(TestFault::WholeWatches) =>
             {
-                let page = Page { as_of_ts: at_ts, ..page };
+                let page = Box::new(Page { as_of_ts: at_ts, ..*page });
                 Ok(Outcome::Page { basis: Basis::AsOf(at_ts), page })
             }
             Err(MissingRows { short_page: Some(page), .. }) if loaded.len() >= MAX_PAGE_LOADS => {

@@ -112,13 +112,13 @@ impl StateMachine {
         let basis = as_of.map_or(Basis::Latest, Basis::AsOf);
         let page = Outcome::Page {
             basis,
-            page: Page {
+            page: Box::new(Page {
                 as_of_ts,
                 rows: rows.into_rows(),
                 deletes: Vec::new(),
                 deleted_spans: Vec::new(),
                 resume,
-            },
+            }),
         };
         match wanted {
             Some(wanted) => Err(MissingRows { wanted, short_page: Some(Box::new(page)) }),

@@ -65,6 +65,7 @@ impl StateMachine {
         let resume = resume_after(scan, descriptor);
         let basis = as_of.map_or(Basis::Latest, Basis::AsOf);
         let rows = rows.into_rows();
-        Outcome::Page { basis, page: Page { as_of_ts, rows, deletes, deleted_spans, resume } }
+        let page = Box::new(Page { as_of_ts, rows, deletes, deleted_spans, resume });
+        Outcome::Page { basis, page }
     }
 }

@@ -198,7 +198,7 @@ impl Alone {
         let (range, kind, end) = (RangeId(1), ReadKind::Latest, Some(end));
         let scan = ScanRequest { range, begin, end, backward, max_rows: 100, after_ts: None };
         match self.request(Operation::Scan { scan, kind }) {
-            Outcome::Page { page, .. } => page,
+            Outcome::Page { page, .. } => *page,
             outcome => panic!("{outcome:?}"),
         }
     }

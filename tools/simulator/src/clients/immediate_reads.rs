@@ -10,7 +10,7 @@ use palisade_history::{
     timestamps::{Order, Saw},
 };
 use palisade_shard::{LoadedRows, ReadNow, Shard};
-use palisade_wire::{Outcome, Page, ScanRequest};
+use palisade_wire::{Outcome, ScanRequest};
 
 use super::{
     Clients,
@@ -123,7 +123,8 @@ impl Clients {
             }
         };
         let (place, keys, outcome) = (0..self.ranges.len()).find_map(read)?;
-        let Outcome::Page { page: Page { rows, .. }, .. } = &outcome else { return None };
+        let Outcome::Page { page, .. } = &outcome else { return None };
+        let rows = &page.rows;
         let read = |second| (pair_number(place, second), saw_in(rows, &keys[usize::from(second)]));
         let reads = [false, true].map(read).to_vec();
         Some(Answer { outcome, order: Order::AsOf(at_ts.to_bits()), reads })

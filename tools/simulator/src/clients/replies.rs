@@ -5,7 +5,7 @@ use bytes::Bytes;
 use palisade_client::ClientError;
 use palisade_clock::Timestamp;
 use palisade_history::{Action, Completion, timestamps::Order};
-use palisade_wire::{Outcome, Page, Rejection};
+use palisade_wire::{Outcome, Rejection};
 
 use super::{Clients, PairAction, Task, unique};
 use crate::{
@@ -259,11 +259,8 @@ fn check_pair(
         (PairAction::Read { .. }, Outcome::Value { version_ts, value, .. }) => {
             pair.read(*version_ts, value.as_ref().map(unique), known_ts)
         }
-        (
-            PairAction::Scan { backward },
-            Outcome::Page { page: Page { as_of_ts, rows, .. }, .. },
-        ) => match &rows[..] {
-            [] => pair.read(*as_of_ts, None, known_ts),
+        (PairAction::Scan { backward }, Outcome::Page { page, .. }) => match &page.rows[..] {
+            [] => pair.read(page.as_of_ts, None, known_ts),
             [one, other]
                 if one.version_ts == other.version_ts
                     && one.value == other.value
@@ -271,7 +268,7 @@ fn check_pair(
             {
                 pair.read(one.version_ts, Some(unique(&one.value)), known_ts)
             }
-            _ => Err(format!("a scan saw {rows:?}, backward: {backward}")),
+            rows => Err(format!("a scan saw {rows:?}, backward: {backward}")),
         },
         (PairAction::Write { value, expected }, Outcome::Committed { commit_ts, .. }) => {
             pair.committed(*commit_ts, value, expected)

@@ -5,7 +5,7 @@ use palisade_history::{
     TimestampedOperation,
     timestamps::{Order, Saw},
 };
-use palisade_wire::{Outcome, Page, Row};
+use palisade_wire::{Outcome, Row};
 
 use super::{Clients, PairAction, Task, unique};
 use crate::{
@@ -161,7 +161,8 @@ impl Clients {
                 let reads = vec![(key(second), saw(*version_ts, value.as_ref().map(unique)))];
                 self.record(at, now_us, Order::Latest, reads, Vec::new());
             }
-            (PairAction::Scan { backward }, Outcome::Page { page: Page { rows, .. }, .. }) => {
+            (PairAction::Scan { backward }, Outcome::Page { page, .. }) => {
+                let rows = &page.rows;
                 let mut reads = [false, true].map(|second| (key(second), Saw::Absent));
                 let in_order = reads.iter_mut().rev().take(rows.len()).rev();
                 for (read, row) in in_order.zip(rows) {
@@ -186,9 +187,9 @@ impl Clients {
             (Task::Cells { cell: Some(cell), .. }, Outcome::Value { version_ts, value, .. }) => {
                 vec![(number(cell), saw(*version_ts, value.as_ref().map(unique)))]
             }
-            (_, Outcome::Page { page: Page { rows, .. }, .. }) => {
+            (_, Outcome::Page { page, .. }) => {
                 let start = &self.ranges[place].start;
-                let read = |cell| (number(cell), saw_in(rows, &cell_key(start, cell)));
+                let read = |cell| (number(cell), saw_in(&page.rows, &cell_key(start, cell)));
                 (0..self.cells).map(read).collect()
             }
             _ => return,
