@@ -7,6 +7,8 @@ use palisade_wire::{
     NewValue, Reader, Span, WireError, Write, shared_copy,
 };
 
+use crate::fingerprint::Fingerprint;
+
 /// A commit, with the timestamp proposed by the replica that ordered it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CommitCommand {
@@ -86,13 +88,8 @@ impl CommitCommand {
     /// Returns a CRC-32 of the conditions and writes. It distinguishes a retry of a commit from
     /// another commit under the same id.
     pub fn fingerprint(commit: &Commit) -> u32 {
-        let mut hasher = crc32fast::Hasher::new();
-        let mut hash = |tag: u8, bytes: &[u8]| {
-            let mut head = [tag; 9];
-            head[1..].copy_from_slice(&(bytes.len() as u64).to_le_bytes());
-            hasher.update(&head);
-            hasher.update(bytes);
-        };
+        let mut fingerprint = Fingerprint::new();
+        let mut hash = |tag: u8, bytes: &[u8]| fingerprint.add(tag, bytes);
         for Condition { key, expected } in &commit.conditions {
             hash(0, key);
             match expected {
@@ -118,7 +115,7 @@ impl CommitCommand {
                 NewValue::Computed(Arithmetic::Max(number)) => hash(9, &number.to_le_bytes()),
             }
         }
-        hasher.finalize()
+        fingerprint.finish()
     }
 
     /// Decodes a payload. Keys and values share its memory.

@@ -14,6 +14,7 @@
 
 mod command;
 mod distributed_command;
+mod fingerprint;
 mod lock_request;
 mod lock_spans;
 mod lock_table;

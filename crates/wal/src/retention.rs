@@ -90,6 +90,11 @@ impl Retention {
             return self.forget(note.group);
         }
         let needs = self.groups.entry(note.group).or_default();
+        // Most records follow an entry of their group in the same segment, and move nothing.
+        let last_sequence = needs.entries.last().map(|last| last.sequence);
+        if note.kind == RecordKind::Entry && last_sequence == Some(note.sequence) {
+            return needs.observe_entry(note);
+        }
         let before = needs.oldest();
         needs.observe(note);
         let after = needs.oldest();
