@@ -8,8 +8,6 @@ use std::{
     sync::Arc,
 };
 
-use rustix::fs::OFlags;
-
 use crate::{
     log::{Log, SyncPlan},
     options::Backend,
@@ -68,16 +66,27 @@ impl BlockingSync {
 
 /// Opens a segment. `O_DSYNC` makes a direct write as durable as a sync after it.
 fn open(path: &Path, backend: Backend) -> io::Result<File> {
-    let open = |flags: OFlags| {
-        let flags = i32::try_from(flags.bits()).expect("the flags are low bits");
-        File::options().write(true).custom_flags(flags).open(path)
-    };
+    // Not the flags of rustix 1.1: its `DSYNC` is `O_SYNC`, which also syncs the file's times.
+    let open = |flags| File::options().write(true).custom_flags(flags).open(path);
     match backend {
-        Backend::Mapped => open(OFlags::empty()),
-        Backend::Direct => match open(OFlags::DSYNC | OFlags::DIRECT) {
+        Backend::Mapped => open(0),
+        Backend::Direct => match open(libc::O_DSYNC | libc::O_DIRECT) {
             // Some file systems have no direct writes.
-            Err(error) if error.kind() == io::ErrorKind::InvalidInput => open(OFlags::DSYNC),
+            Err(error) if error.kind() == io::ErrorKind::InvalidInput => open(libc::O_DSYNC),
             opened => opened,
         },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn direct_writes_sync_data_and_no_times() {
+        let segment = tempfile::NamedTempFile::new().unwrap();
+        let file = open(segment.path(), Backend::Direct).unwrap();
+        let flags = rustix::fs::fcntl_getfl(file).unwrap().bits().cast_signed();
+        assert_eq!(flags & libc::O_SYNC, libc::O_DSYNC);
     }
 }

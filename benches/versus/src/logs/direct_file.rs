@@ -6,14 +6,12 @@ use std::{
     path::Path,
 };
 
-use rustix::fs::OFlags;
-
 /// Alignment and unit of direct writes, in bytes.
 pub(crate) const PAGE_BYTES: usize = 4096;
 
 /// Opens an existing file for direct, durable writes.
 pub(crate) fn open(path: &Path) -> anyhow::Result<File> {
-    let flags = i32::try_from((OFlags::DIRECT | OFlags::DSYNC).bits())?;
+    let flags = libc::O_DIRECT | libc::O_DSYNC;
     Ok(OpenOptions::new().write(true).custom_flags(flags).open(path)?)
 }
 

@@ -4,7 +4,6 @@ use std::{cell::RefCell, io, path::Path};
 
 use bytes::Bytes;
 use palisade_ring::{File, PAGE_BYTES, Pages};
-use rustix::fs::OFlags;
 
 /// A file that tasks read at given positions, also at the same time.
 #[derive(Debug)]
@@ -23,7 +22,7 @@ impl DirectFile {
 
     /// Opens a file. Panics unless [`DirectFile::is_supported`].
     pub(crate) async fn open(path: &Path) -> io::Result<Self> {
-        let file = open_on_ring(path, OFlags::RDONLY | OFlags::DIRECT).await?;
+        let file = open_on_ring(path, libc::O_RDONLY | libc::O_DIRECT).await?;
         Ok(Self { file, buffers: RefCell::default() })
     }
 
@@ -46,11 +45,10 @@ impl DirectFile {
 }
 
 /// Opens a file on the ring. Leaves out `O_DIRECT` on file systems that refuse it.
-pub(super) async fn open_on_ring(path: &Path, flags: OFlags) -> io::Result<File> {
-    let open = |flags: OFlags| File::open(path, flags.bits().cast_signed());
-    match open(flags).await {
+pub(super) async fn open_on_ring(path: &Path, flags: i32) -> io::Result<File> {
+    match File::open(path, flags).await {
         Err(error) if error.kind() == io::ErrorKind::InvalidInput => {
-            open(flags - OFlags::DIRECT).await
+            File::open(path, flags & !libc::O_DIRECT).await
         }
         opened => opened,
     }

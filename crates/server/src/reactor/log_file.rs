@@ -5,7 +5,6 @@ use std::{io, path::Path, sync::Arc};
 use glommio::io::{BufferedFile, DmaFile, OpenOptions};
 use palisade_ring::{File, Pages};
 use palisade_wal::{Backend, SyncPlan};
-use rustix::fs::OFlags;
 
 use super::direct_file::open_on_ring;
 
@@ -80,18 +79,19 @@ impl LogFile {
 impl Opened {
     async fn open(path: &Path, backend: Backend) -> io::Result<Self> {
         let (dsync, direct) = match backend {
-            Backend::Mapped => (OFlags::empty(), OFlags::empty()),
-            Backend::Direct => (OFlags::DSYNC, OFlags::DIRECT),
+            Backend::Mapped => (0, 0),
+            // Not the flags of rustix 1.1: its `DSYNC` is `O_SYNC`, which also syncs times.
+            Backend::Direct => (libc::O_DSYNC, libc::O_DIRECT),
         };
         if palisade_ring::is_running() {
-            let file = open_on_ring(path, OFlags::RDWR | dsync | direct).await?;
+            let file = open_on_ring(path, libc::O_RDWR | dsync | direct).await?;
             return Ok(Self::Ring(file, Pages::default()));
         }
         match backend {
             Backend::Mapped => Ok(Self::GlommioMapped(BufferedFile::open(path).await?)),
             Backend::Direct => {
                 let mut options = OpenOptions::new();
-                options.read(true).write(true).custom_flags(dsync.bits().cast_signed());
+                options.read(true).write(true).custom_flags(dsync);
                 Ok(Self::GlommioDirect(options.dma_open(path).await?))
             }
         }
@@ -137,6 +137,41 @@ impl Opened {
             Self::Ring(file, _) => file.close().await,
             Self::GlommioMapped(file) => Ok(file.close().await?),
             Self::GlommioDirect(file) => Ok(file.close().await?),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+    use crate::reactor::ExecutorKind;
+
+    /// Returns the flags with which this process has opened a file.
+    fn flags_of(path: &Path) -> i32 {
+        let mut files = fs::read_dir("/proc/self/fd").unwrap().flatten();
+        let file = files.find(|file| fs::read_link(file.path()).is_ok_and(|to| to == path));
+        let info = Path::new("/proc/self/fdinfo").join(file.unwrap().file_name());
+        let info = fs::read_to_string(info).unwrap();
+        let flags = info.lines().find_map(|line| line.strip_prefix("flags:")).unwrap();
+        i32::from_str_radix(flags.trim(), 8).unwrap()
+    }
+
+    #[test]
+    fn direct_writes_sync_data_and_no_times() {
+        let ring = ExecutorKind::Ring.probe().is_ok().then_some(ExecutorKind::Ring);
+        for kind in ring.into_iter().chain([ExecutorKind::Glommio]) {
+            let segment = tempfile::NamedTempFile::new().unwrap().into_temp_path();
+            let path = segment.canonicalize().unwrap();
+            let test = move || async move {
+                let opened = Opened::open(&path, Backend::Direct).await.unwrap();
+                let flags = flags_of(&path);
+                opened.close().await.unwrap();
+                flags
+            };
+            let flags = kind.start("test".to_owned(), None, test).unwrap().join().unwrap();
+            assert_eq!(flags & libc::O_SYNC, libc::O_DSYNC, "{kind}");
         }
     }
 }
