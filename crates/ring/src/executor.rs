@@ -23,6 +23,10 @@ use crate::{ring::Ring, timers::Timers};
 /// How many tasks run before the next look at completions, at most.
 const MAX_RUNS: usize = 1024;
 
+/// Limit on the further entries into the kernel for completions that it has held back, before
+/// tasks run.
+const MAX_FURTHER_ENTRIES: usize = 32;
+
 thread_local! {
     static CURRENT: RefCell<Option<Rc<Local>>> = const { RefCell::new(None) };
 }
@@ -209,7 +213,7 @@ impl Local {
         } else {
             self.ring.borrow_mut().submit();
         }
-        self.ring.borrow_mut().take_completions();
+        self.take_completions();
         self.timers.borrow_mut().wake_due();
         while let Some(runnable) = self.remote.woken.pop() {
             self.ready.borrow_mut().push_back(runnable);
@@ -219,6 +223,20 @@ impl Local {
         if self.yielded.borrow().is_empty() {
             // Kept for its capacity.
             self.yielded.replace(yielded);
+        }
+    }
+
+    /// Takes in what has completed, so that a sync or a heartbeat does not wait for several turns
+    /// behind the sockets of many clients.
+    fn take_completions(&self) {
+        let mut ring = self.ring.borrow_mut();
+        ring.take_completions();
+        for _ in 0..MAX_FURTHER_ENTRIES {
+            if !ring.may_have_more() {
+                break;
+            }
+            ring.submit();
+            ring.take_completions();
         }
     }
 

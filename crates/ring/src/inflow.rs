@@ -17,11 +17,16 @@ const READ_BYTES: usize = 64 * 1024;
 /// The same limit for a reader that was woken and is about to read.
 const MAX_WAITING_BYTES: usize = 4 * 1024 * 1024;
 
+/// The bytes that wait in all inflows of a ring.
+pub(crate) type UnreadBytes = Rc<Cell<usize>>;
+
 /// Bytes that a socket has received and its reader has not read.
 #[derive(Debug)]
 pub(crate) struct Inflow {
     pub(crate) socket: Rc<OwnedFd>,
     bytes: RefCell<BytesMut>,
+    /// Includes the length of `bytes`.
+    unread_bytes: UnreadBytes,
     reader: RefCell<Option<Waker>>,
     /// True if the reader was woken for bytes that it has not read yet.
     is_reader_woken: Cell<bool>,
@@ -34,10 +39,11 @@ pub(crate) struct Inflow {
 }
 
 impl Inflow {
-    pub(crate) fn new(socket: Rc<OwnedFd>) -> Rc<Self> {
+    pub(crate) fn new(socket: Rc<OwnedFd>, unread_bytes: UnreadBytes) -> Rc<Self> {
         Rc::new(Self {
             socket,
             bytes: RefCell::default(),
+            unread_bytes,
             reader: RefCell::default(),
             is_reader_woken: Cell::new(false),
             receive_key: Cell::new(None),
@@ -59,6 +65,7 @@ impl Inflow {
         }
         self.is_reader_woken.set(false);
         let read = arrived.len().min(READ_BYTES);
+        self.unread_bytes.update(|unread| unread - read);
         if into.is_empty() && read == arrived.len() {
             mem::swap(&mut *arrived, into);
         } else {
@@ -85,6 +92,7 @@ impl Inflow {
     /// Takes in bytes that have arrived.
     pub(crate) fn receive(&self, bytes: &[u8]) {
         self.bytes.borrow_mut().extend_from_slice(bytes);
+        self.unread_bytes.update(|unread| unread + bytes.len());
         self.wake();
     }
 
@@ -111,5 +119,11 @@ impl Inflow {
             self.is_reader_woken.set(true);
             reader.wake();
         }
+    }
+}
+
+impl Drop for Inflow {
+    fn drop(&mut self) {
+        self.unread_bytes.update(|unread| unread - self.bytes.borrow().len());
     }
 }

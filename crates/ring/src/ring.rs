@@ -20,7 +20,7 @@ use slab::Slab;
 use socket2::SockAddr;
 
 use crate::{
-    inflow::Inflow,
+    inflow::{Inflow, UnreadBytes},
     pages::Pages,
     receive_buffers::{RECEIVE_GROUP, ReceiveBuffers},
 };
@@ -30,6 +30,14 @@ const SUBMISSIONS: u32 = 1024;
 
 /// Entries of the completion queue. The kernel keeps more until there is room.
 const COMPLETIONS: u32 = 8192;
+
+/// Received bytes that may wait for the readers of all sockets. Beyond this, a socket fills one
+/// buffer for each read, and the kernel keeps the rest.
+pub(crate) const MAX_UNREAD_BYTES: usize = 16 << 20;
+
+/// Since Linux 6.13, an entry into the kernel completes about 20 operations, and no flag shows that
+/// more are left. After this many, the ring asks again.
+const MANY_COMPLETED: usize = 16;
 
 /// Marks completions that no operation waits for.
 const IGNORED: u64 = u64::MAX;
@@ -103,6 +111,11 @@ pub(crate) struct Ring {
     io: IoUring,
     slots: Slab<Slot>,
     receive_buffers: ReceiveBuffers,
+    unread_bytes: UnreadBytes,
+    /// False from when too many bytes are unread until half of them were read.
+    receives_ahead: bool,
+    /// True if the kernel may have held back completions: see [`MANY_COMPLETED`].
+    may_have_more: bool,
     interrupt: OwnedFd,
     /// How often this thread has entered the kernel for the ring.
     entries: u64,
@@ -181,13 +194,31 @@ impl Ring {
             .setup_cqsize(COMPLETIONS)
             .build(SUBMISSIONS)?;
         let receive_buffers = ReceiveBuffers::register(&io)?;
-        let mut ring = Self { io, slots: Slab::new(), receive_buffers, interrupt, entries: 0 };
+        let mut ring = Self {
+            io,
+            slots: Slab::new(),
+            receive_buffers,
+            unread_bytes: UnreadBytes::default(),
+            receives_ahead: true,
+            may_have_more: false,
+            interrupt,
+            entries: 0,
+        };
         ring.poll_interrupts();
         Ok(ring)
     }
 
     pub(crate) fn entries(&self) -> u64 {
         self.entries
+    }
+
+    pub(crate) fn unread_bytes(&self) -> UnreadBytes {
+        self.unread_bytes.clone()
+    }
+
+    /// Returns true if the next [`Ring::submit`] may bring completions of earlier events.
+    pub(crate) fn may_have_more(&self) -> bool {
+        self.may_have_more
     }
 
     fn poll_interrupts(&mut self) {
@@ -204,9 +235,17 @@ impl Ring {
         key
     }
 
-    /// Receives from a socket until it ends, fails, or the buffers run out.
+    /// Receives from a socket until it ends, fails, or the buffers run out. Receives only once
+    /// while too many bytes are unread.
     pub(crate) fn start_receiving(&mut self, inflow: &Rc<Inflow>) {
-        let entry = opcode::RecvMulti::new(Fd(inflow.socket.as_raw_fd()), RECEIVE_GROUP).build();
+        self.receives_ahead |= self.unread_bytes.get() < MAX_UNREAD_BYTES / 2;
+        let socket = Fd(inflow.socket.as_raw_fd());
+        let entry = if self.receives_ahead {
+            opcode::RecvMulti::new(socket, RECEIVE_GROUP).build()
+        } else {
+            let once = opcode::Recv::new(socket, ptr::null_mut(), 0).buf_group(RECEIVE_GROUP);
+            once.build().flags(squeue::Flags::BUFFER_SELECT)
+        };
         let key = self.slots.insert(Slot::Receives(inflow.clone()));
         inflow.begin(key);
         self.push(entry, key as u64);
@@ -249,6 +288,9 @@ impl Ring {
 
     /// Submits what was started, and takes in completions without waiting.
     pub(crate) fn submit(&mut self) {
+        if self.may_have_more {
+            return self.submit_and_wait(Some(Duration::ZERO));
+        }
         let submissions = self.io.submission();
         if submissions.is_empty() && !submissions.taskrun() && !submissions.cq_overflow() {
             return;
@@ -301,10 +343,14 @@ impl Ring {
 
     /// Takes in all completions, and wakes their tasks.
     pub(crate) fn take_completions(&mut self) {
+        let (mut operations, mut last) = (0, None);
         loop {
             // One at a time, because a completion may start another operation.
             let next = self.io.completion().next();
-            let Some(completion) = next else { return };
+            let Some(completion) = next else { break };
+            // A receive has one completion for each buffer.
+            operations += usize::from(last != Some(completion.user_data()));
+            last = Some(completion.user_data());
             match completion.user_data() {
                 IGNORED => {}
                 // The wait has ended, so the tasks that other threads have woken run.
@@ -313,6 +359,19 @@ impl Ring {
                 _ => self.complete(&completion),
             }
         }
+        self.may_have_more = operations >= MANY_COMPLETED;
+        if self.receives_ahead && self.unread_bytes.get() > MAX_UNREAD_BYTES {
+            self.stop_receiving_ahead();
+        }
+    }
+
+    /// Cancels all receives. Readers that wait start them again, for one buffer each.
+    fn stop_receiving_ahead(&mut self) {
+        self.receives_ahead = false;
+        let receives = self.slots.iter().filter(|(_, slot)| matches!(slot, Slot::Receives(_)));
+        let keys: Vec<_> = receives.map(|(key, _)| key).collect();
+        // No task runs meanwhile, so no other operation takes one of the keys.
+        keys.into_iter().for_each(|key| self.stop_receiving(key));
     }
 
     fn complete(&mut self, completion: &cqueue::Entry) {

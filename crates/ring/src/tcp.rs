@@ -39,8 +39,9 @@ pub struct WriteHalf(Rc<OwnedFd>);
 /// The two sides of a connection.
 fn halves(socket: OwnedFd) -> (ReadHalf, WriteHalf) {
     let socket = Rc::new(socket);
-    let inflow = Inflow::new(socket.clone());
-    (ReadHalf { inflow, local: Local::current() }, WriteHalf(socket))
+    let local = Local::current();
+    let inflow = Inflow::new(socket.clone(), local.ring.borrow().unread_bytes());
+    (ReadHalf { inflow, local }, WriteHalf(socket))
 }
 
 /// Connects to an address.
@@ -154,5 +155,51 @@ impl WriteHalf {
 impl AsRawFd for WriteHalf {
     fn as_raw_fd(&self) -> RawFd {
         self.0.as_raw_fd()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{io::Write, net::TcpStream, time::Duration};
+
+    use futures_lite::future::poll_once;
+
+    use super::*;
+    use crate::{executor::run, ring::MAX_UNREAD_BYTES, sleep::sleep};
+
+    #[test]
+    fn unread_bytes_are_limited_over_all_connections() {
+        const CONNECTIONS: usize = 100;
+        let test = async {
+            let listener = TcpListener::bind("127.0.0.1:0".parse().unwrap()).unwrap();
+            let mut connections = Vec::new();
+            for _ in 0..CONNECTIONS {
+                let client = TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+                let (mut reader, _) = listener.accept().await.unwrap();
+                assert!(poll_once(reader.read(&mut BytesMut::new())).await.is_none());
+                connections.push((client, reader, 0));
+            }
+            // One at a time, so that each has all receive buffers to itself.
+            for (client, _, sent) in &mut connections {
+                client.set_nonblocking(true).unwrap();
+                while let Ok(bytes) = client.write(&[7; 1 << 16]) {
+                    *sent += bytes;
+                }
+                sleep(Duration::from_millis(2)).await;
+            }
+            let unread_bytes = Local::current().ring.borrow().unread_bytes();
+            assert!(unread_bytes.get() < 2 * MAX_UNREAD_BYTES, "{}", unread_bytes.get());
+
+            let mut received = BytesMut::new();
+            connections.truncate(CONNECTIONS - 1);
+            for (_client, mut reader, mut left) in connections {
+                while left > 0 {
+                    received.clear();
+                    left -= reader.read(&mut received).await.unwrap();
+                }
+            }
+            assert_eq!(unread_bytes.get(), 0);
+        };
+        run(test).unwrap();
     }
 }

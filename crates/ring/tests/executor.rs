@@ -341,7 +341,9 @@ fn direct_writes_reach_the_file() {
         // The kernel writes to the pages of a dropped read.
         let mut dropped = Pages::default();
         dropped.resize(65_536);
-        assert!(futures_lite::future::poll_once(file.read_at(dropped, 0)).await.is_none());
+        // Another file, because one with a pending operation is not closed through the ring.
+        let other = File::open(&written, libc::O_RDONLY).await.unwrap();
+        assert!(futures_lite::future::poll_once(other.read_at(dropped, 0)).await.is_none());
         pages.resize(8_192).fill(0);
         let (read, pages) = file.read_at(pages, 3 * 65_536).await;
         assert_eq!((read.unwrap(), pages.as_bytes()), (8_192, &[3; 8_192][..]));
@@ -397,6 +399,32 @@ fn connections_leave_nothing_behind() {
             assert!(Instant::now() < deadline, "{} connections, {} files", open.get(), files());
             sleep(Duration::from_millis(1)).await;
         }
+    })
+    .unwrap();
+}
+
+/// The kernel delivers a limited number of completions for each entry.
+#[test]
+fn one_yield_takes_in_all_that_has_arrived() {
+    const CONNECTIONS: usize = 100;
+    run(async {
+        let (listener, address) = listen();
+        let (woken, mut clients) = (Rc::new(Cell::new(0)), Vec::new());
+        for _ in 0..CONNECTIONS {
+            clients.push(TcpStream::connect(address).unwrap());
+            let (mut reader, _) = listener.accept().await.unwrap();
+            let woken = woken.clone();
+            spawn(async move {
+                reader.read(&mut BytesMut::new()).await.unwrap();
+                woken.set(woken.get() + 1);
+            });
+        }
+        sleep(Duration::from_millis(10)).await;
+        clients.iter_mut().for_each(|client| client.write_all(b"ping").unwrap());
+        // Blocks, as a long turn does.
+        thread::sleep(Duration::from_millis(500));
+        yield_now().await;
+        assert_eq!(woken.get(), CONNECTIONS);
     })
     .unwrap();
 }
