@@ -7,19 +7,21 @@ mod support;
 use std::{
     fs,
     io::{Read, Write},
-    net::{SocketAddr, TcpListener, TcpStream},
+    net::{Shutdown, SocketAddr, TcpListener, TcpStream},
     path::Path,
     process::{Command, Output, Stdio},
     time::Duration,
 };
 
 use bytes::{Bytes, BytesMut};
-use palisade_client::{Mode, NodeId, PeerAddress, Timestamp, Topology};
+use palisade_client::{MAX_VALUE_BYTES, Mode, NodeId, PeerAddress, Timestamp, Topology};
 use palisade_cluster::{Cluster, ClusterOptions};
 use palisade_control::{MapUpdate, RangeDescriptor};
 use palisade_replication::{Entry, EntryKind, Heartbeat, Revocation, Revoked, SnapshotPart, raft};
 use palisade_shard::{Hello, PeerBody, PeerMessage, SnapshotMessage};
-use palisade_wire::{Encode, FrameKind, PeerHello, ShardId, write_frame};
+use palisade_wire::{
+    ClientHello, Encode, FrameKind, Operation, PeerHello, ReadKind, Request, ShardId, write_frame,
+};
 use support::{BOTH_MODES, keys, options, pause, run};
 
 fn palisade(arguments: &[&str]) -> Output {
@@ -131,10 +133,7 @@ fn connection_with_invalid_bytes_is_closed_without_data_loss() {
         client.put("key", "value").await.unwrap();
         let mut hello = BytesMut::new();
         write_frame(&mut hello, FrameKind::ClientHello, |out| {
-            Encode::encode(
-                &palisade_wire::ClientHello { cluster_id: None, key: None, nonce: [0; 32] },
-                out,
-            );
+            Encode::encode(&ClientHello { cluster_id: None, key: None, nonce: [0; 32] }, out);
         });
         let mut garbage: Vec<Vec<u8>> = vec![
             b"GET / HTTP/1.1\r\nHost: palisade\r\n\r\n".to_vec(),
@@ -147,10 +146,7 @@ fn connection_with_invalid_bytes_is_closed_without_data_loss() {
         ];
         let mut foreign = BytesMut::new();
         write_frame(&mut foreign, FrameKind::ClientHello, |out| {
-            Encode::encode(
-                &palisade_wire::ClientHello { cluster_id: Some(1), key: None, nonce: [0; 32] },
-                out,
-            );
+            Encode::encode(&ClientHello { cluster_id: Some(1), key: None, nonce: [0; 32] }, out);
         });
         garbage.push(foreign.to_vec());
         for bytes in &garbage {
@@ -162,6 +158,43 @@ fn connection_with_invalid_bytes_is_closed_without_data_loss() {
         assert_eq!(client.get("key").await.unwrap().unwrap().value, "value");
         client.put("key", "other").await.unwrap();
         assert_eq!(client.get("key").await.unwrap().unwrap().value, "other");
+    });
+}
+
+/// A connection that has ended no longer counts against the limit, so it must hold no memory.
+#[test]
+fn answers_are_dropped_with_their_connection() {
+    const GETS: usize = 48;
+    run(async {
+        let alone = ClusterOptions { nodes: 1, shards: 1, ..options() };
+        let mut cluster = Cluster::start(alone).unwrap();
+        let client = cluster.wait_until_serving().await.unwrap();
+        client.put("key", vec![7; MAX_VALUE_BYTES]).await.unwrap();
+        let range = client.topology().await.unwrap().ranges.find(b"key").range;
+        let mut requests = BytesMut::new();
+        let hello = ClientHello { cluster_id: None, key: None, nonce: [0; 32] };
+        frame(&mut requests, FrameKind::ClientHello, &hello);
+        for id in 0..GETS {
+            let get = Operation::Get { range, key: "key".into(), kind: ReadKind::Latest };
+            frame(&mut requests, FrameKind::Request, &Request::new(id as u64, get));
+        }
+        // These gets are answered after what the node has received before.
+        let wait_for_node = async || {
+            for _ in 0..GETS {
+                client.get("key").await.unwrap();
+            }
+        };
+        let mut stream = TcpStream::connect(cluster.addresses()[0]).unwrap();
+        stream.write_all(&requests).unwrap();
+        stream.read_exact(&mut [0; 1_000]).unwrap();
+        wait_for_node().await;
+        stream.shutdown(Shutdown::Write).unwrap();
+        wait_for_node().await;
+        let mut received = Vec::new();
+        // The node may reset the connection.
+        let _ = stream.read_to_end(&mut received);
+        let answers = received.len() / MAX_VALUE_BYTES;
+        assert!(answers < GETS - 2, "{answers} answers were sent after the end of the connection");
     });
 }
 

@@ -13,7 +13,7 @@ use crate::{
     executor::Executor,
     handshake::{Gate, Handshake},
     outbound::Outbound,
-    reactor::{Connection, spawn},
+    reactor::Connection,
     sockets::prepare,
 };
 
@@ -47,8 +47,6 @@ pub(crate) async fn serve_client(
     let (connection, outbound) =
         (executor.new_connection(), Outbound::new(executor.queued_bytes.clone()));
     executor.clients.borrow_mut().insert(connection, outbound.clone());
-    let draining = outbound.clone();
-    spawn(async move { draining.drain_into(&mut writer).await });
 
     let requests = async {
         let partial = &executor.partial_of_clients;
@@ -74,7 +72,8 @@ pub(crate) async fn serve_client(
             executor.inbox.wait_for_requests().await;
         }
     };
-    requests.or(outbound.wait_closed()).await;
+    // All three end together, so that no queue or socket outlives its place among the connections.
+    requests.or(outbound.drain_into(&mut writer)).or(outbound.wait_closed()).await;
     executor.clients.borrow_mut().remove(&connection);
     outbound.close();
 }
