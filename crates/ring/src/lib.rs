@@ -31,6 +31,8 @@
 //! 2. **No wake is lost**, from any thread. See [`palisade_sync::WakeQueue`].
 //! 3. **Only the thread of an executor touches its tasks.** Other threads only queue them.
 //! 4. **Ready tasks and completions alternate**: neither can hold back the other.
+//! 5. **Unread bytes are bounded**, for each socket and for all together. The kernel keeps the
+//!    rest.
 //!
 //! # How this is checked
 //!
