@@ -132,9 +132,8 @@ fn connection_with_invalid_bytes_is_closed_without_data_loss() {
         let client = cluster.wait_until_serving().await.unwrap();
         client.put("key", "value").await.unwrap();
         let mut hello = BytesMut::new();
-        write_frame(&mut hello, FrameKind::ClientHello, |out| {
-            Encode::encode(&ClientHello { cluster_id: None, key: None, nonce: [0; 32] }, out);
-        });
+        let message = ClientHello { cluster_id: None, key: None, nonce: [0; 32] };
+        frame(&mut hello, FrameKind::ClientHello, &message);
         let mut garbage: Vec<Vec<u8>> = vec![
             b"GET / HTTP/1.1\r\nHost: palisade\r\n\r\n".to_vec(),
             vec![0xFF; 100_000],
@@ -145,9 +144,8 @@ fn connection_with_invalid_bytes_is_closed_without_data_loss() {
             [hello.to_vec(), vec![7; 5_000]].concat(),
         ];
         let mut foreign = BytesMut::new();
-        write_frame(&mut foreign, FrameKind::ClientHello, |out| {
-            Encode::encode(&ClientHello { cluster_id: Some(1), key: None, nonce: [0; 32] }, out);
-        });
+        let message = ClientHello { cluster_id: Some(1), key: None, nonce: [0; 32] };
+        frame(&mut foreign, FrameKind::ClientHello, &message);
         garbage.push(foreign.to_vec());
         for bytes in &garbage {
             let ports = [cluster.addresses()[0], cluster.peer_address(0)];
