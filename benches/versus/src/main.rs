@@ -5,6 +5,7 @@
 mod clusters;
 mod databases;
 mod logs;
+mod storage;
 
 use std::{alloc::System, path::PathBuf};
 
@@ -32,6 +33,8 @@ enum What {
     Logs(logs::Arguments),
     /// The embedded database beside redb, fjall and, with the feature `rocksdb`, RocksDB
     Databases(databases::Arguments),
+    /// The same databases with more data than memory: bytes written and read, CPU, restart
+    Storage(storage::Arguments),
     /// A cluster beside etcd, Redis and PostgreSQL, whose programs must be installed
     #[cfg(feature = "clusters")]
     Clusters(clusters::Arguments),
@@ -39,10 +42,16 @@ enum What {
 
 fn main() -> anyhow::Result<()> {
     let arguments = Arguments::parse();
+    if let What::Storage(arguments) = &arguments.what
+        && storage::run_as_child(arguments)?
+    {
+        return Ok(());
+    }
     let dir = tempfile::tempdir_in(&arguments.dir)?;
     match arguments.what {
         What::Logs(arguments) => logs::compare(dir.path(), &arguments),
         What::Databases(arguments) => databases::compare(dir.path(), &arguments),
+        What::Storage(arguments) => storage::compare(dir.path(), &arguments),
         #[cfg(feature = "clusters")]
         What::Clusters(arguments) => clusters::compare(dir.path(), &arguments),
     }

@@ -9,7 +9,7 @@ struct Fjall {
     keys: OptimisticTxKeyspace,
 }
 
-pub(super) fn open(path: &Path, cache_bytes: u64) -> anyhow::Result<Box<dyn Database>> {
+pub(crate) fn open(path: &Path, cache_bytes: u64) -> anyhow::Result<Box<dyn Database>> {
     let database = OptimisticTxDatabase::builder(path).cache_size(cache_bytes).open()?;
     let keys = database.keyspace("keys", KeyspaceCreateOptions::default)?;
     Ok(Box::new(Fjall { database, keys }))

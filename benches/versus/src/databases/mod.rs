@@ -2,13 +2,13 @@
 //! it returns, and every transaction is serializable.
 
 mod bare_sync;
-mod fjall;
+pub(crate) mod fjall;
 mod opening;
-mod palisade;
+pub(crate) mod palisade;
 mod redb;
 #[cfg(feature = "rocksdb")]
-mod rocksdb;
-mod tasks;
+pub(crate) mod rocksdb;
+pub(crate) mod tasks;
 
 use std::{
     iter,
@@ -46,10 +46,10 @@ pub(crate) struct Arguments {
 }
 
 /// A row: its key and its value.
-type Pair = ([u8; 16], [u8; 256]);
+pub(crate) type Pair = ([u8; 16], [u8; 256]);
 
 /// A database under test.
-trait Database: Sync {
+pub(crate) trait Database: Sync {
     /// Writes rows, faster than one by one.
     fn load(&self, rows: &mut dyn Iterator<Item = Pair>) -> anyhow::Result<()>;
     /// Returns the first byte of a key's latest value.
@@ -70,7 +70,7 @@ fn touch(value: &[u8]) -> usize {
 }
 
 /// Opens a database with memory for this many bytes of rows.
-type Open = fn(&Path, u64) -> anyhow::Result<Box<dyn Database>>;
+pub(crate) type Open = fn(&Path, u64) -> anyhow::Result<Box<dyn Database>>;
 
 /// All databases. Each has the settings of its documentation.
 const DATABASES: &[(&str, Open)] = &[
@@ -83,7 +83,7 @@ const DATABASES: &[(&str, Open)] = &[
 ];
 
 /// Returns the key with a number. Neighbours in number are neighbours in order.
-fn key(number: u64) -> [u8; 16] {
+pub(crate) fn key(number: u64) -> [u8; 16] {
     let mut key = *b"key/....../.....";
     key[4..12].copy_from_slice(&number.to_be_bytes());
     key
@@ -157,7 +157,7 @@ fn measure(
 
 fn median(mut runs: Vec<Run>) -> String {
     runs.sort_by(|one, other| one.per_s.total_cmp(&other.per_s));
-    let Run { per_s, p50, p999 } = runs[runs.len() / 2];
+    let Run { per_s, p50, p999, .. } = runs[runs.len() / 2];
     let [p50, p999] = [p50, p999].map(|latency| latency.as_secs_f64() * 1e6);
     format!("{per_s:.0}/s, p50 {p50:.2} µs, p99.9 {p999:.0} µs")
 }

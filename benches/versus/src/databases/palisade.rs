@@ -1,18 +1,29 @@
 use std::path::Path;
 
 use palisade::{
-    Backend, BlockingClient, BlockingTransaction, ClientError, ClientOptions, Commit,
+    Backend, BlockingClient, BlockingTransaction, ClientError, ClientOptions, Commit, Compression,
     StorageOptions,
 };
 
 use super::{Database, Pair, touch};
 
-pub(super) fn open(
+pub(crate) fn open(
     path: &Path,
     memory_limit_bytes: u64,
     log_backend: Backend,
 ) -> anyhow::Result<Box<dyn Database>> {
-    let storage = StorageOptions { memory_limit_bytes, log_backend, ..StorageOptions::default() };
+    open_with(path, StorageOptions { memory_limit_bytes, log_backend, ..StorageOptions::default() })
+}
+
+pub(crate) fn open_compressed(
+    path: &Path,
+    memory_limit_bytes: u64,
+) -> anyhow::Result<Box<dyn Database>> {
+    let compression = Compression::Lz4;
+    open_with(path, StorageOptions { memory_limit_bytes, compression, ..StorageOptions::default() })
+}
+
+fn open_with(path: &Path, storage: StorageOptions) -> anyhow::Result<Box<dyn Database>> {
     let client = palisade::open_directory(path, storage, ClientOptions::default())?;
     Ok(Box::new(BlockingClient::from(client)))
 }

@@ -7,11 +7,30 @@ use rocksdb::{
 
 use super::{Database, Pair, touch};
 
-pub(super) fn open(path: &Path, cache_bytes: u64) -> anyhow::Result<Box<dyn Database>> {
+pub(crate) fn open(path: &Path, cache_bytes: u64) -> anyhow::Result<Box<dyn Database>> {
+    open_with(path, cache_bytes, Options::default())
+}
+
+/// Opens a database that reads and writes its tables past the page cache. A quarter of its memory
+/// is for four memtables.
+pub(crate) fn open_direct(path: &Path, memory_bytes: u64) -> anyhow::Result<Box<dyn Database>> {
+    let mut options = Options::default();
+    options.set_use_direct_reads(true);
+    options.set_use_direct_io_for_flush_and_compaction(true);
+    options.set_max_background_jobs(2);
+    options.set_max_write_buffer_number(4);
+    options.set_write_buffer_size(usize::try_from(memory_bytes / 16)?);
+    open_with(path, memory_bytes / 4 * 3, options)
+}
+
+fn open_with(
+    path: &Path,
+    cache_bytes: u64,
+    mut options: Options,
+) -> anyhow::Result<Box<dyn Database>> {
     let mut blocks = BlockBasedOptions::default();
     blocks.set_block_cache(&Cache::new_lru_cache(usize::try_from(cache_bytes)?));
     blocks.set_bloom_filter(10.0, false);
-    let mut options = Options::default();
     options.create_if_missing(true);
     options.set_block_based_table_factory(&blocks);
     let database: TransactionDB =

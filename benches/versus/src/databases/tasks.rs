@@ -51,15 +51,16 @@ fn increment(database: &dyn Database, keys: u64, random: &mut Rng) -> anyhow::Re
 
 /// The result of one measurement.
 #[derive(Clone, Copy)]
-pub(super) struct Run {
-    pub(super) per_s: f64,
+pub(crate) struct Run {
+    pub(crate) per_s: f64,
     pub(super) p50: Duration,
+    pub(crate) p99: Duration,
     pub(super) p999: Duration,
 }
 
 /// Repeats an operation in some threads. Measures the latency of every 16th operation, so that the
 /// clock takes little of the time.
-pub(super) fn run(
+pub(crate) fn run(
     threads: usize,
     duration: Duration,
     operation: impl Fn(&mut Rng) -> anyhow::Result<()> + Sync,
@@ -98,5 +99,5 @@ pub(super) fn run(
     let per_s = count as f64 / start.elapsed().as_secs_f64();
     latencies.sort_unstable();
     let percentile = |per_mille: usize| latencies[latencies.len() * per_mille / 1_000];
-    Ok(Run { per_s, p50: percentile(500), p999: percentile(999) })
+    Ok(Run { per_s, p50: percentile(500), p99: percentile(990), p999: percentile(999) })
 }

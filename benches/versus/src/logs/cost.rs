@@ -65,18 +65,18 @@ pub(crate) fn measure(dir: &Path) -> anyhow::Result<()> {
 }
 
 /// The block device of a directory.
-struct Device {
+pub(crate) struct Device {
     major: u32,
     minor: u32,
 }
 
 impl Device {
-    fn of(dir: &Path) -> anyhow::Result<Self> {
+    pub(crate) fn of(dir: &Path) -> anyhow::Result<Self> {
         let device = rustix::fs::stat(dir)?.st_dev;
         Ok(Self { major: rustix::fs::major(device), minor: rustix::fs::minor(device) })
     }
 
-    fn written_bytes(&self) -> anyhow::Result<u64> {
+    pub(crate) fn written_bytes(&self) -> anyhow::Result<u64> {
         let stats = fs::read_to_string("/proc/diskstats")?;
         let own = [self.major.to_string(), self.minor.to_string()];
         let line = stats.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());

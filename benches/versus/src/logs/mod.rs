@@ -8,7 +8,7 @@
 
 mod bare;
 mod commits;
-mod cost;
+pub(crate) mod cost;
 pub(crate) mod direct_file;
 mod engine;
 mod group_commit;

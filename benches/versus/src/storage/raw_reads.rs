@@ -1,0 +1,39 @@
+//! Random reads of single pages, past the page cache: the most that cold gets can reach.
+
+use std::{
+    fs::{self, File},
+    os::unix::fs::{FileExt, OpenOptionsExt},
+    path::Path,
+    time::Duration,
+};
+
+use crate::{
+    databases::tasks::{self, Run},
+    logs::direct_file::{self, PAGE_BYTES, Pages},
+};
+
+const FILE_MIB: u64 = 1024;
+
+#[repr(align(4096))]
+struct Page([u8; PAGE_BYTES]);
+
+/// Writes a file, reads it with some threads, and removes it. `measure` runs the reads.
+pub(super) fn measure<T>(
+    path: &Path,
+    (threads, duration): (usize, Duration),
+    measure: impl FnOnce(&dyn Fn() -> anyhow::Result<Run>) -> anyhow::Result<T>,
+) -> anyhow::Result<T> {
+    fs::write(path, [])?;
+    let (file, mut mebibyte) = (direct_file::open(path)?, Pages::new(1 << 20));
+    mebibyte.push(&vec![7; 1 << 20]);
+    (0..FILE_MIB).try_for_each(|at| mebibyte.write_to(&file, at << 20))?;
+    let file = File::options().read(true).custom_flags(libc::O_DIRECT).open(path)?;
+    let measured = measure(&|| {
+        tasks::run(threads, duration, |random| {
+            let at = random.u64(..FILE_MIB << 20) / PAGE_BYTES as u64 * PAGE_BYTES as u64;
+            Ok(file.read_exact_at(&mut Page([0; PAGE_BYTES]).0, at)?)
+        })
+    });
+    fs::remove_file(path)?;
+    measured
+}

@@ -1,0 +1,174 @@
+//! The steps of a measurement. Each prints its figures: a name, a tab and a value.
+
+use std::{
+    path::Path,
+    thread,
+    time::{Duration, Instant},
+};
+
+use anyhow::ensure;
+use fastrand::Rng;
+use rand::{SeedableRng, rngs::SmallRng};
+use rand_distr::{Distribution, Zipf};
+use rustix::process::{Signal, getpid, kill_process};
+
+use super::{
+    Arguments, open_loop, raw_reads,
+    usage::{Meter, disk_bytes, memory_mib},
+};
+use crate::databases::{
+    Database, Open, Pair, key,
+    tasks::{self, Run},
+};
+
+/// What a process prints before it kills itself.
+pub(super) const LAST_WORDS: &str = "killed\n";
+
+const ROW_BYTES: f64 = size_of::<Pair>() as f64;
+const THREADS: usize = 64;
+
+/// So few keys that no database writes or merges tables for them.
+const FEW_KEYS: u64 = 500;
+
+/// A database, and what is measured of it.
+struct Steps<'a> {
+    database: &'a dyn Database,
+    path: &'a Path,
+    keys: u64,
+    duration: Duration,
+}
+
+/// Creates a database and measures it. Ends with the kill of this process.
+pub(super) fn all(open: Open, path: &Path, arguments: &Arguments) -> anyhow::Result<()> {
+    let database = open(path, arguments.memory_mib << 20)?;
+    let (keys, duration) = (arguments.keys, Duration::from_secs(arguments.seconds));
+    let steps = Steps { database: &*database, path, keys, duration };
+    let mut random = Rng::with_seed(1);
+    steps.write("load", 0..keys)?;
+    let rows = keys * arguments.overwritten_percent / 100;
+    steps.write("overwrite", (0..rows).map(|_| random.u64(..keys)))?;
+    report("overwrite: disk / data", disk_bytes(path) / (keys as f64 * ROW_BYTES));
+    report("overwrite: memory, MiB", memory_mib()?);
+    steps.write("overwrite of 1%", (0..keys / 100).map(|_| random.u64(..keys)))?;
+    steps.read()?;
+    let ranks = Zipf::new(keys as f64, 0.99)?.sample_iter(SmallRng::seed_from_u64(1));
+    // Popular keys are no neighbours.
+    let scattered = ranks.map(|rank| (rank as u64).wrapping_mul(2_654_435_761) % keys);
+    steps.write("zipfian overwrite", scattered.take(usize::try_from(rows / 4)?))?;
+    steps.put()?;
+    steps.kill()
+}
+
+/// Opens a database whose process was killed.
+pub(super) fn restart(open: Open, path: &Path, arguments: &Arguments) -> anyhow::Result<()> {
+    let start = Instant::now();
+    let database = open(path, arguments.memory_mib << 20)?;
+    ensure!(database.get(&key(arguments.keys / 2))? > 0, "a row is lost");
+    database.put(key(0), value(0))?;
+    report("restart, get and put: s", start.elapsed().as_secs_f64());
+    Ok(())
+}
+
+impl Steps<'_> {
+    /// Writes rows in batches. The cost includes the work that follows in the background.
+    fn write(&self, step: &str, numbers: impl Iterator<Item = u64>) -> anyhow::Result<()> {
+        let (meter, mut rows) = (Meter::start(self.path)?, 0.0);
+        let numbers = numbers.inspect(|_| rows += 1.0);
+        self.database.load(&mut numbers.map(|number| (key(number), value(number))))?;
+        report(&format!("{step}: rows/s"), rows / meter.usage()?.seconds);
+        self.settle()?;
+        let (used, bytes) = (meter.usage()?, rows * ROW_BYTES);
+        report(&format!("{step}: CPU µs/row"), used.cpu_s * 1e6 / rows);
+        report(&format!("{step}: written / data, log included"), used.written_bytes / bytes);
+        report(&format!("{step}: the same at the disk"), used.device_written_bytes / bytes);
+        Ok(())
+    }
+
+    /// Waits until the database has written nothing for two seconds.
+    fn settle(&self) -> anyhow::Result<()> {
+        for _ in 0..300 {
+            let meter = Meter::start(self.path)?;
+            thread::sleep(Duration::from_secs(2));
+            if meter.usage()?.written_bytes == 0.0 {
+                return Ok(());
+            }
+        }
+        anyhow::bail!("the database still writes after ten idle minutes")
+    }
+
+    fn read(&self) -> anyhow::Result<()> {
+        let Self { database, keys, duration, .. } = *self;
+        let get = |random: &mut Rng| {
+            ensure!(database.get(&key(random.u64(..keys)))? > 0, "a row is lost");
+            Ok(())
+        };
+        // Fills the caches.
+        tasks::run(THREADS, duration / 2, get)?;
+        let raw_path = self.path.with_extension("raw");
+        raw_reads::measure(&raw_path, (THREADS, duration / 2), |run| self.time("raw read", run))?;
+        self.time("get", &|| tasks::run(THREADS, duration, get))?;
+        let get_absent = |random: &mut Rng| {
+            let mut key = key(random.u64(..keys));
+            key[15] = b'!';
+            database.get(&key).map(drop)
+        };
+        self.time("get of an absent key", &|| tasks::run(2, duration / 4, get_absent))?;
+        let scan = |random: &mut Rng| database.scan(&key(random.u64(..keys)), 1_000).map(drop);
+        self.time("scan of 1,000 rows", &|| tasks::run(1, duration / 2, scan)).map(drop)
+    }
+
+    /// Measures operations that read. Returns how many ran in a second.
+    fn time(&self, step: &str, run: &dyn Fn() -> anyhow::Result<Run>) -> anyhow::Result<f64> {
+        let meter = Meter::start(self.path)?;
+        let Run { per_s, p99, .. } = run()?;
+        let used = meter.usage()?;
+        let count = per_s * used.seconds;
+        report(&format!("{step}: /s"), per_s);
+        report(&format!("{step}: p99 µs"), p99.as_secs_f64() * 1e6);
+        report(&format!("{step}: CPU µs"), used.cpu_s * 1e6 / count);
+        report(&format!("{step}: pages read"), used.read_bytes / 4096.0 / count);
+        Ok(per_s)
+    }
+
+    /// Measures durable puts: as fast as possible, then at half of that rate.
+    fn put(&self) -> anyhow::Result<()> {
+        let put = |keys| move |random: &mut Rng| self.put_one(random.u64(..keys));
+        let run = || tasks::run(THREADS, 2 * self.duration, put(self.keys));
+        let per_s = self.time("durable put", &run)? / 2.0;
+        for (step, keys) in [("half the rate", self.keys), ("the same on few keys", FEW_KEYS)] {
+            let measured = open_loop::run(THREADS, per_s, 2 * self.duration, put(keys))?;
+            let millis = |duration: Duration| duration.as_secs_f64() * 1e3;
+            report(&format!("{step}: p99.9 ms"), millis(measured.p999));
+            report(&format!("{step}: max ms"), millis(measured.max));
+            report(&format!("{step}: longest pause ms"), millis(measured.longest_gap));
+            self.settle()?;
+        }
+        Ok(())
+    }
+
+    fn put_one(&self, number: u64) -> anyhow::Result<()> {
+        self.database.put(key(number), value(number))
+    }
+
+    fn kill(&self) -> anyhow::Result<()> {
+        thread::scope(|scope| {
+            let put = |random: &mut Rng| self.put_one(random.u64(..self.keys));
+            scope.spawn(move || tasks::run(THREADS, 2 * self.duration, put));
+            thread::sleep(self.duration);
+            print!("{LAST_WORDS}");
+            Ok(kill_process(getpid(), Signal::KILL)?)
+        })
+    }
+}
+
+/// Returns a value that does not begin with 0. Half of it can be compressed.
+fn value(number: u64) -> [u8; 256] {
+    let mut value = [7; 256];
+    Rng::with_seed(number).fill(&mut value[128..]);
+    value
+}
+
+fn report(name: &str, value: f64) {
+    println!("{name}\t{value}");
+    eprintln!("{name}: {value:.2}");
+}
