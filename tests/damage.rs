@@ -63,7 +63,10 @@ async fn await_repair(client: &Client, damage: impl Fn(u64)) {
             pause(Duration::from_millis(100)).await;
             let Some(status) = shard_status(client).await else { continue };
             let is_ready = status.ranges.iter().all(|range| range.ready);
-            if status.damaged_tables >= 2 && status.damaged_ranges.is_empty() && is_ready {
+            if status.storage.damaged_tables >= 2
+                && status.storage.damaged_ranges.is_empty()
+                && is_ready
+            {
                 return;
             }
         }

@@ -1,7 +1,12 @@
 //! `palisade doctor`: the checks of a machine and a data directory.
 #![allow(clippy::disallowed_methods, reason = "tests run on the real machine")]
 
+mod support;
+
 use std::process::{Command, Output};
+
+use palisade_cluster::{Cluster, ClusterOptions};
+use support::{options, palisade, run, text};
 
 fn doctor(dir: &str, json: bool) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_palisade"));
@@ -63,4 +68,30 @@ fn doctor_warns_of_more_shards_than_cores() {
         let output = doctor.args(["doctor", "--json", "--shards", shards]).output().unwrap();
         assert_eq!(verdict(&output, "cores"), expected);
     }
+}
+
+#[test]
+fn doctor_and_status_show_the_storage_of_a_running_cluster() {
+    run(async {
+        let alone = ClusterOptions { nodes: 1, shards: 1, ranges_per_mode: 1, ..options() };
+        let mut cluster = Cluster::start(alone).unwrap();
+        let client = cluster.wait_until_serving().await.unwrap();
+        let storage = async || client.status().await.unwrap()[0].shards[0].storage.clone();
+        for number in 0_u32.. {
+            client.put(number.to_le_bytes(), vec![1; 40_000]).await.unwrap();
+            if storage().await.write_amplification().is_some() {
+                break;
+            }
+        }
+        client.get([0; 4]).await.unwrap();
+        let status = storage().await;
+        assert!(status.tables > 0 && status.runs > 0 && status.longest_turn_us > 0, "{status:?}");
+        let checked = palisade(&cluster, &["doctor", "--json"]).await;
+        assert_eq!(verdict(&checked, "storage"), "ok");
+        for printed in [text(&checked), text(&palisade(&cluster, &["status"]).await)] {
+            for figure in ["runs", "of debt", "write amplification", "100.0% of reads"] {
+                assert!(printed.contains(figure), "{figure} is missing in\n{printed}");
+            }
+        }
+    });
 }

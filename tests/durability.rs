@@ -70,7 +70,7 @@ async fn wait_for_tables(client: &Client) {
     loop {
         let status = client.status().await.unwrap();
         let mut shards = status.iter().flat_map(|node| &node.shards);
-        if shards.all(|shard| shard.table_bytes > 0) {
+        if shards.all(|shard| shard.storage.table_bytes > 0) {
             return;
         }
         assert!(Instant::now() < deadline, "a shard writes no tables");

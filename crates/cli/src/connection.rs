@@ -21,6 +21,10 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
+    pub(crate) fn new(connect: Vec<SocketAddr>, key_file: Option<PathBuf>) -> Self {
+        Self { connect, key_file }
+    }
+
     pub(crate) async fn open(&self) -> Result<Client, Failure> {
         let key = key::read(self.key_file.as_deref())?;
         let options = ClientOptions { timeout: TIMEOUT, key, ..ClientOptions::default() };

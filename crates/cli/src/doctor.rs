@@ -2,14 +2,16 @@
 
 use std::{
     fs::{self, OpenOptions},
+    net::SocketAddr,
     os::unix::fs::OpenOptionsExt,
     path::{Path, PathBuf},
 };
 
 use clap::Args;
-use comfy_table::{Table, presets::UTF8_FULL_CONDENSED};
+use comfy_table::{ContentArrangement, Table, presets::UTF8_FULL_CONDENSED};
 use palisade_clock::{BoundSource, ClockSource, Estimate, KernelClock};
 use palisade_server::{ExecutorConfig, ExecutorKind};
+use palisade_wire::ShardStatus;
 use rustix::{
     fs::{OFlags, statfs},
     process::{Resource, getrlimit},
@@ -17,7 +19,7 @@ use rustix::{
 };
 use serde::Serialize;
 
-use crate::{Failure, output::print_line};
+use crate::{Failure, connection::Connection, failed, output::print_line};
 
 /// The first version of Linux that can populate a mapping for writing.
 const LEAST_LINUX: (u32, u32) = (5, 14);
@@ -34,6 +36,9 @@ const SLOW_SYNC_US: u64 = 2_000;
 /// Default of `clock.bound_us`: the error bound of a clock that no source describes.
 const DEFAULT_BOUND_US: u64 = 250_000;
 
+/// Width of the printed table, in characters.
+const TABLE_COLUMNS: u16 = 160;
+
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
     /// Data directory of a node; it must exist
@@ -42,6 +47,12 @@ pub(crate) struct Arguments {
     /// Number of shards of the node; the number of cores by default
     #[arg(long)]
     shards: Option<u16>,
+    /// Also check the storage of a running cluster: its client addresses, comma-separated
+    #[arg(long, value_delimiter = ',')]
+    connect: Vec<SocketAddr>,
+    /// File with a key from `palisade key derive`, for a cluster that has a secret
+    #[arg(long, requires = "connect")]
+    key_file: Option<PathBuf>,
     /// Print JSON
     #[arg(long)]
     json: bool,
@@ -82,12 +93,12 @@ impl Finding {
     }
 }
 
-pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
+pub(crate) async fn run(arguments: &Arguments) -> Result<(), Failure> {
     let dir = &arguments.data_dir;
     if !dir.is_dir() {
         return Err(Failure::Usage(format!("{} is no directory", dir.display())));
     }
-    let findings = [
+    let mut findings = vec![
         kernel(),
         ring(),
         clock(),
@@ -100,12 +111,18 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
         direct_writes(dir),
         syncs(dir),
     ];
+    if !arguments.connect.is_empty() {
+        let connection = Connection::new(arguments.connect.clone(), arguments.key_file.clone());
+        let nodes = connection.open().await?.status().await.map_err(failed)?;
+        findings.extend(nodes.iter().flat_map(|node| &node.shards).map(storage));
+    }
     if arguments.json {
         let json = serde_json::to_string_pretty(&findings).expect("findings always encode");
         print_line(format_args!("{json}"))?;
     } else {
         let mut table = Table::new();
         table.load_style(UTF8_FULL_CONDENSED);
+        table.set_content_arrangement(ContentArrangement::Dynamic).set_width(TABLE_COLUMNS);
         table.set_header(["check", "", "found", "what to do"]);
         for Finding { check, verdict, found, advice } in &findings {
             let verdict = format!("{verdict:?}").to_lowercase();
@@ -261,6 +278,20 @@ fn syncs(dir: &Path) -> Finding {
             "the directory must be writable, and its disk able to sync",
         ),
     }
+}
+
+fn storage(shard: &ShardStatus) -> Finding {
+    let status = &shard.storage;
+    let has_room = status.table_bytes <= status.table_limit_bytes / 8 * 7;
+    let keeps_budget = status.memory_bytes / 5 * 4 <= status.memory_limit_bytes;
+    let has_memory = status.hit_ratio().is_none_or(|ratio| ratio >= 0.5);
+    let evicts_late = "raise memory_limit_bytes: changed rows and open snapshots take more";
+    let is_damaged = "check the disk: it has damaged tables, which other nodes must replace";
+    Finding::new("storage", format!("{}: {status}", shard.at))
+        .unless(has_memory, Verdict::Slow, "raise memory_limit_bytes: most reads wait for the disk")
+        .unless(keeps_budget, Verdict::Slow, evicts_late)
+        .unless(has_room, Verdict::Slow, "raise log.data_limit_bytes, or make room on the disk")
+        .unless(status.damaged_tables == 0, Verdict::Unsafe, is_damaged)
 }
 
 fn scratch(dir: &Path) -> PathBuf {

@@ -92,7 +92,7 @@ fn main() -> ExitCode {
         Command::Range(arguments) => interruptible(range::run(arguments)),
         Command::Node(arguments) => interruptible(node::run(arguments)),
         Command::Backup(arguments) => interruptible(backup::run(arguments)),
-        Command::Doctor(arguments) => doctor::run(&arguments),
+        Command::Doctor(arguments) => interruptible(doctor::run(&arguments)),
         Command::Storage(arguments) => storage::run(&arguments),
         Command::Wal(arguments) => wal::run(&arguments),
         Command::Key(arguments) => key::run(&arguments),

@@ -70,6 +70,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     print_line(format_args!("{table}"))?;
     print_line(format_args!("{}", stages(&nodes)))?;
     for shard in &shards {
+        print_line(format_args!("{}: {}", shard.at, shard.storage))?;
         print_line(format_args!("{}", of_log(shard)))?;
         for peer in shard.peers.iter().filter(|peer| is_notable(peer)) {
             print_line(format_args!("{}", of_link(shard, peer)))?;
@@ -110,7 +111,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         for node in &shard.slow_links {
             print_line(format_args!("{}: its link to {node} is slow", shard.at))?;
         }
-        for range in &shard.damaged_ranges {
+        for range in &shard.storage.damaged_ranges {
             print_line(format_args!(
                 "{}: a table of {range} is damaged; another replica's data replaces it",
                 shard.at
@@ -189,12 +190,8 @@ fn micros(us: u64) -> String {
 /// Describes the log, the backlog and the rejections of a shard.
 fn of_log(shard: &ShardStatus) -> String {
     let mut line = format!(
-        "{}: {} MiB of data in {} MiB of tables, {} MiB of memory for rows, {} MiB of log left, {} \
-         entries not applied, oldest commit {} ms",
+        "{}: {} MiB of log left, {} entries not applied, oldest commit {} ms",
         shard.at,
-        shard.data_bytes >> 20,
-        shard.table_bytes >> 20,
-        shard.row_memory_bytes >> 20,
         shard.log_left_bytes >> 20,
         shard.unapplied_entries,
         shard.oldest_commit_us / 1_000

@@ -75,7 +75,7 @@ fn overview(ranges: &[StoredRange]) -> Table {
     printed.load_style(UTF8_FULL_CONDENSED);
     printed.set_header(["range", "tables", "in tables", "checkpoint", "at entry", "entries after"]);
     for range in ranges {
-        let StoredRange { range, checkpoint_index, entries, record_bytes, tables } = range;
+        let StoredRange { range, checkpoint_index, entries, record_bytes, tables, .. } = range;
         let table_bytes = tables.iter().map(StoredTable::bytes).sum();
         printed.add_row([
             range.to_string(),

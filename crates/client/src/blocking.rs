@@ -482,7 +482,7 @@ impl BlockingClient {
     /// ```
     /// # use palisade::*; let client = open_blocking("mem:")?;
     /// let shard = &client.status()?[0].shards[0];
-    /// println!("{} bytes of rows, {} in memory", shard.data_bytes, shard.row_memory_bytes);
+    /// println!("{}", shard.storage);
     /// # Ok::<(), Error>(())
     /// ```
     pub fn status(&self) -> Result<Vec<NodeStatus>, ClientError> {

@@ -86,7 +86,7 @@ pub use palisade_wire::{
     Generation, KeySpan, MAX_COMMIT_BYTES, MAX_COMMIT_PARTS, MAX_KEY_BYTES, MAX_PAGE_BYTES,
     MAX_PAGE_ROWS, MAX_SNAPSHOT_AGE_US, MAX_VALUE_BYTES, Mode, NewValue, NodeId, NodeProblem,
     NodeStatus, PeerAddress, Prefix, RangeId, RangeStatus, Refusal, Rejection, Role, Row, ShardId,
-    ShardStatus, Span, Write,
+    ShardStatus, Span, StorageStatus, Write,
 };
 pub use results::{ClientStats, Committed, Versioned};
 pub use rows::{BlockingScan, Rows};

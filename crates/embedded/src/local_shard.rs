@@ -218,6 +218,10 @@ impl LocalShard {
     fn turn(&mut self, replies: &mut Replies) -> Result<(), StopError> {
         let now = self.clock.now();
         let effects = self.runtime.turn(&mut self.inbox, now);
+        if effects.has_storage_work {
+            let duration_us = self.clock.now().monotonic_us - now.monotonic_us;
+            self.runtime.shard_mut().record_storage_turn(duration_us);
+        }
         let ShardEffects { appends, replies: answers, relays, wake_after_us, .. } = effects;
         self.runtime.write(appends)?;
         for envelope in relays {

@@ -115,6 +115,7 @@ fn config(descriptor: &RangeDescriptor, owner: Owner, storage: &StorageOptions) 
         log_reserve_bytes: LOG_RESERVE_BYTES,
         snapshot_part_bytes: SNAPSHOT_PART_BYTES,
         tables: TableFormat { compression: storage.compression, ..TableFormat::default() },
+        is_encrypted: false,
         max_message_bytes: raft::DEFAULT_MESSAGE_BYTES,
         // Without a directory, no row can leave the memory.
         memory_bytes: storage.memory_limit_bytes / u64::from(owner.shards),

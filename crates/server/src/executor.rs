@@ -158,7 +158,12 @@ impl Executor {
     fn turn(&self) -> ShardEffects {
         let mut runtime = self.runtime.borrow_mut();
         runtime.shard_mut().set_kernel_entries(kernel_entries());
-        let effects = runtime.turn(&mut self.inbox.inputs(), self.clock.now());
+        let now = self.clock.now();
+        let effects = runtime.turn(&mut self.inbox.inputs(), now);
+        if effects.has_storage_work {
+            let duration_us = self.clock.now().monotonic_us - now.monotonic_us;
+            runtime.shard_mut().record_storage_turn(duration_us);
+        }
         self.inbox.turn_ended();
         let shard = runtime.shard();
         if shard.is_refused() && !self.reported_refusal.replace(true) {

@@ -2,7 +2,9 @@
 
 use std::{collections::BTreeMap, fmt};
 
-use palisade_wire::{Admission, Durations, PeerAddress, PeerStatus, Role, ShardStatus};
+use palisade_wire::{
+    Admission, Durations, PeerAddress, PeerStatus, Role, ShardStatus, StorageStatus,
+};
 use prometheus_client::{
     collector::Collector,
     encoding::{DescriptorEncoder, EncodeLabelSet, text::encode},
@@ -48,6 +50,32 @@ impl ShardReport {
 }
 
 type Labels = Vec<(&'static str, String)>;
+
+/// The name of a metric, its help text, and its value.
+type StorageMetric = (&'static str, &'static str, fn(&StorageStatus) -> u64);
+
+const STORAGE_GAUGES: &[StorageMetric] = &[
+    ("data_bytes", "Bytes of all keys and their newest values", |it| it.data_bytes),
+    ("tables", "Tables, obsolete ones included", |it| it.tables),
+    ("table_bytes", "Disk space that tables take", |it| it.table_bytes),
+    ("table_limit_bytes", "Disk space that tables can take", |it| it.table_limit_bytes),
+    ("table_runs", "Most sorted runs of a range", |it| it.runs),
+    ("table_debt_bytes", "Bytes that checkpoints will write to tables", |it| it.debt_bytes),
+    ("row_memory_bytes", "Memory that rows, entries and indexes take", |it| it.memory_bytes),
+    ("index_memory_bytes", "Memory that the indexes of tables take", |it| it.index_bytes),
+    ("row_memory_limit_bytes", "Memory above which rows are evicted", |it| it.memory_limit_bytes),
+    ("longest_storage_turn_microseconds", "Longest turn that wrote", |it| it.longest_turn_us),
+];
+
+const STORAGE_COUNTERS: &[StorageMetric] = &[
+    ("flushed_bytes", "Bytes of changed rows that have gone to tables", |it| it.flushed_bytes),
+    ("table_written_bytes", "Bytes written to tables", |it| it.table_written_bytes),
+    ("table_reads", "Parts of tables that were read", |it| it.table_reads),
+    ("reads", "Reads that replicas have accepted", |it| it.reads),
+    ("cold_reads", "Reads that waited for tables", |it| it.cold_reads),
+    ("scrubbed_tables", "Tables compared with their checksums", |it| it.scrubbed_tables),
+    ("damaged_tables", "Damaged tables that were found", |it| it.damaged_tables),
+];
 
 /// Reports of all shards, encoded at once.
 #[derive(Debug)]
@@ -116,30 +144,17 @@ impl Scrape {
     }
 
     fn encode_tables(&self, out: &mut DescriptorEncoder<'_>) -> fmt::Result {
-        self.gauge(out, ("data_bytes", "Bytes of all keys and their newest values"), |shard| {
-            shard.status.data_bytes
-        })?;
-        self.gauge(out, ("table_bytes", "Disk space that tables take"), |shard| {
-            shard.status.table_bytes
-        })?;
-        self.counter(out, ("table_written_bytes", "Bytes written to tables"), |shard| {
-            shard.status.table_written_bytes
-        })?;
-        self.counter(out, ("table_reads", "Parts of tables that were read"), |shard| {
-            shard.status.table_reads
-        })?;
-        self.counter(out, ("scrubbed_tables", "Tables compared with their checksums"), |shard| {
-            shard.status.scrubbed_tables
-        })?;
+        for (name, help, value_of) in STORAGE_GAUGES {
+            self.gauge(out, (name, help), |shard| value_of(&shard.status.storage))?;
+        }
+        for (name, help, value_of) in STORAGE_COUNTERS {
+            self.counter(out, (name, help), |shard| value_of(&shard.status.storage))?;
+        }
         self.counter(out, ("compared_states", "Replicas compared with others"), |shard| {
             shard.status.compared_states
         })?;
-        self.counter(out, ("damaged_tables", "Damaged tables that were found"), |shard| {
-            shard.status.damaged_tables
-        })?;
-        self.gauge(out, ("row_memory_bytes", "Memory that rows and entries take"), |shard| {
-            shard.status.row_memory_bytes
-        })
+        let turns = self.0.iter().map(|shard| (shard_labels(shard), &shard.status.storage.turns));
+        histogram(out, ("storage_turn_seconds", "Turns that wrote to tables"), turns)
     }
 
     fn encode_requests(&self, out: &mut DescriptorEncoder<'_>) -> fmt::Result {

@@ -377,6 +377,7 @@ async fn run_shard(start: ShardThread) -> Result<(), StartError> {
         log_reserve_bytes: LOG_RESERVE_BYTES,
         snapshot_part_bytes: SNAPSHOT_PART_BYTES,
         tables: TableFormat { compression: config.log.compression, ..TableFormat::default() },
+        is_encrypted: false,
         max_message_bytes: palisade_replication::raft::DEFAULT_MESSAGE_BYTES,
         memory_bytes: config.shard_memory_bytes(),
         compare_entries: COMPARE_ENTRIES,

@@ -45,6 +45,8 @@ pub struct ShardConfig {
     pub snapshot_part_bytes: usize,
     /// The sizes that decide which rows are in tables. Production uses the default.
     pub tables: TableFormat,
+    /// True if the driver encrypts the log and the tables. Only the status shows it.
+    pub is_encrypted: bool,
     /// Payload in one Raft message beyond the message's first entry, in bytes.
     pub max_message_bytes: usize,
     /// Memory for rows, in bytes, about. Above it, rows that are in tables leave the memory. Those

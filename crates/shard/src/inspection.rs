@@ -21,6 +21,12 @@ pub struct StoredRange {
     pub entries: u64,
     /// Bytes of the checkpoint's record in the log.
     pub record_bytes: u64,
+    /// Bytes of all keys and their newest values, as of the checkpoint, about.
+    pub data_bytes: u64,
+    /// Bytes of changed rows that are in the record, and in no table.
+    pub changed_bytes: u64,
+    /// Number of sorted runs that its tables form.
+    pub runs: usize,
     /// Its tables, the oldest first.
     pub tables: Vec<StoredTable>,
 }
@@ -43,11 +49,16 @@ pub fn stored_ranges(recovered: Recovered) -> Result<Vec<StoredRange>, ShardErro
             checkpoint_index: 0,
             entries: group.entries.len() as u64,
             record_bytes: 0,
+            data_bytes: 0,
+            changed_bytes: 0,
+            runs: 0,
             tables: Vec::new(),
         };
         if let Some(snapshot) = &mut group.snapshot {
             let (built, tables) = stored_tables::restore(range, snapshot, &mut slots)?;
             (stored.checkpoint_index, stored.record_bytes) = (snapshot.index, built.bytes);
+            (stored.data_bytes, stored.runs) = (built.state.rows_bytes(), tables.runs().len());
+            stored.changed_bytes = built.state.changed_bytes();
             let runs = tables.runs().iter();
             stored.tables = runs.flat_map(|run| &run.tables).cloned().map(StoredTable).collect();
         }

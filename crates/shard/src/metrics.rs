@@ -86,6 +86,14 @@ pub(crate) struct Metrics {
     pub(crate) commit_wait: Durations,
     /// Entries applied.
     pub(crate) applied: u64,
+    /// Reads that replicas have accepted, and those of them that waited for tables.
+    pub(crate) reads: u64,
+    pub(crate) cold_reads: u64,
+    /// Bytes of changed rows that have gone to tables.
+    pub(crate) flushed_bytes: u64,
+    /// Turns that wrote to tables or a checkpoint.
+    pub(crate) storage_turns: Durations,
+    pub(crate) longest_storage_turn_us: u64,
     /// Parts of tables that were read.
     pub(crate) table_reads: u64,
     /// Tables that were compared with their checksums as a whole.

@@ -95,6 +95,9 @@ pub struct ShardEffects {
     /// A range whose replica here holds other data than most others, after the entry at this index.
     /// The driver must stop the node.
     pub diverged: Option<(RangeId, u64)>,
+    /// True if the turn has written to tables or a checkpoint. The driver may then pass its
+    /// duration to [`Shard::record_storage_turn`](crate::Shard::record_storage_turn).
+    pub has_storage_work: bool,
     /// Microseconds after which the next turn is due, unless an input causes one earlier.
     pub wake_after_us: Option<u64>,
 }

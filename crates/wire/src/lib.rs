@@ -30,6 +30,7 @@ mod scan;
 mod shared_copy;
 mod span;
 mod status;
+mod storage_status;
 
 pub use arithmetic::Arithmetic;
 pub use bytes_like::BytesLike;
@@ -64,3 +65,4 @@ pub use status::{
     Admission, DecisionStatus, ExecutorStatus, NodeStatus, PeerStatus, RangeStatus, Role,
     ShardStatus, Stage,
 };
+pub use storage_status::StorageStatus;

@@ -7,7 +7,8 @@ use palisade_clock::BoundSource;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Durations, Mode, NodeId, NodeProblem, PeerAddress, RangeId, WireError, codec::decode_cold,
+    Durations, Mode, NodeId, NodeProblem, PeerAddress, RangeId, StorageStatus, WireError,
+    codec::decode_cold,
 };
 
 /// The status of a node: the reports of its shards.
@@ -36,24 +37,10 @@ pub struct ShardStatus {
     pub log_left_bytes: u64,
     /// Bytes of log that a rewrite of what it must hold takes.
     pub state_bytes: u64,
-    /// Bytes of all keys and their newest values, with what a row takes beside them.
-    pub data_bytes: u64,
-    /// Bytes of the file that hold tables, obsolete ones included.
-    pub table_bytes: u64,
-    /// Bytes written to tables since the start.
-    pub table_written_bytes: u64,
-    /// Parts of tables read since the start, for rows that were not in memory.
-    pub table_reads: u64,
-    /// Tables that were compared with their checksums since the start.
-    pub scrubbed_tables: u64,
+    /// Its tables, and its memory for rows.
+    pub storage: StorageStatus,
     /// How often the state of a replica was read since the start, to compare it with the others.
     pub compared_states: u64,
-    /// Damaged tables that were found since the start.
-    pub damaged_tables: u64,
-    /// Ranges some of whose rows can't be read here. The data of another replica replaces them.
-    pub damaged_ranges: Vec<RangeId>,
-    /// Memory that rows, entries and the indexes of tables take, in bytes, about.
-    pub row_memory_bytes: u64,
     /// The fastest recent sync of the log, in microseconds. 0 if there was none.
     pub fastest_sync_us: u64,
     /// The fastest recent round trip to another shard, in microseconds. 0 if there was none.

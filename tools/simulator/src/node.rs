@@ -237,6 +237,7 @@ fn shard_config(
         log_reserve_bytes: parameters.log_reserve_bytes,
         snapshot_part_bytes: parameters.snapshot_part_bytes,
         tables: parameters.tables,
+        is_encrypted: false,
         max_message_bytes: parameters.max_message_bytes,
         memory_bytes: parameters.memory_bytes,
         compare_entries: parameters.compare_entries,

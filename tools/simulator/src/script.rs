@@ -197,7 +197,7 @@ impl World {
 
     /// Returns how many damaged tables a node has found since its start.
     pub fn damaged_tables(&self, node: usize) -> u64 {
-        self.statuses(node).map(|status| status.damaged_tables).sum()
+        self.statuses(node).map(|status| status.storage.damaged_tables).sum()
     }
 
     /// Returns how often a node has read the state of a replica to compare it with the others.

@@ -20,7 +20,8 @@ use crate::{
     snapshot_state::StateReader,
     state_machine::StateMachine,
     tables::{
-        ChangedRows, Flush, Flushed, Obsolete, ReadableTables, RowsPlan, RowsToPlace, Slice, Stop,
+        COMPACTION_FACTOR, ChangedRows, Flush, Flushed, Obsolete, ReadableTables, RowsPlan,
+        RowsToPlace, Slice, Stop,
     },
     turn::Turn,
 };
@@ -165,6 +166,16 @@ impl Replica {
             state.changed_bytes() + taken_bytes + self.tables.record_bytes()
         };
         rows_bytes + state.other_bytes()
+    }
+
+    /// Returns about how many bytes checkpoints will write to tables for the changes so far.
+    pub(crate) fn debt_bytes(&self) -> u64 {
+        let taken = self.snapshots.checkpoint.as_ref().map(|checkpoint| checkpoint.taken_bytes);
+        let changed_bytes = self.applied.state.changed_bytes() + taken.unwrap_or(0);
+        if changed_bytes <= self.config.tables.inline_bytes {
+            return 0;
+        }
+        ((1 + COMPACTION_FACTOR) * changed_bytes).min(self.rows_bytes())
     }
 
     /// Returns how many bytes the rows of all keys take in a snapshot.
@@ -383,7 +394,7 @@ impl Replica {
             Ok(Flushed { written, run, changed, counted, has_ended_round }) => {
                 if changed.is_none() {
                     // The rows need no log any more.
-                    checkpoint.taken_bytes = 0;
+                    turn.metrics.flushed_bytes += mem::take(&mut checkpoint.taken_bytes);
                 }
                 self.was_underestimated = false;
                 self.counted_rows = counted;

@@ -271,6 +271,7 @@ impl Replica {
             // The versions must still be there when the rows are.
             self.protect(at_ts);
         }
+        turn.metrics.cold_reads += u64::from(pending.rows.is_empty());
         self.load(wanted, Waiter::Read(pending), turn);
     }
 

@@ -144,6 +144,7 @@ impl Shard {
         let bytes = replica.advance_flush(max_bytes as usize, &mut lent!(self, now));
         self.flush_due_bytes = self.flush_due_bytes.saturating_sub(bytes as u64);
         self.work.keys(0, bytes);
+        self.effects.has_storage_work |= bytes > 0;
     }
 
     /// Writes parts of checkpoints, up to a limit. The limit is for all ticks of a turn together,
@@ -187,6 +188,7 @@ impl Shard {
             while written_bytes < limit_bytes {
                 let part_bytes = replica.advance_checkpoint(&mut turn);
                 turn.work.keys(0, part_bytes as usize);
+                turn.effects.has_storage_work |= part_bytes > 0;
                 written_bytes += part_bytes;
                 if part_bytes == 0 || !replica.is_taking_checkpoint() {
                     break;

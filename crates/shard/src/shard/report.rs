@@ -3,7 +3,7 @@
 use palisade_clock::{BoundSource, Now, Timestamp};
 use palisade_control::{Decision, RangeMap};
 use palisade_wire::{
-    DecisionStatus, ExecutorStatus, PeerStatus, RangeId, Response, Role, ShardStatus,
+    DecisionStatus, ExecutorStatus, PeerStatus, RangeId, Response, Role, ShardStatus, StorageStatus,
 };
 
 use super::Shard;
@@ -57,20 +57,8 @@ impl Shard {
             log_bytes: self.log.bytes,
             log_left_bytes: self.log.room.left_bytes(),
             state_bytes: self.state_bytes(),
-            data_bytes: replicas.clone().map(|replica| replica.rows_bytes()).sum(),
-            table_bytes: u64::from(self.tables.used()) * self.config.tables.table_bytes as u64,
-            table_written_bytes: self.tables.written_bytes(),
-            table_reads: self.metrics.table_reads,
-            scrubbed_tables: self.metrics.scrubbed_tables,
+            storage: self.storage_status(),
             compared_states: self.metrics.compared_states,
-            damaged_tables: self.metrics.damaged_tables,
-            damaged_ranges: self
-                .replicas
-                .iter()
-                .filter(|(_, replica)| replica.is_damaged())
-                .map(|(range, _)| *range)
-                .collect(),
-            row_memory_bytes: self.memory_bytes(),
             requests: self.requests,
             fastest_sync_us: self.peers.fastest_sync_us(),
             fastest_round_trip_us: self.peers.fastest_round_trip_us(),
@@ -96,6 +84,43 @@ impl Shard {
             ranges: ranges.collect(),
             executor: self.executor.clone(),
         }
+    }
+
+    fn storage_status(&self) -> StorageStatus {
+        let (replicas, metrics) = (self.replicas.values(), &self.metrics);
+        let slot_bytes = self.config.tables.table_bytes as u64;
+        let runs = replicas.clone().map(|replica| replica.tables.runs().len()).max();
+        let damaged = replicas.clone().filter(|replica| replica.is_damaged());
+        StorageStatus {
+            data_bytes: replicas.clone().map(|replica| replica.rows_bytes()).sum(),
+            tables: u64::from(self.tables.used()),
+            table_bytes: u64::from(self.tables.used()) * slot_bytes,
+            table_limit_bytes: u64::from(self.tables.max_slots()) * slot_bytes,
+            runs: runs.unwrap_or(0) as u64,
+            debt_bytes: replicas.clone().map(|replica| replica.debt_bytes()).sum(),
+            flushed_bytes: metrics.flushed_bytes,
+            table_written_bytes: self.tables.written_bytes(),
+            table_reads: metrics.table_reads,
+            reads: metrics.reads,
+            cold_reads: metrics.cold_reads,
+            memory_bytes: self.memory_bytes(),
+            index_bytes: self.tables.index_bytes(),
+            memory_limit_bytes: self.config.memory_bytes,
+            turns: metrics.storage_turns.clone(),
+            longest_turn_us: metrics.longest_storage_turn_us,
+            scrubbed_tables: metrics.scrubbed_tables,
+            damaged_tables: metrics.damaged_tables,
+            damaged_ranges: damaged.map(|replica| replica.descriptor.range).collect(),
+            is_encrypted: self.config.is_encrypted,
+        }
+    }
+
+    /// Counts the duration of a turn that [wrote](crate::ShardEffects::has_storage_work) to tables
+    /// or a checkpoint. Only [`Shard::status`] uses it.
+    pub fn record_storage_turn(&mut self, duration_us: u64) {
+        let metrics = &mut self.metrics;
+        metrics.storage_turns.record(duration_us);
+        metrics.longest_storage_turn_us = metrics.longest_storage_turn_us.max(duration_us);
     }
 
     /// Returns the number of Raft groups that this shard leads.

@@ -188,6 +188,7 @@ impl Shard {
         let Some(operation) = self.early_reads.pass(origin, operation, hasty, now)? else {
             return Ok(Served::Pending);
         };
+        let is_read = matches!(operation, Operation::Get { .. } | Operation::Scan { .. });
         let served = match operation {
             Operation::Commit { range, request, claim } => {
                 self.with_replica(range, now, |r, turn| r.commit(origin, request, claim, turn))
@@ -246,6 +247,7 @@ impl Shard {
                 unreachable!("they were answered above")
             }
         };
+        self.metrics.reads += u64::from(is_read && matches!(served, Some(Ok(_))));
         served.unwrap_or(Err(Rejection::NotHere))
     }
 

@@ -57,7 +57,7 @@ pub use format::{INLINE_BYTES, TABLE_BYTES, TableFormat};
 pub(crate) use load::{Load, Loaded, Part, Step, Wanted};
 pub use loaded_rows::LoadedRows;
 pub(crate) use loaded_rows::page_with_loaded;
-pub(crate) use plan::{ChangedRows, RowsPlan, RowsToPlace};
+pub(crate) use plan::{COMPACTION_FACTOR, ChangedRows, RowsPlan, RowsToPlace};
 pub(crate) use range_tables::{Damaged, Obsolete, RangeTables, Run, Table, TableRecord};
 pub(crate) use readable::ReadableTables;
 pub(crate) use scrub::Scrub;

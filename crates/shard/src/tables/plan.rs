@@ -5,7 +5,7 @@ use super::slots::{SlotRoom, TableSlots};
 /// For each byte of changed rows, compaction rewrites this many bytes of all rows. So a range
 /// writes three bytes to tables for each byte that changes, and about a quarter of the rows in its
 /// tables is obsolete.
-const COMPACTION_FACTOR: u64 = 2;
+pub(crate) const COMPACTION_FACTOR: u64 = 2;
 
 /// Tables that a range may have beyond those that its rows need, at least.
 const FEW_TABLES: u64 = 8;

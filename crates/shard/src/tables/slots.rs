@@ -208,6 +208,11 @@ impl TableSlots {
         self.written_bytes
     }
 
+    /// Returns how many slots the file can have at present.
+    pub(crate) fn max_slots(&self) -> u32 {
+        self.file.max_slots
+    }
+
     /// Returns how many slots of the file are free.
     pub(crate) fn free_slots(&self) -> u32 {
         self.file.slots.saturating_sub(self.used())

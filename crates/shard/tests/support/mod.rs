@@ -34,6 +34,7 @@ pub(crate) fn config(bootstrap: &Bootstrap) -> ShardConfig {
         log_reserve_bytes: LOG_RESERVE_BYTES,
         snapshot_part_bytes: SNAPSHOT_PART_BYTES,
         tables: TableFormat::default(),
+        is_encrypted: false,
         max_message_bytes: 1 << 20,
         memory_bytes: u64::MAX,
         compare_entries: COMPARE_ENTRIES,
