@@ -432,7 +432,7 @@ fn embedded_directory_errors_name_their_cause() {
     assert!(error(dir.path()).contains("other files, such as \"file\""), "{}", error(dir.path()));
     assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1, "the directory is unchanged");
     let of_node = dir.path().join("node");
-    DataDir::open(&of_node, Owner { cluster_id: 7, node: 2, shards: 1 }).unwrap();
+    DataDir::open(&of_node, Owner { cluster_id: 7, node: 2, shards: 1 }, &[]).unwrap();
     assert!(error(&of_node).contains("holds node 2 of cluster 7"), "{}", error(&of_node));
 
     let db = open(&dir.path().join("db"));

@@ -6,6 +6,7 @@ use std::{
 };
 
 use palisade_client::{Client, ClientError};
+use palisade_encryption::EncryptionKey;
 
 use crate::{
     BackupError, Summary,
@@ -18,6 +19,9 @@ use crate::{
 /// Writes all rows at one timestamp to a new file, or what has changed since the backups `before`,
 /// the first one first. The file is complete once this returns. Only its owner may read it.
 ///
+/// The first of the `keys` encrypts the file, and any of them may have encrypted the backups before
+/// it. Without keys, none of the files is encrypted.
+///
 /// All rows are read within the time for which a snapshot stays readable: 60 seconds, unless the
 /// cluster is configured with another limit. The thread waits for the disk now and then.
 ///
@@ -25,8 +29,8 @@ use crate::{
 ///
 /// - [`BackupError::Client`] with [`ClientError::SnapshotTooOld`] if reading all rows takes longer.
 /// - [`BackupError::Io`] of the kind `AlreadyExists` if there is a file at `path`.
-/// - [`BackupError::Io`], [`BackupError::Damaged`] and [`BackupError::WrongOrder`] if a file can't
-///   be written, or if `before` can't be read.
+/// - [`BackupError::Io`] if the file can't be written.
+/// - Those of [`verify`](crate::verify) if `before` can't be read.
 ///
 /// # Examples
 ///
@@ -35,18 +39,19 @@ pub async fn create(
     client: &Client,
     before: &[PathBuf],
     path: &Path,
+    keys: &[EncryptionKey],
 ) -> Result<Summary, BackupError> {
     if path.exists() {
         return Err(BackupError::io("create", path)(ErrorKind::AlreadyExists.into()));
     }
-    let mut earlier = State::open(before)?;
+    let mut earlier = State::open(before, keys)?;
     let snapshot = client.snapshot();
     // The first read sets the timestamp.
     snapshot.get([0]).await?;
     let at_ts = snapshot.at_ts().expect("a read has set it");
     let id = random_number()?;
     let header = Header { id, before: earlier.header().map_or(0, |last| last.id), at_ts };
-    let mut file = Writer::create(path, header)?;
+    let mut file = Writer::create(path, header, keys.first())?;
     let rows = DatabaseRows::at(client, snapshot);
     let (from, to) = (Source::Backup(&mut earlier), Source::Database(Box::new(rows)));
     let mut changes = Changes::new(from, to).await?;

@@ -5,13 +5,13 @@
 //! | bytes | content |
 //! | --- | --- |
 //! | 8 | `PALISBAK` |
-//! | 4 | version of this format |
+//! | 4 | version of this format: 1, or 2 if the content is [encrypted](crate::encrypted) |
 //! | 8 | random number of the backup |
 //! | 8 | that of the backup before it, or 0 |
 //! | 8 | timestamp of the data |
 //! | 4 | CRC-32 of the bytes before |
 //!
-//! A zstd frame with a checksum follows. It holds records, in the order of their keys:
+//! The content is a zstd frame with a checksum. It holds records, in the order of their keys:
 //!
 //! | kind | content |
 //! | --- | --- |
@@ -21,19 +21,25 @@
 
 use std::{
     fs::{self, File},
-    io::{self, BufReader, BufWriter, ErrorKind, Read, Write},
+    io::{self, ErrorKind, Read, Write},
     os::unix::fs::OpenOptionsExt,
     path::{Path, PathBuf},
 };
 
 use bytes::Bytes;
 use palisade_client::{MAX_KEY_BYTES, MAX_VALUE_BYTES, Timestamp};
+use palisade_encryption::EncryptionKey;
 use zstd::stream::{read::Decoder, write::Encoder};
 
-use crate::{BackupError, Summary, change::Change};
+use crate::{
+    BackupError, Summary,
+    change::Change,
+    encrypted::{PartReader, PartWriter},
+};
 
 const MAGIC: [u8; 8] = *b"PALISBAK";
-const VERSION: u32 = 1;
+const PLAIN_VERSION: u32 = 1;
+const ENCRYPTED_VERSION: u32 = 2;
 const HEADER_BYTES: usize = 40;
 const ROW: u8 = 1;
 const DELETED: u8 = 2;
@@ -52,10 +58,10 @@ pub(crate) struct Header {
 }
 
 impl Header {
-    fn encode(&self) -> [u8; HEADER_BYTES] {
+    fn encode(&self, version: u32) -> [u8; HEADER_BYTES] {
         let mut bytes = [0; HEADER_BYTES];
         bytes[..8].copy_from_slice(&MAGIC);
-        bytes[8..12].copy_from_slice(&VERSION.to_le_bytes());
+        bytes[8..12].copy_from_slice(&version.to_le_bytes());
         for (number, at) in [self.id, self.before, self.at_ts.to_bits()].iter().zip([12, 20, 28]) {
             bytes[at..at + 8].copy_from_slice(&number.to_le_bytes());
         }
@@ -64,19 +70,21 @@ impl Header {
         bytes
     }
 
-    fn decode(bytes: &[u8; HEADER_BYTES]) -> Result<Self, &'static str> {
+    /// Returns the header, and whether the content is encrypted.
+    fn decode(bytes: &[u8; HEADER_BYTES]) -> Result<(Self, bool), &'static str> {
         let u32_at = |at: usize| u32::from_le_bytes([0, 1, 2, 3].map(|byte| bytes[at + byte]));
         let u64_at = |at: usize| u64::from(u32_at(at)) | u64::from(u32_at(at + 4)) << 32;
         if bytes[..8] != MAGIC {
             return Err("it is another file");
         }
-        if u32_at(8) != VERSION {
+        if ![PLAIN_VERSION, ENCRYPTED_VERSION].contains(&u32_at(8)) {
             return Err("another version of Palisade has written it");
         }
         if u32_at(36) != crc32fast::hash(&bytes[..36]) {
             return Err("its header is damaged");
         }
-        Ok(Self { id: u64_at(12), before: u64_at(20), at_ts: Timestamp::from_bits(u64_at(28)) })
+        let at_ts = Timestamp::from_bits(u64_at(28));
+        Ok((Self { id: u64_at(12), before: u64_at(20), at_ts }, u32_at(8) == ENCRYPTED_VERSION))
     }
 }
 
@@ -84,7 +92,7 @@ impl Header {
 pub(crate) struct Writer {
     path: PathBuf,
     partial: Partial,
-    out: Encoder<'static, BufWriter<File>>,
+    out: Encoder<'static, PartWriter<File>>,
     records: u64,
 }
 
@@ -99,16 +107,21 @@ impl Drop for Partial {
 }
 
 impl Writer {
-    pub(crate) fn create(path: &Path, header: Header) -> Result<Self, BackupError> {
+    pub(crate) fn create(
+        path: &Path,
+        header: Header,
+        key: Option<&EncryptionKey>,
+    ) -> Result<Self, BackupError> {
         let mut partial = path.as_os_str().to_owned();
         partial.push(format!(".{:016x}.partial", header.id));
         let (path, partial) = (path.to_owned(), Partial(partial.into()));
         let create = || {
             // The file has all data of the database.
-            let file = File::options().write(true).create_new(true).mode(0o600).open(&partial.0)?;
-            let mut file = BufWriter::new(file);
-            file.write_all(&header.encode())?;
-            let mut out = Encoder::new(file, LEVEL)?;
+            let mut file =
+                File::options().write(true).create_new(true).mode(0o600).open(&partial.0)?;
+            let header = header.encode(key.map_or(PLAIN_VERSION, |_| ENCRYPTED_VERSION));
+            file.write_all(&header)?;
+            let mut out = Encoder::new(PartWriter::new(file, &header, key)?, LEVEL)?;
             out.include_checksum(true)?;
             Ok(out)
         };
@@ -135,7 +148,7 @@ impl Writer {
             out.write_all(&[END])?;
             out.write_all(&rows.to_le_bytes())?;
             out.write_all(&records.to_le_bytes())?;
-            out.finish()?.into_inner()?.sync_all()?;
+            out.finish()?.finish()?.sync_all()?;
             // Unlike a rename, this replaces no other file. Some file systems have no such links.
             match fs::hard_link(&partial.0, &path) {
                 Err(error) if error.kind() != ErrorKind::AlreadyExists => {
@@ -161,7 +174,7 @@ fn put(out: &mut impl Write, bytes: &[u8]) -> io::Result<()> {
 pub(crate) struct Reader {
     pub(crate) path: PathBuf,
     pub(crate) header: Header,
-    from: Decoder<'static, BufReader<File>>,
+    from: Decoder<'static, PartReader<File>>,
     records: u64,
     last_key: Bytes,
     /// Number of rows of the data, once the end was read.
@@ -169,14 +182,20 @@ pub(crate) struct Reader {
 }
 
 impl Reader {
-    pub(crate) fn open(path: &Path) -> Result<Self, BackupError> {
+    pub(crate) fn open(path: &Path, keys: &[EncryptionKey]) -> Result<Self, BackupError> {
         let failed = BackupError::io("open", path);
         let damaged = |what| BackupError::Damaged { path: path.to_owned(), what };
-        let mut file = BufReader::new(File::open(path).map_err(&failed)?);
-        let mut header = [0; HEADER_BYTES];
-        file.read_exact(&mut header).map_err(|_| damaged("it is too short"))?;
-        let header = Header::decode(&header).map_err(damaged)?;
-        let from = Decoder::with_buffer(file).map_err(&failed)?;
+        let mut file = File::open(path).map_err(&failed)?;
+        let mut encoded = [0; HEADER_BYTES];
+        file.read_exact(&mut encoded).map_err(|_| damaged("it is too short"))?;
+        let (header, is_encrypted) = Header::decode(&encoded).map_err(damaged)?;
+        if !is_encrypted && !keys.is_empty() {
+            return Err(BackupError::NotEncrypted { path: path.to_owned() });
+        }
+        let content = PartReader::new(file, &encoded, keys).map_err(&failed)?;
+        let content = content.filter(|_| !is_encrypted || !keys.is_empty());
+        let content = content.ok_or_else(|| BackupError::WrongKey { path: path.to_owned() })?;
+        let from = Decoder::with_buffer(content).map_err(&failed)?;
         let (path, last_key) = (path.to_owned(), Bytes::new());
         Ok(Self { path, header, from, records: 0, last_key, rows: None })
     }

@@ -26,11 +26,11 @@
 //! # let dir = tempfile::tempdir()?;
 //! # let [monday, tuesday] = ["monday", "tuesday"].map(|name| dir.path().join(name));
 //! client.put("one", "1").await?;
-//! create(&client, &[], &monday).await?;
+//! create(&client, &[], &monday, &[]).await?;
 //! client.put("two", "2").await?;
-//! let changes = create(&client, &[monday.clone()], &tuesday).await?;
+//! let changes = create(&client, &[monday.clone()], &tuesday, &[]).await?;
 //! assert_eq!((changes.rows, changes.changes), (2, 1));
-//! restore(&other, &[monday, tuesday], false).await?;
+//! restore(&other, &[monday, tuesday], &[], false).await?;
 //! assert_eq!(other.get("two").await?.unwrap().value, "2");
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! # }).unwrap();
@@ -47,6 +47,7 @@ mod change;
 mod changes;
 mod create;
 mod database;
+mod encrypted;
 mod file;
 mod restore;
 mod state;
@@ -57,6 +58,7 @@ use palisade_client::{Bytes, ClientError, Timestamp};
 use thiserror::Error;
 
 pub use create::create;
+pub use palisade_encryption::EncryptionKey;
 pub use restore::{restore, verify};
 
 /// What a backup holds, or what was restored.
@@ -98,6 +100,21 @@ pub enum BackupError {
         path = path.display()
     )]
     WrongOrder {
+        /// The file.
+        path: PathBuf,
+    },
+    /// A backup is encrypted, and none of the keys decrypts its beginning. Not retryable.
+    #[error(
+        "{path} is encrypted: its key was not given, or its beginning is damaged",
+        path = path.display()
+    )]
+    WrongKey {
+        /// The file.
+        path: PathBuf,
+    },
+    /// Keys were given, and a backup is not encrypted: it may be forged. Not retryable.
+    #[error("{path} is not encrypted: use it without a key", path = path.display())]
+    NotEncrypted {
         /// The file.
         path: PathBuf,
     },

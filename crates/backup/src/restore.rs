@@ -4,6 +4,7 @@ use std::{mem, path::PathBuf};
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use palisade_client::Client;
+use palisade_encryption::EncryptionKey;
 
 use crate::{
     BackupError, Summary,
@@ -20,29 +21,31 @@ const COMMIT_BYTES: usize = 256 * 1024;
 const COMMITS: usize = 32;
 
 /// Reads a backup, and those before it, the first one first. Returns what the last one holds.
+/// Each file must be encrypted with one of the `keys`, or not at all if there are none.
 ///
 /// # Errors
 ///
 /// [`BackupError::Damaged`] if a file is not what was written, [`BackupError::WrongOrder`] if one
 /// does not follow the one before, [`BackupError::Io`] if one can't be read.
+/// [`BackupError::WrongKey`] or [`BackupError::NotEncrypted`] if the keys do not match.
 ///
 /// # Examples
 ///
 /// ```no_run
 /// # async fn example() -> Result<(), palisade_backup::BackupError> {
-/// let summary = palisade_backup::verify(&["monday".into(), "tuesday".into()]).await?;
+/// let summary = palisade_backup::verify(&["monday".into(), "tuesday".into()], &[]).await?;
 /// println!("{} rows", summary.rows);
 /// # Ok(()) }
 /// ```
-pub async fn verify(paths: &[PathBuf]) -> Result<Summary, BackupError> {
+pub async fn verify(paths: &[PathBuf], keys: &[EncryptionKey]) -> Result<Summary, BackupError> {
     let path = paths.last().cloned().unwrap_or_default();
-    let summary = State::open(paths)?.finish().await?;
+    let summary = State::open(paths, keys)?.finish().await?;
     summary.ok_or(BackupError::Damaged { path, what: "no file is named" })
 }
 
 /// Makes a database equal to a backup. `paths` are the backup and those before it, the first one
 /// first. If `replaces`, rows of the database that are not in the backup are deleted or replaced.
-/// Otherwise, it must be empty.
+/// Otherwise, it must be empty. `keys` are as for [`verify`].
 ///
 /// The files are verified before anything is written, and the rows of the database afterwards.
 /// No other client may write meanwhile. After an error, the database may have a part of the rows:
@@ -61,14 +64,15 @@ pub async fn verify(paths: &[PathBuf]) -> Result<Summary, BackupError> {
 pub async fn restore(
     client: &Client,
     paths: &[PathBuf],
+    keys: &[EncryptionKey],
     replaces: bool,
 ) -> Result<Summary, BackupError> {
     if !replaces && !client.scan(..).limit(1).all().await?.is_empty() {
         return Err(BackupError::NotEmpty);
     }
-    let found = verify(paths).await?;
-    let changes = write_changes(client, &mut State::open(paths)?).await?;
-    let mut state = State::open(paths)?;
+    let found = verify(paths, keys).await?;
+    let changes = write_changes(client, &mut State::open(paths, keys)?).await?;
+    let mut state = State::open(paths, keys)?;
     let rows = Source::Database(Box::new(DatabaseRows::present(client)));
     let mut left = Changes::new(rows, Source::Backup(&mut state)).await?;
     match left.next().await? {

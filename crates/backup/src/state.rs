@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use bytes::Bytes;
 use futures_lite::future::yield_now;
+use palisade_encryption::EncryptionKey;
 
 use crate::{
     BackupError, Summary,
@@ -27,11 +28,11 @@ impl State {
     /// # Errors
     ///
     /// [`BackupError::WrongOrder`] if one does not follow the one before.
-    pub(crate) fn open(paths: &[PathBuf]) -> Result<Self, BackupError> {
+    pub(crate) fn open(paths: &[PathBuf], keys: &[EncryptionKey]) -> Result<Self, BackupError> {
         let mut before = 0;
         let mut files = Vec::new();
         for path in paths {
-            let mut reader = Reader::open(path)?;
+            let mut reader = Reader::open(path, keys)?;
             if reader.header.before != before {
                 return Err(BackupError::WrongOrder { path: reader.path });
             }

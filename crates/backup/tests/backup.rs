@@ -5,7 +5,7 @@
 use std::{collections::BTreeMap, fs, path::PathBuf, sync::Arc};
 
 use futures_lite::future::block_on;
-use palisade_backup::{BackupError, create, restore, verify};
+use palisade_backup::{BackupError, EncryptionKey, create, restore, verify};
 use palisade_client::{Client, ClientOptions, ClientState};
 use palisade_embedded::{Database, StorageOptions};
 
@@ -47,41 +47,46 @@ fn each_backup_restores_the_data_of_its_time() {
         for (number, changes) in [3_000, 40, 0, 500].into_iter().enumerate() {
             change(&client, &mut model, changes, random).await;
             let path = dir.path().join(format!("backup {number}"));
-            let summary = create(&client, &paths, &path).await.unwrap();
+            let summary = create(&client, &paths, &path, &[]).await.unwrap();
             assert_eq!(summary.rows, model.len() as u64);
             assert!(number == 0 || summary.changes <= changes as u64);
             paths.push(path);
-            assert_eq!(verify(&paths).await.unwrap(), summary);
+            assert_eq!(verify(&paths, &[]).await.unwrap(), summary);
             models.push(model.clone());
         }
         // Also over other rows, and back to an earlier backup.
         let other = open();
         for count in [1, 4, 2, 3] {
             let is_first = count == 1;
-            let summary = restore(&other, &paths[..count], !is_first).await.unwrap();
+            let summary = restore(&other, &paths[..count], &[], !is_first).await.unwrap();
             assert_eq!(summary.rows, models[count - 1].len() as u64);
             assert!(content(&other).await == models[count - 1], "after {count}");
         }
-        let refused = restore(&other, &paths[..1], false).await;
+        let refused = restore(&other, &paths[..1], &[], false).await;
         assert!(matches!(refused, Err(BackupError::NotEmpty)), "{refused:?}");
-        let refused = verify(&[paths[0].clone(), paths[2].clone()]).await;
+        let refused = verify(&[paths[0].clone(), paths[2].clone()], &[]).await;
         assert!(matches!(refused, Err(BackupError::WrongOrder { .. })), "{refused:?}");
-        let refused = verify(&paths[1..]).await;
+        let refused = verify(&paths[1..], &[]).await;
         assert!(matches!(refused, Err(BackupError::WrongOrder { .. })), "{refused:?}");
-        assert!(verify(&[]).await.is_err());
+        assert!(verify(&[], &[]).await.is_err());
     });
 }
 
 /// A few bits of zstd's header change nothing.
 #[test]
 fn damaged_backup_is_refused_before_anything_is_written() {
+    refuse_damage(&[]);
+    refuse_damage(&[EncryptionKey::from_bytes([1; 32])]);
+}
+
+fn refuse_damage(keys: &[EncryptionKey]) {
     block_on(async {
         let (client, random) = (open(), &mut fastrand::Rng::with_seed(2));
         change(&client, &mut Model::new(), 30, random).await;
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("backup");
         let paths = [path.clone()];
-        create(&client, &[], &path).await.unwrap();
+        create(&client, &[], &path, keys).await.unwrap();
         let whole = fs::read(&path).unwrap();
         let other = open();
         for _ in 0..2_000 {
@@ -92,9 +97,10 @@ fn damaged_backup_is_refused_before_anything_is_written() {
                 damaged.truncate(random.usize(..whole.len()));
             }
             fs::write(&path, &damaged).unwrap();
-            match restore(&other, &paths, false).await {
+            match restore(&other, &paths, keys, false).await {
                 Err(BackupError::Damaged { .. } | BackupError::WrongOrder { .. }) => {}
-                Ok(_) => {
+                Err(BackupError::WrongKey { .. }) if !keys.is_empty() => {}
+                Ok(_) if keys.is_empty() => {
                     assert!(content(&other).await == content(&client).await);
                     other.delete_span(..).await.unwrap();
                 }
@@ -103,7 +109,49 @@ fn damaged_backup_is_refused_before_anything_is_written() {
         }
         assert!(content(&other).await.is_empty());
         fs::write(&path, &whole).unwrap();
-        restore(&other, &paths, false).await.unwrap();
+        restore(&other, &paths, keys, false).await.unwrap();
         assert!(content(&other).await == content(&client).await);
+    });
+}
+
+#[test]
+fn encrypted_backups_need_their_keys() {
+    block_on(async {
+        let (client, random) = (open(), &mut fastrand::Rng::with_seed(3));
+        // These can't be compressed, so they fill several parts, and would show in the file.
+        let values: Vec<Vec<u8>> =
+            (0..8).map(|_| (0..40_000).map(|_| random.u8(..)).collect()).collect();
+        let dir = tempfile::tempdir().unwrap();
+        let [plain, first, second] = ["plain", "first", "second"].map(|name| dir.path().join(name));
+        let keys = [1, 2].map(|byte| EncryptionKey::from_bytes([byte; 32]));
+        let (new, old, paths) = (&keys[..1], &keys[1..], [first, second]);
+        for (key, value) in (1_u8..).zip(&values) {
+            client.put([key], &value[..]).await.unwrap();
+        }
+        create(&client, &[], &plain, &[]).await.unwrap();
+        create(&client, &[], &paths[0], old).await.unwrap();
+        client.delete([1]).await.unwrap();
+        create(&client, &paths[..1], &paths[1], &keys).await.unwrap();
+        let shows = |path| fs::read(path).unwrap().windows(16).any(|at| *at == values[0][..16]);
+        assert!(shows(&plain) && !shows(&paths[0]));
+        for keys in [&[], new, old] {
+            let refused = verify(&paths, keys).await;
+            assert!(matches!(refused, Err(BackupError::WrongKey { .. })), "{refused:?}");
+        }
+        let refused = verify(&[plain], &keys).await;
+        assert!(matches!(refused, Err(BackupError::NotEncrypted { .. })), "{refused:?}");
+        let other = open();
+        restore(&other, &paths, &keys, false).await.unwrap();
+        assert!(content(&other).await == content(&client).await);
+
+        // Whole parts are missing at the end, or have changed places.
+        let (whole, part_bytes) = (fs::read(&paths[0]).unwrap(), (64 << 10) + 40);
+        let mut swapped = whole.clone();
+        swapped[40 + part_bytes..40 + 3 * part_bytes].rotate_left(part_bytes);
+        for damaged in [&whole[..40 + 2 * part_bytes], &swapped] {
+            fs::write(&paths[0], damaged).unwrap();
+            let refused = verify(&paths[..1], old).await;
+            assert!(matches!(refused, Err(BackupError::Damaged { .. })), "{refused:?}");
+        }
     });
 }

@@ -1,4 +1,4 @@
-//! `palisade key`: the secret of a cluster, and the keys of its clients.
+//! `palisade key`: the secret of a cluster, the keys of its clients, and encryption keys.
 
 use std::{
     fs::{self, File},
@@ -8,6 +8,8 @@ use std::{
 };
 
 use clap::{Args, Subcommand, ValueEnum};
+use palisade_encryption::EncryptionKey;
+use palisade_server::read_secrets;
 use palisade_wire::{AccessKey, AccessRole, ClusterSecret};
 
 use crate::{Failure, failed, output::print_error};
@@ -24,6 +26,9 @@ enum Command {
     Create {
         /// The file to create
         file: PathBuf,
+        /// Create a key for data at rest instead: for `encryption_key_file`, or for backups
+        #[arg(long)]
+        encryption: bool,
     },
     /// Create a file with a key that is derived from a secret
     Derive {
@@ -48,9 +53,28 @@ enum RoleArgument {
     Admin,
 }
 
+/// The keys of files that are encrypted.
+#[derive(Debug, Args)]
+pub(crate) struct EncryptionKeys {
+    /// File with the encryption key. Of several, the first one encrypts, and any decrypts
+    #[arg(long, value_name = "FILE", global = true)]
+    encryption_key_file: Option<PathBuf>,
+}
+
+impl EncryptionKeys {
+    /// Returns the keys in the file, or none without a file.
+    pub(crate) fn read(&self) -> Result<Vec<EncryptionKey>, Failure> {
+        let keys = self.encryption_key_file.as_deref().map_or(Ok(Vec::new()), read_secrets);
+        keys.map_err(|error| Failure::Usage(error.to_string()))
+    }
+}
+
 pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
     match &arguments.command {
-        Command::Create { file } => {
+        Command::Create { file, encryption: true } => {
+            create(file, &EncryptionKey::random().map_err(failed)?.expose())
+        }
+        Command::Create { file, encryption: false } => {
             let mut bytes = [0; ClusterSecret::BYTES];
             getrandom::fill(&mut bytes).map_err(failed)?;
             create(file, &ClusterSecret::from_bytes(bytes).expose())
@@ -60,7 +84,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
                 RoleArgument::Client => AccessRole::Client,
                 RoleArgument::Admin => AccessRole::Admin,
             };
-            let secrets = palisade_server::read_secrets(secret_file).map_err(failed)?;
+            let secrets = read_secrets::<ClusterSecret>(secret_file).map_err(failed)?;
             let count = secrets.len();
             let number = secret.or((count == 1).then_some(1)).ok_or_else(|| {
                 Failure::Usage(format!("the file holds {count} secrets: choose one with --secret"))

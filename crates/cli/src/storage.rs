@@ -1,18 +1,22 @@
 //! `palisade storage`: inspects the data of a stopped node.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use comfy_table::{Table, presets::UTF8_FULL_CONDENSED};
 use palisade_shard::{Replayed, StoredRange, StoredTable, TABLE_BYTES, stored_ranges};
-use palisade_wal::{DataDir, TableFile, TableReader, inspect};
+use palisade_wal::{
+    DataDir, RecordDecryptor, SlotLayout, TableFile, TableReader, WalError, inspect,
+};
 
-use crate::{Failure, failed, output::print_line};
+use crate::{Failure, failed, key::EncryptionKeys, output::print_line};
 
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
     #[command(subcommand)]
     command: Command,
+    #[command(flatten)]
+    keys: EncryptionKeys,
 }
 
 #[derive(Debug, Subcommand)]
@@ -32,13 +36,14 @@ enum Command {
 
 pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
     let Command::Inspect { dir, verify, tables } = &arguments.command;
-    let (data_dir, owner) = DataDir::existing(dir).map_err(failed)?;
+    let (data_dir, owner) = DataDir::existing(dir, &arguments.keys.read()?).map_err(failed)?;
     let mut damaged = 0;
     for shard in 0..owner.shards {
         let path = data_dir.tables_path(shard);
-        let file = TableFile::<()>::open(path.clone(), TABLE_BYTES, u64::MAX, || {});
+        let layout = SlotLayout::new(TABLE_BYTES, shard, data_dir.cipher());
+        let file = TableFile::<()>::open(path.clone(), layout, u64::MAX, || {});
         let reader = file.map_err(failed)?.blocking_reader();
-        let ranges = read_ranges(&data_dir.log_dir(shard))?;
+        let ranges = read_ranges(&data_dir, shard)?;
         print_line(format_args!("node {}, shard {shard}: {}", owner.node, path.display()))?;
         print_line(format_args!("{}", overview(&ranges)))?;
         for range in &ranges {
@@ -59,10 +64,18 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
     }
 }
 
-fn read_ranges(log_dir: &Path) -> Result<Vec<StoredRange>, Failure> {
-    let mut replayed = Replayed::default();
-    let inspected = inspect(log_dir, |_, found| replayed.visit(found.record)).map_err(failed)?;
-    inspected.end.map_err(failed)?;
+fn read_ranges(data_dir: &DataDir, shard: u16) -> Result<Vec<StoredRange>, Failure> {
+    let mut decryptor = RecordDecryptor::new(data_dir.cipher(), shard);
+    let (mut replayed, mut refused) = (Replayed::default(), None);
+    let inspected = inspect(&data_dir.log_dir(shard), |path, found| {
+        match decryptor.decrypt(found.record, found.position) {
+            Some(record) => replayed.visit(record),
+            None => {
+                refused = Some(WalError::NotAuthentic { path: path.into(), offset: found.offset });
+            }
+        }
+    });
+    inspected.map_err(failed)?.end.and(refused.map_or(Ok(()), Err)).map_err(failed)?;
     stored_ranges(replayed.finish().map_err(failed)?).map_err(failed)
 }
 
@@ -73,17 +86,28 @@ fn check(table: &StoredTable, reader: &TableReader) -> Result<(), &'static str> 
 fn overview(ranges: &[StoredRange]) -> Table {
     let mut printed = Table::new();
     printed.load_style(UTF8_FULL_CONDENSED);
-    printed.set_header(["range", "tables", "in tables", "checkpoint", "at entry", "entries after"]);
-    for range in ranges {
-        let StoredRange { range, checkpoint_index, entries, record_bytes, tables, .. } = range;
-        let table_bytes = tables.iter().map(StoredTable::bytes).sum();
+    printed.set_header([
+        "range",
+        "data",
+        "tables",
+        "runs",
+        "in tables",
+        "not in tables",
+        "checkpoint",
+        "at entry",
+        "entries after",
+    ]);
+    for stored in ranges {
         printed.add_row([
-            range.to_string(),
-            tables.len().to_string(),
-            size(table_bytes),
-            size(*record_bytes),
-            checkpoint_index.to_string(),
-            entries.to_string(),
+            stored.range.to_string(),
+            size(stored.data_bytes),
+            stored.tables.len().to_string(),
+            stored.runs.to_string(),
+            size(stored.tables.iter().map(StoredTable::bytes).sum()),
+            size(stored.changed_bytes),
+            size(stored.record_bytes),
+            stored.checkpoint_index.to_string(),
+            stored.entries.to_string(),
         ]);
     }
     printed

@@ -47,6 +47,7 @@ mod split_keys;
 pub use database::Database;
 pub use error::OpenError;
 pub use log::StorageOptions;
+pub use palisade_encryption::{EncryptionKey, InvalidKey, NoEntropy};
 pub use palisade_shard::{Compression, ReplayError, ShardError};
 pub use palisade_wal::{Backend, DataDirError, WalError};
 pub use split_keys::SplitKeysError;

@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use palisade_encryption::EncryptionKey;
 use palisade_shard::{Compression, LOG_AHEAD_BYTES, LogSpace, ShardLog, TABLE_BYTES, TableReadId};
 use palisade_wal::{
-    Backend, BlockingSync, DataDir, Log, LogOptions, Owner, Position, Record, Retained, SyncPlan,
-    TableFile, WalError,
+    Backend, BlockingSync, DataDir, Log, LogOptions, Owner, Position, Record, Retained, SlotLayout,
+    SyncPlan, TableFile, WalError,
 };
 use palisade_wire::MAX_SNAPSHOT_AGE_US;
 
@@ -43,6 +44,10 @@ pub struct StorageOptions {
     /// How rows are compressed on the disk, once they have left the log: not at all by default. It
     /// may change with each start.
     pub compression: Compression,
+    /// The first of these keys encrypts a new database. An existing one is opened with any of them,
+    /// and needs the first one from then on. None by default: the database is not encrypted, and
+    /// can't be encrypted later. The split keys are never encrypted.
+    pub encryption_keys: Vec<EncryptionKey>,
     /// How long a snapshot stays readable, in seconds: 60 by default. A backup must read all data
     /// within this time. Replaced versions that a snapshot reads stay in memory.
     pub max_snapshot_age_s: u64,
@@ -57,6 +62,7 @@ impl Default for StorageOptions {
             memory_limit_bytes: 1 << 30,
             log_backend: Backend::Direct,
             compression: Compression::None,
+            encryption_keys: Vec::new(),
             max_snapshot_age_s: MAX_SNAPSHOT_AGE_US / 1_000_000,
         }
     }
@@ -107,9 +113,12 @@ impl EmbeddedLog {
             waits_for_ahead: false,
             backend: storage.log_backend,
         };
-        let log = Box::new(Log::open(&lock.log_dir(shard), options, &|_| {}, visit)?);
+        let log_dir = lock.log_dir(shard);
+        let log =
+            Box::new(Log::open_with_cipher(&log_dir, options, lock.cipher(), &|_| {}, visit)?);
         let limit_bytes = storage.data_limit_bytes / u64::from(owner.shards);
-        let tables = TableFile::open(lock.tables_path(shard), TABLE_BYTES, limit_bytes, wake)?;
+        let layout = SlotLayout::new(TABLE_BYTES, shard, lock.cipher());
+        let tables = TableFile::open(lock.tables_path(shard), layout, limit_bytes, wake)?;
         Ok((Self::Directory { log, _lock: lock }, tables))
     }
 
@@ -152,6 +161,13 @@ impl ShardLog for EmbeddedLog {
         match self {
             Self::Memory { .. } => None,
             Self::Directory { log, .. } => log.allocated_bytes(),
+        }
+    }
+
+    fn trailer_bytes(&self) -> u64 {
+        match self {
+            Self::Memory { .. } => 0,
+            Self::Directory { log, .. } => log.trailer_bytes() as u64,
         }
     }
 

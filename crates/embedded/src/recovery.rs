@@ -60,20 +60,21 @@ pub(crate) fn recover_machines(
     served: &Served,
 ) -> Result<Recovered, OpenError> {
     split_keys::check(&storage.split_keys)?;
-    let (lock, split_keys) = match directory {
+    let (mut lock, split_keys) = match directory {
         Some(path) => {
             DataDir::check_unused(path, &[split_keys::FILE])?;
             let lock = DataDir::create(path)?;
             let split_keys = split_keys::record(&storage.split_keys, path, &lock)?;
-            (Some(Arc::new(lock)), split_keys)
+            (Some(lock), split_keys)
         }
         None => (None, storage.split_keys.clone()),
     };
     let shards = u16::try_from(split_keys.len() + 1).expect("there are few split keys");
     let owner = Owner { cluster_id: CLUSTER_ID, node: 0, shards };
-    if let Some(lock) = &lock {
-        lock.claim(owner)?;
+    if let Some(lock) = &mut lock {
+        lock.claim(owner, &storage.encryption_keys)?;
     }
+    let lock = lock.map(Arc::new);
     let ranges = range_map_of_one_node(NodeId(owner.node), &split_keys);
     let keyed = &ranges.ranges()[1..];
     let mut clock = Clock::new();
@@ -114,8 +115,8 @@ fn config(descriptor: &RangeDescriptor, owner: Owner, storage: &StorageOptions) 
         checkpoint_bytes: CHECKPOINT_BYTES,
         log_reserve_bytes: LOG_RESERVE_BYTES,
         snapshot_part_bytes: SNAPSHOT_PART_BYTES,
-        tables: TableFormat { compression: storage.compression, ..TableFormat::default() },
-        is_encrypted: false,
+        tables: TableFormat::new(storage.compression, !storage.encryption_keys.is_empty()),
+        is_encrypted: !storage.encryption_keys.is_empty(),
         max_message_bytes: raft::DEFAULT_MESSAGE_BYTES,
         // Without a directory, no row can leave the memory.
         memory_bytes: storage.memory_limit_bytes / u64::from(owner.shards),
@@ -145,7 +146,7 @@ fn recover_shard(
 ) -> Result<LocalRuntime, OpenError> {
     let Some((lock, owner)) = directory else {
         // No row can leave the memory.
-        config.memory_bytes = u64::MAX;
+        (config.memory_bytes, config.is_encrypted) = (u64::MAX, false);
         let in_memory = |_: &mut _| Ok((EmbeddedLog::in_memory(), None));
         return Ok(Runtime::recover(config, ranges, || clock.now(), in_memory)?);
     };

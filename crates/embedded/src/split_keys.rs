@@ -112,12 +112,12 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path();
         let (first, other) = (keys(&[b"\0\x0f", b"m", b"\xff"]), keys(&[b"m"]));
-        let lock = DataDir::create(path).unwrap();
+        let mut lock = DataDir::create(path).unwrap();
         // After a crash before the directory has an owner, other keys replace the first ones.
         record(&other, path, &lock).unwrap();
         record(&first, path, &lock).unwrap();
         DataDir::check_unused(path, &[FILE]).unwrap();
-        lock.claim(Owner { cluster_id: 1, node: 0, shards: 4 }).unwrap();
+        lock.claim(Owner { cluster_id: 1, node: 0, shards: 4 }, &[]).unwrap();
         for given in [&first[..], &[]] {
             assert_eq!(record(given, path, &lock).unwrap(), first);
         }

@@ -136,7 +136,7 @@ pub use palisade_client::{
 pub use palisade_client::{
     AccessKey, Admission, BoundSource, Change, CommitProtocol, Mode, NodeAddress, NodeId,
     NodeProblem, NodeStatus, PeerAddress, RangeDescriptor, RangeId, RangeMap, RangeStatus, Refusal,
-    Role, ShardId, ShardStatus, Topology,
+    Role, ShardId, ShardStatus, StorageStatus, Topology,
 };
 
 // Limits.
@@ -147,8 +147,8 @@ pub use palisade_client::{
 
 #[cfg(feature = "embedded")]
 pub use palisade_embedded::{
-    Backend, Compression, DataDirError, OpenError as EmbeddedError, ReplayError, ShardError,
-    SplitKeysError, StorageOptions, WalError,
+    Backend, Compression, DataDirError, EncryptionKey, InvalidKey, NoEntropy,
+    OpenError as EmbeddedError, ReplayError, ShardError, SplitKeysError, StorageOptions, WalError,
 };
 
 #[cfg(all(doctest, feature = "embedded"))]

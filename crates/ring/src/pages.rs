@@ -33,7 +33,8 @@ impl Pages {
         self.as_mut_bytes()
     }
 
-    pub(crate) fn as_mut_bytes(&mut self) -> &mut [u8] {
+    /// Returns as many bytes as [`Pages::resize`] has set, to be changed.
+    pub fn as_mut_bytes(&mut self) -> &mut [u8] {
         &mut self.memory.as_mut_bytes()[..self.len]
     }
 

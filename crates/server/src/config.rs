@@ -69,6 +69,10 @@ pub struct Config {
     /// on loopback addresses. With a second secret on another line, the keys of both are accepted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret_file: Option<PathBuf>,
+    /// File with the key that encrypts the data directory, from `palisade key create --encryption`.
+    /// It must be set at the first start. The key on the first line replaces one on another line.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub encryption_key_file: Option<PathBuf>,
     /// Serve without a secret beyond loopback addresses: anyone who reaches a port may read, write
     /// and change the cluster. For networks in which that is wanted.
     #[serde(default, skip_serializing_if = "is_false")]

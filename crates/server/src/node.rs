@@ -14,12 +14,14 @@ use std::{
 use palisade_clock::{Interval, KernelClock, MAX_COMMIT_LEAD_US, Timestamp};
 use palisade_shard::{
     COMPARE_ENTRIES, Input, LOG_RESERVE_BYTES, RecoveryError, Runtime, SNAPSHOT_PART_BYTES,
-    ShardConfig, TICK_US, TURN_WORK, TableFormat,
+    ShardConfig, TABLE_BYTES, TICK_US, TURN_WORK, TableFormat,
 };
 use palisade_sync::{Receiver, Sender, Watermark, mailbox};
-use palisade_wal::{DataDir, DataDirError, Log, Owner, WalError};
+use palisade_wal::{DataDir, DataDirError, Log, Owner, SlotLayout, WalError};
 use palisade_wire::{AccessRole, ClusterSecret, PeerAddress, ShardId};
-use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+use rustix::process::{
+    DumpableBehavior, Resource, Rlimit, getrlimit, set_dumpable_behavior, setrlimit,
+};
 use signal_hook::{consts::TERM_SIGNALS, iterator::Signals, low_level::signal_name};
 use thiserror::Error;
 
@@ -78,7 +80,7 @@ pub enum StartError {
         /// The last timestamp in the log.
         last_ts: Timestamp,
     },
-    /// The secret of the cluster cannot be read.
+    /// The secret of the cluster or the encryption key cannot be read.
     #[error(transparent)]
     Secret(#[from] SecretError),
     /// The node cannot listen on an address. Retryable once the port is free.
@@ -108,11 +110,18 @@ pub fn run(config: Config, started: impl FnOnce()) -> Result<(), StartError> {
     // Checks that can fail come before the panic hook and the threads.
     let Config { cluster_id, node, shards, .. } = *config;
     let owner = Owner { cluster_id, node: node.0, shards };
-    let secrets = config.secret_file.as_deref().map_or(Ok(Vec::new()), read_secrets)?;
+    let secrets: Vec<ClusterSecret> =
+        config.secret_file.as_deref().map_or(Ok(Vec::new()), read_secrets)?;
     if secrets.is_empty() && config.allow_unauthenticated {
         tracing::warn!("no secret_file: anyone who reaches a port may change the cluster");
     }
-    let data_dir = Arc::new(DataDir::open(&config.data_dir, owner)?);
+    let keys = config.encryption_key_file.as_deref().map_or(Ok(Vec::new()), read_secrets)?;
+    if !keys.is_empty()
+        && let Err(error) = set_dumpable_behavior(DumpableBehavior::NotDumpable)
+    {
+        tracing::warn!("a core dump would show the keys and the data: {error}");
+    }
+    let data_dir = Arc::new(DataDir::open(&config.data_dir, owner, &keys)?);
     for shard in 0..config.shards {
         for address in listen_addresses(&config, ShardId(shard)) {
             check_free(address).map_err(|source| StartError::Listen { address, source })?;
@@ -376,8 +385,8 @@ async fn run_shard(start: ShardThread) -> Result<(), StartError> {
         checkpoint_bytes: config.log.checkpoint_bytes,
         log_reserve_bytes: LOG_RESERVE_BYTES,
         snapshot_part_bytes: SNAPSHOT_PART_BYTES,
-        tables: TableFormat { compression: config.log.compression, ..TableFormat::default() },
-        is_encrypted: false,
+        tables: TableFormat::new(config.log.compression, data_dir.cipher().is_some()),
+        is_encrypted: data_dir.cipher().is_some(),
         max_message_bytes: palisade_replication::raft::DEFAULT_MESSAGE_BYTES,
         memory_bytes: config.shard_memory_bytes(),
         compare_entries: COMPARE_ENTRIES,
@@ -398,14 +407,16 @@ async fn run_shard(start: ShardThread) -> Result<(), StartError> {
         || clock.now(),
         |replayed| {
             let (options, progress) = (config.log_options(shard), LogProgress::new(at));
-            let log_dir = data_dir.log_dir(shard.0);
-            let log = Log::open(&log_dir, options, &|done| progress.report(done), |record| {
+            let (log_dir, cipher) = (data_dir.log_dir(shard.0), data_dir.cipher());
+            let progress = |done| progress.report(done);
+            let log = Log::open_with_cipher(&log_dir, options, cipher, &progress, |record| {
                 replayed.visit(record);
             })?;
             let (path, limit_bytes) = (data_dir.tables_path(shard.0), config.log.data_limit_bytes);
             // If the mailbox is full, its messages make a turn due.
             let wake = move || drop(own_mailbox.try_send(ShardCommand::TakeRead));
-            Ok((log, NodeTables::open(path, limit_bytes, wake)?))
+            let layout = SlotLayout::new(TABLE_BYTES, shard.0, cipher);
+            Ok((log, NodeTables::open(path, layout, limit_bytes, wake)?))
         },
     )?;
     runtime.shard_mut().set_executor(choice.status());

@@ -1,15 +1,16 @@
-//! Reads the file with the secret of the cluster.
+//! Reads files with secrets: that of the cluster, and encryption keys.
 
 use std::{
+    error::Error,
     fs, io,
     os::unix::fs::PermissionsExt,
     path::{Path, PathBuf},
+    str::FromStr,
 };
 
-use palisade_wire::{ClusterSecret, KeyError};
 use thiserror::Error;
 
-/// Why the secret of the cluster cannot be used. Not retryable: the file must change.
+/// Why a file with secrets cannot be used. Not retryable: the file must change.
 #[derive(Debug, Error)]
 pub enum SecretError {
     /// The file cannot be read.
@@ -28,7 +29,7 @@ pub enum SecretError {
         /// The number of the line, from 1.
         line: usize,
         /// What is expected.
-        source: KeyError,
+        source: Box<dyn Error + Send + Sync>,
     },
     /// The file holds no secret.
     #[error("the secret file {path} is empty", path = path.display())]
@@ -43,7 +44,10 @@ pub enum SecretError {
 /// # Errors
 ///
 /// [`SecretError`].
-pub fn read_secrets(path: &Path) -> Result<Vec<ClusterSecret>, SecretError> {
+pub fn read_secrets<S>(path: &Path) -> Result<Vec<S>, SecretError>
+where
+    S: FromStr<Err: Error + Send + Sync + 'static>,
+{
     let unreadable = |source| SecretError::Unreadable { path: path.to_owned(), source };
     let text = fs::read_to_string(path).map_err(unreadable)?;
     let mode = fs::metadata(path).map_err(unreadable)?.permissions().mode();
@@ -55,7 +59,7 @@ pub fn read_secrets(path: &Path) -> Result<Vec<ClusterSecret>, SecretError> {
         .filter(|(_, text)| !text.is_empty() && !text.starts_with('#'))
         .map(|(line, text)| {
             let invalid = |source| SecretError::Invalid { path: path.to_owned(), line, source };
-            text.parse().map_err(invalid)
+            text.parse().map_err(|error: S::Err| invalid(error.into()))
         })
         .collect::<Result<_, _>>()?;
     if secrets.is_empty() {
@@ -66,10 +70,13 @@ pub fn read_secrets(path: &Path) -> Result<Vec<ClusterSecret>, SecretError> {
 
 #[cfg(test)]
 mod tests {
+    use palisade_wire::ClusterSecret;
+
     use super::*;
 
     #[test]
     fn secrets_are_read_in_order_and_errors_name_the_line() {
+        let read_secrets = read_secrets::<ClusterSecret>;
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("secret");
         let secrets = [1, 2].map(|byte| ClusterSecret::from_bytes([byte; 32]));

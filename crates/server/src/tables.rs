@@ -9,8 +9,8 @@
 use std::{cell::RefCell, collections::VecDeque, io, mem, path::PathBuf, rc::Rc};
 
 use bytes::Bytes;
-use palisade_shard::{ShardTables, TABLE_BYTES, TableProgress, TableRead, TableReadId, TableWrite};
-use palisade_wal::{TableFile, WalError};
+use palisade_shard::{ShardTables, TableProgress, TableRead, TableReadId, TableWrite};
+use palisade_wal::{SlotLayout, TableFile, WalError};
 use tokio::sync::OnceCell;
 
 use crate::reactor::{DirectFile, spawn};
@@ -36,6 +36,7 @@ pub(crate) struct NodeTables {
 /// State that the tasks of reads share with the shard.
 struct RingReads {
     path: PathBuf,
+    layout: SlotLayout,
     /// Opened with the first read: a small database has no file.
     file: OnceCell<DirectFile>,
     /// A turn is due while this is not empty.
@@ -47,21 +48,23 @@ impl NodeTables {
     /// Opens the file, which takes at most `limit_bytes`. `wake` makes a turn due, from any thread.
     pub(crate) fn open(
         path: PathBuf,
+        layout: SlotLayout,
         limit_bytes: u64,
         wake: impl Fn() + Clone + Send + Sync + 'static,
     ) -> Result<Self, WalError> {
-        let file = TableFile::open(path.clone(), TABLE_BYTES, limit_bytes, wake.clone())?;
+        let file = TableFile::open(path.clone(), layout.clone(), limit_bytes, wake.clone())?;
         let (done, wake) = (RefCell::default(), Box::new(wake));
-        let ring = Rc::new(RingReads { path, file: OnceCell::new(), done, wake });
+        let ring = Rc::new(RingReads { path, layout, file: OnceCell::new(), done, wake });
         Ok(Self { file, ring, pending: 0, threads_first: false, has_warned: false })
     }
 }
 
 impl RingReads {
     async fn carry_out(self: Rc<Self>, read: TableRead) {
-        let position = u64::from(read.slot) * TABLE_BYTES as u64 + u64::from(read.offset);
+        let part = read.offset..read.offset + read.bytes;
+        let content = |pages: &mut [u8]| self.layout.content(read.slot, &part, pages);
         let content = match self.file.get_or_try_init(|| DirectFile::open(&self.path)).await {
-            Ok(file) => file.read(position, read.bytes as usize).await,
+            Ok(file) => file.read(self.layout.pages_of(read.slot, &part), content).await,
             Err(error) => Err(error),
         };
         self.done.borrow_mut().push_back((read, content));

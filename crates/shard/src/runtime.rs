@@ -75,6 +75,11 @@ pub trait ShardLog {
         None
     }
 
+    /// Returns the bytes that encryption adds to each record.
+    fn trailer_bytes(&self) -> u64 {
+        0
+    }
+
     /// Returns the next sync, or `None` if everything is durable.
     fn sync_plan(&self) -> Option<Self::Plan>;
 
@@ -120,6 +125,10 @@ impl ShardLog for Log {
 
     fn allocated_bytes(&self) -> Option<u64> {
         self.allocated_bytes()
+    }
+
+    fn trailer_bytes(&self) -> u64 {
+        self.trailer_bytes() as u64
     }
 
     fn sync_plan(&self) -> Option<SyncPlan> {
@@ -342,11 +351,16 @@ impl<L: ShardLog, T: ShardTables> Runtime<L, T> {
         if let Some(error) = self.table_failure.take() {
             return Err(error);
         }
-        self.backlog_bytes += appends.iter().map(|(_, append)| append.bytes()).sum::<u64>();
+        self.backlog_bytes += appends.iter().map(|(_, append)| self.log_bytes(append)).sum::<u64>();
         self.backlog.extend(appends.drain(..));
         self.shard.reuse_appends(appends);
         self.write_backlog()?;
         Ok(())
+    }
+
+    /// Returns about how many bytes of the log a write takes.
+    fn log_bytes(&self, append: &Append) -> u64 {
+        append.bytes() + self.log.trailer_bytes()
     }
 
     /// Appends the writes that wait for a segment, as far as one is ready.
@@ -357,7 +371,7 @@ impl<L: ShardLog, T: ShardTables> Runtime<L, T> {
                 Err(WalError::NotReady) => return Ok(()),
                 Err(error) => return Err(error),
             }
-            self.backlog_bytes -= append.bytes();
+            self.backlog_bytes -= self.log_bytes(append);
             self.backlog.pop_front();
         }
         Ok(())

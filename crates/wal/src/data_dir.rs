@@ -1,5 +1,9 @@
 //! Locks a data directory and checks its owner. A directory belongs to one node of one cluster, and
 //! is used by one process at a time.
+//!
+//! An encrypted directory has a random key of its own. Its identity file holds that key, encrypted
+//! with a key of the operator. So the operator's key is replaced without rewriting any data.
+//! The file has the only copy of the directory's key.
 
 use std::{
     fs::{self, File, OpenOptions},
@@ -7,13 +11,17 @@ use std::{
     path::{self, Path, PathBuf},
 };
 
+use palisade_encryption::{Cipher, EncryptionKey, NoEntropy};
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use crate::directory::{create_durably, sync};
 
-const FORMAT_VERSION: u32 = 7;
+const FORMAT_VERSION: u32 = 8;
+
+/// The oldest format that this build reads. Such a directory gets the present one when it is used.
+const OLDEST_VERSION: u32 = 7;
 
 /// The file that names the owner.
 const IDENTITY: &str = "identity.toml";
@@ -39,6 +47,9 @@ struct Identity {
     cluster_id: u64,
     node: u16,
     shards: u16,
+    /// The key of the logs and the tables, itself encrypted. `None` if they are not encrypted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    data_key: Option<String>,
 }
 
 /// A locked data directory. The lock is released when this value is dropped or the process ends.
@@ -46,6 +57,7 @@ struct Identity {
 pub struct DataDir {
     path: PathBuf,
     lock: File,
+    cipher: Option<Cipher>,
 }
 
 /// Why a data directory can't be used. The logs in it were not changed.
@@ -86,7 +98,32 @@ pub enum DataDirError {
         /// The owner that it was opened for.
         expected: String,
     },
-    /// The file that names the owner can't be parsed. Not retryable.
+    /// The directory is encrypted, and none of the keys is its own. Not retryable.
+    #[error(
+        "the data directory {path} is encrypted, and its key is not among the {given} that were \
+         given",
+        path = path.display()
+    )]
+    WrongKey {
+        /// The data directory.
+        path: PathBuf,
+        /// Number of keys that were tried.
+        given: usize,
+    },
+    /// Keys were given for a directory that was created without one. Not retryable.
+    #[error(
+        "the data directory {path} is not encrypted, and can't be encrypted later: open it without \
+         a key, or move the data to a new directory",
+        path = path.display()
+    )]
+    NotEncrypted {
+        /// The data directory.
+        path: PathBuf,
+    },
+    /// No key can be created or encrypted without random numbers. Retryable.
+    #[error(transparent)]
+    NoEntropy(#[from] NoEntropy),
+    /// The file that names the owner can't be parsed, or was lost. Not retryable.
     #[error("{path} cannot be understood: {reason}", path = path.display())]
     Damaged {
         /// The file.
@@ -108,14 +145,19 @@ impl DataDir {
     /// Locks a directory and checks that it belongs to `owner`. Creates the directory and its
     /// identity file if they do not exist.
     ///
+    /// A new directory is encrypted with the first of the `keys`, if there is one. An existing one
+    /// may be encrypted with any of them, and needs the first one from then on.
+    ///
     /// # Errors
     /// - [`DataDirError::InUse`] if another process has locked it. Retryable.
     /// - [`DataDirError::Foreign`] or [`DataDirError::Damaged`] if the identity does not match or
     ///   can't be parsed. Not retryable.
-    /// - [`DataDirError::Io`] if a file operation failed.
-    pub fn open(path: &Path, owner: Owner) -> Result<Self, DataDirError> {
-        let dir = Self::create(path)?;
-        dir.claim(owner)?;
+    /// - [`DataDirError::WrongKey`] or [`DataDirError::NotEncrypted`] if the keys do not match. Not
+    ///   retryable.
+    /// - [`DataDirError::Io`] if a file operation failed, or [`DataDirError::NoEntropy`].
+    pub fn open(path: &Path, owner: Owner, keys: &[EncryptionKey]) -> Result<Self, DataDirError> {
+        let mut dir = Self::create(path)?;
+        dir.claim(owner, keys)?;
         Ok(dir)
     }
 
@@ -130,24 +172,38 @@ impl DataDir {
         Self::lock(&path::absolute(path).map_err(failed("find", path))?, true)
     }
 
-    /// Checks that the directory belongs to `owner`. A new directory gets this owner.
+    /// Checks the owner and the keys, as [`DataDir::open`] does. A new directory gets them.
     ///
     /// # Errors
-    /// [`DataDirError::Foreign`], [`DataDirError::Damaged`] and [`DataDirError::Io`], as for
-    /// [`DataDir::open`].
-    pub fn claim(&self, owner: Owner) -> Result<(), DataDirError> {
-        let Owner { cluster_id, node, shards } = owner;
-        let expected = Identity { format_version: FORMAT_VERSION, cluster_id, node, shards };
-        match Identity::read(&self.path.join(IDENTITY))? {
-            Some(found) if found != expected => {
-                Err(Identity::differs(&self.path, &found, &expected))
+    /// Those of [`DataDir::open`] but [`DataDirError::InUse`].
+    pub fn claim(&mut self, owner: Owner, keys: &[EncryptionKey]) -> Result<(), DataDirError> {
+        let found = Identity::read(&self.path.join(IDENTITY))?;
+        let mut identity = Identity::of(owner);
+        let data_key = match &found {
+            Some(found) => found.check(&self.path, owner, keys)?,
+            // A new identity would hide that the key of the data is lost.
+            None if self.shard_dir(0).exists() => {
+                let reason = "it is missing, although the directory has data".to_owned();
+                return Err(DataDirError::Damaged { path: self.path.join(IDENTITY), reason });
             }
-            Some(_) => Ok(()),
-            None => {
-                let text = toml::to_string(&expected).expect("an identity always encodes");
-                self.write_file(IDENTITY, &text)
-            }
+            None => keys.first().map(|_| EncryptionKey::random()).transpose()?,
+        };
+        self.cipher = data_key.as_ref().map(Cipher::new);
+        let is_current = |found: Identity| {
+            let first = &keys[..keys.len().min(1)];
+            found.format_version == FORMAT_VERSION && found.check(&self.path, owner, first).is_ok()
+        };
+        if found.is_some_and(is_current) {
+            return Ok(());
         }
+        let wrapped = keys.first().zip(data_key).map(|(key, own)| Cipher::new(key).wrap(&own));
+        identity.data_key = wrapped.transpose()?;
+        self.write_file(IDENTITY, &toml::to_string(&identity).expect("an identity always encodes"))
+    }
+
+    /// Returns the cipher of the logs and the tables, or `None` if they are not encrypted.
+    pub fn cipher(&self) -> Option<&Cipher> {
+        self.cipher.as_ref()
     }
 
     /// Returns true if a directory has an owner.
@@ -192,17 +248,16 @@ impl DataDir {
     /// - [`DataDirError::InUse`] if another process has locked it. Retryable.
     /// - [`DataDirError::Foreign`] or [`DataDirError::Damaged`] if this build can't read it. Not
     ///   retryable.
-    pub fn existing(path: &Path) -> Result<(Self, Owner), DataDirError> {
-        let dir = Self::lock(path, false)?;
+    /// - [`DataDirError::WrongKey`] or [`DataDirError::NotEncrypted`] if the keys do not match. Not
+    ///   retryable.
+    pub fn existing(path: &Path, keys: &[EncryptionKey]) -> Result<(Self, Owner), DataDirError> {
+        let mut dir = Self::lock(path, false)?;
         let file = path.join(IDENTITY);
         let found = Identity::read(&file)?
             .ok_or_else(|| failed("read", &file)(io::Error::from(io::ErrorKind::NotFound)))?;
-        let Identity { cluster_id, node, shards, .. } = found;
-        let expected = Identity { format_version: FORMAT_VERSION, ..found };
-        if found != expected {
-            return Err(Identity::differs(path, &found, &expected));
-        }
-        Ok((dir, Owner { cluster_id, node, shards }))
+        let owner = found.owner();
+        dir.cipher = found.check(path, owner, keys)?.as_ref().map(Cipher::new);
+        Ok((dir, owner))
     }
 
     fn lock(path: &Path, creates: bool) -> Result<Self, DataDirError> {
@@ -214,7 +269,7 @@ impl DataDir {
             .open(&lock_path)
             .map_err(failed("open", &lock_path))?;
         match flock(&lock, FlockOperation::NonBlockingLockExclusive) {
-            Ok(()) => Ok(Self { path: path.to_owned(), lock }),
+            Ok(()) => Ok(Self { path: path.to_owned(), lock, cipher: None }),
             Err(rustix::io::Errno::WOULDBLOCK) => {
                 Err(DataDirError::InUse { path: path.to_owned() })
             }
@@ -271,9 +326,36 @@ impl Identity {
         toml::from_str(&text).map(Some).map_err(damaged)
     }
 
-    fn differs(dir: &Path, found: &Self, expected: &Self) -> DataDirError {
-        let (found, expected) = (found.describe(), expected.describe());
-        DataDirError::Foreign { path: dir.to_owned(), found, expected }
+    fn of(Owner { cluster_id, node, shards }: Owner) -> Self {
+        Self { format_version: FORMAT_VERSION, cluster_id, node, shards, data_key: None }
+    }
+
+    fn owner(&self) -> Owner {
+        Owner { cluster_id: self.cluster_id, node: self.node, shards: self.shards }
+    }
+
+    /// Checks that a directory has an owner and a known format. Returns the key of its data.
+    fn check(
+        &self,
+        dir: &Path,
+        owner: Owner,
+        keys: &[EncryptionKey],
+    ) -> Result<Option<EncryptionKey>, DataDirError> {
+        let path = dir.to_owned();
+        if !(OLDEST_VERSION..=FORMAT_VERSION).contains(&self.format_version)
+            || self.owner() != owner
+        {
+            let (found, expected) = (self.describe(), Self::of(owner).describe());
+            return Err(DataDirError::Foreign { path, found, expected });
+        }
+        match &self.data_key {
+            None if keys.is_empty() => Ok(None),
+            None => Err(DataDirError::NotEncrypted { path }),
+            Some(wrapped) => {
+                let data_key = keys.iter().find_map(|key| Cipher::new(key).unwrap(wrapped));
+                data_key.map(Some).ok_or(DataDirError::WrongKey { path, given: keys.len() })
+            }
+        }
     }
 
     fn describe(&self) -> String {
@@ -298,12 +380,54 @@ mod tests {
     #[test]
     fn directory_is_free_once_dropped_although_child_has_lock_file_open() {
         let path = tempfile::tempdir().unwrap();
-        let open = || DataDir::open(path.path(), OWNER);
+        let open = || DataDir::open(path.path(), OWNER, &[]);
         let first = open().unwrap();
         assert!(matches!(open().unwrap_err(), DataDirError::InUse { .. }));
         let of_child = first.lock.try_clone().unwrap();
         drop(first);
         open().unwrap();
         drop(of_child);
+    }
+
+    #[test]
+    fn directory_of_previous_format_is_upgraded() {
+        let path = tempfile::tempdir().unwrap();
+        let identity = path.path().join(IDENTITY);
+        for (version, is_read) in [(6, false), (7, true), (9, false)] {
+            let text = format!("format_version = {version}\ncluster_id = 1\nnode = 0\nshards = 1");
+            fs::write(&identity, text).unwrap();
+            assert_eq!(DataDir::open(path.path(), OWNER, &[]).is_ok(), is_read);
+            let found = Identity::read(&identity).unwrap().unwrap().format_version;
+            assert_eq!(found, if is_read { FORMAT_VERSION } else { version });
+        }
+    }
+
+    #[test]
+    fn directory_that_has_lost_its_identity_gets_no_other() {
+        let path = tempfile::tempdir().unwrap();
+        let open = || DataDir::open(path.path(), OWNER, &[]);
+        fs::create_dir_all(open().unwrap().log_dir(0)).unwrap();
+        fs::remove_file(path.path().join(IDENTITY)).unwrap();
+        assert!(matches!(open(), Err(DataDirError::Damaged { .. })));
+        assert!(!DataDir::is_claimed(path.path()).unwrap());
+    }
+
+    #[test]
+    fn first_key_replaces_the_one_that_encrypts_a_directory() {
+        let [old, new] = [1, 2].map(|byte| EncryptionKey::from_bytes([byte; 32]));
+        let (path, plain) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let open = |keys: &[&EncryptionKey]| {
+            DataDir::open(path.path(), OWNER, &keys.iter().copied().cloned().collect::<Vec<_>>())
+        };
+        let written = open(&[&old]).unwrap().cipher().unwrap().wrap(&old).unwrap();
+        assert!(matches!(open(&[]), Err(DataDirError::WrongKey { given: 0, .. })));
+        assert!(matches!(open(&[&new]), Err(DataDirError::WrongKey { given: 1, .. })));
+        open(&[&new, &old]).unwrap();
+        assert!(matches!(open(&[&old]), Err(DataDirError::WrongKey { .. })));
+        let read = open(&[&new]).unwrap().cipher().unwrap().unwrap(&written);
+        assert_eq!(read, Some(old), "the key of the data has changed");
+        assert!(DataDir::open(plain.path(), OWNER, &[]).unwrap().cipher().is_none());
+        let refused = DataDir::open(plain.path(), OWNER, &[new]);
+        assert!(matches!(refused, Err(DataDirError::NotEncrypted { .. })));
     }
 }

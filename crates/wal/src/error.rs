@@ -2,6 +2,7 @@
 
 use std::{io, path::PathBuf};
 
+use palisade_encryption::NoEntropy;
 use thiserror::Error;
 
 /// Why a log can't be opened or appended to.
@@ -42,6 +43,21 @@ pub enum WalError {
         /// The property that does not match.
         what: &'static str,
     },
+    /// A record has the right checksum, and can't be decrypted. Not retryable.
+    #[error(
+        "{path} has a record at byte {offset} that the key of the data directory did not encrypt: \
+         the file was changed, or is a copy from another directory. Nothing was changed",
+        path = path.display()
+    )]
+    NotAuthentic {
+        /// The segment.
+        path: PathBuf,
+        /// Offset of the record in the file, in bytes.
+        offset: u64,
+    },
+    /// Nothing can be encrypted without random numbers. Retryable.
+    #[error(transparent)]
+    NoEntropy(#[from] NoEntropy),
     /// The next segment is still being prepared. Retryable after a short wait.
     #[error("the next log segment is still being prepared")]
     NotReady,
@@ -61,7 +77,6 @@ impl WalError {
         action: &'static str,
         path: &std::path::Path,
     ) -> impl FnOnce(io::Error) -> Self {
-        let path = path.to_owned();
-        move |source| Self::Io { action, path, source }
+        move |source| Self::Io { action, path: path.to_owned(), source }
     }
 }

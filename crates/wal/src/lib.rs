@@ -24,7 +24,8 @@
 //! in the memory that appends go to: the file's page cache, or the log's own pages, which are
 //! written past the page cache.
 //!
-//! [`TableFile`] is the shard's other file: it holds rows that the log only names.
+//! [`TableFile`] is the shard's other file: it holds rows that the log only names. Both are
+//! encrypted if their [`DataDir`] has a key.
 //!
 //! Left out: repair of damaged records from peers. A damaged log is refused as a whole.
 #![allow(clippy::disallowed_methods, reason = "this crate is the disk that is handed to others")]
@@ -32,6 +33,7 @@
 mod blocking_sync;
 mod data_dir;
 mod directory;
+mod encrypted_records;
 mod error;
 mod inspect;
 mod length;
@@ -44,6 +46,7 @@ mod record;
 mod recovery;
 mod retention;
 mod segment;
+mod slot_layout;
 mod spare;
 mod table_file;
 mod table_readers;
@@ -51,6 +54,7 @@ mod tail;
 
 pub use blocking_sync::BlockingSync;
 pub use data_dir::{DataDir, DataDirError, Owner};
+pub use encrypted_records::RecordDecryptor;
 pub use error::WalError;
 pub use inspect::{InspectedRecord, InspectedSegment, Inspection, SegmentRole, inspect};
 pub use length::LengthRule;
@@ -58,6 +62,7 @@ pub use log::{Log, Retained, SyncPlan};
 pub use memory_log::{MemoryLog, MemoryLogDamage, Remains};
 pub use options::{Backend, LogOptions, OpenProgress};
 pub use record::{MAX_PAYLOAD_BYTES, RECORD_HEADER_BYTES, Record, RecordKind, record_bytes};
+pub use slot_layout::SlotLayout;
 pub use table_file::{TableFile, TableReader};
 
 /// A position in the log, in bytes from its beginning. Positions rise across segments.

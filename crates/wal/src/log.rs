@@ -7,8 +7,11 @@ use std::{
     sync::Arc,
 };
 
+use palisade_encryption::{Cipher, TRAILER_BYTES};
+
 use crate::{
     LogOptions, OpenProgress, Position, Record, RecordKind, WalError,
+    encrypted_records::{RecordDecryptor, RecordEncryptor},
     open::{End, Live, Opened, open_directory, slot_path},
     options::PAGE_BYTES,
     record::{MAX_PAYLOAD_BYTES, Place, RECORD_HEADER_BYTES, encode, record_bytes},
@@ -75,6 +78,8 @@ enum Preparing {
 pub struct Log {
     options: LogOptions,
     dir: PathBuf,
+    /// `None` if the log is not encrypted.
+    encryptor: Option<Box<RecordEncryptor>>,
     /// The segments of the log in order, the active one included.
     live: VecDeque<Live>,
     sealing: VecDeque<Sealed>,
@@ -133,7 +138,25 @@ impl Log {
         progress: &(dyn Fn(OpenProgress) + Sync),
         visit: impl FnMut(Record<'_>),
     ) -> Result<Self, WalError> {
-        let opened = open_directory(dir, &options, progress, visit)?;
+        Self::open_with_cipher(dir, options, None, progress, visit)
+    }
+
+    /// Opens a log like [`Log::open`]. With a cipher, the payloads of its records are encrypted.
+    /// Use the same cipher each time, or none: see [`DataDir`](crate::DataDir).
+    ///
+    /// # Errors
+    /// Those of [`Log::open`], [`WalError::NotAuthentic`] and [`WalError::NoEntropy`].
+    pub fn open_with_cipher(
+        dir: &Path,
+        options: LogOptions,
+        cipher: Option<&Cipher>,
+        progress: &(dyn Fn(OpenProgress) + Sync),
+        visit: impl FnMut(Record<'_>),
+    ) -> Result<Self, WalError> {
+        let encryptor = cipher.map(|cipher| RecordEncryptor::new(cipher, options.shard));
+        let encryptor = encryptor.transpose()?.map(Box::new);
+        let decryptor = RecordDecryptor::new(cipher, options.shard);
+        let opened = open_directory(dir, &options, decryptor, progress, visit)?;
         let Opened { end, mut live, released, claimed, mut idle, mut slots, retention } = opened;
         let spares = SpareSegments::start(dir, &options)?;
         let end = match end {
@@ -167,6 +190,7 @@ impl Log {
         let mut log = Self {
             options,
             dir: dir.to_owned(),
+            encryptor,
             live,
             sealing: VecDeque::new(),
             active: end.active,
@@ -223,7 +247,7 @@ impl Log {
             return Err(WalError::Poisoned);
         }
         self.take_in_spare();
-        let bytes = record_bytes(record.payload.len());
+        let bytes = record_bytes(record.payload.len() + self.trailer_bytes());
         if !self.fits(bytes) {
             self.start_next_segment()?;
         }
@@ -232,6 +256,11 @@ impl Log {
         self.appends += 1;
         self.unsynced.push_back((self.end(), Note::new(record, self.sequence)));
         Ok(self.end())
+    }
+
+    /// Returns the bytes that encryption adds to each record.
+    pub fn trailer_bytes(&self) -> usize {
+        if self.encryptor.is_some() { TRAILER_BYTES } else { 0 }
     }
 
     /// Returns the end of the last record appended.
@@ -400,8 +429,14 @@ impl Log {
             previous_crc: self.last_crc,
             durable: self.durable,
         };
-        let end = self.offset + record_bytes(record.payload.len());
-        self.last_crc = encode(record, place, self.active.bytes_mut(self.offset..end));
+        let stored = match &mut self.encryptor {
+            Some(encryptor) if record.kind != RecordKind::Seal => {
+                encryptor.encrypt(record, place.position)
+            }
+            _ => *record,
+        };
+        let end = self.offset + record_bytes(stored.payload.len());
+        self.last_crc = encode(&stored, place, self.active.bytes_mut(self.offset..end));
         self.offset = end;
     }
 

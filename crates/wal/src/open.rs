@@ -20,6 +20,7 @@ use std::{
 use crate::{
     LogOptions, OpenProgress, Position, Record, WalError,
     directory::create_durably,
+    encrypted_records::RecordDecryptor,
     recovery::{Records, Scan, was_durable_beyond},
     retention::{Note, Retention},
     segment::{
@@ -76,6 +77,7 @@ pub(crate) fn slot_path(dir: &Path, slot: u64) -> PathBuf {
 pub(crate) fn open_directory(
     dir: &Path,
     options: &LogOptions,
+    mut decryptor: RecordDecryptor,
     progress: &(dyn Fn(OpenProgress) + Sync),
     mut visit: impl FnMut(Record<'_>),
 ) -> Result<Opened, WalError> {
@@ -105,7 +107,11 @@ pub(crate) fn open_directory(
         file.segment.load()?;
         for found in file.records(start, options) {
             opened.retention.observe(Note::new(&found.record, start.sequence));
-            visit(found.record);
+            let Some(record) = decryptor.decrypt(found.record, found.position) else {
+                let offset = found.position % options.segment_bytes;
+                return Err(WalError::NotAuthentic { path: file.segment.path.clone(), offset });
+            };
+            visit(record);
         }
     }
     // The directory is changed only from here on.

@@ -20,7 +20,11 @@
 //! verify. The checksum of the record before detects a predecessor that was not written. The
 //! durable position distinguishes damage of acknowledged records from a torn tail that no sync
 //! covered.
+//!
+//! In an encrypted log, the payload of each record but a seal is a message of
+//! [`palisade_encryption`]. The checksum covers the ciphertext, so it is verified without the key.
 
+use palisade_encryption::TRAILER_BYTES;
 use zerocopy::{
     FromBytes, Immutable, IntoBytes, KnownLayout,
     little_endian::{U32, U64},
@@ -95,6 +99,16 @@ pub struct Record<'a> {
     pub part: u32,
     /// The payload: at most [`MAX_PAYLOAD_BYTES`] bytes, which the log does not interpret.
     pub payload: &'a [u8],
+}
+
+impl Record<'_> {
+    /// Returns what an encrypted payload is bound to: the other fields, and the record's place.
+    pub(crate) fn context(&self, shard: u16, position: Position) -> [[u8; 8]; 5] {
+        let Self { kind, group, term, index, part, .. } = *self;
+        let owner = u64::from(shard) << 8 | u64::from(kind as u8);
+        let numbers = [position, owner, u64::from(group) << 32 | u64::from(part), term, index];
+        numbers.map(u64::to_le_bytes)
+    }
 }
 
 #[derive(FromBytes, IntoBytes, Immutable, KnownLayout, Clone, Copy)]
@@ -174,7 +188,7 @@ pub(crate) struct Decoded<'a> {
 pub(crate) fn decode(bytes: &[u8], sequence: u64, position: Position) -> Option<Decoded<'_>> {
     let (header, _) = RecordHeader::read_from_prefix(bytes).ok()?;
     let length = header.length.get() as usize;
-    if length > MAX_PAYLOAD_BYTES || header.zero != [0; 3] {
+    if length > MAX_PAYLOAD_BYTES + TRAILER_BYTES || header.zero != [0; 3] {
         return None;
     }
     let kind = RecordKind::from_tag(header.kind)?;

@@ -29,7 +29,9 @@ use rustix::{
 
 use crate::{
     WalError, directory,
+    options::PAGE_BYTES,
     pages::{Pages, open_direct},
+    slot_layout::SlotLayout,
     table_readers::{ReadFile, TableReaders},
 };
 
@@ -42,8 +44,6 @@ const GROWTH_SLOTS: u32 = 8;
 /// The file of a shard's tables. `I` identifies a read.
 #[derive(Debug)]
 pub struct TableFile<I> {
-    path: Arc<Path>,
-    slot_bytes: u64,
     limit_slots: u32,
     /// Tables that were written, and those that were or are being synced.
     writes: u64,
@@ -98,37 +98,34 @@ thread_local! {
 #[derive(Clone, Debug)]
 pub struct TableReader {
     file: Arc<ReadFile>,
-    slot_bytes: u64,
 }
 
 impl TableReader {
     /// Reads a part of a slot, given in bytes.
     ///
     /// # Errors
-    /// [`WalError::Io`] if the file can't be read, or is too short.
+    /// [`WalError::Io`] if the file can't be read or decrypted, or is too short.
     pub fn read(&self, slot: u32, part: Range<u32>) -> Result<Bytes, WalError> {
-        let offset = u64::from(slot) * self.slot_bytes + u64::from(part.start);
         if part.len() > KEPT_BYTES {
-            return self.file.read(&mut Pages::default(), offset, part.len());
+            return self.file.read(&mut Pages::default(), slot, &part);
         }
-        PAGES.with_borrow_mut(|pages| self.file.read(pages, offset, part.len()))
+        PAGES.with_borrow_mut(|pages| self.file.read(pages, slot, &part))
     }
 }
 
 impl<I: Send + 'static> TableFile<I> {
-    /// Opens the file with slots of `slot_bytes` bytes, a multiple of 4 KiB. It takes at most
-    /// `limit_bytes` bytes. `wake` is called by another thread when something was read and
-    /// [`TableFile::take_read`] should be called.
+    /// Opens the file, which takes at most `limit_bytes` bytes. `wake` is called by another thread
+    /// when something was read and [`TableFile::take_read`] should be called.
     ///
     /// # Errors
     /// [`WalError::Io`] if the file is there and can't be read.
     pub fn open(
         path: PathBuf,
-        slot_bytes: usize,
+        layout: SlotLayout,
         limit_bytes: u64,
         wake: impl Fn() + Send + Sync + 'static,
     ) -> Result<Self, WalError> {
-        let slot_bytes = slot_bytes as u64;
+        let slot_bytes = layout.slot_bytes();
         let file_bytes = match fs::metadata(&path) {
             Ok(metadata) => metadata.len(),
             Err(error) if error.kind() == ErrorKind::NotFound => 0,
@@ -137,13 +134,10 @@ impl<I: Send + 'static> TableFile<I> {
         let slots = |bytes| u32::try_from(bytes / slot_bytes).unwrap_or(u32::MAX);
         let done = Arc::new(Done::default());
         done.slots.store(slots(file_bytes), Ordering::Relaxed);
-        let path: Arc<Path> = path.into();
-        let file = Arc::new(ReadFile::new(path.clone()));
+        let file = Arc::new(ReadFile::new(path.into(), layout));
         Ok(Self {
             readers: TableReaders::new(file.clone(), wake),
             file,
-            path,
-            slot_bytes,
             limit_slots: slots(limit_bytes),
             writes: 0,
             syncing: 0,
@@ -157,13 +151,12 @@ impl<I: Send + 'static> TableFile<I> {
     /// Starts to read a part of a slot, given in bytes. Reads that are not urgent delay others
     /// little.
     pub fn read(&mut self, id: I, slot: u32, part: Range<u32>, is_urgent: bool) {
-        let slot_at = u64::from(slot) * self.slot_bytes;
-        self.readers.read(id, slot_at + u64::from(part.start), part.len(), is_urgent);
+        self.readers.read(id, slot, part, is_urgent);
     }
 
     /// Returns a reader for threads that can wait for the disk.
     pub fn blocking_reader(&self) -> TableReader {
-        TableReader { file: self.file.clone(), slot_bytes: self.slot_bytes }
+        TableReader { file: self.file.clone() }
     }
 
     /// Returns true if something was read that [`TableFile::take_read`] has not returned.
@@ -185,7 +178,7 @@ impl<I: Send + 'static> TableFile<I> {
     /// # Panics
     /// Panics if the file does not have the slot, or if the table exceeds it.
     pub fn write(&mut self, slot: u32, table: Bytes) {
-        assert!(table.len() as u64 <= self.slot_bytes, "a table exceeds its slot");
+        assert!(table.len() <= self.file.layout.table_bytes(), "a table exceeds its slot");
         assert!(slot < self.done.slots.load(Ordering::Relaxed), "the file has no slot {slot}");
         self.writes += 1;
         self.order(Order::Write { slot, table });
@@ -258,13 +251,13 @@ impl<I: Send + 'static> TableFile<I> {
 
     fn start(&self) -> Result<(Sender<Order>, JoinHandle<()>), WalError> {
         let (orders, incoming) = unbounded();
-        let (path, slot_bytes, done) = (self.path.clone(), self.slot_bytes, self.done.clone());
+        let (file, done) = (self.file.clone(), self.done.clone());
         let thread = thread::Builder::new().name("palisade-tables".to_owned()).spawn(move || {
-            if let Err(error) = carry_out(&path, slot_bytes, incoming, &done) {
+            if let Err(error) = carry_out(&file.path, &file.layout, incoming, &done) {
                 done.fail(error);
             }
         });
-        let thread = thread.map_err(WalError::io("start the thread for", &self.path))?;
+        let thread = thread.map_err(WalError::io("start the thread for", &self.file.path))?;
         Ok((orders, thread))
     }
 }
@@ -290,7 +283,7 @@ impl Done {
 /// Carries out orders until their sender is dropped.
 fn carry_out(
     path: &Path,
-    slot_bytes: u64,
+    layout: &SlotLayout,
     orders: Receiver<Order>,
     done: &Done,
 ) -> Result<(), WalError> {
@@ -300,20 +293,19 @@ fn carry_out(
     if is_new && let Some(dir) = path.parent() {
         directory::sync(dir).map_err(WalError::io("sync", dir))?;
     }
-    let mut pages = Pages::default();
-    let mut writes = 0;
+    let (mut pages, mut encryptor) = (Pages::default(), layout.encryptor()?);
+    let part_bytes = WRITE_BYTES / PAGE_BYTES as usize * layout.content_bytes();
+    let (slot_bytes, mut writes) = (layout.slot_bytes(), 0);
     for order in orders {
         if done.is_closed.load(Ordering::Relaxed) {
             break;
         }
         match order {
             Order::Write { slot, table } => {
-                let begin = u64::from(slot) * slot_bytes;
-                for (part, offset) in table.chunks(WRITE_BYTES).zip((begin..).step_by(WRITE_BYTES))
-                {
-                    let padded = pages.take(part.len());
-                    padded[..part.len()].copy_from_slice(part);
-                    file.write_all_at(padded, offset).map_err(WalError::io("write", path))?;
+                let offsets = (layout.slot_at(slot)..).step_by(WRITE_BYTES);
+                for (part, offset) in table.chunks(part_bytes).zip(offsets) {
+                    let pages = layout.to_pages((part, offset), encryptor.as_mut(), &mut pages);
+                    file.write_all_at(pages, offset).map_err(WalError::io("write", path))?;
                 }
                 writes += 1;
             }
@@ -321,7 +313,6 @@ fn carry_out(
                 file.sync_data().map_err(WalError::io("sync", path))?;
                 done.durable_writes.store(writes, Ordering::Release);
             }
-            // Slots in use are never given up.
             Order::Grow { slots, needed } => {
                 let before = done.slots.load(Ordering::Relaxed);
                 let has = match slots > before {
@@ -388,6 +379,8 @@ fn write_zeros(file: &File, span: Range<u64>, pages: &mut Pages) -> io::Result<(
 mod tests {
     use std::time::Duration;
 
+    use palisade_encryption::{Cipher, EncryptionKey};
+
     use super::*;
 
     const SLOT_BYTES: usize = 300 * 1024;
@@ -415,10 +408,17 @@ mod tests {
 
     #[test]
     fn tables_are_read_back_after_reopening() {
+        let cipher = Cipher::new(&EncryptionKey::from_bytes([1; 32]));
+        for cipher in [None, Some(&cipher)] {
+            read_back(&SlotLayout::new(SLOT_BYTES, 0, cipher));
+        }
+    }
+
+    fn read_back(layout: &SlotLayout) {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("tables");
-        let limit_bytes = 40 * SLOT_BYTES as u64;
-        let open = || TableFile::open(path.clone(), SLOT_BYTES, limit_bytes, || {}).unwrap();
+        let limit_bytes = 40 * layout.slot_bytes();
+        let open = || TableFile::open(path.clone(), layout.clone(), limit_bytes, || {}).unwrap();
         let mut file = open();
         assert!(!path.exists());
         file.reserve(3);
@@ -449,7 +449,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let limit_bytes = 20 * SLOT_BYTES as u64;
         let path = dir.path().join("tables");
-        let mut file = TableFile::open(path, SLOT_BYTES, limit_bytes, || {}).unwrap();
+        let layout = SlotLayout::new(SLOT_BYTES, 0, None);
+        let mut file = TableFile::open(path, layout, limit_bytes, || {}).unwrap();
         file.reserve(2);
         wait(&mut file, |progress| progress == (0, GROWTH_SLOTS, 20));
         file.reserve(30);

@@ -9,6 +9,7 @@ use std::{
     fmt,
     fs::File,
     io::ErrorKind,
+    ops::Range,
     os::unix::fs::FileExt,
     path::Path,
     sync::{
@@ -24,8 +25,8 @@ use rustix::io::Errno;
 
 use crate::{
     WalError,
-    options::PAGE_BYTES,
     pages::{Pages, open_direct},
+    slot_layout::SlotLayout,
 };
 
 /// Number of threads, and of reads at a time.
@@ -37,7 +38,8 @@ const BACKGROUND_THREADS: usize = 2;
 /// A file that is opened with the first read.
 #[derive(Debug)]
 pub(crate) struct ReadFile {
-    path: Arc<Path>,
+    pub(crate) path: Arc<Path>,
+    pub(crate) layout: SlotLayout,
     file: OnceLock<File>,
 }
 
@@ -52,8 +54,8 @@ pub(crate) struct TableReaders<I> {
 
 struct Order<I> {
     id: I,
-    offset: u64,
-    bytes: usize,
+    slot: u32,
+    part: Range<u32>,
 }
 
 /// Where orders are sent.
@@ -85,15 +87,15 @@ impl<I: Send + 'static> TableReaders<I> {
         Self { file, orders: None, done: unbounded(), bell }
     }
 
-    /// Starts to read `bytes` bytes. Reads that are not urgent use few of the threads.
-    pub(crate) fn read(&mut self, id: I, offset: u64, bytes: usize, is_urgent: bool) {
+    /// Starts to read a part of a slot. Reads that are not urgent use few of the threads.
+    pub(crate) fn read(&mut self, id: I, slot: u32, part: Range<u32>, is_urgent: bool) {
         if self.orders.is_none() {
             self.orders = Some(self.start());
         }
         let Senders { urgent, background } = self.orders.as_ref().expect("it was just started");
         let orders = if is_urgent { urgent } else { background };
         // Fails if no thread could be started, which `take` returns.
-        let _ = orders.send(Order { id, offset, bytes });
+        let _ = orders.send(Order { id, slot, part });
     }
 
     /// Returns true if a result waits. If not, the next one rings.
@@ -162,8 +164,8 @@ impl<I> fmt::Debug for TableReaders<I> {
 /// Carries out reads until their sender is dropped.
 fn carry_out<I>(file: &ReadFile, orders: &Receivers<I>, done: &Sender<Read<I>>, bell: &Bell) {
     let mut pages = Pages::default();
-    while let Some(Order { id, offset, bytes }) = orders.next() {
-        let read = match file.read(&mut pages, offset, bytes) {
+    while let Some(Order { id, slot, part }) = orders.next() {
+        let read = match file.read(&mut pages, slot, &part) {
             Ok(read) => Ok((id, Some(read))),
             Err(error) if is_damage(&error) => Ok((id, None)),
             Err(error) => Err(error),
@@ -175,25 +177,25 @@ fn carry_out<I>(file: &ReadFile, orders: &Receivers<I>, done: &Sender<Read<I>>, 
     }
 }
 
-/// Returns true if this part of the file is lost: the disk can't read it, or the file is too short
-/// or missing.
+/// Returns true if this part of the file is lost: the disk can't read it, it can't be decrypted, or
+/// the file is too short or missing.
 fn is_damage(error: &WalError) -> bool {
     let WalError::Io { source, .. } = error else { return false };
-    matches!(source.kind(), ErrorKind::UnexpectedEof | ErrorKind::NotFound)
+    matches!(source.kind(), ErrorKind::UnexpectedEof | ErrorKind::NotFound | ErrorKind::InvalidData)
         || source.raw_os_error() == Some(Errno::IO.raw_os_error())
 }
 
 impl ReadFile {
-    pub(crate) fn new(path: Arc<Path>) -> Self {
-        Self { path, file: OnceLock::new() }
+    pub(crate) fn new(path: Arc<Path>, layout: SlotLayout) -> Self {
+        Self { path, layout, file: OnceLock::new() }
     }
 
-    /// Reads a part of the file. `pages` are kept for the next one.
+    /// Reads a part of a slot. `pages` are kept for the next one.
     pub(crate) fn read(
         &self,
         pages: &mut Pages,
-        offset: u64,
-        bytes: usize,
+        slot: u32,
+        part: &Range<u32>,
     ) -> Result<Bytes, WalError> {
         let file = match self.file.get() {
             Some(file) => file,
@@ -203,11 +205,11 @@ impl ReadFile {
                 self.file.get_or_init(|| opened)
             }
         };
-        // Direct reads begin and end at pages.
-        let before = (offset % PAGE_BYTES) as usize;
-        let pages = pages.take(before + bytes);
-        let read = file.read_exact_at(pages, offset - before as u64);
-        read.map_err(WalError::io("read", &self.path))?;
-        Ok(Bytes::copy_from_slice(&pages[before..before + bytes]))
+        let Range { start, end } = self.layout.pages_of(slot, part);
+        let pages = pages.take((end - start) as usize);
+        let content = file.read_exact_at(pages, start).and_then(|()| {
+            self.layout.content(slot, part, pages).ok_or(ErrorKind::InvalidData.into())
+        });
+        content.map_err(WalError::io("read", &self.path))
     }
 }

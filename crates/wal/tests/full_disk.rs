@@ -110,7 +110,8 @@ fn table_file_grows_in_what_the_disk_has() {
     let mount = ["-t", "tmpfs", "-o", "size=37m", "tmpfs"];
     assert!(Command::new("mount").args(mount).arg(dir).status().unwrap().success());
     fs::write(dir.join("ballast"), vec![1; 16 << 20]).unwrap();
-    let mut file = TableFile::<u8>::open(dir.join("tables"), SLOT_BYTES, 1 << 30, || {}).unwrap();
+    let layout = palisade_wal::SlotLayout::new(SLOT_BYTES, 0, None);
+    let mut file = TableFile::<u8>::open(dir.join("tables"), layout, 1 << 30, || {}).unwrap();
     let grow = |file: &mut TableFile<u8>, needed: u32, is_expected: &dyn Fn(u32, bool) -> bool| {
         let deadline = Instant::now() + Duration::from_secs(60);
         loop {

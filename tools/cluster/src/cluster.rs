@@ -62,6 +62,8 @@ pub struct ClusterOptions {
     pub hosts: Vec<IpAddr>,
     /// The secret of the cluster. Clients then have the key of an administrator.
     pub secret: Option<ClusterSecret>,
+    /// The file with the key that encrypts the data directories.
+    pub encryption_key_file: Option<PathBuf>,
 }
 
 impl ClusterOptions {
@@ -86,6 +88,7 @@ impl ClusterOptions {
             },
             hosts: Vec::new(),
             secret: None,
+            encryption_key_file: None,
         }
     }
 }
@@ -178,6 +181,7 @@ impl Cluster {
             log: LogConfig { slow_after_syncs: slow_after_syncs(number), ..options.log },
             clock: options.clock,
             secret_file: secret_file.clone(),
+            encryption_key_file: options.encryption_key_file.clone(),
             allow_unauthenticated: false,
             metrics_address: None,
             #[cfg(feature = "planted-faults")]

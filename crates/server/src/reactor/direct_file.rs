@@ -1,9 +1,9 @@
 //! Reads a file past the page cache, through the ring of the current executor.
 
-use std::{cell::RefCell, io, path::Path};
+use std::{cell::RefCell, io, ops::Range, path::Path};
 
 use bytes::Bytes;
-use palisade_ring::{File, PAGE_BYTES, Pages};
+use palisade_ring::{File, Pages};
 
 /// A file that tasks read at given positions, also at the same time.
 #[derive(Debug)]
@@ -26,21 +26,23 @@ impl DirectFile {
         Ok(Self { file, buffers: RefCell::default() })
     }
 
-    /// Reads `len` bytes at a position in bytes. Neither needs to be aligned.
+    /// Reads whole pages, given in bytes. Returns what `content` takes from them. At the end of the
+    /// file, it receives fewer bytes.
     ///
     /// # Errors
     ///
-    /// As pread(2). [`io::ErrorKind::UnexpectedEof`] if the kernel returns fewer bytes.
-    pub(crate) async fn read(&self, position: u64, len: usize) -> io::Result<Bytes> {
-        // Direct reads begin and end at pages.
-        let before = (position % PAGE_BYTES as u64) as usize;
+    /// As pread(2). [`io::ErrorKind::InvalidData`] if `content` returns `None`.
+    pub(crate) async fn read(
+        &self,
+        span: Range<u64>,
+        content: impl FnOnce(&mut [u8]) -> Option<Bytes>,
+    ) -> io::Result<Bytes> {
         let mut pages = self.buffers.borrow_mut().pop().unwrap_or_default();
-        pages.resize((before + len).next_multiple_of(PAGE_BYTES));
-        let (read_bytes, pages) = self.file.read_at(pages, position - before as u64).await;
-        let part = pages.as_bytes()[..read_bytes?].get(before..before + len);
-        let content = Bytes::copy_from_slice(part.ok_or(io::ErrorKind::UnexpectedEof)?);
+        pages.resize((span.end - span.start) as usize);
+        let (read_bytes, mut pages) = self.file.read_at(pages, span.start).await;
+        let content = content(&mut pages.as_mut_bytes()[..read_bytes?]);
         self.buffers.borrow_mut().push(pages);
-        Ok(content)
+        Ok(content.ok_or(io::ErrorKind::InvalidData)?)
     }
 }
 
@@ -57,6 +59,8 @@ pub(super) async fn open_on_ring(path: &Path, flags: i32) -> io::Result<File> {
 #[cfg(test)]
 mod tests {
     use std::fs;
+
+    use palisade_wal::SlotLayout;
 
     use super::*;
     use crate::reactor::ExecutorKind;
@@ -76,7 +80,10 @@ mod tests {
             // The first of these gets a buffer that is full of earlier bytes.
             let beyond = [29_000..30_001, 30_000..30_001, 65_536..70_000];
             for part in within.into_iter().chain(beyond) {
-                let read = file.read(part.start as u64, part.len()).await.ok();
+                let layout = SlotLayout::new(1 << 20, 0, None);
+                let in_slot = part.start as u32..part.end as u32;
+                let take = |pages: &mut [u8]| layout.content(0, &in_slot, pages);
+                let read = file.read(layout.pages_of(0, &in_slot), take).await.ok();
                 assert!(read.as_deref() == content.get(part.clone()), "{part:?}");
             }
         };

@@ -1,5 +1,7 @@
 //! How rows are written to tables.
 
+use palisade_wal::SlotLayout;
+
 use super::Compression;
 
 /// Size of a slot in production, in bytes: holds the largest row.
@@ -21,13 +23,16 @@ pub struct TableFormat {
     pub compression: Compression,
 }
 
+impl TableFormat {
+    /// Returns the format of production, in which a block fills a page of the file.
+    pub fn new(compression: Compression, is_encrypted: bool) -> Self {
+        let block_bytes = SlotLayout::page_content_bytes(is_encrypted);
+        Self { table_bytes: TABLE_BYTES, block_bytes, inline_bytes: INLINE_BYTES, compression }
+    }
+}
+
 impl Default for TableFormat {
     fn default() -> Self {
-        Self {
-            table_bytes: TABLE_BYTES,
-            block_bytes: 4096,
-            inline_bytes: INLINE_BYTES,
-            compression: Compression::None,
-        }
+        Self::new(Compression::None, false)
     }
 }
