@@ -5,9 +5,10 @@ mod support;
 
 use std::{cell::Cell, time::Duration};
 
+use palisade_backup::{create, restore};
 use palisade_client::{Client, Commit};
 use palisade_cluster::{Cluster, ClusterOptions, ModeConfig};
-use support::{options, palisade, pause, run, text};
+use support::{kill_all, options, palisade, pause, run, start_all, text};
 
 const PAIRS: u32 = 64;
 
@@ -84,5 +85,40 @@ fn backup_under_load_is_restored_into_another_cluster() {
         let restored = palisade(&other, &["backup", "restore", first, second, "--replace"]).await;
         assert!(text(&restored).contains("restored 128 rows"), "{}", text(&restored));
         assert!(check_pairs(&client).await > version);
+    });
+}
+
+#[test]
+fn restore_is_completed_after_kills_of_all_nodes() {
+    const ROWS: u16 = 4_000;
+    run(async {
+        let source = palisade::open("mem:").await.unwrap();
+        for number in 0..ROWS {
+            let value = number.to_le_bytes().repeat(4_000);
+            source.put(number.to_le_bytes().to_vec(), value).await.unwrap();
+        }
+        let mut cluster = Cluster::start(options()).unwrap();
+        let paths = [cluster.dir().join("backup")];
+        create(&source, &[], &paths[0], &[]).await.unwrap();
+        // Rows are written in the order of their keys.
+        for key in [[10, 0], [90, 0], [170, 0]] {
+            let client = cluster.wait_until_serving().await.unwrap();
+            let is_restored = async {
+                while client.get(key).await.unwrap().is_none() {
+                    pause(Duration::from_millis(2)).await;
+                }
+            };
+            tokio::select! {
+                restored = restore(&client, &paths, &[], true) => drop(restored.unwrap()),
+                () = is_restored => {}
+            }
+            kill_all(&mut cluster, 3);
+            start_all(&mut cluster, 3);
+        }
+        let client = cluster.wait_until_serving().await.unwrap();
+        assert!(restore(&client, &paths, &[], true).await.unwrap().changes < ROWS.into());
+        let rows = client.scan(..).all().await.unwrap();
+        assert_eq!(rows.len(), usize::from(ROWS));
+        assert!(rows.iter().all(|row| row.value == row.key.repeat(4_000)));
     });
 }

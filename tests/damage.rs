@@ -13,6 +13,7 @@ use std::{
 
 use palisade_client::{Client, ClientError, Rejection, ShardStatus};
 use palisade_cluster::{Cluster, ClusterOptions};
+use palisade_shard::TABLE_BYTES;
 use support::{options, pause, run};
 
 /// The node whose disk is damaged.
@@ -53,9 +54,9 @@ async fn shard_status(client: &Client) -> Option<ShardStatus> {
     node.shards.into_iter().next()
 }
 
-/// Waits until the node has found damage in the data of both ranges, and has replaced it. Calls
+/// Waits until the node has found damage in the data of some ranges, and has replaced it. Calls
 /// `damage` again if the damaged tables were obsolete.
-async fn await_repair(client: &Client, damage: impl Fn(u64)) {
+async fn await_repair(client: &Client, ranges: u64, damage: impl Fn(u64)) {
     for attempt in 0..10 {
         damage(attempt);
         let start = Instant::now();
@@ -63,7 +64,7 @@ async fn await_repair(client: &Client, damage: impl Fn(u64)) {
             pause(Duration::from_millis(100)).await;
             let Some(status) = shard_status(client).await else { continue };
             let is_ready = status.ranges.iter().all(|range| range.ready);
-            if status.storage.damaged_tables >= 2
+            if status.storage.damaged_tables >= ranges
                 && status.storage.damaged_ranges.is_empty()
                 && is_ready
             {
@@ -79,11 +80,15 @@ fn flip_bits(path: &PathBuf, attempt: u64) {
     let file = File::options().read(true).write(true).open(path).unwrap();
     let bytes = file.metadata().unwrap().len();
     for at in (1_000 + attempt..bytes).step_by(64 << 10) {
-        let mut byte = [0];
-        file.read_exact_at(&mut byte, at).unwrap();
-        file.write_all_at(&[byte[0] ^ 16], at).unwrap();
+        flip_bit(&file, at);
     }
     file.sync_all().unwrap();
+}
+
+fn flip_bit(file: &File, at: u64) {
+    let mut byte = [0];
+    file.read_exact_at(&mut byte, at).unwrap();
+    file.write_all_at(&[byte[0] ^ 16], at).unwrap();
 }
 
 /// Returns the exit status of `palisade storage inspect`, and what it prints.
@@ -121,7 +126,7 @@ fn damaged_data_is_replaced_from_other_nodes() {
         put_all(&client, 1).await;
         let path = cluster.dir().join(format!("node-{NODE}/shard-000/tables"));
         assert!(path.exists(), "{:?}", shard_status(&client).await);
-        await_repair(&client, |attempt| flip_bits(&path, attempt)).await;
+        await_repair(&client, 2, |attempt| flip_bits(&path, attempt)).await;
         put_all(&client, 2).await;
 
         // The file is gone while the node is down.
@@ -129,13 +134,66 @@ fn damaged_data_is_replaced_from_other_nodes() {
         fs::remove_file(&path).unwrap();
         cluster.start_node(NODE).unwrap();
         let client = cluster.wait_until_serving().await.unwrap();
-        await_repair(&client, |_| {}).await;
+        await_repair(&client, 2, |_| {}).await;
         check_all(&client, 2).await;
 
         // Without another node, the repaired one is needed for a majority.
         cluster.kill((NODE + 1) % 3).unwrap();
         put_all(&client, 3).await;
         check_all(&client, 3).await;
+    });
+}
+
+/// Returns where a table begins in the file of a stopped node, its size, and that of its index. It
+/// is the first table that `palisade storage inspect` prints, or the last one.
+fn find_table(dir: &Path, is_last: bool) -> [u64; 3] {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_palisade"));
+    let output = command.args(["storage", "inspect", "--tables"]).arg(dir).output().unwrap();
+    let text = String::from_utf8(output.stdout).unwrap();
+    let mut tables = text.lines().filter_map(|line| Some(line.split_once("  slot ")?.1));
+    let line = if is_last { tables.next_back() } else { tables.next() }.expect("there are tables");
+    let mut numbers = line.split_whitespace().filter_map(|word| word.parse::<u64>().ok());
+    let [slot, bytes, index_bytes] = [(); 3].map(|()| numbers.next().unwrap());
+    [slot * TABLE_BYTES as u64, bytes, index_bytes]
+}
+
+#[test]
+fn flipped_bit_in_each_part_of_a_table_is_found_and_repaired() {
+    run(async {
+        let few = ClusterOptions { shards: 1, ranges_per_mode: 1, scrub_s: 1, ..options() };
+        let mut cluster = Cluster::start(ClusterOptions { retention_s: 3_600, ..few }).unwrap();
+        put_all(&cluster.wait_until_serving().await.unwrap(), 1).await;
+        let dir = cluster.dir().join(format!("node-{NODE}"));
+        // A block has 16 bytes in the index, and a key takes less than two in the filter.
+        type Place = fn(u64, u64) -> u64;
+        let parts: [(&str, Place); 5] = [
+            ("a block of rows", |_, _| 10),
+            ("the checksum of a block", |bytes, index_bytes| bytes - index_bytes + 12),
+            ("a separator", |bytes, index_bytes| bytes - index_bytes / 8),
+            ("the filter", |bytes, _| bytes - 1),
+            ("a block of the history", |_, _| 10),
+        ];
+        for (part, place) in parts {
+            cluster.stop(NODE).unwrap();
+            let [table_at, bytes, index_bytes] = find_table(&dir, part.ends_with("history"));
+            let path = dir.join("shard-000/tables");
+            flip_bit(
+                &File::options().read(true).write(true).open(path).unwrap(),
+                table_at + place(bytes, index_bytes),
+            );
+            let (status, text) = inspect(&dir);
+            assert!(status == Some(1) && text.contains("1 tables are damaged"), "{part}: {text}");
+            cluster.start_node(NODE).unwrap();
+            let client = cluster.wait_until_serving().await.unwrap();
+            await_repair(&client, 1, |_| {}).await;
+            assert!(
+                cluster.last_words(NODE).contains("was replaced by another replica's"),
+                "{part}"
+            );
+        }
+        check_all(&cluster.wait_until_serving().await.unwrap(), 1).await;
+        cluster.stop(NODE).unwrap();
+        assert_eq!(inspect(&dir).0, Some(0));
     });
 }
 

@@ -290,7 +290,11 @@ fn storage(shard: &ShardStatus) -> Finding {
     Finding::new("storage", format!("{}: {status}", shard.at))
         .unless(has_memory, Verdict::Slow, "raise memory_limit_bytes: most reads wait for the disk")
         .unless(keeps_budget, Verdict::Slow, evicts_late)
-        .unless(has_room, Verdict::Slow, "raise log.data_limit_bytes, or make room on the disk")
+        .unless(
+            has_room && status.shortened_histories == 0,
+            Verdict::Slow,
+            "raise log.data_limit_bytes, or make room on the disk",
+        )
         .unless(status.damaged_tables == 0, Verdict::Unsafe, is_damaged)
 }
 

@@ -1,14 +1,18 @@
 //! `palisade sim`: simulates the run of one seed or of many.
 
 use std::{
+    iter,
     num::NonZero,
-    sync::atomic::{AtomicBool, AtomicU64, Ordering},
+    sync::atomic::{AtomicU64, Ordering},
     thread,
     time::Instant,
 };
 
 use clap::{ArgGroup, Args};
-use palisade_simulator::{Failure, Parameters, Summary, Trace, explain, simulate};
+use palisade_replication::Planted;
+use palisade_simulator::{
+    Failure, Parameters, StorageSummary, Summary, Trace, explain, simulate, simulate_storage,
+};
 
 use crate::{
     Failure as CommandFailure,
@@ -27,6 +31,9 @@ pub(crate) struct Arguments {
     /// Run N seeds on all cores
     #[arg(long, value_name = "N", group = "runs")]
     seeds: Option<u64>,
+    /// Run one shard for each of the seeds instead, under two physical schedules
+    #[arg(long, requires = "seeds")]
+    storage: bool,
     /// First of the seeds that `--seeds` runs
     #[arg(long, value_name = "S", default_value_t = 0, requires = "seeds")]
     first: u64,
@@ -46,6 +53,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), CommandFailure> {
     }
     match arguments.seed {
         Some(seed) => run_one(seed, arguments.trace),
+        None if arguments.storage => run_storage(arguments.first, arguments.seeds.unwrap_or(1)),
         None => run_many(arguments.first, arguments.seeds.unwrap_or(1), arguments.trace),
     }
 }
@@ -86,37 +94,50 @@ fn run_one(seed: u64, lines: usize) -> Result<(), CommandFailure> {
     }
 }
 
-fn run_many(first: u64, count: u64, lines: usize) -> Result<(), CommandFailure> {
-    let (start, next, failed) = (Instant::now(), AtomicU64::new(first), AtomicBool::new(false));
+/// Runs seeds on all cores until one fails. Returns the results of the others, in any order.
+fn run_seeds<T: Send, E: Send>(
+    first: u64,
+    count: u64,
+    run: impl Fn(u64) -> Result<T, E> + Sync,
+) -> Result<Vec<T>, E> {
+    let (next, end) = (AtomicU64::new(first), first.saturating_add(count));
     let cores = thread::available_parallelism().map_or(1, NonZero::get);
     let worker = || {
-        let mut total = Total::default();
-        while !failed.load(Ordering::Relaxed) {
-            let seed = next.fetch_add(1, Ordering::Relaxed);
-            if seed >= first.saturating_add(count) {
-                break;
-            }
-            match simulate(&Parameters::draw(seed), Trace::Off) {
-                Ok(summary) => total.add(&summary),
-                Err(failure) => {
-                    failed.store(true, Ordering::Relaxed);
-                    return Err(failure);
-                }
-            }
-        }
-        Ok(total)
+        let seeds = iter::repeat_with(|| next.fetch_add(1, Ordering::Relaxed));
+        let results = seeds.take_while(|seed| *seed < end).map(&run);
+        results.collect::<Result<Vec<_>, _>>().inspect_err(|_| next.store(end, Ordering::Relaxed))
     };
-    let results: Vec<_> = thread::scope(|scope| {
+    let results: Result<Vec<_>, _> = thread::scope(|scope| {
         let workers: Vec<_> = (0..cores).map(|_| scope.spawn(worker)).collect();
         workers.into_iter().map(|worker| worker.join().expect("runs catch panics")).collect()
     });
-    let mut total = Total::default();
-    for result in results {
-        match result {
-            Ok(part) => total.merge(&part),
-            Err(failure) => return Err(explain_failure(&failure, lines)),
-        }
-    }
+    Ok(results?.into_iter().flatten().collect())
+}
+
+fn run_storage(first: u64, count: u64) -> Result<(), CommandFailure> {
+    let start = Instant::now();
+    let summaries = run_seeds(first, count, |seed| {
+        simulate_storage(seed, Planted::default()).map_err(|violation| {
+            let replay = format!("palisade sim --storage --seeds 1 --first {seed}");
+            format!("seed {seed}, commit {}: {violation}; replay with `{replay}`", commit())
+        })
+    });
+    let mut total = StorageSummary::default();
+    summaries.map_err(CommandFailure::Failed)?.iter().for_each(|summary| total.add(summary));
+    let StorageSummary { answers, past_answers, crashes, table_bytes } = total;
+    print_line(format_args!(
+        "{count} seeds from {first} on, twice each: {answers} answers, {past_answers} of them about \
+         the past, {crashes} crashes, {} MiB of tables",
+        table_bytes >> 20
+    ))?;
+    print_line(format_args!("took {:.1?}; everything held", start.elapsed()))
+}
+
+fn run_many(first: u64, count: u64, lines: usize) -> Result<(), CommandFailure> {
+    let (start, mut total) = (Instant::now(), Total::default());
+    let summaries = run_seeds(first, count, |seed| simulate(&Parameters::draw(seed), Trace::Off));
+    let summaries = summaries.map_err(|failure| explain_failure(&failure, lines))?;
+    summaries.iter().for_each(|summary| total.add(summary));
     print_line(format_args!(
         "{} seeds from {first} on: {} simulated hours, {} operations, {} crashes, {} elections, \
          hash {:016x}",
@@ -144,23 +165,12 @@ struct Total {
 
 impl Total {
     fn add(&mut self, summary: &Summary) {
-        self.merge(&Self {
-            runs: 1,
-            simulated_us: summary.simulated_us,
-            operations: summary.operations,
-            crashes: summary.crashes,
-            elections: summary.elections,
-            hash: summary.hash,
-        });
-    }
-
-    fn merge(&mut self, other: &Self) {
-        self.runs += other.runs;
-        self.simulated_us += other.simulated_us;
-        self.operations += other.operations;
-        self.crashes += other.crashes;
-        self.elections += other.elections;
-        self.hash = self.hash.wrapping_add(other.hash);
+        self.runs += 1;
+        self.simulated_us += summary.simulated_us;
+        self.operations += summary.operations;
+        self.crashes += summary.crashes;
+        self.elections += summary.elections;
+        self.hash = self.hash.wrapping_add(summary.hash);
     }
 }
 

@@ -47,7 +47,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
         print_line(format_args!("node {}, shard {shard}: {}", owner.node, path.display()))?;
         print_line(format_args!("{}", overview(&ranges)))?;
         for range in &ranges {
-            for table in &range.tables {
+            for table in range.tables.iter().chain(&range.history_tables) {
                 let found = if *verify { check(table, &reader) } else { Ok(()) };
                 damaged += usize::from(found.is_err());
                 if *tables || found.is_err() {
@@ -93,6 +93,7 @@ fn overview(ranges: &[StoredRange]) -> Table {
         "runs",
         "in tables",
         "not in tables",
+        "history",
         "checkpoint",
         "at entry",
         "entries after",
@@ -105,6 +106,7 @@ fn overview(ranges: &[StoredRange]) -> Table {
             stored.runs.to_string(),
             size(stored.tables.iter().map(StoredTable::bytes).sum()),
             size(stored.changed_bytes),
+            size(stored.history_tables.iter().map(StoredTable::bytes).sum()),
             size(stored.record_bytes),
             stored.checkpoint_index.to_string(),
             stored.entries.to_string(),
@@ -121,10 +123,11 @@ fn print_table(
     let [first, last] = table.keys().map(|key| key.escape_ascii().to_string());
     let damage = damage.map(|what| format!(", damaged: {what}")).unwrap_or_default();
     print_line(format_args!(
-        "{}  slot {}  {}  \"{first}\" to \"{last}\"{damage}",
+        "{}  slot {}  {} bytes  {} of them index  \"{first}\" to \"{last}\"{damage}",
         range.range,
         table.slot(),
-        size(table.bytes())
+        table.bytes(),
+        table.index_bytes()
     ))
 }
 

@@ -77,7 +77,7 @@ pub enum ClientError {
     /// [`MAX_SNAPSHOT_AGE_US`]: crate::MAX_SNAPSHOT_AGE_US
     #[error(
         "the snapshot of {at_ts} is too old: a snapshot stays readable for `max_snapshot_age_s` \
-         ({} s by default); open a new one",
+         ({} s by default) or `retention_s`; open a new one",
         MAX_SNAPSHOT_AGE_US / 1_000_000
     )]
     SnapshotTooOld {

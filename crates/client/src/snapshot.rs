@@ -47,8 +47,8 @@ impl Client {
     /// Returns a snapshot at a given timestamp. Any replica that has the state at `at_ts` serves
     /// it, without waiting. If `at_ts` is in the future, reads wait for it within their time limit.
     ///
-    /// Replaced versions are kept for one second and twice `clock.max_offset_us`, and for longer
-    /// while a snapshot of any client needs them. Past that, reads fail with
+    /// Replaced versions are kept for `retention_s` of the database, by default one second, and for
+    /// longer while a snapshot of any client needs them. Past that, reads fail with
     /// [`ClientError::SnapshotTooOld`].
     ///
     /// # Examples
@@ -69,8 +69,8 @@ impl Client {
     /// it. `max_staleness` counts in microseconds. If it is at most twice the error bound of the
     /// clock, the timestamp is the present, as for [`Client::snapshot`].
     ///
-    /// The first read may choose the oldest timestamp allowed. If that is more than a second old,
-    /// other ranges may have collected its versions, and reads there fail with
+    /// The first read may choose the oldest timestamp allowed. If that is older than `retention_s`
+    /// of the database, other ranges may have collected its versions, and reads there fail with
     /// [`ClientError::SnapshotTooOld`].
     ///
     /// # Examples

@@ -102,8 +102,8 @@ impl Client {
     /// Watches a span of keys: returns all changes after a timestamp. That is the timestamp of a
     /// snapshot, of a commit, or the [`Watch::seen_ts`] of a watch that has ended.
     ///
-    /// The changes since then must still be there: for a second, or for as long as a snapshot or
-    /// watch of that time is open.
+    /// The changes since then must still be there: for `retention_s` of the database, by default
+    /// one second, or for as long as a snapshot or watch of that time is open.
     ///
     /// # Errors
     ///

@@ -38,7 +38,7 @@ pub struct Database {
 
 impl Database {
     /// Creates a database in memory, which is lost when it is dropped. `client` is the state of its
-    /// only client. Uses only the split keys of `storage`, and the age of snapshots.
+    /// only client. Uses only the split keys of `storage`, the age of snapshots and the retention.
     ///
     /// # Errors
     ///

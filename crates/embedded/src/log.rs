@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use palisade_encryption::EncryptionKey;
-use palisade_shard::{Compression, LOG_AHEAD_BYTES, LogSpace, ShardLog, TABLE_BYTES, TableReadId};
+use palisade_shard::{
+    Compression, LOG_AHEAD_BYTES, LogSpace, MEMORY_RETENTION_US, ShardLog, TABLE_BYTES, TableReadId,
+};
 use palisade_wal::{
     Backend, BlockingSync, DataDir, Log, LogOptions, Owner, Position, Record, Retained, SlotLayout,
     SyncPlan, TableFile, WalError,
@@ -51,6 +53,10 @@ pub struct StorageOptions {
     /// How long a snapshot stays readable, in seconds: 60 by default. A backup must read all data
     /// within this time. Replaced versions that a snapshot reads stay in memory.
     pub max_snapshot_age_s: u64,
+    /// How long replaced versions can be read and watched, in seconds: 1 by default. With more, a
+    /// database in a directory keeps them in tables, also over restarts. That takes up to four
+    /// times the bytes written in that time. A database in memory keeps them there.
+    pub retention_s: u64,
 }
 
 impl Default for StorageOptions {
@@ -64,6 +70,7 @@ impl Default for StorageOptions {
             compression: Compression::None,
             encryption_keys: Vec::new(),
             max_snapshot_age_s: MAX_SNAPSHOT_AGE_US / 1_000_000,
+            retention_s: MEMORY_RETENTION_US / 1_000_000,
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Recovers the shards of a database from their logs.
 
-use std::{path::Path, sync::Arc, thread};
+use std::{mem, path::Path, sync::Arc, thread};
 
 use palisade_client::{
     ClientState,
@@ -10,8 +10,8 @@ use palisade_clock::Timestamp;
 use palisade_control::{NodeAddress, RangeDescriptor, RangeMap, Topology, range_map_of_one_node};
 use palisade_replication::{Planted, raft};
 use palisade_shard::{
-    COMPARE_ENTRIES, LOG_RESERVE_BYTES, Replayed, Runtime, SNAPSHOT_PART_BYTES, ShardConfig,
-    TURN_WORK, TableFormat,
+    COMPARE_ENTRIES, LOG_RESERVE_BYTES, MEMORY_RETENTION_US, Replayed, Runtime,
+    SNAPSHOT_PART_BYTES, ShardConfig, TURN_WORK, TableFormat, history_us_for,
 };
 use palisade_wal::{DataDir, Owner, Record};
 use palisade_wire::NodeId;
@@ -110,6 +110,8 @@ fn config(descriptor: &RangeDescriptor, owner: Owner, storage: &StorageOptions) 
         max_offset_us: 1,
         round_trip_us: 0,
         max_snapshot_age_us: storage.max_snapshot_age_s.saturating_mul(1_000_000),
+        memory_retention_us: MEMORY_RETENTION_US,
+        history_us: history_us_for(storage.retention_s),
         rebuild_after_us: u64::MAX,
         random_seed: fastrand::u64(..),
         checkpoint_bytes: CHECKPOINT_BYTES,
@@ -147,6 +149,7 @@ fn recover_shard(
     let Some((lock, owner)) = directory else {
         // No row can leave the memory.
         (config.memory_bytes, config.is_encrypted) = (u64::MAX, false);
+        config.memory_retention_us = MEMORY_RETENTION_US.max(mem::take(&mut config.history_us));
         let in_memory = |_: &mut _| Ok((EmbeddedLog::in_memory(), None));
         return Ok(Runtime::recover(config, ranges, || clock.now(), in_memory)?);
     };

@@ -37,7 +37,7 @@ pub fn open_directory(
 }
 
 /// Opens a new database in memory, like [`open_with`](crate::open_with) with `mem:`, and with
-/// options for its storage. Only `split_keys` and `max_snapshot_age_s` apply.
+/// options for its storage. Only `split_keys`, `max_snapshot_age_s` and `retention_s` apply.
 ///
 /// # Errors
 ///

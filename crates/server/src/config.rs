@@ -7,7 +7,7 @@ use std::{
 
 use palisade_clock::ClockSource;
 use palisade_control::{Bootstrap, MAX_RANGES, NodeAddress};
-use palisade_shard::{Compression, LOG_AHEAD_BYTES};
+use palisade_shard::{Compression, LOG_AHEAD_BYTES, MEMORY_RETENTION_US};
 use palisade_wal::{Backend, LogOptions};
 use palisade_wire::{MAX_SNAPSHOT_AGE_US, Mode, NodeId, PeerAddress, ShardId};
 use serde::{Deserialize, Serialize};
@@ -47,6 +47,11 @@ pub struct Config {
     /// time. Replaced versions that a snapshot reads stay in memory.
     #[serde(default = "default_max_snapshot_age_s")]
     pub max_snapshot_age_s: u64,
+    /// How long replaced versions can be read and watched, in seconds. Beyond the default of 1,
+    /// they are kept in tables, which takes up to four times the bytes written in that time. It may
+    /// change at any start, and should be the same on all nodes.
+    #[serde(default = "default_retention_s")]
+    pub retention_s: u64,
     /// Time within which all data on disk is read and compared with its checksums, in seconds. 0
     /// for never.
     #[serde(default = "default_scrub_s")]
@@ -261,6 +266,10 @@ fn never_if_zero(seconds: u64) -> u64 {
 
 fn default_max_snapshot_age_s() -> u64 {
     MAX_SNAPSHOT_AGE_US / 1_000_000
+}
+
+fn default_retention_s() -> u64 {
+    MEMORY_RETENTION_US / 1_000_000
 }
 
 fn default_scrub_s() -> u64 {

@@ -61,6 +61,8 @@ const STORAGE_GAUGES: &[StorageMetric] = &[
     ("table_limit_bytes", "Disk space that tables can take", |it| it.table_limit_bytes),
     ("table_runs", "Most sorted runs of a range", |it| it.runs),
     ("table_debt_bytes", "Bytes that checkpoints will write to tables", |it| it.debt_bytes),
+    ("history_bytes", "Disk space that earlier versions need", |it| it.history_bytes),
+    ("history_microseconds", "How far earlier versions reach back", |it| it.history_us),
     ("row_memory_bytes", "Memory that rows, entries and indexes take", |it| it.memory_bytes),
     ("index_memory_bytes", "Memory that the indexes of tables take", |it| it.index_bytes),
     ("row_memory_limit_bytes", "Memory above which rows are evicted", |it| it.memory_limit_bytes),
@@ -73,6 +75,7 @@ const STORAGE_COUNTERS: &[StorageMetric] = &[
     ("table_reads", "Parts of tables that were read", |it| it.table_reads),
     ("reads", "Reads that replicas have accepted", |it| it.reads),
     ("cold_reads", "Reads that waited for tables", |it| it.cold_reads),
+    ("shortened_histories", "Losses of versions within the retention", |it| it.shortened_histories),
     ("scrubbed_tables", "Tables compared with their checksums", |it| it.scrubbed_tables),
     ("damaged_tables", "Damaged tables that were found", |it| it.damaged_tables),
 ];

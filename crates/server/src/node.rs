@@ -13,8 +13,8 @@ use std::{
 
 use palisade_clock::{Interval, KernelClock, MAX_COMMIT_LEAD_US, Timestamp};
 use palisade_shard::{
-    COMPARE_ENTRIES, Input, LOG_RESERVE_BYTES, RecoveryError, Runtime, SNAPSHOT_PART_BYTES,
-    ShardConfig, TABLE_BYTES, TICK_US, TURN_WORK, TableFormat,
+    COMPARE_ENTRIES, Input, LOG_RESERVE_BYTES, MEMORY_RETENTION_US, RecoveryError, Runtime,
+    SNAPSHOT_PART_BYTES, ShardConfig, TABLE_BYTES, TICK_US, TURN_WORK, TableFormat, history_us_for,
 };
 use palisade_sync::{Receiver, Sender, Watermark, mailbox};
 use palisade_wal::{DataDir, DataDirError, Log, Owner, SlotLayout, WalError};
@@ -380,6 +380,8 @@ async fn run_shard(start: ShardThread) -> Result<(), StartError> {
         max_offset_us: config.clock.max_offset_us,
         round_trip_us: u64::from(config.peer_round_trip_ms) * 1_000,
         max_snapshot_age_us: config.max_snapshot_age_s.saturating_mul(1_000_000),
+        memory_retention_us: MEMORY_RETENTION_US,
+        history_us: history_us_for(config.retention_s),
         rebuild_after_us: config.rebuild_after_us(),
         random_seed: now.wall.latest_us ^ (u64::from(at.node.0) << 32) ^ (u64::from(shard.0) << 48),
         checkpoint_bytes: config.log.checkpoint_bytes,

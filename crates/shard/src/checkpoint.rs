@@ -2,14 +2,17 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use palisade_replication::SnapshotPart;
 use palisade_storage::WrittenChanges;
 use palisade_wire::PeerAddress;
 
 use crate::{
+    history::HistoryFlush,
     messages::SnapshotMessage,
     snapshot_state::{Built, StateReader},
     state_machine::StateMachine,
+    stored_tables::StoredTables,
     tables::{Flush, RangeTables, Wanted},
 };
 
@@ -32,6 +35,12 @@ pub(crate) struct Checkpoint {
     pub(crate) snapshot: SnapshotInProgress,
     /// The rows that are being written to tables.
     pub(crate) flush: Option<Box<Flush>>,
+    /// The history, whose segments are written before the rows. `None` if none is kept.
+    pub(crate) history: Option<HistoryFlush>,
+    /// True if the record has no rows: all are in tables.
+    pub(crate) is_in_tables: bool,
+    /// The replicas that receive a snapshot once the tables are durable.
+    pub(crate) receivers: Vec<PeerAddress>,
     /// Size of the changed rows that it has taken over.
     pub(crate) taken_bytes: u64,
     /// The shard's first this many tables must be durable before the record is written.
@@ -53,7 +62,35 @@ pub(crate) struct Received {
     /// Part 0, the protocol's own.
     pub(crate) head: SnapshotPart,
     pub(crate) built: Built,
-    pub(crate) tables: RangeTables,
+    pub(crate) tables: StoredTables,
+}
+
+impl Checkpoint {
+    /// Returns a checkpoint that writes no tables.
+    pub(crate) fn of(snapshot: SnapshotInProgress) -> Self {
+        Self {
+            snapshot,
+            flush: None,
+            history: None,
+            is_in_tables: false,
+            receivers: Vec::new(),
+            taken_bytes: 0,
+            table_writes: 0,
+            flushed: None,
+            has_head: false,
+            received: None,
+        }
+    }
+
+    /// Returns true while segments of the history are left to write.
+    pub(crate) fn writes_history(&self) -> bool {
+        self.history.as_ref().is_some_and(|history| !history.is_done())
+    }
+
+    /// Returns true while segments or rows are being written to tables.
+    pub(crate) fn is_flushing(&self) -> bool {
+        self.flush.is_some() || self.writes_history()
+    }
 }
 
 impl SnapshotInProgress {
@@ -74,10 +111,15 @@ impl SnapshotInProgress {
         tables: &Arc<RangeTables>,
     ) -> Result<SnapshotPart, Wanted> {
         let (payload, last) = self.reader.next_part(state, tables)?;
-        let part = self.next_part;
-        self.next_part += 1;
         self.finished = last;
-        Ok(SnapshotPart { index: self.index, term: self.term, part, last, payload })
+        Ok(SnapshotPart { last, ..self.part_with(payload) })
+    }
+
+    /// Returns the next part, with items that precede those of the reader.
+    pub(crate) fn part_with(&mut self, payload: Bytes) -> SnapshotPart {
+        self.next_part += 1;
+        let (index, term, part) = (self.index, self.term, self.next_part - 1);
+        SnapshotPart { index, term, part, last: false, payload }
     }
 }
 

@@ -11,6 +11,15 @@ use crate::{TestFault, log_room::LogRoom, tables::TableFormat};
 /// Fewest entries between two comparisons of a range's replicas in production.
 pub const COMPARE_ENTRIES: u64 = 64 * 1024;
 
+/// How long replaced versions stay in memory in production, in microseconds.
+pub const MEMORY_RETENTION_US: u64 = 1_000_000;
+
+/// Returns the [`ShardConfig::history_us`] that keeps versions for `retention_s` seconds.
+pub fn history_us_for(retention_s: u64) -> u64 {
+    let retention_us = retention_s.saturating_mul(1_000_000);
+    if retention_us > MEMORY_RETENTION_US { retention_us } else { 0 }
+}
+
 /// Configuration of a shard, fixed at its start.
 #[derive(Clone, Debug)]
 pub struct ShardConfig {
@@ -31,6 +40,11 @@ pub struct ShardConfig {
     /// For how long the versions are kept that an open snapshot reads, in microseconds. Production
     /// uses [`MAX_SNAPSHOT_AGE_US`](palisade_wire::MAX_SNAPSHOT_AGE_US), or what is configured.
     pub max_snapshot_age_us: u64,
+    /// How long replaced versions stay in memory, in microseconds, beyond twice `max_offset_us`.
+    /// Production uses [`MEMORY_RETENTION_US`], unless there is no file for tables.
+    pub memory_retention_us: u64,
+    /// How long replaced versions stay in tables, in microseconds. 0 if they go to none.
+    pub history_us: u64,
     /// How long a node may be unavailable before its replicas are rebuilt on others, in
     /// microseconds. Replicas that are uneven for as long move, too. `u64::MAX` for never.
     pub rebuild_after_us: u64,
@@ -73,6 +87,8 @@ pub(crate) struct ReplicaConfig {
     pub(crate) round_trip_us: u64,
     /// Log growth in bytes after which a checkpoint is due.
     pub(crate) checkpoint_bytes: u64,
+    /// See [`ShardConfig::history_us`].
+    pub(crate) history_us: u64,
     /// Target size of a snapshot part, in bytes.
     pub(crate) part_bytes: usize,
     pub(crate) tables: TableFormat,
@@ -117,6 +133,7 @@ impl ShardConfig {
             me: self.at,
             round_trip_us: self.round_trip_us,
             checkpoint_bytes: self.checkpoint_bytes,
+            history_us: self.history_us,
             part_bytes: self.snapshot_part_bytes,
             tables: self.tables,
             memory_bytes: self.memory_bytes,

@@ -114,6 +114,18 @@ pub enum TestFault {
     InstallOlderState,
     /// Blocks of tables are used although their checksums are wrong.
     TrustDamagedTables,
+    /// A table whose index is not in memory counts as one without the wanted rows.
+    MissingIsAbsent,
+    /// A turn writes all rows of a checkpoint.
+    EndlessFlush,
+    /// A record names the tables of the last two runs in the wrong order.
+    SwapRuns,
+    /// After a restart, reads below the timestamp of the checkpoint are answered from its rows.
+    ForgetHorizon,
+    /// A checkpoint leaves out the writes of the history that are in no table.
+    ForgetOpenSegment,
+    /// Reads of the history miss deletes of spans.
+    IgnorePastSpans,
     /// A page of writes that ends early says that it has all of them.
     WholeWatches,
     /// The replicas on node 1 hold other data than the others.

@@ -1,12 +1,15 @@
 //! What a shard has on disk, read without starting it.
 
-use std::{ops::Range, sync::Arc};
+use std::{collections::BTreeSet, ops::Range, sync::Arc};
 
 use bytes::Bytes;
+use palisade_clock::Timestamp;
+use palisade_replication::Planted;
 use palisade_wire::RangeId;
 
 use crate::{
-    Recovered, ShardError, stored_tables,
+    Recovered, ShardError,
+    stored_tables::{self, StoredTables},
     tables::{Scrub, Table, TableSlots},
 };
 
@@ -29,6 +32,12 @@ pub struct StoredRange {
     pub runs: usize,
     /// Its tables, the oldest first.
     pub tables: Vec<StoredTable>,
+    /// The tables that only its history has.
+    pub history_tables: Vec<StoredTable>,
+    /// The timestamp from which on the history has all versions. `None` if there is no history.
+    pub history_ts: Option<Timestamp>,
+    /// The timestamp of the checkpoint. Without a history, earlier ones can't be read.
+    pub checkpoint_ts: Timestamp,
 }
 
 /// A table of a range.
@@ -53,14 +62,21 @@ pub fn stored_ranges(recovered: Recovered) -> Result<Vec<StoredRange>, ShardErro
             changed_bytes: 0,
             runs: 0,
             tables: Vec::new(),
+            history_tables: Vec::new(),
+            history_ts: None,
+            checkpoint_ts: Timestamp::ZERO,
         };
         if let Some(snapshot) = &mut group.snapshot {
-            let (built, tables) = stored_tables::restore(range, snapshot, &mut slots)?;
+            let (built, StoredTables { state: tables, history }) =
+                stored_tables::restore(range, snapshot, &mut slots)?;
             (stored.checkpoint_index, stored.record_bytes) = (snapshot.index, built.bytes);
             (stored.data_bytes, stored.runs) = (built.state.rows_bytes(), tables.runs().len());
             stored.changed_bytes = built.state.changed_bytes();
-            let runs = tables.runs().iter();
-            stored.tables = runs.flat_map(|run| &run.tables).cloned().map(StoredTable).collect();
+            stored.tables = tables.tables().cloned().map(StoredTable).collect();
+            let of_state: BTreeSet<_> = stored.tables.iter().map(StoredTable::slot).collect();
+            let others = history.tables().iter().cloned().map(StoredTable);
+            stored.history_tables = others.filter(|it| !of_state.contains(&it.slot())).collect();
+            (stored.history_ts, stored.checkpoint_ts) = (history.first_ts(), built.last_ts);
         }
         Ok(stored)
     });
@@ -75,12 +91,35 @@ impl StoredTable {
 
     /// Returns its size in bytes, with its index.
     pub fn bytes(&self) -> u64 {
-        u64::from(self.0.extent.data_bytes) + u64::from(self.0.extent.index_bytes)
+        self.0.extent.bytes()
+    }
+
+    /// Returns the size of its index, which is its last part, in bytes.
+    pub fn index_bytes(&self) -> u64 {
+        self.0.extent.index_bytes.into()
     }
 
     /// Returns its first and its last key.
     pub fn keys(&self) -> [&Bytes; 2] {
         [&self.0.first_key, &self.0.last_key]
+    }
+
+    /// Returns the keys of a table of the state, each with the timestamp of its row, or `None` for
+    /// a deleted key. `content` is the whole table.
+    ///
+    /// # Errors
+    ///
+    /// The check that fails, if the table is damaged.
+    pub fn versions(
+        &self,
+        content: &Bytes,
+    ) -> Result<Vec<(Bytes, Option<Timestamp>)>, &'static str> {
+        let mut versions = Vec::new();
+        let index = content.get(self.0.extent.data_bytes as usize..).map(Bytes::copy_from_slice);
+        let index = self.0.decode_index(index).map_err(|damaged| damaged.what)?;
+        let take = |key, row: Option<(_, _)>| versions.push((key, row.map(|(ts, _)| ts)));
+        let read = self.0.rows(&index, 0..index.blocks(), content, Planted::default(), take);
+        read.map(|()| versions).map_err(|damaged| damaged.what)
     }
 
     /// Compares the table with its checksums. `read` returns a part of a slot, given in bytes, or

@@ -21,12 +21,15 @@ mod early_reads;
 mod fault;
 mod forwarding;
 mod group;
+mod history;
 mod inbox;
 mod inspection;
 mod log_room;
 mod messages;
 mod metrics;
 mod pacing;
+mod packed_rows;
+mod pages;
 mod protections;
 mod range_messages;
 mod recovery;
@@ -47,7 +50,10 @@ mod view;
 mod work;
 
 pub use cold_read::{ColdRow, ColdSpan, KEPT_READS, ReadNow};
-pub use config::{COMPARE_ENTRIES, DamagedTable, LogCounters, ShardConfig, ShardError, StopError};
+pub use config::{
+    COMPARE_ENTRIES, DamagedTable, LogCounters, MEMORY_RETENTION_US, ShardConfig, ShardError,
+    StopError, history_us_for,
+};
 pub use fault::TestFault;
 pub use inbox::Inbox;
 pub use inspection::{StoredRange, StoredTable, stored_ranges};

@@ -94,6 +94,8 @@ pub(crate) struct Metrics {
     /// Turns that wrote to tables or a checkpoint.
     pub(crate) storage_turns: Durations,
     pub(crate) longest_storage_turn_us: u64,
+    /// Times that a history lost versions within the retention.
+    pub(crate) shortened_histories: u64,
     /// Parts of tables that were read.
     pub(crate) table_reads: u64,
     /// Tables that were compared with their checksums as a whole.

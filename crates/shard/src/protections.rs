@@ -22,9 +22,6 @@ use std::collections::BTreeMap;
 
 use palisade_clock::{Now, Timestamp};
 
-/// Microseconds that a version is kept after it was replaced, beyond twice the clocks' error.
-const RETENTION_US: u64 = 1_000_000;
-
 /// How long a timestamp stays protected after the last read or renewal, in microseconds.
 const PROTECTED_US: u64 = 5_000_000;
 
@@ -47,10 +44,11 @@ pub(crate) struct Protections {
 }
 
 impl Protections {
-    /// Creates an empty set. `max_offset_us` bounds the error of every clock of the cluster.
-    /// Snapshots stay readable for `max_snapshot_age_us`.
-    pub(crate) fn new(max_offset_us: u64, max_snapshot_age_us: u64) -> Self {
-        let retention_us = RETENTION_US.saturating_add(max_offset_us.saturating_mul(2));
+    /// Creates an empty set. All versions are kept for `retention_us`, and for twice
+    /// `max_offset_us`, which bounds the error of every clock of the cluster. Snapshots stay
+    /// readable for `max_snapshot_age_us`.
+    pub(crate) fn new(retention_us: u64, max_offset_us: u64, max_snapshot_age_us: u64) -> Self {
+        let retention_us = retention_us.saturating_add(max_offset_us.saturating_mul(2));
         let max_age_us = max_snapshot_age_us.saturating_add(LAST_READ_US);
         Self { retention_us, max_age_us, until_us: BTreeMap::new() }
     }
@@ -92,6 +90,8 @@ mod tests {
 
     use super::*;
 
+    const RETENTION_US: u64 = 1_000_000;
+
     fn now(seconds: u64) -> Now {
         let us = seconds * 1_000_000;
         Now { monotonic_us: us, wall: Interval::around(us, 10) }
@@ -109,7 +109,7 @@ mod tests {
 
     #[test]
     fn protection_lasts_while_renewed_up_to_limit() {
-        let mut protections = Protections::new(1_000, MAX_SNAPSHOT_AGE_US);
+        let mut protections = Protections::new(RETENTION_US, 1_000, MAX_SNAPSHOT_AGE_US);
         assert_eq!(protections.oldest_ts(now(100)), recent_ts(100));
         for second in (100..=165).step_by(4) {
             assert!(protections.protect(ts(100), now(second)));
@@ -123,7 +123,7 @@ mod tests {
 
     #[test]
     fn protection_of_oldest_timestamp_ends_without_renewal() {
-        let mut protections = Protections::new(1_000, MAX_SNAPSHOT_AGE_US);
+        let mut protections = Protections::new(RETENTION_US, 1_000, MAX_SNAPSHOT_AGE_US);
         assert!(protections.protect(ts(100), now(101)) && protections.protect(ts(103), now(104)));
         protections.expire(now(105));
         assert!(protections.oldest_ts(now(105)) <= ts(100));
@@ -133,7 +133,7 @@ mod tests {
 
     #[test]
     fn protection_count_is_bounded() {
-        let mut protections = Protections::new(1_000, MAX_SNAPSHOT_AGE_US);
+        let mut protections = Protections::new(RETENTION_US, 1_000, MAX_SNAPSHOT_AGE_US);
         for us in (100_000_000..160_000_000).step_by(777) {
             protections.protect(Timestamp::from_physical_us(us), now(160));
         }

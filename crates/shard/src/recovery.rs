@@ -7,13 +7,14 @@ use palisade_txn::Command;
 use palisade_wire::RangeId;
 
 use crate::{
-    ShardError,
+    ShardError, TestFault,
     config::ReplicaConfig,
     group::{Group, GroupSetup},
+    history::History,
     replica::{Applied, CheckpointSchedule, Replica, Start},
     state_machine::StateMachine,
-    stored_tables,
-    tables::{RangeTables, TableSlots},
+    stored_tables::{self, StoredTables},
+    tables::TableSlots,
 };
 
 /// A replica that is to be created.
@@ -49,13 +50,22 @@ impl Recovery<'_> {
         let state =
             if is_control { StateMachine::Control(ranges.clone()) } else { StateMachine::keys() };
         let mut applied = Applied { state, index: 0, digest: 0 };
-        let (mut snapshot_bytes, mut tables) = (0, RangeTables::default());
+        let (mut snapshot_bytes, mut tables) = (0, StoredTables::default());
+        if !is_control && config.history_us > 0 {
+            tables.history = History::of_empty_range();
+        }
         let mut logged_ts = Timestamp::ZERO;
         if let Some(snapshot) = &mut recovered.snapshot {
             let built;
             (built, tables) = stored_tables::restore(descriptor.range, snapshot, slots)?;
             (logged_ts, snapshot_bytes) = (built.last_ts, built.bytes);
             applied = Applied::from_snapshot(built, snapshot.index);
+            if config.planted.is(TestFault::ForgetHorizon)
+                && let Some(store) = applied.state.store_mut()
+            {
+                store.restored(Timestamp::ZERO);
+                store.raise(logged_ts);
+            }
         }
         if !is_control {
             logged_ts = logged_ts.max(last_proposed_ts(recovered.entries.iter()));

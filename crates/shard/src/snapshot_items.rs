@@ -17,14 +17,21 @@
 //! | 10 | position of compaction when some tables were written, and the tables | bytes |
 //! | 11 | about how many keys have a value, and the bytes of keys and values | `u64`, `u64` |
 //! | 12 | position of compaction when spans were deleted, and the spans | bytes |
+//! | 13 | the tables of a run are those that the base before has: position of compaction | bytes |
+//! | 14 | base of the history, whose tables follow: timestamp, its first segment | `u64`, `u64` |
+//! | 15 | segments of the history: number, first and last timestamp (`u64` each), table | bytes |
+//! | 16 | number of the open segment, whose writes follow | `u64` |
+//! | 17 | write of a key | timestamp, key, 0 for a delete or 1 and the value |
+//! | 18 | delete of a span | timestamp, its beginning, 0 or 1 and its end |
+//! | 19 | a table: its name, then its blocks and its index | bytes |
 //!
 //! A table is named by its slot, the length of its blocks, the length and the checksum of its index
-//! (`u32` each), its first key and its last key. Tables hold rows only, and snapshots for other
-//! replicas name none.
+//! (`u32` each), its first key and its last key. A table holds either rows (3, 8) or writes (17,
+//! 18). Only snapshots for other replicas have item 19, before the items that name the tables.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use palisade_clock::Timestamp;
-use palisade_storage::LiveData;
+use palisade_storage::{AppliedWrite, LiveData};
 use palisade_wire::{Encode, Reader, WireError, check_key, check_value};
 
 const DIGEST: u8 = 1;
@@ -39,6 +46,13 @@ pub(crate) const CURSOR: u8 = 9;
 pub(crate) const TABLES: u8 = 10;
 const LIVE: u8 = 11;
 pub(crate) const DELETED_SPANS: u8 = 12;
+pub(crate) const SHARED_RUN: u8 = 13;
+const BASE: u8 = 14;
+pub(crate) const SEGMENTS: u8 = 15;
+const OPEN_SEGMENT: u8 = 16;
+const KEY_WRITE: u8 = 17;
+const SPAN_DELETE: u8 = 18;
+pub(crate) const TABLE: u8 = 19;
 
 /// Bytes that a row takes beside its key and value: a tag, a timestamp and two lengths.
 pub(crate) const ROW_OVERHEAD_BYTES: u64 = 17;
@@ -64,6 +78,15 @@ pub(crate) enum Item {
     Tables(Bytes),
     DeletedSpans(Bytes),
     Live(LiveData),
+    SharedRun(Bytes),
+    Base {
+        at_ts: Timestamp,
+        first_segment: u64,
+    },
+    Segments(Bytes),
+    OpenSegment(u64),
+    Write(AppliedWrite),
+    Table(Bytes),
 }
 
 /// Decodes items, each with its encoding.
@@ -104,6 +127,30 @@ impl Items {
             TABLES => Item::Tables(reader.bytes()?),
             DELETED_SPANS => Item::DeletedSpans(reader.bytes()?),
             LIVE => Item::Live(LiveData { keys: reader.u64()?, bytes: reader.u64()? }),
+            SHARED_RUN => Item::SharedRun(reader.bytes()?),
+            BASE => {
+                let at_ts = Timestamp::from_bits(reader.u64()?);
+                Item::Base { at_ts, first_segment: reader.u64()? }
+            }
+            SEGMENTS => Item::Segments(reader.bytes()?),
+            OPEN_SEGMENT => Item::OpenSegment(reader.u64()?),
+            tag @ (KEY_WRITE | SPAN_DELETE) => {
+                let (ts, key) = (Timestamp::from_bits(reader.u64()?), reader.bytes()?);
+                let other = if reader.bool()? { Some(reader.bytes()?) } else { None };
+                let other_or_empty = other.as_deref().unwrap_or_default();
+                let (is_valid, write) = if tag == KEY_WRITE {
+                    let is_valid = check_key(&key).and(check_value(other_or_empty)).is_ok();
+                    (is_valid, AppliedWrite::Key(ts, key, other))
+                } else {
+                    let is_valid = other.as_ref().is_none_or(|end| key < *end);
+                    (is_valid, AppliedWrite::DeletedSpan(ts, (key, other)))
+                };
+                if !is_valid {
+                    return Err(WireError::Invalid("a write exceeds the limits"));
+                }
+                Item::Write(write)
+            }
+            TABLE => Item::Table(reader.bytes()?),
             tag => return Err(WireError::UnknownTag { what: "part of a snapshot", tag }),
         })
     }
@@ -154,6 +201,43 @@ pub(crate) fn live_item(live: LiveData) -> Bytes {
     out.put_u64_le(live.keys);
     out.put_u64_le(live.bytes);
     out.freeze()
+}
+
+/// Encodes the beginning of a base of the history.
+pub(crate) fn base_item(at_ts: Timestamp, first_segment: u64) -> Bytes {
+    let mut out = BytesMut::new();
+    out.put_u8(BASE);
+    out.put_u64_le(at_ts.to_bits());
+    out.put_u64_le(first_segment);
+    out.freeze()
+}
+
+/// Encodes the number of the history's open segment.
+pub(crate) fn open_segment_item(number: u64) -> Bytes {
+    [&[OPEN_SEGMENT][..], &number.to_le_bytes()].concat().into()
+}
+
+/// Appends a write of the history.
+pub(crate) fn put_write(out: &mut BytesMut, write: &AppliedWrite) {
+    let (tag, key, other) = fields_of(write);
+    out.put_u8(tag);
+    out.put_u64_le(write.ts().to_bits());
+    key.encode(out);
+    out.put_u8(u8::from(other.is_some()));
+    other.iter().for_each(|other| other.encode(out));
+}
+
+/// Returns how many bytes [`put_write`] appends.
+pub(crate) fn write_bytes(write: &AppliedWrite) -> usize {
+    let (_, key, other) = fields_of(write);
+    KEY_AT + 9 + key.len() + other.as_ref().map_or(0, |other| 4 + other.len())
+}
+
+fn fields_of(write: &AppliedWrite) -> (u8, &Bytes, &Option<Bytes>) {
+    match write {
+        AppliedWrite::Key(_, key, value) => (KEY_WRITE, key, value),
+        AppliedWrite::DeletedSpan(_, (begin, end)) => (SPAN_DELETE, begin, end),
+    }
 }
 
 /// Appends a row: a key with its newest version, or a deleted key.

@@ -102,6 +102,17 @@ impl StateReader {
         self.rows = changed.map_or(Rows::None, Rows::Changed);
     }
 
+    /// Adds items after those that name the tables.
+    pub(crate) fn add_items(&mut self, items: impl IntoIterator<Item = Bytes>) {
+        self.items.extend(items);
+    }
+
+    /// Returns a reader of the same parts, of a state that has no rows but those in tables.
+    pub(crate) fn without_rows(&self) -> Self {
+        let reader = Self::of_items(self.items.clone(), self.part_bytes);
+        Self { outcomes: self.outcomes.clone(), ..reader }
+    }
+
     /// Returns the timestamp that is read at. Versions visible there must be kept.
     pub(crate) fn protected_ts(&self) -> Timestamp {
         if matches!(self.rows, Rows::None) { Timestamp::MAX } else { self.at_ts }
@@ -271,8 +282,17 @@ impl StateBuilder {
                 self.check_row(&key, row.as_ref().map(|(ts, _)| *ts))?;
                 self.add_row(&key, row);
             }
-            Item::Cursor(_) | Item::Tables(_) | Item::DeletedSpans(_) | Item::Live(_) => {
-                return Err(WireError::Invalid("a snapshot names tables"));
+            Item::Cursor(_)
+            | Item::Tables(_)
+            | Item::DeletedSpans(_)
+            | Item::Live(_)
+            | Item::SharedRun(_)
+            | Item::Base { .. }
+            | Item::Segments(_)
+            | Item::OpenSegment(_)
+            | Item::Write(_)
+            | Item::Table(_) => {
+                return Err(WireError::Invalid("an item about tables is out of place"));
             }
         }
         Ok(())
@@ -301,6 +321,11 @@ impl StateBuilder {
     pub(crate) fn add_row(&mut self, key: &[u8], row: Option<(Timestamp, Bytes)>) {
         let row = row.map(|(ts, value)| (ts, Bytes::copy_from_slice(&value)));
         self.store.restore(key, row);
+    }
+
+    /// Takes in that a table or the history has a version at a timestamp.
+    pub(crate) fn observe(&mut self, ts: Timestamp) {
+        self.newest_ts = self.newest_ts.max(ts);
     }
 
     /// Counts the bytes of a part.

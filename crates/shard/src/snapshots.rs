@@ -6,36 +6,47 @@
 //! demand, to free the head of the log.
 //!
 //! A snapshot for another replica is read while it is sent. A few parts are in flight at a time,
-//! and are resent if no acknowledgement arrives. The receiver writes the rows to tables on arrival.
-//! After the last part, it writes a checkpoint that names the tables, and installs the state with
-//! that. The last part counts as received only then.
+//! and are resent if no acknowledgement arrives. After the last part, the receiver writes a
+//! checkpoint, and installs the state with that. The last part counts as received only then.
+//!
+//! A range with tables or a history sends its tables as they are:
+//!
+//! ```text
+//! probe ── acknowledged ── checkpoint with all rows in tables ── each table ── the record
+//! ```
+//!
+//! Other ranges send their rows, which the receiver writes to tables on arrival. So does a replica
+//! that can't take that checkpoint, or that is damaged. Its receiver then has no history.
 
-use std::{
-    collections::{BTreeMap, VecDeque},
-    sync::Arc,
-};
+mod receiving;
+mod sending;
 
-use bytes::{Bytes, BytesMut};
+use std::{collections::BTreeMap, sync::Arc};
+
+use bytes::Bytes;
 use palisade_clock::Timestamp;
 use palisade_replication::SnapshotPart;
-use palisade_storage::LiveData;
 use palisade_wire::{PeerAddress, RangeId, WireError};
 
 use crate::{
-    checkpoint::{Checkpoint, Received, SnapshotInProgress, Transfer},
+    checkpoint::{Checkpoint, SnapshotInProgress, Transfer},
     config::ReplicaConfig,
     messages::SnapshotMessage,
-    snapshot_items::{Item, Items, live_item},
-    snapshot_state::{StateBuilder, StateReader},
     state_machine::StateMachine,
-    tables::{
-        self, Cursor, Loaded, NoSlot, RangeTables, SlotRoom, TableSlots, TableWrite, TableWriter,
-        Wanted,
-    },
+    tables::{self, Damaged, Loaded, NoSlot, RangeTables, SlotRoom, TableSlots, TableWrite},
 };
+use receiving::Receiving;
+pub(crate) use sending::{Content, NextParts};
+use sending::{Sending, WINDOW_PARTS};
 
-/// Unacknowledged parts in flight to one replica.
-const WINDOW_PARTS: usize = 4;
+/// How long a receiver waits for the checkpoint with its tables, in microseconds, while the shard
+/// writes no table. The log may have no room for a checkpoint until the receiver has caught up.
+const CHECKPOINT_US: u64 = 10_000_000;
+
+/// Transfers of tables to one replica after which it receives rows, unless it has needed no
+/// snapshot for [`CATCH_UP_US`] in between. It may have no room for the history, or the transfer
+/// may take so long that the entries after it are gone.
+const MAX_TABLE_TRANSFERS: u32 = 3;
 
 /// Interval after which unacknowledged parts are resent, in microseconds. Six network round trips
 /// are added, because TCP restarts slowly on an idle connection.
@@ -61,6 +72,12 @@ const PART_TABLES: u32 = 4;
 #[derive(Debug)]
 pub(crate) struct Snapshots {
     outgoing: BTreeMap<PeerAddress, Sending>,
+    /// The replicas that wait for a checkpoint, and until when.
+    waiting: BTreeMap<PeerAddress, u64>,
+    /// The shard's last write of a table when these were last looked at.
+    seen_write: u64,
+    /// How often tables were sent to a replica lately, and when that last made progress.
+    table_transfers: BTreeMap<PeerAddress, (u32, u64)>,
     incoming: Option<Box<Receiving>>,
     /// Taken out while it is advanced.
     pub(crate) checkpoint: Option<Box<Checkpoint>>,
@@ -71,40 +88,10 @@ pub(crate) struct Snapshots {
     needed_until_us: u64,
 }
 
-#[derive(Debug)]
-struct Sending {
-    stream: u64,
-    snapshot: SnapshotInProgress,
-    /// Parts that are sent and not acknowledged.
-    in_flight: VecDeque<SnapshotPart>,
-    resend_due_us: u64,
-    resends: u32,
-    /// True while it waits for rows that are not in memory.
-    is_waiting: bool,
-}
-
-#[derive(Debug)]
-struct Receiving {
-    from: PeerAddress,
-    stream: u64,
-    /// Part 0, the protocol's own.
-    head: SnapshotPart,
-    next_part: u32,
-    builder: StateBuilder,
-    /// The items that are no rows.
-    items: VecDeque<Bytes>,
-    /// The rows, while they are few.
-    few_rows: Option<BytesMut>,
-    rows: TableWriter,
-    live: LiveData,
-    /// When the last part arrived, on the monotonic clock.
-    last_us: u64,
-}
-
 /// How a replica handles a part that it received.
 pub(crate) enum Arrived {
-    /// Ignore it: an earlier part is missing, or there is no room for it yet. The sender repeats
-    /// it.
+    /// Send no answer: an earlier part is missing, or there is no room for it yet. The sender
+    /// repeats it.
     Ignored,
     /// Acknowledge it with this message: it was taken in, or is not needed.
     Known(SnapshotMessage),
@@ -120,6 +107,9 @@ impl Snapshots {
             range,
             config,
             outgoing: BTreeMap::new(),
+            waiting: BTreeMap::new(),
+            seen_write: 0,
+            table_transfers: BTreeMap::new(),
             incoming: None,
             checkpoint: None,
             next_stream: first_stream,
@@ -133,7 +123,7 @@ impl Snapshots {
 
     /// Returns true if a snapshot is being sent to another replica.
     pub(crate) fn is_sending(&self) -> bool {
-        !self.outgoing.is_empty()
+        !self.outgoing.is_empty() || !self.waiting.is_empty()
     }
 
     /// Returns true if a replica has received a part of a snapshot in the last 10 s. It may still
@@ -175,23 +165,25 @@ impl Snapshots {
 
     /// Returns true if no snapshot is being sent to the replica.
     pub(crate) fn can_send_to(&self, to: PeerAddress) -> bool {
-        !self.outgoing.contains_key(&to)
+        !self.outgoing.contains_key(&to) && !self.waiting.contains_key(&to)
     }
 
     /// Starts sending a snapshot and returns its first message.
     pub(crate) fn send_to(
         &mut self,
         to: PeerAddress,
-        head: SnapshotPart,
-        snapshot: SnapshotInProgress,
+        (head, snapshot): (SnapshotPart, SnapshotInProgress),
+        content: Content,
         now_us: u64,
     ) -> SnapshotMessage {
         self.next_stream = self.next_stream.wrapping_add(1);
-        let stream = self.next_stream;
-        let in_flight = VecDeque::from([head.clone()]);
-        let resend_due_us = now_us + self.resend_us();
-        let (resends, is_waiting) = (0, false);
-        let outgoing = Sending { stream, snapshot, in_flight, resend_due_us, resends, is_waiting };
+        if matches!(content, Content::Tables { .. }) {
+            let (count, last_us) = self.table_transfers.entry(to).or_default();
+            (*count, *last_us) = (*count + 1, now_us);
+        }
+        let (stream, resend_due_us) = (self.next_stream, now_us + self.resend_us());
+        let outgoing = Sending::new(stream, head.clone(), snapshot, content, resend_due_us);
+        self.waiting.remove(&to);
         self.outgoing.insert(to, outgoing);
         SnapshotMessage::Part { stream, part: head }
     }
@@ -204,6 +196,7 @@ impl Snapshots {
         let outgoing = self.outgoing.get_mut(&to).filter(|outgoing| outgoing.stream == stream);
         let Some(outgoing) = outgoing else { return false };
         outgoing.resends = 0;
+        self.table_transfers.entry(to).and_modify(|(_, last_us)| *last_us = now_us);
         while outgoing.in_flight.pop_front_if(|part| part.part < parts).is_some() {
             outgoing.resend_due_us = resend_due_us;
             self.needed_until_us = now_us + CATCH_UP_US;
@@ -211,39 +204,73 @@ impl Snapshots {
         true
     }
 
-    /// Returns the next parts to send to a replica, and the rows after them if these must be read
-    /// from tables first. `loaded` are those that were. `tables` are those that reads use at
-    /// present.
+    /// Makes a replica wait for the next checkpoint if it has acknowledged a probe. Returns true if
+    /// it has.
+    pub(crate) fn end_probe(&mut self, to: PeerAddress, now_us: u64) -> bool {
+        let is_answered = self.outgoing.get(&to).is_some_and(Sending::is_answered_probe);
+        if is_answered {
+            self.outgoing.remove(&to);
+            self.waiting.insert(to, now_us + CHECKPOINT_US);
+        }
+        is_answered
+    }
+
+    /// Returns true if tables were sent to a replica several times in a row.
+    pub(crate) fn has_tried_tables(&mut self, to: PeerAddress, now_us: u64) -> bool {
+        self.table_transfers.retain(|_, (_, last_us)| now_us < *last_us + CATCH_UP_US);
+        self.table_transfers.get(&to).is_some_and(|(count, _)| *count >= MAX_TABLE_TRANSFERS)
+    }
+
+    /// Returns the replicas that have waited for too long. `last_write` is the shard's last write
+    /// of a table: while other checkpoints advance, this one's turn will come.
+    pub(crate) fn waited_in_vain(&mut self, last_write: u64, now_us: u64) -> Vec<PeerAddress> {
+        if std::mem::replace(&mut self.seen_write, last_write) != last_write {
+            self.waiting.values_mut().for_each(|until_us| *until_us = now_us + CHECKPOINT_US);
+        }
+        let late = self.waiting.iter().filter(|(_, until_us)| **until_us <= now_us);
+        late.map(|(to, _)| *to).collect()
+    }
+
+    /// Returns the replicas that wait for a checkpoint, and until when.
+    pub(crate) fn waiting(&self) -> &BTreeMap<PeerAddress, u64> {
+        &self.waiting
+    }
+
+    /// Returns the next parts to send to a replica, and what must be read for those after them.
+    /// `loaded` are the rows that were read. `tables` are those that reads use at present.
     pub(crate) fn next_parts(
         &mut self,
         to: PeerAddress,
         state: &StateMachine,
         tables: &Arc<RangeTables>,
         loaded: Option<Loaded>,
-    ) -> (Vec<SnapshotMessage>, Option<Wanted>) {
-        let mut next = Vec::new();
-        let Some(outgoing) = self.outgoing.get_mut(&to) else { return (next, None) };
-        if let Some(loaded) = loaded {
-            outgoing.snapshot.reader.take_in(loaded, tables);
-            outgoing.is_waiting = false;
+    ) -> NextParts {
+        let outgoing = self.outgoing.get_mut(&to);
+        outgoing.map(|outgoing| outgoing.next_parts(state, tables, loaded)).unwrap_or_default()
+    }
+
+    /// Returns the replica for which a load reads tables.
+    pub(crate) fn receiver_of(&self, load: u64) -> Option<PeerAddress> {
+        self.outgoing.iter().find(|(_, outgoing)| outgoing.has_load(load)).map(|(to, _)| *to)
+    }
+
+    /// Returns the part with a table that was read for [`Snapshots::receiver_of`].
+    ///
+    /// # Errors
+    ///
+    /// [`Damaged`]. End the transfer then.
+    pub(crate) fn table_was_read(
+        &mut self,
+        (to, slot): (PeerAddress, u32),
+        read: Option<Bytes>,
+        now_us: u64,
+    ) -> Result<SnapshotMessage, Damaged> {
+        let resend_due_us = now_us + self.resend_us();
+        let outgoing = self.outgoing.get_mut(&to).expect("the table was read for it");
+        if outgoing.in_flight.is_empty() {
+            outgoing.resend_due_us = resend_due_us;
         }
-        let stream = outgoing.stream;
-        while outgoing.in_flight.len() < WINDOW_PARTS
-            && !outgoing.snapshot.finished
-            && !outgoing.is_waiting
-        {
-            match outgoing.snapshot.next(state, tables) {
-                Ok(part) => {
-                    outgoing.in_flight.push_back(part.clone());
-                    next.push(SnapshotMessage::Part { stream, part });
-                }
-                Err(wanted) => {
-                    outgoing.is_waiting = true;
-                    return (next, Some(wanted));
-                }
-            }
-        }
-        (next, None)
+        outgoing.table_was_read(slot, read)
     }
 
     /// Ends a transfer that its receiver has installed, or does not need. Returns the index up to
@@ -270,7 +297,7 @@ impl Snapshots {
                 return true;
             }
             outgoing.resend_due_us = now_us + resend_us;
-            if outgoing.is_waiting {
+            if outgoing.is_waiting || outgoing.in_flight.is_empty() {
                 return true;
             }
             outgoing.resends += 1;
@@ -284,7 +311,7 @@ impl Snapshots {
 
     /// Ends all transfers from and to other replicas.
     pub(crate) fn end_transfers(&mut self) {
-        self.outgoing.clear();
+        self.end_sending();
         self.incoming = None;
         self.checkpoint.take_if(|checkpoint| checkpoint.received.is_some());
     }
@@ -297,6 +324,7 @@ impl Snapshots {
     /// Ends the transfers of the own state, which was replaced.
     pub(crate) fn end_sending(&mut self) {
         self.outgoing.clear();
+        self.waiting.clear();
     }
 
     /// Ends the transfer that is being received.
@@ -318,7 +346,7 @@ impl Snapshots {
         slots: &mut TableSlots,
         writes: &mut Vec<TableWrite>,
     ) -> Result<Arrived, WireError> {
-        let (from, stream) = transfer;
+        let (_, stream) = transfer;
         let received = |parts, done| SnapshotMessage::Received { stream, parts, done };
         if part.index <= known_index {
             return Ok(Arrived::Known(received(0, true)));
@@ -328,23 +356,13 @@ impl Snapshots {
             // Until the own checkpoint is complete, the sender repeats part 0.
             return Ok(received_by.map_or(Arrived::Ignored, |it| Arrived::Known(it.answer())));
         }
-        let known = self.incoming.as_ref().is_some_and(|i| i.from == from && i.stream == stream);
+        let known = self.incoming.as_ref().is_some_and(|incoming| incoming.transfer == transfer);
         if !known {
             if part.part != 0 {
                 return Ok(Arrived::Ignored);
             }
-            self.incoming = Some(Box::new(Receiving {
-                from,
-                stream,
-                head: part.clone(),
-                next_part: 0,
-                builder: StateBuilder::new(self.range),
-                items: VecDeque::new(),
-                few_rows: Some(BytesMut::new()),
-                rows: TableWriter::new(self.config.tables),
-                live: LiveData::default(),
-                last_us: now_us,
-            }));
+            let incoming = Receiving::new(transfer, part.clone(), self.range, &self.config, now_us);
+            self.incoming = Some(Box::new(incoming));
         }
         let incoming = self.incoming.as_mut().expect("it is there, or was made just now");
         if (incoming.head.index, incoming.head.term) != (part.index, part.term) {
@@ -354,10 +372,12 @@ impl Snapshots {
             return Ok(Arrived::Known(received(incoming.next_part, false)));
         }
         if part.part > incoming.next_part {
+            if ((part.part - incoming.next_part) as usize) < WINDOW_PARTS {
+                incoming.early.insert(part.part, part);
+            }
             return Ok(Arrived::Ignored);
         }
-        let few_bytes = self.config.tables.inline_bytes;
-        if incoming.needs_tables(&part, few_bytes) {
+        if incoming.needs_tables(&part) {
             slots.room_for(SLOTS_AHEAD);
             let room = slots.room_for(PART_TABLES);
             let written_before = slots.last_write().saturating_sub(MAX_PENDING_TABLES);
@@ -371,116 +391,27 @@ impl Snapshots {
             }
         }
         incoming.last_us = now_us;
-        if part.part > 0 && incoming.add(part.payload, few_bytes, slots, writes)? == Err(NoSlot) {
+        if part.part > 0 && incoming.add(part.payload, slots, writes)? == Err(NoSlot) {
             // The sender begins again, and the file may have grown by then.
             self.incoming = None;
             return Ok(Arrived::Ignored);
         }
         incoming.next_part += 1;
         if !part.last {
-            return Ok(Arrived::Known(received(incoming.next_part, false)));
+            let known = Arrived::Known(received(incoming.next_part, false));
+            let Some(next) = incoming.early.remove(&incoming.next_part) else { return Ok(known) };
+            return Ok(
+                match self.arrived(transfer, next, (known_index, now_us), slots, writes)? {
+                    Arrived::Ignored if self.incoming.is_some() => known,
+                    arrived => arrived,
+                },
+            );
         }
         let incoming = self.incoming.take().expect("it was used just now");
-        let Some(checkpoint) = incoming.finish(self.config, slots, writes)? else {
+        let Some(checkpoint) = incoming.finish(&self.config, slots, writes)? else {
             return Ok(Arrived::Ignored);
         };
         let answer = checkpoint.received.as_ref().expect("it was received").answer();
         Ok(Arrived::Complete(answer, checkpoint))
-    }
-}
-
-impl Receiving {
-    /// Returns true if rows of a part may go to tables, because with it there are more than
-    /// `few_bytes` bytes of rows.
-    fn needs_tables(&self, part: &SnapshotPart, few_bytes: u64) -> bool {
-        let few = self.few_rows.as_ref().map(BytesMut::len);
-        part.part > 0 && few.is_none_or(|before| (before + part.payload.len()) as u64 > few_bytes)
-    }
-
-    /// Takes in the content of a part. Up to `few_bytes` bytes of rows go to no table. The inner
-    /// result is an error if the file of the tables is full.
-    fn add(
-        &mut self,
-        payload: Bytes,
-        few_bytes: u64,
-        slots: &mut TableSlots,
-        writes: &mut Vec<TableWrite>,
-    ) -> Result<Result<(), NoSlot>, WireError> {
-        self.builder.count(&payload);
-        for item in Items::new(payload) {
-            let (item, encoded) = item?;
-            let Item::Row { key, row } = item else {
-                self.items.push_back(encoded);
-                self.builder.add(item)?;
-                continue;
-            };
-            let row = row.as_ref().map(|(ts, value)| (*ts, value));
-            self.builder.check_row(&key, row.map(|(ts, _)| ts))?;
-            self.live.add(&key, row.map(|(_, value)| value));
-            if let Some(few) = &mut self.few_rows {
-                if (few.len() + encoded.len()) as u64 <= few_bytes {
-                    few.extend_from_slice(&encoded);
-                    continue;
-                }
-                let few = self.few_rows.take().map(BytesMut::freeze).unwrap_or_default();
-                for item in Items::new(few) {
-                    let Item::Row { key, row } = item?.0 else { unreachable!("these are rows") };
-                    let row = row.as_ref().map(|(ts, value)| (*ts, value));
-                    if self.rows.push(&key, row, slots, writes) == Err(NoSlot) {
-                        return Ok(Err(NoSlot));
-                    }
-                }
-            }
-            if self.rows.push(&key, row, slots, writes) == Err(NoSlot) {
-                return Ok(Err(NoSlot));
-            }
-        }
-        Ok(Ok(()))
-    }
-
-    /// Returns the checkpoint to write after the last part, or `None` if the file of the tables is
-    /// full.
-    fn finish(
-        mut self: Box<Self>,
-        config: ReplicaConfig,
-        slots: &mut TableSlots,
-        writes: &mut Vec<TableWrite>,
-    ) -> Result<Option<Box<Checkpoint>>, WireError> {
-        let mut tables = RangeTables::default();
-        match self.few_rows.map(BytesMut::freeze) {
-            Some(rows) => {
-                for item in Items::new(rows.clone()) {
-                    let Item::Row { key, row } = item?.0 else { unreachable!("these are rows") };
-                    self.builder.add_row(&key, row);
-                }
-                self.items.extend((!rows.is_empty()).then_some(rows));
-            }
-            None => {
-                let Ok(run) = self.rows.finish(Cursor::default().next_round(), slots, writes)
-                else {
-                    return Ok(None);
-                };
-                tables.add(run);
-                self.items.push_back(live_item(self.live));
-                self.items.extend(tables.to_items());
-                self.builder.set_in_tables(self.live);
-            }
-        }
-        let built = self.builder.finish()?;
-        let reader = StateReader::of_items(self.items, config.part_bytes);
-        let snapshot = SnapshotInProgress::new(&self.head, reader);
-        let (transfer, parts) = ((self.from, self.stream), self.next_part);
-        let received = Some(Received { transfer, parts, head: self.head, built, tables });
-        let table_writes = slots.last_write();
-        let checkpoint = Checkpoint {
-            snapshot,
-            flush: None,
-            taken_bytes: 0,
-            table_writes,
-            flushed: None,
-            has_head: false,
-            received,
-        };
-        Ok(Some(Box::new(checkpoint)))
     }
 }

@@ -2,7 +2,6 @@
 
 mod distributed;
 mod effect;
-mod packed_rows;
 mod scan;
 mod writes;
 mod written;
@@ -23,11 +22,7 @@ use crate::{TestFault, snapshot_items::ROW_OVERHEAD_BYTES, tables::Wanted, work:
 use distributed::Parts;
 pub(crate) use distributed::{Decided, Distributed};
 pub(crate) use effect::{Effect, Settling};
-pub(crate) use packed_rows::MAX_COPIED_BYTES;
 use writes::{compute, write};
-
-/// Keys that one page of a scan examines at most, including keys without a value.
-const MAX_PAGE_KEYS: usize = 4096;
 
 /// Bytes that a range takes in a checkpoint of the range map, at most about.
 const RANGE_BYTES: u64 = 256;
@@ -128,6 +123,14 @@ impl StateMachine {
                     }
                 })
             }
+        }
+    }
+
+    /// Returns the store, or `None` for the control plane's range.
+    pub(crate) fn store_mut(&mut self) -> Option<&mut Store> {
+        match self {
+            Self::Keys { store, .. } => Some(store),
+            Self::Control(_) => None,
         }
     }
 

@@ -1,5 +1,6 @@
 //! A read-only view of a replica, for the simulator and for tests.
 
+use palisade_clock::Timestamp;
 use palisade_replication::Entry;
 use palisade_wire::{Mode, PeerAddress, RangeId, Role};
 
@@ -79,6 +80,12 @@ impl<'a> ReplicaView<'a> {
     /// Returns true if some rows can't be read.
     pub fn is_damaged(&self) -> bool {
         self.replica.is_damaged()
+    }
+
+    /// Returns the timestamp from which on the history has all versions, or `None` if there is
+    /// none.
+    pub fn history_ts(&self) -> Option<Timestamp> {
+        self.replica.history_ts()
     }
 
     /// Returns the number of prepared transactions whose decision is not applied here, and of

@@ -12,6 +12,7 @@
 //!
 //! The store does not depend on logs or replication: everything applied to it is committed.
 
+mod applied_write;
 mod changes;
 mod coverage;
 mod deleted_spans;
@@ -26,6 +27,7 @@ mod recent_writes;
 mod slots;
 mod store;
 
+pub use applied_write::AppliedWrite;
 pub use changes::{ChangedKeys, ChangedSize, Generation};
 pub use key::{KeyBounds, merged_spans, span_bytes};
 pub use live::LiveData;

@@ -21,6 +21,7 @@ use bytes::Bytes;
 use palisade_clock::Timestamp;
 
 use crate::{
+    applied_write::AppliedWrite,
     changes::{Changes, Generation},
     coverage::Coverage,
     deleted_spans::DeletedSpans,
@@ -68,6 +69,8 @@ pub struct Store {
     coverage: Coverage,
     /// Number of the slot that [`Store::evict`] looks at next.
     hand: u64,
+    /// The writes since they were last taken. `None` unless they are listed.
+    applied: Option<Vec<AppliedWrite>>,
 }
 
 /// What a store knows of the tables that hold its rows.
@@ -102,6 +105,7 @@ impl Default for Store {
             tables: None,
             coverage: Coverage::all(),
             hand: 0,
+            applied: None,
         }
     }
 }
@@ -190,6 +194,9 @@ impl Store {
     /// Panics if the key has a version above `ts`, unless `ts` lies below the horizon. Panics if
     /// `ts` lies below the horizon, and the store does not know the key.
     pub fn write_at(&mut self, ts: Timestamp, key: &[u8], value: Option<Bytes>) {
+        if let Some(applied) = &mut self.applied {
+            applied.push(AppliedWrite::Key(ts, Bytes::copy_from_slice(key), value.clone()));
+        }
         let deletes = value.is_none();
         let hash = self.index.hash(key);
         let Some(id) = self.find(hash, key) else {

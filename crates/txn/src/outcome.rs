@@ -306,7 +306,7 @@ impl OutcomeTable {
 }
 
 /// The encoded sessions of a table at one moment: see [`OutcomeTable::to_pieces`].
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct OutcomePieces {
     sessions: SharedSessions<SessionOutcomes>,
     visited: Option<SessionId>,

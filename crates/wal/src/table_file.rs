@@ -444,6 +444,20 @@ mod tests {
         assert!(read(&mut file, GROWTH_SLOTS, 0..1).is_none());
     }
 
+    /// A crash may leave a file with a part of its last slot.
+    #[test]
+    fn file_that_was_growing_is_opened_and_grows_on() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("tables");
+        fs::write(&path, vec![7; 2 * SLOT_BYTES + 100]).unwrap();
+        let layout = SlotLayout::new(SLOT_BYTES, 0, None);
+        let mut file = TableFile::open(path, layout, 5 * SLOT_BYTES as u64, || {}).unwrap();
+        assert_eq!(file.progress().unwrap(), (0, 2, 5));
+        file.reserve(3);
+        wait(&mut file, |progress| progress == (0, 5, 5));
+        assert_eq!(read(&mut file, 1, 0..2).unwrap(), [7, 7][..]);
+    }
+
     #[test]
     fn file_grows_up_to_its_limit_and_never_shrinks() {
         let dir = tempfile::tempdir().unwrap();

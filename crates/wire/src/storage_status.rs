@@ -30,7 +30,7 @@ pub struct StorageStatus {
     pub runs: u64,
     /// Bytes that checkpoints will write to tables for the changes so far, about.
     pub debt_bytes: u64,
-    /// Bytes of changed rows that have gone to tables.
+    /// Bytes of changed rows that have gone to tables, those of received snapshots included.
     pub flushed_bytes: u64,
     /// Bytes written to tables.
     pub table_written_bytes: u64,
@@ -50,6 +50,14 @@ pub struct StorageStatus {
     pub turns: Durations,
     /// The longest of them, in microseconds.
     pub longest_turn_us: u64,
+    /// Bytes of the file that the history of earlier versions needs. The present rows may need some
+    /// of them too.
+    pub history_bytes: u64,
+    /// How far the histories of all replicas reach back, in microseconds: at most the retention.
+    pub history_us: u64,
+    /// Times that a history lost versions within the retention: the file was almost full, or a
+    /// snapshot arrived without one.
+    pub shortened_histories: u64,
     /// Tables that were compared with their checksums.
     pub scrubbed_tables: u64,
     /// Damaged tables that were found.
@@ -87,6 +95,10 @@ impl fmt::Display for StorageStatus {
             write!(f, ", encrypted")?;
         }
         write!(f, "; up to {runs} runs; {debt} MiB of debt")?;
+        if self.history_us > 0 {
+            let (seconds, used) = (self.history_us / 1_000_000, mib(self.history_bytes));
+            write!(f, "; {seconds} s of history in {used} MiB")?;
+        }
         if let Some(amplification) = self.write_amplification() {
             write!(f, "; write amplification {amplification:.1}")?;
         }

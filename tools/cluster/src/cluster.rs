@@ -47,6 +47,8 @@ pub struct ClusterOptions {
     pub rebuild_after_s: u64,
     /// Time within which the nodes read all data on disk, to find damage, in seconds. 0 for never.
     pub scrub_s: u64,
+    /// How long replaced versions can be read, in seconds.
+    pub retention_s: u64,
     /// Parent of the data directories; the system's temporary directory if `None`. The data
     /// directories are removed when the cluster is dropped.
     pub data_dir: Option<PathBuf>,
@@ -77,6 +79,7 @@ impl ClusterOptions {
             ranges_per_mode: 6,
             rebuild_after_s: 300,
             scrub_s: 0,
+            retention_s: 1,
             data_dir: None,
             executor: ExecutorConfig::default(),
             log: LogConfig::default(),
@@ -175,6 +178,7 @@ impl Cluster {
             rebuild_after_s: options.rebuild_after_s,
             scrub_s: options.scrub_s,
             max_snapshot_age_s: 60,
+            retention_s: options.retention_s,
             mode: options.mode,
             memory_limit_bytes: None,
             executor: options.executor,

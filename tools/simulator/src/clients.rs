@@ -123,6 +123,7 @@ pub(crate) struct Clients {
     cells: usize,
     /// A timestamp at which a caller has read.
     read_at: Option<Timestamp>,
+    history_us: u64,
     /// Number of reads without a turn.
     immediate_reads: usize,
     /// When the next of them is due.
@@ -234,6 +235,7 @@ impl Clients {
             transaction_percent: parameters.transaction_percent,
             snapshot_percent: parameters.snapshot_percent,
             read_at: None,
+            history_us: parameters.history_us,
             immediate_reads: 0,
             immediate_read_due_us: 0,
             cells: parameters.cells,
@@ -293,9 +295,9 @@ impl Clients {
         let mut task = self.draw_task();
         let caller = &mut self.callers[at];
         if let Task::Snapshot { place } = &mut task {
+            let earlier = draw::past_ts(&mut self.random, self.read_at, self.history_us);
             let (random, places) = (&mut self.random, self.ranges.len());
-            let drawn =
-                SnapshotReads::draw(random, places, self.cells, self.read_at, caller.seen_ts);
+            let drawn = SnapshotReads::draw(random, places, self.cells, earlier, caller.seen_ts);
             *place = drawn.place().expect("there is something to read");
             caller.snapshot = Some(drawn);
         }

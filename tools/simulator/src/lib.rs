@@ -11,6 +11,8 @@
 //! every turn of every shard: see `invariants`, one per file. The histories of the clients are
 //! checked at the end.
 //!
+//! [`simulate_storage`] runs one shard with more rows, and compares each answer with a model.
+//!
 //! Left out: the real log's files and the executor (they have tests of their own), and the loss of
 //! more than one node's disk in a run, which Palisade does not promise to survive.
 
@@ -31,6 +33,7 @@ mod script;
 mod simulated_log;
 mod simulated_tables;
 mod snapshot_reads;
+mod storage;
 mod trace;
 mod turn_cost;
 mod world;
@@ -40,5 +43,6 @@ pub use parameters::{ALL_FAULTS, FaultKind, Parameters};
 #[cfg(feature = "planted-faults")]
 pub use planted::{MAX_SEEDS, PLANTED_FAULTS, PlantedFault};
 pub use run::{Failure, Summary, explain, simulate};
+pub use storage::{StorageSummary, simulate_storage};
 pub use trace::Trace;
 pub use world::World;

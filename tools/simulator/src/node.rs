@@ -2,12 +2,14 @@
 
 use palisade_clock::Now;
 use palisade_control::{Bootstrap, NodeAddress};
-use palisade_shard::{Inbox, Input, Runtime, Shard, ShardConfig, ShardEffects};
+use palisade_shard::{Inbox, Input, Replayed, Runtime, Shard, ShardConfig, ShardEffects};
 use palisade_wal::{MemoryLogDamage, Record};
 use palisade_wire::{NodeId, PeerAddress, ShardId};
 
 use crate::{
+    Violation,
     clock::Clock,
+    invariants::{StoredTables, named},
     parameters::{Parameters, stream},
     simulated_log::{CrashedLog, LogSettings, SimulatedLog, Sync},
     simulated_tables::{CrashedTables, SimulatedTables},
@@ -33,6 +35,8 @@ pub(crate) struct Node {
     pub(crate) damaged: bool,
     /// One of its tables was damaged.
     pub(crate) has_damaged_table: bool,
+    /// One of its histories lost versions before a crash, for a known reason.
+    had_shortened_history: bool,
     /// Its configuration names nodes that join later.
     pub(crate) names_all: bool,
     /// Its log is damaged or was lost, so the node cannot take part any more.
@@ -118,6 +122,7 @@ impl Node {
             failing_disk: false,
             damaged: false,
             has_damaged_table: false,
+            had_shortened_history: false,
             names_all: false,
             lost: false,
         }
@@ -127,8 +132,16 @@ impl Node {
         self.clock.now(now_us)
     }
 
+    /// Returns true if a history has ever reported that it lost versions within the retention.
+    pub(crate) fn has_shortened_history(&self) -> bool {
+        let mut shards = self.shards.iter().filter_map(Slot::shard);
+        let is_shortened = |shard: &Shard| shard.shortened_histories() > 0;
+        self.had_shortened_history || shards.any(is_shortened)
+    }
+
     /// Crashes the node. What remains of the unsynced part of its logs is random.
     pub(crate) fn crash(&mut self, random: &mut fastrand::Rng) {
+        self.had_shortened_history = self.has_shortened_history();
         self.life += 1;
         self.running = false;
         self.paused_until_us = 0;
@@ -196,6 +209,17 @@ impl Node {
 }
 
 impl Slot {
+    /// Checks the tables that the shard has just started with.
+    pub(crate) fn check_tables(&self) -> Result<(), Violation> {
+        let mut replayed = Replayed::default();
+        let visit = |record: Record<'_>| replayed.visit(record);
+        let log = SimulatedLog::recover(self.log_settings, self.crashed.clone(), visit);
+        log.expect("the shard has started with it");
+        let tables = self.runtime.as_ref().expect("the shard has started").tables();
+        let checked = StoredTables::check(replayed, |slot, part| tables.content(slot, part));
+        named(StoredTables::NAME, checked.map_err(|detail| format!("{}: {detail}", self.at)))
+    }
+
     /// Returns the shard, or `None` while the node is down.
     pub(crate) fn shard(&self) -> Option<&Shard> {
         self.runtime.as_ref().map(Runtime::shard)
@@ -231,6 +255,8 @@ fn shard_config(
         max_offset_us: parameters.max_offset_us + 2 * parameters.clock_lie_us,
         round_trip_us: round_trip_us(at, parameters, life),
         max_snapshot_age_us: palisade_wire::MAX_SNAPSHOT_AGE_US,
+        memory_retention_us: parameters.memory_retention_us,
+        history_us: parameters.history_us,
         rebuild_after_us: parameters.rebuild_after_us,
         random_seed: stream(parameters.seed, &name).u64(..),
         checkpoint_bytes: parameters.checkpoint_bytes,

@@ -4,7 +4,7 @@ use std::fmt;
 
 use palisade_control::Bootstrap;
 use palisade_replication::Planted;
-use palisade_shard::{Compression, TURN_WORK, TableFormat, TestFault};
+use palisade_shard::{Compression, MEMORY_RETENTION_US, TURN_WORK, TableFormat, TestFault};
 use palisade_wire::{Mode, NodeId};
 
 /// Returns an independent stream of random numbers for one purpose. Drawing more numbers from one
@@ -194,6 +194,10 @@ pub struct Parameters {
     pub tables: TableFormat,
     /// Memory for the rows of a shard, in bytes.
     pub memory_bytes: u64,
+    /// How long replaced versions stay in memory.
+    pub memory_retention_us: u64,
+    /// How long they stay in tables. 0 if they go to none.
+    pub history_us: u64,
     /// True if reads of tables take long, so that much changes meanwhile.
     pub slow_tables: bool,
     /// A paused machine is stopped together with its clocks, which Palisade does not promise to
@@ -294,6 +298,8 @@ impl Parameters {
             first_window: 1 << random.u32(0..6),
             tables: draw_tables(seed),
             memory_bytes: draw_memory(seed),
+            memory_retention_us: MEMORY_RETENTION_US,
+            history_us: draw_history(seed),
             slow_tables: false,
             suspends: false,
             planted: Planted::default(),
@@ -372,6 +378,7 @@ impl Parameters {
             snapshot_part_bytes: 1 << 18,
             tables: TableFormat::default(),
             memory_bytes: u64::MAX,
+            history_us: 0,
             slow_tables: false,
             ..Self::draw(seed)
         }
@@ -416,6 +423,13 @@ fn draw_tables(seed: u64) -> TableFormat {
 fn draw_memory(seed: u64) -> u64 {
     let mut random = stream(seed, "memory");
     if random.bool() { random.u64(0..20_000) } else { u64::MAX }
+}
+
+/// Draws from a stream of its own. In a third of the runs, versions are kept for 2 s to 4 minutes.
+fn draw_history(seed: u64) -> u64 {
+    let mut random = stream(seed, "history");
+    let has_tables = draw_tables(seed).inline_bytes < u64::MAX;
+    if has_tables && random.u8(0..3) == 0 { 2_000_000 << random.u32(0..8) } else { 0 }
 }
 
 /// Draws from a stream of its own, so that other parameters stay as they were.
@@ -472,6 +486,11 @@ impl fmt::Display for Parameters {
             self.turn_us,
             self.turn_work,
             self.slowness
+        )?;
+        let Self { tables, memory_bytes, history_us, .. } = self;
+        writeln!(
+            f,
+            "storage: {tables:?}, {memory_bytes} bytes of memory, {history_us} us of history"
         )?;
         write!(
             f,

@@ -40,7 +40,7 @@ impl PlantedFault {
     /// Runs a seed with the fault. Returns the failure, or `None` if the run passes all checks.
     pub fn run(&self, seed: u64) -> Option<Box<Failure>> {
         let mut parameters = Parameters::draw(seed);
-        parameters.compare_entries = NEVER_COMPARE;
+        (parameters.compare_entries, parameters.history_us) = (NEVER_COMPARE, 0);
         (self.plant)(&mut parameters);
         simulate(&parameters, Trace::Off).err()
     }
@@ -206,9 +206,9 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("unlocked-spans", TRANSACTIONS, 1, |p| plant(p, TestFault::UnlockedSpans)),
     fault("trust-lost-locks", TRANSACTIONS, 0, |p| plant(p, TestFault::TrustLostLocks)),
     fault("early-locked-reads", TRANSACTIONS, 2, |p| plant(p, TestFault::EarlyLockedReads)),
-    fault("hasty-snapshots", TRANSACTIONS, 2, |p| plant(p, TestFault::HastySnapshots)),
+    fault("hasty-snapshots", TRANSACTIONS, 5, |p| plant(p, TestFault::HastySnapshots)),
     fault("eager-safe-time", TRANSACTIONS, 5, |p| plant(p, TestFault::EagerSafeTime)),
-    fault("forget-prepared", "", 2, |p| plant(p, TestFault::ForgetPrepared)),
+    fault("forget-prepared", "", 74, |p| plant(p, TestFault::ForgetPrepared)),
     fault("ignore-prepared", TRANSACTIONS, 12, |p| plant(p, TestFault::IgnorePrepared)),
     fault("guess-aborts", TRANSACTIONS, 2, |p| plant(p, TestFault::GuessAborts)),
     fault("abort-prepared", TRANSACTIONS, 26, |p| plant(p, TestFault::AbortPrepared)),
@@ -223,7 +223,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         p.faults = vec![FaultKind::Crash, FaultKind::Pause];
         p.transaction_percent = 80;
     }),
-    fault("low-releases", TRANSACTIONS, 598, |p| plant(p, TestFault::LowReleases)),
+    fault("low-releases", TRANSACTIONS, 792, |p| plant(p, TestFault::LowReleases)),
     fault("release-prepared", "", 2, |p| plant(p, TestFault::ReleasePrepared)),
     fault("floors-without-clock", "", 0, |p| plant(p, TestFault::FloorsWithoutClock)),
     fault("low-decisions", "", 2, |p| plant(p, TestFault::LowDecisions)),
@@ -253,7 +253,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         p.operator_interval_us = 300_000;
         p.max_message_bytes = 1;
     }),
-    fault("sealed-reads", "", 26, |p| {
+    fault("sealed-reads", "", 35, |p| {
         switches(p, TestFault::Protocol(ProtocolFault::SealedReads));
     }),
     fault("eager-founders", "", 0, |p| {
@@ -261,33 +261,38 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     }),
     fault("switch-without-prepared", "", 2, |p| switches(p, TestFault::SwitchWithoutPrepared)),
     fault("switch-without-outcomes", "", 1, |p| switches(p, TestFault::SwitchWithoutOutcomes)),
-    fault("name-unsynced-tables", "", 429, |p| tables(p, TestFault::NameUnsyncedTables)),
+    fault("name-unsynced-tables", "", 3, |p| tables(p, TestFault::NameUnsyncedTables)),
     fault("reuse-named-slots", "", 2, |p| tables(p, TestFault::ReuseNamedSlots)),
-    fault("read-obsolete-rows", "", 96, |p| tables(p, TestFault::ReadObsoleteRows)),
+    fault("read-obsolete-rows", "", 107, |p| tables(p, TestFault::ReadObsoleteRows)),
     fault("ignore-deleted-rows", "", 2, |p| tables(p, TestFault::IgnoreDeletedRows)),
-    fault("ignore-deleted-spans", "", 176, |p| tables(p, TestFault::IgnoreDeletedSpans)),
+    fault("ignore-deleted-spans", "", 53, |p| tables(p, TestFault::IgnoreDeletedSpans)),
     fault("forget-changes", "", 26, |p| tables(p, TestFault::ForgetChanges)),
-    fault("read-tables-early", "", 24, |p| cold_tables(p, TestFault::ReadTablesEarly)),
+    fault("read-tables-early", "", 3, |p| cold_tables(p, TestFault::ReadTablesEarly)),
     fault("use-replaced-tables", "", 5, |p| {
         cold_tables(p, TestFault::UseReplacedTables);
         p.slow_tables = true;
     }),
-    fault("trust-damaged-tables", "", 662, |p| damaged_tables(p, TestFault::TrustDamagedTables)),
-    fault("install-older-state", "", 54, |p| damaged_tables(p, TestFault::InstallOlderState)),
+    fault("trust-damaged-tables", "", 810, |p| damaged_tables(p, TestFault::TrustDamagedTables)),
+    fault("install-older-state", "", 116, |p| damaged_tables(p, TestFault::InstallOlderState)),
+    // Reads go far back, at replicas that restart and receive snapshots.
+    fault("forget-open-segment", "", 2, |p| {
+        tables(p, TestFault::ForgetOpenSegment);
+        (p.history_us, p.tables.inline_bytes, p.snapshot_percent) = (200_000_000, 1_000, 50);
+    }),
     fault("whole-watches", "watches return", 5, |p| plant(p, TestFault::WholeWatches)),
     fault("other-state", "replicas hold the same data", 1, |p| {
         plant(p, TestFault::OtherState);
         (p.nodes, p.compare_entries) = (3, 16);
     }),
     fault("run-expired", "", 3, |p| plant(p, TestFault::RunExpired)),
-    fault("forget-forwarded", "", 107, |p| plant(p, TestFault::ForgetForwarded)),
+    fault("forget-forwarded", "", 118, |p| plant(p, TestFault::ForgetForwarded)),
     // Shards crash while requests that they passed on wait for a response.
     fault("reuse-forward-ids", "", 133, |p| {
         plant(p, TestFault::ReuseForwardIds);
         p.faults = vec![FaultKind::Crash, FaultKind::CutClients];
     }),
     // Nodes pause often, and clients retry at another replica soon.
-    fault("unconfirmed-aborts", "", 52, |p| {
+    fault("unconfirmed-aborts", "", 84, |p| {
         plant(p, TestFault::UnconfirmedAborts);
         p.nodes = 3;
         p.only = Some(Mode::Raft);

@@ -9,6 +9,7 @@ use std::{
 };
 
 use bytes::Bytes;
+use palisade_clock::Timestamp;
 use palisade_shard::ConnectionId;
 use palisade_wire::{
     Mode, Operation, Outcome, PeerAddress, RangeId, ReadKind, Request, Role, SessionId, TxnId,
@@ -18,6 +19,8 @@ use crate::{
     Parameters, Trace, Violation, World,
     clients::{ClientSend, put},
     faults::Faults,
+    invariants::RETENTION,
+    node::Node,
     world::FIRST_OWN_CONNECTION,
 };
 
@@ -66,11 +69,9 @@ pub struct Failure {
 /// # Errors
 /// The first violation, with the trace. The same parameters fail again.
 pub fn simulate(parameters: &Parameters, trace: Trace) -> Result<Summary, Box<Failure>> {
-    silence_panics();
     let mut world = World::new(parameters.clone(), trace);
-    let run = panic::catch_unwind(AssertUnwindSafe(|| run(&mut world)));
-    let violation = match run {
-        Ok(Ok(())) => {
+    let violation = match catch_panic(|| run(&mut world)) {
+        Ok(()) => {
             return Ok(Summary {
                 seed: parameters.seed,
                 hash: world.record.hash(),
@@ -81,11 +82,7 @@ pub fn simulate(parameters: &Parameters, trace: Trace) -> Result<Summary, Box<Fa
                 elections: world.invariants.elections(),
             });
         }
-        Ok(Err(violation)) => violation,
-        Err(_) => Violation {
-            invariant: "assertions hold",
-            detail: LAST_PANIC.with_borrow_mut(std::mem::take),
-        },
+        Err(violation) => violation,
     };
     Err(Box::new(Failure {
         parameters: parameters.clone(),
@@ -105,6 +102,7 @@ fn run(world: &mut World) -> Result<(), Violation> {
     let mut faults = Faults::new(&parameters);
     faults.inject(world);
     heal(world, &mut faults)?;
+    check_retention(world)?;
     for (at, shard) in world
         .nodes
         .iter()
@@ -117,6 +115,26 @@ fn run(world: &mut World) -> Result<(), Violation> {
         }
     }
     world.clients.check_histories()
+}
+
+/// Checks that the histories reach back as far as configured, after all crashes and snapshots,
+/// unless a shard has reported that it shortened one.
+fn check_retention(world: &World) -> Result<(), Violation> {
+    let history_us = world.parameters.history_us;
+    if history_us == 0 || world.nodes.iter().any(Node::has_shortened_history) {
+        return Ok(());
+    }
+    for (at, shard) in world.shards() {
+        let now = world.nodes[usize::from(at.node.0)].now(world.now_us);
+        let oldest_ts =
+            Timestamp::from_physical_us(now.wall.latest_us).saturating_sub_us(history_us);
+        let mut views = shard.views().filter(|view| view.range() != RangeId::CONTROL);
+        if let Some(view) = views.find(|view| view.history_ts().is_none_or(|ts| ts > oldest_ts)) {
+            let detail = format!("{} at {at} begins at {:?}", view.range(), view.history_ts());
+            return Err(Violation { invariant: RETENTION, detail });
+        }
+    }
+    Ok(())
 }
 
 /// Ends the faults. Within a time bound, everything that can work must work again.
@@ -347,6 +365,15 @@ fn disagreement(world: &World) -> Option<String> {
 
 thread_local! {
     static LAST_PANIC: RefCell<String> = const { RefCell::new(String::new()) };
+}
+
+/// Runs a simulation, in which a panic is a violation.
+pub(crate) fn catch_panic<T>(run: impl FnOnce() -> Result<T, Violation>) -> Result<T, Violation> {
+    silence_panics();
+    panic::catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|_| {
+        let detail = LAST_PANIC.with_borrow_mut(std::mem::take);
+        Err(Violation { invariant: "assertions hold", detail })
+    })
 }
 
 /// Keeps panics from being printed: a panic is the result of its run.

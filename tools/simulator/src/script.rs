@@ -190,6 +190,17 @@ impl World {
         }
     }
 
+    /// Makes the disks of a node lose their next write of a table, or write it to another slot.
+    ///
+    /// # Panics
+    /// If the node is down.
+    pub fn lose_table_write(&mut self, node: usize, is_misdirected: bool) {
+        self.nodes[node].has_damaged_table = true;
+        for slot in &mut self.nodes[node].shards {
+            slot.runtime.as_mut().expect("the node runs").tables_mut().lose_write(is_misdirected);
+        }
+    }
+
     /// Names all nodes in the configuration of one, for its next start.
     pub fn configure_all_nodes(&mut self, node: usize) {
         self.nodes[node].names_all = true;

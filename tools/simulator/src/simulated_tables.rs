@@ -1,5 +1,6 @@
 //! The file of a shard's tables on a simulated disk. Tables become durable some turns after they
-//! were written. A crash loses or tears those that are not.
+//! were written. A crash loses or tears those that are not. A faulty disk flips a bit, can't read a
+//! slot, loses a write, or writes to another slot.
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -34,6 +35,12 @@ pub(crate) struct SimulatedTables {
     /// Reads in progress.
     reads: Vec<TableRead>,
     durable_writes: u64,
+    /// Bytes of all writes since the start.
+    pub(crate) written_bytes: u64,
+    /// True if the next write is reported as durable, and its slot stays as it is.
+    loses_write: bool,
+    /// The slot that gets the lost write.
+    wrong_slot: Option<u32>,
     needed_slots: u32,
     is_full: bool,
     /// True if reads take long.
@@ -65,16 +72,30 @@ impl SimulatedTables {
             pending: VecDeque::new(),
             reads: Vec::new(),
             durable_writes: 0,
+            written_bytes: 0,
+            loses_write: false,
+            wrong_slot: None,
             is_full: false,
             is_slow,
             random,
         }
     }
 
-    /// Damages a random table on the disk. Returns false if there is none.
+    /// Makes the disk lose the next write, or write it over a random table.
+    pub(crate) fn lose_write(&mut self, is_misdirected: bool) {
+        let other = self.random.choice(self.durable.slots.keys().copied());
+        (self.loses_write, self.wrong_slot) = (true, other.filter(|_| is_misdirected));
+    }
+
+    /// Damages a random table on the disk, or the next one. Returns false if there is none.
     pub(crate) fn damage_one(&mut self, random: &mut fastrand::Rng) -> bool {
         let slot = random.choice(self.durable.slots.keys().copied());
-        slot.inspect(|slot| self.durable.damage(*slot, random)).is_some()
+        match (slot, self.random.u8(0..6)) {
+            (None, _) => {}
+            (_, kind @ 0..2) => self.lose_write(kind == 0),
+            (Some(slot), _) => self.durable.damage(slot, random),
+        }
+        slot.is_some()
     }
 
     /// Damages all tables on the disk. Returns false if there is none.
@@ -140,6 +161,7 @@ impl ShardTables for SimulatedTables {
 
     fn write(&mut self, write: TableWrite) {
         assert!(write.slot < self.durable.file_slots, "the file has no slot {}", write.slot);
+        self.written_bytes += write.table.len() as u64;
         self.pending.push_back(write);
     }
 
@@ -149,8 +171,11 @@ impl ShardTables for SimulatedTables {
         while self.random.u8(0..3) == 0
             && let Some(TableWrite { slot, table }) = self.pending.pop_front()
         {
-            self.durable.unreadable.remove(&slot);
-            self.durable.slots.insert(slot, table);
+            let is_lost = std::mem::take(&mut self.loses_write);
+            if let Some(slot) = if is_lost { self.wrong_slot } else { Some(slot) } {
+                self.durable.unreadable.remove(&slot);
+                self.durable.slots.insert(slot, table);
+            }
             self.durable_writes += 1;
         }
         let file_slots = &mut self.durable.file_slots;

@@ -8,7 +8,7 @@ use palisade_wire::{Mode, PeerAddress, Role};
 use support::{RANGE, SECOND_US, at, holds};
 
 /// Returns a cluster under load whose rows are in tables, and not in memory.
-fn cold(mode: Mode, scrub_us: u64) -> World {
+fn cold(mode: Mode, scrub_us: u64, think_us: u64) -> World {
     let parameters = Parameters {
         tables: TableFormat {
             table_bytes: 1_500,
@@ -20,7 +20,7 @@ fn cold(mode: Mode, scrub_us: u64) -> World {
         memory_bytes: 0,
         scrub_us,
         keys: 200,
-        think_us: 2_000,
+        think_us,
         ..Parameters::quiet(7, 3, 1, 1, Some(mode))
     };
     let mut world = World::new(parameters, Trace::Off);
@@ -52,7 +52,7 @@ fn damaged_replica_receives_rows_of_others() {
     // Found by reads, and by a scrub.
     for ((mode, role), scrub_us) in roles.into_iter().zip([u64::MAX, SECOND_US].into_iter().cycle())
     {
-        let mut world = cold(mode, scrub_us);
+        let mut world = cold(mode, scrub_us, 2_000);
         let damaged = with_role(&world, role);
         let node = usize::from(damaged.node.0);
         world.damage_tables(node);
@@ -65,6 +65,24 @@ fn damaged_replica_receives_rows_of_others() {
         world.run_for(10 * SECOND_US);
         // Once for each range.
         assert!(world.damaged_tables(node) <= 2, "the {role:?} was repaired in vain");
+        holds(world);
+    }
+}
+
+/// The slot keeps the table that it had before, whose blocks have checksums of their own.
+#[test]
+fn lost_or_misdirected_write_is_found_and_repaired() {
+    for is_misdirected in [false, true] {
+        // With few writes, most tables are read before they are obsolete.
+        let mut world = cold(Mode::Raft, SECOND_US, 100_000);
+        world.run_for(30 * SECOND_US);
+        let is_found = (0..10).any(|_| {
+            world.lose_table_write(1, is_misdirected);
+            world.wait_for(5 * SECOND_US, |world| world.damaged_tables(1) > 0)
+        });
+        assert!(is_found, "misdirected: {is_misdirected}: {:?}", world.verdict());
+        assert!(world.wait_for(10 * SECOND_US, |world| !is_damaged(world, at(1))));
+        world.run_for(3 * SECOND_US);
         holds(world);
     }
 }

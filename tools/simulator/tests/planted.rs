@@ -4,7 +4,9 @@
 
 use std::{num::NonZero, thread};
 
-use palisade_simulator::{PLANTED_FAULTS, PlantedFault};
+use palisade_replication::Planted;
+use palisade_shard::TestFault;
+use palisade_simulator::{PLANTED_FAULTS, PlantedFault, simulate_storage};
 
 /// Returns why a fault is not caught, or `None` if it is.
 fn missed(fault: &PlantedFault) -> Option<String> {
@@ -30,4 +32,33 @@ fn planted_faults_are_detected_at_recorded_seeds() {
     // Printed, because the simulator's panic hook hides the message of a failed assertion.
     all_missed.iter().for_each(|missed| println!("{missed}"));
     assert!(all_missed.is_empty(), "search the seeds again with `palisade sim --planted all`");
+}
+
+/// Each invariant of the storage has a fault that violates it: see `docs/design/tables.md`.
+#[test]
+fn planted_faults_of_the_storage_are_detected() {
+    let (answers, tables) = ("answers do not depend", "the tables that a log names");
+    let faults = [
+        (TestFault::ForgetChanges, answers),
+        (TestFault::SwapRuns, tables),
+        (TestFault::NameUnsyncedTables, tables),
+        (TestFault::ReuseNamedSlots, tables),
+        (TestFault::ForgetHorizon, answers),
+        (TestFault::EndlessFlush, "a turn writes few tables"),
+        (TestFault::ReadTablesEarly, ""),
+        (TestFault::MissingIsAbsent, answers),
+        (TestFault::ReadObsoleteRows, answers),
+        (TestFault::IgnoreDeletedRows, answers),
+        (TestFault::IgnoreDeletedSpans, answers),
+        (TestFault::ForgetOpenSegment, answers),
+        (TestFault::IgnorePastSpans, answers),
+    ];
+    let is_missed = |(fault, invariant): &(TestFault, &str)| {
+        let mut found =
+            (0..200).filter_map(|seed| simulate_storage(seed, Planted::new(*fault)).err());
+        !found.any(|violation| violation.invariant.contains(invariant))
+    };
+    let missed: Vec<_> = faults.into_iter().filter(is_missed).collect();
+    println!("missed: {missed:?}");
+    assert!(missed.is_empty());
 }

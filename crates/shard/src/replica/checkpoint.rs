@@ -6,6 +6,7 @@
 
 use std::mem;
 
+use palisade_clock::Timestamp;
 use palisade_replication::{After, RECORD_OVERHEAD_BYTES, SnapshotPart};
 use palisade_wal::Retained;
 use palisade_wire::Rejection;
@@ -19,9 +20,10 @@ use crate::{
     snapshot_items::live_item,
     snapshot_state::StateReader,
     state_machine::StateMachine,
+    stored_tables::StoredTables,
     tables::{
-        COMPACTION_FACTOR, ChangedRows, Flush, Flushed, Obsolete, ReadableTables, RowsPlan,
-        RowsToPlace, Slice, Stop,
+        COMPACTION_FACTOR, ChangedRows, Flush, Flushed, Obsolete, RangeTables, ReadableTables,
+        RowsPlan, RowsToPlace, Slice, Stop,
     },
     turn::Turn,
 };
@@ -133,9 +135,15 @@ impl Replica {
     /// Requests a checkpoint, unless one is being taken, or was just taken and is not among the
     /// shard's `durable` writes yet: that one will release the log.
     pub(crate) fn compact(&mut self, durable: u64) {
-        if !self.snapshots.is_taking_checkpoint() && self.schedule.is_durable(durable) {
+        if self.is_checkpoint_durable(durable) {
             self.schedule.request();
         }
+    }
+
+    /// Returns true if no checkpoint is in progress, and the last one is among the shard's
+    /// `durable` writes.
+    pub(crate) fn is_checkpoint_durable(&self, durable: u64) -> bool {
+        !self.snapshots.is_taking_checkpoint() && self.schedule.is_durable(durable)
     }
 
     /// Returns at most how many bytes of log it takes to rewrite the state, including what the
@@ -165,7 +173,7 @@ impl Replica {
             let taken_bytes = checkpoint.map_or(0, |checkpoint| checkpoint.taken_bytes);
             state.changed_bytes() + taken_bytes + self.tables.record_bytes()
         };
-        rows_bytes + state.other_bytes()
+        rows_bytes + state.other_bytes() + self.history_record_bytes()
     }
 
     /// Returns about how many bytes checkpoints will write to tables for the changes so far.
@@ -215,8 +223,13 @@ impl Replica {
     }
 
     /// Begins a checkpoint, or writes the next part of its record. Returns about how many bytes it
-    /// has written, or 0 if it waits for the tables.
-    pub(crate) fn advance_checkpoint(&mut self, turn: &mut Turn<'_>) -> u64 {
+    /// has written, or 0 if it waits for the tables. The history keeps what a read at
+    /// `protected_ts` needs.
+    pub(crate) fn advance_checkpoint(
+        &mut self,
+        protected_ts: Timestamp,
+        turn: &mut Turn<'_>,
+    ) -> u64 {
         if !self.snapshots.is_taking_checkpoint() {
             if self.checkpoint_urgency().is_none() {
                 return 0;
@@ -233,10 +246,10 @@ impl Replica {
             self.snapshots.begin_checkpoint(checkpoint);
         }
         let checkpoint = self.snapshots.checkpoint.take().expect("it is in progress");
-        let has_tables = checkpoint.flush.is_none();
+        let has_tables = !checkpoint.is_flushing();
         let names_unsynced = self.config.planted.is(TestFault::NameUnsyncedTables);
         if has_tables && (names_unsynced || turn.tables.is_durable(checkpoint.table_writes)) {
-            self.advance_record(checkpoint, turn)
+            self.advance_record(checkpoint, protected_ts, turn)
         } else {
             self.snapshots.checkpoint = Some(checkpoint);
             0
@@ -246,7 +259,8 @@ impl Replica {
     /// Begins a checkpoint of the state, unless it must wait until the file of the tables grows, or
     /// until deletes have made the state small enough for the log.
     fn begin_checkpoint(&mut self, turn: &mut Turn<'_>) -> Option<Box<Checkpoint>> {
-        let plan = self.plan_rows(turn);
+        let history_slots = self.reserve_for_history(turn)?;
+        let plan = self.plan_rows(history_slots, turn);
         let all_in_tables = matches!(
             plan,
             RowsPlan::AllToTables | RowsPlan::Tables { changed: ChangedRows::Tables, .. }
@@ -257,6 +271,12 @@ impl Replica {
             return None;
         }
         let taken_bytes = self.applied.state.changed_bytes();
+        let is_in_tables = all_in_tables
+            || match plan {
+                RowsPlan::Record => self.rows_bytes() == 0,
+                _ => taken_bytes == 0,
+            };
+        let history = self.begin_history_flush(is_in_tables, turn.now);
         let compacts = match plan {
             RowsPlan::Record => Some(false),
             RowsPlan::Wait
@@ -298,35 +318,38 @@ impl Replica {
             }
             (StateMachine::Control(_), _) | (_, RowsPlan::Wait) => None,
         };
-        let flush = flush.map(Box::new);
-        let (table_writes, flushed, has_head, received) = (0, None, false, None);
+        let (flush, receivers) =
+            (flush.map(Box::new), self.snapshots.waiting().keys().copied().collect());
+        let checkpoint = Checkpoint::of(snapshot);
         Some(Box::new(Checkpoint {
-            snapshot,
             flush,
+            history,
+            is_in_tables,
+            receivers,
             taken_bytes,
-            table_writes,
-            flushed,
-            has_head,
-            received,
+            ..checkpoint
         }))
     }
 
     /// Decides where the rows of a checkpoint go.
-    fn plan_rows(&self, turn: &mut Turn<'_>) -> RowsPlan {
+    fn plan_rows(&self, history_slots: u64, turn: &mut Turn<'_>) -> RowsPlan {
         if self.can_not_compact() {
             return RowsPlan::Tables { slice_bytes: 0, changed: ChangedRows::Record };
         }
         let (state, sizes) = (&self.applied.state, self.config.tables);
+        // A base and a snapshot consist of tables.
+        let needs_tables = !self.snapshots.waiting().is_empty() || self.needs_base(turn.now);
         let rows = RowsToPlace {
             all_bytes: state.rows_bytes(),
             changed_bytes: state.changed_bytes(),
             mean_bytes: state.mean_row_bytes(),
             tables: self.tables.len() as u64,
             table_bytes: sizes.table_bytes as u64,
-            inline_bytes: sizes.inline_bytes,
+            inline_bytes: if needs_tables { 0 } else { sizes.inline_bytes },
             is_in_memory: state.is_in_memory(),
             deleted_bytes: state.rows_bytes() - state.kept_rows_bytes(),
             was_underestimated: self.was_underestimated,
+            history_slots,
         };
         rows.plan(turn.tables)
     }
@@ -341,7 +364,7 @@ impl Replica {
 
     /// Returns true if rows of a checkpoint are being written to tables.
     pub(crate) fn is_flushing(&self) -> bool {
-        self.snapshots.checkpoint.as_ref().is_some_and(|checkpoint| checkpoint.flush.is_some())
+        self.snapshots.checkpoint.as_ref().is_some_and(|checkpoint| checkpoint.is_flushing())
     }
 
     /// Returns true if more rows can be written to tables at once.
@@ -361,6 +384,11 @@ impl Replica {
         }
         let is_there = "its rows are being written";
         let mut checkpoint = self.snapshots.checkpoint.take().expect(is_there);
+        if checkpoint.writes_history() {
+            let bytes = self.advance_history_flush(&mut checkpoint, max_bytes, turn);
+            self.snapshots.checkpoint = Some(checkpoint);
+            return bytes;
+        }
         let mut flush = checkpoint.flush.take().expect(is_there);
         if flush.is_finished() {
             checkpoint.flush = flush.drop_changes(max_bytes).then_some(flush);
@@ -416,7 +444,11 @@ impl Replica {
                     slots.iter().for_each(|slot| slot.free_early());
                 }
                 self.obsolete.extend(slots);
-                let items = [live_item(store.live())].into_iter().chain(self.tables.to_items());
+                let mut items = self.tables.to_items(&RangeTables::default());
+                if self.config.planted.is(TestFault::SwapRuns) {
+                    items = self.tables.with_swapped_runs().to_items(&RangeTables::default());
+                }
+                let items = [live_item(store.live())].into_iter().chain(items);
                 checkpoint.snapshot.reader.set_tables(items, changed);
                 checkpoint.table_writes = tables.last_write();
                 checkpoint.flush = Some(flush);
@@ -448,7 +480,12 @@ impl Replica {
     }
 
     /// Writes the next part of the record.
-    fn advance_record(&mut self, mut checkpoint: Box<Checkpoint>, turn: &mut Turn<'_>) -> u64 {
+    fn advance_record(
+        &mut self,
+        mut checkpoint: Box<Checkpoint>,
+        protected_ts: Timestamp,
+        turn: &mut Turn<'_>,
+    ) -> u64 {
         let index = checkpoint.snapshot.index;
         if let Some(received) = &checkpoint.received
             && index <= self.known_index()
@@ -465,6 +502,8 @@ impl Replica {
             let head = match &checkpoint.received {
                 Some(received) => received.head.clone(),
                 None => {
+                    self.end_history_flush(&mut checkpoint, protected_ts, turn);
+                    self.send_checkpoint(&checkpoint, turn);
                     // Rewrite the protocol's state record too: the old one would keep the log
                     // before this checkpoint from being truncated.
                     self.group.write_state(turn.context());
@@ -506,8 +545,11 @@ impl Replica {
     fn write_snapshot(&mut self, part: SnapshotPart, turn: &Turn<'_>) -> u64 {
         let bytes = part.payload.len() as u64 + RECORD_OVERHEAD_BYTES;
         let has_receiver = self.snapshots.has_receiver(turn.now.monotonic_us);
+        let history_bytes = (self.history_tables() * self.config.tables.table_bytes) as u64;
+        let sent_bytes = if has_receiver { history_bytes } else { 0 };
         // Entries must not take the memory of rows.
-        let snapshot_bytes = self.applied.state.snapshot_bytes().min(self.config.memory_bytes / 4);
+        let snapshot_bytes =
+            (self.applied.state.snapshot_bytes() + sent_bytes).min(self.config.memory_bytes / 4);
         let keep_bytes = self.schedule.keep_bytes(snapshot_bytes, has_receiver);
         self.group.write_snapshot(part, keep_bytes, turn.context());
         bytes
@@ -522,7 +564,7 @@ impl Replica {
 
     /// Replaces the state by a received one, which is in the log.
     fn install_snapshot(&mut self, received: Received, index: u64, turn: &mut Turn<'_>) {
-        let Received { built, tables, .. } = received;
+        let Received { built, tables: StoredTables { state: tables, history }, .. } = received;
         self.comparison.abandon();
         self.snapshots.end_sending();
         self.map_updates = built.state.map_updates();
@@ -531,7 +573,14 @@ impl Replica {
         let mut replaced = mem::replace(&mut self.tables, tables);
         self.obsolete.extend(replaced.take());
         self.readable = ReadableTables::new(self.tables.clone());
+        if !self.tables.is_empty() {
+            turn.metrics.flushed_bytes += self.rows_bytes();
+        }
         self.counted_rows = None;
+        self.obsolete.extend(mem::replace(&mut *self.history, history).clear());
+        let lacks_history = self.keeps_history() && self.history_ts().is_none();
+        turn.metrics.shortened_histories += u64::from(lacks_history);
+        self.begin_history();
         self.state_was_replaced(turn);
     }
 }

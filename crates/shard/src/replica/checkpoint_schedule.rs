@@ -83,6 +83,11 @@ impl CheckpointSchedule {
         self.planned_bytes = planned_bytes;
     }
 
+    /// Adds to the planned size.
+    pub(super) fn plan_more(&mut self, bytes: u64) {
+        self.planned_bytes += bytes;
+    }
+
     /// Records that a part of the checkpoint was written.
     pub(super) fn wrote_part(&mut self, bytes: usize, is_last: bool) {
         self.checkpoint_bytes += bytes as u64;

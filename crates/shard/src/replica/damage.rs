@@ -15,7 +15,8 @@
 //! Entries wait because the snapshot must not be older than the state.
 //!
 //! If the range has no other replica, reads of the rows fail with [`Rejection::Damaged`]. The node
-//! stops if an entry needs one, because its outcome is not known then.
+//! stops if an entry needs one, because its outcome is not known then. A history loses its versions
+//! up to the damaged table.
 
 use palisade_replication::After;
 use palisade_wire::{PeerAddress, Rejection};
@@ -24,6 +25,7 @@ use super::{Replica, loads::Waiter, pending_reads::PendingRead, repair::Repair};
 use crate::{
     TestFault,
     config::DamagedTable,
+    history::Cut,
     messages::SnapshotMessage,
     tables::Damaged,
     turn::{Damage, Turn},
@@ -83,12 +85,11 @@ impl Replica {
     /// Handles that rows can't be read which something waits for.
     pub(super) fn load_failed(&mut self, damaged: Damaged, waiter: &Waiter, turn: &mut Turn<'_>) {
         self.begin_repair(damaged, turn);
-        let has_others = self.has_others();
+        let (has_others, rejection) = (self.has_others(), self.rejection_for_damage());
         let repair = self.repair.as_mut().expect("it was begun");
         match waiter {
             Waiter::Read(PendingRead { origin, .. }) | Waiter::LockedScan(origin, ..) => {
-                let elsewhere = Rejection::NotServing { hint: None };
-                turn.reject(*origin, if has_others { elsewhere } else { Rejection::Damaged });
+                turn.reject(*origin, rejection);
             }
             Waiter::Entry if has_others => {
                 repair.blocked_index = self.committed.front().map(|entry| entry.index);
@@ -104,10 +105,34 @@ impl Replica {
         }
     }
 
+    /// Returns the answer to a read whose rows are damaged.
+    pub(super) fn rejection_for_damage(&self) -> Rejection {
+        if self.has_others() { Rejection::NotServing { hint: None } } else { Rejection::Damaged }
+    }
+
+    /// Handles damage of a table that may be obsolete by now. Nothing needs the rows of a table
+    /// that the last checkpoint does not name.
+    pub(super) fn repair_if_named(&mut self, damaged: Damaged, turn: &mut Turn<'_>) {
+        let is_of_state = self.tables.slot(damaged.slot).is_some();
+        if !is_of_state && !self.history.has_slot(damaged.slot) {
+            return;
+        }
+        if is_of_state || self.has_others() {
+            self.begin_repair(damaged, turn);
+        } else if !matches!(self.history.cut, Some(Cut::Damaged(_))) {
+            turn.metrics.damaged_tables += 1;
+            turn.effects.damage.push(Damage::Found(self.damaged_table(damaged)));
+            self.request_cut(Cut::Damaged(damaged.slot));
+        }
+    }
+
     /// Begins to repair this replica, unless that is in progress.
-    pub(super) fn begin_repair(&mut self, damaged: Damaged, turn: &mut Turn<'_>) {
-        let slots = [&self.tables, &**self.readable.current()].map(|all| all.slot(damaged.slot));
-        slots.into_iter().flatten().for_each(|slot| turn.tables.retire(slot));
+    fn begin_repair(&mut self, damaged: Damaged, turn: &mut Turn<'_>) {
+        let mut tables = self.all_tables().chain(self.readable.current().tables());
+        if let Some(table) = tables.find(|table| table.slot.number() == damaged.slot) {
+            turn.tables.retire(table.slot.clone());
+        }
+        drop(tables);
         if !self.is_damaged() {
             self.mark_damaged(self.damaged_table(damaged), turn);
         }

@@ -14,7 +14,7 @@ use super::Replica;
 use crate::{
     TestFault,
     cold_read::{ColdRow, ColdSpan, ReadNow},
-    state_machine::MAX_COPIED_BYTES,
+    packed_rows::MAX_COPIED_BYTES,
     tables::{Load, LoadedRows, Wanted},
     work::Work,
 };

@@ -39,15 +39,26 @@ impl Replica {
             Ok(Step::Done(loaded)) => self.loaded(loaded, waiter, turn),
             Ok(Step::Read(parts)) => {
                 let is_urgent = waiter.is_urgent();
-                let (range, load) = (self.descriptor.range, self.loads.add(load, waiter));
-                turn.effects.table_reads.extend(parts.into_iter().map(|part| {
-                    let Part { table, slot, offset, bytes } = part;
-                    let id = TableReadId { range, load, table };
-                    TableRead { id, slot, offset, bytes, is_urgent }
-                }));
+                let load = self.loads.add(load, waiter);
+                self.request_parts(load, parts, is_urgent, turn);
             }
             Err(damaged) => self.load_failed(damaged, &waiter, turn),
         }
+    }
+
+    /// Requests parts of tables for the load with a number.
+    pub(super) fn request_parts(
+        &self,
+        load: u64,
+        parts: impl IntoIterator<Item = Part>,
+        is_urgent: bool,
+        turn: &mut Turn<'_>,
+    ) {
+        turn.effects.table_reads.extend(parts.into_iter().map(|part| {
+            let Part { table, slot, offset, bytes } = part;
+            let id = TableReadId { range: self.descriptor.range, load, table };
+            TableRead { id, slot, offset, bytes, is_urgent }
+        }));
     }
 
     /// Takes in a part of a table that was read, or `None` if the disk can't read it.
@@ -60,7 +71,12 @@ impl Replica {
         if self.scrub.as_ref().is_some_and(|(number, _)| *number == id.load) {
             return self.scrub_was_read(read, turn);
         }
-        let Some(load) = self.loads.get_mut(id.load) else { return };
+        if let Some(to) = self.snapshots.receiver_of(id.load) {
+            return self.send_table((to, id.table), read, turn);
+        }
+        let Some(load) = self.loads.get_mut(id.load) else {
+            return self.history_was_read(id, read, turn);
+        };
         let read = load.read(id.table, read);
         if read == Ok(false) {
             return;
@@ -142,7 +158,10 @@ impl Replica {
             match loaded {
                 Loaded::Key { key, row } => store.load_key(key, row.clone()),
                 Loaded::Span { begin, end, rows } => {
-                    store.load_span((begin, end.as_deref()), rows.iter().cloned());
+                    let copied = rows
+                        .iter()
+                        .map(|(key, ts, value)| (key.clone(), *ts, Bytes::copy_from_slice(value)));
+                    store.load_span((begin, end.as_deref()), copied);
                 }
             }
         }

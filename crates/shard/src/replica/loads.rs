@@ -6,6 +6,7 @@ use palisade_wire::{Locking, PeerAddress, ScanRequest};
 
 use super::pending_reads::PendingRead;
 use crate::{
+    history::HistoryRead,
     tables::{Load, LoadedRows},
     turn::RequestOrigin,
 };
@@ -43,7 +44,9 @@ impl Waiter {
 pub(super) struct Loads {
     next: u64,
     in_progress: BTreeMap<u64, (Load, Waiter)>,
-    /// Numbers of some of these.
+    /// The reads of the history, with their requests.
+    pub(super) of_history: BTreeMap<u64, (Box<HistoryRead>, RequestOrigin)>,
+    /// Numbers of some of the loads in progress.
     requests: usize,
     pub(super) for_entry: usize,
     pub(super) for_checkpoint: usize,
@@ -65,7 +68,7 @@ impl Loads {
 
     /// Returns the number of requests that wait.
     pub(super) fn requests(&self) -> usize {
-        self.requests
+        self.requests + self.of_history.len()
     }
 
     /// Returns the number of loads that were started. The count begins at a random number.

@@ -19,6 +19,7 @@ mod comparison;
 mod coordinator;
 mod damage;
 mod dirty_keys;
+mod history;
 mod immediate_reads;
 mod in_doubt;
 mod loading;
@@ -59,9 +60,11 @@ pub(crate) use checkpoint_schedule::{CheckpointSchedule, Urgency};
 use crate::{
     config::ReplicaConfig,
     group::Group,
+    history::History,
     messages::PeerBody,
     snapshots::Snapshots,
     state_machine::{Distributed, StateMachine},
+    stored_tables::StoredTables,
     tables::{RangeTables, ReadableTables, Scrub, Slot},
     turn::{RequestOrigin, Served, Turn},
     work::DROPPED_KEYS,
@@ -107,6 +110,7 @@ pub(crate) struct Replica {
     schedule: CheckpointSchedule,
     pub(crate) tables: RangeTables,
     readable: ReadableTables,
+    history: Box<History>,
     loads: Loads,
     /// The rows that compaction has written in this round, if all were counted.
     counted_rows: Option<LiveData>,
@@ -163,7 +167,7 @@ pub(crate) struct Start {
     pub(crate) group: Group,
     pub(crate) applied: Applied,
     pub(crate) schedule: CheckpointSchedule,
-    pub(crate) tables: RangeTables,
+    pub(crate) tables: StoredTables,
     pub(crate) unapplied_bytes: u64,
     pub(crate) first_stream: u64,
     pub(crate) first_token: u64,
@@ -175,7 +179,8 @@ impl Replica {
         let Start { descriptor, group, applied, schedule, tables, .. } = start;
         let Start { first_stream, first_token, logged_ts, unapplied_bytes, .. } = start;
         let (range, recovered_index) = (descriptor.range, group.last_index());
-        Self {
+        let StoredTables { state: tables, history } = tables;
+        let mut replica = Self {
             snapshots: Snapshots::new(descriptor.range, first_stream, config),
             descriptor,
             group,
@@ -195,6 +200,7 @@ impl Replica {
             schedule,
             readable: ReadableTables::new(tables.clone()),
             tables,
+            history: Box::new(history),
             loads: Loads::new(first_token),
             counted_rows: None,
             obsolete: Vec::new(),
@@ -213,7 +219,9 @@ impl Replica {
             outgoing: Vec::new(),
             read_ts: None,
             logged_ts,
-        }
+        };
+        replica.begin_history();
+        replica
     }
 
     /// Returns the state of the transactions over several ranges.
@@ -311,9 +319,8 @@ impl Replica {
         self.request_for_deleted_tables();
         self.fill_memory(turn);
         self.tick_repair(turn);
-        for (to, message) in self.snapshots.tick(turn.now.monotonic_us) {
-            self.send_snapshot(to, message, After::Nothing);
-        }
+        self.tick_snapshots(turn);
+        self.history.free_released();
     }
 
     /// Runs the periodic work for transactions over several ranges.
@@ -344,6 +351,7 @@ impl Replica {
             || self.snapshots.is_receiving()
             || self.applied.state.has_garbage()
             || self.readable.has_later()
+            || self.history.has_released()
             || self.may_have_deleted_tables()
             || self.can_fill_memory(turn)
             || self.transactions.wants_ticks()
@@ -451,7 +459,7 @@ impl Replica {
             StateMachine::Keys { store, .. } => store.memory_bytes(),
             StateMachine::Control(_) => 0,
         };
-        let bytes = rows_bytes + self.group.entries_bytes();
+        let bytes = rows_bytes + self.group.entries_bytes() + self.history.memory_bytes();
         *total_bytes = *total_bytes - self.counted_memory_bytes + bytes;
         self.counted_memory_bytes = bytes;
     }
@@ -459,7 +467,7 @@ impl Replica {
     /// Drops rows from memory that are in tables. Looks at `max_keys` keys at most.
     pub(crate) fn evict(&mut self, max_keys: usize) -> Evicted {
         if let Some(hand) = self.evicting_table {
-            self.evicting_table = self.tables.evict_indexes(hand, EVICTED_TABLES);
+            self.evicting_table = self.evict_indexes(hand);
         }
         let evicted = match &mut self.applied.state {
             StateMachine::Keys { store, .. } => store.evict(max_keys),
@@ -470,6 +478,21 @@ impl Replica {
             self.evicting_table.get_or_insert(0);
         }
         evicted
+    }
+
+    /// Drops indexes from memory that were not used lately. Looks at a few tables from the one with
+    /// number `hand` on. Returns the number after them, or `None` at the end.
+    fn evict_indexes(&self, hand: usize) -> Option<usize> {
+        // Unlike a flat iterator, slices are skipped at once.
+        let lists = self.tables.runs().iter().map(|run| &run.tables[..]);
+        let mut skipped = hand;
+        let next = lists.chain([self.history.tables()]).flat_map(|tables| {
+            let first = skipped.min(tables.len());
+            skipped -= first;
+            &tables[first..]
+        });
+        let seen = next.take(EVICTED_TABLES).inspect(|table| table.index.evict()).count();
+        (seen == EVICTED_TABLES).then_some(hand + seen)
     }
 
     /// Returns at most how many bytes the entries take that are not applied.
@@ -498,6 +521,7 @@ impl Replica {
     pub(crate) fn take_slots(&mut self) -> Vec<Arc<Slot>> {
         let mut slots = mem::take(&mut self.obsolete);
         slots.extend(self.tables.take());
+        slots.extend(self.history.clear());
         slots
     }
 
@@ -533,6 +557,7 @@ impl Replica {
         let range = self.descriptor.range;
         self.unapplied_bytes = self.unapplied_bytes.saturating_sub(entry.log_bytes());
         let applied = self.applied.apply(range, entry, oldest_ts, self.config.planted, turn.work);
+        self.record_history();
         let effect = applied.unwrap_or_else(|_| {
             turn.invalid(range, InvalidMessage { from: None, reason: "an entry is no command" });
             None

@@ -249,10 +249,20 @@ impl Replica {
             }
             Level::Locked(locked) => self.read_locked_span(read, locked, loaded, turn.work),
         };
-        let (origin, outcome) = match outcome {
-            Ok(outcome) => (*origin, outcome),
-            Err(wanted) => return self.load_for_read(wanted, pending, turn),
-        };
+        match (outcome, level) {
+            (Ok(Outcome::Rejected(Rejection::Collected)), Level::AsOf(at_ts))
+                if self.read_history(*origin, (read, *at_ts), turn) => {}
+            (Ok(outcome), _) => self.reply_to_read(*origin, outcome, turn),
+            (Err(wanted), _) => self.load_for_read(wanted, pending, turn),
+        }
+    }
+
+    pub(super) fn reply_to_read(
+        &self,
+        origin: RequestOrigin,
+        outcome: Outcome,
+        turn: &mut Turn<'_>,
+    ) {
         let waited_us = turn.now.monotonic_us.saturating_sub(origin.since_us);
         turn.metrics.read.record(waited_us);
         turn.metrics

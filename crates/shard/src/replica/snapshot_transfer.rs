@@ -1,13 +1,14 @@
 //! Sends the state to replicas that lag, and receives it.
 
+use bytes::Bytes;
 use palisade_replication::{After, InvalidMessage};
 use palisade_wire::PeerAddress;
 
 use super::{Replica, loads::Waiter};
 use crate::{
-    checkpoint::SnapshotInProgress,
+    checkpoint::{Checkpoint, SnapshotInProgress},
     messages::{PeerBody, SnapshotMessage},
-    snapshots::Arrived,
+    snapshots::{Arrived, Content, NextParts},
     tables::Loaded,
     turn::Turn,
 };
@@ -16,11 +17,73 @@ impl Replica {
     /// Starts to send a snapshot to each of the replicas, unless one is being sent to it.
     pub(super) fn send_snapshots(&mut self, to: Vec<PeerAddress>, turn: &Turn<'_>) {
         let to: Vec<_> = to.into_iter().filter(|to| self.snapshots.can_send_to(*to)).collect();
+        // A damaged replica may still have all rows: in memory, or outside the damaged blocks.
+        let sends_tables = (!self.tables.is_empty() || self.keeps_history()) && !self.is_damaged();
         for to in to {
-            let head = self.group.snapshot_head(self.applied.index);
-            let snapshot = SnapshotInProgress::new(&head, self.state_reader());
-            let message = self.snapshots.send_to(to, head, snapshot, turn.now.monotonic_us);
+            let has_failed = self.snapshots.has_tried_tables(to, turn.now.monotonic_us);
+            let content = if sends_tables && !has_failed { Content::Probe } else { Content::Rows };
+            self.send_state(to, content, turn);
+        }
+    }
+
+    /// Starts to send the present state.
+    fn send_state(&mut self, to: PeerAddress, content: Content, turn: &Turn<'_>) {
+        let head = self.group.snapshot_head(self.applied.index);
+        let snapshot = SnapshotInProgress::new(&head, self.state_reader());
+        let message = self.snapshots.send_to(to, (head, snapshot), content, turn.now.monotonic_us);
+        self.send_snapshot(to, message, After::Nothing);
+    }
+
+    /// Starts to send a checkpoint to the replicas that wait for it. Its tables are durable, and
+    /// its record is not written yet.
+    pub(super) fn send_checkpoint(&mut self, checkpoint: &Checkpoint, turn: &Turn<'_>) {
+        for &to in &checkpoint.receivers {
+            if !self.snapshots.waiting().contains_key(&to) {
+                continue;
+            }
+            if !checkpoint.is_in_tables {
+                self.send_state(to, Content::Rows, turn);
+                continue;
+            }
+            let head = self.group.snapshot_head(checkpoint.snapshot.index);
+            let snapshot =
+                SnapshotInProgress::new(&head, checkpoint.snapshot.reader.without_rows());
+            let left =
+                self.all_tables().map(|table| (table.slot.number(), table.clone())).collect();
+            let content = Content::Tables { load: self.loads.next_number(), left };
+            let message =
+                self.snapshots.send_to(to, (head, snapshot), content, turn.now.monotonic_us);
             self.send_snapshot(to, message, After::Nothing);
+        }
+    }
+
+    /// Resends parts, and sends rows to the replicas that have waited for a checkpoint in vain.
+    pub(super) fn tick_snapshots(&mut self, turn: &Turn<'_>) {
+        let now_us = turn.now.monotonic_us;
+        for (to, message) in self.snapshots.tick(now_us) {
+            self.send_snapshot(to, message, After::Nothing);
+        }
+        for to in self.snapshots.waited_in_vain(turn.tables.last_write(), now_us) {
+            self.send_state(to, Content::Rows, turn);
+        }
+    }
+
+    /// Sends a table that was read for a replica.
+    pub(super) fn send_table(
+        &mut self,
+        (to, slot): (PeerAddress, u32),
+        read: Option<Bytes>,
+        turn: &mut Turn<'_>,
+    ) {
+        match self.snapshots.table_was_read((to, slot), read, turn.now.monotonic_us) {
+            Ok(message) => {
+                self.send_snapshot(to, message, After::Nothing);
+                self.send_parts(to, None, turn);
+            }
+            Err(damaged) => {
+                self.snapshots.end_sending_to(to);
+                self.repair_if_named(damaged, turn);
+            }
         }
     }
 
@@ -55,7 +118,12 @@ impl Replica {
                 }
             }
             SnapshotMessage::Received { stream, parts, done: false } => {
-                if self.snapshots.confirmed((from, stream), parts, now_us) {
+                if !self.snapshots.confirmed((from, stream), parts, now_us) {
+                    return;
+                }
+                if self.snapshots.end_probe(from, now_us) {
+                    self.schedule.request();
+                } else {
                     self.send_parts(from, None, turn);
                 }
             }
@@ -79,9 +147,13 @@ impl Replica {
         turn: &mut Turn<'_>,
     ) {
         let (state, tables) = (&self.applied.state, self.readable.current());
-        let (parts, wanted) = self.snapshots.next_parts(to, state, tables, loaded);
+        let NextParts { parts, wanted, reads } =
+            self.snapshots.next_parts(to, state, tables, loaded);
         for message in parts {
             self.send_snapshot(to, message, After::Nothing);
+        }
+        for (load, part) in reads {
+            self.request_parts(load, [part], false, turn);
         }
         if let Some(wanted) = wanted {
             self.load(wanted, Waiter::Snapshot(to), turn);

@@ -62,6 +62,11 @@ impl Replica {
                 return Ok(Served::Pending);
             };
             return match self.read_as_of(&pending.read, at_ts, &[], turn.work) {
+                Ok(Outcome::Rejected(Rejection::Collected))
+                    if self.read_history(origin, (&pending.read, at_ts), turn) =>
+                {
+                    Ok(Served::Pending)
+                }
                 Ok(Outcome::Rejected(rejection)) => Err(rejection),
                 Ok(outcome) => Ok(Served::Done(outcome)),
                 Err(wanted) => {

@@ -8,7 +8,7 @@ use palisade_wire::RangeId;
 
 use super::{Shard, lent};
 use crate::{
-    TICK_US,
+    TICK_US, TestFault,
     replay::SHARD_RECORD,
     replica::Urgency,
     tables::{MAX_PENDING_TABLES, TableProgress},
@@ -139,7 +139,10 @@ impl Shard {
             if self.lacks_log() { self.flush_due_bytes } else { self.flush_due_bytes / DUE_PART };
         let max_bytes = self.flush_due_bytes.min(part_bytes.max(FEW_BYTES));
         // Half of the turn is for other work.
-        let max_bytes = max_bytes.min(self.work.left_bytes() / 2);
+        let mut max_bytes = max_bytes.min(self.work.left_bytes() / 2);
+        if self.config.planted.is(TestFault::EndlessFlush) {
+            max_bytes = u32::MAX.into();
+        }
         let replica = self.replicas.get_mut(&self.last_checkpoint).expect("it was found above");
         let bytes = replica.advance_flush(max_bytes as usize, &mut lent!(self, now));
         self.flush_due_bytes = self.flush_due_bytes.saturating_sub(bytes as u64);
@@ -169,7 +172,7 @@ impl Shard {
             in_turn.filter_map(|range| Some((urgency_of(range)?, *range))).collect();
         due.retain(|(urgency, _)| !is_slow || *urgency < Urgency::HasGrown);
         due.sort_by_key(|(urgency, _)| *urgency);
-        let room = self.log.room;
+        let (room, protected_ts) = (self.log.room, self.protections.oldest_ts(now));
         let mut turn = lent!(self, now);
         let limit_bytes = self.log_reserve.checkpoint_turn_bytes();
         let mut written_bytes = 0;
@@ -186,7 +189,7 @@ impl Shard {
             }
             self.last_checkpoint = range;
             while written_bytes < limit_bytes {
-                let part_bytes = replica.advance_checkpoint(&mut turn);
+                let part_bytes = replica.advance_checkpoint(protected_ts, &mut turn);
                 turn.work.keys(0, part_bytes as usize);
                 turn.effects.has_storage_work |= part_bytes > 0;
                 written_bytes += part_bytes;

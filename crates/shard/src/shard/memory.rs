@@ -51,7 +51,8 @@ impl Shard {
         now: Now,
     ) -> Result<(), DamagedTable> {
         for (range, replica) in &mut self.replicas {
-            if let Some(slot) = replica.tables.beyond(file.slots) {
+            let numbers = replica.all_tables().map(|table| table.slot.number());
+            if let Some(slot) = numbers.max().filter(|slot| *slot >= file.slots) {
                 replica.lacks_table(slot, &mut lent!(self, now))?;
                 self.active.insert(*range);
             }

@@ -3,6 +3,7 @@
 mod checkpoints;
 mod courier;
 mod flush;
+mod histories;
 mod immediate_reads;
 mod inputs;
 mod leaderships;
@@ -159,6 +160,8 @@ pub struct Shard {
     evicting: RangeId,
     eviction_keys: usize,
     next_scrub: NextScrub,
+    /// When the histories are looked at next, on the monotonic clock.
+    histories_due_us: u64,
     /// States of replicas that were dropped. They are dropped in steps.
     dropped: Vec<StateMachine>,
     /// A replica has reads that can be answered and were not, because the work was used up.
@@ -277,7 +280,11 @@ impl Shard {
         let (work, round_trip_us) = (Work::new(config.turn_work), config.round_trip_us);
         Ok(Self {
             early_reads: EarlyReads::new(config.max_offset_us),
-            protections: Protections::new(config.max_offset_us, config.max_snapshot_age_us),
+            protections: Protections::new(
+                config.memory_retention_us,
+                config.max_offset_us,
+                config.max_snapshot_age_us,
+            ),
             hlc: Hlc::new(config.max_offset_us),
             config,
             ranges_version: ranges.version(),
@@ -323,6 +330,7 @@ impl Shard {
             evicting: RangeId::CONTROL,
             eviction_keys: 0,
             next_scrub,
+            histories_due_us: 0,
             dropped: Vec::new(),
             owes_reads: false,
             backlog: 0,
@@ -488,6 +496,7 @@ impl Shard {
             replica.tick(oldest_ts, &mut turn);
         }
         self.advance_scrub(now);
+        self.release_histories(now);
         self.report_ranges(now);
         self.change_ranges(now);
         self.spread_leaderships(now);

@@ -57,7 +57,7 @@ impl Shard {
             log_bytes: self.log.bytes,
             log_left_bytes: self.log.room.left_bytes(),
             state_bytes: self.state_bytes(),
-            storage: self.storage_status(),
+            storage: self.storage_status(now),
             compared_states: self.metrics.compared_states,
             requests: self.requests,
             fastest_sync_us: self.peers.fastest_sync_us(),
@@ -86,12 +86,18 @@ impl Shard {
         }
     }
 
-    fn storage_status(&self) -> StorageStatus {
+    fn storage_status(&self, now: Now) -> StorageStatus {
         let (replicas, metrics) = (self.replicas.values(), &self.metrics);
         let slot_bytes = self.config.tables.table_bytes as u64;
         let runs = replicas.clone().map(|replica| replica.tables.runs().len()).max();
         let damaged = replicas.clone().filter(|replica| replica.is_damaged());
+        let history_tables: usize = replicas.clone().map(|replica| replica.history_tables()).sum();
+        let history_ts = replicas.clone().filter_map(|replica| replica.history_ts()).max();
+        let age_us = |ts: Timestamp| now.wall.reading_us().saturating_sub(ts.physical_us());
         StorageStatus {
+            history_bytes: history_tables as u64 * slot_bytes,
+            history_us: history_ts.map_or(0, age_us).min(self.config.history_us),
+            shortened_histories: metrics.shortened_histories,
             data_bytes: replicas.clone().map(|replica| replica.rows_bytes()).sum(),
             tables: u64::from(self.tables.used()),
             table_bytes: u64::from(self.tables.used()) * slot_bytes,
@@ -113,6 +119,11 @@ impl Shard {
             damaged_ranges: damaged.map(|replica| replica.descriptor.range).collect(),
             is_encrypted: self.config.is_encrypted,
         }
+    }
+
+    /// Returns [`StorageStatus::shortened_histories`].
+    pub fn shortened_histories(&self) -> u64 {
+        self.metrics.shortened_histories
     }
 
     /// Counts the duration of a turn that [wrote](crate::ShardEffects::has_storage_work) to tables

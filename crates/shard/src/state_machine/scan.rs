@@ -6,8 +6,10 @@ use palisade_control::RangeDescriptor;
 use palisade_storage::ReadError;
 use palisade_wire::{Basis, MAX_PAGE_BYTES, MAX_PAGE_ROWS, Outcome, Page, Rejection, ScanRequest};
 
-use super::{MAX_PAGE_KEYS, MissingRows, StateMachine, packed_rows::PackedRows};
+use super::{MissingRows, StateMachine};
 use crate::{
+    packed_rows::PackedRows,
+    pages::{MAX_PAGE_KEYS, resume_of},
     tables::{Loaded, Wanted, page_with_loaded},
     work::Work,
 };
@@ -100,14 +102,7 @@ impl StateMachine {
         {
             return Err(MissingRows { wanted, short_page: None });
         }
-        let resume = match next {
-            Some(next) => Some(next),
-            None if scan.backward => {
-                let more = *descriptor.start > *scan.begin;
-                more.then(|| Bytes::copy_from_slice(&descriptor.start))
-            }
-            None => resume_after(scan, descriptor),
-        };
+        let resume = resume_of(scan, descriptor, next);
         let as_of_ts = as_of.unwrap_or(store.last_ts());
         let basis = as_of.map_or(Basis::Latest, Basis::AsOf);
         let page = Outcome::Page {
@@ -125,11 +120,4 @@ impl StateMachine {
             None => Ok(page),
         }
     }
-}
-
-/// Returns where a forward scan goes on after the range, or `None` if it ends there.
-pub(super) fn resume_after(scan: &ScanRequest, descriptor: &RangeDescriptor) -> Option<Bytes> {
-    let of_range = descriptor.end.as_deref();
-    let of_range = of_range.filter(|of| scan.end.as_ref().is_none_or(|end| *of < end));
-    of_range.map(Bytes::copy_from_slice)
 }

@@ -26,21 +26,26 @@ impl CachedIndex {
     }
 
     /// Returns the index, or `None` if it must be read from the file.
-    pub(super) fn get(&self) -> Option<Arc<TableIndex>> {
+    pub(crate) fn get(&self) -> Option<Arc<TableIndex>> {
         self.is_used.store(true, Ordering::Relaxed);
         self.index.lock().clone()
     }
 
-    pub(super) fn set(&self, index: Arc<TableIndex>) {
+    pub(crate) fn set(&self, index: Arc<TableIndex>) {
         self.total_bytes.fetch_add(index.bytes() as u64, Ordering::Relaxed);
         self.replace(Some(index));
     }
 
     /// Drops the index from memory, unless it was used since the last call.
-    pub(super) fn evict(&self) {
+    pub(crate) fn evict(&self) {
         if !self.is_used.swap(false, Ordering::Relaxed) {
             self.replace(None);
         }
+    }
+
+    /// Drops the index from memory.
+    pub(crate) fn clear(&self) {
+        self.replace(None);
     }
 
     fn replace(&self, index: Option<Arc<TableIndex>>) {

@@ -12,7 +12,8 @@ use palisade_replication::Planted;
 
 use super::{
     index::TableIndex,
-    range_tables::{Damaged, RangeTables, Run, Table, UNREADABLE},
+    range_tables::{RangeTables, Run},
+    table::{Damaged, Table, UNREADABLE},
 };
 use crate::TestFault;
 
@@ -49,7 +50,7 @@ impl Wanted {
 pub(crate) enum Loaded {
     /// `None` if no table has the key.
     Key { key: Bytes, row: Option<(Timestamp, Bytes)> },
-    /// All rows of a span.
+    /// All rows of a span. They share the memory of what was read.
     Span { begin: Bytes, end: Option<Bytes>, rows: Vec<(Bytes, Timestamp, Bytes)> },
 }
 
@@ -65,13 +66,13 @@ pub(crate) struct Part {
 
 impl Part {
     /// Returns where the index of a table lies.
-    pub(super) fn index(number: u32, table: &Table) -> Self {
+    pub(crate) fn index(number: u32, table: &Table) -> Self {
         let (slot, extent) = (table.slot.number(), table.extent);
         Self { table: number, slot, offset: extent.data_bytes, bytes: extent.index_bytes }
     }
 
     /// Returns where some neighbouring blocks of a table lie.
-    pub(super) fn blocks(
+    pub(crate) fn blocks(
         number: u32,
         table: &Table,
         index: &TableIndex,
@@ -139,7 +140,7 @@ impl Load {
         let borders = tables.runs().iter().map(|run| &run.written.key);
         let borders = borders.chain(iter::once(&tables.cursor().key));
         let deleted = tables.runs().iter().map(|run| &run.deleted_spans);
-        let (border, candidates) = match &wanted {
+        let (border, mut candidates): (_, Vec<_>) = match &wanted {
             Wanted::Key(key) => {
                 (None, runs(key).filter_map(|run| Candidate::with_key(run, key)).collect())
             }
@@ -159,6 +160,9 @@ impl Load {
                 (Some(border.clone()), candidates.collect())
             }
         };
+        if planted.is(TestFault::MissingIsAbsent) {
+            candidates.retain(|candidate| candidate.index.is_some());
+        }
         let (reading, stage) = (0, Stage::Indexes);
         Self { tables, wanted, border, candidates, reading, stage, planted }
     }
@@ -322,7 +326,7 @@ impl Load {
         rows.sort_by(|(key, _), (other, _)| key.cmp(other));
         rows.dedup_by(|(later, _), (first, _)| later == first);
         let rows = rows.into_iter().filter_map(|(key, row)| {
-            let (ts, value) = copied(row?);
+            let (ts, value) = row?;
             Some((key, ts, value))
         });
         Ok(rows.collect())

@@ -28,7 +28,7 @@
 //! is read. A [scrub](scrub::Scrub) reads all of them from time to time.
 //!
 //! Rows that are in tables need not be in memory. A request that needs some waits until they are
-//! [loaded](load::Load).
+//! [loaded](load::Load). The [history](crate::history) has tables of the same format.
 
 mod cached_index;
 mod compression;
@@ -46,6 +46,7 @@ mod range_tables;
 mod readable;
 mod scrub;
 mod slots;
+mod table;
 mod writer;
 
 pub use compression::Compression;
@@ -54,14 +55,16 @@ pub(crate) use deleted_spans::DeletedSpans;
 pub use file::{ShardTables, TableProgress, TableRead, TableReadId, TableWrite};
 pub(crate) use flush::{Flush, Flushed, Slice, Stop};
 pub use format::{INLINE_BYTES, TABLE_BYTES, TableFormat};
+pub(crate) use index::TableIndex;
 pub(crate) use load::{Load, Loaded, Part, Step, Wanted};
 pub use loaded_rows::LoadedRows;
 pub(crate) use loaded_rows::page_with_loaded;
 pub(crate) use plan::{COMPACTION_FACTOR, ChangedRows, RowsPlan, RowsToPlace};
-pub(crate) use range_tables::{Damaged, Obsolete, RangeTables, Run, Table, TableRecord};
+pub(crate) use range_tables::{MAX_ITEM_TABLES, Obsolete, RangeTables, Run};
 pub(crate) use readable::ReadableTables;
 pub(crate) use scrub::Scrub;
 pub(crate) use slots::{Slot, SlotRoom, TableSlots};
+pub(crate) use table::{Damaged, Table, TableRecord, UNREADABLE};
 pub(crate) use writer::{NoSlot, TableWriter};
 
 /// Tables of a checkpoint that are being written, at most. The rest waits, so that a slow disk does

@@ -37,6 +37,8 @@ pub(crate) struct RowsToPlace {
     pub(crate) deleted_bytes: u64,
     /// True if the last checkpoint needed more slots than were planned.
     pub(crate) was_underestimated: bool,
+    /// Slots that the checkpoint needs for the history.
+    pub(crate) history_slots: u64,
 }
 
 /// Where the changed rows of a checkpoint go, if compaction writes a slice of all rows to tables.
@@ -78,7 +80,7 @@ impl RowsToPlace {
         }
         let writes_all = self.tables == 0 || changed_bytes + slice_bytes >= all_bytes;
         let written_bytes = if writes_all { all_bytes } else { changed_bytes + slice_bytes };
-        let needed = written_bytes / self.usable_bytes() + self.few_tables();
+        let needed = written_bytes / self.usable_bytes() + self.few_tables() + self.history_slots;
         match slots.room_for(u32::try_from(needed).unwrap_or(u32::MAX)) {
             SlotRoom::Ready if writes_all => RowsPlan::AllToTables,
             SlotRoom::Ready => RowsPlan::Tables { slice_bytes, changed: ChangedRows::Tables },
@@ -145,6 +147,7 @@ mod tests {
         is_in_memory: true,
         deleted_bytes: 0,
         was_underestimated: false,
+        history_slots: 0,
     };
 
     fn slots(free: u32, is_full: bool) -> TableSlots {

@@ -6,13 +6,16 @@
 use std::{ops::Range, sync::Arc};
 
 use bytes::Bytes;
+use palisade_clock::Timestamp;
 use palisade_replication::Planted;
+use palisade_storage::AppliedWrite;
 
 use super::{
     index::TableIndex,
     load::Part,
-    range_tables::{Damaged, Table, UNREADABLE},
+    table::{Damaged, Table, UNREADABLE},
 };
+use crate::snapshot_items::Item;
 
 /// Bytes of blocks that are read at once, about.
 const PART_BYTES: usize = 128 * 1024;
@@ -27,11 +30,29 @@ pub(crate) struct Scrub {
     blocks: Range<usize>,
     /// The last key in the blocks before them.
     last_key: Option<Bytes>,
+    /// The highest timestamp in them.
+    newest_ts: Timestamp,
 }
 
 impl Scrub {
     pub(crate) fn new(table: Arc<Table>) -> Self {
-        Self { table, index: None, blocks: 0..0, last_key: None }
+        Self { table, index: None, blocks: 0..0, last_key: None, newest_ts: Timestamp::ZERO }
+    }
+
+    /// Checks a table whose `content` is in memory. Returns the highest timestamp in it.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Scrub::read`].
+    pub(crate) fn of_content(table: Arc<Table>, content: &Bytes) -> Result<Timestamp, Damaged> {
+        if content.len() as u64 != table.extent.bytes() {
+            return Err(table.damaged("its length is wrong"));
+        }
+        let mut scrub = Self::new(table);
+        while let Some(Part { offset, bytes, .. }) = scrub.next_part() {
+            scrub.read(Some(content.slice(offset as usize..(offset + bytes) as usize)))?;
+        }
+        Ok(scrub.newest_ts)
     }
 
     /// Returns the next part to read, or `None` after the last one.
@@ -50,20 +71,26 @@ impl Scrub {
     ///
     /// [`Damaged`] if it is not what was written, or if the rows contradict the index.
     pub(crate) fn read(&mut self, read: Option<Bytes>) -> Result<(), Damaged> {
-        let Self { table, index, blocks, last_key } = self;
+        let Self { table, index, blocks, last_key, newest_ts } = self;
         let Some(index) = index else {
             *index = Some(table.decode_index(read)?);
             return Ok(());
         };
         let read = read.ok_or(table.damaged(UNREADABLE))?;
         let span = table.first_key.clone()..=table.last_key.clone();
-        let mut is_sound = true;
-        table.rows(index, blocks.clone(), &read, Planted::default(), |key, _| {
+        table.items(index, blocks.clone(), &read, Planted::default(), |item| {
+            // Several writes may have one key. Those of spans come first.
+            let (key, ts, may_repeat) = match item {
+                Item::Row { key, row } => (key, row.map_or(Timestamp::ZERO, |(ts, _)| ts), false),
+                Item::Write(AppliedWrite::Key(ts, key, _)) => (key, ts, true),
+                Item::Write(AppliedWrite::DeletedSpan(ts, _)) => (Bytes::new(), ts, true),
+                _ => return false,
+            };
+            *newest_ts = ts.max(*newest_ts);
             let is_in_place = blocks.contains(&index.block_of(&key)) && span.contains(&key);
-            let is_next = last_key.as_ref().is_none_or(|last| *last < key);
-            is_sound &= is_in_place && is_next && index.may_contain(&key);
-            *last_key = Some(key);
-        })?;
-        if is_sound { Ok(()) } else { Err(table.damaged("its rows contradict its index")) }
+            let is_next = |last: &Bytes| *last < key || may_repeat && *last == key;
+            let is_sound = is_in_place && last_key.as_ref().is_none_or(is_next);
+            is_sound && index.may_contain(last_key.insert(key))
+        })
     }
 }

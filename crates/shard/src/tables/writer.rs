@@ -11,8 +11,9 @@ use super::{
     file::TableWrite,
     format::TableFormat,
     index::{IndexBuilder, TableIndex},
-    range_tables::{Run, Table, TableExtent},
+    range_tables::Run,
     slots::{Slot, TableSlots},
+    table::{Table, TableExtent},
 };
 use crate::snapshot_items::{put_row, row_bytes};
 
@@ -78,6 +79,19 @@ impl TableWriter {
         writes: &mut Vec<TableWrite>,
     ) -> Result<usize, NoSlot> {
         let bytes = row_bytes(key, row);
+        self.push_item(key, (bytes, |out| put_row(out, key, row)), slots, writes)?;
+        Ok(bytes)
+    }
+
+    /// Appends an item of `bytes` bytes, like [`TableWriter::push`]. The items of a key are in one
+    /// block, unless the table ends between them.
+    pub(crate) fn push_item(
+        &mut self,
+        key: &[u8],
+        (bytes, put): (usize, impl FnOnce(&mut BytesMut)),
+        slots: &mut TableSlots,
+        writes: &mut Vec<TableWrite>,
+    ) -> Result<(), NoSlot> {
         let TableFormat { table_bytes, block_bytes, compression, .. } = self.format;
         // At most, if the row begins a block.
         let table_end = |data: &BytesMut, index: &IndexBuilder| {
@@ -92,7 +106,9 @@ impl TableWriter {
             self.data.reserve(table_bytes);
             self.first_key = Bytes::copy_from_slice(key);
             self.index.begin_block(&[]);
-        } else if self.data.len() - self.block_at + bytes > compression.rows_bytes(block_bytes) {
+        } else if self.data.len() - self.block_at + bytes > compression.rows_bytes(block_bytes)
+            && key != self.last_key
+        {
             self.end_block();
             let unused = self.data.len().next_multiple_of(block_bytes) - self.data.len();
             if unused <= block_bytes / MAX_UNUSED {
@@ -101,11 +117,11 @@ impl TableWriter {
             self.block_at = self.data.len();
             self.index.begin_block(separator(&self.last_key, key));
         }
-        put_row(&mut self.data, key, row);
+        put(&mut self.data);
         self.index.add_key(key);
         self.last_key.clear();
         self.last_key.extend_from_slice(key);
-        Ok(bytes)
+        Ok(())
     }
 
     fn end_block(&mut self) {
@@ -155,7 +171,7 @@ impl TableWriter {
             table.index.set(index);
             Arc::new(table)
         };
-        let tables = self.written.drain(..).map(table).collect();
+        let tables = Arc::new(self.written.drain(..).map(table).collect());
         Ok(Run { written, deleted_spans: DeletedSpans::default(), tables })
     }
 }
@@ -164,4 +180,64 @@ impl TableWriter {
 fn separator<'a>(before: &[u8], key: &'a [u8]) -> &'a [u8] {
     let common = before.iter().zip(key).take_while(|(before, key)| before == key).count();
     &key[..(common + 1).min(key.len())]
+}
+
+#[cfg(test)]
+mod tests {
+    use palisade_wire::Reader;
+
+    use super::*;
+    use crate::tables::{Scrub, TableProgress, TableRecord};
+
+    /// Returns a table of two blocks and its bytes: `a` and `b` have values, and `d` was deleted.
+    fn table() -> (Arc<Table>, Bytes) {
+        let mut slots = TableSlots::default();
+        slots.set_file(TableProgress { slots: 1, max_slots: 1, ..TableProgress::default() });
+        let format = TableFormat { block_bytes: 40, ..TableFormat::default() };
+        let (mut writer, mut writes) = (TableWriter::new(format), Vec::new());
+        let value = Bytes::from_static(b"v");
+        let row = |us| Some((Timestamp::from_physical_us(us), &value));
+        for (key, row) in [(b"a", row(1)), (b"b", row(2)), (b"d", None)] {
+            writer.push(key, row, &mut slots, &mut writes).unwrap();
+        }
+        let run = writer.finish(Cursor::default(), &mut slots, &mut writes).unwrap();
+        (run.tables[0].clone(), writes.remove(0).table)
+    }
+
+    /// Tables outlive the build that wrote them, and reach nodes with other builds. The example is
+    /// explained in `docs/design/tables.md`.
+    #[test]
+    fn format_has_not_changed() {
+        let (table, content) = table();
+        let hex: String = content.iter().map(|byte| format!("{byte:02x}")).collect();
+        let parts = [
+            "03 01000000 61 0010000000000000 01000000 76",
+            "03 01000000 62 0020000000000000 01000000 76",
+            "0000",
+            "08 01000000 64",
+            "02000000",
+            "00000000 26000000 006c0043 00000000",
+            "28000000 06000000 3faf2e2a 01000000",
+            "64",
+            "00021002 02004008 02010400 04020040 40000012 00120000 08a00000 01400004",
+        ];
+        assert_eq!(hex, parts.concat().replace(' ', ""));
+        let mut name = BytesMut::new();
+        table.encode(&mut name);
+        let TableRecord { slot, extent, first_key, last_key } =
+            TableRecord::decode(&mut Reader::new(name.freeze())).unwrap();
+        assert_eq!((slot, extent, first_key, last_key), (0, table.extent, "a".into(), "d".into()));
+    }
+
+    #[test]
+    fn each_flipped_bit_is_found_unless_it_is_padding() {
+        let (table, content) = table();
+        let is_missed = |bit: &usize| {
+            let mut damaged = content.to_vec();
+            damaged[bit / 8] ^= 1 << (bit % 8);
+            Scrub::of_content(table.clone(), &damaged.into()).is_ok()
+        };
+        let missed: Vec<_> = (0..8 * content.len()).filter(is_missed).collect();
+        assert_eq!(missed, Vec::from_iter(8 * 38..8 * 40));
+    }
 }

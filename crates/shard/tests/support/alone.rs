@@ -12,7 +12,7 @@ use palisade_shard::{
 use palisade_wal::{LengthRule, MemoryLog, Position, Record, Retained, WalError};
 use palisade_wire::{
     Commit, CommitRequest, Mode, Operation, Outcome, Page, RangeId, ReadKind, Rejection, Request,
-    ScanRequest, SessionId, TxnId,
+    ScanRequest, SessionId, StorageStatus, TxnId,
 };
 
 use super::{bootstrap, config, memory_tables::MemoryTables};
@@ -97,6 +97,8 @@ pub(crate) struct Alone {
     pub(crate) runtime: Runtime<BoundedLog, Option<MemoryTables>>,
     ranges: u16,
     memory_bytes: u64,
+    /// The retention of the next start, in microseconds. 0 for no history.
+    pub(crate) history_us: u64,
     now_us: u64,
     sequence: u64,
     answers: BTreeMap<u64, Outcome>,
@@ -108,19 +110,24 @@ impl Alone {
     }
 
     pub(crate) fn with_ranges(ranges: u16) -> Self {
-        Self::start(ranges, 0, None, u64::MAX, |_| BoundedLog::new())
+        Self::start(ranges, 0, None, (u64::MAX, 0), |_| BoundedLog::new())
     }
 
     /// Starts a shard whose rows go to tables, with memory for `memory_bytes` bytes of them.
     pub(crate) fn with_tables(tables: MemoryTables, memory_bytes: u64) -> Self {
-        Self::start(1, 0, Some(tables), memory_bytes, |_| BoundedLog::new())
+        Self::start(1, 0, Some(tables), (memory_bytes, 0), |_| BoundedLog::new())
     }
 
-    pub(crate) fn start(
+    /// Starts a shard that keeps a history.
+    pub(crate) fn with_history(tables: MemoryTables, ranges: u16, history_us: u64) -> Self {
+        Self::start(ranges, 0, Some(tables), (u64::MAX, history_us), |_| BoundedLog::new())
+    }
+
+    fn start(
         ranges: u16,
         now_us: u64,
         tables: Option<MemoryTables>,
-        memory_bytes: u64,
+        (memory_bytes, history_us): (u64, u64),
         open: impl FnOnce(&mut palisade_shard::Replayed) -> BoundedLog,
     ) -> Self {
         let bootstrap = Bootstrap { ranges_per_mode: ranges, ..bootstrap(Mode::Raft) };
@@ -129,6 +136,7 @@ impl Alone {
             checkpoint_bytes: 1 << 20,
             snapshot_part_bytes: 8 << 10,
             memory_bytes,
+            history_us,
             tables: TableFormat {
                 table_bytes: TABLE_BYTES,
                 inline_bytes: 16 << 10,
@@ -140,7 +148,8 @@ impl Alone {
         let runtime =
             Runtime::recover(config, bootstrap.range_map(), || now(now_us), open).unwrap();
         let (sequence, answers) = (now_us, BTreeMap::new());
-        let mut alone = Self { runtime, ranges, memory_bytes, now_us, sequence, answers };
+        let mut alone =
+            Self { runtime, ranges, memory_bytes, history_us, now_us, sequence, answers };
         alone.run_for(1_000_000);
         alone
     }
@@ -151,7 +160,7 @@ impl Alone {
         let remains = self.runtime.log().log.remains().clone();
         let capacity_bytes = self.runtime.log().capacity_bytes;
         let (now_us, memory_bytes) = (self.now_us + 1_000_000, self.memory_bytes);
-        Self::start(self.ranges, now_us, tables, memory_bytes, |replayed| {
+        Self::start(self.ranges, now_us, tables, (memory_bytes, self.history_us), |replayed| {
             let visit = &mut |record: Record<'_>| replayed.visit(record);
             let log = MemoryLog::recover(1, SEGMENT_BYTES, remains, false, visit).unwrap();
             BoundedLog { log, appends: 0, reserved_bytes: 0, capacity_bytes, files_end: None }
@@ -165,8 +174,13 @@ impl Alone {
 
     /// Returns the newest value of a key, or why it can't be read.
     pub(crate) fn try_to_get(&mut self, key: u64) -> Result<Option<Bytes>, Rejection> {
+        self.read(key, ReadKind::Latest)
+    }
+
+    /// Returns the value of a key, or why it can't be read.
+    pub(crate) fn read(&mut self, key: u64, kind: ReadKind) -> Result<Option<Bytes>, Rejection> {
         let (range, key) = (RangeId(1), Bytes::from(format!("key {key:08}")));
-        match self.request(Operation::Get { range, key, kind: ReadKind::Latest }) {
+        match self.request(Operation::Get { range, key, kind }) {
             Outcome::Value { value, .. } => Ok(value),
             Outcome::Rejected(rejection) => Err(rejection),
             outcome => panic!("{outcome:?}"),
@@ -242,7 +256,7 @@ impl Alone {
         self.request(Operation::Commit { range, request, claim: None })
     }
 
-    fn request(&mut self, operation: Operation) -> Outcome {
+    pub(crate) fn request(&mut self, operation: Operation) -> Outcome {
         self.sequence += 1;
         let request = Request::new(self.sequence, operation);
         self.tick(vec![Input::Request { connection: ConnectionId(1), request }]);
@@ -266,6 +280,24 @@ impl Alone {
 
     pub(crate) fn delete(&mut self, key: u64) -> Outcome {
         self.commit(Commit::new().delete(format!("key {key:08}")))
+    }
+
+    pub(crate) fn tables(&mut self) -> &mut MemoryTables {
+        self.runtime.tables_mut().as_mut().expect("the shard has tables")
+    }
+
+    pub(crate) fn storage(&self) -> StorageStatus {
+        self.runtime.shard().status(now(self.now_us)).storage
+    }
+
+    /// Repeats a commit that is refused for now, as clients do. Returns its timestamp.
+    pub(crate) fn insist(&mut self, mut commit: impl FnMut(&mut Self) -> Outcome) -> Timestamp {
+        for _ in 0..1_000 {
+            if let Outcome::Committed { commit_ts, .. } = commit(self) {
+                return commit_ts;
+            }
+        }
+        panic!("{:?}", commit(self));
     }
 
     pub(crate) fn end(&self) -> Position {
@@ -302,7 +334,7 @@ impl Alone {
     }
 }
 
-fn now(us: u64) -> Now {
+pub(crate) fn now(us: u64) -> Now {
     Now { monotonic_us: us + 1, wall: Interval::around(1_000_000_000 + us, 10) }
 }
 

@@ -15,9 +15,13 @@ pub(crate) struct MemoryTables {
     pub(crate) written_bytes: u64,
     /// Parts that were read.
     pub(crate) reads: u64,
-    read: Vec<(TableReadId, Bytes)>,
+    read: Vec<(TableReadId, Option<Bytes>)>,
     /// The number of writes when the disk stalled, until it continues.
     stalled_at: Option<u64>,
+    /// The disk can't read the first block of this slot.
+    pub(crate) unreadable: Option<u32>,
+    /// True once a write or a sync has failed.
+    pub(crate) has_failed: bool,
 }
 
 impl MemoryTables {
@@ -27,7 +31,7 @@ impl MemoryTables {
 
     /// Returns the file as a restart finds it.
     pub(crate) fn restarted(&self) -> Self {
-        Self { writes: 0, reads: 0, read: Vec::new(), ..self.clone() }
+        Self { writes: 0, written_bytes: 0, reads: 0, read: Vec::new(), ..self.clone() }
     }
 
     /// Makes the disk stall, or continue: no read and no write ends meanwhile.
@@ -50,6 +54,11 @@ impl MemoryTables {
         }
     }
 
+    /// Returns the slots whose tables begin with these bytes.
+    pub(crate) fn beginning_with(&self, bytes: &[u8]) -> impl Iterator<Item = u32> {
+        self.slots.iter().filter(move |(_, table)| table.starts_with(bytes)).map(|(slot, _)| *slot)
+    }
+
     /// Returns how many slots were ever written.
     pub(crate) fn len(&self) -> usize {
         self.slots.len()
@@ -59,12 +68,12 @@ impl MemoryTables {
 impl ShardTables for MemoryTables {
     fn read(&mut self, TableRead { id, slot, offset, bytes, .. }: TableRead) {
         self.reads += 1;
-        self.read.push((id, self.content(slot, offset..offset + bytes)));
+        let is_readable = self.unreadable != Some(slot) || offset > 0;
+        self.read.push((id, is_readable.then(|| self.content(slot, offset..offset + bytes))));
     }
 
     fn take_read(&mut self) -> Result<Option<(TableReadId, Option<Bytes>)>, WalError> {
-        let read = self.read.pop_if(|_| self.stalled_at.is_none());
-        Ok(read.map(|(id, content)| (id, Some(content))))
+        Ok(self.read.pop_if(|_| self.stalled_at.is_none()))
     }
 
     fn read_due_us(&self) -> Option<u64> {
@@ -81,6 +90,10 @@ impl ShardTables for MemoryTables {
     fn sync(&mut self) {}
 
     fn progress(&mut self) -> Result<TableProgress, WalError> {
+        if self.has_failed {
+            let (path, source) = ("tables".into(), std::io::Error::from_raw_os_error(5));
+            return Err(WalError::Io { action: "write", path, source });
+        }
         let slots = self.limit_slots;
         let durable_writes = self.stalled_at.unwrap_or(self.writes);
         Ok(TableProgress { durable_writes, slots, max_slots: slots })

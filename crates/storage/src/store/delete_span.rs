@@ -5,6 +5,7 @@ use palisade_clock::Timestamp;
 
 use super::{Store, Version};
 use crate::{
+    applied_write::AppliedWrite,
     history::Dated,
     key::{Key, KeyBounds},
     slots::SlotId,
@@ -20,6 +21,11 @@ impl Store {
     ///
     /// [`Store::collect`] then deletes the rows in memory one by one, which no read notices.
     pub fn delete_span_at(&mut self, ts: Timestamp, bounds: KeyBounds) {
+        if let Some(applied) = &mut self.applied
+            && bounds.1.as_ref().is_none_or(|end| bounds.0 < *end)
+        {
+            applied.push(AppliedWrite::DeletedSpan(ts, bounds.clone()));
+        }
         self.recent.push_span(ts, bounds.clone());
         if let Some(keys) = self.few_keys(&bounds.0, bounds.1.as_deref()) {
             for (key, id) in keys {

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use palisade_clock::Timestamp;
 
 use super::{Store, Version};
-use crate::{key::KeyBounds, read_error::Collected};
+use crate::{applied_write::AppliedWrite, key::KeyBounds, read_error::Collected};
 
 /// What was written in a period.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,7 +26,28 @@ impl RecentWrite<'_> {
     }
 }
 
+impl<'a> From<&'a AppliedWrite> for RecentWrite<'a> {
+    fn from(write: &'a AppliedWrite) -> Self {
+        match write {
+            AppliedWrite::DeletedSpan(ts, bounds) => Self::DeletedSpan(*ts, bounds),
+            AppliedWrite::Key(ts, key, value) => {
+                Self::Key(key, Version { ts: *ts, value: value.as_ref() })
+            }
+        }
+    }
+}
+
 impl Store {
+    /// Lists all writes from now on, for [`Store::take_applied`].
+    pub fn list_applied(&mut self) {
+        self.applied.get_or_insert_default();
+    }
+
+    /// Returns the writes that were listed since the last call, in their order.
+    pub fn take_applied(&mut self) -> impl Iterator<Item = AppliedWrite> {
+        self.applied.iter_mut().flat_map(|applied| applied.drain(..))
+    }
+
     /// Returns the writes after `after_ts`, in the order of their timestamps. Each transaction has
     /// written a key once, after it has deleted spans. A delete may be of a key that had no value.
     ///

@@ -1,5 +1,7 @@
 //! Chooses what the callers do.
 
+use palisade_clock::Timestamp;
+
 use super::{
     Clients,
     task::{PairAction, Task},
@@ -7,6 +9,9 @@ use super::{
 
 /// How many of the reads and writes of single keys are of a counter, in percent.
 const COUNTER_PERCENT: u32 = 10;
+
+/// How far reads go back at most: about as long as a run lasts, in microseconds.
+const MAX_AGE_US: u64 = 30_000_000;
 
 impl Clients {
     /// Chooses what a caller does next.
@@ -49,4 +54,16 @@ impl Clients {
         };
         Task::Pair { place, known_ts: pair.known_ts(), action }
     }
+}
+
+/// Returns a timestamp before `recent` that a history of `history_us` may have, or `recent` itself.
+pub(super) fn past_ts(
+    random: &mut fastrand::Rng,
+    recent: Option<Timestamp>,
+    history_us: u64,
+) -> Option<Timestamp> {
+    if history_us == 0 || random.bool() {
+        return recent;
+    }
+    Some(recent?.saturating_sub_us(random.u64(..history_us.min(MAX_AGE_US))))
 }

@@ -4,7 +4,7 @@ use palisade_client::router::{Call, ReadMode, ScanSpan};
 use palisade_clock::Timestamp;
 use palisade_wire::{Outcome, ReadKind};
 
-use super::{Clients, Task, timestamps, unique};
+use super::{Clients, Task, draw::past_ts, timestamps, unique};
 use crate::interactive::{cell_at, cell_key};
 
 /// The longest time from what was seen until the end of the next period, in microseconds.
@@ -15,7 +15,8 @@ impl Clients {
     pub(super) fn draw_watch(&mut self) -> Task {
         let place = self.random.usize(0..self.ranges.len());
         let after_ts = self.watched.get(&place).copied().unwrap_or(self.timestamps.known_ts());
-        Task::Watch { place, after_ts }
+        let past_ts = past_ts(&mut self.random, Some(after_ts), self.history_us);
+        Task::Watch { place, after_ts: past_ts.unwrap_or(after_ts) }
     }
 
     pub(super) fn watch_call(&mut self, place: usize, after_ts: Timestamp) -> Call {

@@ -13,6 +13,7 @@ mod observation;
 mod own_term_commits;
 mod pairs;
 mod state_machine_safety;
+mod stored_tables;
 mod transactions;
 mod watches;
 
@@ -40,10 +41,12 @@ use observation::{Committed, Log, Observation};
 use own_term_commits::OwnTermCommits;
 pub(crate) use pairs::Pairs;
 use state_machine_safety::StateMachineSafety;
+pub(crate) use stored_tables::StoredTables;
 pub(crate) use transactions::{Seen, Transactions};
 pub(crate) use watches::Watches;
 
 pub(crate) const LOG_ROOM: &str = "a log keeps room for what must be written";
+pub(crate) const RETENTION: &str = "versions within the retention can be read";
 pub(crate) const WHOLE_LOG: &str = "a log that is whole is accepted";
 
 /// An invariant that was violated.

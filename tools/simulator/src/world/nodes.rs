@@ -91,11 +91,13 @@ impl World {
         at.names_all |= self.parameters.begins_alone && self.have_met;
         match at.start(&self.parameters, &self.parameters.shape(), self.now_us) {
             Ok(()) => {
-                let life = at.life;
+                let (life, is_damaged) = (at.life, at.has_damaged_table || at.damaged);
                 self.record.line(self.now_us, || format!("n{node} starts"));
                 for slot in &self.nodes[node].shards {
                     let shard = slot.shard().expect("it was started just now");
-                    if let Err(violation) = self.invariants.after_start(slot.at, shard) {
+                    let tables = if is_damaged { Ok(()) } else { slot.check_tables() };
+                    if let Err(violation) = self.invariants.after_start(slot.at, shard).and(tables)
+                    {
                         self.violation.get_or_insert(violation);
                     }
                 }

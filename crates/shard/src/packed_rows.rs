@@ -12,7 +12,7 @@ pub(crate) const MAX_COPIED_BYTES: usize = 1024;
 const FIRST_ROWS: usize = 128;
 
 /// The rows of a page. The keys and the small values share one allocation.
-pub(super) struct PackedRows {
+pub(crate) struct PackedRows {
     /// Number of rows that are wanted. There may be more.
     max_rows: usize,
     bytes: Vec<u8>,
@@ -30,7 +30,7 @@ struct PackedRow {
 }
 
 impl PackedRows {
-    pub(super) fn new(max_rows: usize) -> Self {
+    pub(crate) fn new(max_rows: usize) -> Self {
         Self {
             max_rows,
             bytes: Vec::new(),
@@ -39,7 +39,7 @@ impl PackedRows {
         }
     }
 
-    pub(super) fn push(&mut self, key: &[u8], version_ts: Timestamp, value: &Bytes) {
+    pub(crate) fn push(&mut self, key: &[u8], version_ts: Timestamp, value: &Bytes) {
         let is_large = value.len() > MAX_COPIED_BYTES;
         let packed_value = if is_large { &[] } else { &value[..] };
         let row_bytes = key.len() + packed_value.len();
@@ -59,11 +59,11 @@ impl PackedRows {
         self.rows.push(PackedRow { key_end, end: self.bytes.len(), version_ts, is_large });
     }
 
-    pub(super) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.rows.len()
     }
 
-    pub(super) fn into_rows(mut self) -> Vec<Row> {
+    pub(crate) fn into_rows(mut self) -> Vec<Row> {
         // A caller may keep a single row for long, and all of the memory with it.
         if self.bytes.capacity() > 2 * self.bytes.len() {
             self.bytes.shrink_to_fit();

@@ -1,0 +1,197 @@
+//! A table in the file, and how a record names it.
+
+use std::{ops::Range, sync::Arc};
+
+use bytes::{BufMut, Bytes, BytesMut};
+use palisade_clock::Timestamp;
+use palisade_replication::Planted;
+use palisade_wire::{Encode, Reader, WireError};
+
+use super::{
+    cached_index::CachedIndex, compression, cursor::Cursor, index::TableIndex, slots::Slot,
+};
+use crate::{
+    TestFault,
+    snapshot_items::{Item, Items},
+};
+
+/// Why a part that the disk can't read is damaged.
+pub(crate) const UNREADABLE: &str = "the disk can't read it";
+
+const WRONG_BLOCK: &str = "the checksum of a block is wrong";
+
+/// Bytes that a table takes in a record beside its keys.
+const RECORD_BYTES: u64 = 24;
+
+/// A table in the file: blocks of rows, and their index.
+#[derive(Debug)]
+pub(crate) struct Table {
+    pub(crate) slot: Arc<Slot>,
+    pub(crate) extent: TableExtent,
+    pub(crate) first_key: Bytes,
+    pub(crate) last_key: Bytes,
+    /// All of its rows are obsolete once compaction is after this position.
+    pub(super) obsolete_after: Cursor,
+    pub(crate) index: CachedIndex,
+}
+
+/// A table does not hold what was written to it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Damaged {
+    /// Number of the slot.
+    pub(crate) slot: u32,
+    /// The check that failed.
+    pub(crate) what: &'static str,
+}
+
+/// The lengths of a table's parts in its slot, in bytes. The index follows the blocks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct TableExtent {
+    pub(crate) data_bytes: u32,
+    pub(crate) index_bytes: u32,
+    /// CRC-32 of the index, which has those of the blocks.
+    pub(crate) index_checksum: u32,
+}
+
+/// A table that a record names.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct TableRecord {
+    pub(crate) slot: u32,
+    pub(crate) extent: TableExtent,
+    pub(crate) first_key: Bytes,
+    pub(crate) last_key: Bytes,
+}
+
+impl Table {
+    /// Creates a table that was written when compaction was at `written`.
+    pub(crate) fn new(
+        slot: Slot,
+        extent: TableExtent,
+        (first_key, last_key): (Bytes, Bytes),
+        written: &Cursor,
+    ) -> Self {
+        let obsolete_after = written.after_all(&first_key, &last_key);
+        let (index, slot) = (CachedIndex::new(slot.index_bytes()), Arc::new(slot));
+        Self { slot, extent, first_key, last_key, obsolete_after, index }
+    }
+
+    /// Decodes the index, as it was read from the file. `None` is what the disk can't read.
+    ///
+    /// # Errors
+    ///
+    /// [`Damaged`] if its checksum is wrong.
+    pub(crate) fn decode_index(&self, read: Option<Bytes>) -> Result<TableIndex, Damaged> {
+        let read = read.ok_or(self.damaged(UNREADABLE))?;
+        let is_intact = crc32fast::hash(&read) == self.extent.index_checksum;
+        let index = TableIndex::decode(read, self.extent.data_bytes).filter(|_| is_intact);
+        index.ok_or(self.damaged("the checksum of its index is wrong"))
+    }
+
+    /// Compares the whole table, as it was read from the file, with its checksums.
+    ///
+    /// # Errors
+    ///
+    /// [`Damaged`] if one is wrong.
+    pub(crate) fn verify_checksums(&self, content: &Bytes) -> Result<(), Damaged> {
+        let index = self.decode_index(Some(content.slice(self.extent.data_bytes as usize..)))?;
+        let is_intact =
+            (0..index.blocks()).all(|block| index.verified(block, 0, content).is_some());
+        if is_intact { Ok(()) } else { Err(self.damaged(WRONG_BLOCK)) }
+    }
+
+    /// Passes the rows of neighbouring blocks, as they were read from the file, to `take`.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Table::items`].
+    pub(crate) fn rows(
+        &self,
+        index: &TableIndex,
+        blocks: Range<usize>,
+        read: &Bytes,
+        planted: Planted<TestFault>,
+        mut take: impl FnMut(Bytes, Option<(Timestamp, Bytes)>),
+    ) -> Result<(), Damaged> {
+        self.items(index, blocks, read, planted, |item| {
+            let Item::Row { key, row } = item else { return false };
+            take(key, row);
+            true
+        })
+    }
+
+    /// Passes the items of neighbouring blocks, as they were read from the file, to `take`. It
+    /// returns false for one that does not belong there.
+    ///
+    /// # Errors
+    ///
+    /// [`Damaged`] if the checksum of a block is wrong, or if `take` refuses an item.
+    pub(crate) fn items(
+        &self,
+        index: &TableIndex,
+        blocks: Range<usize>,
+        read: &Bytes,
+        planted: Planted<TestFault>,
+        mut take: impl FnMut(Item) -> bool,
+    ) -> Result<(), Damaged> {
+        for block in blocks.clone() {
+            let content = if planted.is(TestFault::TrustDamagedTables) {
+                index.content(block, blocks.start, read)
+            } else {
+                index.verified(block, blocks.start, read)
+            };
+            let content = content.ok_or(self.damaged(WRONG_BLOCK))?;
+            let rows = compression::rows_of(content);
+            let mut items = Items::new(rows.ok_or(self.damaged("a block can't be decompressed"))?);
+            if !items.all(|item| item.is_ok_and(|(item, _)| take(item))) {
+                return Err(self.damaged("a block holds what does not belong there"));
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) fn damaged(&self, what: &'static str) -> Damaged {
+        Damaged { slot: self.slot.number(), what }
+    }
+
+    /// Returns about how many bytes of log it takes to name the table.
+    pub(crate) fn record_bytes(&self) -> u64 {
+        RECORD_BYTES + (self.first_key.len() + self.last_key.len()) as u64
+    }
+
+    /// Appends the name of the table.
+    pub(crate) fn encode(&self, out: &mut BytesMut) {
+        let TableExtent { data_bytes, index_bytes, index_checksum } = self.extent;
+        for number in [self.slot.number(), data_bytes, index_bytes, index_checksum] {
+            out.put_u32_le(number);
+        }
+        self.first_key.encode(out);
+        self.last_key.encode(out);
+    }
+}
+
+impl TableRecord {
+    /// Decodes the name of a table. Copies the keys: the item may be a part of a long record.
+    ///
+    /// # Errors
+    ///
+    /// [`WireError`] if this build did not write it.
+    pub(crate) fn decode(reader: &mut Reader) -> Result<Self, WireError> {
+        let slot = reader.u32()?;
+        let (data_bytes, index_bytes) = (reader.u32()?, reader.u32()?);
+        let extent = TableExtent { data_bytes, index_bytes, index_checksum: reader.u32()? };
+        let mut key = || Ok::<_, WireError>(Bytes::copy_from_slice(&reader.bytes()?));
+        Ok(Self { slot, extent, first_key: key()?, last_key: key()? })
+    }
+
+    /// Returns the table in a slot, as written when compaction was at `written`.
+    pub(crate) fn into_table(self, slot: Slot, written: &Cursor) -> Table {
+        Table::new(slot, self.extent, (self.first_key, self.last_key), written)
+    }
+}
+
+impl TableExtent {
+    /// Returns the size of the table with its index.
+    pub(crate) fn bytes(self) -> u64 {
+        u64::from(self.data_bytes) + u64::from(self.index_bytes)
+    }
+}
