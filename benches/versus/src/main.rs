@@ -35,6 +35,8 @@ enum What {
     Databases(databases::Arguments),
     /// The same databases with more data than memory: bytes written and read, CPU, restart
     Storage(storage::Arguments),
+    /// The embedded database alone, overwritten for an hour: its disk space and its memory
+    Endurance(storage::endurance::Arguments),
     /// A cluster beside etcd, Redis and PostgreSQL, whose programs must be installed
     #[cfg(feature = "clusters")]
     Clusters(clusters::Arguments),
@@ -52,6 +54,7 @@ fn main() -> anyhow::Result<()> {
         What::Logs(arguments) => logs::compare(dir.path(), &arguments),
         What::Databases(arguments) => databases::compare(dir.path(), &arguments),
         What::Storage(arguments) => storage::compare(dir.path(), &arguments),
+        What::Endurance(arguments) => storage::endurance::run(dir.path(), &arguments),
         #[cfg(feature = "clusters")]
         What::Clusters(arguments) => clusters::compare(dir.path(), &arguments),
     }

@@ -61,6 +61,10 @@ pub(crate) trait Database: Sync {
     /// Reads up to `rows` rows from a key on, and passes each value to [`touch`]. Returns how many
     /// there were.
     fn scan(&self, from: &[u8; 16], rows: usize) -> anyhow::Result<usize>;
+    /// Returns the figures that only the database itself can measure, with their names.
+    fn own_figures(&self, _keys: u64) -> anyhow::Result<Vec<(&'static str, f64)>> {
+        Ok(Vec::new())
+    }
 }
 
 /// Reads a value's first byte, and returns its length. Some databases find the length elsewhere.

@@ -2,7 +2,7 @@ use std::path::Path;
 
 use palisade::{
     Backend, BlockingClient, BlockingTransaction, ClientError, ClientOptions, Commit, Compression,
-    StorageOptions,
+    EncryptionKey, StorageOptions,
 };
 
 use super::{Database, Pair, touch};
@@ -21,6 +21,22 @@ pub(crate) fn open_compressed(
 ) -> anyhow::Result<Box<dyn Database>> {
     let compression = Compression::Lz4;
     open_with(path, StorageOptions { memory_limit_bytes, compression, ..StorageOptions::default() })
+}
+
+pub(crate) fn open_encrypted(
+    path: &Path,
+    memory_limit_bytes: u64,
+) -> anyhow::Result<Box<dyn Database>> {
+    let encryption_keys = vec![EncryptionKey::from_bytes([1; 32])];
+    open_with(path, StorageOptions { memory_limit_bytes, encryption_keys, ..Default::default() })
+}
+
+/// Opens a database that keeps all versions for an hour.
+pub(crate) fn open_with_history(
+    path: &Path,
+    memory_limit_bytes: u64,
+) -> anyhow::Result<Box<dyn Database>> {
+    open_with(path, StorageOptions { memory_limit_bytes, retention_s: 3_600, ..Default::default() })
 }
 
 fn open_with(path: &Path, storage: StorageOptions) -> anyhow::Result<Box<dyn Database>> {
@@ -68,5 +84,17 @@ impl Database for BlockingClient {
             bytes += touch(&row?.value);
         }
         Ok(bytes / 256)
+    }
+
+    fn own_figures(&self, keys: u64) -> anyhow::Result<Vec<(&'static str, f64)>> {
+        let storage = &self.status()?[0].shards[0].storage;
+        let turn_us = |per_mille| storage.turns.quantile_us(per_mille).unwrap_or(0) as f64;
+        Ok(vec![
+            ("turns that write tables: median µs, at most", turn_us(500)),
+            ("turns that write tables: p99 µs, at most", turn_us(990)),
+            ("turns that write tables: longest µs", storage.longest_turn_us as f64),
+            ("indexes and filters in memory: bytes/key", storage.index_bytes as f64 / keys as f64),
+            ("sorted runs", storage.runs as f64),
+        ])
     }
 }

@@ -3,6 +3,7 @@
 //! Each database runs in a process of its own, whose memory a control group limits, page cache
 //! included. That process is killed under load at the end, and a second one measures the restart.
 
+pub(crate) mod endurance;
 mod memory_limit;
 mod open_loop;
 mod raw_reads;
@@ -58,6 +59,8 @@ pub(crate) struct Arguments {
 const DATABASES: &[(&str, Open)] = &[
     ("palisade", |path, bytes| palisade::open(path, bytes, ::palisade::Backend::Direct)),
     ("palisade-lz4", palisade::open_compressed),
+    ("palisade-encrypted", palisade::open_encrypted),
+    ("palisade-history", palisade::open_with_history),
     ("fjall", fjall::open),
     #[cfg(feature = "rocksdb")]
     ("rocksdb", crate::databases::rocksdb::open_direct),

@@ -24,7 +24,7 @@ use crate::databases::{
 /// What a process prints before it kills itself.
 pub(super) const LAST_WORDS: &str = "killed\n";
 
-const ROW_BYTES: f64 = size_of::<Pair>() as f64;
+pub(super) const ROW_BYTES: f64 = size_of::<Pair>() as f64;
 const THREADS: usize = 64;
 
 /// So few keys that no database writes or merges tables for them.
@@ -56,6 +56,7 @@ pub(super) fn all(open: Open, path: &Path, arguments: &Arguments) -> anyhow::Res
     let scattered = ranks.map(|rank| (rank as u64).wrapping_mul(2_654_435_761) % keys);
     steps.write("zipfian overwrite", scattered.take(usize::try_from(rows / 4)?))?;
     steps.put()?;
+    database.own_figures(keys)?.into_iter().for_each(|(name, value)| report(name, value));
     steps.kill()
 }
 
@@ -162,7 +163,7 @@ impl Steps<'_> {
 }
 
 /// Returns a value that does not begin with 0. Half of it can be compressed.
-fn value(number: u64) -> [u8; 256] {
+pub(super) fn value(number: u64) -> [u8; 256] {
     let mut value = [7; 256];
     Rng::with_seed(number).fill(&mut value[128..]);
     value
