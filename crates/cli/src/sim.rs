@@ -126,8 +126,8 @@ fn run_storage(first: u64, count: u64) -> Result<(), CommandFailure> {
     summaries.map_err(CommandFailure::Failed)?.iter().for_each(|summary| total.add(summary));
     let StorageSummary { answers, past_answers, crashes, table_bytes } = total;
     print_line(format_args!(
-        "{count} seeds from {first} on, twice each: {answers} answers, {past_answers} of them about \
-         the past, {crashes} crashes, {} MiB of tables",
+        "{count} seeds from {first} on, twice each: {answers} answers, {past_answers} of them \
+         about the past, {crashes} crashes, {} MiB of tables",
         table_bytes >> 20
     ))?;
     print_line(format_args!("took {:.1?}; everything held", start.elapsed()))
