@@ -11,6 +11,16 @@ use crate::{packed_rows::PackedRows, work::Work};
 /// Keys that one page of a scan examines at most, including keys without a value.
 pub(crate) const MAX_PAGE_KEYS: usize = 4096;
 
+/// Returns the keys that a scan reads.
+pub(crate) fn span_of(scan: &ScanRequest) -> Span {
+    Span { begin: scan.begin.clone(), end: scan.end.clone() }
+}
+
+/// Returns how many rows a page of a scan may have.
+pub(crate) fn max_rows_of(scan: &ScanRequest) -> usize {
+    scan.max_rows.clamp(1, MAX_PAGE_ROWS) as usize
+}
+
 /// Returns a page of the writes up to `at_ts`. They are in order, and all are above `after_ts`.
 pub(crate) fn page_of_writes<'a>(
     writes: impl Iterator<Item = RecentWrite<'a>>,
@@ -20,8 +30,7 @@ pub(crate) fn page_of_writes<'a>(
     descriptor: &RangeDescriptor,
     work: &mut Work,
 ) -> Outcome {
-    let watched = Span { begin: scan.begin.clone(), end: scan.end.clone() };
-    let max_rows = scan.max_rows.clamp(1, MAX_PAGE_ROWS) as usize;
+    let (watched, max_rows) = (span_of(scan), max_rows_of(scan));
     let mut rows = PackedRows::new(max_rows);
     let (mut deletes, mut deleted_spans) = (Vec::new(), Vec::new());
     let (mut bytes, mut looked_at, mut last_ts) = (0, 0, after_ts);

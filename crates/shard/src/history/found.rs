@@ -9,11 +9,11 @@ use bytes::Bytes;
 use palisade_clock::Timestamp;
 use palisade_control::RangeDescriptor;
 use palisade_storage::{AppliedWrite, KeyBounds, RecentWrite};
-use palisade_wire::{Basis, MAX_PAGE_BYTES, MAX_PAGE_ROWS, Outcome, Page, Row, ScanRequest, Span};
+use palisade_wire::{Basis, MAX_PAGE_BYTES, Outcome, Page, Row, ScanRequest, Span};
 
 use super::writes::{Period, Writes};
 use crate::{
-    pages::{page_of_writes, resume_of},
+    pages::{max_rows_of, page_of_writes, resume_of, span_of},
     work::Work,
 };
 
@@ -35,7 +35,7 @@ pub(super) struct Found {
     /// `None` for the read of a key.
     scan: Option<ScanRequest>,
     /// The keys that are still wanted. Never empty.
-    pub(super) window: KeyBounds,
+    pub(super) window: Span,
     /// True once the window is smaller than the span.
     is_cut: bool,
     /// Later writes are not wanted. A watch lowers it once its page is full.
@@ -53,16 +53,14 @@ pub(super) struct Found {
 impl Found {
     /// Begins a read. The span of a scan must not be empty.
     pub(super) fn new(query: Query) -> Self {
-        let (Span { begin, end }, scan, at_ts) = match query {
+        let (window, scan, at_ts) = match query {
             Query::Key(key, at_ts) => (Span::key(&key), None, at_ts),
-            Query::Span(scan, at_ts) => {
-                (Span { begin: scan.begin.clone(), end: scan.end.clone() }, Some(scan), at_ts)
-            }
+            Query::Span(scan, at_ts) => (span_of(&scan), Some(scan), at_ts),
         };
         Self {
             at_ts,
             scan,
-            window: (begin, end),
+            window,
             is_cut: false,
             up_to_ts: at_ts,
             rows: BTreeMap::new(),
@@ -82,7 +80,7 @@ impl Found {
 
     /// Returns the key, unless a span is read.
     pub(super) fn key(&self) -> Option<&Bytes> {
-        self.scan.is_none().then_some(&self.window.0)
+        self.scan.is_none().then_some(&self.window.begin)
     }
 
     pub(super) fn is_backward(&self) -> bool {
@@ -90,7 +88,7 @@ impl Found {
     }
 
     pub(super) fn max_rows(&self) -> usize {
-        self.scan.as_ref().map_or(1, |scan| scan.max_rows.clamp(1, MAX_PAGE_ROWS) as usize)
+        self.scan.as_ref().map_or(1, max_rows_of)
     }
 
     /// Returns the timestamp that the history must reach back to.
@@ -127,18 +125,13 @@ impl Found {
         ts <= self.up_to_ts && self.after_ts().is_none_or(|after_ts| after_ts < ts)
     }
 
-    fn holds(&self, key: &[u8]) -> bool {
-        let (begin, end) = &self.window;
-        **begin <= *key && end.as_ref().is_none_or(|end| *key < **end)
-    }
-
     /// Takes the writes of a segment in memory.
     pub(super) fn take_all(&mut self, writes: &Writes) {
         writes.spans().iter().for_each(|(ts, bounds)| self.take_span(*ts, bounds));
         let mut within = writes.within(&self.window);
         while let Some((ts, key, value)) =
             if self.is_backward() { within.next_back() } else { within.next() }
-            && self.holds(key)
+            && self.window.holds(key)
         {
             self.take_key(ts, key, value);
         }
@@ -148,7 +141,7 @@ impl Found {
     pub(super) fn take_span(&mut self, ts: Timestamp, (begin, end): &KeyBounds) {
         self.looked_at += 1;
         let span = Span { begin: begin.clone(), end: end.clone() };
-        let within = span.within(&self.window.0, self.window.1.as_deref());
+        let within = span.within(&self.window.begin, self.window.end.as_deref());
         if let Some(span) = within.filter(|_| self.is_wanted(ts)) {
             let Span { begin, end } = span.detached();
             self.writes.push(AppliedWrite::DeletedSpan(ts, (begin, end)));
@@ -159,7 +152,7 @@ impl Found {
     pub(super) fn take_key(&mut self, ts: Timestamp, key: &[u8], value: Option<&Bytes>) {
         self.looked_at += 1;
         let is_newest = || self.rows.get(key).is_none_or(|(newest_ts, _)| *newest_ts < ts);
-        if !(self.is_wanted(ts) && self.holds(key) && is_newest()) {
+        if !(self.is_wanted(ts) && self.window.holds(key) && is_newest()) {
             return;
         }
         let size =
@@ -191,9 +184,9 @@ impl Found {
     pub(super) fn cut_at(&mut self, bound: Bytes) {
         self.is_cut = true;
         if self.is_backward() {
-            self.window.0 = bound;
+            self.window.begin = bound;
         } else {
-            self.window.1 = Some(bound);
+            self.window.end = Some(bound);
         }
     }
 
@@ -211,7 +204,8 @@ impl Found {
             let (version_ts, value) = self.rows.into_values().next().unwrap_or_default();
             return Outcome::Value { basis, version_ts, value };
         };
-        let all = std::mem::take(&mut self.rows).into_iter().filter(|(key, _)| self.holds(key));
+        let all =
+            std::mem::take(&mut self.rows).into_iter().filter(|(key, _)| self.window.holds(key));
         let row = |(key, (version_ts, value)): (_, (_, Option<_>))| {
             Some(Row { key, version_ts, value: value? })
         };
@@ -223,7 +217,7 @@ impl Found {
             self.cut_at(self.bound_before(next.key.clone()));
             rows.truncate(self.max_rows());
         }
-        let (begin, end) = self.window;
+        let Span { begin, end } = self.window;
         let next = if scan.backward { Some(begin) } else { end };
         let resume = resume_of(&scan, range, next.filter(|_| self.is_cut));
         let (deletes, deleted_spans) = (Vec::new(), Vec::new());

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use palisade_control::RangeDescriptor;
 use palisade_replication::Planted;
 use palisade_storage::AppliedWrite;
-use palisade_wire::Outcome;
+use palisade_wire::{Outcome, Span};
 
 use super::{
     found::Found,
@@ -147,12 +147,12 @@ impl HistoryRead {
 
     /// Returns true if a segment may have keys of the window.
     fn overlaps(&self, Segment { table, .. }: &Segment) -> bool {
-        let (begin, end) = &self.found.window;
+        let Span { begin, end } = &self.found.window;
         *begin <= table.last_key && end.as_ref().is_none_or(|end| table.first_key < *end)
     }
 
     fn choose_blocks(&mut self, segment: Segment, index: Arc<TableIndex>) {
-        let (begin, end) = &self.found.window;
+        let Span { begin, end } = &self.found.window;
         let mut left = Vec::new();
         if self.overlaps(&segment) && self.found.key().is_none_or(|key| index.may_contain(key)) {
             let last = end.as_ref().map_or(index.blocks(), |end| index.blocks_before(end));
@@ -166,7 +166,7 @@ impl HistoryRead {
         self.stage = Stage::Blocks(segment, index, left);
     }
 
-    fn load_base(&mut self, (begin, end): (Bytes, Option<Bytes>)) {
+    fn load_base(&mut self, Span { begin, end }: Span) {
         let wanted = match self.found.key() {
             Some(key) => Wanted::Key(key.clone()),
             None => {
@@ -188,12 +188,14 @@ impl HistoryRead {
             Loaded::Span { begin, end, rows } => (begin, end, rows),
         };
         rows.iter().for_each(|(key, ts, value)| self.found.take_key(*ts, key, Some(value)));
-        let (first, last) = self.found.window.clone();
+        let Span { begin: first, end: last } = self.found.window.clone();
         let (bound, rest) = if self.found.is_backward() {
-            (Some(begin.clone()).filter(|begin| first < *begin), (first, Some(begin.clone())))
+            let bound = Some(begin.clone()).filter(|begin| first < *begin);
+            (bound, Span { begin: first, end: Some(begin.clone()) })
         } else {
             let is_within = |end: &Bytes| last.as_ref().is_none_or(|last| end < last);
-            (end.clone().filter(is_within), (end.clone().unwrap_or_default(), last))
+            let bound = end.clone().filter(is_within);
+            (bound, Span { begin: end.clone().unwrap_or_default(), end: last })
         };
         match bound {
             Some(bound) if self.base_loads >= MAX_BASE_LOADS => self.found.cut_at(bound),

@@ -5,6 +5,7 @@ use std::{cmp::Reverse, collections::BTreeMap, ops::Bound};
 use bytes::{Bytes, BytesMut};
 use palisade_clock::Timestamp;
 use palisade_storage::{AppliedWrite, KeyBounds};
+use palisade_wire::Span;
 
 use crate::snapshot_items::{open_segment_item, put_write, write_bytes};
 
@@ -88,7 +89,7 @@ impl Writes {
     /// Returns the writes of the keys of a span that is not empty, in the order of the keys.
     pub(super) fn within(
         &self,
-        (begin, end): &KeyBounds,
+        Span { begin, end }: &Span,
     ) -> impl DoubleEndedIterator<Item = (Timestamp, &Bytes, Option<&Bytes>)> + use<'_> {
         let first_of = |key: &Bytes| (key.clone(), Reverse(Timestamp::MAX));
         let end = end.as_ref().map_or(Bound::Unbounded, |end| Bound::Excluded(first_of(end)));

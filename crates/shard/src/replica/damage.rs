@@ -113,7 +113,7 @@ impl Replica {
     /// Handles damage of a table that may be obsolete by now. Nothing needs the rows of a table
     /// that the last checkpoint does not name.
     pub(super) fn repair_if_named(&mut self, damaged: Damaged, turn: &mut Turn<'_>) {
-        let is_of_state = self.tables.slot(damaged.slot).is_some();
+        let is_of_state = self.tables.has_slot(damaged.slot);
         if !is_of_state && !self.history.has_slot(damaged.slot) {
             return;
         }
@@ -191,7 +191,7 @@ impl Replica {
             self.committed.len() <= MAX_LAG_ENTRIES
         } else {
             // Without another replica, only a delete of all its rows ends the damage.
-            !has_others && tables.slot(repair.slot).is_none()
+            !has_others && !tables.has_slot(repair.slot)
         };
         if is_over {
             self.repair = None;

@@ -5,13 +5,14 @@ use std::sync::Arc;
 use bytes::Bytes;
 use palisade_clock::{Now, Timestamp};
 use palisade_storage::AppliedWrite;
-use palisade_wire::{RangeId, ScanRequest, Span};
+use palisade_wire::RangeId;
 
 use super::{Replica, pending_reads::Read};
 use crate::{
     TestFault,
     checkpoint::Checkpoint,
     history::{Cut, HistoryFlush, HistoryRead, HistoryStep, Query},
+    pages::span_of,
     tables::{COMPACTION_FACTOR, Damaged, SlotRoom, Table, TableReadId},
     turn::{RequestOrigin, Turn},
 };
@@ -211,15 +212,11 @@ impl Replica {
         turn: &mut Turn<'_>,
     ) -> bool {
         let query = match read {
+            _ if !self.keeps_history() => return false,
             Read::Key(key) => Query::Key(key.clone(), at_ts),
+            Read::Span(scan) if span_of(scan).is_empty() => return false,
             Read::Span(scan) => Query::Span((**scan).clone(), at_ts),
         };
-        let is_empty = |scan: &ScanRequest| {
-            Span { begin: scan.begin.clone(), end: scan.end.clone() }.is_empty()
-        };
-        if !self.keeps_history() || matches!(read, Read::Span(scan) if is_empty(scan)) {
-            return false;
-        }
         let Some(read) = self.history.read(query, &self.config) else { return false };
         turn.metrics.cold_reads += 1;
         let number = self.loads.next_number();

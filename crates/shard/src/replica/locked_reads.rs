@@ -14,6 +14,7 @@ use super::{
 };
 use crate::{
     TestFault,
+    pages::span_of,
     state_machine::MissingRows,
     turn::{RequestOrigin, Served, Turn},
 };
@@ -81,7 +82,7 @@ impl Replica {
                 scan.end = Some(resume.clone());
             }
         }
-        let span = Span { begin: scan.begin.clone(), end: scan.end.clone() };
+        let span = span_of(&scan);
         let lock = Some(span).filter(|span| !span.is_empty()).map(|span| (span, strength(locking)));
         let (locked, priority) = self.enter_read(locking.claim, turn)?;
         let level = Level::Locked(Box::new(Locked { resume, ..locked }));

@@ -8,6 +8,7 @@ use super::{Replica, loads::Waiter};
 use crate::{
     checkpoint::{Checkpoint, SnapshotInProgress},
     messages::{PeerBody, SnapshotMessage},
+    snapshot_state::StateReader,
     snapshots::{Arrived, Content, NextParts},
     tables::Loaded,
     turn::Turn,
@@ -28,8 +29,19 @@ impl Replica {
 
     /// Starts to send the present state.
     fn send_state(&mut self, to: PeerAddress, content: Content, turn: &Turn<'_>) {
-        let head = self.group.snapshot_head(self.applied.index);
-        let snapshot = SnapshotInProgress::new(&head, self.state_reader());
+        self.begin_transfer(to, (self.applied.index, self.state_reader()), content, turn);
+    }
+
+    /// Starts to send a state, which `reader` reads as of an index.
+    fn begin_transfer(
+        &mut self,
+        to: PeerAddress,
+        (index, reader): (u64, StateReader),
+        content: Content,
+        turn: &Turn<'_>,
+    ) {
+        let head = self.group.snapshot_head(index);
+        let snapshot = SnapshotInProgress::new(&head, reader);
         let message = self.snapshots.send_to(to, (head, snapshot), content, turn.now.monotonic_us);
         self.send_snapshot(to, message, After::Nothing);
     }
@@ -45,15 +57,11 @@ impl Replica {
                 self.send_state(to, Content::Rows, turn);
                 continue;
             }
-            let head = self.group.snapshot_head(checkpoint.snapshot.index);
-            let snapshot =
-                SnapshotInProgress::new(&head, checkpoint.snapshot.reader.without_rows());
+            let state = (checkpoint.snapshot.index, checkpoint.snapshot.reader.without_rows());
             let left =
                 self.all_tables().map(|table| (table.slot.number(), table.clone())).collect();
             let content = Content::Tables { load: self.loads.next_number(), left };
-            let message =
-                self.snapshots.send_to(to, (head, snapshot), content, turn.now.monotonic_us);
-            self.send_snapshot(to, message, After::Nothing);
+            self.begin_transfer(to, state, content, turn);
         }
     }
 

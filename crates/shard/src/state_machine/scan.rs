@@ -4,12 +4,12 @@ use bytes::Bytes;
 use palisade_clock::Timestamp;
 use palisade_control::RangeDescriptor;
 use palisade_storage::ReadError;
-use palisade_wire::{Basis, MAX_PAGE_BYTES, MAX_PAGE_ROWS, Outcome, Page, Rejection, ScanRequest};
+use palisade_wire::{Basis, MAX_PAGE_BYTES, Outcome, Page, Rejection, ScanRequest};
 
 use super::{MissingRows, StateMachine};
 use crate::{
     packed_rows::PackedRows,
-    pages::{MAX_PAGE_KEYS, resume_of},
+    pages::{MAX_PAGE_KEYS, max_rows_of, resume_of},
     tables::{Loaded, Wanted, page_with_loaded},
     work::Work,
 };
@@ -45,7 +45,7 @@ impl StateMachine {
         let begin = (&scan.begin[..]).max(&descriptor.start[..]);
         let ends = [scan.end.as_deref(), descriptor.end.as_deref()];
         let end = ends.into_iter().flatten().min();
-        let max_rows = scan.max_rows.clamp(1, MAX_PAGE_ROWS) as usize;
+        let max_rows = max_rows_of(scan);
         let (mut rows, mut bytes) = (PackedRows::new(max_rows), 0);
         let at_ts = as_of.unwrap_or(Timestamp::MAX);
         let (mut next, mut keys) = (None::<Bytes>, 0);

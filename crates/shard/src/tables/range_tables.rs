@@ -181,10 +181,9 @@ impl RangeTables {
         }
     }
 
-    /// Returns the slot with a number, if it holds one of these tables.
-    pub(crate) fn slot(&self, number: u32) -> Option<Arc<Slot>> {
-        let mut slots = self.tables().map(|table| &table.slot);
-        slots.find(|slot| slot.number() == number).cloned()
+    /// Returns true if a slot holds one of these tables.
+    pub(crate) fn has_slot(&self, number: u32) -> bool {
+        self.tables().any(|table| table.slot.number() == number)
     }
 
     /// Removes all tables and returns their slots.
