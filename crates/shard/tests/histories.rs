@@ -6,7 +6,7 @@ mod support;
 use palisade_clock::Timestamp;
 use palisade_wire::{Commit, RangeId, ReadKind, Rejection};
 use support::{
-    alone::{Alone, VALUE_BYTES},
+    alone::{Alone, VALUE_BYTES, retry, retry_for_timestamp},
     memory_tables::MemoryTables,
 };
 
@@ -19,7 +19,7 @@ fn overwrite(alone: &mut Alone, rounds: u8) -> Vec<Timestamp> {
     let mut write = |round: u8, first: u64| {
         let put =
             |commit: Commit, key| commit.put(format!("key {key:08}"), vec![round; VALUE_BYTES]);
-        alone.insist(|alone| alone.commit((first..first + 8).fold(Commit::new(), put)))
+        retry_for_timestamp(|| alone.commit((first..first + 8).fold(Commit::new(), put)))
     };
     let round = |round| (0..KEYS).step_by(8).map(|first| write(round, first)).max().unwrap();
     (0..rounds).map(round).collect()
@@ -57,9 +57,7 @@ fn history_gives_way_to_the_rows_of_another_range() {
     // Three fifths of the file. The log holds a small part of that.
     for number in 0..1_900_u32 {
         let key = [&[0xff][..], &number.to_be_bytes()].concat();
-        alone.insist(|alone| {
-            alone.commit_in(RangeId(2), Commit::new().put(key.clone(), vec![1; 30_000]))
-        });
+        retry(|| alone.commit_in(RangeId(2), Commit::new().put(key.clone(), vec![1; 30_000])));
     }
     assert!(alone.storage().shortened_histories > 0);
     assert_eq!(round_at(&mut alone, rounds[0]), Err(Rejection::Collected));

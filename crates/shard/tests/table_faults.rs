@@ -6,7 +6,7 @@ use bytes::Bytes;
 use palisade_shard::{Inbox, StopError};
 use palisade_wire::{Commit, Operation, Outcome, RangeId, ReadKind, Rejection, ScanRequest};
 use support::{
-    alone::{Alone, VALUE_BYTES, now},
+    alone::{Alone, VALUE_BYTES, now, retry},
     memory_tables::MemoryTables,
 };
 
@@ -20,7 +20,7 @@ fn key(number: u64) -> Bytes {
 fn cold() -> Alone {
     let mut alone = Alone::with_tables(MemoryTables::new(10_000), 0);
     for first in (0..KEYS).step_by(8) {
-        alone.insist(|alone| alone.put(first, 8));
+        retry(|| alone.put(first, 8));
     }
     alone.run_for(10_000_000);
     alone.restart()
@@ -61,13 +61,13 @@ fn unreadable_first_block_of_a_later_table_ends_scans_and_compaction_without_los
         .find_map(|number| Some((number, alone.tables().beginning_with(&starts(number)).last()?)))
         .unwrap();
     alone.tables().unreadable = Some(slot);
-    alone.insist(|alone| alone.commit(Commit::new().delete_span(key(first - 10)..key(first))));
+    retry(|| alone.commit(Commit::new().delete_span(key(first - 10)..key(first))));
     let (stopped, rejection) = scan(&mut alone, key(0)).unwrap_err();
     assert_eq!(rejection, Rejection::Damaged);
     assert_eq!(scan(&mut alone, stopped.clone()), Err((stopped, Rejection::Damaged)));
     // So many changes that compaction would pass all keys.
     for first in (0..400).step_by(8).cycle().take(300) {
-        alone.insist(|alone| alone.put(first, 8));
+        retry(|| alone.put(first, 8));
     }
     assert_eq!(alone.try_to_get(first), Err(Rejection::Damaged), "compaction has passed it");
     alone.tables().unreadable = None;
@@ -79,7 +79,7 @@ fn failed_write_of_a_table_stops_the_shard_and_loses_nothing() {
     let mut alone = cold();
     let (before, mut random) = (alone.tables().writes, fastrand::Rng::with_seed(1));
     while alone.tables().writes == before {
-        alone.insist(|alone| alone.put(random.u64(..KEYS - 8), 8));
+        retry(|| alone.put(random.u64(..KEYS - 8), 8));
     }
     alone.tables().has_failed = true;
     let effects = alone.runtime.turn(&mut Inbox::default(), now(u64::from(u32::MAX)));
@@ -112,9 +112,7 @@ fn small_ranges_take_no_table_and_survive_a_restart() {
     let key = |at: u16| Bytes::from((at * 32).to_be_bytes().to_vec());
     // The log is rewritten several times.
     for (round, at) in (0..12).flat_map(|round| (0..RANGES).map(move |at| (round, at))) {
-        alone.insist(|alone| {
-            alone.commit_in(range(at), Commit::new().put(key(at), vec![round; 800]))
-        });
+        retry(|| alone.commit_in(range(at), Commit::new().put(key(at), vec![round; 800])));
     }
     assert_eq!(alone.storage().table_written_bytes, 0);
     let mut alone = alone.restart();

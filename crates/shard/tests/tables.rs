@@ -8,25 +8,12 @@ use bytes::Bytes;
 use palisade_shard::{LoadedRows, ReadNow};
 use palisade_wire::{Arithmetic, Commit, Expected, Outcome, Rejection};
 use support::{
-    alone::{Alone, LIMIT_BYTES, TABLE_BYTES, VALUE_BYTES, is_committed},
+    alone::{Alone, LIMIT_BYTES, TABLE_BYTES, VALUE_BYTES, is_committed, retry},
     memory_tables::MemoryTables,
 };
 
 /// Keys whose rows take more than twice the limit of the log.
 const KEYS: u64 = 2 * LIMIT_BYTES / VALUE_BYTES as u64 + 1_000;
-
-/// Repeats a request that is refused while the log has no room, as clients do until a deadline.
-#[track_caller]
-fn retry(mut request: impl FnMut() -> Outcome) {
-    let mut outcome = request();
-    for _ in 0..1_000 {
-        if is_committed(&outcome) {
-            return;
-        }
-        outcome = request();
-    }
-    panic!("{outcome:?}");
-}
 
 /// Writes a value to eight keys that depend on `seed`, or deletes one.
 fn change(alone: &mut Alone, model: &mut BTreeMap<u64, u8>, seed: u64) {
@@ -65,7 +52,7 @@ fn data_beyond_log_limit_survives_restarts_in_flat_space() {
         // Often in the middle of a checkpoint.
         alone = alone.restart();
         check(&mut alone, &model);
-        let tables = alone.runtime.tables_mut().as_ref().unwrap();
+        let tables = alone.tables();
         let file_bytes = (tables.len() * TABLE_BYTES) as u64;
         assert!(file_bytes < data_bytes * 16 / 10 + (4 << 20), "{file_bytes} for {data_bytes}");
     }
@@ -79,7 +66,7 @@ fn few_changes_survive_checkpoints_and_restarts() {
     (0..100).for_each(|key| retry(|| alone.put(key, 1)));
     (0..300).for_each(|_| retry(|| alone.put(5, 1)));
     alone.run_for(10_000_000);
-    let writes = |alone: &mut Alone| alone.runtime.tables_mut().as_ref().unwrap().writes;
+    let writes = |alone: &mut Alone| alone.tables().writes;
     let before = writes(&mut alone);
     assert!(before > 0);
     retry(|| alone.delete(3));
@@ -97,7 +84,7 @@ fn idle_shard_writes_no_tables() {
         retry(|| alone.put(key, 8));
     }
     alone.run_for(30_000_000);
-    let writes = |alone: &mut Alone| alone.runtime.tables_mut().as_ref().unwrap().writes;
+    let writes = |alone: &mut Alone| alone.tables().writes;
     let before = (writes(&mut alone), alone.end());
     alone.run_for(60_000_000);
     assert_eq!((writes(&mut alone), alone.end()), before);
@@ -299,7 +286,7 @@ fn restart_reads_no_rows() {
     // Otherwise, the next checkpoint begins at once.
     alone.run_for(60_000_000);
     let mut alone = alone.restart();
-    let reads = |alone: &mut Alone| alone.runtime.tables_mut().as_ref().unwrap().reads;
+    let reads = |alone: &mut Alone| alone.tables().reads;
     assert_eq!(reads(&mut alone), 0);
     assert!(alone.get(KEYS / 2).is_some() && reads(&mut alone) > 0);
 }
@@ -310,7 +297,7 @@ fn rows_return_to_memory_if_there_is_room() {
     (0..KEYS).step_by(8).for_each(|key| retry(|| alone.put(key, 8)));
     let mut alone = alone.restart();
     alone.run_for(10_000_000);
-    let reads = |alone: &mut Alone| alone.runtime.tables_mut().as_ref().unwrap().reads;
+    let reads = |alone: &mut Alone| alone.tables().reads;
     let before = reads(&mut alone);
     assert!((0..KEYS).step_by(100).all(|key| alone.get(key).is_some()));
     assert_eq!(reads(&mut alone), before);
@@ -323,7 +310,7 @@ fn damaged_block_of_only_replica_loses_its_rows_alone() {
     let mut alone = Alone::with_tables(MemoryTables::new(10_000), 1 << 20);
     (0..KEYS).step_by(8).for_each(|key| retry(|| alone.put(key, 8)));
     alone.run_for(5_000_000);
-    alone.runtime.tables_mut().as_mut().unwrap().damage();
+    alone.tables().damage();
     let mut lost = Vec::new();
     for key in 0..KEYS {
         match alone.try_to_get(key) {
@@ -335,7 +322,7 @@ fn damaged_block_of_only_replica_loses_its_rows_alone() {
         }
     }
     // One block in each table, and a block holds one row.
-    let tables = alone.runtime.tables_mut().as_ref().unwrap().len();
+    let tables = alone.tables().len();
     assert!((1..=tables).contains(&lost.len()), "{} of {tables}", lost.len());
     for key in lost {
         retry(|| alone.put(key, 1));
@@ -352,7 +339,7 @@ fn only_replica_compacts_again_once_damaged_tables_are_deleted() {
     let mut alone = Alone::with_tables(MemoryTables::new(10_000), 1 << 20);
     (0..KEYS).step_by(8).for_each(|key| retry(|| alone.put(key, 8)));
     alone.run_for(5_000_000);
-    alone.runtime.tables_mut().as_mut().unwrap().damage();
+    alone.tables().damage();
     // Compaction meets the damage.
     (0..1_000).for_each(|_| retry(|| alone.put(0, 8)));
     retry(|| alone.commit(Commit::new().delete_span("key".."kez")));
@@ -370,7 +357,7 @@ fn commits_continue_while_the_disk_of_the_tables_stalls() {
     let mut model = BTreeMap::new();
     (0..KEYS / 8).for_each(|seed| change(&mut alone, &mut model, seed));
     for round in 1..=3 {
-        alone.runtime.tables_mut().as_mut().unwrap().stall(true);
+        alone.tables().stall(true);
         let mut written_bytes = 0;
         for first in (0..KEYS - 8).step_by(8) {
             match alone.put(first, 8) {
@@ -382,7 +369,7 @@ fn commits_continue_while_the_disk_of_the_tables_stalls() {
         }
         assert!(written_bytes > LIMIT_BYTES / 8, "{written_bytes} bytes");
         alone.run_for(5_000_000);
-        alone.runtime.tables_mut().as_mut().unwrap().stall(false);
+        alone.tables().stall(false);
         (0..200).for_each(|seed| change(&mut alone, &mut model, 1_000 * round + seed));
         check(&mut alone, &model);
         alone = alone.restart();
@@ -436,7 +423,7 @@ fn deleted_spans_survive_checkpoints_and_restarts() {
 #[test]
 fn delete_of_large_span_reads_no_rows_and_frees_tables() {
     let mut alone = Alone::with_tables(MemoryTables::new(10_000), MEMORY_BYTES);
-    let reads = |alone: &mut Alone| alone.runtime.tables_mut().as_ref().unwrap().reads;
+    let reads = |alone: &mut Alone| alone.tables().reads;
     let mut slots = Vec::new();
     for _ in 0..4 {
         (0..KEYS).step_by(8).for_each(|key| retry(|| alone.put(key, 8)));
@@ -448,7 +435,7 @@ fn delete_of_large_span_reads_no_rows_and_frees_tables() {
         assert!((0..KEYS).step_by(97).all(|key| alone.get(key).is_none()));
         let page = alone.scan("key 0".into(), "key 9".into(), false);
         assert_eq!((page.rows, reads(&mut alone)), (Vec::new(), 0));
-        slots.push(alone.runtime.tables_mut().as_ref().unwrap().len());
+        slots.push(alone.tables().len());
         // The tables are given up without further writes.
         alone.run_for(10_000_000);
         assert!(alone.state_bytes() < 100_000, "{}", alone.state_bytes());

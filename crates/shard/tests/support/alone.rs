@@ -290,16 +290,6 @@ impl Alone {
         self.runtime.shard().status(now(self.now_us)).storage
     }
 
-    /// Repeats a commit that is refused for now, as clients do. Returns its timestamp.
-    pub(crate) fn insist(&mut self, mut commit: impl FnMut(&mut Self) -> Outcome) -> Timestamp {
-        for _ in 0..1_000 {
-            if let Outcome::Committed { commit_ts, .. } = commit(self) {
-                return commit_ts;
-            }
-        }
-        panic!("{:?}", commit(self));
-    }
-
     pub(crate) fn end(&self) -> Position {
         self.runtime.log().log.end()
     }
@@ -340,4 +330,23 @@ pub(crate) fn now(us: u64) -> Now {
 
 pub(crate) fn is_committed(outcome: &Outcome) -> bool {
     matches!(outcome, Outcome::Committed { .. })
+}
+
+/// Repeats a request that is refused while the log has no room, as clients do until a deadline.
+#[track_caller]
+pub(crate) fn retry(request: impl FnMut() -> Outcome) {
+    retry_for_timestamp(request);
+}
+
+/// Repeats a request like [`retry`], and returns the timestamp of its commit.
+#[track_caller]
+pub(crate) fn retry_for_timestamp(mut request: impl FnMut() -> Outcome) -> Timestamp {
+    let mut outcome = request();
+    for _ in 0..1_000 {
+        if let Outcome::Committed { commit_ts, .. } = outcome {
+            return commit_ts;
+        }
+        outcome = request();
+    }
+    panic!("{outcome:?}");
 }
