@@ -88,17 +88,27 @@ fn embedded_database_keeps_versions_while_its_retention_is_set() {
             let storage = StorageOptions { retention_s, encryption_keys, ..Default::default() };
             palisade::open_directory(dir.path(), storage, ClientOptions::default()).unwrap()
         };
+        let client = open(86_400);
         // More than lies between two checkpoints.
-        let timestamps = write(&open(86_400), 0..60).await;
+        let mut timestamps = write(&client, 0..59).await;
+        // Without a checkpoint, a start would find all versions in the log.
+        wait_for_history(&client).await;
+        // This syncs the record of that checkpoint.
+        timestamps.extend(write(&client, 59..60).await);
+        drop(client);
         check(&open(86_400), &timestamps).await;
-        let client = open(1);
-        for _ in 0..600 {
-            match client.snapshot_at(timestamps[0]).get(key(0)).await {
-                Err(ClientError::SnapshotTooOld { .. }) => return,
-                read => assert_eq!(read.unwrap().unwrap().value[0], 0),
-            }
-            pause(Duration::from_millis(100)).await;
-        }
-        panic!("the first version is still kept after a minute");
+        let refused = open(1).snapshot_at(timestamps[0]).get(key(0)).await;
+        assert!(matches!(refused, Err(ClientError::SnapshotTooOld { .. })), "{refused:?}");
     });
+}
+
+/// Waits until an embedded database has earlier versions in tables.
+async fn wait_for_history(client: &Client) {
+    for _ in 0..600 {
+        if client.status().await.unwrap()[0].shards[0].storage.history_bytes > 0 {
+            return;
+        }
+        pause(Duration::from_millis(100)).await;
+    }
+    panic!("{:?}", client.status().await);
 }
