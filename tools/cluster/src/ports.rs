@@ -1,17 +1,55 @@
 //! Free ports on the loopback address.
 
 use std::{
+    mem,
     net::{Ipv4Addr, TcpListener},
     ops::Range,
+    os::{
+        linux::net::SocketAddrExt,
+        unix::net::{SocketAddr, UnixDatagram},
+    },
 };
 
 /// Ports below the range from which the kernel takes ports for outgoing connections.
 const CANDIDATES: Range<u16> = 10_000..30_000;
 
-/// Returns the first port of a block of `ports` free ports on the loopback address. Returns `None`
-/// if 1,000 random tries find no block. Another process may take a port before it is used.
+/// Ports that are reserved together.
+const BLOCK_PORTS: u16 = 16;
+
+/// Returns the first of `ports` free ports on the loopback address, or `None` if 1,000 random tries
+/// find none.
+///
+/// No other call returns these ports until this process ends, in any process. So a node finds its
+/// ports free when it starts again. Other programs may still take them.
 pub fn free_ports(ports: u16) -> Option<u16> {
-    (0..1_000).map(|_| fastrand::u16(CANDIDATES)).find(|first| {
-        (*first..*first + ports).all(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok())
+    let blocks = CANDIDATES.start / BLOCK_PORTS..CANDIDATES.end / BLOCK_PORTS;
+    (0..1_000).find_map(|_| {
+        let first = fastrand::u16(blocks.clone()) * BLOCK_PORTS;
+        let wanted = first..first + ports;
+        let locks: Option<Vec<_>> = wanted.clone().step_by(BLOCK_PORTS.into()).map(lock).collect();
+        let is_free = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok();
+        let locks = locks.filter(|_| wanted.into_iter().all(is_free))?;
+        mem::forget(locks);
+        Some(first)
     })
+}
+
+/// Locks the block that begins with a port. An abstract socket has one owner, and leaves no file.
+fn lock(first: u16) -> Option<UnixDatagram> {
+    let name = SocketAddr::from_abstract_name(format!("palisade-ports-{first}")).ok()?;
+    UnixDatagram::bind_addr(&name).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    /// Without the locks, 200 random blocks of 1,250 would repeat one almost certainly.
+    #[test]
+    fn ports_are_returned_once_although_none_is_in_use() {
+        let firsts: BTreeSet<_> = (0..200).map(|_| free_ports(6).unwrap()).collect();
+        assert_eq!(firsts.len(), 200);
+    }
 }
