@@ -32,14 +32,14 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "N", group = "runs")]
     seeds: Option<u64>,
     /// Run one shard for each of the seeds instead, under two physical schedules
-    #[arg(long, requires = "seeds")]
+    #[arg(long)]
     storage: bool,
     /// First of the seeds that `--seeds` runs
     #[arg(long, value_name = "S", default_value_t = 0, requires = "seeds")]
     first: u64,
     /// Search the first seed that catches a planted fault, or each of them with `all`
     #[cfg(feature = "planted-faults")]
-    #[arg(long, value_name = "FAULT", group = "runs")]
+    #[arg(long, value_name = "FAULT", group = "runs", conflicts_with = "storage")]
     planted: Option<String>,
     /// Lines of the trace to print for a run that fails
     #[arg(long, value_name = "LINES", default_value_t = TRACE_LINES)]
@@ -52,6 +52,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), CommandFailure> {
         return search_planted(name);
     }
     match arguments.seed {
+        Some(seed) if arguments.storage => run_storage(seed, 1),
         Some(seed) => run_one(seed, arguments.trace),
         None if arguments.storage => run_storage(arguments.first, arguments.seeds.unwrap_or(1)),
         None => run_many(arguments.first, arguments.seeds.unwrap_or(1), arguments.trace),
@@ -118,7 +119,7 @@ fn run_storage(first: u64, count: u64) -> Result<(), CommandFailure> {
     let start = Instant::now();
     let summaries = run_seeds(first, count, |seed| {
         simulate_storage(seed, Planted::default()).map_err(|violation| {
-            let replay = format!("palisade sim --storage --seeds 1 --first {seed}");
+            let replay = format!("palisade sim --storage --seed {seed}");
             format!("seed {seed}, commit {}: {violation}; replay with `{replay}`", commit())
         })
     });
