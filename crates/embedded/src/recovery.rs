@@ -10,7 +10,7 @@ use palisade_clock::Timestamp;
 use palisade_control::{NodeAddress, RangeDescriptor, RangeMap, Topology, range_map_of_one_node};
 use palisade_replication::{Planted, raft};
 use palisade_shard::{
-    COMPARE_ENTRIES, LOG_RESERVE_BYTES, MEMORY_RETENTION_US, Replayed, Runtime,
+    COMPARE_ENTRIES, IDLE_US, LOG_RESERVE_BYTES, MEMORY_RETENTION_US, Replayed, Runtime,
     SNAPSHOT_PART_BYTES, ShardConfig, TURN_WORK, TableFormat, history_us_for,
 };
 use palisade_wal::{DataDir, Owner, Record};
@@ -125,6 +125,7 @@ fn config(descriptor: &RangeDescriptor, owner: Owner, storage: &StorageOptions) 
         compare_entries: COMPARE_ENTRIES,
         // What is damaged could not be replaced.
         scrub_us: u64::MAX,
+        idle_us: IDLE_US,
         turn_work: TURN_WORK,
         planted: Planted::default(),
     }

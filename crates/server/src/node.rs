@@ -13,8 +13,9 @@ use std::{
 
 use palisade_clock::{Interval, KernelClock, MAX_COMMIT_LEAD_US, Timestamp};
 use palisade_shard::{
-    COMPARE_ENTRIES, Input, LOG_RESERVE_BYTES, MEMORY_RETENTION_US, RecoveryError, Runtime,
-    SNAPSHOT_PART_BYTES, ShardConfig, TABLE_BYTES, TICK_US, TURN_WORK, TableFormat, history_us_for,
+    COMPARE_ENTRIES, IDLE_US, Input, LOG_RESERVE_BYTES, MEMORY_RETENTION_US, RecoveryError,
+    Runtime, SNAPSHOT_PART_BYTES, ShardConfig, TABLE_BYTES, TICK_US, TURN_WORK, TableFormat,
+    history_us_for,
 };
 use palisade_sync::{Receiver, Sender, Watermark, mailbox};
 use palisade_wal::{DataDir, DataDirError, Log, Owner, SlotLayout, WalError};
@@ -393,6 +394,7 @@ async fn run_shard(start: ShardThread) -> Result<(), StartError> {
         memory_bytes: config.shard_memory_bytes(),
         compare_entries: COMPARE_ENTRIES,
         scrub_us: config.scrub_us(),
+        idle_us: IDLE_US,
         turn_work: TURN_WORK,
         planted: config.planted(),
     };

@@ -129,6 +129,10 @@ impl ShardTables for NodeTables {
         self.file.reserve(slots);
     }
 
+    fn shrink(&mut self, slots: u32) {
+        self.file.shrink(slots);
+    }
+
     fn retry(&mut self) {
         self.file.retry();
     }

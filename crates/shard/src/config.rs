@@ -14,6 +14,9 @@ pub const COMPARE_ENTRIES: u64 = 64 * 1024;
 /// How long replaced versions stay in memory in production, in microseconds.
 pub const MEMORY_RETENTION_US: u64 = 1_000_000;
 
+/// Time without a write after which a range compacts its tables in production, in microseconds.
+pub const IDLE_US: u64 = 30_000_000;
+
 /// Returns the [`ShardConfig::history_us`] that keeps versions for `retention_s` seconds.
 pub fn history_us_for(retention_s: u64) -> u64 {
     let retention_us = retention_s.saturating_mul(1_000_000);
@@ -72,6 +75,9 @@ pub struct ShardConfig {
     /// Time within which all tables are read once, to find damage, in microseconds. `u64::MAX` for
     /// never.
     pub scrub_us: u64,
+    /// Time without a write after which a range compacts its tables, in microseconds. Production
+    /// uses [`IDLE_US`].
+    pub idle_us: u64,
     /// Work that a turn may do, in units. Production uses [`TURN_WORK`](crate::TURN_WORK).
     pub turn_work: u32,
     /// A rule to break, in tests.
@@ -89,6 +95,8 @@ pub(crate) struct ReplicaConfig {
     pub(crate) checkpoint_bytes: u64,
     /// See [`ShardConfig::history_us`].
     pub(crate) history_us: u64,
+    /// See [`ShardConfig::idle_us`].
+    pub(crate) idle_us: u64,
     /// Target size of a snapshot part, in bytes.
     pub(crate) part_bytes: usize,
     pub(crate) tables: TableFormat,
@@ -134,6 +142,7 @@ impl ShardConfig {
             round_trip_us: self.round_trip_us,
             checkpoint_bytes: self.checkpoint_bytes,
             history_us: self.history_us,
+            idle_us: self.idle_us,
             part_bytes: self.snapshot_part_bytes,
             tables: self.tables,
             memory_bytes: self.memory_bytes,

@@ -116,6 +116,10 @@ pub enum TestFault {
     TrustDamagedTables,
     /// A table whose index is not in memory counts as one without the wanted rows.
     MissingIsAbsent,
+    /// A merge of runs drops the rows of deleted keys, although earlier runs have these keys.
+    MergeDropsDeletes,
+    /// A merge of runs keeps the rows that compaction has passed.
+    MergeKeepsObsolete,
     /// A turn writes all rows of a checkpoint.
     EndlessFlush,
     /// A record names the tables of the last two runs in the wrong order.

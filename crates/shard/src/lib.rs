@@ -44,6 +44,7 @@ mod snapshots;
 mod spreading;
 mod state_machine;
 mod stored_tables;
+mod table_work;
 mod tables;
 mod turn;
 mod view;
@@ -51,8 +52,8 @@ mod work;
 
 pub use cold_read::{ColdRow, ColdSpan, KEPT_READS, ReadNow};
 pub use config::{
-    COMPARE_ENTRIES, DamagedTable, LogCounters, MEMORY_RETENTION_US, ShardConfig, ShardError,
-    StopError, history_us_for,
+    COMPARE_ENTRIES, DamagedTable, IDLE_US, LogCounters, MEMORY_RETENTION_US, ShardConfig,
+    ShardError, StopError, history_us_for,
 };
 pub use fault::TestFault;
 pub use inbox::Inbox;

@@ -287,6 +287,9 @@ impl<L: ShardLog, T: ShardTables> Runtime<L, T> {
         if self.shard.wants_table_sync() {
             self.tables.sync();
         }
+        if let Some(slots) = self.shard.kept_table_slots() {
+            self.tables.shrink(slots);
+        }
         self.tables.reserve(self.shard.needed_table_slots());
         effects
     }

@@ -90,8 +90,7 @@ pub(crate) struct Snapshots {
 
 /// How a replica handles a part that it received.
 pub(crate) enum Arrived {
-    /// Send no answer: an earlier part is missing, or there is no room for it yet. The sender
-    /// repeats it.
+    /// Send no answer: an earlier part is missing, or there is no room for it yet.
     Ignored,
     /// Acknowledge it with this message: it was taken in, or is not needed.
     Known(SnapshotMessage),
@@ -332,6 +331,12 @@ impl Snapshots {
         self.incoming = None;
     }
 
+    /// Takes the next part if it has waited for the disk.
+    pub(crate) fn take_held_part(&mut self) -> Option<(Transfer, SnapshotPart)> {
+        let incoming = self.incoming.as_mut()?;
+        Some((incoming.transfer, incoming.early.remove(&incoming.next_part)?))
+    }
+
     /// Handles a received part, at a replica that needs no snapshot up to `known_index`.
     ///
     /// # Errors
@@ -380,16 +385,17 @@ impl Snapshots {
         if incoming.needs_tables(&part) {
             slots.room_for(SLOTS_AHEAD);
             let room = slots.room_for(PART_TABLES);
-            let written_before = slots.last_write().saturating_sub(MAX_PENDING_TABLES);
-            // The sender repeats the part, while the file grows and the disk keeps up.
-            if room != SlotRoom::Ready || !slots.is_durable(written_before) {
-                if room == SlotRoom::Full {
-                    // The sender begins again. Meanwhile, own checkpoints may free slots.
-                    self.incoming = None;
-                }
+            if room == SlotRoom::Full {
+                // The sender begins again. Meanwhile, own checkpoints may free slots.
+                self.incoming = None;
+                return Ok(Arrived::Ignored);
+            }
+            if room == SlotRoom::Growing || !slots.keeps_up(MAX_PENDING_TABLES) {
+                incoming.early.insert(part.part, part);
                 return Ok(Arrived::Ignored);
             }
         }
+        incoming.early.remove(&part.part);
         incoming.last_us = now_us;
         if part.part > 0 && incoming.add(part.payload, slots, writes)? == Err(NoSlot) {
             // The sender begins again, and the file may have grown by then.

@@ -48,8 +48,9 @@ pub struct TableFile<I> {
     /// Tables that were written, and those that were or are being synced.
     writes: u64,
     syncing: u64,
-    /// Slots that were ordered.
+    /// Slots that were ordered, and the number of these orders.
     ordered_slots: u32,
+    growths: u64,
     file: Arc<ReadFile>,
     readers: TableReaders<I>,
     orders: Option<Sender<Order>>,
@@ -69,6 +70,9 @@ enum Order {
         slots: u32,
         needed: u32,
     },
+    Shrink {
+        slots: u32,
+    },
 }
 
 /// What the thread has done.
@@ -76,8 +80,8 @@ enum Order {
 struct Done {
     durable_writes: AtomicU64,
     slots: AtomicU32,
-    /// The last growth that was tried.
-    tried_slots: AtomicU32,
+    /// Growths that were tried.
+    growths: AtomicU64,
     /// True if the file could not grow when that was last tried.
     cannot_grow: AtomicBool,
     /// True once the file is no longer needed: what was ordered is not carried out.
@@ -142,6 +146,7 @@ impl<I: Send + 'static> TableFile<I> {
             writes: 0,
             syncing: 0,
             ordered_slots: slots(file_bytes),
+            growths: 0,
             orders: None,
             thread: None,
             done,
@@ -221,18 +226,32 @@ impl<I: Send + 'static> TableFile<I> {
         let growth = GROWTH_SLOTS.max(self.ordered_slots / 8);
         let slots = slots.max(self.ordered_slots.saturating_add(growth)).min(self.limit_slots);
         self.ordered_slots = slots;
+        self.growths += 1;
         self.order(Order::Grow { slots, needed });
+    }
+
+    /// Starts to cut the file to `slots` slots, unless it is growing. The others can't be read or
+    /// written from now on.
+    pub fn shrink(&mut self, slots: u32) {
+        let done = &self.done;
+        if !self.is_growing() && slots < done.slots.load(Ordering::Relaxed) {
+            self.ordered_slots = slots;
+            done.slots.store(slots, Ordering::Relaxed);
+            self.order(Order::Shrink { slots });
+        }
     }
 
     /// Lets the next reservation try again what has failed: the disk may have room by now.
     pub fn retry(&mut self) {
         let done = &self.done;
         // Not while an order is pending: a later, smaller one would follow it.
-        if done.tried_slots.load(Ordering::Acquire) == self.ordered_slots
-            && done.cannot_grow.load(Ordering::Relaxed)
-        {
+        if !self.is_growing() && done.cannot_grow.load(Ordering::Relaxed) {
             self.ordered_slots = done.slots.load(Ordering::Relaxed);
         }
+    }
+
+    fn is_growing(&self) -> bool {
+        self.done.growths.load(Ordering::Acquire) < self.growths
     }
 
     fn order(&mut self, order: Order) {
@@ -323,7 +342,10 @@ fn carry_out(
                 };
                 done.cannot_grow.store(has < slots, Ordering::Relaxed);
                 done.slots.store(has, Ordering::Release);
-                done.tried_slots.store(slots, Ordering::Release);
+                done.growths.fetch_add(1, Ordering::Release);
+            }
+            Order::Shrink { slots } => {
+                file.set_len(layout.slot_at(slots)).map_err(WalError::io("truncate", path))?;
             }
         }
     }

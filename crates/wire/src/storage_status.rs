@@ -26,7 +26,7 @@ pub struct StorageStatus {
     pub table_bytes: u64,
     /// Bytes that the file can have: by its limit, or fewer if the disk is full.
     pub table_limit_bytes: u64,
-    /// The most sorted runs that a range has. A read of a missing row looks at a filter of each.
+    /// The most sorted runs that may have the row of a key. A read looks at a filter of each.
     pub runs: u64,
     /// Bytes that checkpoints will write to tables for the changes so far, about.
     pub debt_bytes: u64,

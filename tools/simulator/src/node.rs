@@ -268,6 +268,7 @@ fn shard_config(
         memory_bytes: parameters.memory_bytes,
         compare_entries: parameters.compare_entries,
         scrub_us: parameters.scrub_us,
+        idle_us: parameters.idle_us,
         turn_work: parameters.turn_work,
         planted: parameters.planted,
     }

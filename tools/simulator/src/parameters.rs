@@ -4,7 +4,9 @@ use std::fmt;
 
 use palisade_control::Bootstrap;
 use palisade_replication::Planted;
-use palisade_shard::{Compression, MEMORY_RETENTION_US, TURN_WORK, TableFormat, TestFault};
+use palisade_shard::{
+    Compression, IDLE_US, MEMORY_RETENTION_US, TURN_WORK, TableFormat, TestFault,
+};
 use palisade_wire::{Mode, NodeId};
 
 /// Returns an independent stream of random numbers for one purpose. Drawing more numbers from one
@@ -111,6 +113,8 @@ pub struct Parameters {
     pub compare_entries: u64,
     /// Time within which a shard reads all of its tables, to find damage.
     pub scrub_us: u64,
+    /// Time without a write after which a range compacts its tables, in microseconds.
+    pub idle_us: u64,
     /// The last of four or more nodes is added while the cluster runs.
     pub joins: bool,
     /// The cluster begins with one node, and all others are added while it runs.
@@ -262,6 +266,7 @@ impl Parameters {
             faults,
             compare_entries: draw_comparisons(seed),
             scrub_us: 1_000_000 << stream(seed, "scrub").u32(0..4),
+            idle_us: 100_000 << stream(seed, "idle").u32(0..8),
             delay_us,
             round_trip_us,
             has_uneven_timing,
@@ -343,6 +348,7 @@ impl Parameters {
             begins_alone: false,
             compare_entries: NEVER_COMPARE,
             scrub_us: u64::MAX,
+            idle_us: IDLE_US,
             rebuild_after_us: u64::MAX,
             delay_us: 100,
             delay_tail_us: 100,
@@ -416,6 +422,7 @@ fn draw_tables(seed: u64) -> TableFormat {
         block_bytes: random.usize(64..1_000),
         inline_bytes: if has_tables { random.u64(0..3_000) } else { u64::MAX },
         compression: if random.u8(0..3) == 0 { Compression::Lz4 } else { Compression::None },
+        merged_runs: random.usize(2..5),
     }
 }
 

@@ -126,6 +126,7 @@ fn tables(parameters: &mut Parameters, fault: TestFault) {
         table_bytes: 1_500,
         block_bytes: 200,
         inline_bytes: 0,
+        merged_runs: 3,
         compression: Compression::None,
     };
     parameters.checkpoint_bytes = 2_000;

@@ -191,5 +191,16 @@ impl ShardTables for SimulatedTables {
         self.needed_slots = slots;
     }
 
+    fn shrink(&mut self, slots: u32) {
+        // Tables of an abandoned checkpoint may be on their way to these slots.
+        if self.pending.iter().any(|write| write.slot >= slots) {
+            return;
+        }
+        self.durable.slots.split_off(&slots);
+        self.durable.unreadable.split_off(&slots);
+        self.durable.file_slots = slots;
+        self.wrong_slot.take_if(|slot| *slot >= slots);
+    }
+
     fn retry(&mut self) {}
 }

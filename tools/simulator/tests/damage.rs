@@ -14,6 +14,7 @@ fn cold(mode: Mode, scrub_us: u64, think_us: u64) -> World {
             table_bytes: 1_500,
             block_bytes: 200,
             inline_bytes: 0,
+            merged_runs: 3,
             compression: Compression::None,
         },
         checkpoint_bytes: 2_000,

@@ -50,6 +50,8 @@ fn planted_faults_of_the_storage_are_detected() {
         (TestFault::ReadObsoleteRows, answers),
         (TestFault::IgnoreDeletedRows, answers),
         (TestFault::IgnoreDeletedSpans, answers),
+        (TestFault::MergeDropsDeletes, answers),
+        (TestFault::MergeKeepsObsolete, ""),
         (TestFault::ForgetOpenSegment, answers),
         (TestFault::IgnorePastSpans, answers),
     ];

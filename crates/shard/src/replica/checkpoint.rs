@@ -34,9 +34,6 @@ const GROUP_OVERHEAD_BYTES: u64 = 512;
 /// A checkpoint of many rows is due once this part of them has changed, or of the memory for rows.
 const ROWS_PER_CHANGE: u64 = 32;
 
-/// Ticks without an entry after which a range gives up tables whose rows were deleted.
-const QUIET_TICKS: u32 = 300;
-
 /// The log of a large range grows by up to this many times `checkpoint_bytes` between checkpoints.
 const MAX_CHECKPOINT_FACTOR: u64 = 8;
 
@@ -78,6 +75,11 @@ impl Replica {
         (rows_bytes / ROWS_PER_CHANGE).clamp(self.config.checkpoint_bytes, most_bytes)
     }
 
+    /// Returns true if free slots of the file are about to be used.
+    pub(crate) fn needs_slots(&self) -> bool {
+        self.wants_checkpoint() || self.snapshots.is_receiving() || self.repair.is_some()
+    }
+
     /// Returns true if a checkpoint is in progress.
     pub(crate) fn is_taking_checkpoint(&self) -> bool {
         self.snapshots.is_taking_checkpoint()
@@ -109,27 +111,6 @@ impl Replica {
         if is_useful && !self.snapshots.is_taking_checkpoint() {
             self.schedule.request();
         }
-    }
-
-    /// Requests a checkpoint if all rows of a table were deleted with their span, and no entry has
-    /// come for some seconds. It gives up the table, whose slot others may need. While entries
-    /// come, the next checkpoint is due soon.
-    pub(super) fn request_for_deleted_tables(&mut self) {
-        if self.snapshots.is_taking_checkpoint() || self.quiet.0 != self.applied.index {
-            self.quiet = (self.applied.index, 0);
-        } else if self.may_have_deleted_tables() {
-            self.quiet.1 += 1;
-            let mut spans = self.applied.state.changed_spans().iter();
-            if self.quiet.1 == QUIET_TICKS && spans.any(|span| self.tables.have_one_within(span)) {
-                self.schedule.request();
-            }
-        }
-    }
-
-    /// Returns true if that is not decided yet.
-    pub(super) fn may_have_deleted_tables(&self) -> bool {
-        let has_spans = !self.applied.state.changed_spans().is_empty();
-        has_spans && !self.tables.is_empty() && self.quiet.1 < QUIET_TICKS
     }
 
     /// Requests a checkpoint, unless one is being taken, or was just taken and is not among the
@@ -271,6 +252,11 @@ impl Replica {
             return None;
         }
         let taken_bytes = self.applied.state.changed_bytes();
+        let is_much = taken_bytes > self.config.tables.inline_bytes;
+        if is_much && !all_in_tables || !matches!(plan, RowsPlan::Tables { .. }) {
+            // Its slots are needed, or its tables are replaced anyway.
+            self.merge = None;
+        }
         let is_in_tables = all_in_tables
             || match plan {
                 RowsPlan::Record => self.rows_bytes() == 0,
@@ -284,7 +270,6 @@ impl Replica {
             | RowsPlan::Tables { changed: ChangedRows::Tables, .. } => None,
             RowsPlan::Tables { slice_bytes, .. } => Some(slice_bytes > 0),
         };
-        let is_much = taken_bytes > self.config.tables.inline_bytes;
         let rows_bytes = self.applied.state.kept_rows_bytes();
         let free_slots = turn.tables.free_slots();
         let kept_changes =
@@ -339,6 +324,7 @@ impl Replica {
         let (state, sizes) = (&self.applied.state, self.config.tables);
         // A base and a snapshot consist of tables.
         let needs_tables = !self.snapshots.waiting().is_empty() || self.needs_base(turn.now);
+        let slice_bytes = COMPACTION_FACTOR.saturating_mul(self.checkpoint_bytes());
         let rows = RowsToPlace {
             all_bytes: state.rows_bytes(),
             changed_bytes: state.changed_bytes(),
@@ -350,6 +336,7 @@ impl Replica {
             deleted_bytes: state.rows_bytes() - state.kept_rows_bytes(),
             was_underestimated: self.was_underestimated,
             history_slots,
+            idle_slice_bytes: if self.compacts_while_idle() { slice_bytes } else { 0 },
         };
         rows.plan(turn.tables)
     }
@@ -395,7 +382,7 @@ impl Replica {
             self.snapshots.checkpoint = Some(checkpoint);
             return max_bytes;
         }
-        let StateMachine::Keys { store, .. } = &mut self.applied.state else {
+        let StateMachine::Keys { store, .. } = &self.applied.state else {
             unreachable!("range 0 has no rows")
         };
         let (tables, writes) = (&mut *turn.tables, &mut turn.effects.table_writes);
@@ -413,50 +400,55 @@ impl Replica {
                 return 0;
             }
         };
-        if !progress.is_done {
-            checkpoint.flush = Some(flush);
-            self.snapshots.checkpoint = Some(checkpoint);
-            return progress.bytes;
+        if progress.is_done {
+            let Ok(flushed) = flush.finish(tables, writes) else {
+                self.abandon_flush(*flush);
+                return progress.bytes;
+            };
+            self.name_tables(flushed, &mut checkpoint, turn);
         }
-        match flush.finish(tables, writes) {
-            Ok(Flushed { written, run, changed, counted, has_ended_round }) => {
-                if changed.is_none() {
-                    // The rows need no log any more.
-                    turn.metrics.flushed_bytes += mem::take(&mut checkpoint.taken_bytes);
-                }
-                self.was_underestimated = false;
-                self.counted_rows = counted;
-                // Also without a new table, others may be obsolete.
-                let has_moved = run.written != *self.tables.cursor();
-                if written.rows > 0 || has_moved || !run.deleted_spans.is_empty() {
-                    checkpoint.flushed = Some(written);
-                }
-                let Obsolete { slots, deleted_bytes, all_bytes } = self.tables.add(run);
-                if deleted_bytes > 0 {
-                    store.forget_deleted(deleted_bytes, all_bytes);
-                    // Some of the rows that were counted in this round are gone.
-                    self.counted_rows = None;
-                } else if let Some(counted) = counted.filter(|_| has_ended_round) {
-                    store.recount(counted);
-                }
-                self.schedule.plan(checkpoint.taken_bytes + self.tables.record_bytes());
-                if self.config.planted.is(TestFault::ReuseNamedSlots) {
-                    slots.iter().for_each(|slot| slot.free_early());
-                }
-                self.obsolete.extend(slots);
-                let mut items = self.tables.to_items(&RangeTables::default());
-                if self.config.planted.is(TestFault::SwapRuns) {
-                    items = self.tables.with_swapped_runs().to_items(&RangeTables::default());
-                }
-                let items = [live_item(store.live())].into_iter().chain(items);
-                checkpoint.snapshot.reader.set_tables(items, changed);
-                checkpoint.table_writes = tables.last_write();
-                checkpoint.flush = Some(flush);
-                self.snapshots.checkpoint = Some(checkpoint);
-            }
-            Err(_) => self.abandon_flush(*flush),
-        }
+        checkpoint.flush = Some(flush);
+        self.snapshots.checkpoint = Some(checkpoint);
         progress.bytes
+    }
+
+    /// Adds the tables of a flush, and those of a merge that is done, and names all tables in the
+    /// record of the checkpoint.
+    fn name_tables(&mut self, flushed: Flushed, checkpoint: &mut Checkpoint, turn: &mut Turn<'_>) {
+        let Flushed { written, run, changed, counted, has_ended_round } = flushed;
+        if changed.is_none() {
+            // The rows need no log any more.
+            turn.metrics.flushed_bytes += mem::take(&mut checkpoint.taken_bytes);
+        }
+        self.was_underestimated = false;
+        self.counted_rows = counted;
+        let has_merged = self.install_merge();
+        // Also without a new table, others may be obsolete.
+        let has_moved = run.written != *self.tables.cursor();
+        if written.rows > 0 || has_merged || has_moved || !run.deleted_spans.is_empty() {
+            checkpoint.flushed = Some(written);
+        }
+        let Obsolete { slots, deleted_bytes, all_bytes } = self.tables.add(run);
+        let store = self.applied.state.store_mut().expect("range 0 has no rows");
+        if deleted_bytes > 0 {
+            store.forget_deleted(deleted_bytes, all_bytes);
+            // Some of the rows that were counted in this round are gone.
+            self.counted_rows = None;
+        } else if let Some(counted) = counted.filter(|_| has_ended_round) {
+            store.recount(counted);
+        }
+        self.schedule.plan(checkpoint.taken_bytes + self.tables.record_bytes());
+        if self.config.planted.is(TestFault::ReuseNamedSlots) {
+            slots.iter().for_each(|slot| slot.free_early());
+        }
+        self.obsolete.extend(slots);
+        let mut items = self.tables.to_items(&RangeTables::default());
+        if self.config.planted.is(TestFault::SwapRuns) {
+            items = self.tables.with_swapped_runs().to_items(&RangeTables::default());
+        }
+        let items = [live_item(store.live())].into_iter().chain(items);
+        checkpoint.snapshot.reader.set_tables(items, changed);
+        checkpoint.table_writes = turn.tables.last_write();
     }
 
     /// Ends the checkpoint in progress if its rows are still being written: some can't be read.
@@ -496,6 +488,7 @@ impl Replica {
         }
         if let Some(written) = checkpoint.flushed.take() {
             self.readable.add(written, self.tables.clone());
+            self.begin_merge(turn);
         }
         let mut bytes = 0;
         if !mem::replace(&mut checkpoint.has_head, true) {
@@ -566,6 +559,7 @@ impl Replica {
     fn install_snapshot(&mut self, received: Received, index: u64, turn: &mut Turn<'_>) {
         let Received { built, tables: StoredTables { state: tables, history }, .. } = received;
         self.comparison.abandon();
+        self.merge = None;
         self.snapshots.end_sending();
         self.map_updates = built.state.map_updates();
         let replaced = mem::replace(&mut self.applied, Applied::from_snapshot(built, index));

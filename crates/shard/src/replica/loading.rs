@@ -71,6 +71,9 @@ impl Replica {
         if self.scrub.as_ref().is_some_and(|(number, _)| *number == id.load) {
             return self.scrub_was_read(read, turn);
         }
+        if self.merge.as_ref().is_some_and(|(number, _)| *number == id.load) {
+            return self.merge_was_read(id.table, read, turn);
+        }
         if let Some(to) = self.snapshots.receiver_of(id.load) {
             return self.send_table((to, id.table), read, turn);
         }

@@ -20,11 +20,14 @@ mod coordinator;
 mod damage;
 mod dirty_keys;
 mod history;
+mod idle_compaction;
+mod idle_stage;
 mod immediate_reads;
 mod in_doubt;
 mod loading;
 mod loads;
 mod locked_reads;
+mod merging;
 mod mode_switch;
 mod participant;
 mod participation;
@@ -65,13 +68,14 @@ use crate::{
     snapshots::Snapshots,
     state_machine::{Distributed, StateMachine},
     stored_tables::StoredTables,
-    tables::{RangeTables, ReadableTables, Scrub, Slot},
+    tables::{Merge, RangeTables, ReadableTables, Scrub, Slot},
     turn::{RequestOrigin, Served, Turn},
     work::DROPPED_KEYS,
 };
 use apply::Proposals;
 use commit_timestamps::CommitTimestamps;
 use dirty_keys::DirtyKeys;
+use idle_stage::Idleness;
 use loads::Loads;
 use participation::Participation;
 use pending_reads::PendingReads;
@@ -118,8 +122,9 @@ pub(crate) struct Replica {
     obsolete: Vec<Arc<Slot>>,
     /// Set if the last checkpoint has left the changed rows in the log.
     kept_changes: Option<KeptChanges>,
-    /// The last applied index, and the number of ticks since then, up to some seconds.
-    quiet: (u64, u32),
+    idleness: Idleness,
+    /// The merge of runs whose tables no checkpoint has taken yet, and the number of its reads.
+    merge: Option<(u64, Box<Merge>)>,
     /// True if the last checkpoint needed more slots than were planned.
     was_underestimated: bool,
     comparison: Comparison,
@@ -205,7 +210,8 @@ impl Replica {
             counted_rows: None,
             obsolete: Vec::new(),
             kept_changes: None,
-            quiet: (0, 0),
+            idleness: Idleness::default(),
+            merge: None,
             was_underestimated: false,
             comparison: Comparison::default(),
             repair: None,
@@ -316,7 +322,7 @@ impl Replica {
         self.tick_comparison(turn);
         self.applied.state.collect(self.oldest_ts(oldest_ts), turn.work);
         self.renew_readable_tables();
-        self.request_for_deleted_tables();
+        self.tick_idle_compaction(turn);
         self.fill_memory(turn);
         self.tick_repair(turn);
         self.tick_snapshots(turn);
@@ -352,7 +358,7 @@ impl Replica {
             || self.applied.state.has_garbage()
             || self.readable.has_later()
             || self.history.has_released()
-            || self.may_have_deleted_tables()
+            || self.has_idle_work()
             || self.can_fill_memory(turn)
             || self.transactions.wants_ticks()
             || self.coordinator.wants_ticks()

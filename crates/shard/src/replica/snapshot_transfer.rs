@@ -66,7 +66,11 @@ impl Replica {
     }
 
     /// Resends parts, and sends rows to the replicas that have waited for a checkpoint in vain.
-    pub(super) fn tick_snapshots(&mut self, turn: &Turn<'_>) {
+    /// Continues with a received part that has waited for the disk.
+    pub(super) fn tick_snapshots(&mut self, turn: &mut Turn<'_>) {
+        if let Some(((from, stream), part)) = self.snapshots.take_held_part() {
+            self.receive_snapshot(from, SnapshotMessage::Part { stream, part }, turn);
+        }
         let now_us = turn.now.monotonic_us;
         for (to, message) in self.snapshots.tick(now_us) {
             self.send_snapshot(to, message, After::Nothing);

@@ -1,33 +1,13 @@
 //! Decides which replicas write parts of their checkpoints in a turn.
 
-use std::{mem, ops::Bound};
+use std::ops::Bound;
 
 use palisade_clock::Now;
 use palisade_wal::Retained;
 use palisade_wire::RangeId;
 
 use super::{Shard, lent};
-use crate::{
-    TICK_US, TestFault,
-    replay::SHARD_RECORD,
-    replica::Urgency,
-    tables::{MAX_PENDING_TABLES, TableProgress},
-};
-
-/// The work of writing rows to tables that may be done for each byte that the log grows by, in
-/// bytes that are copied. A row that changes is written about three times, and small rows cost more
-/// than their bytes. So a checkpoint usually ends before the next one is due.
-const FLUSH_FACTOR: u64 = 10;
-
-/// A turn does this much of that work, which takes half a millisecond. If more is due, it does a
-/// part of it.
-const FEW_BYTES: u64 = 64 * 1024;
-const DUE_PART: u64 = 8;
-
-/// Time after which more rows are written to tables if nothing else makes a turn due, in
-/// microseconds. The second is while much of that work is due.
-const FLUSH_US: u64 = TICK_US / 20;
-const MANY_FLUSH_US: u64 = TICK_US / 100;
+use crate::{replay::SHARD_RECORD, replica::Urgency, tables::TableProgress};
 
 /// Lower limits slow commits as this one does when the rows take more, in bytes.
 const MIN_MEMORY_BYTES: u64 = 64 << 20;
@@ -95,59 +75,9 @@ impl Shard {
 
     /// Returns true if commits are slowed, or soon will be, because checkpoints release too little
     /// log.
-    fn lacks_log(&self) -> bool {
+    pub(super) fn lacks_log(&self) -> bool {
         let room = self.log.room;
         room.is_slow(self.log_reserve) || room.growth_allowance_bytes(self.state).is_some()
-    }
-
-    /// Returns how much work of writing rows to tables may be done in a tick, beside that for the
-    /// growth of the log. Reads wait meanwhile, so it is no more than necessary.
-    fn flush_tick_bytes(&self) -> u64 {
-        let tick_bytes = self.log_reserve.checkpoint_turn_bytes();
-        let is_urgent = self.lacks_log() || !self.pacing.is_empty();
-        if is_urgent { 8 * tick_bytes } else { tick_bytes }
-    }
-
-    /// Returns the microseconds after which the next rows can be written to tables, or `None` if
-    /// none can.
-    pub(super) fn flush_due_us(&self) -> Option<u64> {
-        let replica = self.replicas.get(&self.last_checkpoint)?;
-        let due_us = if self.flush_due_bytes < FEW_BYTES { FLUSH_US } else { MANY_FLUSH_US };
-        replica.can_flush().then_some(due_us)
-    }
-
-    /// Writes rows of the checkpoint in progress to tables: in each turn a part of the work that is
-    /// due, so that no turn takes long.
-    pub(super) fn advance_flush(&mut self, now: Now) {
-        let since_us = mem::replace(&mut self.flushed_us, now.monotonic_us);
-        let grown_from = mem::replace(&mut self.flushed_log_bytes, self.log.bytes);
-        let replica = self.replicas.get(&self.last_checkpoint);
-        if !replica.is_some_and(|replica| replica.is_flushing()) {
-            self.flush_due_bytes = 0;
-            return;
-        }
-        let elapsed_us = now.monotonic_us.saturating_sub(since_us).min(TICK_US);
-        self.flush_due_bytes += self.flush_tick_bytes() * elapsed_us / TICK_US;
-        self.flush_due_bytes += FLUSH_FACTOR * (self.log.bytes - grown_from);
-        let written_before = self.tables.last_write().saturating_sub(MAX_PENDING_TABLES);
-        if !self.tables.is_durable(written_before) {
-            // What the disk can't take is not made up for.
-            self.flush_due_bytes = 0;
-            return;
-        }
-        let part_bytes =
-            if self.lacks_log() { self.flush_due_bytes } else { self.flush_due_bytes / DUE_PART };
-        let max_bytes = self.flush_due_bytes.min(part_bytes.max(FEW_BYTES));
-        // Half of the turn is for other work.
-        let mut max_bytes = max_bytes.min(self.work.left_bytes() / 2);
-        if self.config.planted.is(TestFault::EndlessFlush) {
-            max_bytes = u32::MAX.into();
-        }
-        let replica = self.replicas.get_mut(&self.last_checkpoint).expect("it was found above");
-        let bytes = replica.advance_flush(max_bytes as usize, &mut lent!(self, now));
-        self.flush_due_bytes = self.flush_due_bytes.saturating_sub(bytes as u64);
-        self.work.keys(0, bytes);
-        self.effects.has_storage_work |= bytes > 0;
     }
 
     /// Writes parts of checkpoints, up to a limit. The limit is for all ticks of a turn together,

@@ -72,6 +72,9 @@ impl Shard {
             self.owes_reads |= replica.owes_reads();
             self.backlog += replica.backlog();
         }
+        if replica.is_merging() && !self.table_work.merging.contains(&range) {
+            self.table_work.merging.push_back(range);
+        }
         let state_bytes = replica.state_bytes();
         self.state.replace(replica.counted_bytes, state_bytes);
         replica.counted_bytes = state_bytes;

@@ -15,6 +15,7 @@ mod repair;
 mod report;
 mod requests;
 mod scrub;
+mod table_writes;
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
@@ -47,6 +48,7 @@ use crate::{
     scrubbing::NextScrub,
     spreading::{PeerLoad, Spreading},
     state_machine::StateMachine,
+    table_work::TableWork,
     tables::{Slot, TableSlots},
     turn::{Input, ShardEffects, Turn},
     work::Work,
@@ -105,12 +107,7 @@ pub struct Shard {
     ticked: bool,
     /// The replica that wrote the last checkpoint part. The next turn starts after it.
     last_checkpoint: RangeId,
-    /// When rows were last written to tables, on the monotonic clock.
-    flushed_us: u64,
-    /// Bytes that were appended to the log until then.
-    flushed_log_bytes: u64,
-    /// The work of writing rows to tables that is due, in bytes that are copied.
-    flush_due_bytes: u64,
+    table_work: TableWork,
     /// Writes requested since the start.
     appends: u64,
     /// The first this many writes are durable.
@@ -301,9 +298,7 @@ impl Shard {
             other_shape: None,
             ticked: false,
             last_checkpoint: RangeId::CONTROL,
-            flushed_us: 0,
-            flushed_log_bytes: 0,
-            flush_due_bytes: 0,
+            table_work: TableWork::default(),
             appends: 0,
             durable_appends: 0,
             unsynced_since_us: None,
@@ -496,6 +491,7 @@ impl Shard {
             replica.tick(oldest_ts, &mut turn);
         }
         self.advance_scrub(now);
+        self.shrink_tables(now);
         self.release_histories(now);
         self.report_ranges(now);
         self.change_ranges(now);
@@ -543,7 +539,7 @@ impl Shard {
             self.work.input(0);
             self.admit_paced(waited, now);
         }
-        self.advance_flush(now);
+        self.write_tables(now);
         let ticked = mem::take(&mut self.ticked);
         if ticked && self.admission.is_admitted() {
             self.advance_checkpoints(now);
@@ -607,7 +603,7 @@ impl Shard {
             self.early_reads.next_us(now),
             self.pacing.next_us(now),
             unfinished_us,
-            self.flush_due_us(),
+            self.table_writes_due_us(),
         ];
         self.work.renew();
         let (mut drain, appends) = (self.drain, self.appends);

@@ -89,7 +89,7 @@ impl Shard {
     fn storage_status(&self, now: Now) -> StorageStatus {
         let (replicas, metrics) = (self.replicas.values(), &self.metrics);
         let slot_bytes = self.config.tables.table_bytes as u64;
-        let runs = replicas.clone().map(|replica| replica.tables.runs().len()).max();
+        let runs = replicas.clone().map(|replica| replica.tables.depth()).max();
         let damaged = replicas.clone().filter(|replica| replica.is_damaged());
         let history_tables: usize = replicas.clone().map(|replica| replica.history_tables()).sum();
         let history_ts = replicas.clone().filter_map(|replica| replica.history_ts()).max();

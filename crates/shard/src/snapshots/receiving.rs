@@ -29,7 +29,7 @@ pub(super) struct Receiving {
     /// Part 0, the protocol's own.
     pub(super) head: SnapshotPart,
     pub(super) next_part: u32,
-    /// Parts that have overtaken the next one, by their numbers.
+    /// Parts that have overtaken the next one or wait for the disk, by their numbers.
     pub(super) early: BTreeMap<u32, SnapshotPart>,
     /// When the last part arrived, on the monotonic clock.
     pub(super) last_us: u64,

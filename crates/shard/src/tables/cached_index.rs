@@ -31,6 +31,12 @@ impl CachedIndex {
         self.index.lock().clone()
     }
 
+    /// Returns true if the index is in memory, and its filter has no key with this hash.
+    pub(super) fn rules_out(&self, hash: u64) -> bool {
+        self.is_used.store(true, Ordering::Relaxed);
+        self.index.lock().as_ref().is_some_and(|index| !index.may_have_hash(hash))
+    }
+
     pub(crate) fn set(&self, index: Arc<TableIndex>) {
         self.total_bytes.fetch_add(index.bytes() as u64, Ordering::Relaxed);
         self.replace(Some(index));

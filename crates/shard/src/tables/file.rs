@@ -81,6 +81,9 @@ pub trait ShardTables {
     /// could not grow, this does nothing until [`ShardTables::retry`].
     fn reserve(&mut self, slots: u32);
 
+    /// Cuts the file to `slots` slots, unless it is growing. The others must be free.
+    fn shrink(&mut self, slots: u32);
+
     /// Lets the next reservation try again what has failed.
     fn retry(&mut self);
 }
@@ -119,6 +122,10 @@ impl<T: ShardTables> ShardTables for Option<T> {
         }
     }
 
+    fn shrink(&mut self, slots: u32) {
+        self.as_mut().expect("there are no slots").shrink(slots);
+    }
+
     fn retry(&mut self) {
         if let Some(file) = self {
             file.retry();
@@ -154,6 +161,10 @@ impl ShardTables for TableFile<TableReadId> {
 
     fn reserve(&mut self, slots: u32) {
         Self::reserve(self, slots);
+    }
+
+    fn shrink(&mut self, slots: u32) {
+        Self::shrink(self, slots);
     }
 
     fn retry(&mut self) {

@@ -23,7 +23,7 @@ use super::{
 use crate::snapshot_items::row_bytes;
 
 /// Sorting a key, or reading its row, takes about as long as copying this many bytes.
-const KEY_BYTES: usize = 256;
+pub(super) const KEY_BYTES: usize = 256;
 
 /// Dropping a key of a finished flush takes about as long as copying this many bytes.
 const DROPPED_KEY_BYTES: usize = 64;

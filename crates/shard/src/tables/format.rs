@@ -10,6 +10,9 @@ pub const TABLE_BYTES: usize = (1 << 20) + (64 << 10);
 /// Rows of a range up to this size are in the log, in production, in bytes.
 pub const INLINE_BYTES: u64 = 256 << 10;
 
+/// Number of runs that are merged into one in production.
+const MERGED_RUNS: usize = 8;
+
 /// Which rows are in tables, and how they are written.
 #[derive(Clone, Copy, Debug)]
 pub struct TableFormat {
@@ -19,6 +22,8 @@ pub struct TableFormat {
     pub block_bytes: usize,
     /// Rows of one checkpoint are in its record if they take no more than this, in bytes.
     pub inline_bytes: u64,
+    /// Number of runs that are merged into one, at least. Must be above 1.
+    pub merged_runs: usize,
     /// How blocks are compressed. Each block shows it, so it may differ from earlier ones.
     pub compression: Compression,
 }
@@ -27,7 +32,8 @@ impl TableFormat {
     /// Returns the format of production, in which a block fills a page of the file.
     pub fn new(compression: Compression, is_encrypted: bool) -> Self {
         let block_bytes = SlotLayout::page_content_bytes(is_encrypted);
-        Self { table_bytes: TABLE_BYTES, block_bytes, inline_bytes: INLINE_BYTES, compression }
+        let (table_bytes, inline_bytes) = (TABLE_BYTES, INLINE_BYTES);
+        Self { table_bytes, block_bytes, inline_bytes, merged_runs: MERGED_RUNS, compression }
     }
 }
 

@@ -174,7 +174,12 @@ impl TableIndex {
 
     /// Returns false if the key is not in the table.
     pub(crate) fn may_contain(&self, key: &[u8]) -> bool {
-        filter::may_contain(&self.bytes[self.filter_at..], filter::hash(key))
+        self.may_have_hash(filter::hash(key))
+    }
+
+    /// Returns false if no key of the table has this [hash](filter::hash).
+    pub(super) fn may_have_hash(&self, hash: u64) -> bool {
+        filter::may_contain(&self.bytes[self.filter_at..], hash)
     }
 }
 

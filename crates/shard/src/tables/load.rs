@@ -11,6 +11,7 @@ use palisade_clock::Timestamp;
 use palisade_replication::Planted;
 
 use super::{
+    filter,
     index::TableIndex,
     range_tables::{RangeTables, Run},
     table::{Damaged, Table, UNREADABLE},
@@ -85,10 +86,21 @@ impl Part {
 
 /// What a load does next.
 #[derive(Debug)]
-pub(crate) enum Step {
+pub(crate) enum Step<T = Loaded> {
     /// It waits for these parts.
     Read(Vec<Part>),
-    Done(Loaded),
+    Done(T),
+}
+
+/// A key with its row, which is `None` for a deleted key.
+pub(super) type LatestRow = (Bytes, Option<(Timestamp, Bytes)>);
+
+/// The rows of a span, as the latest run has each.
+#[derive(Debug)]
+pub(super) struct LatestRows {
+    begin: Bytes,
+    pub(super) end: Option<Bytes>,
+    pub(super) rows: Vec<LatestRow>,
 }
 
 /// Reads rows from the tables of a range.
@@ -142,7 +154,8 @@ impl Load {
         let deleted = tables.runs().iter().map(|run| &run.deleted_spans);
         let (border, mut candidates): (_, Vec<_>) = match &wanted {
             Wanted::Key(key) => {
-                (None, runs(key).filter_map(|run| Candidate::with_key(run, key)).collect())
+                let hash = filter::hash(key);
+                (None, runs(key).filter_map(|run| Candidate::with_key(run, key, hash)).collect())
             }
             Wanted::Span { begin, backward: false, .. } => {
                 let deleted = deleted.filter_map(|spans| spans.border_above(begin));
@@ -207,69 +220,80 @@ impl Load {
     ///
     /// [`Damaged`] if the checksum of a block is wrong.
     pub(crate) fn advance(&mut self) -> Result<Step, Damaged> {
-        let parts = match (&self.stage, self.wanted.clone()) {
-            (Stage::Indexes, wanted) => {
-                let missing = self.candidates.iter().zip(0..);
-                let missing = missing.filter(|(candidate, _)| candidate.index.is_none());
-                let parts: Vec<_> =
-                    missing.map(|(candidate, at)| Part::index(at, &candidate.table)).collect();
-                if !parts.is_empty() {
-                    parts
-                } else {
-                    match wanted {
-                        Wanted::Key(key) => match self.next_with(&key, 0) {
-                            Some(part) => vec![part],
-                            None => return Ok(Step::Done(Loaded::Key { key, row: None })),
-                        },
-                        Wanted::Span { begin, end, backward, bytes } => {
-                            let (begin, end) = self.bounds(begin, end, backward, bytes);
-                            let parts = self.blocks_in(&begin, end.as_ref());
-                            self.stage = Stage::Span(begin, end);
-                            parts
-                        }
-                    }
-                }
+        if let Wanted::Key(key) = &self.wanted {
+            return self.look_up(key.clone());
+        }
+        Ok(match self.advance_with_deletes()? {
+            Step::Read(parts) => Step::Read(parts),
+            Step::Done(LatestRows { begin, end, rows }) => {
+                let rows = rows.into_iter().filter_map(|(key, row)| {
+                    let (ts, value) = row?;
+                    Some((key, ts, value))
+                });
+                Step::Done(Loaded::Span { begin, end, rows: rows.collect() })
             }
-            (Stage::Key(at), Wanted::Key(key)) => {
-                let at = *at;
-                let mut found = None;
-                self.candidates[at].rows(self.planted, |row_key, row| {
-                    if row_key == key {
-                        found = Some(row.map(copied));
-                    }
-                })?;
-                if found == Some(None) && self.planted.is(TestFault::IgnoreDeletedRows) {
-                    found = None;
-                }
-                match found {
-                    Some(row) => return Ok(Step::Done(Loaded::Key { key, row })),
-                    None => match self.next_with(&key, at + 1) {
-                        Some(part) => vec![part],
-                        None => return Ok(Step::Done(Loaded::Key { key, row: None })),
-                    },
-                }
-            }
-            (Stage::Span(..), _) => Vec::new(),
-            (Stage::Key(_), Wanted::Span { .. }) => unreachable!("no key is wanted"),
-        };
-        self.reading = parts.len();
-        match &self.stage {
+        })
+    }
+
+    /// Continues the load of a span, like [`Load::advance`]. The rows include deleted keys.
+    pub(super) fn advance_with_deletes(&mut self) -> Result<Step<LatestRows>, Damaged> {
+        let mut parts = self.missing_indexes();
+        if parts.is_empty() && matches!(self.stage, Stage::Indexes) {
+            let Wanted::Span { begin, end, backward, bytes } = self.wanted.clone() else {
+                unreachable!("a span is wanted")
+            };
+            let (begin, end) = self.bounds(begin, end, backward, bytes);
+            parts = self.blocks_in(&begin, end.as_ref());
+            self.stage = Stage::Span(begin, end);
+        }
+        match self.stage.clone() {
             Stage::Span(begin, end) if parts.is_empty() => {
-                let (begin, end) = (begin.clone(), end.clone());
                 let rows = self.merged(&begin, end.as_ref())?;
-                Ok(Step::Done(Loaded::Span { begin, end, rows }))
+                Ok(Step::Done(LatestRows { begin, end, rows }))
             }
-            _ => Ok(Step::Read(parts)),
+            _ => Ok(self.wait_for(parts)),
         }
     }
 
-    /// Finds the next table that may have a key, from a candidate on.
-    fn next_with(&mut self, key: &[u8], from: usize) -> Option<Part> {
-        let mut others = self.candidates.iter_mut().enumerate().skip(from);
-        let (at, candidate) = others.find(|(_, candidate)| candidate.index().may_contain(key))?;
+    /// Searches the block that was read for a key, and continues with the next table.
+    fn look_up(&mut self, key: Bytes) -> Result<Step, Damaged> {
+        let (parts, mut next) = (self.missing_indexes(), 0);
+        if !parts.is_empty() {
+            return Ok(self.wait_for(parts));
+        }
+        if let Stage::Key(at) = self.stage {
+            let mut found = None;
+            self.candidates[at].rows(self.planted, |row_key, row| {
+                if row_key == key {
+                    found = Some(row.map(copied));
+                }
+            })?;
+            let ignores_deletes = self.planted.is(TestFault::IgnoreDeletedRows);
+            if let Some(row) = found.filter(|row| row.is_some() || !ignores_deletes) {
+                return Ok(Step::Done(Loaded::Key { key, row }));
+            }
+            next = at + 1;
+        }
+        let mut others = self.candidates.iter_mut().enumerate().skip(next);
+        let Some((at, candidate)) = others.find(|(_, other)| other.index().may_contain(&key))
+        else {
+            return Ok(Step::Done(Loaded::Key { key, row: None }));
+        };
+        let block = candidate.index().block_of(&key);
+        let part = candidate.blocks_part(at as u32, block..block + 1);
         self.stage = Stage::Key(at);
-        let block = candidate.index().block_of(key);
-        Some(candidate.blocks_part(at as u32, block..block + 1))
+        Ok(self.wait_for(vec![part]))
+    }
+
+    fn missing_indexes(&self) -> Vec<Part> {
+        let numbered = self.candidates.iter().zip(0..);
+        let missing = numbered.filter(|(candidate, _)| candidate.index.is_none());
+        missing.map(|(candidate, at)| Part::index(at, &candidate.table)).collect()
+    }
+
+    fn wait_for<T>(&mut self, parts: Vec<Part>) -> Step<T> {
+        self.reading = parts.len();
+        Step::Read(parts)
     }
 
     /// Returns the part of a span to read: as much as keeps what is read of each run in bounds.
@@ -307,11 +331,7 @@ impl Load {
     }
 
     /// Returns the rows of a span, as the latest run has each.
-    fn merged(
-        &self,
-        begin: &Bytes,
-        end: Option<&Bytes>,
-    ) -> Result<Vec<(Bytes, Timestamp, Bytes)>, Damaged> {
+    fn merged(&self, begin: &Bytes, end: Option<&Bytes>) -> Result<Vec<LatestRow>, Damaged> {
         let mut rows = Vec::new();
         for candidate in &self.candidates {
             candidate.rows(self.planted, |key, row| {
@@ -325,11 +345,7 @@ impl Load {
         // Stable, so that the rows of a key stay in the order of the runs.
         rows.sort_by(|(key, _), (other, _)| key.cmp(other));
         rows.dedup_by(|(later, _), (first, _)| later == first);
-        let rows = rows.into_iter().filter_map(|(key, row)| {
-            let (ts, value) = row?;
-            Some((key, ts, value))
-        });
-        Ok(rows.collect())
+        Ok(rows)
     }
 }
 
@@ -339,10 +355,13 @@ impl Candidate {
         Some(Self { index: table.index.get(), table, neighbour, blocks: 0..0, read: Bytes::new() })
     }
 
-    /// Returns the table of a run that may have a key.
-    fn with_key(run: &Run, key: &Bytes) -> Option<Self> {
+    /// Returns the table of a run that may have a key, whose hash for filters is `hash`.
+    fn with_key(run: &Run, key: &Bytes, hash: u64) -> Option<Self> {
         let at = run.tables.partition_point(|table| table.last_key < *key);
-        Self::new(run, at, None).filter(|candidate| candidate.table.first_key <= *key)
+        run.tables
+            .get(at)
+            .filter(|table| table.first_key <= *key && !table.index.rules_out(hash))?;
+        Self::new(run, at, None)
     }
 
     /// Returns the first table of a run with rows from a key on.

@@ -28,7 +28,8 @@
 //! is read. A [scrub](scrub::Scrub) reads all of them from time to time.
 //!
 //! Rows that are in tables need not be in memory. A request that needs some waits until they are
-//! [loaded](load::Load). The [history](crate::history) has tables of the same format.
+//! [loaded](load::Load). Runs are [merged](merge), so that it looks at few.
+//! The [history](crate::history) has tables of the same format.
 
 mod cached_index;
 mod compression;
@@ -41,6 +42,7 @@ mod format;
 mod index;
 mod load;
 mod loaded_rows;
+mod merge;
 mod plan;
 mod range_tables;
 mod readable;
@@ -59,6 +61,7 @@ pub(crate) use index::TableIndex;
 pub(crate) use load::{Load, Loaded, Part, Step, Wanted};
 pub use loaded_rows::LoadedRows;
 pub(crate) use loaded_rows::page_with_loaded;
+pub(crate) use merge::Merge;
 pub(crate) use plan::{COMPACTION_FACTOR, ChangedRows, RowsPlan, RowsToPlace};
 pub(crate) use range_tables::{MAX_ITEM_TABLES, Obsolete, RangeTables, Run};
 pub(crate) use readable::ReadableTables;

@@ -39,6 +39,8 @@ pub(crate) struct RowsToPlace {
     pub(crate) was_underestimated: bool,
     /// Slots that the checkpoint needs for the history.
     pub(crate) history_slots: u64,
+    /// The rows that compaction rewrites even if none has changed.
+    pub(crate) idle_slice_bytes: u64,
 }
 
 /// Where the changed rows of a checkpoint go, if compaction writes a slice of all rows to tables.
@@ -72,10 +74,10 @@ impl RowsToPlace {
         if all_bytes <= inline_bytes && self.is_in_memory {
             return RowsPlan::Record;
         }
-        let mut slice_bytes = COMPACTION_FACTOR * changed_bytes;
+        let mut slice_bytes = self.idle_slice_bytes.max(COMPACTION_FACTOR * changed_bytes);
         if self.tables * table_bytes > 2 * all_bytes + self.few_tables() * table_bytes {
             slice_bytes = slice_bytes.max(all_bytes / 8);
-        } else if changed_bytes <= inline_bytes && self.tables > 0 {
+        } else if changed_bytes <= inline_bytes && self.tables > 0 && self.idle_slice_bytes == 0 {
             return RowsPlan::Tables { slice_bytes: 0, changed: ChangedRows::Record };
         }
         let writes_all = self.tables == 0 || changed_bytes + slice_bytes >= all_bytes;
@@ -148,6 +150,7 @@ mod tests {
         deleted_bytes: 0,
         was_underestimated: false,
         history_slots: 0,
+        idle_slice_bytes: 0,
     };
 
     fn slots(free: u32, is_full: bool) -> TableSlots {

@@ -1,6 +1,6 @@
 //! The tables of a range, as its record in the log names them.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use bytes::{Bytes, BytesMut};
 use palisade_replication::Planted;
@@ -16,7 +16,8 @@ use crate::{
 /// Tables that one item of a record names, at most.
 pub(crate) const MAX_ITEM_TABLES: usize = 128;
 
-/// The tables that one checkpoint wrote, in the order of their keys. No two of them overlap.
+/// The tables that one checkpoint wrote, or a merge in their place, in the order of their keys. No
+/// two of them overlap.
 #[derive(Clone, Debug)]
 pub(crate) struct Run {
     /// The position of compaction after that checkpoint.
@@ -51,6 +52,11 @@ impl Run {
     fn record_bytes(&self) -> u64 {
         let tables = self.tables.iter().map(|table| table.record_bytes());
         self.deleted_spans.record_bytes() + tables.sum::<u64>()
+    }
+
+    fn is_ordered(&self) -> bool {
+        self.tables.is_sorted_by(|one, next| one.last_key < next.first_key)
+            && self.tables.iter().all(|table| table.first_key <= table.last_key)
     }
 
     /// Removes the tables that satisfy a condition, and returns them.
@@ -144,9 +150,36 @@ impl RangeTables {
             }
         }
         self.push(run);
+        obsolete.slots.extend(self.remove_obsolete());
+        obsolete
+    }
+
+    /// Replaces tables by those that a [merge](super::merge) has made of them. Returns the slots
+    /// that are obsolete now, or `None` if the last of the merged runs is gone: nothing is replaced
+    /// then.
+    pub(super) fn replace(&mut self, inputs: &Self, merged: &Run) -> Option<Vec<Arc<Slot>>> {
+        let is_last = |run: &Run| run.written == merged.written && !run.tables.is_empty();
+        let last = self.runs.iter().position(is_last)?;
+        let replaced: BTreeSet<_> = inputs.tables().map(|table| table.slot.number()).collect();
+        let mut slots = Vec::new();
+        for run in &mut self.runs[..=last] {
+            let tables = run.remove_if(|table| replaced.contains(&table.slot.number()));
+            slots.extend(tables.iter().map(|table| table.slot.clone()));
+        }
+        let tables = Arc::make_mut(&mut self.runs[last].tables);
+        tables.extend(merged.tables.iter().cloned());
+        tables.sort_by(|one, other| one.first_key.cmp(&other.first_key));
+        assert!(self.runs[last].is_ordered(), "merged tables overlap those that stay");
+        slots.extend(self.remove_obsolete());
+        Some(slots)
+    }
+
+    /// Removes the tables and deleted spans that no longer count. Returns the slots of the tables.
+    fn remove_obsolete(&mut self) -> Vec<Arc<Slot>> {
+        let mut slots = Vec::new();
         for run in &mut self.runs {
             let tables = run.remove_if(|table| table.obsolete_after < self.cursor);
-            obsolete.slots.extend(tables.iter().map(|table| table.slot.clone()));
+            slots.extend(tables.iter().map(|table| table.slot.clone()));
             if run.written.has_gone_round(&self.cursor) {
                 run.deleted_spans = DeletedSpans::default();
             }
@@ -159,7 +192,35 @@ impl RangeTables {
             first.deleted_spans = DeletedSpans::default();
         }
         self.record_bytes = self.runs.iter().map(Run::record_bytes).sum();
-        obsolete
+        slots
+    }
+
+    /// Returns the tables of the run with an index that are not within its slice. They have changed
+    /// rows, which hide those of earlier runs. The first run has none.
+    pub(super) fn changes_of(&self, run: usize) -> impl Iterator<Item = &Arc<Table>> {
+        let before = run.checked_sub(1).map(|before| &self.runs[before].written);
+        let Run { written, tables, .. } = &self.runs[run];
+        tables.iter().filter(move |table| {
+            let (first, last) = (&table.first_key, &table.last_key);
+            before.is_some_and(|before| before.after_all(first, last) >= *written)
+        })
+    }
+
+    /// Returns the bytes of the tables with changed rows.
+    pub(crate) fn changes_bytes(&self) -> u64 {
+        let changes = (0..self.runs.len()).flat_map(|run| self.changes_of(run));
+        changes.map(|table| table.extent.bytes()).sum()
+    }
+
+    /// Returns the bytes of all tables.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.tables().map(|table| table.extent.bytes()).sum()
+    }
+
+    /// Returns how many runs may have the row of a key, at most.
+    pub(crate) fn depth(&self) -> usize {
+        let has_changes = |run: &usize| self.changes_of(*run).next().is_some();
+        (0..self.runs.len()).filter(has_changes).count() + usize::from(!self.is_empty())
     }
 
     /// Adds tables that a record names, after those before them in the record.
@@ -204,11 +265,8 @@ impl RangeTables {
     /// their keys.
     pub(crate) fn is_ordered(&self) -> bool {
         let positions = self.runs.iter().map(|run| &run.written).chain([&self.cursor]);
-        let is_ordered = |run: &Run| {
-            run.tables.is_sorted_by(|one, next| one.last_key < next.first_key)
-                && run.tables.iter().all(|table| table.first_key <= table.last_key)
-        };
-        self.cursor.round < MAX_COUNT && positions.is_sorted() && self.runs.iter().all(is_ordered)
+        let has_ordered_runs = self.runs.iter().all(Run::is_ordered);
+        self.cursor.round < MAX_COUNT && positions.is_sorted() && has_ordered_runs
     }
 
     /// Returns the tables of the run that was written at a position of compaction, if it has some.

@@ -13,6 +13,10 @@ use parking_lot::Mutex;
 
 use super::file::{TableProgress, TableWrite};
 
+/// A file that shrinks keeps this many free slots, and this part of those in use.
+const SPARE_SLOTS: u32 = 16;
+const SPARE_PART: u32 = 16;
+
 /// A place for one table in the file. It is free again once all its users have dropped it: the
 /// checkpoints that name the table, and reads of it.
 #[derive(Debug)]
@@ -77,6 +81,8 @@ pub(crate) struct TableSlots {
     file: TableProgress,
     /// Slots that the file should have, by the requests of this turn.
     needed: u32,
+    /// Slots that the file should keep, if this turn has given up the others.
+    shrinks_to: Option<u32>,
     /// True if something waits until all writes are durable.
     wants_sync: bool,
 }
@@ -112,6 +118,31 @@ impl TableSlots {
     /// Returns the number of slots that the file should have, by the requests since the last call.
     pub(crate) fn take_needed(&mut self) -> u32 {
         std::mem::take(&mut self.needed)
+    }
+
+    /// Gives up the free slots at the end of the file, if they are many. No checkpoint or snapshot
+    /// may be in progress: it counts on them.
+    pub(crate) fn release_surplus(&mut self) {
+        self.take_returned();
+        while self.free.last().is_some_and(|last| last + 1 == self.end) {
+            self.free.pop_last();
+            self.end -= 1;
+        }
+        let kept = self.end.max(self.needed_when_idle());
+        if self.file.slots > kept + kept / SPARE_PART + SPARE_SLOTS {
+            (self.file.slots, self.shrinks_to) = (kept, Some(kept));
+        }
+    }
+
+    /// Returns how many slots the file keeps while nothing is written: those in use, and enough
+    /// for compaction on a disk that is full by then.
+    pub(crate) fn needed_when_idle(&self) -> u32 {
+        self.used() + self.used() / SPARE_PART + SPARE_SLOTS
+    }
+
+    /// Returns once how many slots the file should keep, after others were given up.
+    pub(crate) fn take_shrink(&mut self) -> Option<u32> {
+        self.shrinks_to.take()
     }
 
     /// Returns whether `slots` more tables can be written. If not, requests that the file grows.
@@ -179,6 +210,14 @@ impl TableSlots {
         let is_durable = self.file.durable_writes >= writes;
         self.wants_sync |= !is_durable;
         is_durable
+    }
+
+    /// Returns true unless more than `max_pending` writes are not durable. Requests a sync at half
+    /// of that, so that writes go on during the sync.
+    pub(crate) fn keeps_up(&mut self, max_pending: u64) -> bool {
+        let pending = self.writes - self.file.durable_writes;
+        self.wants_sync |= pending > max_pending / 2;
+        pending <= max_pending
     }
 
     /// Returns true once after something has begun to wait for a sync.

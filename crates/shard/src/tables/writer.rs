@@ -37,6 +37,8 @@ pub(crate) struct TableWriter {
     first_key: Bytes,
     last_key: Vec<u8>,
     written: Vec<Written>,
+    /// Slots that are used before any other, the last one first.
+    reserved: Vec<Slot>,
 }
 
 /// A table that is being written to the file.
@@ -58,7 +60,14 @@ impl TableWriter {
             first_key: Bytes::new(),
             last_key: Vec::new(),
             written: Vec::new(),
+            reserved: Vec::new(),
         }
+    }
+
+    /// Takes up to `tables` free slots now, so that no checkpoint counts on them.
+    pub(super) fn reserve(&mut self, tables: u32, slots: &mut TableSlots) {
+        self.reserved.extend((0..tables).map_while(|_| slots.take()));
+        self.reserved.reverse();
     }
 
     /// Appends a row, and starts to write the table before it if that is full. Returns the row's
@@ -97,8 +106,8 @@ impl TableWriter {
         let table_end = |data: &BytesMut, index: &IndexBuilder| {
             data.len().next_multiple_of(block_bytes) + bytes + index.bytes_with(key.len())
         };
-        if !self.data.is_empty() && table_end(&self.data, &self.index) > table_bytes {
-            self.write(slots, writes)?;
+        if table_end(&self.data, &self.index) > table_bytes {
+            self.end_table(slots, writes)?;
         }
         if self.data.is_empty() {
             let end = table_end(&self.data, &self.index);
@@ -129,12 +138,20 @@ impl TableWriter {
         self.index.end_block(self.block_at, &self.data[self.block_at..]);
     }
 
-    fn write(
+    /// Starts to write the rows so far as a table, if there are some.
+    ///
+    /// # Errors
+    ///
+    /// [`NoSlot`] if they were not written.
+    pub(super) fn end_table(
         &mut self,
         slots: &mut TableSlots,
         writes: &mut Vec<TableWrite>,
     ) -> Result<(), NoSlot> {
-        let slot = slots.take().ok_or(NoSlot)?;
+        if self.data.is_empty() {
+            return Ok(());
+        }
+        let slot = self.reserved.pop().or_else(|| slots.take()).ok_or(NoSlot)?;
         self.end_block();
         let (data_bytes, index) = (self.data.len() as u32, self.index.finish());
         let extent = TableExtent {
@@ -163,9 +180,7 @@ impl TableWriter {
         slots: &mut TableSlots,
         writes: &mut Vec<TableWrite>,
     ) -> Result<Run, NoSlot> {
-        if !self.data.is_empty() {
-            self.write(slots, writes)?;
-        }
+        self.end_table(slots, writes)?;
         let table = |Written { slot, extent, index, keys }| {
             let table = Table::new(slot, extent, keys, &written);
             table.index.set(index);

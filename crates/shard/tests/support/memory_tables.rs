@@ -59,7 +59,7 @@ impl MemoryTables {
         self.slots.iter().filter(move |(_, table)| table.starts_with(bytes)).map(|(slot, _)| *slot)
     }
 
-    /// Returns how many slots were ever written.
+    /// Returns how many slots were written, and not cut off.
     pub(crate) fn len(&self) -> usize {
         self.slots.len()
     }
@@ -100,6 +100,10 @@ impl ShardTables for MemoryTables {
     }
 
     fn reserve(&mut self, _: u32) {}
+
+    fn shrink(&mut self, slots: u32) {
+        self.slots.split_off(&slots);
+    }
 
     fn retry(&mut self) {}
 }

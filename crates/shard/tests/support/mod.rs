@@ -8,8 +8,8 @@ use palisade_clock::Now;
 use palisade_control::Bootstrap;
 use palisade_replication::Planted;
 use palisade_shard::{
-    COMPARE_ENTRIES, LOG_RESERVE_BYTES, Recovered, SNAPSHOT_PART_BYTES, Shard, ShardConfig,
-    TURN_WORK, TableFormat,
+    COMPARE_ENTRIES, IDLE_US, LOG_RESERVE_BYTES, Recovered, SNAPSHOT_PART_BYTES, Shard,
+    ShardConfig, TURN_WORK, TableFormat,
 };
 use palisade_wire::{Mode, NodeId, PeerAddress, ShardId};
 
@@ -41,6 +41,7 @@ pub(crate) fn config(bootstrap: &Bootstrap) -> ShardConfig {
         memory_bytes: u64::MAX,
         compare_entries: COMPARE_ENTRIES,
         scrub_us: u64::MAX,
+        idle_us: IDLE_US,
         turn_work: TURN_WORK,
         planted: Planted::default(),
     }

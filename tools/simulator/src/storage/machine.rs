@@ -57,6 +57,7 @@ impl Machine {
                 } else {
                     Compression::None
                 },
+                merged_runs: random.usize(2..5),
             },
             checkpoint_bytes: 500 << random.u32(0..6),
             segment_bytes: random.u64(8_000..40_000),
@@ -67,6 +68,7 @@ impl Machine {
             turn_work: if random.bool() { TURN_WORK } else { 32 << random.u32(0..6) },
             slow_tables: random.u8(0..8) == 0,
             scrub_us: 4_000_000,
+            idle_us: 200_000 << random.u32(0..6),
             clock_bound_us: 50,
             max_offset_us: 1_000,
             planted,
