@@ -6,7 +6,7 @@ mod support;
 use std::{cell::Cell, time::Duration};
 
 use palisade_backup::{create, restore};
-use palisade_client::{Client, Commit};
+use palisade_client::{Client, ClientError, Commit, Rejection};
 use palisade_cluster::{Cluster, ClusterOptions, ModeConfig};
 use support::{kill_all, options, palisade, pause, run, start_all, text};
 
@@ -103,8 +103,9 @@ fn restore_is_completed_after_kills_of_all_nodes() {
         // Rows are written in the order of their keys.
         for key in [[10, 0], [90, 0], [170, 0]] {
             let client = cluster.wait_until_serving().await.unwrap();
+            let unused = client.prepare_restore().await.unwrap();
             let is_restored = async {
-                while client.get(key).await.unwrap().is_none() {
+                while unused.client().get(key).await.unwrap().is_none() {
                     pause(Duration::from_millis(2)).await;
                 }
             };
@@ -114,6 +115,10 @@ fn restore_is_completed_after_kills_of_all_nodes() {
             }
             kill_all(&mut cluster, 3);
             start_all(&mut cluster, 3);
+            match cluster.wait_until_serving().await.unwrap().scan(..).all().await {
+                Ok(rows) => assert_eq!(rows.len(), usize::from(ROWS)),
+                Err(error) => assert_eq!(error, ClientError::Rejected(Rejection::Restoring)),
+            }
         }
         let client = cluster.wait_until_serving().await.unwrap();
         assert!(restore(&client, &paths, &[], true).await.unwrap().changes < ROWS.into());

@@ -58,6 +58,19 @@ impl DatabaseRows {
     }
 }
 
+/// Repeats a call that has the same effect each time, while its error is retryable.
+pub(crate) async fn repeat<F: Future<Output = Result<(), ClientError>>>(
+    call: impl Fn() -> F,
+) -> Result<(), ClientError> {
+    for _ in 1..TRIES {
+        match call().await {
+            Err(error) if error.is_retryable() => {}
+            result => return result,
+        }
+    }
+    call().await
+}
+
 /// Writes rows. Repeating a write has no other effect, because no other client writes.
 pub(crate) async fn write(client: &Client, changes: Vec<Change>) -> Result<(), ClientError> {
     let mut left = vec![changes];

@@ -39,6 +39,7 @@
 //! Invariants:
 //! - A backup file is complete, or it does not exist under its name. None is ever replaced.
 //! - A restored database has exactly the rows of the backup. This is checked at the end.
+//! - Other clients never see a part of the rows: they are refused until that check has passed.
 //!
 //! Left out: reading several ranges at once. One task reads all rows in the order of their keys.
 #![allow(clippy::disallowed_methods, reason = "reads and writes files of the machine")]
@@ -122,8 +123,8 @@ pub enum BackupError {
     /// changed. Not retryable.
     #[error("the database is not empty: its rows would be replaced")]
     NotEmpty,
-    /// The restored database differs from the backup, because others write to it. Retryable:
-    /// restore it again, and permit to replace rows.
+    /// The restored database differs from the backup, because a commit was in progress at the
+    /// beginning, or another restore is. Retryable: restore it again, and permit to replace rows.
     #[error("{key:?} differs from the backup after the restore: others write to the database")]
     Differs {
         /// The first key that differs.

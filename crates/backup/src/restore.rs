@@ -9,7 +9,7 @@ use palisade_encryption::EncryptionKey;
 use crate::{
     BackupError, Summary,
     changes::{Changes, Source},
-    database::{DatabaseRows, write},
+    database::{DatabaseRows, repeat, write},
     state::State,
 };
 
@@ -48,14 +48,16 @@ pub async fn verify(paths: &[PathBuf], keys: &[EncryptionKey]) -> Result<Summary
 /// Otherwise, it must be empty. `keys` are as for [`verify`].
 ///
 /// The files are verified before anything is written, and the rows of the database afterwards.
-/// No other client may write meanwhile. After an error, the database may have a part of the rows:
-/// repeat the call with `replaces`. Rows that are there already are not written again.
+/// In between, the database refuses all other reads and commits with
+/// [`Rejection::Restoring`](palisade_client::Rejection::Restoring). It goes on refusing them after
+/// an error or a crash: repeat the call with `replaces`. Rows that are there already are not
+/// written again.
 ///
 /// # Errors
 ///
 /// - Those of [`verify`]. Nothing was changed.
 /// - [`BackupError::NotEmpty`]. Nothing was changed.
-/// - [`BackupError::Differs`] if others write to the database.
+/// - [`BackupError::Differs`] if a commit was in progress, or another restore is.
 /// - [`BackupError::Client`] if the database does not answer, or refuses a write.
 ///
 /// # Examples
@@ -67,18 +69,22 @@ pub async fn restore(
     keys: &[EncryptionKey],
     replaces: bool,
 ) -> Result<Summary, BackupError> {
+    let restore = client.prepare_restore().await?;
+    let client = restore.client();
     if !replaces && !client.scan(..).limit(1).all().await?.is_empty() {
         return Err(BackupError::NotEmpty);
     }
     let found = verify(paths, keys).await?;
+    repeat(|| restore.begin()).await?;
     let changes = write_changes(client, &mut State::open(paths, keys)?).await?;
     let mut state = State::open(paths, keys)?;
     let rows = Source::Database(Box::new(DatabaseRows::present(client)));
     let mut left = Changes::new(rows, Source::Backup(&mut state)).await?;
-    match left.next().await? {
-        Some(change) => Err(BackupError::Differs { key: change.key().clone() }),
-        None => Ok(Summary { changes, ..found }),
+    if let Some(change) = left.next().await? {
+        return Err(BackupError::Differs { key: change.key().clone() });
     }
+    repeat(|| restore.end()).await?;
+    Ok(Summary { changes, ..found })
 }
 
 /// Writes what the backup has and the database lacks, or has otherwise. Returns how many rows.

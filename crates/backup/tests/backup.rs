@@ -2,20 +2,41 @@
 
 #![allow(clippy::disallowed_methods, reason = "damages files")]
 
-use std::{collections::BTreeMap, fs, path::PathBuf, sync::Arc};
+use std::{
+    collections::BTreeMap,
+    fs,
+    path::PathBuf,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
+};
 
 use futures_lite::future::block_on;
 use palisade_backup::{BackupError, EncryptionKey, create, restore, verify};
-use palisade_client::{Client, ClientOptions, ClientState};
+use palisade_client::{
+    Client, ClientError, ClientOptions, ClientState, Command, InProcess, Rejection, Timestamp,
+    router::ScanSpan,
+};
 use palisade_embedded::{Database, StorageOptions};
+use palisade_sync::Submission;
+use palisade_wire::{Outcome, ReadKind};
 
 type Model = BTreeMap<Vec<u8>, Vec<u8>>;
 
-fn open() -> Client {
+fn database() -> (Arc<Database>, Arc<ClientState>) {
     let state = Arc::new(ClientState::default());
     let storage = StorageOptions { split_keys: vec!["key 1".into()], ..Default::default() };
-    let database = Database::in_memory(&storage, &state).unwrap();
-    Client::in_process(Arc::new(database), state, ClientOptions::default()).unwrap()
+    (Arc::new(Database::in_memory(&storage, &state).unwrap()), state)
+}
+
+fn client_of(database: Arc<dyn InProcess>, state: &Arc<ClientState>) -> Client {
+    Client::in_process(database, state.clone(), ClientOptions::default()).unwrap()
+}
+
+fn open() -> Client {
+    let (database, state) = database();
+    client_of(database, &state)
 }
 
 /// Writes and deletes random rows.
@@ -153,5 +174,81 @@ fn encrypted_backups_need_their_keys() {
             let refused = verify(&paths[..1], old).await;
             assert!(matches!(refused, Err(BackupError::Damaged { .. })), "{refused:?}");
         }
+    });
+}
+
+/// Passes calls on to a database, until its client has died.
+#[derive(Debug)]
+struct Dying {
+    database: Arc<Database>,
+    /// Calls that are carried out before that.
+    calls_left: AtomicU64,
+    /// A closed database, which ends all later calls with an error.
+    closed: Database,
+}
+
+impl Dying {
+    fn next(&self) -> &Database {
+        let left = self.calls_left.fetch_update(Relaxed, Relaxed, |left| left.checked_sub(1));
+        if left.is_ok() { &self.database } else { &self.closed }
+    }
+}
+
+impl InProcess for Dying {
+    fn get(&self, _: &[u8], _: ReadKind, _: bool) -> Option<Outcome> {
+        None
+    }
+
+    fn page(&self, _: &ScanSpan, _: ReadKind, _: bool) -> Option<Outcome> {
+        None
+    }
+
+    fn keep_versions(&self, at_ts: Timestamp) {
+        self.database.keep_versions(at_ts);
+    }
+
+    fn call(&self, command: Command) -> Result<Outcome, ClientError> {
+        self.next().call(command)
+    }
+
+    fn submit(&self, command: Command) -> Submission<Result<Outcome, ClientError>> {
+        self.next().submit(command)
+    }
+
+    fn close(&self) -> Result<(), ClientError> {
+        Ok(())
+    }
+}
+
+#[test]
+fn restore_that_dies_after_any_call_shows_old_rows_or_new_rows_or_none() {
+    block_on(async {
+        let (source, random) = (open(), &mut fastrand::Rng::with_seed(4));
+        let (dir, mut new) = (tempfile::tempdir().unwrap(), Model::new());
+        change(&source, &mut new, 1_500, random).await;
+        let paths = [dir.path().join("backup")];
+        create(&source, &[], &paths[0], &[]).await.unwrap();
+        let mut refusals = 0;
+        for calls in 0.. {
+            let ((database, state), mut old) = (database(), Model::new());
+            let client = client_of(database.clone(), &state);
+            change(&client, &mut old, 50, random).await;
+            let closed = Database::in_memory(&StorageOptions::default(), &Arc::default()).unwrap();
+            closed.close().unwrap();
+            let dying = Arc::new(Dying { database, calls_left: calls.into(), closed });
+            if restore(&client_of(dying, &state), &paths, &[], true).await.is_ok() {
+                break;
+            }
+            match client.scan(..).all().await {
+                Ok(_) => assert!([&old, &new].contains(&&content(&client).await), "{calls} calls"),
+                Err(error) => {
+                    assert_eq!(error, ClientError::Rejected(Rejection::Restoring));
+                    refusals += 1;
+                }
+            }
+            restore(&client, &paths, &[], true).await.unwrap();
+            assert!(content(&client).await == new, "after {calls} calls");
+        }
+        assert!(refusals > 8, "{refusals}");
     });
 }

@@ -32,7 +32,7 @@ enum Command {
         #[command(flatten)]
         connection: Connection,
     },
-    /// Make a cluster equal to a backup. No other client may write meanwhile
+    /// Make a cluster equal to a backup. It refuses other clients until that has ended
     Restore {
         /// The backup and those before it, the first one first
         #[arg(required = true)]

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use palisade_clock::Timestamp;
 use palisade_wire::{
     Commit, CommitProtocol, KeySpan, LockClaim, LockToken, Locking, MAX_PAGE_ROWS, Mode,
-    PeerAddress, RangeId, ReadKind, Rejection, TxnId, check_bounds,
+    PeerAddress, RangeId, ReadKind, Rejection, RestoreMark, TxnId, check_bounds,
 };
 
 /// Bytes of a request beside its keys and values, about.
@@ -73,6 +73,13 @@ pub enum Call {
         /// The next leader.
         to: PeerAddress,
     },
+    /// Begins or ends a restore of a range.
+    MarkRestore {
+        /// The range.
+        range: RangeId,
+        /// The beginning or the end.
+        mark: RestoreMark,
+    },
     /// Fetches the status of one shard.
     Status(PeerAddress),
     /// Changes the range map. The control plane defines the encoding.
@@ -93,6 +100,7 @@ impl Call {
             | Self::Topology
             | Self::FetchTopology
             | Self::Transfer { .. }
+            | Self::MarkRestore { .. }
             | Self::Status(_) => 0,
         };
         bytes + OVERHEAD_BYTES
@@ -112,6 +120,7 @@ impl Call {
             | Self::Topology
             | Self::FetchTopology
             | Self::Transfer { .. }
+            | Self::MarkRestore { .. }
             | Self::Status(_)
             | Self::Control(_) => true,
         }
@@ -135,7 +144,7 @@ impl Call {
 
     /// Returns true if the call may change data or the range map.
     pub(crate) fn is_change(&self) -> bool {
-        matches!(self, Self::Commit { .. } | Self::Control(_))
+        matches!(self, Self::Commit { .. } | Self::Control(_) | Self::MarkRestore { .. })
     }
 
     /// Returns true if the next try may go to any replica of a range in this mode.

@@ -71,9 +71,11 @@ pub struct Client {
     pub(crate) transport: Transport,
     pub(crate) state: Arc<ClientState>,
     /// Session that names the transactions of all clones in the lock tables.
-    lock_session: SessionId,
+    pub(crate) lock_session: SessionId,
     pub(crate) timeout: Duration,
     pub(crate) commit_protocol: CommitProtocol,
+    /// True if ranges serve its calls during a restore.
+    pub(crate) is_restore: bool,
 }
 
 impl Client {
@@ -110,7 +112,8 @@ impl Client {
         options: ClientOptions,
     ) -> Result<Self, ClientError> {
         let ClientOptions { timeout, commit_protocol, .. } = options;
-        Ok(Self { transport, state, lock_session: fresh_session()?, timeout, commit_protocol })
+        let lock_session = fresh_session()?;
+        Ok(Self { transport, state, lock_session, timeout, commit_protocol, is_restore: false })
     }
 
     /// Closes the database if it runs in this process, and releases its directory. Acknowledged
@@ -465,7 +468,7 @@ impl Client {
 
     fn command(&self, call: Call, deadline: Instant) -> Command {
         let timeout_us = u64::try_from(self.timeout.as_micros()).unwrap_or(u64::MAX);
-        Command { call, deadline, timeout_us }
+        Command { call, deadline, timeout_us, is_restore: self.is_restore }
     }
 
     /// Records the timestamp of an outcome as seen.

@@ -233,10 +233,10 @@ impl Shared {
 
     /// Stores the sender of a call, and returns the call as an input.
     fn start(&self, Queued { command, reply }: Queued) -> RouterInput {
-        let Command { call, deadline, timeout_us } = command;
+        let Command { call, deadline, timeout_us, is_restore } = command;
         let id = self.core.borrow_mut().replies.add(reply);
         let deadline_us = micros(deadline.saturating_duration_since(self.epoch));
-        RouterInput::Start { id, call, deadline_us, timeout_us }
+        RouterInput::Start { id, call, deadline_us, timeout_us, is_restore }
     }
 
     fn handle(&self, at: PeerAddress, event: ConnectionEvent) {

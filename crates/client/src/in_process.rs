@@ -20,6 +20,8 @@ pub struct Command {
     pub deadline: Instant,
     /// The time limit of the call, in microseconds.
     pub timeout_us: u64,
+    /// True if the call is a part of a restore.
+    pub is_restore: bool,
 }
 
 /// A database in this process, which its callers run. Dropping it closes it.

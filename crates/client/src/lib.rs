@@ -58,6 +58,7 @@ mod open_snapshots;
 mod open_transactions;
 #[cfg(feature = "remote")]
 mod remote;
+mod restore;
 mod results;
 pub mod router;
 mod rows;
@@ -88,6 +89,7 @@ pub use palisade_wire::{
     NodeStatus, PeerAddress, Prefix, RangeId, RangeStatus, Refusal, Rejection, Role, Row, ShardId,
     ShardStatus, Span, StorageStatus, Write,
 };
+pub use restore::Restore;
 pub use results::{ClientStats, Committed, Versioned};
 pub use rows::{BlockingScan, Rows};
 pub use scan::Scan;

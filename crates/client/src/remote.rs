@@ -83,7 +83,12 @@ mod tests {
         let remote = Remote { calls, snapshot_opened: Arc::default() };
         let start = || {
             let deadline = Instant::now();
-            let mut call = remote.start(Command { call: Call::Topology, deadline, timeout_us: 0 });
+            let mut call = remote.start(Command {
+                call: Call::Topology,
+                deadline,
+                timeout_us: 0,
+                is_restore: false,
+            });
             assert_eq!(block_on(poll_once(&mut call)), None);
             call
         };

@@ -248,7 +248,7 @@ mod tests {
 
     fn request(call: Call) -> Request {
         let deadline = Instant::now() + Duration::from_secs(10);
-        Request::Call(Command { call, deadline, timeout_us: 10_000_000 })
+        Request::Call(Command { call, deadline, timeout_us: 10_000_000, is_restore: false })
     }
 
     fn put() -> Request {

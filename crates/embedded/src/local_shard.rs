@@ -167,10 +167,14 @@ impl LocalShard {
 
     /// Passes a call to the shard.
     pub(crate) fn start(&mut self, id: u64, command: Command, replies: &mut Replies) {
-        let Command { call, deadline, timeout_us } = command;
+        let Command { call, deadline, timeout_us, is_restore } = command;
         let (id, deadline_us) = (CallId(id), self.clock.monotonic_us(deadline));
         let now_us = self.clock.now().monotonic_us;
-        self.step(RouterInput::Start { id, call, deadline_us, timeout_us }, now_us, replies);
+        self.step(
+            RouterInput::Start { id, call, deadline_us, timeout_us, is_restore },
+            now_us,
+            replies,
+        );
     }
 
     /// Runs turns while there are inputs, up to a limit.

@@ -95,7 +95,7 @@ impl EmbeddedMachine {
         let (call, timeout) = (Call::Rollback(none), START_TIMEOUT);
         let deadline = Instant::now() + timeout;
         let timeout_us = u64::try_from(timeout.as_micros()).unwrap_or(u64::MAX);
-        self.start(0, Request::Call(Command { call, deadline, timeout_us }));
+        self.start(0, Request::Call(Command { call, deadline, timeout_us, is_restore: false }));
         while replies.is_empty() {
             self.run_alone(&mut replies);
         }

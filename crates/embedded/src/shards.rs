@@ -74,7 +74,8 @@ impl Shards {
         for shard in &self.all[1..] {
             let none = Locks { tokens: Vec::new(), unanswered: Vec::new(), ..locks.clone() };
             let Command { deadline, timeout_us, .. } = *rollback;
-            let call = Command { call: Call::Rollback(none), deadline, timeout_us };
+            let call =
+                Command { call: Call::Rollback(none), deadline, timeout_us, is_restore: false };
             shard.machine.post(Request::Call(call));
         }
     }

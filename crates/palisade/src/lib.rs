@@ -128,7 +128,7 @@ pub use palisade_client::{
     Arithmetic, BlockingClient, BlockingScan, BlockingSnapshot, BlockingTransaction,
     BlockingTransactionScan, BlockingWatch, Bytes, BytesLike, Cause, Client, ClientError,
     ClientOptions, ClientStats, Commit, Committed, Condition, DataChange, Expected, KeySpan,
-    NewValue, Prefix, Rejection, Row, Rows, Scan, Snapshot, Span, Timestamp, Transaction,
+    NewValue, Prefix, Rejection, Restore, Row, Rows, Scan, Snapshot, Span, Timestamp, Transaction,
     TransactionScan, Versioned, Watch, WatchEvent, Write,
 };
 

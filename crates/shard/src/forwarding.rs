@@ -91,7 +91,9 @@ impl Forwarding {
         self.last_id += 1;
         let until_us = now_us + TIMEOUT_US;
         self.pending.insert(self.last_id, Pending { origin, range, to, until_us });
-        Some(PeerBody::Request { to_session, request: Request::new(self.last_id, operation) })
+        let request = Request::new(self.last_id, operation);
+        let request = Request { is_restore: origin.is_restore, ..request };
+        Some(PeerBody::Request { to_session, request })
     }
 
     /// Takes a request of a peer. Returns its origin, or `None` if it is a copy.
@@ -106,7 +108,12 @@ impl Forwarding {
             return None;
         }
         *last = (session, request_id);
-        Some(RequestOrigin { connection: connection_of(from), request_id, since_us: now_us })
+        Some(RequestOrigin {
+            connection: connection_of(from),
+            request_id,
+            since_us: now_us,
+            is_restore: false,
+        })
     }
 
     /// Removes the request that a response of a peer answers. Returns its origin.
@@ -166,7 +173,7 @@ mod tests {
     }
 
     fn origin(request_id: u64) -> RequestOrigin {
-        RequestOrigin { connection: ConnectionId(5), request_id, since_us: 0 }
+        RequestOrigin { connection: ConnectionId(5), request_id, since_us: 0, is_restore: false }
     }
 
     fn forward_to(

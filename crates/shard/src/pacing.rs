@@ -167,7 +167,7 @@ mod tests {
     }
 
     fn origin(request_id: u64) -> RequestOrigin {
-        RequestOrigin { connection: ConnectionId(1), request_id, since_us: 0 }
+        RequestOrigin { connection: ConnectionId(1), request_id, since_us: 0, is_restore: false }
     }
 
     #[test]

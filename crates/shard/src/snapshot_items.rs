@@ -24,6 +24,7 @@
 //! | 17 | write of a key | timestamp, key, 0 for a delete or 1 and the value |
 //! | 18 | delete of a span | timestamp, its beginning, 0 or 1 and its end |
 //! | 19 | a table: its name, then its blocks and its index | bytes |
+//! | 20 | the last restore: when it began, and 1 if it has ended | `u64`, `u8` |
 //!
 //! A table is named by its slot, the length of its blocks, the length and the checksum of its index
 //! (`u32` each), its first key and its last key. A table holds either rows (3, 8) or writes (17,
@@ -32,7 +33,7 @@
 use bytes::{BufMut, Bytes, BytesMut};
 use palisade_clock::Timestamp;
 use palisade_storage::{AppliedWrite, LiveData};
-use palisade_wire::{Encode, Reader, WireError, check_key, check_value};
+use palisade_wire::{Decode, Encode, Reader, RestoreMark, WireError, check_key, check_value};
 
 const DIGEST: u8 = 1;
 pub(crate) const OUTCOMES: u8 = 2;
@@ -53,6 +54,7 @@ const OPEN_SEGMENT: u8 = 16;
 const KEY_WRITE: u8 = 17;
 const SPAN_DELETE: u8 = 18;
 pub(crate) const TABLE: u8 = 19;
+const RESTORE: u8 = 20;
 
 /// Bytes that a row takes beside its key and value: a tag, a timestamp and two lengths.
 pub(crate) const ROW_OVERHEAD_BYTES: u64 = 17;
@@ -87,6 +89,7 @@ pub(crate) enum Item {
     OpenSegment(u64),
     Write(AppliedWrite),
     Table(Bytes),
+    Restore(RestoreMark),
 }
 
 /// Decodes items, each with its encoding.
@@ -151,6 +154,7 @@ impl Items {
                 Item::Write(write)
             }
             TABLE => Item::Table(reader.bytes()?),
+            RESTORE => Item::Restore(RestoreMark::decode(reader)?),
             tag => return Err(WireError::UnknownTag { what: "part of a snapshot", tag }),
         })
     }
@@ -191,6 +195,13 @@ pub(crate) fn first_items(digest: u32, last_ts: Timestamp) -> Bytes {
     out.put_u32_le(digest);
     out.put_u8(LAST_TS);
     out.put_u64_le(last_ts.to_bits());
+    out.freeze()
+}
+
+/// Encodes the mark of the last restore.
+pub(crate) fn restore_item(mark: RestoreMark) -> Bytes {
+    let mut out = BytesMut::from(&[RESTORE][..]);
+    mark.encode(&mut out);
     out.freeze()
 }
 

@@ -14,10 +14,12 @@ use palisade_clock::Timestamp;
 use palisade_control::RangeMap;
 use palisade_storage::{ChangedKeys, LiveData, PageEnd, ReadError, Store};
 use palisade_txn::{OutcomePieces, OutcomeTable};
-use palisade_wire::{Encode, RangeId, WireError};
+use palisade_wire::{Encode, RangeId, RestoreMark, WireError};
 
 use crate::{
-    snapshot_items::{DECIDED, Item, OUTCOMES, PREPARED, RANGE_MAP, first_items, item, put_row},
+    snapshot_items::{
+        DECIDED, Item, OUTCOMES, PREPARED, RANGE_MAP, first_items, item, put_row, restore_item,
+    },
     state_machine::{Distributed, StateMachine},
     tables::{Loaded, LoadedRows, RangeTables, Wanted},
 };
@@ -63,7 +65,8 @@ impl StateReader {
         let mut items = VecDeque::from([first_items(digest, at_ts)]);
         let mut pieces = OutcomePieces::default();
         match state {
-            StateMachine::Keys { outcomes, distributed, .. } => {
+            StateMachine::Keys { outcomes, distributed, restore, .. } => {
+                items.extend((*restore != RestoreMark::NONE).then(|| restore_item(*restore)));
                 let prepared = distributed.prepared.to_pieces();
                 let prepared = prepared.map(|piece| item(PREPARED, &piece));
                 items.extend(prepared.filter(|_| !forget_prepared));
@@ -214,6 +217,7 @@ pub(crate) struct StateBuilder {
     store: Box<Store>,
     outcomes: OutcomeTable,
     distributed: Box<Distributed>,
+    restore: RestoreMark,
     map: Option<RangeMap>,
     digest: u32,
     last_ts: Timestamp,
@@ -244,6 +248,7 @@ impl StateBuilder {
             store: Box::default(),
             outcomes: OutcomeTable::new(),
             distributed: Box::default(),
+            restore: RestoreMark::NONE,
             map: None,
             digest: 0,
             last_ts: Timestamp::ZERO,
@@ -277,6 +282,7 @@ impl StateBuilder {
             Item::Outcomes(piece) => self.outcomes.restore(piece)?,
             Item::Prepared(piece) => self.distributed.prepared.restore(piece)?,
             Item::Decided(piece) => self.distributed.restore_decided(piece)?,
+            Item::Restore(mark) => self.restore = mark,
             Item::RangeMap(map) => self.map = Some(RangeMap::from_bytes(&map)?),
             Item::Row { key, row } => {
                 self.check_row(&key, row.as_ref().map(|(ts, _)| *ts))?;
@@ -340,7 +346,7 @@ impl StateBuilder {
     /// [`WireError`] if a snapshot of the control plane's range has no range map, or if a version
     /// is above the last commit.
     pub(crate) fn finish(self) -> Result<Built, WireError> {
-        let Self { range, mut store, outcomes, distributed, map, .. } = self;
+        let Self { range, mut store, outcomes, distributed, restore, map, .. } = self;
         let Self { digest, last_ts, newest_ts, bytes, .. } = self;
         if newest_ts > last_ts {
             return Err(WireError::Invalid("a snapshot has timestamps above its last commit"));
@@ -349,7 +355,7 @@ impl StateBuilder {
         let state = match map {
             Some(map) => StateMachine::Control(map),
             None if range != RangeId::CONTROL => {
-                StateMachine::Keys { store, outcomes, distributed }
+                StateMachine::Keys { store, outcomes, distributed, restore }
             }
             None => return Err(WireError::Invalid("a snapshot has no range map")),
         };

@@ -15,7 +15,8 @@ use palisade_replication::Planted;
 use palisade_storage::{ChangedSize, KeyBounds, LiveData, ReadError, Store, Version};
 use palisade_txn::{Attempt, Command, CommitCommand, OutcomeTable, Settled, Verdict};
 use palisade_wire::{
-    Basis, Commit, Condition, Expected, NewValue, Outcome, Rejection, TxnId, WireError, Write,
+    Basis, Commit, Condition, Expected, NewValue, Outcome, Rejection, RestoreMark, TxnId,
+    WireError, Write,
 };
 
 use crate::{TestFault, snapshot_items::ROW_OVERHEAD_BYTES, tables::Wanted, work::Work};
@@ -48,7 +49,12 @@ pub(crate) struct MissingRows {
 #[derive(Debug)]
 pub(crate) enum StateMachine {
     /// Keys and values, and the outcomes of transactions.
-    Keys { store: Box<Store>, outcomes: OutcomeTable, distributed: Box<Distributed> },
+    Keys {
+        store: Box<Store>,
+        outcomes: OutcomeTable,
+        distributed: Box<Distributed>,
+        restore: RestoreMark,
+    },
     /// The range map: the state of the control plane's own range.
     Control(RangeMap),
 }
@@ -59,6 +65,7 @@ impl StateMachine {
             store: Box::default(),
             outcomes: OutcomeTable::new(),
             distributed: Box::default(),
+            restore: RestoreMark::NONE,
         }
     }
 
@@ -77,7 +84,7 @@ impl StateMachine {
         work: &mut Work,
     ) -> Result<Effect, WireError> {
         match self {
-            Self::Keys { store, outcomes, distributed } => {
+            Self::Keys { store, outcomes, distributed, restore } => {
                 let payload_bytes = payload.len();
                 let parts = Parts { store, outcomes, distributed, oldest_ts, planted };
                 let mut command = match Command::from_payload(payload)? {
@@ -95,6 +102,10 @@ impl StateMachine {
                     }
                     Command::Resolve { txn, commit_ts } => {
                         return Ok(parts.resolve(txn, commit_ts));
+                    }
+                    Command::MarkRestore(mark) => {
+                        *restore = mark.max(*restore);
+                        return Ok(Effect::done());
                     }
                     Command::Forget(txns) => {
                         txns.iter().for_each(|txn| drop(parts.distributed.decided.remove(txn)));
@@ -132,6 +143,11 @@ impl StateMachine {
             Self::Keys { store, .. } => Some(store),
             Self::Control(_) => None,
         }
+    }
+
+    /// Returns true if a restore has begun and not ended.
+    pub(crate) fn is_restoring(&self) -> bool {
+        matches!(self, Self::Keys { restore, .. } if !restore.has_ended)
     }
 
     /// Returns true if all rows are in memory.

@@ -128,6 +128,8 @@ pub(crate) struct RequestOrigin {
     pub(crate) request_id: u64,
     /// When a turn first found the request, on the monotonic clock.
     pub(crate) since_us: u64,
+    /// See [`Request::is_restore`].
+    pub(crate) is_restore: bool,
 }
 
 /// How far a request has come. A rejected one is the `Err` of a `Result`.
@@ -189,7 +191,7 @@ impl<'a> Turn<'a> {
     }
 
     pub(crate) fn reply(&mut self, origin: RequestOrigin, outcome: Outcome) {
-        let RequestOrigin { connection, request_id, since_us } = origin;
+        let RequestOrigin { connection, request_id, since_us, .. } = origin;
         if let Outcome::Rejected(rejection) = outcome {
             let done_after_us = self.now.monotonic_us.saturating_sub(since_us);
             self.metrics.done(SlowRequest::Rejected { rejection, done_after_us });

@@ -21,7 +21,7 @@
 use bytes::{BufMut, Bytes, BytesMut};
 use palisade_clock::Timestamp;
 use palisade_wire::{
-    Commit, CommitRequest, Decode, Encode, RangeId, Reader, Span, TxnId, WireError,
+    Commit, CommitRequest, Decode, Encode, RangeId, Reader, RestoreMark, Span, TxnId, WireError,
 };
 
 use crate::{
@@ -59,6 +59,8 @@ pub enum Command {
     },
     /// Drops decisions that all participants have applied.
     Forget(Vec<TxnId>),
+    /// Begins or ends a restore of the range.
+    MarkRestore(RestoreMark),
 }
 
 /// The part of a transaction in one of its ranges.
@@ -111,6 +113,7 @@ const DECIDE: u8 = 2;
 const RESOLVE: u8 = 3;
 const FORGET: u8 = 4;
 const PREVENT: u8 = 5;
+const MARK_RESTORE: u8 = 6;
 
 fn put_ranges(out: &mut BytesMut, ranges: &[RangeId]) {
     out.put_u8(u8::try_from(ranges.len()).expect("participants are few"));
@@ -187,6 +190,10 @@ impl Command {
                 begin(&mut out, FORGET, Timestamp::ZERO);
                 out.put_u16_le(count(txns.len()));
                 txns.iter().for_each(|txn| txn.encode(&mut out));
+            }
+            Self::MarkRestore(mark) => {
+                begin(&mut out, MARK_RESTORE, Timestamp::ZERO);
+                mark.encode(&mut out);
             }
         }
         out.freeze()
@@ -266,6 +273,10 @@ impl Command {
                 let txns = (0..count).map(|_| TxnId::decode(&mut reader)).collect::<Result<_, _>>();
                 Self::Forget(txns?)
             }
+            MARK_RESTORE => {
+                has_no_ts = true;
+                Self::MarkRestore(RestoreMark::decode(&mut reader)?)
+            }
             tag => return Err(WireError::UnknownTag { what: "command", tag }),
         };
         reader.finish()?;
@@ -331,6 +342,7 @@ mod tests {
             Command::Resolve { txn, commit_ts: Some(ts) },
             Command::Resolve { txn, commit_ts: None },
             Command::Forget(vec![txn; 3]),
+            Command::MarkRestore(RestoreMark::NONE),
             Command::Prevent {
                 proposed_ts: ts,
                 txn,
@@ -340,8 +352,12 @@ mod tests {
         ];
         for command in commands {
             let payload = command.to_payload();
-            let has_ts =
-                !matches!(command, Command::Resolve { commit_ts: None, .. } | Command::Forget(_));
+            let has_ts = !matches!(
+                command,
+                Command::Resolve { commit_ts: None, .. }
+                    | Command::Forget(_)
+                    | Command::MarkRestore(_)
+            );
             let expected = if has_ts { ts } else { Timestamp::ZERO };
             assert_eq!(Command::proposed_ts_of(&payload), expected, "{command:?}");
             let is_commit = matches!(command, Command::Commit(_));

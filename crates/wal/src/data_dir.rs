@@ -18,7 +18,7 @@ use thiserror::Error;
 
 use crate::directory::{create_durably, sync};
 
-const FORMAT_VERSION: u32 = 8;
+const FORMAT_VERSION: u32 = 9;
 
 /// The oldest format that this build reads. Such a directory gets the present one when it is used.
 const OLDEST_VERSION: u32 = 7;

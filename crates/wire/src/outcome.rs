@@ -196,6 +196,7 @@ mod tests {
             Rejection::Collected,
             Rejection::NotYet,
             Rejection::Damaged,
+            Rejection::Restoring,
             Rejection::NotConfigured,
         ];
         let token = LockToken { range: RangeId(3), term: 7, number: 4 };

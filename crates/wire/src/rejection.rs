@@ -131,6 +131,10 @@ pub enum Rejection {
     /// Only administrators may change ranges, members and modes. Not retryable.
     #[error("only the key of an administrator allows this change")]
     NotPermitted,
+    /// A backup is being restored, or its restore was interrupted: the range has a part of the
+    /// rows. Not retryable until a restore has ended.
+    #[error("a restore has begun and not ended: wait for it, or repeat it with `--replace`")]
+    Restoring,
 }
 
 impl Rejection {
@@ -163,6 +167,7 @@ impl Rejection {
             | Self::Damaged
             | Self::NotConfigured
             | Self::NotPermitted
+            | Self::Restoring
             | Self::InvalidChange => false,
         }
     }
@@ -196,6 +201,7 @@ impl Rejection {
             Self::Damaged => "damaged",
             Self::NotConfigured => "not_configured",
             Self::NotPermitted => "not_permitted",
+            Self::Restoring => "restoring",
         }
     }
 
@@ -243,6 +249,7 @@ impl Encode for Rejection {
             Self::NotPermitted => out.put_u8(24),
             Self::Damaged => out.put_u8(26),
             Self::NotConfigured => out.put_u8(27),
+            Self::Restoring => out.put_u8(28),
             Self::CommitSize { parts, bytes } => {
                 out.put_u8(17);
                 out.put_u32_le(parts);
@@ -281,6 +288,7 @@ impl Decode for Rejection {
             24 => Self::NotPermitted,
             26 => Self::Damaged,
             27 => Self::NotConfigured,
+            28 => Self::Restoring,
             25 => Self::LockHeld,
             tag => return Err(WireError::UnknownTag { what: "rejection", tag }),
         })

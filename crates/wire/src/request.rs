@@ -6,7 +6,7 @@ use palisade_clock::Timestamp;
 use crate::{
     Commit, CommitProtocol, CommitRequest, Decode, Encode, LockClaim, MAX_COMMIT_BYTES,
     MAX_COMMIT_PARTS, MAX_KEY_BYTES, MAX_PARTICIPANTS, Participant, PeerAddress, RangeId, ReadKind,
-    Reader, Rejection, ScanRequest, TxnId, WireError, check_key, codec::put_bytes,
+    Reader, Rejection, RestoreMark, ScanRequest, TxnId, WireError, check_key, codec::put_bytes,
 };
 
 /// A client's request.
@@ -20,6 +20,8 @@ pub struct Request {
     /// True if a shard that does not serve the request may pass it on to the one that does: the
     /// client cannot reach that one.
     pub may_forward: bool,
+    /// True if it is a part of a restore, during which a range refuses other requests.
+    pub is_restore: bool,
     /// The requested operation.
     pub operation: Operation,
 }
@@ -27,7 +29,7 @@ pub struct Request {
 impl Request {
     /// Returns a request without a time limit, which must not be passed on.
     pub fn new(request_id: u64, operation: Operation) -> Self {
-        Self { request_id, limit_us: u32::MAX, may_forward: false, operation }
+        Self { request_id, limit_us: u32::MAX, may_forward: false, is_restore: false, operation }
     }
 }
 
@@ -119,6 +121,13 @@ pub enum Operation {
         /// The next leader: one of the voters.
         to: PeerAddress,
     },
+    /// Begins or ends a restore of a range.
+    MarkRestore {
+        /// The range.
+        range: RangeId,
+        /// Has no effect unless it is above the mark of the range.
+        mark: RestoreMark,
+    },
 }
 
 impl Operation {
@@ -130,6 +139,7 @@ impl Operation {
             | Self::Get { range, .. }
             | Self::Rollback { range, .. }
             | Self::KeepLocks { range, .. }
+            | Self::MarkRestore { range, .. }
             | Self::Transfer { range, .. } => Some(*range),
             Self::Scan { scan, .. } => Some(scan.range),
             Self::Prepare { part, .. } => Some(part.range),
@@ -221,7 +231,7 @@ impl Encode for Request {
     fn encode(&self, out: &mut BytesMut) {
         out.put_u64_le(self.request_id);
         out.put_u32_le(self.limit_us);
-        out.put_u8(u8::from(self.may_forward));
+        out.put_u8(u8::from(self.may_forward) | u8::from(self.is_restore) << 1);
         match &self.operation {
             Operation::Commit { range, request, claim } => {
                 out.put_u8(1);
@@ -284,6 +294,11 @@ impl Encode for Request {
                 out.put_u32_le(range.0);
                 to.encode(out);
             }
+            Operation::MarkRestore { range, mark } => {
+                out.put_u8(13);
+                out.put_u32_le(range.0);
+                mark.encode(out);
+            }
         }
     }
 }
@@ -291,7 +306,10 @@ impl Encode for Request {
 impl Decode for Request {
     fn decode(reader: &mut Reader) -> Result<Self, WireError> {
         let (request_id, limit_us) = (reader.u64()?, reader.u32()?);
-        let may_forward = reader.bool()?;
+        let (may_forward, is_restore) = match reader.u8()? {
+            flags @ 0..4 => (flags & 1 != 0, flags & 2 != 0),
+            tag => return Err(WireError::UnknownTag { what: "flags of a request", tag }),
+        };
         let operation = match reader.u8()? {
             1 => Operation::Commit {
                 range: RangeId(reader.u32()?),
@@ -339,9 +357,13 @@ impl Decode for Request {
                 range: RangeId(reader.u32()?),
                 to: PeerAddress::decode(reader)?,
             },
+            13 => Operation::MarkRestore {
+                range: RangeId(reader.u32()?),
+                mark: RestoreMark::decode(reader)?,
+            },
             tag => return Err(WireError::UnknownTag { what: "operation", tag }),
         };
-        Ok(Self { request_id, limit_us, may_forward, operation })
+        Ok(Self { request_id, limit_us, may_forward, is_restore, operation })
     }
 }
 
@@ -361,6 +383,7 @@ mod tests {
             request_id: 7,
             limit_us: 1_000_000,
             may_forward: true,
+            is_restore: false,
             operation: Operation::Commit {
                 range: RangeId(3),
                 request: CommitRequest {

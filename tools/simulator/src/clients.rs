@@ -282,7 +282,7 @@ impl Clients {
             self.calls_started += 1;
             let deadline_us = self.clients[client].now_us(now_us) + self.timeout_us;
             let (call, timeout_us) = (Call::Rollback(locks), self.timeout_us);
-            let start = RouterInput::Start { id, call, deadline_us, timeout_us };
+            let start = RouterInput::Start { id, call, deadline_us, timeout_us, is_restore: false };
             self.step(client, start, now_us, out)?;
         }
         if self.random.u8(0..32) == 0 && !self.old.is_empty() {
@@ -454,7 +454,7 @@ impl Clients {
         let timeout_us = self.timeout_us;
         let deadline_us = self.clients[client].now_us(now_us) + timeout_us;
         self.calls.insert(id, (at, deadline_us));
-        let start = RouterInput::Start { id, call, deadline_us, timeout_us };
+        let start = RouterInput::Start { id, call, deadline_us, timeout_us, is_restore: false };
         self.step(client, start, now_us, out)
     }
 

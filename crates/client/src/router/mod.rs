@@ -89,6 +89,8 @@ pub enum RouterInput {
         deadline_us: u64,
         /// The time limit of the call, from which the expiry of a commit is computed.
         timeout_us: u64,
+        /// True if the call is a part of a restore.
+        is_restore: bool,
     },
     /// A shard answered. Comes before the `Disconnected` of its connection.
     Answer {
@@ -179,7 +181,8 @@ pub enum RouterEffect {
 ///
 /// let call = Call::Get { key: "key".into(), mode: ReadMode::Latest };
 /// let (id, deadline_us, timeout_us) = (CallId(1), 1_000_000, 1_000_000);
-/// router.step(RouterInput::Start { id, call, deadline_us, timeout_us }, 0, &mut effects);
+/// let start = RouterInput::Start { id, call, deadline_us, timeout_us, is_restore: false };
+/// router.step(start, 0, &mut effects);
 /// let Some(RouterEffect::Send { request, .. }) = effects.pop() else { panic!("it is sent") };
 ///
 /// // The shard has no room for the request, so it is sent again after a pause.
@@ -245,8 +248,8 @@ impl Router {
         self.now_us = now_us;
         mem::swap(&mut self.effects, effects);
         match input {
-            RouterInput::Start { id, call, deadline_us, timeout_us } => {
-                self.start(id, call, deadline_us, timeout_us);
+            RouterInput::Start { id, call, deadline_us, timeout_us, is_restore } => {
+                self.start(call, NewCall { id: Some(id), deadline_us, timeout_us, is_restore });
             }
             RouterInput::Answer { from, response } => self.answer(from, response),
             RouterInput::Progressed(at) => self.routes.links.progressed(at, now_us),
@@ -294,26 +297,25 @@ impl Router {
     }
 
     /// Starts a call: names it if it is a commit, and sends it.
-    fn start(&mut self, id: CallId, call: Call, deadline_us: u64, timeout_us: u64) {
+    fn start(&mut self, mut call: Call, new: NewCall) {
+        let NewCall { id, deadline_us, timeout_us, .. } = new;
         if let Call::Topology = call {
             let topology = self.topology().to_bytes();
-            return self.complete(Some(id), Ok(Outcome::RangeMap(topology)));
+            return self.complete(id, Ok(Outcome::RangeMap(topology)));
         }
         if deadline_us <= self.now_us {
             let (after, reason) = (Duration::from_micros(timeout_us), "it was not sent in time");
             let error = ClientError::Deadline { after, reason, outcome_unknown: false };
-            return self.complete(Some(id), Err(error));
+            return self.complete(id, Err(error));
         }
         if self.requests.is_full() && !call.is_urgent() {
-            return self.complete(Some(id), Err(ClientError::TooManyCalls));
+            return self.complete(id, Err(ClientError::TooManyCalls));
         }
-        let new = NewCall { id: Some(id), deadline_us, timeout_us };
-        let mut call = call;
         match &mut call {
             Call::Rollback(locks) => self.roll_back(locks, new),
             Call::Commit { commit, locks, .. } => match self.name_commit(commit, locks.as_ref()) {
                 Ok(named) => self.begin(call, Some(named), new),
-                Err(error) => self.complete(Some(id), Err(error)),
+                Err(error) => self.complete(id, Err(error)),
             },
             _ => self.begin(call, None, new),
         }
@@ -321,7 +323,7 @@ impl Router {
 
     /// Sends the first request of a call.
     fn begin(&mut self, call: Call, commit: Option<PendingCommit>, new: NewCall) {
-        let NewCall { id, deadline_us, timeout_us } = new;
+        let NewCall { id, deadline_us, timeout_us, is_restore } = new;
         let request_id = self.next_request_id();
         let pending = Pending {
             id,
@@ -331,6 +333,7 @@ impl Router {
             commit,
             deadline_us,
             timeout_us,
+            is_restore,
             retry_us: None,
             tries: 0,
             at: None,

@@ -35,6 +35,7 @@ pub(super) struct NewCall {
     pub(super) id: Option<CallId>,
     pub(super) deadline_us: u64,
     pub(super) timeout_us: u64,
+    pub(super) is_restore: bool,
 }
 
 /// A request without an outcome.
@@ -46,6 +47,8 @@ pub(super) struct Pending {
     pub(super) commit: Option<PendingCommit>,
     pub(super) deadline_us: u64,
     pub(super) timeout_us: u64,
+    /// True if the call is a part of a restore.
+    pub(super) is_restore: bool,
     /// The time of the next try, while the request waits for one.
     pub(super) retry_us: Option<u64>,
     /// Number of tries that have failed.
@@ -117,7 +120,8 @@ impl Pending {
     ) -> Request {
         let limit_us = self.deadline_us.saturating_sub(now_us).try_into().unwrap_or(u32::MAX);
         let operation = self.operation(range, sessions);
-        Request { request_id, limit_us, may_forward: self.is_forwarded, operation }
+        let (may_forward, is_restore) = (self.is_forwarded, self.is_restore);
+        Request { request_id, limit_us, may_forward, is_restore, operation }
     }
 
     fn operation(&self, range: Option<RangeId>, sessions: &Sessions) -> Operation {
@@ -165,6 +169,7 @@ impl Pending {
             Call::Rollback(_) => unreachable!("it is sent as several calls"),
             Call::Topology | Call::FetchTopology => Operation::RangeMap,
             Call::Transfer { range, to } => Operation::Transfer { range: *range, to: *to },
+            &Call::MarkRestore { range, mark } => Operation::MarkRestore { range, mark },
             Call::Status(_) => Operation::Status,
             Call::Control(change) => Operation::Control(change.clone()),
         }
@@ -299,6 +304,7 @@ mod tests {
 
     fn pending(deadline_us: u64) -> Pending {
         Pending {
+            is_restore: false,
             id: Some(CallId(0)),
             call: Call::Topology,
             commit: None,

@@ -61,6 +61,7 @@ impl Routes {
             Call::Scan { span, .. } => Some(self.range_of_page(span)),
             Call::Release { range, .. }
             | Call::KeepLocks { range, .. }
+            | Call::MarkRestore { range, .. }
             | Call::Transfer { range, .. } => Some(*range),
             Call::Control(_) => Some(RangeId::CONTROL),
             // The router names a commit with its range, and makes several calls of a rollback.

@@ -90,7 +90,13 @@ impl Cluster {
     fn start(&mut self, call: Call) -> Vec<RouterEffect> {
         self.calls += 1;
         let (id, deadline_us) = (CallId(self.calls), self.now_us + SECOND_US);
-        self.step(RouterInput::Start { id, call, deadline_us, timeout_us: SECOND_US })
+        self.step(RouterInput::Start {
+            id,
+            call,
+            deadline_us,
+            timeout_us: SECOND_US,
+            is_restore: false,
+        })
     }
 
     fn answer(&mut self, request_id: u64, outcome: Outcome) -> Vec<RouterEffect> {
@@ -275,7 +281,8 @@ fn deadline_already_passed_prevents_send() {
     cluster.now_us = SECOND_US;
     let (id, deadline_us, timeout_us) = (CallId(1), SECOND_US, SECOND_US);
     let call = put(KEY);
-    let effects = cluster.step(RouterInput::Start { id, call, deadline_us, timeout_us });
+    let effects =
+        cluster.step(RouterInput::Start { id, call, deadline_us, timeout_us, is_restore: false });
     assert_eq!(result(effects), deadline("it was not sent in time", false));
 }
 
@@ -285,7 +292,8 @@ fn commit_expiry_follows_deadline_not_timeout() {
     let mut cluster = Cluster::new(Mode::Raft);
     let (id, deadline_us, timeout_us) = (CallId(1), SECOND_US, 60 * SECOND_US);
     let call = put(KEY);
-    let effects = cluster.step(RouterInput::Start { id, call, deadline_us, timeout_us });
+    let effects =
+        cluster.step(RouterInput::Start { id, call, deadline_us, timeout_us, is_restore: false });
     let expires_ts = commit_of(&sent(effects).1).expires_ts;
     // The cluster's time is 5 s at the start, and the slack is 5 s.
     assert_eq!(expires_ts.physical_us(), (5 + 1 + 5) * SECOND_US);

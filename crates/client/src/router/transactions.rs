@@ -157,7 +157,8 @@ impl Router {
         for claim in claims {
             let Some(range) = claim.token.map(|token| token.range) else { continue };
             let deadline_us = self.now_us + KEEP_LOCKS_US;
-            let call = NewCall { id: None, deadline_us, timeout_us: KEEP_LOCKS_US };
+            let call =
+                NewCall { id: None, deadline_us, timeout_us: KEEP_LOCKS_US, is_restore: false };
             self.begin(Call::KeepLocks { claim, range }, None, call);
         }
     }

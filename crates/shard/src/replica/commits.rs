@@ -40,6 +40,7 @@ impl Replica {
         if let Some(outcome) = settled(self.applied.state.look_up(&attempt, fresh_ts)) {
             return Ok(Served::Done(outcome));
         }
+        self.check_restored(origin)?;
         let now_us = turn.now.monotonic_us;
         let owner = claim.map(|claim| claim.owner);
         let role = CommitRole::Alone;

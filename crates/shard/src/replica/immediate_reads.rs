@@ -90,11 +90,13 @@ impl Replica {
     }
 
     /// Returns true if this replica sequences the writes for certain, has applied all entries that
-    /// it knows to be committed, and no transaction over several ranges is undecided.
+    /// it knows to be committed, and neither a restore nor a transaction over several ranges is
+    /// pending.
     fn is_settled(&self, cx: Context<'_>) -> bool {
         self.transactions.term() == Some(self.group.term())
             && self.group.is_leased(cx)
             && self.committed.is_empty()
+            && !self.applied.state.is_restoring()
             && self.distributed().is_some_and(|state| state.prepared.is_empty())
     }
 }

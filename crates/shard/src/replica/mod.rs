@@ -36,6 +36,7 @@ mod pending_writes;
 mod promises;
 mod reads;
 mod repair;
+mod restoring;
 mod safe_time;
 mod scrub;
 mod snapshot_transfer;

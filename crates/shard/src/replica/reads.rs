@@ -263,6 +263,9 @@ impl Replica {
         outcome: Outcome,
         turn: &mut Turn<'_>,
     ) {
+        if let Err(rejection) = self.check_restored(origin) {
+            return turn.reject(origin, rejection);
+        }
         let waited_us = turn.now.monotonic_us.saturating_sub(origin.since_us);
         turn.metrics.read.record(waited_us);
         turn.metrics

@@ -57,6 +57,7 @@ impl Replica {
         let at_ts = self.timestamp_of(kind, now);
         if at_ts <= self.safe_ts() {
             self.check_room()?;
+            self.check_restored(origin)?;
             let pending = PendingRead::new(origin, read, Level::AsOf(at_ts));
             let Some(pending) = self.wait_for_decisions(pending, now) else {
                 return Ok(Served::Pending);

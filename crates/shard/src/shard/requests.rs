@@ -23,8 +23,8 @@ impl Shard {
         request: Request,
         now: Now,
     ) {
-        let Request { request_id, may_forward, operation, .. } = request;
-        let origin = RequestOrigin { connection, request_id, since_us };
+        let Request { request_id, may_forward, is_restore, operation, .. } = request;
+        let origin = RequestOrigin { connection, request_id, since_us, is_restore };
         let copy = may_forward.then(|| operation.clone());
         let mut served = self.serve(origin, operation, now);
         if let (Err(Rejection::NotServing { hint: Some(to) }), Some(operation)) = (&served, copy) {
@@ -63,6 +63,7 @@ impl Shard {
         }
         let taken = self.forwarding.take(from, request.request_id, now.monotonic_us);
         if let Some(origin) = taken {
+            let origin = RequestOrigin { is_restore: request.is_restore, ..origin };
             self.request(origin, request.operation, now);
         }
     }
@@ -242,6 +243,9 @@ impl Shard {
             }
             Operation::Transfer { range, to } => {
                 self.with_replica(range, now, |replica, turn| replica.transfer(to, turn))
+            }
+            Operation::MarkRestore { range, mark } => {
+                self.with_replica(range, now, |r, turn| r.mark_restore(origin, mark, turn))
             }
             Operation::RangeMap | Operation::Status | Operation::KeepVersions { .. } => {
                 unreachable!("they were answered above")

@@ -1,0 +1,82 @@
+//! Keeps other clients from the data while all of it is replaced.
+
+use palisade_wire::{Outcome, RangeId, RestoreMark};
+
+use crate::{Client, ClientError, calls::Call, error::unexpected};
+
+/// A restore of all data; see [`Client::prepare_restore`].
+///
+/// From [`Restore::begin`] to [`Restore::end`], the database refuses the reads and commits of other
+/// clients with [`Rejection::Restoring`](crate::Rejection::Restoring). That outlasts this value, its
+/// process and any restart: only the end of this restore or of a later one stops it.
+#[derive(Debug)]
+pub struct Restore {
+    client: Client,
+    begun: RestoreMark,
+}
+
+impl Client {
+    /// Returns a restore that has not begun yet. The crate `palisade-backup` calls this.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Client::get`]. Nothing was changed.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
+    /// let restore = client.prepare_restore().await?;
+    /// restore.begin().await?;
+    /// restore.client().put("key", "value").await?;
+    /// assert_eq!(client.get("key").await, Err(ClientError::Rejected(Rejection::Restoring)));
+    /// restore.end().await?;
+    /// assert!(client.get("key").await?.is_some());
+    /// # Ok::<(), Error>(()) }).unwrap();
+    /// ```
+    pub async fn prepare_restore(&self) -> Result<Restore, ClientError> {
+        let client = Self { is_restore: true, ..self.clone() };
+        let snapshot = client.snapshot();
+        snapshot.get([0]).await?;
+        let begun_ts = snapshot.at_ts().expect("a read has set it");
+        Ok(Restore { client, begun: RestoreMark { begun_ts, has_ended: false } })
+    }
+}
+
+impl Restore {
+    /// Returns the client whose calls are served during the restore.
+    pub fn client(&self) -> &Client {
+        &self.client
+    }
+
+    /// Makes all ranges refuse other clients.
+    ///
+    /// # Errors
+    ///
+    /// [`ClientError::Deadline`] if a range does not answer: others may refuse clients already.
+    /// Retryable. [`ClientError::Closed`] and [`ClientError::Protocol`] are not.
+    pub async fn begin(&self) -> Result<(), ClientError> {
+        self.mark(self.begun).await
+    }
+
+    /// Makes all ranges serve other clients again, unless a later restore has begun.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Restore::begin`]: some ranges may still refuse clients.
+    pub async fn end(&self) -> Result<(), ClientError> {
+        self.mark(RestoreMark { has_ended: true, ..self.begun }).await
+    }
+
+    async fn mark(&self, mark: RestoreMark) -> Result<(), ClientError> {
+        let topology = self.client.topology().await?;
+        let ranges = topology.ranges.ranges().iter().map(|descriptor| descriptor.range);
+        for range in ranges.filter(|range| *range != RangeId::CONTROL) {
+            match self.client.call(Call::MarkRestore { range, mark }).await? {
+                Outcome::ControlDone => {}
+                other => return Err(unexpected(&other)),
+            }
+        }
+        Ok(())
+    }
+}
