@@ -41,19 +41,35 @@ struct Past {
 
 /// The last replaced version of a key. The key's slot holds it, so that the next write of the key
 /// does not have to load that version.
+///
+/// It takes 12 bytes, so that a slot takes 96.
 #[derive(Clone, Copy, Debug)]
+#[repr(Rust, packed(4))]
 pub(crate) struct LastReplaced {
     /// Number of the version, which may have been collected, or `NONE`.
     number: u64,
-    /// As in [`Past`].
-    run_before: u64,
-    /// Number of versions before this one in its run.
-    in_run: u32,
+    /// `RUN` times the distance to [`Past::run_before`], plus the number of versions before this
+    /// one in its run. The distance is 0 if there is no such run, or if it is too far away.
+    run: u32,
 }
 
 impl Default for LastReplaced {
     fn default() -> Self {
-        Self { number: NONE, run_before: NONE, in_run: 0 }
+        Self { number: NONE, run: 0 }
+    }
+}
+
+impl LastReplaced {
+    fn new(number: u64, run_before: u64, in_run: u32) -> Self {
+        let distance = number.checked_sub(run_before).and_then(|it| u32::try_from(it).ok());
+        Self { number, run: distance.and_then(|it| it.checked_mul(RUN)).unwrap_or(0) + in_run }
+    }
+
+    fn run_before(self) -> u64 {
+        match self.run / RUN {
+            0 => NONE,
+            distance => self.number - u64::from(distance),
+        }
     }
 }
 
@@ -74,14 +90,14 @@ impl History {
         last: LastReplaced,
     ) -> LastReplaced {
         let previous = last.number;
-        let (run_before, in_run) = match last.in_run + 1 {
+        let (run_before, in_run) = match last.run % RUN + 1 {
             _ if previous == NONE => (NONE, 0),
             RUN => (previous, 0),
-            in_run => (last.run_before, in_run),
+            in_run => (last.run_before(), in_run),
         };
         self.value_bytes += value_bytes(&version);
         let number = self.past.push(Past { version, replaced_ts, previous, run_before });
-        LastReplaced { number, run_before, in_run }
+        LastReplaced::new(number, run_before, in_run)
     }
 
     /// Adds the version before all those of a key that are known. It was replaced at `replaced_ts`

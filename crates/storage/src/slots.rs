@@ -36,6 +36,8 @@ pub(crate) struct Slot {
     pub(crate) previous: LastReplaced,
 }
 
+const _: () = assert!(size_of::<Option<Slot>>() <= 96, "each key in memory takes a slot");
+
 impl Slot {
     /// Keeps the row in memory until eviction has passed it twice.
     pub(crate) fn mark_used(&self) {

@@ -15,7 +15,7 @@ use crate::{
 };
 
 /// Memory that a key takes beside its bytes and those of its newest value, about.
-const KEY_MEMORY_BYTES: u64 = 210;
+const KEY_MEMORY_BYTES: u64 = 194;
 
 /// Memory that a replaced version takes beside its value, about.
 const VERSION_MEMORY_BYTES: u64 = 80;
