@@ -132,7 +132,7 @@ impl SharedShard {
     /// Keeps some of the rows in memory that callers have read from tables.
     fn keep(&self, rows: &LoadedRows) {
         let has_room = || self.machine.read(|machine| Some(machine.shard()?.has_memory_left()));
-        if fastrand::u64(..KEPT_READS) == 0 || has_room() == Some(true) {
+        if fastrand::u64(..KEPT_READS) == 0 && rows.are_few() || has_room() == Some(true) {
             // If others use the shard, the rows are read again when they are needed.
             self.machine.try_run(|machine| machine.keep(rows));
         }

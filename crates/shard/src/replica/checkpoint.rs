@@ -429,6 +429,9 @@ impl Replica {
             checkpoint.flushed = Some(written);
         }
         let Obsolete { slots, deleted_bytes, all_bytes } = self.tables.add(run);
+        if self.merge.is_none() {
+            self.tables.join_slices();
+        }
         let store = self.applied.state.store_mut().expect("range 0 has no rows");
         if deleted_bytes > 0 {
             store.forget_deleted(deleted_bytes, all_bytes);

@@ -109,7 +109,7 @@ impl Replica {
                 // A read of a key finds its row there.
                 let is_kept = matches!(read.read, Read::Key(_))
                     || turn.memory_left_bytes > 0
-                    || self.loads.started().is_multiple_of(KEPT_READS);
+                    || self.loads.started().is_multiple_of(KEPT_READS) && read.rows.are_few();
                 if is_kept {
                     self.take_in(read.rows.of(tables));
                 }

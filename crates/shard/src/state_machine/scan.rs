@@ -19,7 +19,7 @@ const MIN_READ_KEYS: usize = 16;
 
 /// Bytes of rows that the first load of a page reads, at least and, as a multiple of that, at most.
 const LEAST_LOAD_BYTES: u64 = 4 * 1024;
-const FIRST_LOAD_FACTOR: u64 = 16;
+const FIRST_LOAD_FACTOR: u64 = 80;
 
 impl StateMachine {
     /// Returns a page of a span within the range, from the latest state or as of `as_of`. `loaded`
@@ -81,7 +81,7 @@ impl StateMachine {
                     let missing_rows = (max_rows - rows.len()) as u64;
                     // An estimate, because rows may differ. It grows with each load of this page.
                     let least_bytes = LEAST_LOAD_BYTES << loaded.len().min(16);
-                    let missing_bytes = (missing_rows * self.mean_row_bytes())
+                    let missing_bytes = (missing_rows * self.mean_row_bytes() / 16 * 17)
                         .clamp(least_bytes, FIRST_LOAD_FACTOR * least_bytes);
                     wanted = Some(Wanted::Span {
                         begin: Bytes::copy_from_slice(begin),

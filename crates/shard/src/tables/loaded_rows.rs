@@ -11,6 +11,9 @@ use palisade_storage::{PageEnd, ReadError, Store};
 
 use super::{load::Loaded, range_tables::RangeTables};
 
+/// Rows of one reader that may replace others in memory, at most.
+const FEW_ROWS: usize = 256;
+
 /// Rows that were read from the same tables.
 #[derive(Debug, Default)]
 pub struct LoadedRows {
@@ -45,6 +48,15 @@ impl LoadedRows {
     /// Returns true if there are none.
     pub fn is_empty(&self) -> bool {
         self.loads.is_empty()
+    }
+
+    /// Returns true if they may replace others in a full memory. A long scan would replace many.
+    pub fn are_few(&self) -> bool {
+        let rows = |loaded: &Loaded| match loaded {
+            Loaded::Key { .. } => 1,
+            Loaded::Span { rows, .. } => rows.len(),
+        };
+        self.loads.iter().map(rows).sum::<usize>() <= FEW_ROWS
     }
 
     fn are_of(&self, tables: &Arc<RangeTables>) -> bool {

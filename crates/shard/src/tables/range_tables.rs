@@ -54,6 +54,14 @@ impl Run {
         self.deleted_spans.record_bytes() + tables.sum::<u64>()
     }
 
+    /// Adds tables that overlap none of the others.
+    fn add_tables(&mut self, added: &[Arc<Table>]) {
+        let tables = Arc::make_mut(&mut self.tables);
+        tables.extend_from_slice(added);
+        tables.sort_by(|one, other| one.first_key.cmp(&other.first_key));
+        assert!(self.is_ordered(), "two tables of the run at {:?} overlap", self.written);
+    }
+
     fn is_ordered(&self) -> bool {
         self.tables.is_sorted_by(|one, next| one.last_key < next.first_key)
             && self.tables.iter().all(|table| table.first_key <= table.last_key)
@@ -166,10 +174,7 @@ impl RangeTables {
             let tables = run.remove_if(|table| replaced.contains(&table.slot.number()));
             slots.extend(tables.iter().map(|table| table.slot.clone()));
         }
-        let tables = Arc::make_mut(&mut self.runs[last].tables);
-        tables.extend(merged.tables.iter().cloned());
-        tables.sort_by(|one, other| one.first_key.cmp(&other.first_key));
-        assert!(self.runs[last].is_ordered(), "merged tables overlap those that stay");
+        self.runs[last].add_tables(&merged.tables);
         slots.extend(self.remove_obsolete());
         Some(slots)
     }
@@ -204,6 +209,24 @@ impl RangeTables {
             let (first, last) = (&table.first_key, &table.last_key);
             before.is_some_and(|before| before.after_all(first, last) >= *written)
         })
+    }
+
+    /// Makes one run of neighbours that have only their slices, so that a read searches fewer
+    /// lists. No merge may be in progress: its tables may overlap the slices of earlier runs.
+    pub(crate) fn join_slices(&mut self) {
+        let mut at = 2;
+        while at < self.runs.len() {
+            let is_slice = |run: usize| {
+                self.runs[run].deleted_spans.is_empty() && self.changes_of(run).next().is_none()
+            };
+            if !is_slice(at) || !is_slice(at - 1) {
+                at += 1;
+                continue;
+            }
+            let Run { written, tables, .. } = self.runs.remove(at);
+            self.runs[at - 1].written = written;
+            self.runs[at - 1].add_tables(&tables);
+        }
     }
 
     /// Returns the bytes of the tables with changed rows.
