@@ -91,7 +91,7 @@ struct Done {
 }
 
 /// Memory that a thread keeps for its next read with a [`TableReader`], at most.
-const KEPT_BYTES: usize = 64 * 1024;
+const KEPT_BYTES: usize = 384 * 1024;
 
 thread_local! {
     /// The memory of the last read with a [`TableReader`].
@@ -464,6 +464,32 @@ mod tests {
             }
         }
         assert!(read(&mut file, GROWTH_SLOTS, 0..1).is_none());
+    }
+
+    #[test]
+    fn file_shrinks_and_grows_again() {
+        let dir = tempfile::tempdir().unwrap();
+        let (path, layout) = (dir.path().join("tables"), SlotLayout::new(SLOT_BYTES, 0, None));
+        let slot_bytes = layout.slot_bytes();
+        let mut file = TableFile::open(path.clone(), layout, 100 * slot_bytes, || {}).unwrap();
+        let write = |file: &mut TableFile<u8>, slot, writes| {
+            file.write(slot, vec![slot as u8; 9].into());
+            file.sync();
+            wait(file, |(durable, ..)| durable == writes);
+        };
+        file.reserve(40);
+        wait(&mut file, |(_, slots, _)| slots == 40);
+        write(&mut file, 39, 1);
+        file.shrink(10);
+        assert_eq!(file.progress().unwrap().1, 10);
+        write(&mut file, 9, 2);
+        assert_eq!(fs::metadata(&path).unwrap().len(), 10 * slot_bytes);
+        file.reserve(30);
+        wait(&mut file, |(_, slots, _)| slots == 30);
+        write(&mut file, 29, 3);
+        for slot in [9, 29] {
+            assert_eq!(read(&mut file, slot, 0..9).unwrap(), [slot as u8; 9][..]);
+        }
     }
 
     /// A crash may leave a file with a part of its last slot.

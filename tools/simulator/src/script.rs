@@ -69,9 +69,13 @@ impl World {
 
     /// Sends a request. The connection returned identifies its answer.
     pub fn send(&mut self, to: PeerAddress, operation: Operation) -> ConnectionId {
+        self.send_request(to, Request::new(1, operation))
+    }
+
+    /// Sends a request with its flags, like [`World::send`].
+    pub fn send_request(&mut self, to: PeerAddress, request: Request) -> ConnectionId {
         self.next_question += 1;
         let connection = ConnectionId(FIRST_OWN_CONNECTION + self.next_question);
-        let request = Request::new(1, operation);
         self.send_requests(vec![ClientSend { to, connection, request, breaks: false }]);
         connection
     }
