@@ -58,7 +58,8 @@ pub async fn verify(paths: &[PathBuf], keys: &[EncryptionKey]) -> Result<Summary
 /// - Those of [`verify`]. Nothing was changed.
 /// - [`BackupError::NotEmpty`]. Nothing was changed.
 /// - [`BackupError::Differs`] if a commit was in progress, or another restore is.
-/// - [`BackupError::Client`] if the database does not answer, or refuses a write.
+/// - [`BackupError::Client`] if the database does not answer, or refuses a write. A cluster with a
+///   secret needs the key of an administrator.
 ///
 /// # Examples
 ///
@@ -69,13 +70,19 @@ pub async fn restore(
     keys: &[EncryptionKey],
     replaces: bool,
 ) -> Result<Summary, BackupError> {
-    let restore = client.prepare_restore().await?;
-    let client = restore.client();
-    if !replaces && !client.scan(..).limit(1).all().await?.is_empty() {
+    // Also fails after an interrupted restore, which the second check must not end.
+    if !replaces && has_rows(client).await? {
         return Err(BackupError::NotEmpty);
     }
     let found = verify(paths, keys).await?;
+    let restore = client.prepare_restore().await?;
+    let client = restore.client();
     repeat(|| restore.begin()).await?;
+    // Others were served while the files were read.
+    if !replaces && has_rows(client).await? {
+        repeat(|| restore.end()).await?;
+        return Err(BackupError::NotEmpty);
+    }
     let changes = write_changes(client, &mut State::open(paths, keys)?).await?;
     let mut state = State::open(paths, keys)?;
     let rows = Source::Database(Box::new(DatabaseRows::present(client)));
@@ -85,6 +92,10 @@ pub async fn restore(
     }
     repeat(|| restore.end()).await?;
     Ok(Summary { changes, ..found })
+}
+
+async fn has_rows(client: &Client) -> Result<bool, BackupError> {
+    Ok(!client.scan(..).limit(1).all().await?.is_empty())
 }
 
 /// Writes what the backup has and the database lacks, or has otherwise. Returns how many rows.

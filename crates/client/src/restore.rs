@@ -1,5 +1,6 @@
 //! Keeps other clients from the data while all of it is replaced.
 
+use palisade_clock::Timestamp;
 use palisade_wire::{Outcome, RangeId, RestoreMark};
 
 use crate::{Client, ClientError, calls::Call, error::unexpected};
@@ -7,8 +8,8 @@ use crate::{Client, ClientError, calls::Call, error::unexpected};
 /// A restore of all data; see [`Client::prepare_restore`].
 ///
 /// From [`Restore::begin`] to [`Restore::end`], the database refuses the reads and commits of other
-/// clients with [`Rejection::Restoring`](crate::Rejection::Restoring). That outlasts this value, its
-/// process and any restart: only the end of this restore or of a later one stops it.
+/// clients with [`Rejection::Restoring`](crate::Rejection::Restoring). That outlasts this value,
+/// its process and any restart: only the end of this restore or of a later one stops it.
 #[derive(Debug)]
 pub struct Restore {
     client: Client,
@@ -36,10 +37,15 @@ impl Client {
     /// ```
     pub async fn prepare_restore(&self) -> Result<Restore, ClientError> {
         let client = Self { is_restore: true, ..self.clone() };
-        let snapshot = client.snapshot();
+        let begun = RestoreMark { begun_ts: client.present_ts().await?, ended_ts: None };
+        Ok(Restore { client, begun })
+    }
+
+    /// Returns a timestamp that has passed, and is not below that of any acknowledged commit.
+    async fn present_ts(&self) -> Result<Timestamp, ClientError> {
+        let snapshot = self.snapshot();
         snapshot.get([0]).await?;
-        let begun_ts = snapshot.at_ts().expect("a read has set it");
-        Ok(Restore { client, begun: RestoreMark { begun_ts, has_ended: false } })
+        Ok(snapshot.at_ts().expect("a read has set it"))
     }
 }
 
@@ -53,19 +59,24 @@ impl Restore {
     ///
     /// # Errors
     ///
-    /// [`ClientError::Deadline`] if a range does not answer: others may refuse clients already.
-    /// Retryable. [`ClientError::Closed`] and [`ClientError::Protocol`] are not.
+    /// - [`ClientError::Deadline`]: a range does not answer, and others may refuse clients already.
+    ///   Retryable.
+    /// - [`ClientError::Rejected`] with `Restoring`: a later restore has begun. With
+    ///   `NotPermitted`: the key is not that of an administrator. Not retryable.
+    /// - [`ClientError::Closed`] and [`ClientError::Protocol`]. Not retryable.
     pub async fn begin(&self) -> Result<(), ClientError> {
         self.mark(self.begun).await
     }
 
-    /// Makes all ranges serve other clients again, unless a later restore has begun.
+    /// Makes all ranges serve other clients again. Their reads at earlier timestamps fail with
+    /// [`ClientError::SnapshotTooOld`].
     ///
     /// # Errors
     ///
     /// As for [`Restore::begin`]: some ranges may still refuse clients.
     pub async fn end(&self) -> Result<(), ClientError> {
-        self.mark(RestoreMark { has_ended: true, ..self.begun }).await
+        let ended_ts = Some(self.client.present_ts().await?);
+        self.mark(RestoreMark { ended_ts, ..self.begun }).await
     }
 
     async fn mark(&self, mark: RestoreMark) -> Result<(), ClientError> {

@@ -24,7 +24,7 @@
 //! | 17 | write of a key | timestamp, key, 0 for a delete or 1 and the value |
 //! | 18 | delete of a span | timestamp, its beginning, 0 or 1 and its end |
 //! | 19 | a table: its name, then its blocks and its index | bytes |
-//! | 20 | the last restore: when it began, and 1 if it has ended | `u64`, `u8` |
+//! | 20 | the last restore: when it began, and when it ended | `u64`, 0 or 1 and `u64` |
 //!
 //! A table is named by its slot, the length of its blocks, the length and the checksum of its index
 //! (`u32` each), its first key and its last key. A table holds either rows (3, 8) or writes (17,

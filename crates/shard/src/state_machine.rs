@@ -105,6 +105,10 @@ impl StateMachine {
                     }
                     Command::MarkRestore(mark) => {
                         *restore = mark.max(*restore);
+                        if mark.begun_ts < restore.begun_ts {
+                            let outcome = Outcome::Rejected(Rejection::Restoring);
+                            return Ok(Effect { outcome, ..Effect::done() });
+                        }
                         return Ok(Effect::done());
                     }
                     Command::Forget(txns) => {
@@ -145,9 +149,12 @@ impl StateMachine {
         }
     }
 
-    /// Returns true if a restore has begun and not ended.
-    pub(crate) fn is_restoring(&self) -> bool {
-        matches!(self, Self::Keys { restore, .. } if !restore.has_ended)
+    /// Returns the timestamp from which on the rows are whole, or `None` during a restore.
+    pub(crate) fn restored_ts(&self) -> Option<Timestamp> {
+        match self {
+            Self::Keys { restore, .. } => restore.ended_ts,
+            Self::Control(_) => Some(Timestamp::ZERO),
+        }
     }
 
     /// Returns true if all rows are in memory.

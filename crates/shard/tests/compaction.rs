@@ -44,11 +44,11 @@ fn file_bytes(alone: &mut Alone) -> u64 {
 /// Checks that an idle shard writes nothing, also after a restart.
 fn check_silence(mut alone: Alone) {
     let before = (alone.tables().writes, alone.end());
-    alone.run_for(3 * IDLE_US);
+    alone.run_for(8 * IDLE_US);
     assert_eq!((alone.tables().writes, alone.end()), before);
     assert_eq!(alone.runtime.shard().active_replicas(), 0);
     let mut alone = alone.restart();
-    alone.run_for(3 * IDLE_US);
+    alone.run_for(8 * IDLE_US);
     assert_eq!(alone.tables().writes, 0);
 }
 
@@ -63,7 +63,7 @@ fn overwrites_leave_few_runs_and_an_idle_range_leaves_one() {
     }
     assert!((8..=20).contains(&most_runs), "{most_runs}");
     assert!(file_bytes(&mut alone) > DATA_BYTES * 14 / 10);
-    alone.run_for(3 * IDLE_US);
+    alone.run_for(8 * IDLE_US);
     assert!(alone.storage().runs <= 2, "{:?}", alone.storage());
     assert!(file_bytes(&mut alone) < DATA_BYTES * 125 / 100, "{}", file_bytes(&mut alone));
     for (number, key) in (0..).zip(scattered(KEYS)).step_by(97) {
@@ -76,7 +76,7 @@ fn overwrites_leave_few_runs_and_an_idle_range_leaves_one() {
 fn deleted_keys_free_their_space_without_further_writes() {
     let mut alone = loaded();
     write(&mut alone, scattered(KEYS * 3 / 4), None);
-    alone.run_for(3 * IDLE_US);
+    alone.run_for(8 * IDLE_US);
     assert!(file_bytes(&mut alone) < DATA_BYTES / 3, "{}", file_bytes(&mut alone));
     for (number, key) in (0..).zip(scattered(KEYS)).step_by(97) {
         assert_eq!(alone.get(key).is_some(), number >= KEYS * 3 / 4);
@@ -88,10 +88,10 @@ fn deleted_keys_free_their_space_without_further_writes() {
 #[test]
 fn small_change_starts_no_round() {
     let mut alone = loaded();
-    alone.run_for(3 * IDLE_US);
+    alone.run_for(8 * IDLE_US);
     let before_bytes = alone.tables().written_bytes;
     write(&mut alone, scattered(KEYS / 50), Some(2));
-    alone.run_for(3 * IDLE_US);
+    alone.run_for(8 * IDLE_US);
     let written_bytes = alone.tables().written_bytes - before_bytes;
     assert!((1..DATA_BYTES / 50 * 7 / 2).contains(&written_bytes), "{written_bytes}");
 }

@@ -5,7 +5,7 @@ mod support;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use palisade_shard::{LoadedRows, ReadNow};
+use palisade_shard::{IDLE_US, LoadedRows, ReadNow};
 use palisade_wire::{Arithmetic, Commit, Expected, Outcome, Rejection};
 use support::{
     alone::{Alone, LIMIT_BYTES, TABLE_BYTES, VALUE_BYTES, is_committed, retry},
@@ -83,7 +83,8 @@ fn idle_shard_writes_no_tables() {
     for key in (0..KEYS / 4).step_by(8) {
         retry(|| alone.put(key, 8));
     }
-    alone.run_for(30_000_000);
+    // Compaction goes round once.
+    alone.run_for(3 * IDLE_US);
     let writes = |alone: &mut Alone| alone.tables().writes;
     let before = (writes(&mut alone), alone.end());
     alone.run_for(60_000_000);

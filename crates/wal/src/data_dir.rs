@@ -393,7 +393,7 @@ mod tests {
     fn directory_of_previous_format_is_upgraded() {
         let path = tempfile::tempdir().unwrap();
         let identity = path.path().join(IDENTITY);
-        for (version, is_read) in [(6, false), (7, true), (9, false)] {
+        for (version, is_read) in [(6, false), (7, true), (8, true), (10, false)] {
             let text = format!("format_version = {version}\ncluster_id = 1\nnode = 0\nshards = 1");
             fs::write(&identity, text).unwrap();
             assert_eq!(DataDir::open(path.path(), OWNER, &[]).is_ok(), is_read);

@@ -237,6 +237,7 @@ impl<I: Send + 'static> TableFile<I> {
         if !self.is_growing() && slots < done.slots.load(Ordering::Relaxed) {
             self.ordered_slots = slots;
             done.slots.store(slots, Ordering::Relaxed);
+            done.cannot_grow.store(false, Ordering::Relaxed);
             self.order(Order::Shrink { slots });
         }
     }

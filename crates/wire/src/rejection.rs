@@ -128,7 +128,8 @@ pub enum Rejection {
          with `joined = true`, and restart the first node"
     )]
     NotConfigured,
-    /// Only administrators may change ranges, members and modes. Not retryable.
+    /// Only administrators may change ranges, members and modes, or restore a backup. Not
+    /// retryable.
     #[error("only the key of an administrator allows this change")]
     NotPermitted,
     /// A backup is being restored, or its restore was interrupted: the range has a part of the

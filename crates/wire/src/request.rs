@@ -125,7 +125,7 @@ pub enum Operation {
     MarkRestore {
         /// The range.
         range: RangeId,
-        /// Has no effect unless it is above the mark of the range.
+        /// Refused with [`Rejection::Restoring`] if a later restore has begun.
         mark: RestoreMark,
     },
 }
@@ -197,7 +197,7 @@ impl Operation {
 
     /// Returns true if only administrators may request it.
     pub fn is_administrative(&self) -> bool {
-        matches!(self, Self::Control(_) | Self::Transfer { .. })
+        matches!(self, Self::Control(_) | Self::Transfer { .. } | Self::MarkRestore { .. })
     }
 }
 

@@ -14,32 +14,36 @@ use crate::{Decode, Encode, Reader, WireError};
 /// use palisade_clock::Timestamp;
 /// use palisade_wire::RestoreMark;
 ///
-/// let begun = RestoreMark { begun_ts: Timestamp::from_physical_us(7), has_ended: false };
-/// let ended = RestoreMark { has_ended: true, ..begun };
+/// let begun = RestoreMark { begun_ts: Timestamp::from_physical_us(7), ended_ts: None };
+/// let ended = RestoreMark { ended_ts: Some(Timestamp::from_physical_us(9)), ..begun };
 /// assert!(RestoreMark::NONE < begun && begun < ended);
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct RestoreMark {
     /// When the restore began, by the clock of the cluster.
     pub begun_ts: Timestamp,
-    /// True once all rows are written and verified.
-    pub has_ended: bool,
+    /// When all rows were written and verified. `None` until then.
+    pub ended_ts: Option<Timestamp>,
 }
 
 impl RestoreMark {
     /// The mark of a range that was never restored.
-    pub const NONE: Self = Self { begun_ts: Timestamp::ZERO, has_ended: true };
+    pub const NONE: Self = Self { begun_ts: Timestamp::ZERO, ended_ts: Some(Timestamp::ZERO) };
 }
 
 impl Encode for RestoreMark {
     fn encode(&self, out: &mut BytesMut) {
         out.put_u64_le(self.begun_ts.to_bits());
-        out.put_u8(u8::from(self.has_ended));
+        out.put_u8(u8::from(self.ended_ts.is_some()));
+        self.ended_ts.iter().for_each(|ended_ts| out.put_u64_le(ended_ts.to_bits()));
     }
 }
 
 impl Decode for RestoreMark {
     fn decode(reader: &mut Reader) -> Result<Self, WireError> {
-        Ok(Self { begun_ts: Timestamp::from_bits(reader.u64()?), has_ended: reader.bool()? })
+        let begun_ts = Timestamp::from_bits(reader.u64()?);
+        let ended_ts =
+            if reader.bool()? { Some(Timestamp::from_bits(reader.u64()?)) } else { None };
+        Ok(Self { begun_ts, ended_ts })
     }
 }

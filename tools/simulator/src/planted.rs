@@ -161,7 +161,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("incomplete-leader", "", 7, |p| protocol(p, ProtocolFault::IncompleteLeader)),
     fault("eager-tail", "", 2, |p| protocol(p, ProtocolFault::EagerTail)),
     fault("hasty-epoch", "", 3, |p| removals(p, ProtocolFault::HastyEpoch)),
-    fault("any-epoch", "", 2, |p| removals(p, ProtocolFault::AnyEpoch)),
+    fault("any-epoch", "", 13, |p| removals(p, ProtocolFault::AnyEpoch)),
     fault("endless-lease-of-chain", "", 2, |p| removals(p, ProtocolFault::EndlessLease)),
     fault("unfed-tail", "", 26, |p| removals(p, ProtocolFault::UnfedTail)),
     fault("hasty-tail", "", 4, |p| removals(p, ProtocolFault::HastyTail)),
@@ -238,7 +238,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         p.only = Some(Mode::Chain);
     }),
     fault("early-immediate-reads", "", 0, |p| plant(p, TestFault::EarlyImmediateReads)),
-    fault("ignore-dirty-keys", "", 58, |p| {
+    fault("ignore-dirty-keys", "", 195, |p| {
         plant(p, TestFault::IgnoreDirtyKeys);
         p.only = Some(Mode::Chain);
     }),
@@ -265,9 +265,9 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("name-unsynced-tables", "", 3, |p| tables(p, TestFault::NameUnsyncedTables)),
     fault("reuse-named-slots", "", 2, |p| tables(p, TestFault::ReuseNamedSlots)),
     fault("read-obsolete-rows", "", 107, |p| tables(p, TestFault::ReadObsoleteRows)),
-    fault("ignore-deleted-rows", "", 2, |p| tables(p, TestFault::IgnoreDeletedRows)),
-    fault("ignore-deleted-spans", "", 53, |p| tables(p, TestFault::IgnoreDeletedSpans)),
-    fault("forget-changes", "", 26, |p| tables(p, TestFault::ForgetChanges)),
+    fault("ignore-deleted-rows", "", 3, |p| tables(p, TestFault::IgnoreDeletedRows)),
+    fault("ignore-deleted-spans", "", 466, |p| tables(p, TestFault::IgnoreDeletedSpans)),
+    fault("forget-changes", "", 3, |p| tables(p, TestFault::ForgetChanges)),
     fault("read-tables-early", "", 3, |p| cold_tables(p, TestFault::ReadTablesEarly)),
     fault("use-replaced-tables", "", 5, |p| {
         cold_tables(p, TestFault::UseReplacedTables);

@@ -468,7 +468,10 @@ impl Router {
             Rejection::Expired | Rejection::LifetimeTooLong if !may_have_run => {
                 self.name_new_expiry(request_id);
             }
-            Rejection::InvalidChange | Rejection::LifetimeTooLong | Rejection::StateTooLarge
+            Rejection::InvalidChange
+            | Rejection::LifetimeTooLong
+            | Rejection::StateTooLarge
+            | Rejection::Restoring
                 if may_have_run =>
             {
                 // An earlier try may have made this change, or committed.

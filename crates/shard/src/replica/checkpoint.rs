@@ -77,7 +77,8 @@ impl Replica {
 
     /// Returns true if free slots of the file are about to be used.
     pub(crate) fn needs_slots(&self) -> bool {
-        self.wants_checkpoint() || self.snapshots.is_receiving() || self.repair.is_some()
+        let is_replaced = self.snapshots.is_receiving() || self.repair.is_some();
+        self.wants_checkpoint() || self.merge_waits || is_replaced
     }
 
     /// Returns true if a checkpoint is in progress.

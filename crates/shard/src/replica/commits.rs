@@ -40,7 +40,7 @@ impl Replica {
         if let Some(outcome) = settled(self.applied.state.look_up(&attempt, fresh_ts)) {
             return Ok(Served::Done(outcome));
         }
-        self.check_restored(origin)?;
+        self.check_commit_restored(origin, turn)?;
         let now_us = turn.now.monotonic_us;
         let owner = claim.map(|claim| claim.owner);
         let role = CommitRole::Alone;
@@ -204,6 +204,7 @@ impl Replica {
             self.commit_timestamps.raise(self.last_ordered_ts());
             self.commit_timestamps.begin_term(self.earlier_promises_end_us());
             self.restore_prepared(turn.now.monotonic_us);
+            self.find_unapplied_mark();
         }
         Ok(())
     }

@@ -97,7 +97,7 @@ impl Replica {
         if let Some(outcome) = settled(self.applied.state.look_up(&attempt, fresh_ts)) {
             return Ok(Served::Done(outcome));
         }
-        self.check_restored(origin)?;
+        self.check_commit_restored(origin, turn)?;
         // An entry of an earlier term may decide the transaction.
         if self.applied.index < self.transactions.begun_at() {
             return Err(Rejection::NotServing { hint: None });

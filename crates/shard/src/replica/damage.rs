@@ -160,6 +160,8 @@ impl Replica {
     fn mark_damaged(&mut self, damaged: DamagedTable, turn: &mut Turn<'_>) {
         turn.metrics.damaged_tables += 1;
         turn.effects.damage.push(Damage::Found(damaged));
+        // The snapshot may need its slots.
+        self.merge = None;
         self.repair = Some(Repair { slot: damaged.slot, ..Repair::default() });
         self.group.set_impaired(true);
     }

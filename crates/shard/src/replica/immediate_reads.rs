@@ -31,6 +31,7 @@ impl Replica {
     ) -> Option<ReadNow<ColdRow>> {
         let is_complete = self.descriptor.holds(key)
             && self.is_settled(cx)
+            && self.is_whole_at(at_ts)
             && at_ts.is_none_or(|at_ts| now.wall.has_passed(at_ts))
             && self.has_applied(self.transactions.ordered_before_key(key));
         if !is_complete {
@@ -66,6 +67,7 @@ impl Replica {
     ) -> Option<ReadNow<ColdSpan>> {
         let is_complete = self.begins_here(scan)
             && self.is_settled(cx)
+            && self.is_whole_at(Some(at_ts))
             && now.wall.has_passed(at_ts)
             && (at_ts <= self.safe_ts()
                 || self.has_applied(self.transactions.ordered_before_span()));
@@ -90,13 +92,11 @@ impl Replica {
     }
 
     /// Returns true if this replica sequences the writes for certain, has applied all entries that
-    /// it knows to be committed, and neither a restore nor a transaction over several ranges is
-    /// pending.
+    /// it knows to be committed, and no transaction over several ranges is undecided.
     fn is_settled(&self, cx: Context<'_>) -> bool {
         self.transactions.term() == Some(self.group.term())
             && self.group.is_leased(cx)
             && self.committed.is_empty()
-            && !self.applied.state.is_restoring()
             && self.distributed().is_some_and(|state| state.prepared.is_empty())
     }
 }

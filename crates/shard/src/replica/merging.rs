@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::Replica;
 use crate::{
-    tables::{Damaged, Merge, Part},
+    tables::{Damaged, Merge, NoMerge, Part},
     turn::Turn,
 };
 
@@ -12,11 +12,21 @@ impl Replica {
     /// Begins a merge if one is due. The tables must be durable. While all rows are in memory, no
     /// read looks at them. Idle compaction replaces them anyway.
     pub(super) fn begin_merge(&mut self, turn: &mut Turn<'_>) {
+        self.merge_waits = false;
         let is_useful = !self.applied.state.is_in_memory() && !self.compacts_while_idle();
         if is_useful && self.merge.is_none() && self.repair.is_none() {
             let (format, planted) = (self.config.tables, self.config.planted);
-            let merge = Merge::begin(&self.tables, format, turn.tables, planted);
-            self.merge = merge.map(|merge| (self.loads.next_number(), Box::new(merge)));
+            match Merge::begin(&self.tables, format, turn.tables, planted) {
+                Ok(merge) => self.merge = Some((self.loads.next_number(), Box::new(merge))),
+                Err(reason) => self.merge_waits = reason == NoMerge::FileGrows,
+            }
+        }
+    }
+
+    /// Tries again to begin a merge that waits until the file has grown.
+    pub(crate) fn begin_waiting_merge(&mut self, turn: &mut Turn<'_>) {
+        if self.merge_waits && !self.is_taking_checkpoint() {
+            self.begin_merge(turn);
         }
     }
 

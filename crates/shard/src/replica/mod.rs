@@ -126,6 +126,8 @@ pub(crate) struct Replica {
     idleness: Idleness,
     /// The merge of runs whose tables no checkpoint has taken yet, and the number of its reads.
     merge: Option<(u64, Box<Merge>)>,
+    /// True if a merge waits until the file has grown.
+    merge_waits: bool,
     /// True if the last checkpoint needed more slots than were planned.
     was_underestimated: bool,
     comparison: Comparison,
@@ -135,6 +137,8 @@ pub(crate) struct Replica {
     scrub: Option<(u64, Scrub)>,
     /// Index of the last entry that the log held when the replica was made.
     recovered_index: u64,
+    /// Index of the last mark of a restore, as far as this replica has ordered or looked for it.
+    restore_index: u64,
     /// Bytes of the entries in the log that are not applied, at most.
     unapplied_bytes: u64,
     /// The size of the state that the shard's total counts.
@@ -213,11 +217,13 @@ impl Replica {
             kept_changes: None,
             idleness: Idleness::default(),
             merge: None,
+            merge_waits: false,
             was_underestimated: false,
             comparison: Comparison::default(),
             repair: None,
             scrub: None,
             recovered_index,
+            restore_index: 0,
             unapplied_bytes,
             counted_bytes: 0,
             counted_memory_bytes: 0,
@@ -359,6 +365,7 @@ impl Replica {
             || self.applied.state.has_garbage()
             || self.readable.has_later()
             || self.history.has_released()
+            || self.merge_waits
             || self.has_idle_work()
             || self.can_fill_memory(turn)
             || self.transactions.wants_ticks()

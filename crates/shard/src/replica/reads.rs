@@ -263,7 +263,12 @@ impl Replica {
         outcome: Outcome,
         turn: &mut Turn<'_>,
     ) {
-        if let Err(rejection) = self.check_restored(origin) {
+        let at_ts = match outcome {
+            Outcome::Value { basis: Basis::AsOf(at_ts), .. }
+            | Outcome::Page { basis: Basis::AsOf(at_ts), .. } => Some(at_ts),
+            _ => None,
+        };
+        if let Err(rejection) = self.check_restored(origin, at_ts, turn) {
             return turn.reject(origin, rejection);
         }
         let waited_us = turn.now.monotonic_us.saturating_sub(origin.since_us);

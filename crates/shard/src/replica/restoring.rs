@@ -10,7 +10,12 @@
 //!   has applied the beginning, after any crash or move.
 //! - A read is checked when it is answered, because it may have waited for that entry.
 //! - A restore ends in the first range only once it has verified all ranges.
+//! - No other read is answered at a timestamp before the end of the last restore.
+//!
+//! Left out: a commit that was accepted before the beginning may be ordered after it, once it has
+//! its locks. The restore then replaces its rows, or fails its verification.
 
+use palisade_clock::Timestamp;
 use palisade_txn::Command;
 use palisade_wire::{RangeId, Rejection, RestoreMark};
 
@@ -29,23 +34,64 @@ impl Replica {
             return Err(Rejection::WrongRange);
         }
         // No later restore could replace a mark of the future.
-        if !turn.hlc.is_possible(mark.begun_ts, turn.now.wall) {
+        if !mark.ended_ts.iter().chain([&mark.begun_ts]).all(|ts| turn.now.wall.has_passed(*ts)) {
             return Err(Rejection::NotYet);
         }
         self.lead(turn)?;
-        self.propose(origin, Command::MarkRestore(mark).to_payload(), turn)
+        let served = self.propose(origin, Command::MarkRestore(mark).to_payload(), turn)?;
+        self.restore_index = self.group.last_index();
+        Ok(served)
     }
 
-    /// Returns an error if a restore has not ended, and the request is no part of one.
-    pub(super) fn check_restored(&self, origin: RequestOrigin) -> Result<(), Rejection> {
-        if !self.applied.state.is_restoring() || origin.is_restore {
+    /// Looks for a mark among the entries that an earlier leader has ordered.
+    pub(super) fn find_unapplied_mark(&mut self) {
+        let is_mark = |index: &u64| {
+            let entry = self.group.entry(*index);
+            let command = entry.and_then(|entry| Command::of_distributed(&entry.payload));
+            matches!(command, Some(Command::MarkRestore(_)))
+        };
+        let mut unapplied = self.applied.index + 1..=self.group.last_index();
+        self.restore_index = unapplied.rfind(is_mark).unwrap_or(0);
+    }
+
+    /// Returns an error if a commit would be ordered during a restore, and is no part of one.
+    pub(super) fn check_commit_restored(
+        &self,
+        origin: RequestOrigin,
+        turn: &Turn<'_>,
+    ) -> Result<(), Rejection> {
+        if self.applied.index < self.restore_index && !origin.is_restore {
+            return Err(Rejection::Overloaded);
+        }
+        self.check_restored(origin, None, turn)
+    }
+
+    /// Returns an error if a request would see a part of the rows, and is no part of a restore. It
+    /// uses the state at a timestamp, or the latest one.
+    pub(super) fn check_restored(
+        &self,
+        origin: RequestOrigin,
+        at_ts: Option<Timestamp>,
+        turn: &Turn<'_>,
+    ) -> Result<(), Rejection> {
+        if origin.is_restore || self.is_whole_at(at_ts) {
             return Ok(());
         }
-        // The end may be committed and not applied here.
-        if !self.group.orders_writes() {
-            return Err(Rejection::NotServing { hint: self.group.leader() });
+        if self.applied.state.restored_ts().is_some() {
+            return Err(Rejection::Collected);
+        }
+        // The end may be committed, and not applied here.
+        if !self.group.orders_writes() || !self.group.is_leased(turn.context()) {
+            let hint = self.group.leader().filter(|leader| *leader != self.config.me);
+            return Err(Rejection::NotServing { hint });
         }
         let has_all = self.applied.index >= self.group.last_index();
         Err(if has_all { Rejection::Restoring } else { Rejection::Overloaded })
+    }
+
+    /// Returns true if the last restore had ended at a timestamp, or has ended by now.
+    pub(super) fn is_whole_at(&self, at_ts: Option<Timestamp>) -> bool {
+        let restored_ts = self.applied.state.restored_ts();
+        restored_ts.is_some_and(|restored_ts| at_ts.is_none_or(|at_ts| restored_ts <= at_ts))
     }
 }

@@ -57,7 +57,7 @@ impl Replica {
         let at_ts = self.timestamp_of(kind, now);
         if at_ts <= self.safe_ts() {
             self.check_room()?;
-            self.check_restored(origin)?;
+            self.check_restored(origin, Some(at_ts), turn)?;
             let pending = PendingRead::new(origin, read, Level::AsOf(at_ts));
             let Some(pending) = self.wait_for_decisions(pending, now) else {
                 return Ok(Served::Pending);
@@ -101,6 +101,7 @@ impl Replica {
         match kind {
             ReadKind::AsOf(at_ts) => at_ts,
             ReadKind::Stale { max_us, at_least } => {
+                let at_least = at_least.max(self.applied.state.restored_ts().unwrap_or_default());
                 let latest_ts = Timestamp::from_physical_us(now.wall.latest_us);
                 // An applied commit's timestamp may not have passed yet.
                 let known_ts = self.safe_ts().min(passed_ts(now));

@@ -491,6 +491,7 @@ impl Shard {
             replica.tick(oldest_ts, &mut turn);
         }
         self.advance_scrub(now);
+        self.begin_waiting_merges(now);
         self.shrink_tables(now);
         self.release_histories(now);
         self.report_ranges(now);

@@ -13,6 +13,11 @@ const FLUSH_FACTOR: u64 = 10;
 /// The same for a merge, which writes a row once for each level.
 const MERGE_FACTOR: u64 = 5;
 
+/// Factors of the work that becomes due as time passes: while commits wait for a checkpoint, and
+/// while its range has no commits that would add work.
+const URGENT_SPEED: u64 = 8;
+const IDLE_SPEED: u64 = 4;
+
 /// Work that may be due for a merge, in bytes. It waits for reads, and can't make up for more.
 const MAX_MERGE_BYTES: u64 = 4 << 20;
 
@@ -32,11 +37,16 @@ impl Shard {
         let by_time = self.log_reserve.checkpoint_turn_bytes() * elapsed_us.min(TICK_US) / TICK_US;
         let replica = self.replicas.get(&self.last_checkpoint);
         let is_flushing = replica.is_some_and(|replica| replica.is_flushing());
+        let is_idle = replica.is_some_and(|replica| replica.compacts_while_idle());
         // What the disk can't take is not made up for.
         if is_flushing && self.tables.keeps_up(MAX_PENDING_TABLES) {
             let is_urgent = self.lacks_log() || !self.pacing.is_empty();
-            let by_time = if is_urgent { 8 * by_time } else { by_time };
-            self.table_work.flush.0 += by_time + FLUSH_FACTOR * grown_bytes;
+            let speed = match (is_urgent, is_idle) {
+                (true, _) => URGENT_SPEED,
+                (false, true) => IDLE_SPEED,
+                (false, false) => 1,
+            };
+            self.table_work.flush.0 += speed * by_time + FLUSH_FACTOR * grown_bytes;
             self.advance_flush(now);
         } else {
             self.table_work.flush = DueWork(0);
@@ -97,6 +107,19 @@ impl Shard {
         due.into_iter().flatten().map(due_us).min()
     }
 
+    /// Begins the merges that have waited for the file. A checkpoint in progress counts on the free
+    /// slots, so they wait for its end too.
+    pub(super) fn begin_waiting_merges(&mut self, now: Now) {
+        if self.replicas.get(&self.last_checkpoint).is_some_and(|it| it.is_flushing()) {
+            return;
+        }
+        let mut turn = lent!(self, now);
+        for range in &self.touched {
+            let replica = self.replicas.get_mut(range).expect("only replicas are touched");
+            replica.begin_waiting_merge(&mut turn);
+        }
+    }
+
     /// Gives up the free slots at the end of the file, once no table was written for a while.
     pub(super) fn shrink_tables(&mut self, now: Now) {
         let (write, now_us) = (self.tables.last_write(), now.monotonic_us);
@@ -107,7 +130,9 @@ impl Shard {
         self.table_work.last_write = (write, now_us);
         let needs_slots = |range| self.replicas[range].needs_slots();
         if write == last_write && !self.touched.iter().any(needs_slots) {
-            self.tables.release_surplus();
+            // A history has the file grow ahead of it.
+            let ahead = if self.config.history_us > 0 { self.tables.used() / 4 } else { 0 };
+            self.tables.release_surplus(ahead);
         }
     }
 

@@ -65,17 +65,31 @@ pub(crate) struct Merge {
     planted: Planted<TestFault>,
 }
 
+/// Why no merge begins.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum NoMerge {
+    NotDue,
+    /// The file has too few slots for now.
+    FileGrows,
+    FileIsFull,
+}
+
 impl Merge {
     /// Begins a merge if one is due and the file has room. The tables must be durable.
+    ///
+    /// # Errors
+    ///
+    /// [`NoMerge`].
     pub(crate) fn begin(
         tables: &RangeTables,
         format: TableFormat,
         slots: &mut TableSlots,
         planted: Planted<TestFault>,
-    ) -> Option<Self> {
+    ) -> Result<Self, NoMerge> {
         let bytes_of = |run| tables.changes_of(run).map(|table| table.extent.bytes()).sum();
         let sizes: Vec<u64> = (0..tables.runs().len()).map(bytes_of).collect();
-        let runs = choose_runs(&sizes, format.merged_runs, tables.bytes() / MERGED_PART)?;
+        let runs = choose_runs(&sizes, format.merged_runs, tables.bytes() / MERGED_PART);
+        let runs = runs.ok_or(NoMerge::NotDue)?;
         let (first, last) = (&tables.runs()[runs.start], &tables.runs()[runs.end - 1]);
         let keeps_obsolete = planted.is(TestFault::MergeKeepsObsolete);
         let cursor = if keeps_obsolete { &first.written } else { tables.cursor() };
@@ -86,9 +100,11 @@ impl Merge {
         }
         let needed = u32::try_from(inputs.len()).expect("slots have 32-bit numbers") + 2;
         // A quarter of the slots in use is left to checkpoints.
-        let leaves_room = slots.used() + slots.used() / 4 + needed <= slots.max_slots();
-        if !leaves_room || slots.room_for(needed) != SlotRoom::Ready {
-            return None;
+        if slots.used() + slots.used() / 4 + needed > slots.max_slots() {
+            return Err(NoMerge::FileIsFull);
+        }
+        if slots.room_for(needed) != SlotRoom::Ready {
+            return Err(NoMerge::FileGrows);
         }
         let mut writer = TableWriter::new(format);
         writer.reserve(needed, slots);
@@ -97,7 +113,7 @@ impl Merge {
             .tables
             .iter()
             .filter(|table| changes.next_if(|it| Arc::ptr_eq(it, table)).is_none());
-        Some(Self {
+        Ok(Self {
             inputs: Arc::new(inputs),
             written: last.written.clone(),
             staying: staying.map(|table| table.first_key.clone()).collect(),

@@ -120,15 +120,15 @@ impl TableSlots {
         std::mem::take(&mut self.needed)
     }
 
-    /// Gives up the free slots at the end of the file, if they are many. No checkpoint or snapshot
-    /// may be in progress: it counts on them.
-    pub(crate) fn release_surplus(&mut self) {
+    /// Gives up the free slots at the end of the file, if they are many. Keeps `ahead` more than
+    /// are needed. No checkpoint or snapshot may be in progress: it counts on them.
+    pub(crate) fn release_surplus(&mut self, ahead: u32) {
         self.take_returned();
         while self.free.last().is_some_and(|last| last + 1 == self.end) {
             self.free.pop_last();
             self.end -= 1;
         }
-        let kept = self.end.max(self.needed_when_idle());
+        let kept = self.end.max(self.needed_when_idle() + ahead);
         if self.file.slots > kept + kept / SPARE_PART + SPARE_SLOTS {
             (self.file.slots, self.shrinks_to) = (kept, Some(kept));
         }
