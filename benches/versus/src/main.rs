@@ -17,6 +17,12 @@ use stats_alloc::{INSTRUMENTED_SYSTEM, StatsAlloc};
 #[cfg_attr(feature = "allocations", global_allocator)]
 static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
 
+/// The allocator of all databases, and of the program `palisade`. It replaces `malloc`
+/// too. That of glibc keeps the freed memory of each thread.
+#[cfg(not(feature = "allocations"))]
+#[global_allocator]
+static JEMALLOC: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
+
 #[derive(Debug, Parser)]
 #[command(about = "Palisade beside others on the same work")]
 struct Arguments {

@@ -61,6 +61,11 @@ pub(crate) trait Database: Sync {
     /// Reads up to `rows` rows from a key on, and passes each value to [`touch`]. Returns how many
     /// there were.
     fn scan(&self, from: &[u8; 16], rows: usize) -> anyhow::Result<usize>;
+    /// Writes random keys below `keys` durably, in `tasks` tasks of this thread. Returns how many,
+    /// or `None` if all calls of the database block.
+    fn put_in_tasks(&self, _tasks: usize, _keys: u64, _: Duration) -> anyhow::Result<Option<u64>> {
+        Ok(None)
+    }
     /// Returns the figures that only the database itself can measure, with their names.
     fn own_figures(&self, _keys: u64) -> anyhow::Result<Vec<(&'static str, f64)>> {
         Ok(Vec::new())

@@ -1,11 +1,16 @@
-use std::path::Path;
+use std::{
+    path::Path,
+    time::{Duration, Instant},
+};
 
+use futures_lite::future::block_on;
+use futures_util::future::try_join_all;
 use palisade::{
     Backend, BlockingClient, BlockingTransaction, ClientError, ClientOptions, Commit, Compression,
     EncryptionKey, StorageOptions,
 };
 
-use super::{Database, Pair, touch};
+use super::{Database, Pair, key, touch};
 
 pub(crate) fn open(
     path: &Path,
@@ -84,6 +89,19 @@ impl Database for BlockingClient {
             bytes += touch(&row?.value);
         }
         Ok(bytes / 256)
+    }
+
+    fn put_in_tasks(&self, tasks: usize, keys: u64, time: Duration) -> anyhow::Result<Option<u64>> {
+        let end = Instant::now() + time;
+        let task = |_| async move {
+            let mut puts = 0;
+            while Instant::now() < end {
+                self.inner().put(key(fastrand::u64(..keys)).to_vec(), vec![7; 256]).await?;
+                puts += 1;
+            }
+            Ok::<u64, ClientError>(puts)
+        };
+        Ok(Some(block_on(try_join_all((0..tasks).map(task)))?.into_iter().sum()))
     }
 
     fn own_figures(&self, keys: u64) -> anyhow::Result<Vec<(&'static str, f64)>> {

@@ -16,8 +16,8 @@ use super::{
 };
 use crate::databases::{key, palisade};
 
-/// Time after the last write in which checkpoints may still end, and the time observed after it.
-const IDLE: Duration = Duration::from_secs(15);
+/// Time after the last write in which compaction may still run, and the time observed after it.
+const IDLE: Duration = Duration::from_secs(120);
 
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
@@ -55,5 +55,6 @@ pub(crate) fn run(dir: &Path, arguments: &Arguments) -> anyhow::Result<()> {
     let meter = Meter::start(&path)?;
     thread::sleep(IDLE);
     println!("written while idle: {} bytes", meter.usage()?.written_bytes);
+    println!("disk while idle: {:.0} MiB", disk_bytes(&path) / f64::from(1 << 20));
     Ok(())
 }

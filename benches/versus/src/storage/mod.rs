@@ -6,6 +6,7 @@
 pub(crate) mod endurance;
 mod memory_limit;
 mod open_loop;
+mod overload;
 mod raw_reads;
 mod steps;
 mod usage;
@@ -23,6 +24,7 @@ use comfy_table::Table;
 
 use crate::databases::{Open, fjall, palisade};
 use memory_limit::MemoryLimit;
+use steps::Step;
 
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
@@ -44,6 +46,12 @@ pub(crate) struct Arguments {
     /// Seconds of each measurement that is limited by time
     #[arg(long, default_value_t = 10)]
     seconds: u64,
+    /// Seconds in which twice as many rows are offered as the database can write
+    #[arg(long, default_value_t = 600)]
+    overload_seconds: u64,
+    /// Runs only these steps, after the load
+    #[arg(long, value_delimiter = ',', default_value = "overwrite,read,zipfian,put,overload,idle")]
+    steps: Vec<Step>,
     /// Runs only the databases whose names are in this list
     #[arg(long, value_delimiter = ',', default_value = "palisade,fjall,rocksdb")]
     databases: Vec<String>,

@@ -6,14 +6,15 @@ use std::{
     time::{Duration, Instant},
 };
 
-use anyhow::ensure;
+use anyhow::{Context, ensure};
+use clap::ValueEnum;
 use fastrand::Rng;
 use rand::{SeedableRng, rngs::SmallRng};
 use rand_distr::{Distribution, Zipf};
 use rustix::process::{Signal, getpid, kill_process};
 
 use super::{
-    Arguments, open_loop, raw_reads,
+    Arguments, open_loop, overload, raw_reads,
     usage::{Meter, disk_bytes, memory_mib},
 };
 use crate::databases::{
@@ -30,11 +31,35 @@ const THREADS: usize = 64;
 /// So few keys that no database writes or merges tables for them.
 const FEW_KEYS: u64 = 500;
 
+/// Time without writes after which each database has begun what it does while it is idle.
+const IDLE: Duration = Duration::from_secs(35);
+
+/// Time after the last write of that work in which a database gives space back.
+const SHRINKING: Duration = Duration::from_secs(18);
+
+/// A part of the measurement.
+#[derive(Clone, Copy, Debug, ValueEnum)]
+pub(super) enum Step {
+    /// Random overwrites in batches
+    Overwrite,
+    /// Gets and scans
+    Read,
+    /// Overwrites of popular keys in batches
+    Zipfian,
+    /// Single durable puts
+    Put,
+    /// Twice as many rows as `overwrite` has written in a second
+    Overload,
+    /// Disk space and reads after a time without writes
+    Idle,
+}
+
 /// A database, and what is measured of it.
 struct Steps<'a> {
     database: &'a dyn Database,
     path: &'a Path,
     keys: u64,
+    ranks: Zipf<f64>,
     duration: Duration,
 }
 
@@ -42,21 +67,36 @@ struct Steps<'a> {
 pub(super) fn all(open: Open, path: &Path, arguments: &Arguments) -> anyhow::Result<()> {
     let database = open(path, arguments.memory_mib << 20)?;
     let (keys, duration) = (arguments.keys, Duration::from_secs(arguments.seconds));
-    let steps = Steps { database: &*database, path, keys, duration };
+    let steps =
+        Steps { database: &*database, path, keys, ranks: Zipf::new(keys as f64, 0.99)?, duration };
     let mut random = Rng::with_seed(1);
     steps.write("load", 0..keys)?;
     let rows = keys * arguments.overwritten_percent / 100;
-    steps.write("overwrite", (0..rows).map(|_| random.u64(..keys)))?;
-    report("overwrite: disk / data", disk_bytes(path) / (keys as f64 * ROW_BYTES));
-    report("overwrite: memory, MiB", memory_mib()?);
-    steps.write("overwrite of 1%", (0..keys / 100).map(|_| random.u64(..keys)))?;
-    steps.read()?;
-    let ranks = Zipf::new(keys as f64, 0.99)?.sample_iter(SmallRng::seed_from_u64(1));
-    // Popular keys are no neighbours.
-    let scattered = ranks.map(|rank| (rank as u64).wrapping_mul(2_654_435_761) % keys);
-    steps.write("zipfian overwrite", scattered.take(usize::try_from(rows / 4)?))?;
-    steps.put()?;
-    database.own_figures(keys)?.into_iter().for_each(|(name, value)| report(name, value));
+    let mut batch_rows_per_s = None;
+    for step in &arguments.steps {
+        match step {
+            Step::Overwrite => {
+                let per_s = steps.write("overwrite", (0..rows).map(|_| random.u64(..keys)))?;
+                batch_rows_per_s = Some(per_s);
+                report("overwrite: disk / data", steps.disk_per_data());
+                report("overwrite: memory, MiB", memory_mib()?);
+                steps.write("overwrite of 1%", (0..keys / 100).map(|_| random.u64(..keys)))?;
+            }
+            Step::Read => steps.read()?,
+            Step::Zipfian => {
+                let mut popular = SmallRng::seed_from_u64(1);
+                let numbers = (0..rows / 4).map(|_| steps.popular_key(&mut popular));
+                steps.write("zipfian overwrite", numbers)?;
+            }
+            Step::Put => steps.put()?,
+            Step::Overload => {
+                let per_s = batch_rows_per_s.context("`overload` must follow `overwrite`")?;
+                let duration = Duration::from_secs(arguments.overload_seconds);
+                overload::run(&*database, keys, per_s, duration)?;
+            }
+            Step::Idle => steps.idle()?,
+        }
+    }
     steps.kill()
 }
 
@@ -67,22 +107,53 @@ pub(super) fn restart(open: Open, path: &Path, arguments: &Arguments) -> anyhow:
     ensure!(database.get(&key(arguments.keys / 2))? > 0, "a row is lost");
     database.put(key(0), value(0))?;
     report("restart, get and put: s", start.elapsed().as_secs_f64());
+    let keys = arguments.keys;
+    if 2.0 * keys as f64 * ROW_BYTES <= (arguments.memory_mib << 20) as f64 {
+        // Palisade reads all rows in the background.
+        thread::sleep(Duration::from_secs(arguments.seconds));
+        (0..keys).try_for_each(|number| database.get(&key(number)).map(drop))?;
+        let key_bytes = memory_mib()? * f64::from(1 << 20) / keys as f64;
+        report("all rows in memory: bytes/key beyond the data", key_bytes - ROW_BYTES);
+    }
     Ok(())
 }
 
 impl Steps<'_> {
     /// Writes rows in batches. The cost includes the work that follows in the background.
-    fn write(&self, step: &str, numbers: impl Iterator<Item = u64>) -> anyhow::Result<()> {
+    /// Returns how many rows were written in a second.
+    fn write(&self, step: &str, numbers: impl Iterator<Item = u64>) -> anyhow::Result<f64> {
         let (meter, mut rows) = (Meter::start(self.path)?, 0.0);
         let numbers = numbers.inspect(|_| rows += 1.0);
         self.database.load(&mut numbers.map(|number| (key(number), value(number))))?;
-        report(&format!("{step}: rows/s"), rows / meter.usage()?.seconds);
+        let per_s = rows / meter.usage()?.seconds;
+        report(&format!("{step}: rows/s"), per_s);
         self.settle()?;
         let (used, bytes) = (meter.usage()?, rows * ROW_BYTES);
         report(&format!("{step}: CPU µs/row"), used.cpu_s * 1e6 / rows);
         report(&format!("{step}: written / data, log included"), used.written_bytes / bytes);
         report(&format!("{step}: the same at the disk"), used.device_written_bytes / bytes);
-        Ok(())
+        Ok(per_s)
+    }
+
+    fn disk_per_data(&self) -> f64 {
+        disk_bytes(self.path) / (self.keys as f64 * ROW_BYTES)
+    }
+
+    /// Draws the number of a key from a Zipf distribution. Popular keys are no neighbours.
+    fn popular_key(&self, random: &mut SmallRng) -> u64 {
+        let rank = self.ranks.sample(random) as u64;
+        rank.wrapping_mul(2_654_435_761) % self.keys
+    }
+
+    fn idle(&self) -> anyhow::Result<()> {
+        let meter = Meter::start(self.path)?;
+        thread::sleep(IDLE);
+        self.settle()?;
+        thread::sleep(SHRINKING);
+        let data_bytes = self.keys as f64 * ROW_BYTES;
+        report("idle: written / data", meter.usage()?.written_bytes / data_bytes);
+        report("idle: disk / data", self.disk_per_data());
+        self.read_absent_keys_and_spans("idle: ")
     }
 
     /// Waits until the database has written nothing for two seconds.
@@ -108,14 +179,31 @@ impl Steps<'_> {
         let raw_path = self.path.with_extension("raw");
         raw_reads::measure(&raw_path, (THREADS, duration / 2), |run| self.time("raw read", run))?;
         self.time("get", &|| tasks::run(THREADS, duration, get))?;
+        self.time("get, 2 threads", &|| tasks::run(2, duration / 4, get))?;
+        self.read_absent_keys_and_spans("")?;
+        database.own_figures(keys)?.into_iter().for_each(|(name, value)| report(name, value));
+        let get_popular = |random: &mut Rng| {
+            let number = self.popular_key(&mut SmallRng::seed_from_u64(random.u64(..)));
+            database.get(&key(number)).map(drop)
+        };
+        tasks::run(THREADS, 2 * duration, get_popular)?;
+        self.time("zipfian get", &|| tasks::run(THREADS, duration / 2, get_popular)).map(drop)
+    }
+
+    fn read_absent_keys_and_spans(&self, prefix: &str) -> anyhow::Result<()> {
+        let Self { database, keys, duration, .. } = *self;
         let get_absent = |random: &mut Rng| {
             let mut key = key(random.u64(..keys));
             key[15] = b'!';
             database.get(&key).map(drop)
         };
-        self.time("get of an absent key", &|| tasks::run(2, duration / 4, get_absent))?;
+        // Loads the filters.
+        tasks::run(2, duration / 8, get_absent)?;
+        let step = format!("{prefix}get of an absent key");
+        self.time(&step, &|| tasks::run(2, duration / 4, get_absent))?;
         let scan = |random: &mut Rng| database.scan(&key(random.u64(..keys)), 1_000).map(drop);
-        self.time("scan of 1,000 rows", &|| tasks::run(1, duration / 2, scan)).map(drop)
+        let step = format!("{prefix}scan of 1,000 rows");
+        self.time(&step, &|| tasks::run(1, duration / 2, scan)).map(drop)
     }
 
     /// Measures operations that read. Returns how many ran in a second.
@@ -144,6 +232,12 @@ impl Steps<'_> {
             report(&format!("{step}: longest pause ms"), millis(measured.longest_gap));
             self.settle()?;
         }
+        let meter = Meter::start(self.path)?;
+        if let Some(puts) = self.database.put_in_tasks(THREADS, self.keys, 2 * self.duration)? {
+            let used = meter.usage()?;
+            report("durable put, tasks of one thread: /s", puts as f64 / used.seconds);
+            report("durable put, tasks of one thread: CPU µs", used.cpu_s * 1e6 / puts as f64);
+        }
         Ok(())
     }
 
@@ -169,7 +263,7 @@ pub(super) fn value(number: u64) -> [u8; 256] {
     value
 }
 
-fn report(name: &str, value: f64) {
+pub(super) fn report(name: &str, value: f64) {
     println!("{name}\t{value}");
     eprintln!("{name}: {value:.2}");
 }

@@ -1,0 +1,60 @@
+//! Offers twice as many rows as a database can write. Its rate must stay near what it can, and
+//! must not stop.
+
+use std::{
+    thread,
+    time::{Duration, Instant},
+};
+
+use fastrand::Rng;
+
+use super::steps::{report, value};
+use crate::databases::{Database, key};
+
+/// Writers. Each is due at an equal part of the offered rate, and goes on at once if it is late.
+const THREADS: u32 = 16;
+
+const BATCH_ROWS: u32 = 250;
+
+/// The time over which a rate is counted.
+const WINDOW: Duration = Duration::from_secs(1);
+
+/// Runs for `duration`. The database has written `sustained` rows in a second before.
+pub(super) fn run(
+    database: &dyn Database,
+    keys: u64,
+    sustained: f64,
+    duration: Duration,
+) -> anyhow::Result<()> {
+    let interval = Duration::from_secs_f64(f64::from(THREADS * BATCH_ROWS) / (2.0 * sustained));
+    let start = Instant::now();
+    let write = || {
+        let (mut random, mut ends, mut due) = (Rng::new(), Vec::new(), Duration::ZERO);
+        while start.elapsed() < duration {
+            thread::sleep(due.saturating_sub(start.elapsed()));
+            due += interval;
+            let numbers = (0..BATCH_ROWS).map(|_| random.u64(..keys));
+            database.load(&mut numbers.map(|number| (key(number), value(number))))?;
+            ends.push(start.elapsed());
+        }
+        anyhow::Ok(ends)
+    };
+    let ends = thread::scope(|scope| {
+        let running: Vec<_> = (0..THREADS).map(|_| scope.spawn(write)).collect();
+        let ended = running.into_iter().map(|it| it.join().expect("a thread ends with a result"));
+        ended.collect::<anyhow::Result<Vec<_>>>()
+    })?;
+    let mut ends: Vec<_> = ends.into_iter().flatten().filter(|end| *end < duration).collect();
+    ends.sort_unstable();
+    let share = |batches: usize, time: Duration| {
+        batches as f64 * f64::from(BATCH_ROWS) / time.as_secs_f64() / sustained
+    };
+    let before = |window: u32| ends.partition_point(|end| *end < WINDOW * window);
+    let windows = 0..duration.div_duration_f64(WINDOW) as u32;
+    let fewest = windows.map(|window| before(window + 1) - before(window)).min();
+    let longest = ends.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or_default();
+    report("overload: rate / sustained", share(ends.len(), duration));
+    report("overload: the same in the slowest second", share(fewest.unwrap_or(0), WINDOW));
+    report("overload: longest pause ms", longest.as_secs_f64() * 1e3);
+    Ok(())
+}
