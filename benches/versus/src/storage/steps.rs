@@ -174,20 +174,29 @@ impl Steps<'_> {
             ensure!(database.get(&key(random.u64(..keys)))? > 0, "a row is lost");
             Ok(())
         };
+        self.stay_busy()?;
         // Fills the caches.
         tasks::run(THREADS, duration / 2, get)?;
         let raw_path = self.path.with_extension("raw");
         raw_reads::measure(&raw_path, (THREADS, duration / 2), |run| self.time("raw read", run))?;
+        self.stay_busy()?;
         self.time("get", &|| tasks::run(THREADS, duration, get))?;
         self.time("get, 2 threads", &|| tasks::run(2, duration / 4, get))?;
+        self.stay_busy()?;
         self.read_absent_keys_and_spans("")?;
         database.own_figures(keys)?.into_iter().for_each(|(name, value)| report(name, value));
         let get_popular = |random: &mut Rng| {
             let number = self.popular_key(&mut SmallRng::seed_from_u64(random.u64(..)));
             database.get(&key(number)).map(drop)
         };
+        self.stay_busy()?;
         tasks::run(THREADS, 2 * duration, get_popular)?;
         self.time("zipfian get", &|| tasks::run(THREADS, duration / 2, get_popular)).map(drop)
+    }
+
+    /// Writes a row, so that the work of an idle database does not begin during the next reads.
+    fn stay_busy(&self) -> anyhow::Result<()> {
+        self.put_one(0)
     }
 
     fn read_absent_keys_and_spans(&self, prefix: &str) -> anyhow::Result<()> {

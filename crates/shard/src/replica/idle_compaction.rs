@@ -35,7 +35,7 @@ impl Replica {
     }
 
     /// Returns true if the next checkpoint should compact although few rows have changed.
-    pub(crate) fn compacts_while_idle(&self) -> bool {
+    pub(super) fn compacts_while_idle(&self) -> bool {
         let Idleness { index, stage, .. } = &self.idleness;
         *index == self.applied.index && matches!(stage, IdleStage::Compacting { .. })
     }

@@ -15,10 +15,10 @@ use crate::{
 /// Keys that are looked at together to find rows that can leave the memory.
 const STEP_KEYS: usize = 128;
 
-/// Keys that are looked at in a turn, at most. The second is while the rows take much more memory
-/// than they should.
+/// Keys that are looked at in a turn, at most. The second is while the rows exceed their limit by
+/// more than a 32nd: it drops more keys than a turn can write.
 const MAX_SEEN_KEYS: usize = 2048;
-const MANY_SEEN_KEYS: usize = 8192;
+const MANY_SEEN_KEYS: usize = 16_384;
 
 /// Dropping a key takes as long as looking at this many.
 const DROP_KEYS: usize = 8;
@@ -86,7 +86,9 @@ impl Shard {
 
     /// Drops rows from memory at the end of a turn.
     pub(super) fn end_memory_turn(&mut self) {
-        let most_keys = if self.exceeds_memory { MANY_SEEN_KEYS } else { MAX_SEEN_KEYS };
+        let limit_bytes = self.config.memory_bytes;
+        let is_behind = self.memory_bytes() > limit_bytes.saturating_add(limit_bytes / 32);
+        let most_keys = if is_behind { MANY_SEEN_KEYS } else { MAX_SEEN_KEYS };
         let max_keys = self.eviction_keys.clamp(STEP_KEYS, most_keys);
         let (looked_at, evictable) = self.limit_memory(max_keys);
         let is_useful = evictable * KEYS_PER_EVICTABLE >= looked_at;

@@ -13,10 +13,8 @@ const FLUSH_FACTOR: u64 = 10;
 /// The same for a merge, which writes a row once for each level.
 const MERGE_FACTOR: u64 = 5;
 
-/// Factors of the work that becomes due as time passes: while commits wait for a checkpoint, and
-/// while its range has no commits that would add work.
+/// Factor of the work that becomes due as time passes, while commits wait for a checkpoint.
 const URGENT_SPEED: u64 = 8;
-const IDLE_SPEED: u64 = 4;
 
 /// Work that may be due for a merge, in bytes. It waits for reads, and can't make up for more.
 const MAX_MERGE_BYTES: u64 = 4 << 20;
@@ -37,15 +35,10 @@ impl Shard {
         let by_time = self.log_reserve.checkpoint_turn_bytes() * elapsed_us.min(TICK_US) / TICK_US;
         let replica = self.replicas.get(&self.last_checkpoint);
         let is_flushing = replica.is_some_and(|replica| replica.is_flushing());
-        let is_idle = replica.is_some_and(|replica| replica.compacts_while_idle());
         // What the disk can't take is not made up for.
         if is_flushing && self.tables.keeps_up(MAX_PENDING_TABLES) {
             let is_urgent = self.lacks_log() || !self.pacing.is_empty();
-            let speed = match (is_urgent, is_idle) {
-                (true, _) => URGENT_SPEED,
-                (false, true) => IDLE_SPEED,
-                (false, false) => 1,
-            };
+            let speed = if is_urgent { URGENT_SPEED } else { 1 };
             self.table_work.flush.0 += speed * by_time + FLUSH_FACTOR * grown_bytes;
             self.advance_flush(now);
         } else {
