@@ -225,7 +225,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         p.transaction_percent = 80;
     }),
     fault("low-releases", TRANSACTIONS, 792, |p| plant(p, TestFault::LowReleases)),
-    fault("release-prepared", "", 2, |p| plant(p, TestFault::ReleasePrepared)),
+    fault("release-prepared", "", 5, |p| plant(p, TestFault::ReleasePrepared)),
     fault("floors-without-clock", "", 0, |p| plant(p, TestFault::FloorsWithoutClock)),
     fault("low-decisions", "", 2, |p| plant(p, TestFault::LowDecisions)),
     fault("answer-floor", "", 1, |p| plant(p, TestFault::AnswerFloor)),
@@ -265,9 +265,9 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("name-unsynced-tables", "", 3, |p| tables(p, TestFault::NameUnsyncedTables)),
     fault("reuse-named-slots", "", 2, |p| tables(p, TestFault::ReuseNamedSlots)),
     fault("read-obsolete-rows", "", 107, |p| tables(p, TestFault::ReadObsoleteRows)),
-    fault("ignore-deleted-rows", "", 3, |p| tables(p, TestFault::IgnoreDeletedRows)),
-    fault("ignore-deleted-spans", "", 466, |p| tables(p, TestFault::IgnoreDeletedSpans)),
-    fault("forget-changes", "", 3, |p| tables(p, TestFault::ForgetChanges)),
+    fault("ignore-deleted-rows", "", 2, |p| tables(p, TestFault::IgnoreDeletedRows)),
+    fault("ignore-deleted-spans", "", 758, |p| tables(p, TestFault::IgnoreDeletedSpans)),
+    fault("forget-changes", "", 2, |p| tables(p, TestFault::ForgetChanges)),
     fault("read-tables-early", "", 3, |p| cold_tables(p, TestFault::ReadTablesEarly)),
     fault("use-replaced-tables", "", 5, |p| {
         cold_tables(p, TestFault::UseReplacedTables);
