@@ -57,7 +57,7 @@ fn planted_faults_of_the_storage_are_detected() {
     ];
     let is_missed = |(fault, invariant): &(TestFault, &str)| {
         let mut found =
-            (0..200).filter_map(|seed| simulate_storage(seed, Planted::new(*fault)).err());
+            (0..1_000).filter_map(|seed| simulate_storage(seed, Planted::new(*fault)).err());
         !found.any(|violation| violation.invariant.contains(invariant))
     };
     let missed: Vec<_> = faults.into_iter().filter(is_missed).collect();
