@@ -70,15 +70,15 @@ impl Drop for CachedIndex {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tables::index::IndexBuilder;
+    use crate::tables::{filter::KeyBits, index::IndexBuilder};
 
     #[test]
     fn indexes_are_counted_until_they_are_dropped() {
         let mut builder = IndexBuilder::default();
         builder.begin_block(&[]);
-        builder.add_key(b"a");
+        builder.add_key(b"a", KeyBits::Compacted);
         builder.end_block(0, b"row");
-        let index = Arc::new(TableIndex::decode(builder.finish(), 3).unwrap());
+        let index = Arc::new(TableIndex::decode(&builder.finish(), 3).unwrap());
         let total_bytes = Arc::default();
         let [first, second] = [0, 1].map(|_| CachedIndex::new(Arc::clone(&total_bytes)));
         let total = || total_bytes.load(Ordering::Relaxed);

@@ -2,14 +2,19 @@
 //!
 //! It is a split-block Bloom filter: each key sets eight bits in one block of 32 bytes, so a test
 //! waits for one place in memory (Putze, Sanders, Singler, "Cache-, hash- and space-efficient Bloom
-//! filters", WEA 2007). With 10 bits for a key, it takes one in a hundred other keys for one of its
-//! own.
+//! filters", WEA 2007).
 
 /// Size of a block in bytes.
 const BLOCK_BYTES: usize = 32;
 
-/// Bits of the filter for each key.
-const KEY_BITS: usize = 10;
+/// Bits of a filter for one key.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum KeyBits {
+    /// Lets 1.3% of other keys pass. A read tests one table of compacted rows.
+    Compacted = 10,
+    /// Lets 0.4% of other keys pass. A read tests about ten tables of changed rows.
+    Changed = 13,
+}
 
 /// Odd numbers that select a bit of each word of a block.
 const SALTS: [u32; 8] = [
@@ -32,9 +37,9 @@ pub(super) fn hash(key: &[u8]) -> u64 {
     hash ^ hash >> 33
 }
 
-/// Returns the size of a filter for `keys` keys, in bytes.
-pub(super) fn filter_bytes(keys: usize) -> usize {
-    (keys * KEY_BITS).div_ceil(8 * BLOCK_BYTES) * BLOCK_BYTES
+/// Returns the size of a filter with at least `bits` bits, in bytes.
+pub(super) fn filter_bytes(bits: usize) -> usize {
+    bits.div_ceil(8 * BLOCK_BYTES) * BLOCK_BYTES
 }
 
 /// Returns true if a filter can have this length.
@@ -42,9 +47,9 @@ pub(super) fn is_length(bytes: usize) -> bool {
     bytes.is_multiple_of(BLOCK_BYTES)
 }
 
-/// Builds the filter of the keys with these hashes.
-pub(super) fn build(hashes: &[u64]) -> Vec<u8> {
-    let mut filter = vec![0; filter_bytes(hashes.len())];
+/// Builds a filter of at least `filter_bits` bits for the keys with these hashes.
+pub(super) fn build(hashes: &[u64], filter_bits: usize) -> Vec<u8> {
+    let mut filter = vec![0; filter_bytes(filter_bits)];
     for hash in hashes {
         let block = block_of(*hash, filter.len());
         for (word, bit) in filter[block..block + BLOCK_BYTES].chunks_exact_mut(4).zip(bits(*hash)) {
@@ -81,15 +86,17 @@ mod tests {
 
     #[test]
     fn filter_knows_its_keys_and_few_others() {
-        for keys in [1_u32, 3, 100, 4_000] {
-            let hash = |key: u32| hash(format!("user {key:08}").as_bytes());
-            let hashes: Vec<_> = (0..keys).map(hash).collect();
-            let filter = build(&hashes);
-            assert!(hashes.iter().all(|hash| may_contain(&filter, *hash)));
-            let others = (keys..keys + 100_000).filter(|key| may_contain(&filter, hash(*key)));
-            let others = others.count();
-            assert!(others < 2_500, "{others} of 100000 with {keys} keys");
+        for (bits, most) in [(KeyBits::Compacted, 2_500), (KeyBits::Changed, 800)] {
+            for keys in [1_u32, 3, 100, 4_000] {
+                let hash = |key: u32| hash(format!("user {key:08}").as_bytes());
+                let hashes: Vec<_> = (0..keys).map(hash).collect();
+                let filter = build(&hashes, hashes.len() * bits as usize);
+                assert!(hashes.iter().all(|hash| may_contain(&filter, *hash)));
+                let others = (keys..keys + 100_000).filter(|key| may_contain(&filter, hash(*key)));
+                let others = others.count();
+                assert!(others < most, "{others} of 100000 with {keys} keys and {bits:?}");
+            }
         }
-        assert!(!may_contain(&build(&[]), 7));
+        assert!(!may_contain(&build(&[], 0), 7));
     }
 }

@@ -12,6 +12,7 @@ use super::{
     cursor::Cursor,
     deleted_spans::DeletedSpans,
     file::TableWrite,
+    filter::KeyBits,
     format::TableFormat,
     load::{Loaded, Wanted},
     loaded_rows::LoadedRows,
@@ -172,6 +173,8 @@ impl Flush {
         writes: &mut Vec<TableWrite>,
     ) -> Result<Progress, Stop> {
         let (mut bytes, at_ts, writer) = (0, self.at_ts, &mut self.writer);
+        let is_slice = matches!(self.stage, Stage::Slice);
+        writer.key_bits = if is_slice { KeyBits::Compacted } else { KeyBits::Changed };
         let mut has_slot = true;
         let mut take = |key: &[u8], row: Option<(Timestamp, &Bytes)>| {
             let has_room = bytes < max_bytes;

@@ -16,9 +16,10 @@ const MERGED_RUNS: usize = 8;
 /// Which rows are in tables, and how they are written.
 #[derive(Clone, Copy, Debug)]
 pub struct TableFormat {
-    /// Size of a slot in bytes, and limit of a table. Must hold the largest row.
+    /// Size of a slot in bytes, and limit of a table. Must hold the largest row, and be below
+    /// 4 MiB.
     pub table_bytes: usize,
-    /// Target size of a block in bytes. A read of a row reads a whole block.
+    /// Target size of a block in bytes, below 8 KiB. A read of a row reads a whole block.
     pub block_bytes: usize,
     /// Rows of one checkpoint are in its record if they take no more than this, in bytes.
     pub inline_bytes: u64,

@@ -9,24 +9,40 @@
 //! | separators | for each block but the first: a key above those before it, not above its own |
 //! | filter | see [`filter`](super::filter) |
 
-use std::ops::Range;
+use std::{cmp::Ordering, ops::Range};
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-use super::filter;
+use super::filter::{self, KeyBits};
 
 const HEADER_BYTES: usize = 4;
 
 /// Bytes that a block takes in the index, beside its separator.
 const ENTRY_BYTES: usize = 16;
 
-/// The index of a table.
+/// Bits that the padding before a block takes in memory.
+const PADDING_BITS: u32 = 10;
+
+/// Limits on the size of a table and of the padding between two blocks, in bytes, exclusive.
+const MAX_TABLE_BYTES: u32 = 1 << (32 - PADDING_BITS);
+const MAX_PADDING_BYTES: u32 = 1 << PADDING_BITS;
+
+/// The index of a table in memory, where it takes about half as much for each block as in the file.
 #[derive(Clone, Debug)]
 pub(crate) struct TableIndex {
-    bytes: Bytes,
-    blocks: usize,
-    /// Where the filter begins.
-    filter_at: usize,
+    blocks: Box<[Block]>,
+    /// The common prefix of the separators, then the rest of each. The first block has none.
+    separators: Box<[u8]>,
+    filter: Box<[u8]>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Block {
+    /// Where it ends in the table. The low [`PADDING_BITS`] are the padding before it.
+    extent: u32,
+    checksum: u32,
+    /// Where its separator ends. For the first block, where the common prefix ends.
+    separator_end: u32,
 }
 
 /// Builds the index of a table, block by block.
@@ -36,12 +52,15 @@ pub(super) struct IndexBuilder {
     separators: BytesMut,
     /// The hashes of all keys.
     hashes: Vec<u64>,
+    /// Size of their filter, in bits.
+    filter_bits: usize,
 }
 
 impl IndexBuilder {
     /// Adds a key.
-    pub(super) fn add_key(&mut self, key: &[u8]) {
+    pub(super) fn add_key(&mut self, key: &[u8], bits: KeyBits) {
         self.hashes.push(filter::hash(key));
+        self.filter_bits += bits as usize;
     }
 
     /// Begins a block. `separator` is empty for the first one.
@@ -61,17 +80,19 @@ impl IndexBuilder {
     /// Returns the size of the index at most, if one more key of `key_bytes` bytes is added.
     pub(super) fn bytes_with(&self, key_bytes: usize) -> usize {
         let blocks_bytes = self.entries.len() + 2 * ENTRY_BYTES + self.separators.len() + key_bytes;
-        HEADER_BYTES + blocks_bytes + filter::filter_bytes(self.hashes.len() + 1)
+        HEADER_BYTES
+            + blocks_bytes
+            + filter::filter_bytes(self.filter_bits + KeyBits::Changed as usize)
     }
 
     /// Returns the index, and begins that of the next table.
     pub(super) fn finish(&mut self) -> Bytes {
-        let Self { entries, separators, hashes } = std::mem::take(self);
+        let Self { entries, separators, hashes, filter_bits } = std::mem::take(self);
         let mut bytes = BytesMut::new();
         bytes.put_u32_le((entries.len() / ENTRY_BYTES) as u32);
         bytes.extend_from_slice(&entries);
         bytes.extend_from_slice(&separators);
-        bytes.extend_from_slice(&filter::build(&hashes));
+        bytes.extend_from_slice(&filter::build(&hashes, filter_bits));
         bytes.freeze()
     }
 }
@@ -79,68 +100,84 @@ impl IndexBuilder {
 impl TableIndex {
     /// Decodes the index of a table with `data_bytes` bytes of blocks. Returns `None` if it is no
     /// index of such a table.
-    pub(crate) fn decode(bytes: Bytes, data_bytes: u32) -> Option<Self> {
-        let blocks = u32_at(&bytes, 0)? as usize;
-        let separators_at = blocks.checked_mul(ENTRY_BYTES)?.checked_add(HEADER_BYTES)?;
-        let index = Self { bytes, blocks, filter_at: 0 };
-        let mut last = (0, 0);
-        for block in 0..blocks {
-            let [begin, bytes, _, separator_end] = index.entry(block)?;
-            let end = begin.checked_add(bytes)?;
-            if begin < last.0 || end > data_bytes || separator_end < last.1 {
-                return None;
-            }
-            last = (end, separator_end);
+    pub(crate) fn decode(bytes: &[u8], data_bytes: u32) -> Option<Self> {
+        let count = u32_at(bytes, 0)? as usize;
+        let entries_bytes = count.checked_mul(ENTRY_BYTES)?;
+        let (entries, rest) = bytes[HEADER_BYTES..].split_at_checked(entries_bytes)?;
+        let (mut blocks, mut whole) = (Vec::with_capacity(count), Vec::with_capacity(count));
+        let (mut last_end, mut filter_at) = (0, 0);
+        for entry in entries.chunks_exact(ENTRY_BYTES) {
+            let [begin, bytes, checksum, separator_end] = [0, 4, 8, 12].map(|at| u32_at(entry, at));
+            let padding = begin?.checked_sub(last_end).filter(|it| *it < MAX_PADDING_BYTES)?;
+            last_end = begin?.checked_add(bytes?).filter(|end| *end < MAX_TABLE_BYTES)?;
+            whole.push(rest.get(filter_at..separator_end? as usize)?);
+            filter_at = separator_end? as usize;
+            let extent = last_end << PADDING_BITS | padding;
+            blocks.push(Block { extent, checksum: checksum?, separator_end: 0 });
         }
-        let filter_at = separators_at.checked_add(last.1 as usize)?;
-        let filter_bytes = index.bytes.len().checked_sub(filter_at)?;
-        let is_whole = blocks > 0 && filter::is_length(filter_bytes);
-        is_whole.then_some(Self { filter_at, ..index })
+        let (first, later) = blocks.split_first_mut()?;
+        let prefix = whole[1..].iter().copied().reduce(common_prefix).unwrap_or_default();
+        let mut separators = prefix.to_vec();
+        first.separator_end = prefix.len() as u32;
+        for (block, separator) in later.iter_mut().zip(&whole[1..]) {
+            separators.extend_from_slice(&separator[prefix.len()..]);
+            block.separator_end = separators.len() as u32;
+        }
+        let filter = &rest[filter_at..];
+        (last_end <= data_bytes && filter::is_length(filter.len())).then(|| Self {
+            blocks: blocks.into(),
+            separators: separators.into(),
+            filter: filter.into(),
+        })
     }
 
-    fn entry(&self, block: usize) -> Option<[u32; 4]> {
-        let at = HEADER_BYTES + block * ENTRY_BYTES;
-        let number = |number: usize| u32_at(&self.bytes, at + 4 * number);
-        Some([number(0)?, number(1)?, number(2)?, number(3)?])
-    }
-
-    fn known_entry(&self, block: usize) -> [u32; 4] {
-        self.entry(block).expect("the index was verified")
-    }
-
-    /// Returns its size in bytes.
+    /// Returns its size in memory, in bytes.
     pub(super) fn bytes(&self) -> usize {
-        self.bytes.len()
+        size_of_val(&*self.blocks) + self.separators.len() + self.filter.len()
     }
 
     /// Returns the number of blocks, which is not 0.
     pub(crate) fn blocks(&self) -> usize {
-        self.blocks
+        self.blocks.len()
     }
 
     /// Returns a key above those of earlier blocks and not above those of this one.
-    pub(crate) fn separator(&self, block: usize) -> &[u8] {
-        let begin = if block == 0 { 0 } else { self.known_entry(block - 1)[3] };
-        let separators = &self.bytes[HEADER_BYTES + self.blocks * ENTRY_BYTES..];
-        &separators[begin as usize..self.known_entry(block)[3] as usize]
+    ///
+    /// # Panics
+    ///
+    /// For the first block.
+    pub(crate) fn separator(&self, block: usize) -> Bytes {
+        [self.prefix(), self.separator_suffix(block)].concat().into()
+    }
+
+    fn prefix(&self) -> &[u8] {
+        &self.separators[..self.blocks[0].separator_end as usize]
+    }
+
+    fn separator_suffix(&self, block: usize) -> &[u8] {
+        let [begin, end] = [block - 1, block].map(|at| self.blocks[at].separator_end as usize);
+        &self.separators[begin..end]
     }
 
     /// Returns the only block that can hold a key of the table.
     pub(crate) fn block_of(&self, key: &[u8]) -> usize {
-        self.blocks_below(|separator| separator <= key).saturating_sub(1)
+        self.blocks_below(key, Ordering::is_le) - 1
     }
 
     /// Returns the number of blocks with keys below `end`, if the first one has some.
     pub(crate) fn blocks_before(&self, end: &[u8]) -> usize {
-        self.blocks_below(|separator| separator < end)
+        self.blocks_below(end, Ordering::is_lt)
     }
 
-    /// Returns how many separators satisfy a condition that later ones don't.
-    fn blocks_below(&self, is_below: impl Fn(&[u8]) -> bool) -> usize {
-        let (mut low, mut high) = (0, self.blocks);
+    /// Counts the first block, and those whose separators are below a key.
+    fn blocks_below(&self, key: &[u8], is_below: fn(Ordering) -> bool) -> usize {
+        let Some(suffix) = key.strip_prefix(self.prefix()) else {
+            return if key < self.prefix() { 1 } else { self.blocks() };
+        };
+        let (mut low, mut high) = (1, self.blocks());
         while low < high {
             let middle = low.midpoint(high);
-            if is_below(self.separator(middle)) {
+            if is_below(self.separator_suffix(middle).cmp(suffix)) {
                 low = middle + 1;
             } else {
                 high = middle;
@@ -151,25 +188,30 @@ impl TableIndex {
 
     /// Returns where some neighbouring blocks lie in the table.
     pub(crate) fn extent(&self, blocks: &Range<usize>) -> Range<u32> {
-        let [begin, ..] = self.known_entry(blocks.start);
-        let [last, bytes, ..] = self.known_entry(blocks.end - 1);
-        begin..last + bytes
+        self.begin(blocks.start)..self.end(blocks.end - 1)
+    }
+
+    fn begin(&self, block: usize) -> u32 {
+        let last_end = block.checked_sub(1).map_or(0, |before| self.end(before));
+        last_end + self.blocks[block].extent % MAX_PADDING_BYTES
+    }
+
+    fn end(&self, block: usize) -> u32 {
+        self.blocks[block].extent >> PADDING_BITS
     }
 
     /// Returns the content of a block that was read at its [`TableIndex::extent`], or `None` if its
     /// checksum is wrong. `read` begins with the block `first`.
     pub(crate) fn verified(&self, block: usize, first: usize, read: &Bytes) -> Option<Bytes> {
         let content = self.content(block, first, read)?;
-        let [_, _, checksum, _] = self.known_entry(block);
-        (crc32fast::hash(&content) == checksum).then_some(content)
+        (crc32fast::hash(&content) == self.blocks[block].checksum).then_some(content)
     }
 
     /// Returns the content of a block without a look at its checksum. `None` if too little was
     /// read.
     pub(crate) fn content(&self, block: usize, first: usize, read: &Bytes) -> Option<Bytes> {
-        let [begin, bytes, ..] = self.known_entry(block);
-        let at = (begin - self.known_entry(first)[0]) as usize;
-        (read.len() >= at + bytes as usize).then(|| read.slice(at..at + bytes as usize))
+        let [begin, end] = [self.begin(block), self.end(block)].map(|at| at - self.begin(first));
+        (read.len() >= end as usize).then(|| read.slice(begin as usize..end as usize))
     }
 
     /// Returns false if the key is not in the table.
@@ -179,8 +221,13 @@ impl TableIndex {
 
     /// Returns false if no key of the table has this [hash](filter::hash).
     pub(super) fn may_have_hash(&self, hash: u64) -> bool {
-        filter::may_contain(&self.bytes[self.filter_at..], hash)
+        filter::may_contain(&self.filter, hash)
     }
+}
+
+/// Returns the bytes that two keys both begin with.
+pub(super) fn common_prefix<'a>(key: &'a [u8], other: &[u8]) -> &'a [u8] {
+    &key[..key.iter().zip(other).take_while(|(byte, other)| byte == other).count()]
 }
 
 fn u32_at(bytes: &[u8], at: usize) -> Option<u32> {
@@ -196,13 +243,13 @@ mod tests {
     fn index() -> (Bytes, TableIndex) {
         let mut builder = IndexBuilder::default();
         builder.begin_block(b"");
-        [b"b", b"c"].iter().for_each(|key| builder.add_key(*key));
+        [b"b", b"c"].iter().for_each(|key| builder.add_key(*key, KeyBits::Compacted));
         builder.end_block(0, b"first");
         builder.begin_block(b"d");
-        builder.add_key(b"f");
+        builder.add_key(b"f", KeyBits::Compacted);
         builder.end_block(8, b"second");
         let bytes = builder.finish();
-        (bytes.clone(), TableIndex::decode(bytes, 14).unwrap())
+        (bytes.clone(), TableIndex::decode(&bytes, 14).unwrap())
     }
 
     #[test]
@@ -211,7 +258,26 @@ mod tests {
         assert_eq!(["a", "c", "d", "x"].map(|key| index.block_of(key.as_bytes())), [0, 0, 1, 1]);
         assert_eq!(["a", "d", "e"].map(|end| index.blocks_before(end.as_bytes())), [1, 1, 2]);
         assert!(index.may_contain(b"b") && index.may_contain(b"f") && !index.may_contain(b"a"));
-        assert_eq!((index.blocks(), index.separator(1)), (2, &b"d"[..]));
+        assert_eq!((index.blocks(), index.separator(1)), (2, "d".into()));
+    }
+
+    #[test]
+    fn separators_are_compared_with_their_common_prefix() {
+        let separators = ["", "user", "user 2", "user 25", "user 3"];
+        let mut builder = IndexBuilder::default();
+        for (block, separator) in separators.iter().enumerate() {
+            builder.begin_block(separator.as_bytes());
+            builder.end_block(block, b"-");
+        }
+        let index = TableIndex::decode(&builder.finish(), 5).unwrap();
+        assert_eq!(index.bytes(), 5 * size_of::<Block>() + "user 2 25 3".len());
+        assert!((1..5).all(|block| index.separator(block) == separators[block]));
+        for key in ["a", "use", "usa ", "user", "user 2", "user 24", "user 3", "user 4", "uses"] {
+            let up_to = separators.iter().filter(|separator| **separator <= key).count();
+            assert_eq!(index.block_of(key.as_bytes()), up_to - 1, "{key}");
+            let below = separators.iter().filter(|separator| **separator < key).count();
+            assert_eq!(index.blocks_before(key.as_bytes()), below, "{key}");
+        }
     }
 
     #[test]
@@ -223,16 +289,16 @@ mod tests {
         assert_eq!(index.verified(1, 1, &read.slice(8..)).unwrap(), "second");
         assert_eq!(index.verified(0, 0, &Bytes::from_static(b"First")), None);
         assert_eq!(index.verified(1, 0, &read.slice(..13)), None);
-        assert!(TableIndex::decode(bytes.clone(), 13).is_none());
+        assert!(TableIndex::decode(&bytes, 13).is_none());
         for end in 0..bytes.len() - 32 {
-            assert!(TableIndex::decode(bytes.slice(..end), 14).is_none(), "{end}");
+            assert!(TableIndex::decode(&bytes[..end], 14).is_none(), "{end}");
         }
         // Nothing that is decoded makes a search panic.
         let mut random = fastrand::Rng::with_seed(1);
         for _ in 0..20_000 {
             let mut damaged = bytes.to_vec();
             damaged[random.usize(..bytes.len())] ^= 1 << random.u8(0..8);
-            if let Some(index) = TableIndex::decode(damaged.into(), 14) {
+            if let Some(index) = TableIndex::decode(&damaged, 14) {
                 let _ = (index.block_of(b"c"), index.may_contain(b"c"));
                 let _ = index.extent(&(0..index.blocks()));
             }

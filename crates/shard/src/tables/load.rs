@@ -396,7 +396,7 @@ impl Candidate {
         let after = index.block_of(begin) + 1;
         let is_enough = |block: &usize| index.extent(&(after..*block)).len() as u64 >= bytes;
         match (after + 1..index.blocks()).find(is_enough) {
-            Some(block) => Some(Bytes::copy_from_slice(index.separator(block))),
+            Some(block) => Some(index.separator(block)),
             None => self.neighbour.clone(),
         }
     }
@@ -409,7 +409,7 @@ impl Candidate {
         let last = end.map_or(index.blocks(), |end| index.blocks_before(end)).saturating_sub(1);
         let is_enough = |block: &usize| index.extent(&(*block..last)).len() as u64 >= bytes;
         match (1..last).rev().find(is_enough) {
-            Some(block) => Bytes::copy_from_slice(index.separator(block)),
+            Some(block) => index.separator(block),
             // Just above the last key of the table before.
             None => self
                 .neighbour

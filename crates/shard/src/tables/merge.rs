@@ -26,6 +26,7 @@ use palisade_replication::Planted;
 use super::{
     cursor::Cursor,
     file::TableWrite,
+    filter::KeyBits,
     flush::KEY_BYTES,
     format::TableFormat,
     load::{LatestRow, LatestRows, Load, Part, Step, Wanted},
@@ -107,6 +108,7 @@ impl Merge {
             return Err(NoMerge::FileGrows);
         }
         let mut writer = TableWriter::new(format);
+        writer.key_bits = KeyBits::Changed;
         writer.reserve(needed, slots);
         let mut changes = tables.changes_of(runs.end - 1).peekable();
         let staying = last

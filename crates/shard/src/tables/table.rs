@@ -83,7 +83,7 @@ impl Table {
     pub(crate) fn decode_index(&self, read: Option<Bytes>) -> Result<TableIndex, Damaged> {
         let read = read.ok_or(self.damaged(UNREADABLE))?;
         let is_intact = crc32fast::hash(&read) == self.extent.index_checksum;
-        let index = TableIndex::decode(read, self.extent.data_bytes).filter(|_| is_intact);
+        let index = TableIndex::decode(&read, self.extent.data_bytes).filter(|_| is_intact);
         index.ok_or(self.damaged("the checksum of its index is wrong"))
     }
 

@@ -9,8 +9,9 @@ use super::{
     cursor::Cursor,
     deleted_spans::DeletedSpans,
     file::TableWrite,
+    filter::KeyBits,
     format::TableFormat,
-    index::{IndexBuilder, TableIndex},
+    index::{IndexBuilder, TableIndex, common_prefix},
     range_tables::Run,
     slots::{Slot, TableSlots},
     table::{Table, TableExtent},
@@ -34,6 +35,8 @@ pub(crate) struct TableWriter {
     /// Where the last block begins.
     block_at: usize,
     index: IndexBuilder,
+    /// What the next keys take in the filter.
+    pub(super) key_bits: KeyBits,
     first_key: Bytes,
     last_key: Vec<u8>,
     written: Vec<Written>,
@@ -57,6 +60,7 @@ impl TableWriter {
             data: BytesMut::new(),
             block_at: 0,
             index: IndexBuilder::default(),
+            key_bits: KeyBits::Compacted,
             first_key: Bytes::new(),
             last_key: Vec::new(),
             written: Vec::new(),
@@ -127,7 +131,7 @@ impl TableWriter {
             self.index.begin_block(separator(&self.last_key, key));
         }
         put(&mut self.data);
-        self.index.add_key(key);
+        self.index.add_key(key, self.key_bits);
         self.last_key.clear();
         self.last_key.extend_from_slice(key);
         Ok(())
@@ -162,7 +166,7 @@ impl TableWriter {
         self.data.extend_from_slice(&index);
         writes.push(slots.write(&slot, self.data.split().freeze()));
         self.block_at = 0;
-        let index = TableIndex::decode(index, data_bytes).expect("it was built just now");
+        let index = TableIndex::decode(&index, data_bytes).expect("it was built just now");
         let index = Arc::new(index);
         let keys = (mem::take(&mut self.first_key), Bytes::copy_from_slice(&self.last_key));
         self.written.push(Written { slot, extent, index, keys });
@@ -193,8 +197,7 @@ impl TableWriter {
 
 /// Returns the shortest key above `before` and not above `key`.
 fn separator<'a>(before: &[u8], key: &'a [u8]) -> &'a [u8] {
-    let common = before.iter().zip(key).take_while(|(before, key)| before == key).count();
-    &key[..(common + 1).min(key.len())]
+    &key[..(common_prefix(key, before).len() + 1).min(key.len())]
 }
 
 #[cfg(test)]
