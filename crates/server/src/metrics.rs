@@ -63,8 +63,9 @@ const STORAGE_GAUGES: &[StorageMetric] = &[
     ("table_debt_bytes", "Bytes that checkpoints will write to tables", |it| it.debt_bytes),
     ("history_bytes", "Disk space that earlier versions need", |it| it.history_bytes),
     ("history_microseconds", "How far earlier versions reach back", |it| it.history_us),
-    ("row_memory_bytes", "Memory that rows, entries and indexes take", |it| it.memory_bytes),
+    ("row_memory_bytes", "Memory that rows, entries and caches take", |it| it.memory_bytes),
     ("index_memory_bytes", "Memory that the indexes of tables take", |it| it.index_bytes),
+    ("block_cache_bytes", "Memory that cached blocks take", |it| it.block_cache_bytes),
     ("row_memory_limit_bytes", "Memory above which rows are evicted", |it| it.memory_limit_bytes),
     ("longest_storage_turn_microseconds", "Longest turn that wrote", |it| it.longest_turn_us),
 ];
@@ -73,6 +74,7 @@ const STORAGE_COUNTERS: &[StorageMetric] = &[
     ("flushed_bytes", "Bytes of changed rows that have gone to tables", |it| it.flushed_bytes),
     ("table_written_bytes", "Bytes written to tables", |it| it.table_written_bytes),
     ("table_reads", "Parts of tables that were read", |it| it.table_reads),
+    ("block_cache_hits", "Blocks that were found in the cache", |it| it.block_cache_hits),
     ("reads", "Reads that replicas have accepted", |it| it.reads),
     ("cold_reads", "Reads that waited for tables", |it| it.cold_reads),
     ("shortened_histories", "Losses of versions within the retention", |it| it.shortened_histories),

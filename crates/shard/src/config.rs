@@ -6,7 +6,11 @@ use palisade_wal::WalError;
 use palisade_wire::{NodeId, PeerAddress, RangeId, WireError};
 use thiserror::Error;
 
-use crate::{TestFault, log_room::LogRoom, tables::TableFormat};
+use crate::{
+    TestFault,
+    log_room::LogRoom,
+    tables::{BlockCache, TableFormat},
+};
 
 /// Fewest entries between two comparisons of a range's replicas in production.
 pub const COMPARE_ENTRIES: u64 = 64 * 1024;
@@ -16,6 +20,10 @@ pub const MEMORY_RETENTION_US: u64 = 1_000_000;
 
 /// Time without a write after which a range compacts its tables in production, in microseconds.
 pub const IDLE_US: u64 = 30_000_000;
+
+/// The cache of blocks takes up to this part of the memory for rows, and at most this many bytes.
+const BLOCK_CACHE_PART: u64 = 16;
+const MAX_BLOCK_CACHE_BYTES: u64 = 256 << 20;
 
 /// Returns the [`ShardConfig::history_us`] that keeps versions for `retention_s` seconds.
 pub fn history_us_for(retention_s: u64) -> u64 {
@@ -113,6 +121,12 @@ impl ShardConfig {
     /// Returns the timing of the heartbeats.
     pub(crate) fn peer_timing(&self) -> PeerTiming {
         PeerTiming::for_round_trip(self.round_trip_us)
+    }
+
+    /// Returns an empty cache for the blocks of tables.
+    pub(crate) fn block_cache(&self) -> BlockCache {
+        let limit_bytes = (self.memory_bytes / BLOCK_CACHE_PART).min(MAX_BLOCK_CACHE_BYTES);
+        BlockCache::new(limit_bytes, self.tables.block_bytes)
     }
 
     /// Adds the nodes that are not known yet, and returns them. Replaces addresses that have

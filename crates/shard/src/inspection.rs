@@ -9,6 +9,7 @@ use palisade_wire::RangeId;
 
 use crate::{
     Recovered, ShardError,
+    snapshot_items::Item,
     stored_tables::{self, StoredTables},
     tables::{Scrub, Table, TableSlots},
 };
@@ -117,8 +118,11 @@ impl StoredTable {
         let mut versions = Vec::new();
         let index = content.get(self.0.extent.data_bytes as usize..).map(Bytes::copy_from_slice);
         let index = self.0.decode_index(index).map_err(|damaged| damaged.what)?;
-        let take = |key, row: Option<(_, _)>| versions.push((key, row.map(|(ts, _)| ts)));
-        let read = self.0.rows(&index, 0..index.blocks(), content, Planted::default(), take);
+        let read = self.0.items(&index, 0..index.blocks(), content, Planted::default(), |item| {
+            let Item::Row { key, row } = item else { return false };
+            versions.push((key, row.map(|(ts, _)| ts)));
+            true
+        });
         read.map(|()| versions).map_err(|damaged| damaged.what)
     }
 

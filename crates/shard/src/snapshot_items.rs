@@ -30,7 +30,7 @@
 //! (`u32` each), its first key and its last key. A table holds either rows (3, 8) or writes (17,
 //! 18). Only snapshots for other replicas have item 19, before the items that name the tables.
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{Buf, BufMut, Bytes, BytesMut};
 use palisade_clock::Timestamp;
 use palisade_storage::{AppliedWrite, LiveData};
 use palisade_wire::{Decode, Encode, Reader, RestoreMark, WireError, check_key, check_value};
@@ -267,6 +267,30 @@ pub(crate) fn put_row(out: &mut BytesMut, key: &[u8], row: Option<(Timestamp, &B
     }
 }
 
+/// A key with its newest version, or a deleted key, in the memory of its encoding.
+pub(crate) type EncodedRow<'a> = (&'a [u8], Option<(Timestamp, &'a [u8])>);
+
+/// Removes the first row from `bytes`. Returns `None` if they begin with none. Unlike [`Items`],
+/// this changes no reference count.
+pub(crate) fn take_row<'a>(bytes: &mut &'a [u8]) -> Option<EncodedRow<'a>> {
+    let tag = bytes.try_get_u8().ok()?;
+    let key = take_field(bytes).filter(|key| check_key(key).is_ok())?;
+    match tag {
+        ROW => {
+            let ts = Timestamp::from_bits(bytes.try_get_u64_le().ok()?);
+            let value = take_field(bytes).filter(|value| check_value(value).is_ok())?;
+            Some((key, Some((ts, value))))
+        }
+        DELETED => Some((key, None)),
+        _ => None,
+    }
+}
+
+fn take_field<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
+    let len = bytes.try_get_u32_le().ok()?;
+    bytes.split_off(..len as usize)
+}
+
 /// Returns how many bytes [`put_row`] appends.
 pub(crate) fn row_bytes(key: &[u8], row: Option<(Timestamp, &Bytes)>) -> usize {
     KEY_AT + key.len() + row.map_or(0, |(_, value)| 12 + value.len())
@@ -292,6 +316,10 @@ mod tests {
         };
         assert_eq!((&key[..], row), (&b"a"[..], &Some((ts, value))));
         assert_eq!(last.len(), row_bytes(b"bb", None));
+        let mut rest = &out[..];
+        assert_eq!(take_row(&mut rest), Some((&b"a"[..], Some((ts, &b"value"[..])))));
+        assert_eq!((take_row(&mut rest), take_row(&mut rest)), (Some((&b"bb"[..], None)), None));
+        assert!((0..out.len() - last.len()).all(|end| take_row(&mut &out[..end]).is_none()));
         let cut = out.freeze().slice(..9);
         let mut cut = Items::new(cut);
         assert!(cut.next().is_some_and(|item| item.is_err()) && cut.next().is_none());

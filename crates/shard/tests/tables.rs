@@ -460,3 +460,20 @@ fn deleted_span_makes_room_in_full_file() {
         assert_eq!(alone.get(keys - 1).is_some(), round < 2);
     }
 }
+
+#[test]
+fn neighbouring_keys_take_one_read_of_their_block() {
+    const SMALL_KEYS: u64 = 40_000;
+    let mut alone = Alone::with_tables(MemoryTables::new(10_000), 1 << 20);
+    for first in (0..SMALL_KEYS).step_by(200) {
+        let put = |commit: Commit, key| commit.put(format!("key {key:08}"), vec![key as u8; 100]);
+        retry(|| alone.commit((first..first + 200).fold(Commit::new(), put)));
+    }
+    alone.run_for(60_000_000);
+    let mut alone = alone.restart();
+    assert!((0..1_000).all(|key| alone.get(key).unwrap()[0] == key as u8));
+    // A block has 31 rows.
+    assert!((32..50).contains(&alone.tables().reads), "{}", alone.tables().reads);
+    let storage = alone.storage();
+    assert!(storage.block_cache_hits > 950 && storage.block_cache_bytes <= 64 << 10, "{storage:?}");
+}

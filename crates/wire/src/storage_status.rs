@@ -40,10 +40,14 @@ pub struct StorageStatus {
     pub reads: u64,
     /// Those of them that waited for tables.
     pub cold_reads: u64,
-    /// Memory that rows, entries and the indexes of tables take, in bytes, about.
+    /// Memory that rows, entries, indexes and cached blocks take, in bytes, about.
     pub memory_bytes: u64,
     /// The part of it that indexes take, with their filters.
     pub index_bytes: u64,
+    /// The part of it that cached blocks take.
+    pub block_cache_bytes: u64,
+    /// Blocks that reads of keys have found in that cache.
+    pub block_cache_hits: u64,
     /// Above this much memory, rows and indexes are evicted.
     pub memory_limit_bytes: u64,
     /// How long the turns took that wrote to tables or a checkpoint, with their other work.

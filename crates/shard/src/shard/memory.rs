@@ -28,10 +28,10 @@ const DROP_KEYS: usize = 8;
 const KEYS_PER_EVICTABLE: usize = 16;
 
 impl Shard {
-    /// Returns how much memory the rows and entries of all replicas take, with the indexes of their
-    /// tables, in bytes, about.
+    /// Returns how much memory the rows and entries of all replicas take, with the indexes and
+    /// cached blocks of their tables, in bytes, about.
     pub fn memory_bytes(&self) -> u64 {
-        self.replicas_bytes + self.tables.index_bytes()
+        self.replicas_bytes + self.tables.index_bytes() + self.tables.blocks().bytes()
     }
 
     /// Returns true if the turn may take in more parts of tables that were read.

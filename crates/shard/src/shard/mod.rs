@@ -247,7 +247,7 @@ impl Shard {
         let mut peers = Peers::new(timing, admission.session(), others, now.monotonic_us);
         peers.inherit_promises(admission.record_promise(timing.promise_us));
         let (mut replicas, mut state) = (BTreeMap::new(), StateSize::default());
-        let mut tables = TableSlots::default();
+        let mut tables = TableSlots::new(config.block_cache());
         let mut removals = Vec::new();
         for descriptor in ranges.ranges() {
             let recovered = groups.remove(&descriptor.range);

@@ -111,6 +111,8 @@ impl Shard {
             cold_reads: metrics.cold_reads,
             memory_bytes: self.memory_bytes(),
             index_bytes: self.tables.index_bytes(),
+            block_cache_bytes: self.tables.blocks().bytes(),
+            block_cache_hits: self.tables.blocks().hits(),
             memory_limit_bytes: self.config.memory_bytes,
             turns: metrics.storage_turns.clone(),
             longest_turn_us: metrics.longest_storage_turn_us,

@@ -108,6 +108,8 @@ pub(super) struct LatestRows {
 pub(crate) struct Load {
     tables: Arc<RangeTables>,
     wanted: Wanted,
+    /// The hash of the key for filters. 0 for a span.
+    key_hash: u64,
     /// Where a span ends at the latest, or begins if it is read backward.
     border: Option<Bytes>,
     /// The tables that may have the rows, one of each run, the latest first.
@@ -152,10 +154,12 @@ impl Load {
         let borders = tables.runs().iter().map(|run| &run.written.key);
         let borders = borders.chain(iter::once(&tables.cursor().key));
         let deleted = tables.runs().iter().map(|run| &run.deleted_spans);
+        let key_hash = if let Wanted::Key(key) = &wanted { filter::hash(key) } else { 0 };
         let (border, mut candidates): (_, Vec<_>) = match &wanted {
             Wanted::Key(key) => {
-                let hash = filter::hash(key);
-                (None, runs(key).filter_map(|run| Candidate::with_key(run, key, hash)).collect())
+                let candidates =
+                    runs(key).filter_map(|run| Candidate::with_key(run, key, key_hash));
+                (None, candidates.collect())
             }
             Wanted::Span { begin, backward: false, .. } => {
                 let deleted = deleted.filter_map(|spans| spans.border_above(begin));
@@ -177,7 +181,7 @@ impl Load {
             candidates.retain(|candidate| candidate.index.is_some());
         }
         let (reading, stage) = (0, Stage::Indexes);
-        Self { tables, wanted, border, candidates, reading, stage, planted }
+        Self { tables, wanted, key_hash, border, candidates, reading, stage, planted }
     }
 
     /// Returns true if these are the tables that are read.
@@ -255,34 +259,41 @@ impl Load {
         }
     }
 
-    /// Searches the block that was read for a key, and continues with the next table.
+    /// Searches the tables for a key, until a block must be read.
     fn look_up(&mut self, key: Bytes) -> Result<Step, Damaged> {
-        let (parts, mut next) = (self.missing_indexes(), 0);
+        let parts = self.missing_indexes();
         if !parts.is_empty() {
             return Ok(self.wait_for(parts));
         }
-        if let Stage::Key(at) = self.stage {
-            let mut found = None;
-            self.candidates[at].rows(self.planted, |row_key, row| {
-                if row_key == key {
-                    found = Some(row.map(copied));
+        let was_read = if let Stage::Key(at) = self.stage { Some(at) } else { None };
+        for at in was_read.unwrap_or(0)..self.candidates.len() {
+            let candidate = &mut self.candidates[at];
+            let rows = if was_read == Some(at) {
+                let rows = candidate.block(candidate.blocks.start, self.planted)?;
+                candidate.table.cache_block(candidate.blocks.start, rows.clone());
+                rows
+            } else if candidate.index().may_have_hash(self.key_hash) {
+                let block = candidate.index().block_of(&key);
+                let Some(rows) = candidate.table.cached_block(block) else {
+                    let part = candidate.blocks_part(at as u32, block..block + 1);
+                    self.stage = Stage::Key(at);
+                    return Ok(self.wait_for(vec![part]));
+                };
+                rows
+            } else {
+                continue;
+            };
+            for row in candidate.table.rows(&rows) {
+                let (row_key, row) = row?;
+                let is_ignored = row.is_none() && self.planted.is(TestFault::IgnoreDeletedRows);
+                if row_key == key && !is_ignored {
+                    // A shared value would keep the whole block in memory.
+                    let row = row.map(|(ts, value)| (ts, Bytes::copy_from_slice(value)));
+                    return Ok(Step::Done(Loaded::Key { key, row }));
                 }
-            })?;
-            let ignores_deletes = self.planted.is(TestFault::IgnoreDeletedRows);
-            if let Some(row) = found.filter(|row| row.is_some() || !ignores_deletes) {
-                return Ok(Step::Done(Loaded::Key { key, row }));
             }
-            next = at + 1;
         }
-        let mut others = self.candidates.iter_mut().enumerate().skip(next);
-        let Some((at, candidate)) = others.find(|(_, other)| other.index().may_contain(&key))
-        else {
-            return Ok(Step::Done(Loaded::Key { key, row: None }));
-        };
-        let block = candidate.index().block_of(&key);
-        let part = candidate.blocks_part(at as u32, block..block + 1);
-        self.stage = Stage::Key(at);
-        Ok(self.wait_for(vec![part]))
+        Ok(Step::Done(Loaded::Key { key, row: None }))
     }
 
     fn missing_indexes(&self) -> Vec<Part> {
@@ -334,13 +345,18 @@ impl Load {
     fn merged(&self, begin: &Bytes, end: Option<&Bytes>) -> Result<Vec<LatestRow>, Damaged> {
         let mut rows = Vec::new();
         for candidate in &self.candidates {
-            candidate.rows(self.planted, |key, row| {
-                let lies_in = key >= *begin && end.is_none_or(|end| key < *end);
-                let is_ignored = row.is_none() && self.planted.is(TestFault::IgnoreDeletedRows);
-                if lies_in && !is_ignored {
-                    rows.push((key, row));
+            for block in candidate.blocks.clone() {
+                let block = candidate.block(block, self.planted)?;
+                for row in candidate.table.rows(&block) {
+                    let (key, row) = row?;
+                    let lies_in = key >= *begin && end.is_none_or(|end| key < *end);
+                    let is_ignored = row.is_none() && self.planted.is(TestFault::IgnoreDeletedRows);
+                    if lies_in && !is_ignored {
+                        let row = row.map(|(ts, value)| (ts, block.slice_ref(value)));
+                        rows.push((block.slice_ref(key), row));
+                    }
                 }
-            })?;
+            }
         }
         // Stable, so that the rows of a key stay in the order of the runs.
         rows.sort_by(|(key, _), (other, _)| key.cmp(other));
@@ -418,17 +434,8 @@ impl Candidate {
         }
     }
 
-    /// Passes the rows of the blocks that were read to `take`.
-    fn rows(
-        &self,
-        planted: Planted<TestFault>,
-        take: impl FnMut(Bytes, Option<(Timestamp, Bytes)>),
-    ) -> Result<(), Damaged> {
-        self.table.rows(self.index(), self.blocks.clone(), &self.read, planted, take)
+    /// Returns the rows of one of the blocks that were read.
+    fn block(&self, block: usize, planted: Planted<TestFault>) -> Result<Bytes, Damaged> {
+        self.table.block(self.index(), (block, self.blocks.start), &self.read, planted)
     }
-}
-
-/// Copies a value, which would keep all that was read in memory.
-fn copied((ts, value): (Timestamp, Bytes)) -> (Timestamp, Bytes) {
-    (ts, Bytes::copy_from_slice(&value))
 }

@@ -31,6 +31,7 @@
 //! [loaded](load::Load). Runs are [merged](merge), so that it looks at few.
 //! The [history](crate::history) has tables of the same format.
 
+mod block_cache;
 mod cached_index;
 mod compression;
 mod cursor;
@@ -51,6 +52,7 @@ mod slots;
 mod table;
 mod writer;
 
+pub(crate) use block_cache::BlockCache;
 pub use compression::Compression;
 pub(crate) use cursor::Cursor;
 pub(crate) use deleted_spans::DeletedSpans;

@@ -11,7 +11,10 @@ use std::{
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-use super::file::{TableProgress, TableWrite};
+use super::{
+    block_cache::BlockCache,
+    file::{TableProgress, TableWrite},
+};
 
 /// A file that shrinks keeps this many free slots, and this part of those in use.
 const SPARE_SLOTS: u32 = 16;
@@ -24,6 +27,7 @@ pub(crate) struct Slot {
     number: u32,
     returned: Arc<Mutex<Vec<u32>>>,
     index_bytes: Arc<AtomicU64>,
+    pub(super) blocks: Arc<BlockCache>,
 }
 
 impl Slot {
@@ -70,6 +74,7 @@ pub(crate) struct TableSlots {
     returned: Arc<Mutex<Vec<u32>>>,
     /// Memory that the indexes of all tables take.
     index_bytes: Arc<AtomicU64>,
+    blocks: Arc<BlockCache>,
     /// Slots whose tables no record names any more, once so many of the shard's writes to the log
     /// are durable.
     obsolete: VecDeque<(u64, Vec<Arc<Slot>>)>,
@@ -88,6 +93,16 @@ pub(crate) struct TableSlots {
 }
 
 impl TableSlots {
+    /// Creates the slots of a file whose tables share a cache.
+    pub(crate) fn new(blocks: BlockCache) -> Self {
+        Self { blocks: Arc::new(blocks), ..Self::default() }
+    }
+
+    /// Returns the cache of the blocks.
+    pub(crate) fn blocks(&self) -> &BlockCache {
+        &self.blocks
+    }
+
     /// Marks a slot as used that a record names. Returns `None` if another record names it too.
     pub(crate) fn claim(&mut self, number: u32) -> Option<Slot> {
         if number >= self.end {
@@ -101,7 +116,7 @@ impl TableSlots {
 
     fn slot(&self, number: u32) -> Slot {
         let (returned, index_bytes) = (self.returned.clone(), self.index_bytes.clone());
-        Slot { number, returned, index_bytes }
+        Slot { number, returned, index_bytes, blocks: self.blocks.clone() }
     }
 
     /// Returns the memory that the indexes of all tables take, in bytes.

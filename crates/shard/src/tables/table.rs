@@ -1,9 +1,8 @@
 //! A table in the file, and how a record names it.
 
-use std::{ops::Range, sync::Arc};
+use std::{iter, ops::Range, sync::Arc};
 
 use bytes::{BufMut, Bytes, BytesMut};
-use palisade_clock::Timestamp;
 use palisade_replication::Planted;
 use palisade_wire::{Encode, Reader, WireError};
 
@@ -12,13 +11,14 @@ use super::{
 };
 use crate::{
     TestFault,
-    snapshot_items::{Item, Items},
+    snapshot_items::{EncodedRow, Item, Items, take_row},
 };
 
 /// Why a part that the disk can't read is damaged.
 pub(crate) const UNREADABLE: &str = "the disk can't read it";
 
 const WRONG_BLOCK: &str = "the checksum of a block is wrong";
+const WRONG_ITEM: &str = "a block holds what does not belong there";
 
 /// Bytes that a table takes in a record beside its keys.
 const RECORD_BYTES: u64 = 24;
@@ -27,6 +27,8 @@ const RECORD_BYTES: u64 = 24;
 #[derive(Debug)]
 pub(crate) struct Table {
     pub(crate) slot: Arc<Slot>,
+    /// Identifies it in the cache of blocks.
+    number: u64,
     pub(crate) extent: TableExtent,
     pub(crate) first_key: Bytes,
     pub(crate) last_key: Bytes,
@@ -72,7 +74,8 @@ impl Table {
     ) -> Self {
         let obsolete_after = written.after_all(&first_key, &last_key);
         let (index, slot) = (CachedIndex::new(slot.index_bytes()), Arc::new(slot));
-        Self { slot, extent, first_key, last_key, obsolete_after, index }
+        let number = slot.blocks.next_table();
+        Self { slot, number, extent, first_key, last_key, obsolete_after, index }
     }
 
     /// Decodes the index, as it was read from the file. `None` is what the disk can't read.
@@ -99,23 +102,46 @@ impl Table {
         if is_intact { Ok(()) } else { Err(self.damaged(WRONG_BLOCK)) }
     }
 
-    /// Passes the rows of neighbouring blocks, as they were read from the file, to `take`.
+    /// Returns the rows of a block. `read` begins with the block `first`, as in the file.
     ///
     /// # Errors
     ///
-    /// As for [`Table::items`].
-    pub(crate) fn rows(
+    /// [`Damaged`] if the checksum of the block is wrong.
+    pub(super) fn block(
         &self,
         index: &TableIndex,
-        blocks: Range<usize>,
+        (block, first): (usize, usize),
         read: &Bytes,
         planted: Planted<TestFault>,
-        mut take: impl FnMut(Bytes, Option<(Timestamp, Bytes)>),
-    ) -> Result<(), Damaged> {
-        self.items(index, blocks, read, planted, |item| {
-            let Item::Row { key, row } = item else { return false };
-            take(key, row);
-            true
+    ) -> Result<Bytes, Damaged> {
+        let content = if planted.is(TestFault::TrustDamagedTables) {
+            index.content(block, first, read)
+        } else {
+            index.verified(block, first, read)
+        };
+        let rows = compression::rows_of(content.ok_or(self.damaged(WRONG_BLOCK))?);
+        rows.ok_or(self.damaged("a block can't be decompressed"))
+    }
+
+    /// Returns the rows of a block if they are in the cache.
+    pub(super) fn cached_block(&self, block: usize) -> Option<Bytes> {
+        self.slot.blocks.get((self.number, block))
+    }
+
+    /// Adds the rows of a block to the cache.
+    pub(super) fn cache_block(&self, block: usize, rows: Bytes) {
+        self.slot.blocks.insert((self.number, block), rows);
+    }
+
+    /// Decodes the rows of a [block](Table::block). Ends after an error.
+    pub(super) fn rows<'a>(
+        &self,
+        mut block: &'a [u8],
+    ) -> impl Iterator<Item = Result<EncodedRow<'a>, Damaged>> + use<'a> {
+        let damaged = self.damaged(WRONG_ITEM);
+        iter::from_fn(move || {
+            let row = (!block.is_empty()).then(|| take_row(&mut block).ok_or(damaged))?;
+            Some(row.inspect_err(|_| block = &[]))
         })
     }
 
@@ -134,16 +160,9 @@ impl Table {
         mut take: impl FnMut(Item) -> bool,
     ) -> Result<(), Damaged> {
         for block in blocks.clone() {
-            let content = if planted.is(TestFault::TrustDamagedTables) {
-                index.content(block, blocks.start, read)
-            } else {
-                index.verified(block, blocks.start, read)
-            };
-            let content = content.ok_or(self.damaged(WRONG_BLOCK))?;
-            let rows = compression::rows_of(content);
-            let mut items = Items::new(rows.ok_or(self.damaged("a block can't be decompressed"))?);
+            let mut items = Items::new(self.block(index, (block, blocks.start), read, planted)?);
             if !items.all(|item| item.is_ok_and(|(item, _)| take(item))) {
-                return Err(self.damaged("a block holds what does not belong there"));
+                return Err(self.damaged(WRONG_ITEM));
             }
         }
         Ok(())
