@@ -89,9 +89,11 @@ fn deleted_keys_free_their_space_without_further_writes() {
 fn small_change_starts_no_round() {
     let mut alone = loaded();
     alone.run_for(8 * IDLE_US);
+    assert!(alone.tables().written_bytes < DATA_BYTES * 115 / 100, "the load is written once");
+    assert!(alone.storage().runs <= 2, "{:?}", alone.storage());
     let before_bytes = alone.tables().written_bytes;
     write(&mut alone, scattered(KEYS / 50), Some(2));
     alone.run_for(8 * IDLE_US);
     let written_bytes = alone.tables().written_bytes - before_bytes;
-    assert!((1..DATA_BYTES / 50 * 7 / 2).contains(&written_bytes), "{written_bytes}");
+    assert!((1..DATA_BYTES / 50 * 12 / 10).contains(&written_bytes), "{written_bytes}");
 }

@@ -19,6 +19,9 @@ pub struct ChangedKeys {
     /// In the order of the writes. A key may occur more than once.
     unsorted: Sequence<Key>,
     sorted: BTreeSet<Key>,
+    lowest: Option<Key>,
+    /// Number of keys that were written without knowing whether a table has them.
+    pub(crate) blind_keys: u64,
     /// The spans that were deleted, which the rows of other keys follow.
     deleted_spans: Vec<KeyBounds>,
     /// The last key whose row was read.
@@ -91,10 +94,22 @@ impl Changes {
         size.keys += 1;
         size.bytes += key.len() as u64 + value_bytes;
         self.changed.unsorted.push(Key::from_slice(key));
+        self.changed.lower_to(key);
     }
 }
 
 impl ChangedKeys {
+    fn lower_to(&mut self, key: &[u8]) {
+        if self.lowest().is_none_or(|lowest| key < lowest) {
+            self.lowest = Some(Key::from_slice(key));
+        }
+    }
+
+    /// Returns a key that none of these is below, or `None` if there are none.
+    pub(crate) fn lowest(&self) -> Option<&[u8]> {
+        self.lowest.as_deref()
+    }
+
     /// Sorts up to `max_keys` keys. Returns true once all are sorted.
     pub fn sort(&mut self, max_keys: usize) -> bool {
         let next = std::iter::from_fn(|| self.unsorted.pop_front());
@@ -203,6 +218,8 @@ impl ChangedKeys {
     /// Panics if keys were put back since the changes were taken.
     pub(crate) fn put_back(&mut self, mut taken: Self) {
         assert!(self.sorted.is_empty(), "changes are put back twice");
+        taken.lowest().into_iter().for_each(|key| self.lower_to(key));
+        self.blind_keys += taken.blind_keys;
         self.sorted = taken.sorted;
         self.deleted_spans.append(&mut taken.deleted_spans);
         while let Some(key) = taken.unsorted.pop_front() {

@@ -213,6 +213,7 @@ impl Store {
                 }
                 if let Some(tables) = self.tables.as_mut().filter(|_| !is_based) {
                     tables.stale_rows += 1;
+                    self.changes.changed.blind_keys += 1;
                     tables.recent_deletes += u64::from(deletes);
                 }
             }

@@ -22,8 +22,8 @@ use crate::{
     state_machine::StateMachine,
     stored_tables::StoredTables,
     tables::{
-        COMPACTION_FACTOR, ChangedRows, Flush, Flushed, Obsolete, RangeTables, ReadableTables,
-        RowsPlan, RowsToPlace, Slice, Stop,
+        COMPACTION_FACTOR, ChangedRows, Flush, Flushed, Obsolete, Overlap, RangeTables,
+        ReadableTables, RowsPlan, RowsToPlace, Slice, Stop,
     },
     turn::Turn,
 };
@@ -36,6 +36,9 @@ const ROWS_PER_CHANGE: u64 = 32;
 
 /// The log of a large range grows by up to this many times `checkpoint_bytes` between checkpoints.
 const MAX_CHECKPOINT_FACTOR: u64 = 8;
+
+/// With more runs, compaction does not wait: a read searches the tables of each.
+const FEW_RUNS: usize = 32;
 
 impl Replica {
     /// Returns true if a checkpoint part is to be written.
@@ -285,6 +288,9 @@ impl Replica {
                 StateMachine::Keys { store, .. },
                 RowsPlan::Tables { slice_bytes, changed: changed_to },
             ) => {
+                if slice_bytes == 0 && changed_to == ChangedRows::Tables {
+                    store.count_changes_as_new();
+                }
                 let counted = self.counted_rows;
                 let slice = Slice { from: cursor.clone(), bytes: slice_bytes, counted };
                 let (at_ts, changed) = (store.last_ts(), store.take_changes());
@@ -338,8 +344,23 @@ impl Replica {
             was_underestimated: self.was_underestimated,
             history_slots,
             idle_slice_bytes: if self.compacts_while_idle() { slice_bytes } else { 0 },
+            overlap: self.overlap(),
         };
         rows.plan(turn.tables)
+    }
+
+    fn overlap(&self) -> Overlap {
+        let StateMachine::Keys { store, .. } = &self.applied.state else { return Overlap::None };
+        // The tables of a merge may join the last run too. A base would name the whole run again.
+        let may_append = self.merge.is_none() && !self.keeps_history();
+        let lowest = store.lowest_changed_key().filter(|_| store.changed_spans().is_empty());
+        if may_append && lowest.is_some_and(|lowest| self.tables.can_append(lowest)) {
+            Overlap::None
+        } else if self.tables.runs().len() <= FEW_RUNS {
+            Overlap::Bytes(self.tables.changes_bytes())
+        } else {
+            Overlap::ManyRuns
+        }
     }
 
     pub(super) fn state_reader(&self) -> StateReader {

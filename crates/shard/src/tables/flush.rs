@@ -51,6 +51,8 @@ pub(crate) struct Flush {
     generation: Generation,
     changed: ChangedKeys,
     changed_to: ChangedRows,
+    /// What the changed rows take in filters.
+    changed_bits: KeyBits,
     slice: Slice,
     /// The next key of the slice.
     next_key: Bytes,
@@ -132,6 +134,8 @@ impl Flush {
             generation,
             changed,
             changed_to,
+            // Without a slice, they are appended: no other table has their keys.
+            changed_bits: if slice.bytes == 0 { KeyBits::Compacted } else { KeyBits::Changed },
             slice,
             next_key,
             rows: LoadedRows::default(),
@@ -174,7 +178,7 @@ impl Flush {
     ) -> Result<Progress, Stop> {
         let (mut bytes, at_ts, writer) = (0, self.at_ts, &mut self.writer);
         let is_slice = matches!(self.stage, Stage::Slice);
-        writer.key_bits = if is_slice { KeyBits::Compacted } else { KeyBits::Changed };
+        writer.key_bits = if is_slice { KeyBits::Compacted } else { self.changed_bits };
         let mut has_slot = true;
         let mut take = |key: &[u8], row: Option<(Timestamp, &Bytes)>| {
             let has_room = bytes < max_bytes;

@@ -64,7 +64,7 @@ pub(crate) use load::{Load, Loaded, Part, Step, Wanted};
 pub use loaded_rows::LoadedRows;
 pub(crate) use loaded_rows::page_with_loaded;
 pub(crate) use merge::{Merge, NoMerge};
-pub(crate) use plan::{COMPACTION_FACTOR, ChangedRows, RowsPlan, RowsToPlace};
+pub(crate) use plan::{COMPACTION_FACTOR, ChangedRows, Overlap, RowsPlan, RowsToPlace};
 pub(crate) use range_tables::{MAX_ITEM_TABLES, Obsolete, RangeTables, Run};
 pub(crate) use readable::ReadableTables;
 pub(crate) use scrub::Scrub;

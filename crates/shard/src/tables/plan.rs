@@ -7,6 +7,10 @@ use super::slots::{SlotRoom, TableSlots};
 /// tables is obsolete.
 pub(crate) const COMPACTION_FACTOR: u64 = 2;
 
+/// Compaction waits until the changed rows in tables are this part of all rows. Before that, it
+/// would free little.
+const DEFERRED_PART: u64 = 16;
+
 /// Tables that a range may have beyond those that its rows need, at least.
 const FEW_TABLES: u64 = 8;
 
@@ -41,6 +45,18 @@ pub(crate) struct RowsToPlace {
     pub(crate) history_slots: u64,
     /// The rows that compaction rewrites even if none has changed.
     pub(crate) idle_slice_bytes: u64,
+    pub(crate) overlap: Overlap,
+}
+
+/// How changed rows lie over earlier ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Overlap {
+    /// The changed keys are above those of all tables. They can join the last run.
+    None,
+    /// There are few runs. Their tables with this many bytes may hide earlier rows.
+    Bytes(u64),
+    /// There are many runs.
+    ManyRuns,
 }
 
 /// Where the changed rows of a checkpoint go, if compaction writes a slice of all rows to tables.
@@ -79,6 +95,16 @@ impl RowsToPlace {
             slice_bytes = slice_bytes.max(all_bytes / 8);
         } else if changed_bytes <= inline_bytes && self.tables > 0 && self.idle_slice_bytes == 0 {
             return RowsPlan::Tables { slice_bytes: 0, changed: ChangedRows::Record };
+        } else if self.idle_slice_bytes == 0 {
+            let frees_little = |bytes: u64| {
+                (bytes + changed_bytes).max(self.deleted_bytes) <= all_bytes / DEFERRED_PART
+            };
+            slice_bytes = match self.overlap {
+                Overlap::None => 0,
+                // One row, because each run has a position of compaction of its own.
+                Overlap::Bytes(bytes) if frees_little(bytes) => 1,
+                Overlap::Bytes(_) | Overlap::ManyRuns => slice_bytes,
+            };
         }
         let writes_all = self.tables == 0 || changed_bytes + slice_bytes >= all_bytes;
         let written_bytes = if writes_all { all_bytes } else { changed_bytes + slice_bytes };
@@ -151,6 +177,7 @@ mod tests {
         was_underestimated: false,
         history_slots: 0,
         idle_slice_bytes: 0,
+        overlap: Overlap::Bytes(0),
     };
 
     fn slots(free: u32, is_full: bool) -> TableSlots {
@@ -182,6 +209,20 @@ mod tests {
             RowsPlan::AllToTables
         );
         assert_eq!(RowsToPlace { tables: 0, ..ROWS }.plan(slots), RowsPlan::AllToTables);
+    }
+
+    #[test]
+    fn compaction_waits_while_it_would_free_little() {
+        let slice_bytes = |overlap, tables| {
+            let rows = RowsToPlace { changed_bytes: 6_000, overlap, tables, ..ROWS };
+            match rows.plan(&mut slots(1_000, false)) {
+                RowsPlan::Tables { slice_bytes, changed: ChangedRows::Tables } => slice_bytes,
+                plan => panic!("{plan:?}"),
+            }
+        };
+        let overlaps = [Overlap::None, Overlap::Bytes(250), Overlap::Bytes(251), Overlap::ManyRuns];
+        assert_eq!(overlaps.map(|overlap| slice_bytes(overlap, 110)), [0, 1, 12_000, 12_000]);
+        assert_eq!(slice_bytes(Overlap::None, 300), 12_500);
     }
 
     #[test]

@@ -54,6 +54,10 @@ impl Run {
         self.deleted_spans.record_bytes() + tables.sum::<u64>()
     }
 
+    fn last_key(&self) -> Option<&[u8]> {
+        self.tables.last().map(|table| &table.last_key[..])
+    }
+
     /// Adds tables that overlap none of the others.
     fn add_tables(&mut self, added: &[Arc<Table>]) {
         let tables = Arc::make_mut(&mut self.tables);
@@ -141,11 +145,14 @@ impl RangeTables {
     ///
     /// # Panics
     ///
-    /// If compaction has not moved although there are new tables: a record could not tell them from
-    /// those before them.
+    /// If compaction has not moved, and the new tables can't be [appended](Self::can_append): a
+    /// record could not tell them from those before them.
     pub(crate) fn add(&mut self, run: Run) -> Obsolete {
         let has_moved = self.runs.last().is_none_or(|last| last.written < run.written);
-        assert!(has_moved || run.tables.is_empty(), "two runs were written at {:?}", run.written);
+        let first = run.tables.first().filter(|_| !has_moved);
+        let is_appended =
+            |first: &Arc<Table>| self.can_append(&first.first_key) && run.deleted_spans.is_empty();
+        assert!(first.is_none_or(is_appended), "two runs were written at {:?}", run.written);
         self.cursor = run.written.clone();
         let all_bytes = self.tables().map(|table| u64::from(table.extent.data_bytes)).sum();
         let mut obsolete = Obsolete { all_bytes, ..Obsolete::default() };
@@ -160,6 +167,12 @@ impl RangeTables {
         self.push(run);
         obsolete.slots.extend(self.remove_obsolete());
         obsolete
+    }
+
+    /// Returns true if rows from a key on can join the last run, so that compaction need not move.
+    pub(crate) fn can_append(&self, first_key: &[u8]) -> bool {
+        let has_tables = self.runs.last().is_some_and(|last| !last.tables.is_empty());
+        has_tables && self.runs.iter().all(|run| run.last_key() < Some(first_key))
     }
 
     /// Replaces tables by those that a [merge](super::merge) has made of them. Returns the slots
@@ -229,10 +242,15 @@ impl RangeTables {
         }
     }
 
-    /// Returns the bytes of the tables with changed rows.
+    /// Returns the bytes of the tables with changed rows, unless they are above all earlier keys.
     pub(crate) fn changes_bytes(&self) -> u64 {
-        let changes = (0..self.runs.len()).flat_map(|run| self.changes_of(run));
-        changes.map(|table| table.extent.bytes()).sum()
+        let (mut bytes, mut highest) = (0, None);
+        for (at, run) in self.runs.iter().enumerate() {
+            let hiding = self.changes_of(at).take_while(|it| Some(&it.first_key[..]) <= highest);
+            bytes += hiding.map(|table| table.extent.bytes()).sum::<u64>();
+            highest = highest.max(run.last_key());
+        }
+        bytes
     }
 
     /// Returns the bytes of all tables.

@@ -16,6 +16,11 @@ impl Store {
         self.changes.changed.size()
     }
 
+    /// Returns a key that no changed key is below, or `None` if no key has changed.
+    pub fn lowest_changed_key(&self) -> Option<&[u8]> {
+        self.changes.changed.lowest()
+    }
+
     /// Returns the spans that were deleted at once since the changes were taken.
     pub fn changed_spans(&self) -> &[KeyBounds] {
         self.changes.changed.deleted_spans()

@@ -143,6 +143,14 @@ impl Store {
         tables.live = tables.live.without(LiveData { keys: part(keys), bytes: part(bytes) });
     }
 
+    /// Takes in that no table has any of the changed keys. So they have replaced no row there.
+    pub fn count_changes_as_new(&mut self) {
+        let blind_keys = std::mem::take(&mut self.changes.changed.blind_keys);
+        if let Some(tables) = &mut self.tables {
+            tables.stale_rows = tables.stale_rows.saturating_sub(blind_keys);
+        }
+    }
+
     /// Returns the number of rows that [`Store::live`] may include although they were deleted or
     /// replaced.
     pub fn stale_rows(&self) -> u64 {

@@ -37,6 +37,8 @@ struct Workload {
     /// Shares in percent: of deletes among the writes, and of commits that delete a span.
     delete_percent: u32,
     span_percent: u32,
+    /// True if most writes have a key above all earlier ones. `keys` then grows.
+    appends: bool,
 }
 
 pub(super) fn draw_calls(seed: u64) -> Vec<(Call, Answer)> {
@@ -44,7 +46,9 @@ pub(super) fn draw_calls(seed: u64) -> Vec<(Call, Answer)> {
     let (keys, value_bytes) = (4 << random.u32(0..8), 1 << random.u32(2..9));
     let (delete_percent, span_percent) = (random.u32(0..50), random.u32(0..3) * random.u32(0..8));
     let model = Model::default();
-    let mut workload = Workload { random, model, keys, value_bytes, delete_percent, span_percent };
+    let appends = stream(seed, "appends").u8(0..6) == 0;
+    let mut workload =
+        Workload { random, model, keys, value_bytes, delete_percent, span_percent, appends };
     (0..CALLS).map(|_| workload.call()).collect()
 }
 
@@ -86,8 +90,22 @@ impl Workload {
         // A few keys are written much more often than the others.
         let keys = if self.random.u8(0..5) == 0 { 3 } else { self.keys };
         let number = self.random.u32(0..keys);
+        self.key_of(number)
+    }
+
+    /// Returns the key of a write.
+    fn written_key(&mut self) -> Bytes {
+        if !self.appends || self.random.u8(0..100) == 0 {
+            return self.key();
+        }
+        self.keys += self.random.u32(0..3);
+        self.key_of(self.keys - 1)
+    }
+
+    fn key_of(&self, number: u32) -> Bytes {
         let suffix = if number.is_multiple_of(3) { "\0" } else { "" };
-        format!("\x01{}{suffix}", number / 2).into()
+        let digits = if self.appends { 5 } else { 0 };
+        format!("\x01{:0digits$}{suffix}", number / 2).into()
     }
 
     fn span(&mut self) -> Span {
@@ -115,7 +133,7 @@ impl Workload {
             commit = commit.expect(key, value.unwrap_or(Expected::Absent));
         }
         for _ in 0..1 << self.random.u32(0..5) {
-            let key = self.key();
+            let key = self.written_key();
             commit = match self.random.u32(0..100) {
                 99 => commit.compute(key, Arithmetic::Add(1)),
                 percent if percent < self.delete_percent => commit.delete(key),
