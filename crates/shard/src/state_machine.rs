@@ -504,10 +504,10 @@ fn keep(commit: &mut Commit, payload_bytes: usize, work: &mut Work) {
 }
 
 /// Returns a value for the store, which may keep it for long. A value shares the memory of the
-/// payload in which it arrived, as the log does until a checkpoint. If it is the smaller part of
-/// that, it is copied, so that it does not keep the whole payload in memory.
+/// payload in which it arrived, as the log does until a checkpoint. Unless it is nearly all of
+/// that, it is copied: only its own bytes count as memory for rows.
 fn kept(value: Bytes, payload_bytes: usize) -> Bytes {
-    let shares = 2 * value.len() >= payload_bytes;
+    let shares = value.len() >= payload_bytes - payload_bytes / 16;
     if shares { value } else { Bytes::copy_from_slice(&value) }
 }
 

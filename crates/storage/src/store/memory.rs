@@ -17,6 +17,12 @@ use crate::{
 /// Memory that a key takes beside its bytes and those of its newest value, about.
 const KEY_MEMORY_BYTES: u64 = 194;
 
+/// Memory that a changed key takes in the list of changes, and in that of the checkpoint before.
+const CHANGE_MEMORY_BYTES: u64 = 96;
+
+/// An allocator rounds sizes up by about this part.
+const ROUNDED_PART: u64 = 8;
+
 /// Memory that a replaced version takes beside its value, about.
 const VERSION_MEMORY_BYTES: u64 = 80;
 
@@ -256,15 +262,27 @@ impl Store {
     /// Returns how much memory the rows take, in bytes, about.
     pub fn memory_bytes(&self) -> u64 {
         let versions = self.history.len() as u64 * VERSION_MEMORY_BYTES;
-        let replaced = versions + self.history.value_bytes();
-        self.keys.len() as u64 * KEY_MEMORY_BYTES + self.live.bytes + replaced
+        let rows = rows_memory_bytes(self.keys.len() as u64, self.live.bytes);
+        let changes = self.changed().keys * CHANGE_MEMORY_BYTES;
+        rows + versions + rows_memory_bytes(0, self.history.value_bytes()) + changes
+    }
+
+    /// Returns how much of it the rows take that have changed since the changes were taken.
+    pub fn changed_memory_bytes(&self) -> u64 {
+        let ChangedSize { keys, bytes } = self.changed();
+        rows_memory_bytes(keys, bytes) + keys * CHANGE_MEMORY_BYTES
     }
 
     /// Returns how much memory the rows would take that are only in tables, in bytes, about.
     pub fn missing_bytes(&self) -> u64 {
         let live = self.tables.as_ref().map(|tables| tables.live).unwrap_or_default();
-        live.keys * KEY_MEMORY_BYTES + live.bytes
+        rows_memory_bytes(live.keys, live.bytes)
     }
+}
+
+/// Returns about how much memory some keys take that have `bytes` bytes with their values.
+fn rows_memory_bytes(keys: u64, bytes: u64) -> u64 {
+    keys * KEY_MEMORY_BYTES + bytes + bytes / ROUNDED_PART
 }
 
 #[cfg(test)]
