@@ -369,6 +369,9 @@ pub trait Protocol {
     /// Returns at most how many bytes the entries in memory take in the log.
     fn entries_bytes(&self) -> u64;
 
+    /// Returns true while the next turns drop entries from memory that a snapshot has replaced.
+    fn has_surplus_entries(&self) -> bool;
+
     /// Returns part 0 of a snapshot at the entry `index`, the last one that the owner has applied.
     ///
     /// # Panics
@@ -386,7 +389,7 @@ pub trait Protocol {
 
     /// Writes the next part of a snapshot of this replica's own state, or of one that it receives.
     /// The last part drops entries up to its index from memory, oldest first, until at most
-    /// `keep_bytes` of entries remain.
+    /// `keep_bytes` of entries remain. Many entries are dropped over several turns.
     ///
     /// # Panics
     ///

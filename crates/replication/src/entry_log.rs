@@ -18,6 +18,9 @@ use crate::{
 /// Entries that are prefetched ahead of the one that is committed or dropped.
 const PREFETCH_ENTRIES: u64 = 8;
 
+/// Entries that are dropped from memory at once, at most.
+const FORGOTTEN_ENTRIES: u64 = 1024;
+
 /// The entries of a group after `base`, and its writes that are not durable yet.
 #[derive(Debug)]
 pub(crate) struct EntryLog {
@@ -27,6 +30,8 @@ pub(crate) struct EntryLog {
     entries: Sequence<Entry>,
     /// Payload and overhead of the entries, in bytes.
     bytes: usize,
+    /// Index of the last snapshot, and the bytes of entries up to it that are still to be dropped.
+    surplus: (u64, usize),
     /// Writes that are not known to be durable, oldest first: entries, states and parts of
     /// snapshots.
     pending: VecDeque<Pending>,
@@ -70,6 +75,7 @@ impl EntryLog {
             base,
             durable_index: sequence.next() - 1,
             bytes,
+            surplus: (0, 0),
             entries: sequence,
             pending: VecDeque::new(),
             unnumbered: 0,
@@ -224,16 +230,26 @@ impl EntryLog {
         }
         self.add_pending(false, replaces_removed, now_us);
         if last && !replaces {
-            self.forget(index, keep_bytes);
+            self.surplus = (index, self.bytes.saturating_sub(keep_bytes));
+            self.forget_surplus();
         }
         replaces
     }
 
-    /// Drops entries up to `index`, oldest first, until at most `keep_bytes` of entries remain.
-    fn forget(&mut self, index: u64, keep_bytes: usize) {
-        while let Some(first) = self.entries.front()
-            && first.index <= index
-            && self.bytes > keep_bytes
+    /// Returns true while [`EntryLog::forget_surplus`] has entries to drop.
+    pub(crate) fn has_surplus(&self) -> bool {
+        let (index, surplus_bytes) = self.surplus;
+        surplus_bytes > 0 && self.base.0 < index
+    }
+
+    /// Drops some of the entries that the last snapshot has replaced, oldest first. Each turn
+    /// continues with that: dropping all at once would take milliseconds.
+    pub(crate) fn forget_surplus(&mut self) {
+        let (index, surplus_bytes) = &mut self.surplus;
+        let last_index = (*index).min(self.base.0 + FORGOTTEN_ENTRIES);
+        while *surplus_bytes > 0
+            && let Some(first) = self.entries.front()
+            && first.index <= last_index
         {
             if let Some(later) = self.entries.get(first.index + PREFETCH_ENTRIES) {
                 // Its reference count lies just before the payload.
@@ -241,6 +257,7 @@ impl EntryLog {
             }
             self.base = (first.index, first.term);
             self.bytes -= bytes_of(first);
+            *surplus_bytes = surplus_bytes.saturating_sub(bytes_of(first));
             self.entries.pop_front();
         }
     }

@@ -338,6 +338,10 @@ impl Group {
         either!(self, running => running.protocol.entries_bytes())
     }
 
+    pub(crate) fn has_surplus_entries(&self) -> bool {
+        either!(self, running => running.protocol.has_surplus_entries())
+    }
+
     /// Returns true if a removed member's log on disk holds entries that it has dropped.
     pub(crate) fn has_removed_entries(&self) -> bool {
         matches!(self, Self::Chain(running) if running.protocol.has_removed_entries())

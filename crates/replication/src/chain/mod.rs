@@ -552,6 +552,7 @@ impl Protocol for Chain {
         self.send_entries(effects);
         self.report_commit(effects);
         self.log.number_writes(written);
+        self.log.forget_surplus();
     }
 
     fn last_unsynced(&self) -> u64 {
@@ -564,6 +565,10 @@ impl Protocol for Chain {
 
     fn entries_bytes(&self) -> u64 {
         self.log.entries_bytes()
+    }
+
+    fn has_surplus_entries(&self) -> bool {
+        self.log.has_surplus()
     }
 
     fn snapshot_head(&self, index: u64) -> SnapshotPart {

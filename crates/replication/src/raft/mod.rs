@@ -546,6 +546,7 @@ impl Protocol for Raft {
             self.release_reads(effects);
         }
         self.log.number_writes(written);
+        self.log.forget_surplus();
     }
 
     fn last_unsynced(&self) -> u64 {
@@ -558,6 +559,10 @@ impl Protocol for Raft {
 
     fn entries_bytes(&self) -> u64 {
         self.log.entries_bytes()
+    }
+
+    fn has_surplus_entries(&self) -> bool {
+        self.log.has_surplus()
     }
 
     fn snapshot_head(&self, index: u64) -> SnapshotPart {
