@@ -9,6 +9,7 @@ use palisade_wire::PeerAddress;
 
 use crate::{
     history::HistoryFlush,
+    memory_use::FlushBacklog,
     messages::SnapshotMessage,
     snapshot_state::{Built, StateReader},
     state_machine::StateMachine,
@@ -43,6 +44,7 @@ pub(crate) struct Checkpoint {
     pub(crate) receivers: Vec<PeerAddress>,
     /// Size of the changed rows that it has taken over.
     pub(crate) taken_bytes: u64,
+    pub(crate) backlog: FlushBacklog,
     /// The shard's first this many tables must be durable before the record is written.
     pub(crate) table_writes: u64,
     /// What the tables have with these, if they differ from those before.
@@ -75,6 +77,7 @@ impl Checkpoint {
             is_in_tables: false,
             receivers: Vec::new(),
             taken_bytes: 0,
+            backlog: FlushBacklog::default(),
             table_writes: 0,
             flushed: None,
             has_head: false,

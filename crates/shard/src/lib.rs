@@ -25,6 +25,7 @@ mod history;
 mod inbox;
 mod inspection;
 mod log_room;
+mod memory_use;
 mod messages;
 mod metrics;
 mod pacing;

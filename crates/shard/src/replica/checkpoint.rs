@@ -16,6 +16,7 @@ use crate::{
     TestFault,
     checkpoint::{Checkpoint, Received, SnapshotInProgress},
     log_room::{Growth, Rewrite},
+    memory_use::FlushBacklog,
     messages::SnapshotMessage,
     snapshot_items::live_item,
     snapshot_state::StateReader,
@@ -51,7 +52,7 @@ impl Replica {
         if self.snapshots.is_taking_checkpoint() {
             return Some(Urgency::InProgress);
         }
-        if self.snapshots.is_receiving() || self.awaits_snapshot() {
+        if !self.can_take_checkpoint() {
             return None;
         }
         let has_new = self.group.commit_index() >= self.group.first_index();
@@ -68,6 +69,11 @@ impl Replica {
             let is_due = self.schedule.has_grown(every_bytes) || has_many_changes;
             (is_due && has_new).then_some(Urgency::HasGrown)
         }
+    }
+
+    /// Returns false while a snapshot is to replace the state.
+    pub(super) fn can_take_checkpoint(&self) -> bool {
+        !self.snapshots.is_receiving() && !self.awaits_snapshot()
     }
 
     /// Returns the growth of the log after which a checkpoint is due, in bytes. The more changes
@@ -282,6 +288,8 @@ impl Replica {
         self.schedule.begin(self.state_bytes());
         let head = self.group.snapshot_head(self.applied.index);
         let snapshot = SnapshotInProgress::new(&head, self.state_reader());
+        let backlog =
+            if all_in_tables { self.flush_backlog(plan) } else { FlushBacklog::default() };
         let (cursor, sizes) = (self.tables.cursor(), self.config.tables);
         let flush = match (&mut self.applied.state, plan) {
             (
@@ -319,6 +327,7 @@ impl Replica {
             is_in_tables,
             receivers,
             taken_bytes,
+            backlog,
             ..checkpoint
         }))
     }
@@ -422,7 +431,9 @@ impl Replica {
                 return 0;
             }
         };
+        checkpoint.backlog.done_bytes += progress.bytes as u64;
         if progress.is_done {
+            checkpoint.backlog = FlushBacklog::default();
             let Ok(flushed) = flush.finish(tables, writes) else {
                 self.abandon_flush(*flush);
                 return progress.bytes;
@@ -562,13 +573,8 @@ impl Replica {
 
     fn write_snapshot(&mut self, part: SnapshotPart, turn: &Turn<'_>) -> u64 {
         let bytes = part.payload.len() as u64 + RECORD_OVERHEAD_BYTES;
-        let has_receiver = self.snapshots.has_receiver(turn.now.monotonic_us);
-        let history_bytes = (self.history_tables() * self.config.tables.table_bytes) as u64;
-        let sent_bytes = if has_receiver { history_bytes } else { 0 };
-        // Entries must not take the memory of rows.
-        let snapshot_bytes =
-            (self.applied.state.snapshot_bytes() + sent_bytes).min(self.config.memory_bytes / 4);
-        let keep_bytes = self.schedule.keep_bytes(snapshot_bytes, has_receiver);
+        let keep_bytes = self.kept_entries_bytes(turn);
+        self.releases_entries &= !part.last;
         self.group.write_snapshot(part, keep_bytes, turn.context());
         bytes
     }

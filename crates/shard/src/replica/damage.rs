@@ -168,7 +168,7 @@ impl Replica {
 
     /// Returns true if the range has other replicas, or will have. After a start, the log may know
     /// more of them than the range map.
-    fn has_others(&self) -> bool {
+    pub(super) fn has_others(&self) -> bool {
         let (members, _) = self.group.members();
         let mut all = members.iter().chain(&self.descriptor.placement.replicas);
         all.any(|replica| *replica != self.config.me)

@@ -27,6 +27,7 @@ mod in_doubt;
 mod loading;
 mod loads;
 mod locked_reads;
+mod memory;
 mod merging;
 mod mode_switch;
 mod participant;
@@ -54,7 +55,7 @@ use palisade_control::{MapUpdate, RangeDescriptor};
 use palisade_replication::{
     After, Append, Effects, Entry, InvalidMessage, MAX_UNCOMMITTED_BYTES, Outgoing, Refusal,
 };
-use palisade_storage::{Evicted, LiveData};
+use palisade_storage::LiveData;
 use palisade_txn::Prepared;
 use palisade_wire::{Outcome, PeerAddress, Rejection};
 
@@ -65,6 +66,7 @@ use crate::{
     config::ReplicaConfig,
     group::Group,
     history::History,
+    memory_use::MemoryUse,
     messages::PeerBody,
     snapshots::Snapshots,
     state_machine::{Distributed, StateMachine},
@@ -85,9 +87,6 @@ use safe_time::SafeTime;
 use state_sums::Comparison;
 use transactions::Transactions;
 use voting::Coordinator;
-
-/// Tables that are looked at with each step of an eviction, to drop their indexes.
-const EVICTED_TABLES: usize = 8;
 
 /// Limit of each queue of pending requests at one replica: proposals, and reads of all kinds.
 const MAX_WAITING: usize = 64 * 1024;
@@ -130,6 +129,8 @@ pub(crate) struct Replica {
     merge_waits: bool,
     /// True if the last checkpoint needed more slots than were planned.
     was_underestimated: bool,
+    /// True if the next checkpoint is to free the memory of entries.
+    releases_entries: bool,
     comparison: Comparison,
     /// Set while some rows can't be read, and until this replica has caught up after that.
     repair: Option<Repair>,
@@ -144,7 +145,7 @@ pub(crate) struct Replica {
     /// The size of the state that the shard's total counts.
     pub(crate) counted_bytes: u64,
     /// The memory for rows that the shard's total counts.
-    pub(crate) counted_memory_bytes: u64,
+    pub(crate) counted_memory: MemoryUse,
     /// An equal share of the shard's memory for rows, in bytes.
     pub(crate) memory_share_bytes: u64,
     /// Number of the table whose index is looked at next to free memory. `None` until all rows
@@ -219,6 +220,7 @@ impl Replica {
             merge: None,
             merge_waits: false,
             was_underestimated: false,
+            releases_entries: false,
             comparison: Comparison::default(),
             repair: None,
             scrub: None,
@@ -226,7 +228,7 @@ impl Replica {
             restore_index: 0,
             unapplied_bytes,
             counted_bytes: 0,
-            counted_memory_bytes: 0,
+            counted_memory: MemoryUse::default(),
             memory_share_bytes: 0,
             evicting_table: None,
             outgoing: Vec::new(),
@@ -365,6 +367,7 @@ impl Replica {
             || self.applied.state.has_garbage()
             || self.readable.has_later()
             || self.history.has_released()
+            || self.group.has_surplus_entries()
             || self.merge_waits
             || self.has_idle_work()
             || self.can_fill_memory(turn)
@@ -464,49 +467,6 @@ impl Replica {
             !self.committed.is_empty() && self.loads.for_entry == 0 && !self.is_blocked();
         let has_entries = can_apply || !self.replaced.is_empty();
         has_entries || self.owes_reads() || !self.coordinator.ready.is_empty()
-    }
-
-    /// Corrects how much memory the rows and the entries take in a total of all replicas, in bytes,
-    /// about.
-    pub(crate) fn count_memory(&mut self, total_bytes: &mut u64) {
-        let rows_bytes = match &self.applied.state {
-            StateMachine::Keys { store, .. } => store.memory_bytes(),
-            StateMachine::Control(_) => 0,
-        };
-        let bytes = rows_bytes + self.group.entries_bytes() + self.history.memory_bytes();
-        *total_bytes = *total_bytes - self.counted_memory_bytes + bytes;
-        self.counted_memory_bytes = bytes;
-    }
-
-    /// Drops rows from memory that are in tables. Looks at `max_keys` keys at most.
-    pub(crate) fn evict(&mut self, max_keys: usize) -> Evicted {
-        if let Some(hand) = self.evicting_table {
-            self.evicting_table = self.evict_indexes(hand);
-        }
-        let evicted = match &mut self.applied.state {
-            StateMachine::Keys { store, .. } => store.evict(max_keys),
-            StateMachine::Control(_) => Evicted { has_seen_all: true, ..Evicted::default() },
-        };
-        if evicted.has_seen_all {
-            // An index serves many reads. So it is looked at only once all rows were.
-            self.evicting_table.get_or_insert(0);
-        }
-        evicted
-    }
-
-    /// Drops indexes from memory that were not used lately. Looks at a few tables from the one with
-    /// number `hand` on. Returns the number after them, or `None` at the end.
-    fn evict_indexes(&self, hand: usize) -> Option<usize> {
-        // Unlike a flat iterator, slices are skipped at once.
-        let lists = self.tables.runs().iter().map(|run| &run.tables[..]);
-        let mut skipped = hand;
-        let next = lists.chain([self.history.tables()]).flat_map(|tables| {
-            let first = skipped.min(tables.len());
-            skipped -= first;
-            &tables[first..]
-        });
-        let seen = next.take(EVICTED_TABLES).inspect(|table| table.index.evict()).count();
-        (seen == EVICTED_TABLES).then_some(hand + seen)
     }
 
     /// Returns at most how many bytes the entries take that are not applied.

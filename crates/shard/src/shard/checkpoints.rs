@@ -9,12 +9,6 @@ use palisade_wire::RangeId;
 use super::{Shard, lent};
 use crate::{replay::SHARD_RECORD, replica::Urgency, tables::TableProgress};
 
-/// Lower limits slow commits as this one does when the rows take more, in bytes.
-const MIN_MEMORY_BYTES: u64 = 64 << 20;
-
-/// Memory is granted to commits over this many ticks.
-const FLUSH_TICKS: u64 = 32;
-
 impl Shard {
     /// Takes in what the file of the tables has done.
     pub fn set_table_progress(&mut self, file: TableProgress) {
@@ -52,25 +46,6 @@ impl Shard {
                 self.admission.rewrite();
             }
         }
-    }
-
-    /// Returns how many bytes commits may write until the next tick, so that changed rows don't
-    /// outrun the tables. `None` while there are few.
-    pub(super) fn growth_allowance_bytes(&self) -> Option<u64> {
-        if self.tables.used() == 0 {
-            return None;
-        }
-        let by_log = self.log.room.growth_allowance_bytes(self.state);
-        let over_bytes = self.memory_bytes().saturating_sub(self.config.memory_bytes);
-        let by_memory = (over_bytes > 0).then(|| {
-            let left_bytes = (self.config.memory_bytes / 4).saturating_sub(over_bytes);
-            // With little memory, as many as are written to tables at the same time. Fewer if that
-            // does not help.
-            let excess = over_bytes / self.config.memory_bytes.max(MIN_MEMORY_BYTES);
-            let flushed_bytes = self.log_reserve.checkpoint_turn_bytes() / 2;
-            (left_bytes / FLUSH_TICKS).max(flushed_bytes >> excess.min(6))
-        });
-        by_log.into_iter().chain(by_memory).min()
     }
 
     /// Returns true if commits are slowed, or soon will be, because checkpoints release too little

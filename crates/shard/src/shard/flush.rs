@@ -78,7 +78,7 @@ impl Shard {
         let state_bytes = replica.state_bytes();
         self.state.replace(replica.counted_bytes, state_bytes);
         replica.counted_bytes = state_bytes;
-        replica.count_memory(&mut self.replicas_bytes);
+        replica.count_memory(&mut self.replicas_memory);
         replica.memory_share_bytes = memory_share_bytes;
         if let Some(read_ts) = read_ts {
             // The client may read more at this timestamp.

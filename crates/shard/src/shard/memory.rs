@@ -31,7 +31,7 @@ impl Shard {
     /// Returns how much memory the rows and entries of all replicas take, with the indexes and
     /// cached blocks of their tables, in bytes, about.
     pub fn memory_bytes(&self) -> u64 {
-        self.replicas_bytes + self.tables.index_bytes() + self.tables.blocks().bytes()
+        self.replicas_memory.all_bytes + self.tables.index_bytes() + self.tables.blocks().bytes()
     }
 
     /// Returns true if the turn may take in more parts of tables that were read.
@@ -79,7 +79,7 @@ impl Shard {
             self.limit_memory(MANY_SEEN_KEYS);
         } else if let Some(replica) = self.replicas.get_mut(&range) {
             replica.keep(rows);
-            replica.count_memory(&mut self.replicas_bytes);
+            replica.count_memory(&mut self.replicas_memory);
             self.limit_memory(MANY_SEEN_KEYS);
         }
     }
@@ -117,7 +117,7 @@ impl Shard {
             if evicted.has_seen_all {
                 self.evicting.0 += 1;
             }
-            replica.count_memory(&mut self.replicas_bytes);
+            replica.count_memory(&mut self.replicas_memory);
         }
         // An eighth less, so that rows which are loaded do not drive out others.
         let most_bytes = limit_bytes - limit_bytes / 8;

@@ -1,5 +1,6 @@
 //! The shard: passes requests and messages to replicas, and their writes to one log.
 
+mod backpressure;
 mod checkpoints;
 mod courier;
 mod flush;
@@ -38,6 +39,7 @@ use crate::{
     early_reads::EarlyReads,
     forwarding::{Forwarding, is_peer},
     log_room::{Growth, LogReserve, StateSize},
+    memory_use::MemoryUse,
     messages::{Hello, PeerBody, PeerMessage},
     metrics::Metrics,
     pacing::Pacing,
@@ -149,8 +151,8 @@ pub struct Shard {
     tables: TableSlots,
     /// Parts of tables that are being read.
     table_reads: usize,
-    /// Memory that the rows and entries of all replicas take, and that is free for more, in bytes.
-    replicas_bytes: u64,
+    replicas_memory: MemoryUse,
+    /// Memory that is free for more rows, in bytes.
     memory_left_bytes: u64,
     exceeds_memory: bool,
     /// The replica whose keys are looked at next to free memory, and at most how many in a turn.
@@ -319,7 +321,7 @@ impl Shard {
             removed_slots: Vec::new(),
             tables,
             table_reads: 0,
-            replicas_bytes: 0,
+            replicas_memory: MemoryUse::default(),
             memory_left_bytes: 0,
             exceeds_memory: false,
             evicting: RangeId::CONTROL,
@@ -543,6 +545,7 @@ impl Shard {
         self.write_tables(now);
         let ticked = mem::take(&mut self.ticked);
         if ticked && self.admission.is_admitted() {
+            self.release_memory(now);
             self.advance_checkpoints(now);
         }
         let mut sends = mem::take(&mut self.sends);

@@ -13,7 +13,7 @@ use palisade_replication::{Append, Context};
 use palisade_wire::{Mode, NodeId, PeerAddress, RangeId};
 
 use super::Shard;
-use crate::{TestFault, recovery::Recovery, work::DROPPED_KEYS};
+use crate::{TestFault, memory_use::MemoryUse, recovery::Recovery, work::DROPPED_KEYS};
 
 impl Shard {
     /// Applies the node list of the range map: connects to added nodes and forgets removed ones.
@@ -109,7 +109,7 @@ impl Shard {
                 ranges.remove(&range);
             }
             self.state.replace(replica.counted_bytes, 0);
-            self.replicas_bytes -= replica.counted_memory_bytes;
+            self.replicas_memory.replace(replica.counted_memory, MemoryUse::default());
             self.removals.push(range);
             self.dropped.extend(replica.into_states());
         }

@@ -157,6 +157,14 @@ impl Flush {
         Self { stage: Stage::Slice, ..flush }
     }
 
+    /// Returns about what it costs to write changed rows and a slice, in bytes that are copied.
+    /// `row_bytes` is the mean size of a row.
+    pub(crate) fn work_bytes(changed_bytes: u64, slice_bytes: u64, row_bytes: u64) -> u64 {
+        // A changed key is sorted, and then read.
+        let keys = (2 * changed_bytes + slice_bytes) / row_bytes.max(1);
+        changed_bytes + slice_bytes + keys * KEY_BYTES as u64
+    }
+
     /// Takes in rows that the flush has waited for, which were read from these tables.
     pub(crate) fn take_in(&mut self, loaded: Loaded, tables: &Arc<RangeTables>) {
         self.rows.replace(loaded, tables);

@@ -1,0 +1,42 @@
+//! The memory of replicas, and the part of it that only a checkpoint frees.
+
+/// The memory of one replica or of all, in bytes, about.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct MemoryUse {
+    /// Rows, entries and the history.
+    pub(crate) all_bytes: u64,
+    /// Changed rows that checkpoints can write to tables, and have not written yet.
+    pub(crate) unflushed_bytes: u64,
+    /// Entries that checkpoints can drop.
+    pub(crate) entries_bytes: u64,
+}
+
+/// The changed rows that a checkpoint writes to tables.
+///
+/// They can be evicted only after its end. But they count less with each step of it, so that
+/// commits are slowed evenly.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct FlushBacklog {
+    pub(crate) memory_bytes: u64,
+    /// The estimated work of the flush, and the part that is done, in bytes that are copied.
+    pub(crate) work_bytes: u64,
+    pub(crate) done_bytes: u64,
+}
+
+impl MemoryUse {
+    /// Corrects a total after the memory of one replica has changed.
+    pub(crate) fn replace(&mut self, before: Self, now: Self) {
+        self.all_bytes = self.all_bytes - before.all_bytes + now.all_bytes;
+        self.unflushed_bytes = self.unflushed_bytes - before.unflushed_bytes + now.unflushed_bytes;
+        self.entries_bytes = self.entries_bytes - before.entries_bytes + now.entries_bytes;
+    }
+}
+
+impl FlushBacklog {
+    /// Returns the part of the memory that equals the part of the work that is left.
+    pub(crate) fn left_bytes(self) -> u64 {
+        let left_work_bytes = u128::from(self.work_bytes.saturating_sub(self.done_bytes));
+        (u128::from(self.memory_bytes) * left_work_bytes / u128::from(self.work_bytes.max(1)))
+            as u64
+    }
+}

@@ -1,0 +1,89 @@
+//! Keeps the memory in bounds that eviction can't free: changed rows, and entries.
+//!
+//! Changed rows may take a quarter of the memory for rows. The *backlog* is their memory, without
+//! the part that the checkpoint in progress has written:
+//!
+//! | backlog | what happens |
+//! | --- | --- |
+//! | half of the limit | the range with most changes takes a checkpoint; commits get an allowance |
+//! | up to the limit | the allowance falls with the room that is left |
+//! | beyond | it falls from 25 MB/s to a 64th of that, in steps |
+//!
+//! The backlog falls with each step of a checkpoint. So under overload, commits run at the rate of
+//! the checkpoints, without pauses. The same steps apply if all memory exceeds its limit by a
+//! quarter, for instance because an open snapshot needs old versions.
+//!
+//! Left out: a follower does not slow its leader.
+
+use palisade_clock::Now;
+
+use super::Shard;
+
+/// Changed rows may take this part of the memory for rows, and so may entries.
+const PINNED_PART: u64 = 4;
+
+/// They may always take this many times `checkpoint_bytes`: the memory of two checkpoints.
+const PINNED_CHECKPOINTS: u64 = 6;
+
+/// The room that is left is granted to commits in parts of this size, one in each tick. A byte of a
+/// commit takes about three in memory.
+const GRANTED_PART: u64 = 24;
+
+/// Beyond a limit, the allowance halves with each such part of the memory for rows, up to so many
+/// times. The part is that of 64 MiB at least.
+const STEP_PART: u64 = 16;
+const MAX_STEPS: u64 = 6;
+const MIN_MEMORY_BYTES: u64 = 64 << 20;
+
+impl Shard {
+    /// Returns how many bytes commits may write until the next tick, so that changed rows don't
+    /// outrun the tables. `None` while there are few.
+    pub(super) fn growth_allowance_bytes(&self) -> Option<u64> {
+        if self.tables.used() == 0 {
+            return None;
+        }
+        let by_log = self.log.room.growth_allowance_bytes(self.state);
+        let (pinned_bytes, limit_bytes) = (self.pinned_limit_bytes(), self.config.memory_bytes);
+        let backlog_bytes = self.replicas_memory.unflushed_bytes;
+        let by_backlog = self.allowance_bytes(backlog_bytes, pinned_bytes / 2, pinned_bytes);
+        let most_bytes = limit_bytes.saturating_add(limit_bytes / 4);
+        let by_memory = self.allowance_bytes(self.memory_bytes(), limit_bytes, most_bytes);
+        [by_log, by_backlog, by_memory].into_iter().flatten().min()
+    }
+
+    /// Returns the allowance for some memory, or `None` unless it exceeds `slow_bytes`.
+    fn allowance_bytes(&self, used_bytes: u64, slow_bytes: u64, limit_bytes: u64) -> Option<u64> {
+        let step_bytes = self.config.memory_bytes.max(MIN_MEMORY_BYTES) / STEP_PART;
+        let steps = (used_bytes.saturating_sub(limit_bytes) / step_bytes).min(MAX_STEPS);
+        let least_bytes = (self.log_reserve.checkpoint_turn_bytes() / 2) >> steps;
+        let granted_bytes = limit_bytes.saturating_sub(used_bytes) / GRANTED_PART;
+        (used_bytes > slow_bytes).then_some(granted_bytes.max(least_bytes))
+    }
+
+    fn pinned_limit_bytes(&self) -> u64 {
+        let least_bytes = self.config.checkpoint_bytes.saturating_mul(PINNED_CHECKPOINTS);
+        least_bytes.max(self.config.memory_bytes / PINNED_PART)
+    }
+
+    /// Requests the checkpoint that frees most memory, if changed rows or entries take too much.
+    /// Many ranges may do that together, although no checkpoint of theirs is due.
+    pub(super) fn release_memory(&mut self, now: Now) {
+        let (total, limit_bytes) = (self.replicas_memory, self.pinned_limit_bytes());
+        let has_many_changes = total.unflushed_bytes > limit_bytes / 2;
+        let is_due = has_many_changes || total.entries_bytes > limit_bytes;
+        if !is_due || self.touched.iter().any(|range| self.replicas[range].wants_checkpoint()) {
+            return;
+        }
+        let largest = self.replicas.iter_mut().max_by_key(|(_, replica)| {
+            let counted = replica.counted_memory;
+            if has_many_changes { counted.unflushed_bytes } else { counted.entries_bytes }
+        });
+        let Some((range, replica)) = largest else { return };
+        if has_many_changes {
+            replica.release_changes();
+        } else if !replica.release_entries(now.monotonic_us) {
+            return;
+        }
+        self.touched.insert(*range);
+    }
+}
