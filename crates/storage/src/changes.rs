@@ -9,8 +9,9 @@ use std::{collections::BTreeSet, ops::Bound};
 
 use bytes::Bytes;
 use palisade_sequence::Sequence;
+use smallvec::SmallVec;
 
-use crate::key::{Key, KeyBounds, span_bytes};
+use crate::key::{Key, KeyBounds, MAX_PREFETCHED_KEYS, span_bytes};
 
 /// Keys that were written, and how much their rows take.
 #[derive(Debug, Default)]
@@ -179,13 +180,14 @@ impl ChangedKeys {
 
     /// Passes the next keys to `take`, in order, up to `end`. `take` returns the size of the value
     /// that it has read, or `None` if it did not take the key, which is then the next one again.
-    /// Returns true once there are no more keys.
+    /// `prefetch` receives the keys a little earlier. Returns true once there are no more keys.
     ///
     /// # Panics
     /// Panics if not all keys are sorted.
     pub(crate) fn read(
         &mut self,
         end: Option<&[u8]>,
+        prefetch: impl Fn(&[&[u8]]),
         mut take: impl FnMut(&[u8]) -> Option<usize>,
     ) -> bool {
         assert!(self.unsorted.is_empty(), "changed keys are read before they are sorted");
@@ -196,7 +198,14 @@ impl ChangedKeys {
             return true;
         }
         let (mut last, mut is_done) = (None, true);
-        for key in self.sorted.range::<[u8], _>((begin, end)) {
+        let keys = self.sorted.range::<[u8], _>((begin, end));
+        let mut ahead = keys.clone().map(|key| &key[..]);
+        for (number, key) in keys.enumerate() {
+            if number.is_multiple_of(MAX_PREFETCHED_KEYS) {
+                let next: SmallVec<[_; MAX_PREFETCHED_KEYS]> =
+                    ahead.by_ref().take(MAX_PREFETCHED_KEYS).collect();
+                prefetch(&next);
+            }
             let Some(value_bytes) = take(key) else {
                 is_done = false;
                 break;

@@ -37,6 +37,10 @@ impl Coverage {
 
     /// Returns the span that a key lies in.
     fn around(&self, key: &[u8]) -> Option<(&[u8], Option<&[u8]>)> {
+        // Eviction leaves small spans among the lowest keys, so most searches end here.
+        if self.spans.last_key_value()?.1.as_deref().is_some_and(|end| end <= key) {
+            return None;
+        }
         let up_to = (Bound::Unbounded, Bound::Included(key));
         let (begin, end) = self.spans.range::<[u8], _>(up_to).next_back()?;
         let end = end.as_deref();

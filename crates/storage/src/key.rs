@@ -9,6 +9,9 @@ use smallvec::SmallVec;
 /// takes no allocation.
 pub(crate) type Key = SmallVec<[u8; 24]>;
 
+/// Keys that [`Store::prefetch`](crate::Store::prefetch) takes at once, at most.
+pub const MAX_PREFETCHED_KEYS: usize = 16;
+
 /// The first key of a span, and its end: exclusive, or `None` for the end of the key space.
 pub type KeyBounds = (Bytes, Option<Bytes>);
 

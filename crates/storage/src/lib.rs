@@ -29,9 +29,7 @@ mod store;
 
 pub use applied_write::AppliedWrite;
 pub use changes::{ChangedKeys, ChangedSize, Generation};
-pub use key::{KeyBounds, merged_spans, span_bytes};
+pub use key::{KeyBounds, MAX_PREFETCHED_KEYS, merged_spans, span_bytes};
 pub use live::LiveData;
 pub use read_error::{Collected, ReadError};
-pub use store::{
-    Evicted, MAX_PREFETCHED_KEYS, PageEnd, RecentWrite, Store, TableRow, Version, WrittenChanges,
-};
+pub use store::{Evicted, PageEnd, RecentWrite, Store, TableRow, Version, WrittenChanges};

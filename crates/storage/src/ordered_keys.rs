@@ -90,6 +90,8 @@ impl OrderedKeys {
             self.leaves.insert(Key::new(), vec![(key, id)]);
             return;
         };
+        // Loads the whole leaf at once. The search would wait for one cache line after the other.
+        std::hint::black_box(leaf.iter().map(|(key, _)| key.len()).max());
         let at = position(leaf, &key);
         assert!(leaf.get(at).is_none_or(|(next, _)| *next != key), "a key was added twice");
         if leaf.len() < LEAF_KEYS {
@@ -111,15 +113,12 @@ impl OrderedKeys {
         self.leaves.insert(upper[0].0.clone(), upper);
     }
 
-    /// Removes a key, if it is there.
-    pub(crate) fn remove(&mut self, key: &[u8]) {
+    /// Removes a key, if it is there. `id` is its slot.
+    pub(crate) fn remove(&mut self, key: &[u8], id: SlotId) {
         let Some((bound, leaf)) = self.leaves.range_mut::<[u8], _>(up_to(key)).next_back() else {
             return;
         };
-        let at = position(leaf, key);
-        if leaf.get(at).is_none_or(|(found, _)| found[..] != *key) {
-            return;
-        }
+        let Some(at) = leaf.iter().position(|(_, slot)| *slot == id) else { return };
         leaf.remove(at);
         self.len -= 1;
         if leaf.len() <= MERGED_KEYS {
@@ -137,7 +136,7 @@ impl OrderedKeys {
     pub(crate) fn pop_first(&mut self) -> Option<SlotId> {
         let (key, id) = self.range(&[], None).next()?;
         let key = key.clone();
-        self.remove(&key);
+        self.remove(&key, id);
         Some(id)
     }
 
@@ -201,8 +200,7 @@ mod tests {
                         keys.insert(key_now, SlotId::for_test(step));
                     }
                     Some(_) if !adds || random.u8(..) < 64 => {
-                        expected.remove(&key_now);
-                        keys.remove(&key_now);
+                        keys.remove(&key_now, expected.remove(&key_now).unwrap());
                     }
                     _ => {}
                 }

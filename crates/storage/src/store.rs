@@ -12,7 +12,6 @@ mod watch;
 
 pub use memory::{Evicted, WrittenChanges};
 pub use page::TableRow;
-pub use prefetch::MAX_PREFETCHED_KEYS;
 pub use watch::RecentWrite;
 
 use std::{collections::VecDeque, sync::atomic::AtomicBool};
@@ -247,10 +246,11 @@ impl Store {
         }
     }
 
-    fn remove(&mut self, id: SlotId) {
-        let Slot { key, hash, .. } = self.slots.remove(id);
-        self.index.remove(hash, id);
-        self.keys.remove(&key);
+    fn remove(&mut self, id: SlotId) -> Slot {
+        let slot = self.slots.remove(id);
+        self.index.remove(slot.hash, id);
+        self.keys.remove(&slot.key, id);
+        slot
     }
 
     fn add(

@@ -57,7 +57,8 @@ impl Store {
         mut take: impl FnMut(&[u8], Option<(Timestamp, &Bytes)>) -> bool,
     ) -> Result<bool, Collected> {
         self.check(at_ts)?;
-        Ok(changed.read(end, |key| {
+        let prefetch = |keys: &[&[u8]]| self.prefetch_values(keys.iter().copied());
+        Ok(changed.read(end, prefetch, |key| {
             let found = self.slot(key).and_then(|slot| {
                 self.version_at(slot, at_ts).expect("changed versions are in memory")
             });

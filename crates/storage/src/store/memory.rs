@@ -4,14 +4,15 @@ use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
+use smallvec::SmallVec;
 
 use super::{Store, Tables, page::TableRow};
 use crate::{
     changes::{ChangedSize, Generation},
     coverage::Coverage,
-    key::Key,
+    key::MAX_PREFETCHED_KEYS,
     live::LiveData,
-    slots::Slot,
+    slots::{Slot, SlotId},
 };
 
 /// Memory that a key takes beside its bytes and those of its newest value, about.
@@ -226,32 +227,42 @@ impl Store {
         if self.tables.is_none() {
             return Evicted { has_seen_all: true, ..evicted };
         }
+        let mut unused = SmallVec::<[SlotId; 128]>::new();
         for _ in 0..max_keys {
             let Some(id) = self.slots.id(self.hand) else {
-                self.hand = 0;
-                return Evicted { has_seen_all: true, ..evicted };
+                (self.hand, evicted.has_seen_all) = (0, true);
+                break;
             };
             self.hand += 1;
-            let Some(slot) = self.slots.get(id) else { continue };
-            if !self.is_evictable(slot) {
+            let Some(slot) = self.slots.get(id).filter(|slot| self.is_evictable(slot)) else {
                 continue;
-            }
-            if slot.is_used.swap(false, Ordering::Relaxed) {
+            };
+            if slot.is_used.load(Ordering::Relaxed) {
+                slot.is_used.store(false, Ordering::Relaxed);
                 evicted.spared_keys += 1;
-                continue;
-            }
-            let (key, (ts, value)) = (Key::clone(&slot.key), slot.newest.clone());
-            self.live.remove(&key, value.as_ref());
-            self.remove(id);
-            evicted.keys += 1;
-            if value.is_some() {
-                self.coverage.remove(&key);
-                let is_deleted = self.is_deleted(&key, ts, Timestamp::MAX);
-                let tables = self.tables.as_mut().expect("it was looked at before");
-                tables.live.add(&key, value.as_ref().filter(|_| !is_deleted));
+            } else {
+                unused.push(id);
             }
         }
-        evicted
+        for ids in unused.chunks(MAX_PREFETCHED_KEYS) {
+            // Here the waits for the index overlap.
+            for id in ids {
+                std::hint::black_box(self.index.find(self.slots[*id].hash, |_| true));
+            }
+            ids.iter().for_each(|id| self.evict_slot(*id));
+        }
+        Evicted { keys: unused.len(), ..evicted }
+    }
+
+    fn evict_slot(&mut self, id: SlotId) {
+        let Slot { key, newest: (ts, value), .. } = self.remove(id);
+        self.live.remove(&key, value.as_ref());
+        if value.is_some() {
+            self.coverage.remove(&key);
+            let is_deleted = self.is_deleted(&key, ts, Timestamp::MAX);
+            let tables = self.tables.as_mut().expect("only rows in tables are evicted");
+            tables.live.add(&key, value.as_ref().filter(|_| !is_deleted));
+        }
     }
 
     /// Returns true if reads find the newest version in a table, and need no earlier one.

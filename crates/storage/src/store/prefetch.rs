@@ -6,10 +6,7 @@
 use palisade_prefetch::{prefetch, prefetch_before};
 
 use super::Store;
-use crate::{key_hash::KeyHash, slots::Slot};
-
-/// Keys that [`Store::prefetch`] takes at once, at most.
-pub const MAX_PREFETCHED_KEYS: usize = 16;
+use crate::{key::MAX_PREFETCHED_KEYS, key_hash::KeyHash, slots::Slot};
 
 impl Store {
     /// Loads the index entries and slots of some keys into the processor's caches. Ignores keys
