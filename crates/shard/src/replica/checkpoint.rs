@@ -387,17 +387,15 @@ impl Replica {
 
     /// Returns true if more rows can be written to tables at once.
     pub(crate) fn can_flush(&self) -> bool {
-        self.is_flushing() && self.loads.for_checkpoint == 0
+        let flush = self.snapshots.checkpoint.as_ref().and_then(|it| it.flush.as_ref());
+        let waits = self.loads.for_checkpoint > 0 && flush.is_some_and(|flush| flush.lacks_rows());
+        self.is_flushing() && !waits
     }
 
     /// Writes the next rows to tables, about `max_bytes` bytes of them. Returns how many bytes it
     /// has written.
-    ///
-    /// # Panics
-    ///
-    /// If no rows are being written.
     pub(crate) fn advance_flush(&mut self, max_bytes: usize, turn: &mut Turn<'_>) -> usize {
-        if self.loads.for_checkpoint > 0 {
+        if !self.can_flush() {
             return 0;
         }
         let is_there = "its rows are being written";
@@ -427,7 +425,9 @@ impl Replica {
             Err(Stop::Wants(wanted)) => {
                 checkpoint.flush = Some(flush);
                 self.snapshots.checkpoint = Some(checkpoint);
-                self.load(wanted, Waiter::Checkpoint, turn);
+                if self.loads.for_checkpoint == 0 {
+                    self.load(wanted, Waiter::Checkpoint, turn);
+                }
                 return 0;
             }
         };
@@ -440,8 +440,11 @@ impl Replica {
             };
             self.name_tables(flushed, &mut checkpoint, turn);
         }
+        let is_reading = self.loads.for_checkpoint > 0;
+        let ahead = if is_reading { None } else { flush.rows_ahead(self.readable.current()) };
         checkpoint.flush = Some(flush);
         self.snapshots.checkpoint = Some(checkpoint);
+        ahead.into_iter().for_each(|wanted| self.load(wanted, Waiter::Checkpoint, turn));
         progress.bytes
     }
 

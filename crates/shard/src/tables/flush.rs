@@ -58,6 +58,8 @@ pub(crate) struct Flush {
     next_key: Bytes,
     /// The rows from there on that were read from tables.
     rows: LoadedRows,
+    /// True if it can't continue before more of them are read.
+    lacks_rows: bool,
     stage: Stage,
     writer: TableWriter,
 }
@@ -139,6 +141,7 @@ impl Flush {
             slice,
             next_key,
             rows: LoadedRows::default(),
+            lacks_rows: false,
             stage: Stage::Sort,
             writer: TableWriter::new(format),
         }
@@ -165,9 +168,24 @@ impl Flush {
         changed_bytes + slice_bytes + keys * KEY_BYTES as u64
     }
 
-    /// Takes in rows that the flush has waited for, which were read from these tables.
+    /// Takes in rows that the flush has wanted, which were read from these tables.
     pub(crate) fn take_in(&mut self, loaded: Loaded, tables: &Arc<RangeTables>) {
-        self.rows.replace(loaded, tables);
+        self.rows.add(loaded, tables);
+        self.rows.drop_below(&self.next_key);
+        self.lacks_rows = false;
+    }
+
+    /// Returns true if the last step has ended with [`Stop::Wants`], and no rows have come since.
+    pub(crate) fn lacks_rows(&self) -> bool {
+        self.lacks_rows
+    }
+
+    /// Returns the rows to read while those before them are written, if the slice needs them.
+    pub(crate) fn rows_ahead(&self, tables: &Arc<RangeTables>) -> Option<Wanted> {
+        let [Loaded::Span { end: Some(end), rows, .. }] = self.rows.of(tables) else { return None };
+        let sizes = rows.iter().map(|(key, ts, value)| row_bytes(key, Some((*ts, value))) as u64);
+        let is_needed = matches!(self.stage, Stage::Slice) && self.slice.bytes > sizes.sum();
+        is_needed.then(|| Wanted::from(end.clone()))
     }
 
     /// Writes the next rows. The step costs about as much as copying `max_bytes` bytes. `tables`
@@ -241,11 +259,13 @@ impl Flush {
                 let page =
                     self.rows.page_from(&self.next_key, store, tables, at_ts, MAX_STEP_KEYS, take);
                 if page == Err(ReadError::NotInMemory) {
+                    self.lacks_rows = true;
                     return Err(Stop::Wants(Wanted::from(self.next_key.clone())));
                 }
                 let PageEnd { next, .. } = page.expect(kept);
                 let is_last = next.is_none();
                 self.next_key = next.unwrap_or_default();
+                self.rows.drop_below(&self.next_key);
                 is_last.then(|| Stage::Done(self.slice.from.next_round()))
             }
             Stage::Above(end) => {

@@ -38,6 +38,13 @@ impl LoadedRows {
         self.add(loaded, tables);
     }
 
+    /// Drops the spans that end at or below a key.
+    pub(super) fn drop_below(&mut self, key: &Bytes) {
+        let is_below =
+            |it: &Loaded| matches!(it, Loaded::Span { end: Some(end), .. } if end <= key);
+        self.loads.retain(|loaded| !is_below(loaded));
+    }
+
     /// Drops all rows, and no longer keeps their tables.
     pub(crate) fn clear(&mut self) {
         if self.tables.take().is_some() {
