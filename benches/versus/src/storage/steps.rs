@@ -76,11 +76,11 @@ pub(super) fn all(open: Open, path: &Path, arguments: &Arguments) -> anyhow::Res
     for step in &arguments.steps {
         match step {
             Step::Overwrite => {
+                steps.write("overwrite of 1%", (0..keys / 100).map(|_| random.u64(..keys)))?;
                 let per_s = steps.write("overwrite", (0..rows).map(|_| random.u64(..keys)))?;
                 batch_rows_per_s = Some(per_s);
                 report("overwrite: disk / data", steps.disk_per_data());
                 report("overwrite: memory, MiB", memory_mib()?);
-                steps.write("overwrite of 1%", (0..keys / 100).map(|_| random.u64(..keys)))?;
             }
             Step::Read => steps.read()?,
             Step::Zipfian => {

@@ -373,7 +373,7 @@ impl Candidate {
 
     /// Returns the table of a run that may have a key, whose hash for filters is `hash`.
     fn with_key(run: &Run, key: &Bytes, hash: u64) -> Option<Self> {
-        let at = run.tables.partition_point(|table| table.last_key < *key);
+        let at = Table::count_below(&run.tables, key);
         run.tables
             .get(at)
             .filter(|table| table.first_key <= *key && !table.index.rules_out(hash))?;
@@ -382,7 +382,7 @@ impl Candidate {
 
     /// Returns the first table of a run with rows from a key on.
     fn from(run: &Run, begin: &Bytes) -> Option<Self> {
-        let at = run.tables.partition_point(|table| table.last_key < *begin);
+        let at = Table::count_below(&run.tables, begin);
         let next = run.tables.get(at + 1).map(|next| next.first_key.clone());
         Self::new(run, at, next)
     }
