@@ -29,6 +29,7 @@ use tikv_jemallocator::Jemalloc;
 
 /// Under glibc's allocator, a thread's heap grows by one page and one system call at a time, and
 /// mixes long-lived memory of a shard with short-lived memory. Each put cost a node a fifth more.
+/// A thread of jemalloc returns free memory to the system: in a turn, that took up to 7 ms.
 #[global_allocator]
 static ALLOCATOR: Jemalloc = Jemalloc;
 
