@@ -6,8 +6,9 @@ use std::{collections::VecDeque, mem};
 
 use palisade_wire::RangeId;
 
-/// A turn does this much work, which takes half a millisecond. If more is due, it does a part.
+/// A turn does this much work. If more is due, it does a part, up to half a millisecond of it.
 const FEW_BYTES: u64 = 64 * 1024;
+const MAX_BYTES: u64 = 256 * 1024;
 const DUE_PART: u64 = 8;
 
 /// The state of a shard's work for tables.
@@ -40,7 +41,7 @@ impl TableWork {
 impl DueWork {
     /// Returns how much of it a turn does.
     pub(crate) fn turn_bytes(self) -> u64 {
-        self.0.min((self.0 / DUE_PART).max(FEW_BYTES))
+        self.0.min((self.0 / DUE_PART).clamp(FEW_BYTES, MAX_BYTES))
     }
 
     /// Returns true if it takes more than one turn.

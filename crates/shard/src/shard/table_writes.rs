@@ -20,7 +20,7 @@ const URGENT_SPEED: u64 = 8;
 const MAX_MERGE_BYTES: u64 = 4 << 20;
 
 /// Time after which more rows are written to tables if nothing else makes a turn due, in
-/// microseconds. The second is while much of that work is due.
+/// microseconds. The second is while much of that work is due, unless commits wait for it.
 const WRITE_US: u64 = TICK_US / 20;
 const MUCH_WRITE_US: u64 = TICK_US / 100;
 
@@ -96,7 +96,8 @@ impl Shard {
         let merge = work.merging.front().and_then(|range| self.replicas.get(range));
         let due =
             [flush.map(|_| work.flush), merge.filter(|it| it.can_merge()).map(|_| work.merge)];
-        let due_us = |due: DueWork| if due.is_much() { MUCH_WRITE_US } else { WRITE_US };
+        let much_us = if self.pacing.is_empty() { MUCH_WRITE_US } else { 0 };
+        let due_us = |due: DueWork| if due.is_much() { much_us } else { WRITE_US };
         due.into_iter().flatten().map(due_us).min()
     }
 
