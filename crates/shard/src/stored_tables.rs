@@ -89,7 +89,7 @@ impl NamedTables {
                 let (written, mut reader) = with_position(run)?;
                 let mut tables = Vec::new();
                 while reader.remaining() > 0 {
-                    tables.push(self.table(&mut reader, &written, claim)?);
+                    tables.push(self.table(&mut reader, claim)?);
                 }
                 self.push(written, DeletedSpans::default(), tables.into());
             }
@@ -110,7 +110,7 @@ impl NamedTables {
                 while reader.remaining() > 0 {
                     let number = reader.u64()?;
                     let period = [reader.u64()?, reader.u64()?].map(Timestamp::from_bits);
-                    let table = self.table(&mut reader, &Cursor::default(), claim)?;
+                    let table = self.table(&mut reader, claim)?;
                     self.history.add_segment(number, period, table);
                 }
             }
@@ -138,7 +138,6 @@ impl NamedTables {
     fn table<E: From<WireError>>(
         &mut self,
         reader: &mut Reader,
-        written: &Cursor,
         claim: &mut impl FnMut(&TableRecord) -> Result<Slot, E>,
     ) -> Result<Arc<Table>, E> {
         let record = TableRecord::decode(reader)?;
@@ -146,7 +145,7 @@ impl NamedTables {
             return Ok(known.clone());
         }
         let (number, slot) = (record.slot, claim(&record)?);
-        let table = Arc::new(record.into_table(slot, written));
+        let table = Arc::new(record.into_table(slot));
         self.tables.insert(number, table.clone());
         Ok(table)
     }

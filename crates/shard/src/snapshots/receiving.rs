@@ -144,7 +144,7 @@ impl Receiving {
             return Err(WireError::Invalid("a table exceeds its slot"));
         }
         let Some(slot) = slots.take() else { return Ok(Err(NoSlot)) };
-        let table = Arc::new(record.clone().into_table(slot, &Cursor::default()));
+        let table = Arc::new(record.clone().into_table(slot));
         let newest_ts = Scrub::of_content(table.clone(), &content);
         self.builder.observe(newest_ts.map_err(|damaged| WireError::Invalid(damaged.what))?);
         writes.push(slots.write(&table.slot, content));

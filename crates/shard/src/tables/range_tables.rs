@@ -1,6 +1,6 @@
 //! The tables of a range, as its record in the log names them.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{collections::BTreeSet, ops::Range, sync::Arc};
 
 use bytes::{Bytes, BytesMut};
 use palisade_replication::Planted;
@@ -32,7 +32,8 @@ pub(crate) struct Run {
 #[derive(Debug, Default)]
 pub(crate) struct Obsolete {
     pub(crate) slots: Vec<Arc<Slot>>,
-    /// Bytes of those whose rows were deleted with their spans, and of all tables before.
+    /// Bytes of those whose rows were deleted with their spans. If there are some, the bytes of all
+    /// tables before.
     pub(crate) deleted_bytes: u64,
     pub(crate) all_bytes: u64,
 }
@@ -61,9 +62,23 @@ impl Run {
     /// Adds tables that overlap none of the others.
     fn add_tables(&mut self, added: &[Arc<Table>]) {
         let tables = Arc::make_mut(&mut self.tables);
-        tables.extend_from_slice(added);
-        tables.sort_by(|one, other| one.first_key.cmp(&other.first_key));
-        assert!(self.is_ordered(), "two tables of the run at {:?} overlap", self.written);
+        for table in added {
+            let at = Table::count_below(tables, &table.first_key);
+            let is_apart = tables.get(at).is_none_or(|next| table.last_key < next.first_key);
+            assert!(is_apart, "two tables of the run at {:?} overlap", self.written);
+            tables.insert(at, table.clone());
+        }
+    }
+
+    /// Returns the indexes of the tables whose keys compaction has all passed between two
+    /// positions: some of those that begin below `from`, and some of the others.
+    fn passed(&self, from: &Cursor, to: &Cursor) -> [Range<usize>; 2] {
+        let middle = self.tables.partition_point(|table| table.first_key < from.key);
+        // Compaction passes the tables of each part in their order.
+        [0..middle, middle..self.tables.len()].map(|part| {
+            let is_passed = |it: &Arc<Table>| from.after_all(&it.first_key, &it.last_key) < *to;
+            part.start..part.start + self.tables[part].partition_point(is_passed)
+        })
     }
 
     fn is_ordered(&self) -> bool {
@@ -154,18 +169,25 @@ impl RangeTables {
             |first: &Arc<Table>| self.can_append(&first.first_key) && run.deleted_spans.is_empty();
         assert!(first.is_none_or(is_appended), "two runs were written at {:?}", run.written);
         self.cursor = run.written.clone();
+        let mut obsolete = self.remove_deleted(&run.deleted_spans);
+        self.push(run);
+        obsolete.slots.extend(self.remove_obsolete());
+        obsolete
+    }
+
+    /// Removes the tables whose keys all lie in deleted spans.
+    fn remove_deleted(&mut self, spans: &DeletedSpans) -> Obsolete {
+        if spans.is_empty() {
+            return Obsolete::default();
+        }
         let all_bytes = self.tables().map(|table| u64::from(table.extent.data_bytes)).sum();
         let mut obsolete = Obsolete { all_bytes, ..Obsolete::default() };
-        for earlier in &mut self.runs {
-            let is_deleted =
-                |table: &Table| run.deleted_spans.hold(&table.first_key, &table.last_key);
-            for table in earlier.remove_if(is_deleted) {
+        for run in &mut self.runs {
+            for table in run.remove_if(|table| spans.hold(&table.first_key, &table.last_key)) {
                 obsolete.deleted_bytes += u64::from(table.extent.data_bytes);
                 obsolete.slots.push(table.slot.clone());
             }
         }
-        self.push(run);
-        obsolete.slots.extend(self.remove_obsolete());
         obsolete
     }
 
@@ -196,8 +218,11 @@ impl RangeTables {
     fn remove_obsolete(&mut self) -> Vec<Arc<Slot>> {
         let mut slots = Vec::new();
         for run in &mut self.runs {
-            let tables = run.remove_if(|table| table.obsolete_after < self.cursor);
-            slots.extend(tables.iter().map(|table| table.slot.clone()));
+            let passed = run.passed(&run.written, &self.cursor);
+            for part in passed.into_iter().rev().filter(|part| !part.is_empty()) {
+                let tables = Arc::make_mut(&mut run.tables).drain(part);
+                slots.extend(tables.map(|table| table.slot.clone()));
+            }
             if run.written.has_gone_round(&self.cursor) {
                 run.deleted_spans = DeletedSpans::default();
             }
@@ -217,10 +242,10 @@ impl RangeTables {
     /// rows, which hide those of earlier runs. The first run has none.
     pub(super) fn changes_of(&self, run: usize) -> impl Iterator<Item = &Arc<Table>> {
         let before = run.checked_sub(1).map(|before| &self.runs[before].written);
-        let Run { written, tables, .. } = &self.runs[run];
-        tables.iter().filter(move |table| {
-            let (first, last) = (&table.first_key, &table.last_key);
-            before.is_some_and(|before| before.after_all(first, last) >= *written)
+        let run = &self.runs[run];
+        before.into_iter().flat_map(|before| {
+            let [lower, upper] = run.passed(before, &run.written);
+            run.tables[lower.end..upper.start].iter().chain(&run.tables[upper.end..])
         })
     }
 

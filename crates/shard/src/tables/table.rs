@@ -6,9 +6,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use palisade_replication::Planted;
 use palisade_wire::{Encode, Reader, WireError};
 
-use super::{
-    cached_index::CachedIndex, compression, cursor::Cursor, index::TableIndex, slots::Slot,
-};
+use super::{cached_index::CachedIndex, compression, index::TableIndex, slots::Slot};
 use crate::{
     TestFault,
     snapshot_items::{EncodedRow, Item, Items, take_row},
@@ -34,8 +32,6 @@ pub(crate) struct Table {
     pub(crate) last_key: Bytes,
     /// The [head](key_head) of the last key. A search compares it without loading the key.
     last_key_head: u128,
-    /// All of its rows are obsolete once compaction is after this position.
-    pub(super) obsolete_after: Cursor,
     pub(crate) index: CachedIndex,
 }
 
@@ -67,18 +63,15 @@ pub(crate) struct TableRecord {
 }
 
 impl Table {
-    /// Creates a table that was written when compaction was at `written`.
     pub(crate) fn new(
         slot: Slot,
         extent: TableExtent,
         (first_key, last_key): (Bytes, Bytes),
-        written: &Cursor,
     ) -> Self {
-        let obsolete_after = written.after_all(&first_key, &last_key);
         let (index, slot) = (CachedIndex::new(slot.index_bytes()), Arc::new(slot));
         let number = slot.blocks.next_table();
         let last_key_head = key_head(&last_key);
-        Self { slot, number, extent, first_key, last_key, last_key_head, obsolete_after, index }
+        Self { slot, number, extent, first_key, last_key, last_key_head, index }
     }
 
     /// Returns how many of some tables in the order of their keys have all keys below `key`.
@@ -211,9 +204,9 @@ impl TableRecord {
         Ok(Self { slot, extent, first_key: key()?, last_key: key()? })
     }
 
-    /// Returns the table in a slot, as written when compaction was at `written`.
-    pub(crate) fn into_table(self, slot: Slot, written: &Cursor) -> Table {
-        Table::new(slot, self.extent, (self.first_key, self.last_key), written)
+    /// Returns the table in a slot.
+    pub(crate) fn into_table(self, slot: Slot) -> Table {
+        Table::new(slot, self.extent, (self.first_key, self.last_key))
     }
 }
 

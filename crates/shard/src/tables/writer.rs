@@ -186,7 +186,7 @@ impl TableWriter {
     ) -> Result<Run, NoSlot> {
         self.end_table(slots, writes)?;
         let table = |Written { slot, extent, index, keys }| {
-            let table = Table::new(slot, extent, keys, &written);
+            let table = Table::new(slot, extent, keys);
             table.index.set(index);
             Arc::new(table)
         };
