@@ -6,13 +6,14 @@ use std::{
     collections::BTreeMap,
     fs,
     path::PathBuf,
+    pin::pin,
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering::Relaxed},
     },
 };
 
-use futures_lite::future::block_on;
+use futures_lite::future::{block_on, poll_once};
 use palisade_backup::{BackupError, EncryptionKey, create, restore, verify};
 use palisade_client::{
     Client, ClientError, ClientOptions, ClientState, Command, InProcess, Rejection, Timestamp,
@@ -250,5 +251,23 @@ fn restore_that_dies_after_any_call_shows_old_rows_or_new_rows_or_none() {
             assert!(content(&client).await == new, "after {calls} calls");
         }
         assert!(refusals > 8, "{refusals}");
+    });
+}
+
+#[test]
+fn commit_that_waits_for_a_lock_is_refused_once_a_restore_has_begun() {
+    block_on(async {
+        let client = open();
+        let restore = client.prepare_restore().await.unwrap();
+        let mut holder = client.begin();
+        holder.get_for_update("key").await.unwrap();
+        let mut put = pin!(client.put("key", "value"));
+        assert!(poll_once(&mut put).await.is_none());
+        restore.begin().await.unwrap();
+        holder.rollback();
+        assert_eq!(put.await.err(), Some(ClientError::Rejected(Rejection::Restoring)));
+        restore.end().await.unwrap();
+        assert!(client.get("key").await.unwrap().is_none());
+        client.put("key", "value").await.unwrap();
     });
 }

@@ -177,18 +177,32 @@ impl Replica {
                 Continued::Read(read) => self.read_locked(read, turn),
                 Continued::Commit(commit) => {
                     let origin = commit.origin;
-                    let ordered = match commit.role {
-                        CommitRole::Alone => self.order(commit, turn).map(drop),
-                        CommitRole::Coordinator { .. } => self.begin_voting(commit, turn),
-                        CommitRole::Participant { .. } => self.order_prepare(commit, turn),
-                    };
-                    if let (Err(rejection), Some(origin)) = (ordered, origin) {
+                    if let (Err(rejection), Some(origin)) =
+                        (self.order_locked(commit, turn), origin)
+                    {
                         turn.reject(origin, rejection);
                     }
                 }
                 Continued::Rejected(Some(origin), rejection) => turn.reject(origin, rejection),
                 Continued::Rejected(None, _) => {}
             }
+        }
+    }
+
+    /// Continues a commit that has waited for its locks.
+    fn order_locked(
+        &mut self,
+        commit: PendingCommit,
+        turn: &mut Turn<'_>,
+    ) -> Result<(), Rejection> {
+        // A restore may have begun meanwhile.
+        let restored = commit.origin.map_or(Ok(()), |it| self.check_commit_restored(it, turn));
+        match commit.role {
+            CommitRole::Alone => restored.and_then(|()| self.order(commit, turn).map(drop)),
+            CommitRole::Coordinator { .. } => {
+                restored.and_then(|()| self.begin_voting(commit, turn))
+            }
+            CommitRole::Participant { .. } => self.order_prepare(commit, turn),
         }
     }
 

@@ -12,8 +12,8 @@
 //! - A restore ends in the first range only once it has verified all ranges.
 //! - No other read is answered at a timestamp before the end of the last restore.
 //!
-//! Left out: a commit that was accepted before the beginning may be ordered after it, once it has
-//! its locks. The restore then replaces its rows, or fails its verification.
+//! Left out: a commit over several ranges whose voting has begun before the restore may end after
+//! its beginning. The restore then replaces its rows, or fails its verification.
 
 use palisade_clock::Timestamp;
 use palisade_txn::Command;
