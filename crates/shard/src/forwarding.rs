@@ -100,9 +100,10 @@ impl Forwarding {
     pub(crate) fn take(
         &mut self,
         (from, session): (PeerAddress, u64),
-        request_id: u64,
+        request: &Request,
         now_us: u64,
     ) -> Option<RequestOrigin> {
+        let Request { request_id, is_restore, .. } = *request;
         let last = self.taken.entry(from).or_default();
         if (session, request_id) <= *last {
             return None;
@@ -112,7 +113,7 @@ impl Forwarding {
             connection: connection_of(from),
             request_id,
             since_us: now_us,
-            is_restore: false,
+            is_restore,
         })
     }
 
@@ -196,7 +197,9 @@ mod tests {
     #[test]
     fn each_request_of_a_session_is_taken_once() {
         let mut forwarding = Forwarding::new(6);
-        let mut take = |node, session, id| forwarding.take((at(node), session), id, 0).is_some();
+        let mut take = |node, session, id| {
+            forwarding.take((at(node), session), &Request::new(id, Operation::Status), 0).is_some()
+        };
         assert!(take(1, 4, 1) && take(1, 4, 2) && take(2, 4, 1));
         assert!(!take(1, 4, 2) && !take(1, 4, 1) && !take(1, 3, 9));
         assert!(take(1, 5, 1), "the peer has restarted");
@@ -237,7 +240,7 @@ mod tests {
     #[test]
     fn responses_return_to_the_peer() {
         let mut forwarding = Forwarding::new(6);
-        let origin = forwarding.take((at(7), 1), 1, 0).unwrap();
+        let origin = forwarding.take((at(7), 1), &Request::new(1, Operation::Status), 0).unwrap();
         let response = Response { request_id: 1, outcome: Outcome::RolledBack };
         let mut replies =
             vec![(ConnectionId(2), response.clone()), (origin.connection, response.clone())];

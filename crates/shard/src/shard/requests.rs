@@ -61,9 +61,7 @@ impl Shard {
         if to_session != self.admission.session() {
             return;
         }
-        let taken = self.forwarding.take(from, request.request_id, now.monotonic_us);
-        if let Some(origin) = taken {
-            let origin = RequestOrigin { is_restore: request.is_restore, ..origin };
+        if let Some(origin) = self.forwarding.take(from, &request, now.monotonic_us) {
             self.request(origin, request.operation, now);
         }
     }
