@@ -60,7 +60,7 @@ const STORAGE_GAUGES: &[StorageMetric] = &[
     ("table_bytes", "Disk space that tables take", |it| it.table_bytes),
     ("table_limit_bytes", "Disk space that tables can take", |it| it.table_limit_bytes),
     ("table_runs", "Most sorted runs of a range", |it| it.runs),
-    ("table_debt_bytes", "Bytes that checkpoints will write to tables", |it| it.debt_bytes),
+    ("table_debt_bytes", "Bytes that will be written to tables", |it| it.debt_bytes),
     ("history_bytes", "Disk space that earlier versions need", |it| it.history_bytes),
     ("history_microseconds", "How far earlier versions reach back", |it| it.history_us),
     ("row_memory_bytes", "Memory that rows, entries and caches take", |it| it.memory_bytes),

@@ -28,7 +28,7 @@ pub struct StorageStatus {
     pub table_limit_bytes: u64,
     /// The most sorted runs that may have the row of a key. A read looks at a filter of each.
     pub runs: u64,
-    /// Bytes that checkpoints will write to tables for the changes so far, about.
+    /// Bytes that checkpoints and merges will write to tables for the changes so far, about.
     pub debt_bytes: u64,
     /// Bytes of changed rows that have gone to tables, those of received snapshots included.
     pub flushed_bytes: u64,

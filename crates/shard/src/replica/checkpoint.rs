@@ -167,14 +167,15 @@ impl Replica {
         rows_bytes + state.other_bytes() + self.history_record_bytes()
     }
 
-    /// Returns about how many bytes checkpoints will write to tables for the changes so far.
+    /// Returns about how many bytes checkpoints and the merge will write for the changes so far.
     pub(crate) fn debt_bytes(&self) -> u64 {
         let taken = self.snapshots.checkpoint.as_ref().map(|checkpoint| checkpoint.taken_bytes);
         let changed_bytes = self.applied.state.changed_bytes() + taken.unwrap_or(0);
+        let merge_bytes = self.merge.as_ref().map_or(0, |(_, merge)| merge.left_bytes());
         if changed_bytes <= self.config.tables.inline_bytes {
-            return 0;
+            return merge_bytes;
         }
-        ((1 + COMPACTION_FACTOR) * changed_bytes).min(self.rows_bytes())
+        merge_bytes + ((1 + COMPACTION_FACTOR) * changed_bytes).min(self.rows_bytes())
     }
 
     /// Returns how many bytes the rows of all keys take in a snapshot.

@@ -61,6 +61,7 @@ pub(crate) struct Merge {
     load: Option<Load>,
     rows: VecDeque<vec::IntoIter<LatestRow>>,
     writer: TableWriter,
+    written_bytes: u64,
     /// The new tables, once all are being written.
     merged: Option<Run>,
     planted: Planted<TestFault>,
@@ -69,10 +70,10 @@ pub(crate) struct Merge {
 /// Why no merge begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum NoMerge {
+    /// None is due, or the file can't have room for one.
     NotDue,
     /// The file has too few slots for now.
     FileGrows,
-    FileIsFull,
 }
 
 impl Merge {
@@ -102,7 +103,7 @@ impl Merge {
         let needed = u32::try_from(inputs.len()).expect("slots have 32-bit numbers") + 2;
         // A quarter of the slots in use is left to checkpoints.
         if slots.used() + slots.used() / 4 + needed > slots.max_slots() {
-            return Err(NoMerge::FileIsFull);
+            return Err(NoMerge::NotDue);
         }
         if slots.room_for(needed) != SlotRoom::Ready {
             return Err(NoMerge::FileGrows);
@@ -123,6 +124,7 @@ impl Merge {
             load: None,
             rows: VecDeque::new(),
             writer,
+            written_bytes: 0,
             merged: None,
             planted,
         })
@@ -202,13 +204,20 @@ impl Merge {
                 self.writer.end_table(slots, writes)?;
             }
             let row = row.as_ref().map(|(ts, value)| (*ts, value));
-            bytes += self.writer.push(&key, row, slots, writes)? + KEY_BYTES;
+            let row_bytes = self.writer.push(&key, row, slots, writes)?;
+            self.written_bytes += row_bytes as u64;
+            bytes += row_bytes + KEY_BYTES;
         }
         let has_read_all = self.next_key.is_none() && self.load.is_none();
         if has_read_all && self.rows.is_empty() && !self.is_done() {
             self.merged = Some(self.writer.finish(self.written.clone(), slots, writes)?);
         }
         Ok(bytes)
+    }
+
+    /// Returns about how many bytes are left to write.
+    pub(crate) fn left_bytes(&self) -> u64 {
+        if self.is_done() { 0 } else { self.inputs.bytes().saturating_sub(self.written_bytes) }
     }
 
     /// Returns true once all tables are being written.
