@@ -57,7 +57,8 @@ impl ShardLog for BoundedLog {
     fn space(&self) -> LogSpace {
         let (first, end) = (self.log.first(), self.log.end());
         let left_bytes = self.capacity_bytes.saturating_sub(end - first);
-        LogSpace { first, active: self.log.base(), end, left_bytes, limit_bytes: LIMIT_BYTES }
+        let limit_bytes = LIMIT_BYTES.max(self.capacity_bytes);
+        LogSpace { first, active: self.log.base(), end, left_bytes, limit_bytes }
     }
 
     fn allocated_bytes(&self) -> Option<u64> {
@@ -116,6 +117,12 @@ impl Alone {
     /// Starts a shard whose rows go to tables, with memory for `memory_bytes` bytes of them.
     pub(crate) fn with_tables(tables: MemoryTables, memory_bytes: u64) -> Self {
         Self::start(1, 0, Some(tables), (memory_bytes, 0), |_| BoundedLog::new())
+    }
+
+    /// Starts a shard like [`Alone::with_tables`], whose log is never the limit.
+    pub(crate) fn with_large_log(ranges: u16, memory_bytes: u64) -> Self {
+        let log = |_: &mut _| BoundedLog { capacity_bytes: 64 * LIMIT_BYTES, ..BoundedLog::new() };
+        Self::start(ranges, 0, Some(MemoryTables::new(100_000)), (memory_bytes, 0), log)
     }
 
     /// Starts a shard that keeps a history.
