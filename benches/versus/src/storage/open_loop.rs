@@ -33,18 +33,31 @@ pub(super) fn run(
         });
         timed.collect::<anyhow::Result<Vec<_>>>()
     };
-    let times = thread::scope(|scope| {
-        let running: Vec<_> = (0..threads).map(|at| scope.spawn(move || repeat(at))).collect();
-        let ended = running.into_iter().map(|it| it.join().expect("a thread ends with a result"));
-        ended.collect::<anyhow::Result<Vec<_>>>()
-    })?;
     let (mut latencies, mut ends): (Vec<_>, Vec<_>) =
-        times.into_iter().flatten().map(|(due, end)| (end - due, end)).unzip();
+        in_threads(threads, repeat)?.into_iter().map(|(due, end)| (end - due, end)).unzip();
     latencies.sort_unstable();
     ends.sort_unstable();
     Ok(Latencies {
         p999: latencies[count * 999 / 1_000],
         max: latencies[count - 1],
-        longest_gap: ends.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or_default(),
+        longest_gap: longest_gap(&ends),
     })
+}
+
+/// Calls `run` in several threads, with the number of each. Returns the results of all.
+pub(super) fn in_threads<T: Send>(
+    threads: usize,
+    run: impl Fn(usize) -> anyhow::Result<Vec<T>> + Sync,
+) -> anyhow::Result<Vec<T>> {
+    let run = &run;
+    thread::scope(|scope| {
+        let running: Vec<_> = (0..threads).map(|at| scope.spawn(move || run(at))).collect();
+        let ended = running.into_iter().map(|it| it.join().expect("a thread ends with a result"));
+        Ok(ended.collect::<anyhow::Result<Vec<_>>>()?.into_iter().flatten().collect())
+    })
+}
+
+/// Returns the longest time between two neighbours of some sorted times.
+pub(super) fn longest_gap(times: &[Duration]) -> Duration {
+    times.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or_default()
 }

@@ -8,7 +8,7 @@ use std::{
 
 use fastrand::Rng;
 
-use super::steps::{report, value};
+use super::{open_loop::{in_threads, longest_gap}, steps::{report, value}};
 use crate::databases::{Database, key};
 
 /// Writers. Each is due at an equal part of the offered rate, and goes on at once if it is late.
@@ -28,7 +28,7 @@ pub(super) fn run(
 ) -> anyhow::Result<()> {
     let interval = Duration::from_secs_f64(f64::from(THREADS * BATCH_ROWS) / (2.0 * sustained));
     let start = Instant::now();
-    let write = || {
+    let write = |_| {
         let (mut random, mut ends, mut due) = (Rng::new(), Vec::new(), Duration::ZERO);
         while start.elapsed() < duration {
             thread::sleep(due.saturating_sub(start.elapsed()));
@@ -39,12 +39,8 @@ pub(super) fn run(
         }
         anyhow::Ok(ends)
     };
-    let ends = thread::scope(|scope| {
-        let running: Vec<_> = (0..THREADS).map(|_| scope.spawn(write)).collect();
-        let ended = running.into_iter().map(|it| it.join().expect("a thread ends with a result"));
-        ended.collect::<anyhow::Result<Vec<_>>>()
-    })?;
-    let mut ends: Vec<_> = ends.into_iter().flatten().filter(|end| *end < duration).collect();
+    let mut ends = in_threads(THREADS as usize, write)?;
+    ends.retain(|end| *end < duration);
     ends.sort_unstable();
     let share = |batches: usize, time: Duration| {
         batches as f64 * f64::from(BATCH_ROWS) / time.as_secs_f64() / sustained
@@ -52,9 +48,8 @@ pub(super) fn run(
     let before = |window: u32| ends.partition_point(|end| *end < WINDOW * window);
     let windows = 0..duration.div_duration_f64(WINDOW) as u32;
     let fewest = windows.map(|window| before(window + 1) - before(window)).min();
-    let longest = ends.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or_default();
     report("overload: rate / sustained", share(ends.len(), duration));
     report("overload: the same in the slowest second", share(fewest.unwrap_or(0), WINDOW));
-    report("overload: longest pause ms", longest.as_secs_f64() * 1e3);
+    report("overload: longest pause ms", longest_gap(&ends).as_secs_f64() * 1e3);
     Ok(())
 }

@@ -15,7 +15,7 @@ use rustix::process::{Signal, getpid, kill_process};
 
 use super::{
     Arguments, open_loop, overload, raw_reads,
-    usage::{Meter, disk_bytes, memory_mib},
+    usage::{Meter, disk_bytes, memory_mib, peak_memory_mib},
 };
 use crate::databases::{
     Database, Open, Pair, key,
@@ -97,6 +97,7 @@ pub(super) fn all(open: Open, path: &Path, arguments: &Arguments) -> anyhow::Res
             Step::Idle => steps.idle()?,
         }
     }
+    report("most memory, with mapped files: MiB", peak_memory_mib()?);
     steps.kill()
 }
 
@@ -114,6 +115,12 @@ pub(super) fn restart(open: Open, path: &Path, arguments: &Arguments) -> anyhow:
         (0..keys).try_for_each(|number| database.get(&key(number)).map(drop))?;
         let key_bytes = memory_mib()? * f64::from(1 << 20) / keys as f64;
         report("all rows in memory: bytes/key beyond the data", key_bytes - ROW_BYTES);
+    }
+    // In this process, no turn has had a large commit.
+    if database.put_in_tasks(THREADS, keys, Duration::from_secs(2 * arguments.seconds))?.is_some() {
+        for (name, value) in database.own_figures(keys)? {
+            report(&format!("single puts: {name}"), value);
+        }
     }
     Ok(())
 }
@@ -148,7 +155,7 @@ impl Steps<'_> {
     fn idle(&self) -> anyhow::Result<()> {
         let meter = Meter::start(self.path)?;
         thread::sleep(IDLE);
-        self.settle()?;
+        self.wait_for_silence(|| Ok(()))?;
         thread::sleep(SHRINKING);
         let data_bytes = self.keys as f64 * ROW_BYTES;
         report("idle: written / data", meter.usage()?.written_bytes / data_bytes);
@@ -156,9 +163,15 @@ impl Steps<'_> {
         self.read_absent_keys_and_spans("idle: ")
     }
 
-    /// Waits until the database has written nothing for two seconds.
+    /// Waits for the background work of the writes so far, but not for that of an idle database.
     fn settle(&self) -> anyhow::Result<()> {
+        self.wait_for_silence(|| self.stay_busy())
+    }
+
+    /// Waits until the database has written nothing for two seconds. Calls `before` for each try.
+    fn wait_for_silence(&self, before: impl Fn() -> anyhow::Result<()>) -> anyhow::Result<()> {
         for _ in 0..300 {
+            before()?;
             let meter = Meter::start(self.path)?;
             thread::sleep(Duration::from_secs(2));
             if meter.usage()?.written_bytes == 0.0 {

@@ -65,6 +65,11 @@ pub(super) fn memory_mib() -> anyhow::Result<f64> {
     Ok(counter("/proc/self/status", "RssAnon:")? / 1024.0)
 }
 
+/// Returns the most memory that the process has had, with the files that it maps, in MiB.
+pub(super) fn peak_memory_mib() -> anyhow::Result<f64> {
+    Ok(counter("/proc/self/status", "VmHWM:")? / 1024.0)
+}
+
 fn counter(path: &str, name: &str) -> anyhow::Result<f64> {
     let text = fs::read_to_string(path)?;
     let value = text.lines().find_map(|line| line.strip_prefix(name)?.split_whitespace().next());
