@@ -195,15 +195,16 @@ impl Replica {
         commit: PendingCommit,
         turn: &mut Turn<'_>,
     ) -> Result<(), Rejection> {
-        // A restore may have begun meanwhile.
+        let (is_alone, owns_locks) = match commit.role {
+            CommitRole::Alone => (true, true),
+            // Otherwise, another copy of the commit may be voting with the same locks.
+            CommitRole::Coordinator { is_fresh, .. } => (false, is_fresh),
+            CommitRole::Participant { .. } => return self.order_prepare(commit, turn),
+        };
+        // A restore may have begun meanwhile. Its writes must not wait for these locks.
         let restored = commit.origin.map_or(Ok(()), |it| self.check_commit_restored(it, turn));
-        match commit.role {
-            CommitRole::Alone => restored.and_then(|()| self.order(commit, turn).map(drop)),
-            CommitRole::Coordinator { .. } => {
-                restored.and_then(|()| self.begin_voting(commit, turn))
-            }
-            CommitRole::Participant { .. } => self.order_prepare(commit, turn),
-        }
+        restored.inspect_err(|_| self.transactions.end(commit.owner.filter(|_| owns_locks)))?;
+        if is_alone { self.order(commit, turn).map(drop) } else { self.begin_voting(commit, turn) }
     }
 
     /// Checks that this replica sequences the writes. Resets the lock table if the term is new.
