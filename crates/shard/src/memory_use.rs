@@ -9,6 +9,8 @@ pub(crate) struct MemoryUse {
     pub(crate) unflushed_bytes: u64,
     /// Entries that checkpoints can drop.
     pub(crate) entries_bytes: u64,
+    /// Rows and entries that are too few for a checkpoint. Slower commits would not free them.
+    pub(crate) fixed_bytes: u64,
 }
 
 /// The changed rows that a checkpoint writes to tables.
@@ -29,6 +31,7 @@ impl MemoryUse {
         self.all_bytes = self.all_bytes - before.all_bytes + now.all_bytes;
         self.unflushed_bytes = self.unflushed_bytes - before.unflushed_bytes + now.unflushed_bytes;
         self.entries_bytes = self.entries_bytes - before.entries_bytes + now.entries_bytes;
+        self.fixed_bytes = self.fixed_bytes - before.fixed_bytes + now.fixed_bytes;
     }
 }
 

@@ -2,6 +2,9 @@
 
 mod support;
 
+use std::ops::Range;
+
+use palisade_shard::TICK_US;
 use palisade_wire::{Commit, RangeId};
 use support::alone::{Alone, retry};
 
@@ -44,4 +47,25 @@ fn entries_of_many_ranges_stay_within_the_memory() {
 fn commits_that_outrun_checkpoints_are_slowed() {
     let most_bytes = most_memory_bytes(1, u32::MAX, (1_000, 100));
     assert!(most_bytes < MEMORY_BYTES * 13 / 10, "{most_bytes}");
+}
+
+/// Slower commits would not free the rows of ranges that are too small for tables.
+#[test]
+fn small_ranges_beyond_the_memory_slow_no_commit() {
+    const RANGES: u16 = 512;
+    let mut alone = Alone::with_large_log(RANGES / 2, 1 << 20);
+    let commit = |at: u16, keys: Range<u16>, value: &[u8]| {
+        let key = |key: u16| [at * 128, key].map(u16::to_be_bytes).concat();
+        keys.fold(Commit::new(), |commit, number| commit.put(key(number), value))
+    };
+    for at in 1..RANGES {
+        retry(|| alone.commit_in(RangeId(u32::from(at) + 1), commit(at, 0..500, b"small")));
+    }
+    assert!(alone.runtime.shard().memory_bytes() > 50 << 20);
+    let began_us = alone.now_us;
+    for at in 0..2_000 {
+        retry(|| alone.commit(commit(0, at..at + 1, &[1; 2_000])));
+    }
+    assert!(alone.storage().tables > 0);
+    assert!(alone.now_us - began_us < 2_000 * 3 * TICK_US, "{}", alone.now_us - began_us);
 }

@@ -24,28 +24,55 @@ const KEPT_ENTRIES_PART: usize = 4;
 impl Replica {
     /// Corrects the memory of this replica in the total of all.
     pub(crate) fn count_memory(&mut self, total: &mut MemoryUse) {
-        let (rows_bytes, changed_bytes) = match &self.applied.state {
-            StateMachine::Keys { store, .. } => {
-                (store.memory_bytes(), store.changed_memory_bytes())
-            }
-            StateMachine::Control(_) => (0, 0),
-        };
-        let entries_bytes = self.group.entries_bytes();
-        let least_bytes = self.config.checkpoint_bytes / LEAST_RELEASED_PART;
-        let can_release = self.can_take_checkpoint() && self.kept_changes.is_none();
-        let goes_to_tables =
-            self.applied.state.changed_bytes() > least_bytes.max(self.config.tables.inline_bytes);
-        let checkpoint = self.snapshots.checkpoint.as_ref();
-        let flushing_bytes = checkpoint.map_or(0, |checkpoint| checkpoint.backlog.left_bytes());
-        let applied_bytes = entries_bytes.saturating_sub(self.unapplied_bytes);
-        let has_entries = applied_bytes > least_bytes && !self.group.has_surplus_entries();
+        let (rows, entries) = (self.memory_of_rows(), self.memory_of_entries());
         let counted = MemoryUse {
-            all_bytes: rows_bytes + entries_bytes + self.history.memory_bytes(),
-            unflushed_bytes: flushing_bytes
-                + u64::from(can_release && goes_to_tables) * changed_bytes,
-            entries_bytes: u64::from(can_release && has_entries) * applied_bytes,
+            all_bytes: rows.all_bytes + entries.all_bytes + self.history.memory_bytes(),
+            unflushed_bytes: rows.unflushed_bytes,
+            entries_bytes: entries.entries_bytes,
+            fixed_bytes: rows.fixed_bytes + entries.fixed_bytes,
         };
         total.replace(mem::replace(&mut self.counted_memory, counted), counted);
+    }
+
+    fn memory_of_rows(&self) -> MemoryUse {
+        let state = &self.applied.state;
+        let StateMachine::Keys { store, .. } = state else { return MemoryUse::default() };
+        let checkpoint = self.snapshots.checkpoint.as_ref();
+        let mut memory = MemoryUse {
+            all_bytes: store.memory_bytes(),
+            unflushed_bytes: checkpoint.map_or(0, |checkpoint| checkpoint.backlog.left_bytes()),
+            ..MemoryUse::default()
+        };
+        let few_bytes = self.least_released_bytes().max(self.config.tables.inline_bytes);
+        if state.rows_bytes() <= few_bytes {
+            memory.fixed_bytes = store.newest_memory_bytes();
+        } else if state.changed_bytes() <= few_bytes {
+            memory.fixed_bytes = store.changed_memory_bytes();
+        } else if self.can_release() {
+            memory.unflushed_bytes += store.changed_memory_bytes();
+        }
+        memory
+    }
+
+    fn memory_of_entries(&self) -> MemoryUse {
+        let mut memory =
+            MemoryUse { all_bytes: self.group.entries_bytes(), ..MemoryUse::default() };
+        let applied_bytes = memory.all_bytes.saturating_sub(self.unapplied_bytes);
+        if applied_bytes <= self.least_released_bytes() {
+            memory.fixed_bytes = applied_bytes;
+        } else if self.can_release() && !self.group.has_surplus_entries() {
+            memory.entries_bytes = applied_bytes;
+        }
+        memory
+    }
+
+    fn least_released_bytes(&self) -> u64 {
+        self.config.checkpoint_bytes / LEAST_RELEASED_PART
+    }
+
+    /// Returns false if a checkpoint can't begin, or would leave the changes in the log.
+    fn can_release(&self) -> bool {
+        self.can_take_checkpoint() && self.kept_changes.is_none()
     }
 
     /// Returns the backlog of a checkpoint that begins now, and writes all changes to tables.
@@ -60,19 +87,17 @@ impl Replica {
         FlushBacklog { memory_bytes: store.changed_memory_bytes(), work_bytes, done_bytes: 0 }
     }
 
-    /// Requests a checkpoint, so that the changed rows can leave the memory.
-    pub(crate) fn release_changes(&mut self) {
-        self.schedule.request();
+    /// Returns the memory of the entries that a checkpoint can drop. A follower needs all of them
+    /// after its snapshot.
+    pub(crate) fn releasable_entries_bytes(&self, now_us: u64) -> u64 {
+        if self.snapshots.has_receiver(now_us) { 0 } else { self.counted_memory.entries_bytes }
     }
 
-    /// Requests a checkpoint that drops most entries from memory, unless a follower needs them
-    /// after its snapshot. Returns true if it has.
-    pub(crate) fn release_entries(&mut self, now_us: u64) -> bool {
-        self.releases_entries = !self.snapshots.has_receiver(now_us);
-        if self.releases_entries {
-            self.schedule.request();
-        }
-        self.releases_entries
+    /// Requests a checkpoint, so that the changed rows can leave the memory, and most entries too
+    /// if `with_entries`.
+    pub(crate) fn release_memory(&mut self, with_entries: bool) {
+        self.releases_entries = with_entries;
+        self.schedule.request();
     }
 
     /// Returns the bytes of entries that stay in memory after a checkpoint, for followers that lag.

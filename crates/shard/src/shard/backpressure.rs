@@ -13,11 +13,13 @@
 //! the checkpoints, without pauses. The same steps apply if all memory exceeds its limit by a
 //! quarter, for instance because an open snapshot needs old versions.
 //!
-//! Left out: a follower does not slow its leader.
+//! Left out: a follower does not slow its leader. Each range may keep a 16th of `checkpoint_bytes`
+//! in changes, and as much in entries.
 
 use palisade_clock::Now;
 
 use super::Shard;
+use crate::replica::Replica;
 
 /// Changed rows may take this part of the memory for rows, and so may entries.
 const PINNED_PART: u64 = 4;
@@ -46,8 +48,11 @@ impl Shard {
         let (pinned_bytes, limit_bytes) = (self.pinned_limit_bytes(), self.config.memory_bytes);
         let backlog_bytes = self.replicas_memory.unflushed_bytes;
         let by_backlog = self.allowance_bytes(backlog_bytes, pinned_bytes / 2, pinned_bytes);
+        // With little memory, changed rows and entries may take more than all of it.
+        let limit_bytes = limit_bytes.max(pinned_bytes.saturating_mul(2));
         let most_bytes = limit_bytes.saturating_add(limit_bytes / 4);
-        let by_memory = self.allowance_bytes(self.memory_bytes(), limit_bytes, most_bytes);
+        let used_bytes = self.memory_bytes().saturating_sub(self.replicas_memory.fixed_bytes);
+        let by_memory = self.allowance_bytes(used_bytes, limit_bytes, most_bytes);
         [by_log, by_backlog, by_memory].into_iter().flatten().min()
     }
 
@@ -74,16 +79,14 @@ impl Shard {
         if !is_due || self.touched.iter().any(|range| self.replicas[range].wants_checkpoint()) {
             return;
         }
-        let largest = self.replicas.iter_mut().max_by_key(|(_, replica)| {
-            let counted = replica.counted_memory;
-            if has_many_changes { counted.unflushed_bytes } else { counted.entries_bytes }
-        });
-        let Some((range, replica)) = largest else { return };
-        if has_many_changes {
-            replica.release_changes();
-        } else if !replica.release_entries(now.monotonic_us) {
-            return;
+        let released_bytes = |replica: &Replica| match has_many_changes {
+            true => replica.counted_memory.unflushed_bytes,
+            false => replica.releasable_entries_bytes(now.monotonic_us),
+        };
+        let useful = self.replicas.iter_mut().filter(|(_, replica)| released_bytes(replica) > 0);
+        if let Some((range, replica)) = useful.max_by_key(|(_, replica)| released_bytes(replica)) {
+            replica.release_memory(!has_many_changes);
+            self.touched.insert(*range);
         }
-        self.touched.insert(*range);
     }
 }

@@ -100,7 +100,7 @@ pub(crate) struct Alone {
     memory_bytes: u64,
     /// The retention of the next start, in microseconds. 0 for no history.
     pub(crate) history_us: u64,
-    now_us: u64,
+    pub(crate) now_us: u64,
     sequence: u64,
     answers: BTreeMap<u64, Outcome>,
 }

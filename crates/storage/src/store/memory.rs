@@ -273,9 +273,13 @@ impl Store {
     /// Returns how much memory the rows take, in bytes, about.
     pub fn memory_bytes(&self) -> u64 {
         let versions = self.history.len() as u64 * VERSION_MEMORY_BYTES;
-        let rows = rows_memory_bytes(self.keys.len() as u64, self.live.bytes);
+        self.newest_memory_bytes() + versions + rows_memory_bytes(0, self.history.value_bytes())
+    }
+
+    /// Returns how much of it is not for replaced versions.
+    pub fn newest_memory_bytes(&self) -> u64 {
         let changes = self.changed().keys * CHANGE_MEMORY_BYTES;
-        rows + versions + rows_memory_bytes(0, self.history.value_bytes()) + changes
+        rows_memory_bytes(self.keys.len() as u64, self.live.bytes) + changes
     }
 
     /// Returns how much of it the rows take that have changed since the changes were taken.
