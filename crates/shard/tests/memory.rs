@@ -40,7 +40,7 @@ fn changes_of_many_ranges_stay_within_the_memory() {
 #[test]
 fn entries_of_many_ranges_stay_within_the_memory() {
     let most_bytes = most_memory_bytes(64, 16, (4_000, 16));
-    assert!(most_bytes < MEMORY_BYTES / 2, "{most_bytes}");
+    assert!(most_bytes < MEMORY_BYTES * 3 / 4, "{most_bytes}");
 }
 
 #[test]

@@ -286,11 +286,11 @@ impl Replica {
         let kept_changes =
             compacts.map(|compacts| KeptChanges { free_slots, compacts, rows_bytes });
         self.kept_changes = kept_changes.filter(|_| is_much);
+        let backlog =
+            if all_in_tables { self.flush_backlog(plan) } else { FlushBacklog::default() };
         self.schedule.begin(self.state_bytes());
         let head = self.group.snapshot_head(self.applied.index);
         let snapshot = SnapshotInProgress::new(&head, self.state_reader());
-        let backlog =
-            if all_in_tables { self.flush_backlog(plan) } else { FlushBacklog::default() };
         let (cursor, sizes) = (self.tables.cursor(), self.config.tables);
         let flush = match (&mut self.applied.state, plan) {
             (

@@ -67,6 +67,11 @@ impl CheckpointSchedule {
         self.log_bytes >= every_bytes.max(self.checkpoint_bytes)
     }
 
+    /// Returns by how many bytes the log has grown since the last checkpoint began.
+    pub(super) fn grown_bytes(&self) -> u64 {
+        self.log_bytes
+    }
+
     /// Records that a requested checkpoint begins, or is not possible yet.
     pub(super) fn accept_request(&mut self) {
         self.is_requested = false;

@@ -2,7 +2,7 @@
 
 use std::mem;
 
-use palisade_storage::Evicted;
+use palisade_storage::{Evicted, Store};
 
 use super::Replica;
 use crate::{
@@ -49,9 +49,15 @@ impl Replica {
         } else if state.changed_bytes() <= few_bytes {
             memory.fixed_bytes = store.changed_memory_bytes();
         } else if self.can_release() {
-            memory.unflushed_bytes += store.changed_memory_bytes();
+            memory.unflushed_bytes += self.changes_memory_bytes(store);
         }
         memory
+    }
+
+    /// Returns the memory of the changes since the last checkpoint began. A key that is written
+    /// again adds no row, but an entry and a version that stay until a checkpoint ends.
+    fn changes_memory_bytes(&self, store: &Store) -> u64 {
+        store.changed_memory_bytes().max(2 * self.schedule.grown_bytes())
     }
 
     fn memory_of_entries(&self) -> MemoryUse {
@@ -84,7 +90,7 @@ impl Replica {
             _ => (0, state.rows_bytes()),
         };
         let work_bytes = Flush::work_bytes(changed_bytes, slice_bytes, state.mean_row_bytes());
-        FlushBacklog { memory_bytes: store.changed_memory_bytes(), work_bytes, done_bytes: 0 }
+        FlushBacklog { memory_bytes: self.changes_memory_bytes(store), work_bytes, done_bytes: 0 }
     }
 
     /// Returns the memory of the entries that a checkpoint can drop. A follower needs all of them

@@ -1,6 +1,6 @@
 //! Keeps the memory in bounds that eviction can't free: changed rows, and entries.
 //!
-//! Changed rows may take a quarter of the memory for rows. The *backlog* is their memory, without
+//! Changed rows may take an eighth of the memory for rows. The *backlog* is their memory, without
 //! the part that the checkpoint in progress has written:
 //!
 //! | backlog | what happens |
@@ -21,8 +21,9 @@ use palisade_clock::Now;
 use super::Shard;
 use crate::replica::Replica;
 
-/// Changed rows may take this part of the memory for rows, and so may entries.
-const PINNED_PART: u64 = 4;
+/// Changed rows may take this part of the memory for rows, and entries twice as much. The allocator
+/// can't reuse much of the memory of the rows that they evict, so the process grows by as much.
+const PINNED_PART: u64 = 8;
 
 /// They may always take this many times `checkpoint_bytes`: the memory of two checkpoints.
 const PINNED_CHECKPOINTS: u64 = 6;
@@ -49,7 +50,7 @@ impl Shard {
         let backlog_bytes = self.replicas_memory.unflushed_bytes;
         let by_backlog = self.allowance_bytes(backlog_bytes, pinned_bytes / 2, pinned_bytes);
         // With little memory, changed rows and entries may take more than all of it.
-        let limit_bytes = limit_bytes.max(pinned_bytes.saturating_mul(2));
+        let limit_bytes = limit_bytes.max(pinned_bytes.saturating_mul(3));
         let most_bytes = limit_bytes.saturating_add(limit_bytes / 4);
         let used_bytes = self.memory_bytes().saturating_sub(self.replicas_memory.fixed_bytes);
         let by_memory = self.allowance_bytes(used_bytes, limit_bytes, most_bytes);
@@ -75,7 +76,7 @@ impl Shard {
     pub(super) fn release_memory(&mut self, now: Now) {
         let (total, limit_bytes) = (self.replicas_memory, self.pinned_limit_bytes());
         let has_many_changes = total.unflushed_bytes > limit_bytes / 2;
-        let is_due = has_many_changes || total.entries_bytes > limit_bytes;
+        let is_due = has_many_changes || total.entries_bytes / 2 > limit_bytes;
         if !is_due || self.touched.iter().any(|range| self.replicas[range].wants_checkpoint()) {
             return;
         }
