@@ -132,7 +132,7 @@ impl NamedTables {
     }
 
     fn push(&mut self, written: Cursor, deleted_spans: DeletedSpans, tables: Arc<Vec<Arc<Table>>>) {
-        self.target().push(Run { written, deleted_spans, tables });
+        self.target().push(Run::new(written, deleted_spans, tables));
     }
 
     fn table<E: From<WireError>>(

@@ -31,6 +31,11 @@ impl CachedIndex {
         self.index.lock().clone()
     }
 
+    /// Starts to load the part of the filter that [`CachedIndex::rules_out`] tests.
+    pub(super) fn prefetch(&self, hash: u64) {
+        self.index.lock().iter().for_each(|index| index.prefetch_filter(hash));
+    }
+
     /// Returns true if the index is in memory, and its filter has no key with this hash.
     pub(super) fn rules_out(&self, hash: u64) -> bool {
         self.is_used.store(true, Ordering::Relaxed);

@@ -4,6 +4,8 @@
 //! waits for one place in memory (Putze, Sanders, Singler, "Cache-, hash- and space-efficient Bloom
 //! filters", WEA 2007).
 
+use palisade_prefetch::prefetch_start;
+
 /// Size of a block in bytes.
 const BLOCK_BYTES: usize = 32;
 
@@ -67,6 +69,11 @@ pub(super) fn may_contain(filter: &[u8], hash: u64) -> bool {
     let block = block_of(hash, filter.len());
     let mut words = filter[block..block + BLOCK_BYTES].chunks_exact(4).zip(bits(hash));
     words.all(|(word, bit)| word[bit / 8] & 1 << (bit % 8) != 0)
+}
+
+/// Starts to load what [`may_contain`] tests into the processor's caches.
+pub(super) fn prefetch(filter: &[u8], hash: u64) {
+    prefetch_start(&filter[block_of(hash, filter.len())..]);
 }
 
 /// Returns where the block of a key begins.

@@ -294,9 +294,8 @@ impl Flush {
         writes: &mut Vec<TableWrite>,
     ) -> Result<Flushed, NoSlot> {
         let Stage::Done(end) = &self.stage else { panic!("a flush ends before its last row") };
-        let run = self.writer.finish(end.clone(), slots, writes)?;
-        let deleted_spans = DeletedSpans::new(self.changed.take_deleted_spans());
-        let run = Run { deleted_spans, ..run };
+        let mut run = self.writer.finish(end.clone(), slots, writes)?;
+        run.deleted_spans = DeletedSpans::new(self.changed.take_deleted_spans());
         self.stage = Stage::Finished;
         let has_ended_round = run.written.round > self.slice.from.round;
         if self.changed_to == ChangedRows::Divided {

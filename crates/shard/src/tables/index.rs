@@ -219,6 +219,10 @@ impl TableIndex {
         self.may_have_hash(filter::hash(key))
     }
 
+    pub(super) fn prefetch_filter(&self, hash: u64) {
+        filter::prefetch(&self.filter, hash);
+    }
+
     /// Returns false if no key of the table has this [hash](filter::hash).
     pub(super) fn may_have_hash(&self, hash: u64) -> bool {
         filter::may_contain(&self.filter, hash)

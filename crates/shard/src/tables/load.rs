@@ -157,9 +157,10 @@ impl Load {
         let key_hash = if let Wanted::Key(key) = &wanted { filter::hash(key) } else { 0 };
         let (border, mut candidates): (_, Vec<_>) = match &wanted {
             Wanted::Key(key) => {
-                let candidates =
-                    runs(key).filter_map(|run| Candidate::with_key(run, key, key_hash));
-                (None, candidates.collect())
+                let mut found: Vec<_> = runs(key).filter_map(|run| run.table_of(key)).collect();
+                found.iter().for_each(|table| table.index.prefetch(key_hash));
+                found.retain(|table| !table.index.rules_out(key_hash));
+                (None, found.into_iter().map(|table| Candidate::new(table, None)).collect())
             }
             Wanted::Span { begin, backward: false, .. } => {
                 let deleted = deleted.filter_map(|spans| spans.border_above(begin));
@@ -366,25 +367,16 @@ impl Load {
 }
 
 impl Candidate {
-    fn new(run: &Run, at: usize, neighbour: Option<Bytes>) -> Option<Self> {
-        let table = run.tables.get(at)?.clone();
-        Some(Self { index: table.index.get(), table, neighbour, blocks: 0..0, read: Bytes::new() })
-    }
-
-    /// Returns the table of a run that may have a key, whose hash for filters is `hash`.
-    fn with_key(run: &Run, key: &Bytes, hash: u64) -> Option<Self> {
-        let at = Table::count_below(&run.tables, key);
-        run.tables
-            .get(at)
-            .filter(|table| table.first_key <= *key && !table.index.rules_out(hash))?;
-        Self::new(run, at, None)
+    fn new(table: &Arc<Table>, neighbour: Option<Bytes>) -> Self {
+        let (index, table) = (table.index.get(), table.clone());
+        Self { index, table, neighbour, blocks: 0..0, read: Bytes::new() }
     }
 
     /// Returns the first table of a run with rows from a key on.
     fn from(run: &Run, begin: &Bytes) -> Option<Self> {
-        let at = Table::count_below(&run.tables, begin);
+        let at = run.tables.partition_point(|table| table.last_key < *begin);
         let next = run.tables.get(at + 1).map(|next| next.first_key.clone());
-        Self::new(run, at, next)
+        Some(Self::new(run.tables.get(at)?, next))
     }
 
     /// Returns the last table of a run with rows below a key.
@@ -392,7 +384,7 @@ impl Candidate {
         let is_below = |table: &Arc<Table>| end.is_none_or(|end| table.first_key < *end);
         let at = run.tables.partition_point(is_below).checked_sub(1)?;
         let before = at.checked_sub(1).map(|before| run.tables[before].last_key.clone());
-        Self::new(run, at, before)
+        Some(Self::new(&run.tables[at], before))
     }
 
     fn index(&self) -> &TableIndex {

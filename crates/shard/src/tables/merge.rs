@@ -98,7 +98,11 @@ impl Merge {
         let mut inputs = RangeTables::at(cursor.clone());
         for (at, run) in runs.clone().zip(&tables.runs()[runs.clone()]) {
             let changes = tables.changes_of(at).cloned().collect();
-            inputs.push(Run { tables: Arc::new(changes), ..run.clone() });
+            inputs.push(Run::new(
+                run.written.clone(),
+                run.deleted_spans.clone(),
+                Arc::new(changes),
+            ));
         }
         let needed = u32::try_from(inputs.len()).expect("slots have 32-bit numbers") + 2;
         // A quarter of the slots in use is left to checkpoints.

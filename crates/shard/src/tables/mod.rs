@@ -41,6 +41,7 @@ mod filter;
 mod flush;
 mod format;
 mod index;
+mod key_heads;
 mod load;
 mod loaded_rows;
 mod merge;

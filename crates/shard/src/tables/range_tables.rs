@@ -7,7 +7,9 @@ use palisade_replication::Planted;
 use palisade_storage::KeyBounds;
 use palisade_wire::MAX_COUNT;
 
-use super::{cursor::Cursor, deleted_spans::DeletedSpans, slots::Slot, table::Table};
+use super::{
+    cursor::Cursor, deleted_spans::DeletedSpans, key_heads::KeyHeads, slots::Slot, table::Table,
+};
 use crate::{
     TestFault,
     snapshot_items::{CURSOR, DELETED_SPANS, SHARED_RUN, TABLES, item},
@@ -26,6 +28,7 @@ pub(crate) struct Run {
     pub(crate) deleted_spans: DeletedSpans,
     /// Shared with copies, so that a copy of all runs takes little time.
     pub(crate) tables: Arc<Vec<Arc<Table>>>,
+    heads: KeyHeads,
 }
 
 /// The tables that a checkpoint has made obsolete.
@@ -49,6 +52,19 @@ pub(crate) struct RangeTables {
 }
 
 impl Run {
+    pub(crate) fn new(
+        written: Cursor,
+        deleted_spans: DeletedSpans,
+        tables: Arc<Vec<Arc<Table>>>,
+    ) -> Self {
+        Self { written, deleted_spans, tables, heads: KeyHeads::default() }
+    }
+
+    /// Returns the only table that may have a key. The run must not change afterwards.
+    pub(super) fn table_of(&self, key: &[u8]) -> Option<&Arc<Table>> {
+        self.heads.find(&self.tables, key)
+    }
+
     /// Returns about how many bytes of log it takes to name the tables and the deleted spans.
     fn record_bytes(&self) -> u64 {
         let tables = self.tables.iter().map(|table| table.record_bytes());
@@ -63,7 +79,7 @@ impl Run {
     fn add_tables(&mut self, added: &[Arc<Table>]) {
         let tables = Arc::make_mut(&mut self.tables);
         for table in added {
-            let at = Table::count_below(tables, &table.first_key);
+            let at = tables.partition_point(|other| other.last_key < table.first_key);
             let is_apart = tables.get(at).is_none_or(|next| table.last_key < next.first_key);
             assert!(is_apart, "two tables of the run at {:?} overlap", self.written);
             tables.insert(at, table.clone());

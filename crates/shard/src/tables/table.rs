@@ -30,8 +30,6 @@ pub(crate) struct Table {
     pub(crate) extent: TableExtent,
     pub(crate) first_key: Bytes,
     pub(crate) last_key: Bytes,
-    /// The [head](key_head) of the last key. A search compares it without loading the key.
-    last_key_head: u128,
     pub(crate) index: CachedIndex,
 }
 
@@ -70,14 +68,7 @@ impl Table {
     ) -> Self {
         let (index, slot) = (CachedIndex::new(slot.index_bytes()), Arc::new(slot));
         let number = slot.blocks.next_table();
-        let last_key_head = key_head(&last_key);
-        Self { slot, number, extent, first_key, last_key, last_key_head, index }
-    }
-
-    /// Returns how many of some tables in the order of their keys have all keys below `key`.
-    pub(super) fn count_below(tables: &[Arc<Self>], key: &[u8]) -> usize {
-        let head = key_head(key);
-        tables.partition_point(|it| (it.last_key_head, &it.last_key[..]) < (head, key))
+        Self { slot, number, extent, first_key, last_key, index }
     }
 
     /// Decodes the index, as it was read from the file. `None` is what the disk can't read.
@@ -215,11 +206,4 @@ impl TableExtent {
     pub(crate) fn bytes(self) -> u64 {
         u64::from(self.data_bytes) + u64::from(self.index_bytes)
     }
-}
-
-/// Returns the first 16 bytes of a key, padded with zeros. A lower key has no higher head.
-fn key_head(key: &[u8]) -> u128 {
-    let (mut head, len) = ([0; 16], key.len().min(16));
-    head[..len].copy_from_slice(&key[..len]);
-    u128::from_be_bytes(head)
 }

@@ -191,7 +191,7 @@ impl TableWriter {
             Arc::new(table)
         };
         let tables = Arc::new(self.written.drain(..).map(table).collect());
-        Ok(Run { written, deleted_spans: DeletedSpans::default(), tables })
+        Ok(Run::new(written, DeletedSpans::default(), tables))
     }
 }
 
