@@ -8,7 +8,10 @@ use std::{
 
 use fastrand::Rng;
 
-use super::{open_loop::{in_threads, longest_gap}, steps::{report, value}};
+use super::{
+    open_loop::{in_threads, longest_gap},
+    steps::{report, value},
+};
 use crate::databases::{Database, key};
 
 /// Writers. Each is due at an equal part of the offered rate, and goes on at once if it is late.

@@ -191,7 +191,8 @@ impl Steps<'_> {
         // Fills the caches.
         tasks::run(THREADS, duration / 2, get)?;
         let raw_path = self.path.with_extension("raw");
-        raw_reads::measure(&raw_path, (THREADS, duration / 2), |run| self.time("raw read", run))?;
+        let raw_file = (&*raw_path, (keys * ROW_BYTES as u64).div_ceil(1 << 20));
+        raw_reads::measure(raw_file, (THREADS, duration / 2), |run| self.time("raw read", run))?;
         self.stay_busy()?;
         self.time("get", &|| tasks::run(THREADS, duration, get))?;
         self.time("get, 2 threads", &|| tasks::run(2, duration / 4, get))?;
