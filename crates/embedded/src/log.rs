@@ -37,8 +37,8 @@ pub struct StorageOptions {
     /// that.
     pub data_limit_bytes: u64,
     /// Memory for rows, in bytes: 1 GiB by default. Rows beyond it are read from disk. Those that
-    /// were written lately stay in memory, up to a part of the log's limit. A database in memory
-    /// ignores this.
+    /// were written lately stay in memory until a checkpoint. A database in memory ignores this.
+    /// The process takes more, depending on its allocator: see `docs/operations.md`.
     pub memory_limit_bytes: u64,
     /// How the log is written: past the page cache by default. The files are the same, so the
     /// setting may change with each start.

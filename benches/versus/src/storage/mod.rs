@@ -128,6 +128,10 @@ fn run_child(
 ) -> anyhow::Result<()> {
     let mut command = Command::new(env::current_exe()?);
     command.args(env::args_os().skip(1)).args(["--child", name]).arg("--child-dir").arg(path);
+    if name.starts_with("palisade") {
+        // As `docs/operations.md` recommends. The others keep their rows in large blocks.
+        command.env("MALLOC_CONF", "narenas:1");
+    }
     let child = command.stdout(Stdio::piped()).spawn()?;
     limit.map(|limit| limit.add(child.id())).transpose()?;
     let output = child.wait_with_output()?;
