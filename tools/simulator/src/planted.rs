@@ -163,7 +163,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("hasty-epoch", "", 3, |p| removals(p, ProtocolFault::HastyEpoch)),
     fault("any-epoch", "", 13, |p| removals(p, ProtocolFault::AnyEpoch)),
     fault("endless-lease-of-chain", "", 2, |p| removals(p, ProtocolFault::EndlessLease)),
-    fault("unfed-tail", "", 26, |p| removals(p, ProtocolFault::UnfedTail)),
+    fault("unfed-tail", "", 48, |p| removals(p, ProtocolFault::UnfedTail)),
     fault("hasty-tail", "", 4, |p| removals(p, ProtocolFault::HastyTail)),
     // Nodes are silenced for about as long as a promise lasts, with long delays and turns. In other
     // runs, a promise that is broken by a few milliseconds is rarely seen.
@@ -212,7 +212,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("forget-prepared", "", 74, |p| plant(p, TestFault::ForgetPrepared)),
     fault("ignore-prepared", TRANSACTIONS, 12, |p| plant(p, TestFault::IgnorePrepared)),
     fault("guess-aborts", TRANSACTIONS, 2, |p| plant(p, TestFault::GuessAborts)),
-    fault("abort-prepared", TRANSACTIONS, 26, |p| plant(p, TestFault::AbortPrepared)),
+    fault("abort-prepared", TRANSACTIONS, 34, |p| plant(p, TestFault::AbortPrepared)),
     fault("eager-votes", TRANSACTIONS, 3, |p| plant(p, TestFault::EagerVotes)),
     fault("skip-participant", "", 2, |p| plant(p, TestFault::SkipParticipant)),
     fault("forget-decisions", "", 3, |p| plant(p, TestFault::ForgetDecisions)),
@@ -247,14 +247,14 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         p.only = Some(Mode::Chain);
         p.faults = vec![FaultKind::Crash, FaultKind::Operator];
     }),
-    fault("forget-departures", "", 2, |p| {
+    fault("forget-departures", "", 3, |p| {
         plant(p, TestFault::ForgetDepartures);
         p.only = Some(Mode::Raft);
         p.faults = vec![FaultKind::Pause, FaultKind::Partition, FaultKind::Operator];
         p.operator_interval_us = 300_000;
         p.max_message_bytes = 1;
     }),
-    fault("sealed-reads", "", 35, |p| {
+    fault("sealed-reads", "", 230, |p| {
         switches(p, TestFault::Protocol(ProtocolFault::SealedReads));
     }),
     fault("eager-founders", "", 0, |p| {
@@ -266,15 +266,15 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("reuse-named-slots", "", 2, |p| tables(p, TestFault::ReuseNamedSlots)),
     fault("read-obsolete-rows", "", 107, |p| tables(p, TestFault::ReadObsoleteRows)),
     fault("ignore-deleted-rows", "", 2, |p| tables(p, TestFault::IgnoreDeletedRows)),
-    fault("ignore-deleted-spans", "", 758, |p| tables(p, TestFault::IgnoreDeletedSpans)),
-    fault("forget-changes", "", 2, |p| tables(p, TestFault::ForgetChanges)),
+    fault("ignore-deleted-spans", "", 2, |p| tables(p, TestFault::IgnoreDeletedSpans)),
+    fault("forget-changes", "", 3, |p| tables(p, TestFault::ForgetChanges)),
     fault("read-tables-early", "", 3, |p| cold_tables(p, TestFault::ReadTablesEarly)),
     fault("use-replaced-tables", "", 5, |p| {
         cold_tables(p, TestFault::UseReplacedTables);
         p.slow_tables = true;
     }),
     fault("trust-damaged-tables", "", 810, |p| damaged_tables(p, TestFault::TrustDamagedTables)),
-    fault("install-older-state", "", 116, |p| damaged_tables(p, TestFault::InstallOlderState)),
+    fault("install-older-state", "", 30, |p| damaged_tables(p, TestFault::InstallOlderState)),
     // Reads go far back, at replicas that restart and receive snapshots.
     fault("forget-open-segment", "", 2, |p| {
         tables(p, TestFault::ForgetOpenSegment);
