@@ -3,6 +3,7 @@
 mod changes;
 mod collection;
 mod delete_span;
+mod eviction;
 mod memory;
 mod page;
 mod prefetch;
@@ -10,7 +11,8 @@ mod read;
 mod restore;
 mod watch;
 
-pub use memory::{Evicted, WrittenChanges};
+pub use eviction::Evicted;
+pub use memory::WrittenChanges;
 pub use page::TableRow;
 pub use watch::RecentWrite;
 

@@ -15,7 +15,7 @@ use crate::{
 /// Tables that are looked at with each step of an eviction, to drop their indexes.
 const EVICTED_TABLES: usize = 8;
 
-/// A checkpoint is not worth less memory than this part of `checkpoint_bytes`.
+/// No checkpoint is requested to free less memory than this part of `checkpoint_bytes`.
 const LEAST_RELEASED_PART: u64 = 16;
 
 /// A checkpoint that is to free memory keeps this part of the entries.

@@ -1,4 +1,4 @@
-//! Keeps the memory in bounds that eviction can't free: changed rows, and entries.
+//! Limits the memory that eviction can't free: changed rows, and entries.
 //!
 //! Changed rows may take an eighth of the memory for rows. The *backlog* is their memory, without
 //! the part that the checkpoint in progress has written:
