@@ -576,7 +576,7 @@ mod tests {
         store.restored(ts(5));
         store.load_key(b"a", Some((ts(1), vec![0; 9].into())));
         assert_eq!(store.live(), LiveData { keys: 3, bytes: 30 });
-        assert_eq!(store.missing_bytes(), 20 + 2 * KEY_MEMORY_BYTES);
+        assert_eq!(store.missing_bytes(), 20 + 20 / ROUNDED_PART + 2 * KEY_MEMORY_BYTES);
         // Whether a table has the key is unknown, so it is taken for new until it is loaded.
         store.begin(ts(6));
         store.write(b"b", Some(vec![0; 4].into()));
