@@ -229,6 +229,12 @@ impl LogRoom {
         self.gained_bytes > reserve.0 / 2
     }
 
+    /// Returns true if a checkpoint of `bytes` that releases nothing must wait. The room counts on
+    /// the rewrites at the beginning of the log, which would have to wait for its end.
+    pub(crate) fn must_rewrite_first(self, bytes: u64, state: StateSize) -> bool {
+        self.gained_bytes > 0 && self.left_bytes < bytes.saturating_add(state.needed_bytes())
+    }
+
     /// Returns true if values are refused, and rewriting the whole state makes much room.
     pub(crate) fn gains_by_emptying(
         self,

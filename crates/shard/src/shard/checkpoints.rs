@@ -75,7 +75,11 @@ impl Shard {
         let urgency_of = |range: &RangeId| self.replicas[range].checkpoint_urgency();
         let mut due: Vec<_> =
             in_turn.filter_map(|range| Some((urgency_of(range)?, *range))).collect();
-        due.retain(|(urgency, _)| !is_slow || *urgency < Urgency::HasGrown);
+        let must_wait = |range: &RangeId| {
+            let bytes = self.replicas[range].checkpoint_left_bytes();
+            is_slow || self.log.room.must_rewrite_first(bytes, self.state)
+        };
+        due.retain(|(urgency, range)| *urgency < Urgency::HasGrown || !must_wait(range));
         due.sort_by_key(|(urgency, _)| *urgency);
         let (room, protected_ts) = (self.log.room, self.protections.oldest_ts(now));
         let mut turn = lent!(self, now);
