@@ -139,7 +139,7 @@ fn log_truncation_preserves_replayed_state() {
                 log.synced(*ends.last().unwrap_or(&log.durable()));
             }
         }
-        cuts += u64::from(log.first() > MemoryLog::new(OWNER, segment_bytes).first());
+        cuts += u64::from(log.remains().first() > Remains::blank().first());
         let mut remains: Remains = log.remains().clone();
         let durable = remains.offset(log.durable());
         let torn_at = random.usize(durable..=remains.bytes.len());

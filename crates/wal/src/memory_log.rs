@@ -26,6 +26,9 @@ pub struct MemoryLog {
     known_durable: Position,
     /// The start of each segment, oldest first.
     starts: VecDeque<Start>,
+    /// Number of these that no group needs. As in a [`Log`](crate::Log), they count as free at
+    /// once, and recovery reads them until the next segment begins.
+    released: usize,
     retention: Retention,
     unsynced: VecDeque<(Position, Note)>,
 }
@@ -62,6 +65,11 @@ impl Remains {
         Self { base: 0, previous_crc: 0, bytes: vec![0; SEGMENT_HEADER_BYTES] }
     }
 
+    /// Returns the position of the first record that recovery reads.
+    pub fn first(&self) -> Position {
+        self.base + SEGMENT_HEADER_BYTES as u64
+    }
+
     /// Returns the index of a position in `bytes`.
     ///
     /// # Panics
@@ -89,6 +97,7 @@ impl MemoryLog {
             claims: VecDeque::new(),
             known_durable: 0,
             starts: VecDeque::new(),
+            released: 0,
             retention: Retention::default(),
             unsynced: VecDeque::new(),
         }
@@ -128,14 +137,20 @@ impl MemoryLog {
         begins
     }
 
-    /// Drops the oldest segments that no group needs. The segment with the durable position is
+    /// Releases the oldest segments that no group needs. The segment with the durable position is
     /// kept.
-    fn cut_front(&mut self) {
+    fn release(&mut self) {
         let durable_in = self.durable / self.segment_bytes;
         let needed = self.retention.first_needed().map_or(durable_in, |n| n.min(durable_in));
-        while self.starts.get(1).is_some_and(|next| next.sequence <= needed) {
-            self.starts.pop_front();
+        while self.starts.get(self.released + 1).is_some_and(|next| next.sequence <= needed) {
+            self.released += 1;
         }
+    }
+
+    /// Drops the bytes of the released segments.
+    fn cut_front(&mut self) {
+        self.release();
+        self.starts.drain(..std::mem::take(&mut self.released));
         let Some(first) = self.starts.front() else { return };
         let base = first.position - SEGMENT_HEADER_BYTES as u64;
         let cut = self.remains.offset(base);
@@ -169,6 +184,7 @@ impl MemoryLog {
         while let Some((_, note)) = self.unsynced.pop_front_if(|(end, _)| *end <= self.durable) {
             self.retention.observe(note);
         }
+        self.release();
     }
 
     /// Returns the position below which recovery detects any damage: a durable record shows that
@@ -177,9 +193,9 @@ impl MemoryLog {
         self.known_durable
     }
 
-    /// Returns the position of the first record that is kept.
+    /// Returns the position of the first record that may still be needed.
     pub fn first(&self) -> Position {
-        self.remains.base + SEGMENT_HEADER_BYTES as u64
+        self.starts.get(self.released).map_or(self.end(), |start| start.position)
     }
 
     /// Returns where the active segment begins.
@@ -187,9 +203,9 @@ impl MemoryLog {
         self.first().max(self.end() / self.segment_bytes * self.segment_bytes)
     }
 
-    /// Returns the number of segments that are kept.
+    /// Returns the number of segments from the first needed one to the active one.
     pub fn live_segments(&self) -> usize {
-        self.starts.len()
+        self.starts.len() - self.released
     }
 
     /// Returns the groups that need the oldest segment.
@@ -254,6 +270,7 @@ impl MemoryLog {
             visit(found.record);
         }
         log.last_crc = scan.last_crc;
+        log.release();
         Ok(log)
     }
 }
@@ -299,6 +316,22 @@ mod tests {
         assert_eq!(records, 5);
         log.append(&entry(6, &[1]));
         assert_eq!(recover(log.remains().clone(), false).unwrap().1, 6);
+    }
+
+    /// Bug: segments were released only when the next one began. A log with no room for that stayed
+    /// full, which a log in files does not.
+    #[test]
+    fn sync_releases_segments_without_another_append() {
+        let mut log = MemoryLog::new(9, 4_096);
+        for index in 1..=20 {
+            log.append(&entry(index, &[7; 1_000]));
+        }
+        log.append(&Record { kind: RecordKind::Removal, ..entry(0, &[]) });
+        let (first, segments) = (log.first(), log.live_segments());
+        log.synced(log.end());
+        assert!(segments > 4 && log.live_segments() == 1, "{segments}");
+        assert!(log.first() > first + 3 * 4_096);
+        assert_eq!(log.remains().offset(first), SEGMENT_HEADER_BYTES, "recovery reads them");
     }
 
     #[test]

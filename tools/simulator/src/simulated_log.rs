@@ -61,7 +61,6 @@ pub(crate) struct Sync {
 #[derive(Clone, Debug)]
 pub(crate) struct CrashedLog {
     remains: Remains,
-    first: Position,
     /// Recovery must detect any damage below this position.
     known_durable: Position,
     file_bytes: u64,
@@ -70,16 +69,17 @@ pub(crate) struct CrashedLog {
 impl CrashedLog {
     /// Returns a log without records.
     pub(crate) fn blank() -> Self {
-        Self { remains: Remains::blank(), first: 0, known_durable: 0, file_bytes: 0 }
+        Self { remains: Remains::blank(), known_durable: 0, file_bytes: 0 }
     }
 
     /// Flips a random bit in the part of the log that a durable record shows to be durable, so that
     /// recovery must detect it. Returns false if that part is empty.
     pub(crate) fn flip_bit(&mut self, random: &mut fastrand::Rng) -> bool {
-        if self.known_durable <= self.first {
+        let first = self.remains.first();
+        if self.known_durable <= first {
             return false;
         }
-        let at = self.remains.offset(random.u64(self.first..self.known_durable));
+        let at = self.remains.offset(random.u64(first..self.known_durable));
         self.remains.bytes[at] ^= 1 << random.u8(0..8);
         true
     }
@@ -136,8 +136,7 @@ impl SimulatedLog {
                 }
             }
         }
-        let (first, known_durable) = (self.log.first(), self.log.known_durable());
-        CrashedLog { remains, first, known_durable, file_bytes: self.file_bytes }
+        CrashedLog { remains, known_durable: self.log.known_durable(), file_bytes: self.file_bytes }
     }
 
     /// Makes the append after the next `appends` ones wait for a segment, for a number of tries.
