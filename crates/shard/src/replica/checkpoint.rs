@@ -297,13 +297,14 @@ impl Replica {
                 StateMachine::Keys { store, .. },
                 RowsPlan::Tables { slice_bytes, changed: changed_to },
             ) => {
-                if slice_bytes == 0 && changed_to == ChangedRows::Tables {
+                if plan.is_append() {
                     store.count_changes_as_new();
                 }
                 let counted = self.counted_rows;
                 let slice = Slice { from: cursor.clone(), bytes: slice_bytes, counted };
                 let (at_ts, changed) = (store.last_ts(), store.take_changes());
-                Some(Flush::new(at_ts, changed, changed_to, slice, sizes))
+                let flush = Flush::new(at_ts, changed, changed_to, slice, sizes);
+                Some(if plan.is_append() { flush.appending() } else { flush })
             }
             (StateMachine::Keys { store, .. }, RowsPlan::AllToTables) => {
                 store.begin_tables();

@@ -136,8 +136,7 @@ impl Flush {
             generation,
             changed,
             changed_to,
-            // Without a slice, they are appended: no other table has their keys.
-            changed_bits: if slice.bytes == 0 { KeyBits::Compacted } else { KeyBits::Changed },
+            changed_bits: KeyBits::Changed,
             slice,
             next_key,
             rows: LoadedRows::default(),
@@ -145,6 +144,11 @@ impl Flush {
             stage: Stage::Sort,
             writer: TableWriter::new(format),
         }
+    }
+
+    /// Gives the changed rows the filters of compacted ones, because no other table has their keys.
+    pub(crate) fn appending(self) -> Self {
+        Self { changed_bits: KeyBits::Compacted, ..self }
     }
 
     /// Starts to write all rows as of `at_ts`, from the beginning of a round of compaction on. The

@@ -83,6 +83,13 @@ pub(crate) enum RowsPlan {
     Tables { slice_bytes: u64, changed: ChangedRows },
 }
 
+impl RowsPlan {
+    /// Returns true if the changed rows join the last run: no other table has their keys.
+    pub(crate) fn is_append(self) -> bool {
+        self == Self::Tables { slice_bytes: 0, changed: ChangedRows::Tables }
+    }
+}
+
 impl RowsToPlace {
     /// Decides where the rows go. Requests slots if there are too few.
     pub(crate) fn plan(self, slots: &mut TableSlots) -> RowsPlan {
