@@ -113,18 +113,13 @@ impl Items {
             PREPARED => Item::Prepared(reader.payload()?),
             DECIDED => Item::Decided(reader.bytes()?),
             RANGE_MAP => Item::RangeMap(reader.bytes()?),
-            tag @ (ROW | DELETED) => {
-                let key = reader.bytes()?;
-                let row = if tag == ROW {
-                    Some((Timestamp::from_bits(reader.u64()?), reader.bytes()?))
-                } else {
-                    None
-                };
-                let value = row.as_ref().map_or(&[][..], |(_, value)| value);
-                if check_key(&key).and(check_value(value)).is_err() {
-                    return Err(WireError::Invalid("a key or value exceeds the limits"));
-                }
-                Item::Row { key, row }
+            ROW | DELETED => {
+                let mut rest = &self.bytes[..];
+                let invalid = WireError::Invalid("a row is cut off, or exceeds the limits");
+                let (key, row) = take_row(&mut rest).ok_or(invalid)?;
+                *reader = Reader::new(self.bytes.slice(self.bytes.len() - rest.len()..));
+                let row = row.map(|(ts, value)| (ts, self.bytes.slice_ref(value)));
+                Item::Row { key: self.bytes.slice_ref(key), row }
             }
             CURSOR => Item::Cursor(reader.bytes()?),
             TABLES => Item::Tables(reader.bytes()?),
