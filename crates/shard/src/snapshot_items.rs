@@ -176,9 +176,16 @@ impl Iterator for Items {
 
 /// Encodes an item with one field of variable length.
 pub(crate) fn item(tag: u8, field: &[u8]) -> Bytes {
-    let mut out = BytesMut::with_capacity(KEY_AT + field.len());
+    joined_item(tag, &[field])
+}
+
+/// Encodes an item whose field is given in parts.
+pub(crate) fn joined_item(tag: u8, parts: &[&[u8]]) -> Bytes {
+    let field_bytes: usize = parts.iter().map(|part| part.len()).sum();
+    let mut out = BytesMut::with_capacity(KEY_AT + field_bytes);
     out.put_u8(tag);
-    field.encode(&mut out);
+    out.put_u32_le(u32::try_from(field_bytes).expect("an item fits a part of a record"));
+    parts.iter().for_each(|part| out.put_slice(part));
     out.freeze()
 }
 

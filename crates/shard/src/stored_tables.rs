@@ -15,7 +15,9 @@ use crate::{
     history::{History, HistoryBuilder},
     snapshot_items::{Item, Items},
     snapshot_state::{Built, StateBuilder},
-    tables::{Cursor, DeletedSpans, RangeTables, Run, Slot, Table, TableRecord, TableSlots},
+    tables::{
+        Cursor, DeletedSpans, RangeTables, Run, Slot, Table, TableList, TableRecord, TableSlots,
+    },
 };
 
 /// The tables of a range.
@@ -91,11 +93,11 @@ impl NamedTables {
                 while reader.remaining() > 0 {
                     tables.push(self.table(&mut reader, claim)?);
                 }
-                self.push(written, DeletedSpans::default(), tables.into());
+                self.push(written, DeletedSpans::default(), TableList::new(tables));
             }
             Item::DeletedSpans(run) => {
                 let (written, mut reader) = with_position(run)?;
-                self.push(written, DeletedSpans::decode(&mut reader)?, Arc::default());
+                self.push(written, DeletedSpans::decode(&mut reader)?, TableList::default());
             }
             Item::SharedRun(run) => {
                 let (written, _) = with_position(run)?;
@@ -131,8 +133,8 @@ impl NamedTables {
         self.history.last_base().unwrap_or(&mut self.state)
     }
 
-    fn push(&mut self, written: Cursor, deleted_spans: DeletedSpans, tables: Arc<Vec<Arc<Table>>>) {
-        self.target().push(Run::new(written, deleted_spans, tables));
+    fn push(&mut self, written: Cursor, deleted_spans: DeletedSpans, tables: TableList) {
+        self.target().push(Run { written, deleted_spans, tables });
     }
 
     fn table<E: From<WireError>>(

@@ -143,14 +143,8 @@ impl Replica {
     /// Drops indexes from memory that were not used lately. Looks at a few tables from the one with
     /// number `hand` on. Returns the number after them, or `None` at the end.
     fn evict_indexes(&self, hand: usize) -> Option<usize> {
-        // Unlike a flat iterator, slices are skipped at once.
-        let lists = self.tables.runs().iter().map(|run| &run.tables[..]);
-        let mut skipped = hand;
-        let next = lists.chain([self.history.tables()]).flat_map(|tables| {
-            let first = skipped.min(tables.len());
-            skipped -= first;
-            &tables[first..]
-        });
+        let of_history = self.history.tables().iter().skip(hand.saturating_sub(self.tables.len()));
+        let next = self.tables.tables_after(hand).chain(of_history);
         let seen = next.take(EVICTED_TABLES).inspect(|table| table.index.evict()).count();
         (seen == EVICTED_TABLES).then_some(hand + seen)
     }

@@ -157,7 +157,7 @@ impl Load {
         let key_hash = if let Wanted::Key(key) = &wanted { filter::hash(key) } else { 0 };
         let (border, mut candidates): (_, Vec<_>) = match &wanted {
             Wanted::Key(key) => {
-                let mut found: Vec<_> = runs(key).filter_map(|run| run.table_of(key)).collect();
+                let mut found: Vec<_> = runs(key).filter_map(|run| run.tables.find(key)).collect();
                 found.iter().for_each(|table| table.index.prefetch(key_hash));
                 found.retain(|table| !table.index.rules_out(key_hash));
                 (None, found.into_iter().map(|table| Candidate::new(table, None)).collect())
@@ -374,17 +374,17 @@ impl Candidate {
 
     /// Returns the first table of a run with rows from a key on.
     fn from(run: &Run, begin: &Bytes) -> Option<Self> {
-        let at = run.tables.partition_point(|table| table.last_key < *begin);
+        let at = run.tables.first_from(begin);
         let next = run.tables.get(at + 1).map(|next| next.first_key.clone());
         Some(Self::new(run.tables.get(at)?, next))
     }
 
     /// Returns the last table of a run with rows below a key.
     fn before(run: &Run, end: Option<&Bytes>) -> Option<Self> {
-        let is_below = |table: &Arc<Table>| end.is_none_or(|end| table.first_key < *end);
-        let at = run.tables.partition_point(is_below).checked_sub(1)?;
-        let before = at.checked_sub(1).map(|before| run.tables[before].last_key.clone());
-        Some(Self::new(&run.tables[at], before))
+        let is_below = |table: &Table| end.is_none_or(|end| table.first_key < *end);
+        let at = run.tables.partition_point(0..run.tables.len(), is_below).checked_sub(1)?;
+        let before = at.checked_sub(1).and_then(|before| run.tables.get(before));
+        Some(Self::new(run.tables.get(at)?, before.map(|before| before.last_key.clone())))
     }
 
     fn index(&self) -> &TableIndex {

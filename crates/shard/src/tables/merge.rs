@@ -33,6 +33,7 @@ use super::{
     range_tables::{RangeTables, Run},
     slots::{Slot, SlotRoom, TableSlots},
     table::Damaged,
+    table_list::TableList,
     writer::{NoSlot, TableWriter},
 };
 use crate::TestFault;
@@ -88,8 +89,8 @@ impl Merge {
         slots: &mut TableSlots,
         planted: Planted<TestFault>,
     ) -> Result<Self, NoMerge> {
-        let bytes_of = |run| tables.changes_of(run).map(|table| table.extent.bytes()).sum();
-        let sizes: Vec<u64> = (0..tables.runs().len()).map(bytes_of).collect();
+        let sizes: Vec<_> =
+            (0..tables.runs().len()).map(|at| tables.changes_bytes_of(at)).collect();
         let runs = choose_runs(&sizes, format.merged_runs, tables.bytes() / MERGED_PART);
         let runs = runs.ok_or(NoMerge::NotDue)?;
         let (first, last) = (&tables.runs()[runs.start], &tables.runs()[runs.end - 1]);
@@ -97,12 +98,8 @@ impl Merge {
         let cursor = if keeps_obsolete { &first.written } else { tables.cursor() };
         let mut inputs = RangeTables::at(cursor.clone());
         for (at, run) in runs.clone().zip(&tables.runs()[runs.clone()]) {
-            let changes = tables.changes_of(at).cloned().collect();
-            inputs.push(Run::new(
-                run.written.clone(),
-                run.deleted_spans.clone(),
-                Arc::new(changes),
-            ));
+            let changes = TableList::new(tables.changes_of(at).cloned().collect());
+            inputs.push(Run { tables: changes, ..run.clone() });
         }
         let needed = u32::try_from(inputs.len()).expect("slots have 32-bit numbers") + 2;
         // A quarter of the slots in use is left to checkpoints.

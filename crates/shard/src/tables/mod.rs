@@ -41,7 +41,6 @@ mod filter;
 mod flush;
 mod format;
 mod index;
-mod key_heads;
 mod load;
 mod loaded_rows;
 mod merge;
@@ -51,6 +50,7 @@ mod readable;
 mod scrub;
 mod slots;
 mod table;
+mod table_list;
 mod writer;
 
 pub(crate) use block_cache::BlockCache;
@@ -71,6 +71,7 @@ pub(crate) use readable::ReadableTables;
 pub(crate) use scrub::Scrub;
 pub(crate) use slots::{Slot, SlotRoom, TableSlots};
 pub(crate) use table::{Damaged, Table, TableRecord, UNREADABLE};
+pub(crate) use table_list::TableList;
 pub(crate) use writer::{NoSlot, TableWriter};
 
 /// Tables of a checkpoint that are being written, at most. The rest waits, so that a slow disk does

@@ -8,11 +8,15 @@ use palisade_storage::KeyBounds;
 use palisade_wire::MAX_COUNT;
 
 use super::{
-    cursor::Cursor, deleted_spans::DeletedSpans, key_heads::KeyHeads, slots::Slot, table::Table,
+    cursor::Cursor,
+    deleted_spans::DeletedSpans,
+    slots::Slot,
+    table::Table,
+    table_list::{CHUNK_TABLES, TableList},
 };
 use crate::{
     TestFault,
-    snapshot_items::{CURSOR, DELETED_SPANS, SHARED_RUN, TABLES, item},
+    snapshot_items::{CURSOR, DELETED_SPANS, SHARED_RUN, TABLES, joined_item},
 };
 
 /// Tables that one item of a record names, at most.
@@ -26,9 +30,7 @@ pub(crate) struct Run {
     pub(crate) written: Cursor,
     /// The spans whose rows in earlier runs do not count.
     pub(crate) deleted_spans: DeletedSpans,
-    /// Shared with copies, so that a copy of all runs takes little time.
-    pub(crate) tables: Arc<Vec<Arc<Table>>>,
-    heads: KeyHeads,
+    pub(crate) tables: TableList,
 }
 
 /// The tables that a checkpoint has made obsolete.
@@ -52,23 +54,9 @@ pub(crate) struct RangeTables {
 }
 
 impl Run {
-    pub(crate) fn new(
-        written: Cursor,
-        deleted_spans: DeletedSpans,
-        tables: Arc<Vec<Arc<Table>>>,
-    ) -> Self {
-        Self { written, deleted_spans, tables, heads: KeyHeads::default() }
-    }
-
-    /// Returns the only table that may have a key. The run must not change afterwards.
-    pub(super) fn table_of(&self, key: &[u8]) -> Option<&Arc<Table>> {
-        self.heads.find(&self.tables, key)
-    }
-
     /// Returns about how many bytes of log it takes to name the tables and the deleted spans.
     fn record_bytes(&self) -> u64 {
-        let tables = self.tables.iter().map(|table| table.record_bytes());
-        self.deleted_spans.record_bytes() + tables.sum::<u64>()
+        self.deleted_spans.record_bytes() + self.tables.name_bytes()
     }
 
     fn last_key(&self) -> Option<&[u8]> {
@@ -76,38 +64,34 @@ impl Run {
     }
 
     /// Adds tables that overlap none of the others.
-    fn add_tables(&mut self, added: &[Arc<Table>]) {
-        let tables = Arc::make_mut(&mut self.tables);
-        for table in added {
-            let at = tables.partition_point(|other| other.last_key < table.first_key);
-            let is_apart = tables.get(at).is_none_or(|next| table.last_key < next.first_key);
-            assert!(is_apart, "two tables of the run at {:?} overlap", self.written);
-            tables.insert(at, table.clone());
+    fn add_tables(&mut self, added: &TableList) {
+        let mut start = 0;
+        while let Some(first) = added.get(start) {
+            let at = self.tables.first_from(&first.first_key);
+            let next = self.tables.get(at);
+            let fits = |table: &Table| next.is_none_or(|next| table.last_key < next.first_key);
+            let end = added.partition_point(start..added.len(), fits);
+            assert!(start < end, "two tables of the run at {:?} overlap", self.written);
+            self.tables.splice(at..at, added.range(start..end).cloned().collect());
+            start = end;
         }
     }
 
     /// Returns the indexes of the tables whose keys compaction has all passed between two
     /// positions: some of those that begin below `from`, and some of the others.
     fn passed(&self, from: &Cursor, to: &Cursor) -> [Range<usize>; 2] {
-        let middle = self.tables.partition_point(|table| table.first_key < from.key);
+        let len = self.tables.len();
+        let middle = self.tables.partition_point(0..len, |table| table.first_key < from.key);
         // Compaction passes the tables of each part in their order.
-        [0..middle, middle..self.tables.len()].map(|part| {
-            let is_passed = |it: &Arc<Table>| from.after_all(&it.first_key, &it.last_key) < *to;
-            part.start..part.start + self.tables[part].partition_point(is_passed)
+        [0..middle, middle..len].map(|part| {
+            let is_passed = |it: &Table| from.after_all(&it.first_key, &it.last_key) < *to;
+            part.start..self.tables.partition_point(part, is_passed)
         })
     }
 
     fn is_ordered(&self) -> bool {
-        self.tables.is_sorted_by(|one, next| one.last_key < next.first_key)
+        self.tables.iter().is_sorted_by(|one, next| one.last_key < next.first_key)
             && self.tables.iter().all(|table| table.first_key <= table.last_key)
-    }
-
-    /// Removes the tables that satisfy a condition, and returns them.
-    fn remove_if(&mut self, condition: impl Fn(&Table) -> bool) -> Vec<Arc<Table>> {
-        if !self.tables.iter().any(|table| condition(table)) {
-            return Vec::new();
-        }
-        Arc::make_mut(&mut self.tables).extract_if(.., |table| condition(table)).collect()
     }
 }
 
@@ -146,8 +130,8 @@ impl RangeTables {
     /// Returns true if all keys of a table lie in a span.
     pub(crate) fn have_one_within(&self, (begin, end): &KeyBounds) -> bool {
         self.runs.iter().any(|run| {
-            let at = run.tables.partition_point(|table| table.first_key < *begin);
-            let first = run.tables.get(at);
+            let all = 0..run.tables.len();
+            let first = run.tables.get(run.tables.partition_point(all, |it| it.first_key < *begin));
             first.is_some_and(|table| end.as_ref().is_none_or(|end| table.last_key < *end))
         })
     }
@@ -158,7 +142,16 @@ impl RangeTables {
 
     /// Returns all tables, in the order of the runs.
     pub(crate) fn tables(&self) -> impl Iterator<Item = &Arc<Table>> {
-        self.runs.iter().flat_map(|run| &*run.tables)
+        self.runs.iter().flat_map(|run| run.tables.iter())
+    }
+
+    /// Returns all tables but the first `skipped`, without visiting those.
+    pub(crate) fn tables_after(&self, mut skipped: usize) -> impl Iterator<Item = &Arc<Table>> {
+        self.runs.iter().flat_map(move |run| {
+            let first = skipped.min(run.tables.len());
+            skipped -= first;
+            run.tables.range(first..run.tables.len())
+        })
     }
 
     /// Returns the number of tables.
@@ -180,7 +173,7 @@ impl RangeTables {
     /// record could not tell them from those before them.
     pub(crate) fn add(&mut self, run: Run) -> Obsolete {
         let has_moved = self.runs.last().is_none_or(|last| last.written < run.written);
-        let first = run.tables.first().filter(|_| !has_moved);
+        let first = run.tables.get(0).filter(|_| !has_moved);
         let is_appended =
             |first: &Arc<Table>| self.can_append(&first.first_key) && run.deleted_spans.is_empty();
         assert!(first.is_none_or(is_appended), "two runs were written at {:?}", run.written);
@@ -199,7 +192,7 @@ impl RangeTables {
         let all_bytes = self.tables().map(|table| u64::from(table.extent.data_bytes)).sum();
         let mut obsolete = Obsolete { all_bytes, ..Obsolete::default() };
         for run in &mut self.runs {
-            for table in run.remove_if(|table| spans.hold(&table.first_key, &table.last_key)) {
+            for table in run.tables.remove_if(|it| spans.hold(&it.first_key, &it.last_key)) {
                 obsolete.deleted_bytes += u64::from(table.extent.data_bytes);
                 obsolete.slots.push(table.slot.clone());
             }
@@ -221,8 +214,9 @@ impl RangeTables {
         let last = self.runs.iter().position(is_last)?;
         let replaced: BTreeSet<_> = inputs.tables().map(|table| table.slot.number()).collect();
         let mut slots = Vec::new();
-        for run in &mut self.runs[..=last] {
-            let tables = run.remove_if(|table| replaced.contains(&table.slot.number()));
+        let from = &inputs.runs.first().expect("a merge has inputs").written;
+        for run in self.runs[..=last].iter_mut().filter(|run| run.written >= *from) {
+            let tables = run.tables.remove_if(|table| replaced.contains(&table.slot.number()));
             slots.extend(tables.iter().map(|table| table.slot.clone()));
         }
         self.runs[last].add_tables(&merged.tables);
@@ -235,9 +229,9 @@ impl RangeTables {
         let mut slots = Vec::new();
         for run in &mut self.runs {
             let passed = run.passed(&run.written, &self.cursor);
-            for part in passed.into_iter().rev().filter(|part| !part.is_empty()) {
-                let tables = Arc::make_mut(&mut run.tables).drain(part);
-                slots.extend(tables.map(|table| table.slot.clone()));
+            for part in passed.into_iter().rev() {
+                let tables = run.tables.splice(part, Vec::new());
+                slots.extend(tables.iter().map(|table| table.slot.clone()));
             }
             if run.written.has_gone_round(&self.cursor) {
                 run.deleted_spans = DeletedSpans::default();
@@ -254,15 +248,27 @@ impl RangeTables {
         slots
     }
 
-    /// Returns the tables of the run with an index that are not within its slice. They have changed
+    /// Returns the indexes of the tables of a run that are not within its slice. They have changed
     /// rows, which hide those of earlier runs. The first run has none.
+    fn changes_in(&self, run: usize) -> [Range<usize>; 2] {
+        let Some(before) = run.checked_sub(1) else { return [0..0, 0..0] };
+        let (before, run) = (&self.runs[before], &self.runs[run]);
+        let [lower, upper] = run.passed(&before.written, &run.written);
+        [lower.end..upper.start, upper.end..run.tables.len()]
+    }
+
+    fn has_changes(&self, run: usize) -> bool {
+        self.changes_in(run).iter().any(|part| !part.is_empty())
+    }
+
+    /// Returns the tables of the run with an index that have [changes](Self::changes_in).
     pub(super) fn changes_of(&self, run: usize) -> impl Iterator<Item = &Arc<Table>> {
-        let before = run.checked_sub(1).map(|before| &self.runs[before].written);
-        let run = &self.runs[run];
-        before.into_iter().flat_map(|before| {
-            let [lower, upper] = run.passed(before, &run.written);
-            run.tables[lower.end..upper.start].iter().chain(&run.tables[upper.end..])
-        })
+        self.changes_in(run).into_iter().flat_map(move |part| self.runs[run].tables.range(part))
+    }
+
+    /// Returns the bytes of those tables.
+    pub(super) fn changes_bytes_of(&self, run: usize) -> u64 {
+        self.changes_in(run).into_iter().map(|part| self.runs[run].tables.bytes(part)).sum()
     }
 
     /// Makes one run of neighbours that have only their slices, so that a read searches fewer
@@ -270,9 +276,8 @@ impl RangeTables {
     pub(crate) fn join_slices(&mut self) {
         let mut at = 2;
         while at < self.runs.len() {
-            let is_slice = |run: usize| {
-                self.runs[run].deleted_spans.is_empty() && self.changes_of(run).next().is_none()
-            };
+            let is_slice =
+                |run: usize| self.runs[run].deleted_spans.is_empty() && !self.has_changes(run);
             if !is_slice(at) || !is_slice(at - 1) {
                 at += 1;
                 continue;
@@ -287,8 +292,10 @@ impl RangeTables {
     pub(crate) fn changes_bytes(&self) -> u64 {
         let (mut bytes, mut highest) = (0, None);
         for (at, run) in self.runs.iter().enumerate() {
-            let hiding = self.changes_of(at).take_while(|it| Some(&it.first_key[..]) <= highest);
-            bytes += hiding.map(|table| table.extent.bytes()).sum::<u64>();
+            for part in self.changes_in(at) {
+                let may_hide = |table: &Table| Some(&table.first_key[..]) <= highest;
+                bytes += run.tables.bytes(part.start..run.tables.partition_point(part, may_hide));
+            }
             highest = highest.max(run.last_key());
         }
         bytes
@@ -296,13 +303,13 @@ impl RangeTables {
 
     /// Returns the bytes of all tables.
     pub(crate) fn bytes(&self) -> u64 {
-        self.tables().map(|table| table.extent.bytes()).sum()
+        self.runs.iter().map(|run| run.tables.bytes(0..run.tables.len())).sum()
     }
 
     /// Returns how many runs may have the row of a key, at most.
     pub(crate) fn depth(&self) -> usize {
-        let has_changes = |run: &usize| self.changes_of(*run).next().is_some();
-        (0..self.runs.len()).filter(has_changes).count() + usize::from(!self.is_empty())
+        let with_changes = (0..self.runs.len()).filter(|run| self.has_changes(*run));
+        with_changes.count() + usize::from(!self.is_empty())
     }
 
     /// Adds tables that a record names, after those before them in the record.
@@ -316,7 +323,8 @@ impl RangeTables {
                 if last.tables.is_empty() {
                     last.tables = run.tables;
                 } else {
-                    Arc::make_mut(&mut last.tables).extend(run.tables.iter().cloned());
+                    let end = last.tables.len();
+                    last.tables.splice(end..end, run.tables.iter().cloned().collect());
                 }
             }
             _ if run.tables.is_empty() && !has_spans => {}
@@ -352,21 +360,18 @@ impl RangeTables {
     }
 
     /// Returns the tables of the run that was written at a position of compaction, if it has some.
-    pub(crate) fn written_at(&self, written: &Cursor) -> Option<&Arc<Vec<Arc<Table>>>> {
+    pub(crate) fn written_at(&self, written: &Cursor) -> Option<&TableList> {
         let first = self.runs.partition_point(|run| run.written < *written);
         let mut same = self.runs[first..].iter().take_while(|run| run.written == *written);
         same.find(|run| !run.tables.is_empty()).map(|run| &run.tables)
     }
 
     /// Returns the tables of a run as `earlier` has them, if it has all of these.
-    pub(crate) fn shared_with<'a>(
-        run: &Run,
-        earlier: &'a Self,
-    ) -> Option<&'a Arc<Vec<Arc<Table>>>> {
+    pub(crate) fn shared_with<'a>(run: &Run, earlier: &'a Self) -> Option<&'a TableList> {
         let tables = earlier.written_at(&run.written).filter(|_| !run.tables.is_empty())?;
         let mut left = tables.iter();
         let is_there = |table| left.any(|other| Arc::ptr_eq(table, other));
-        (Arc::ptr_eq(tables, &run.tables) || run.tables.iter().all(is_there)).then_some(tables)
+        (tables.is_clone_of(&run.tables) || run.tables.iter().all(is_there)).then_some(tables)
     }
 
     /// Returns the same rows in runs that are shared with an earlier state where possible. A shared
@@ -384,26 +389,24 @@ impl RangeTables {
     /// Returns the items that name the tables in a record. They follow those of `earlier`, and name
     /// a run that it has too only by its position.
     pub(crate) fn to_items(&self, earlier: &Self) -> Vec<Bytes> {
-        let with_position = |tag, position: &Cursor, append: &dyn Fn(&mut BytesMut)| {
-            let mut out = BytesMut::new();
-            position.encode(&mut out);
-            append(&mut out);
-            item(tag, &out)
+        let with_position = |tag, position: &Cursor, rest: &[&[u8]]| {
+            let mut encoded = BytesMut::new();
+            position.encode(&mut encoded);
+            joined_item(tag, &[&[&encoded[..]], rest].concat())
         };
         let mut items = Vec::new();
-        items.extend((!self.is_empty()).then(|| with_position(CURSOR, &self.cursor, &|_| {})));
+        items.extend((!self.is_empty()).then(|| with_position(CURSOR, &self.cursor, &[])));
         for run in &self.runs {
             for spans in run.deleted_spans.encode() {
-                let append = |out: &mut BytesMut| out.extend_from_slice(&spans);
-                items.push(with_position(DELETED_SPANS, &run.written, &append));
+                items.push(with_position(DELETED_SPANS, &run.written, &[&spans]));
             }
             if Self::shared_with(run, earlier).is_some() {
-                items.push(with_position(SHARED_RUN, &run.written, &|_| {}));
+                items.push(with_position(SHARED_RUN, &run.written, &[]));
                 continue;
             }
-            for tables in run.tables.chunks(MAX_ITEM_TABLES) {
-                let append = |out: &mut BytesMut| tables.iter().for_each(|table| table.encode(out));
-                items.push(with_position(TABLES, &run.written, &append));
+            let names: Vec<_> = run.tables.names().collect();
+            for names in names.chunks(MAX_ITEM_TABLES / CHUNK_TABLES) {
+                items.push(with_position(TABLES, &run.written, names));
             }
         }
         items

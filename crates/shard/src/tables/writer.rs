@@ -15,6 +15,7 @@ use super::{
     range_tables::Run,
     slots::{Slot, TableSlots},
     table::{Table, TableExtent},
+    table_list::TableList,
 };
 use crate::snapshot_items::{put_row, row_bytes};
 
@@ -190,8 +191,8 @@ impl TableWriter {
             table.index.set(index);
             Arc::new(table)
         };
-        let tables = Arc::new(self.written.drain(..).map(table).collect());
-        Ok(Run::new(written, DeletedSpans::default(), tables))
+        let tables = TableList::new(self.written.drain(..).map(table).collect());
+        Ok(Run { written, deleted_spans: DeletedSpans::default(), tables })
     }
 }
 
@@ -219,7 +220,7 @@ mod tests {
             writer.push(key, row, &mut slots, &mut writes).unwrap();
         }
         let run = writer.finish(Cursor::default(), &mut slots, &mut writes).unwrap();
-        (run.tables[0].clone(), writes.remove(0).table)
+        (run.tables.get(0).unwrap().clone(), writes.remove(0).table)
     }
 
     /// Tables outlive the build that wrote them, and reach nodes with other builds. The example is
