@@ -36,7 +36,8 @@ fn changes_of_many_ranges_stay_within_the_memory() {
     assert!(most_bytes < MEMORY_BYTES * 11 / 10, "{most_bytes}");
 }
 
-/// Few keys are written again and again, so only the entries take memory.
+/// Few keys are written again and again, so only the entries take memory. Checkpoints release
+/// them once they take half of it.
 #[test]
 fn entries_of_many_ranges_stay_within_the_memory() {
     let most_bytes = most_memory_bytes(64, 16, (4_000, 16));
