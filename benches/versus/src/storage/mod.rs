@@ -69,7 +69,8 @@ const DATABASES: &[(&str, Open)] = &[
     ("palisade-lz4", palisade::open_compressed),
     ("palisade-encrypted", palisade::open_encrypted),
     ("palisade-history", palisade::open_with_history),
-    ("fjall", fjall::open),
+    // As with RocksDB, a quarter of the memory is left for memtables.
+    ("fjall", |path, bytes| fjall::open(path, bytes / 4 * 3)),
     #[cfg(feature = "rocksdb")]
     ("rocksdb", crate::databases::rocksdb::open_direct),
 ];
@@ -128,10 +129,8 @@ fn run_child(
 ) -> anyhow::Result<()> {
     let mut command = Command::new(env::current_exe()?);
     command.args(env::args_os().skip(1)).args(["--child", name]).arg("--child-dir").arg(path);
-    if name.starts_with("palisade") {
-        // As `docs/operations.md` recommends. The others keep their rows in large blocks.
-        command.env("MALLOC_CONF", "narenas:1");
-    }
+    // With an arena for each of many threads, a process takes far more memory than it uses.
+    command.env("MALLOC_CONF", "narenas:1");
     let child = command.stdout(Stdio::piped()).spawn()?;
     limit.map(|limit| limit.add(child.id())).transpose()?;
     let output = child.wait_with_output()?;

@@ -50,9 +50,12 @@ pub(super) fn run(
     };
     let before = |window: u32| ends.partition_point(|end| *end < WINDOW * window);
     let windows = 0..duration.div_duration_f64(WINDOW) as u32;
-    let fewest = windows.map(|window| before(window + 1) - before(window)).min();
+    let mut batches: Vec<_> = windows.map(|window| before(window + 1) - before(window)).collect();
+    batches.sort_unstable();
+    let share_at = |rank: usize| share(batches.get(rank).copied().unwrap_or(0), WINDOW);
     report("overload: rate / sustained", share(ends.len(), duration));
-    report("overload: the same in the slowest second", share(fewest.unwrap_or(0), WINDOW));
+    report("overload: the same in 95% of the seconds, at least", share_at(batches.len() / 20));
+    report("overload: the same in the slowest second", share_at(0));
     report("overload: longest pause ms", longest_gap(&ends).as_secs_f64() * 1e3);
     Ok(())
 }

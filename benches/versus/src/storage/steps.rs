@@ -247,6 +247,9 @@ impl Steps<'_> {
         let put = |keys| move |random: &mut Rng| self.put_one(random.u64(..keys));
         let run = || tasks::run(THREADS, 2 * self.duration, put(self.keys));
         let per_s = self.time("durable put", &run)? / 2.0;
+        self.settle()?;
+        let on_few_keys = || tasks::run(THREADS, self.duration, put(FEW_KEYS));
+        self.time("durable put on few keys", &on_few_keys)?;
         for (step, keys) in [("half the rate", self.keys), ("the same on few keys", FEW_KEYS)] {
             let measured = open_loop::run(THREADS, per_s, 2 * self.duration, put(keys))?;
             let millis = |duration: Duration| duration.as_secs_f64() * 1e3;
