@@ -53,19 +53,17 @@ pub(crate) enum Waited {
 }
 
 impl Pacing {
-    /// Begins a new interval if one is due. `allowance_bytes` returns the bytes that commits may
-    /// write in it.
-    pub(crate) fn begin_interval(
-        &mut self,
-        allowance_bytes: impl FnOnce() -> Option<u64>,
-        now: Now,
-    ) {
-        if now.monotonic_us >= self.next_interval_us {
-            self.next_interval_us = now.monotonic_us + INTERVAL_US;
-            let debt_bytes = self.allowance_bytes.unwrap_or(0).min(0);
-            let granted = allowance_bytes().map(|bytes| i64::try_from(bytes).unwrap_or(i64::MAX));
-            self.allowance_bytes = granted.map(|bytes| bytes + debt_bytes);
-        }
+    /// Returns true if the next interval is to begin.
+    pub(crate) fn is_interval_due(&self, now: Now) -> bool {
+        now.monotonic_us >= self.next_interval_us
+    }
+
+    /// Begins an interval in which commits may write `allowance_bytes`. `None` is no limit.
+    pub(crate) fn begin_interval(&mut self, allowance_bytes: Option<u64>, now: Now) {
+        self.next_interval_us = now.monotonic_us + INTERVAL_US;
+        let debt_bytes = self.allowance_bytes.unwrap_or(0).min(0);
+        let granted = allowance_bytes.map(|bytes| i64::try_from(bytes).unwrap_or(i64::MAX));
+        self.allowance_bytes = granted.map(|bytes| bytes + debt_bytes);
     }
 
     /// Returns the operation if it need not wait; queues it and returns `None` otherwise.
@@ -174,7 +172,7 @@ mod tests {
     fn commits_wait_for_their_allowance_in_order() {
         let mut pacing = Pacing::default();
         assert!(matches!(pacing.pass(origin(1), put(900), at(0)), Ok(Some(_))), "no limit");
-        pacing.begin_interval(|| Some(100), at(0));
+        pacing.begin_interval(Some(100), at(0));
         assert!(matches!(pacing.pass(origin(2), put(1_000), at(1)), Ok(Some(_))));
         assert!(matches!(pacing.pass(origin(3), put(1_000), at(1)), Ok(None)));
         assert!(matches!(pacing.pass(origin(4), put(10), at(1)), Ok(None)), "it stays behind");
@@ -184,13 +182,13 @@ mod tests {
         ));
         assert!(pacing.next(at(9_999)).is_none());
         assert_eq!(pacing.next_us(at(9_000)), Some(1_000));
-        pacing.begin_interval(|| panic!("it is not due"), at(9_999));
+        assert!(!pacing.is_interval_due(at(9_999)) && pacing.is_interval_due(at(10_000)));
         // The last commit took more than was left.
-        pacing.begin_interval(|| Some(100), at(10_000));
+        pacing.begin_interval(Some(100), at(10_000));
         assert!(pacing.next(at(10_000)).is_none(), "a debt is left");
-        pacing.begin_interval(|| Some(900), at(20_000));
+        pacing.begin_interval(Some(900), at(20_000));
         assert!(pacing.next(at(20_000)).is_none(), "a debt is left");
-        pacing.begin_interval(|| Some(900), at(30_000));
+        pacing.begin_interval(Some(900), at(30_000));
         let Some(Waited::Admitted(admitted, _)) = pacing.next(at(30_000)) else {
             panic!("it waits")
         };
@@ -204,7 +202,7 @@ mod tests {
     #[test]
     fn waiting_commits_are_bounded_by_bytes() {
         let mut pacing = Pacing::default();
-        pacing.begin_interval(|| Some(0), at(0));
+        pacing.begin_interval(Some(0), at(0));
         let full = (0..20).find(|id| pacing.pass(origin(*id), put(1 << 20), at(0)).is_err());
         assert_eq!(full, Some(15));
     }

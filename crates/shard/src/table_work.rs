@@ -24,6 +24,9 @@ pub(crate) struct TableWork {
     pub(crate) merging: VecDeque<RangeId>,
     /// The last write of a table, and when it was first seen, on the monotonic clock.
     pub(crate) last_write: (u64, u64),
+    /// While entries of peers are dropped and the file is awaited: a count of its progress, and
+    /// when that was first seen.
+    pub(crate) stall: Option<(u64, u64)>,
 }
 
 /// Work that is due, in bytes.

@@ -233,7 +233,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         plant(p, TestFault::IgnorePendingWrites);
         p.only = Some(Mode::Raft);
     }),
-    fault("ignore-pending-writes-chain", "", 5, |p| {
+    fault("ignore-pending-writes-chain", "", 2, |p| {
         plant(p, TestFault::IgnorePendingWrites);
         p.only = Some(Mode::Chain);
     }),
@@ -247,14 +247,14 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         p.only = Some(Mode::Chain);
         p.faults = vec![FaultKind::Crash, FaultKind::Operator];
     }),
-    fault("forget-departures", "", 3, |p| {
+    fault("forget-departures", "", 17, |p| {
         plant(p, TestFault::ForgetDepartures);
         p.only = Some(Mode::Raft);
         p.faults = vec![FaultKind::Pause, FaultKind::Partition, FaultKind::Operator];
         p.operator_interval_us = 300_000;
         p.max_message_bytes = 1;
     }),
-    fault("sealed-reads", "", 230, |p| {
+    fault("sealed-reads", "", 372, |p| {
         switches(p, TestFault::Protocol(ProtocolFault::SealedReads));
     }),
     fault("eager-founders", "", 0, |p| {
@@ -266,7 +266,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("reuse-named-slots", "", 2, |p| tables(p, TestFault::ReuseNamedSlots)),
     fault("read-obsolete-rows", "", 107, |p| tables(p, TestFault::ReadObsoleteRows)),
     fault("ignore-deleted-rows", "", 2, |p| tables(p, TestFault::IgnoreDeletedRows)),
-    fault("ignore-deleted-spans", "", 2, |p| tables(p, TestFault::IgnoreDeletedSpans)),
+    fault("ignore-deleted-spans", "", 53, |p| tables(p, TestFault::IgnoreDeletedSpans)),
     fault("forget-changes", "", 3, |p| tables(p, TestFault::ForgetChanges)),
     fault("read-tables-early", "", 3, |p| cold_tables(p, TestFault::ReadTablesEarly)),
     fault("use-replaced-tables", "", 5, |p| {
@@ -274,7 +274,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         p.slow_tables = true;
     }),
     fault("trust-damaged-tables", "", 810, |p| damaged_tables(p, TestFault::TrustDamagedTables)),
-    fault("install-older-state", "", 30, |p| damaged_tables(p, TestFault::InstallOlderState)),
+    fault("install-older-state", "", 54, |p| damaged_tables(p, TestFault::InstallOlderState)),
     // Reads go far back, at replicas that restart and receive snapshots.
     fault("forget-open-segment", "", 2, |p| {
         tables(p, TestFault::ForgetOpenSegment);
@@ -293,7 +293,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         p.faults = vec![FaultKind::Crash, FaultKind::CutClients];
     }),
     // Nodes pause often, and clients retry at another replica soon.
-    fault("unconfirmed-aborts", "", 84, |p| {
+    fault("unconfirmed-aborts", "", 57, |p| {
         plant(p, TestFault::UnconfirmedAborts);
         p.nodes = 3;
         p.only = Some(Mode::Raft);

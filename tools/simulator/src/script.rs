@@ -205,6 +205,22 @@ impl World {
         }
     }
 
+    /// Holds back the writes of a node's tables, or lets them continue. Its log is not affected.
+    ///
+    /// # Panics
+    /// If the node is down.
+    pub fn hold_table_writes(&mut self, node: usize, held: bool) {
+        for slot in &mut self.nodes[node].shards {
+            slot.runtime.as_mut().expect("the node runs").tables_mut().holds_writes = held;
+        }
+    }
+
+    /// Returns the memory of a node's rows and entries, in bytes.
+    pub fn memory_bytes(&self, node: usize) -> u64 {
+        let shards = self.nodes[node].shards.iter().filter_map(|slot| slot.shard());
+        shards.map(|shard| shard.memory_bytes()).sum()
+    }
+
     /// Names all nodes in the configuration of one, for its next start.
     pub fn configure_all_nodes(&mut self, node: usize) {
         self.nodes[node].names_all = true;

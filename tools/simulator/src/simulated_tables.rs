@@ -43,6 +43,8 @@ pub(crate) struct SimulatedTables {
     wrong_slot: Option<u32>,
     needed_slots: u32,
     is_full: bool,
+    /// While this is true, no write ends.
+    pub(crate) holds_writes: bool,
     /// True if reads take long.
     is_slow: bool,
     random: fastrand::Rng,
@@ -76,6 +78,7 @@ impl SimulatedTables {
             loses_write: false,
             wrong_slot: None,
             is_full: false,
+            holds_writes: false,
             is_slow,
             random,
         }
@@ -168,7 +171,8 @@ impl ShardTables for SimulatedTables {
     fn sync(&mut self) {}
 
     fn progress(&mut self) -> Result<TableProgress, WalError> {
-        while self.random.u8(0..3) == 0
+        while !self.holds_writes
+            && self.random.u8(0..3) == 0
             && let Some(TableWrite { slot, table }) = self.pending.pop_front()
         {
             let is_lost = std::mem::take(&mut self.loses_write);

@@ -3,6 +3,7 @@
 mod support;
 
 use palisade_control::Change;
+use palisade_shard::TableFormat;
 use palisade_simulator::{Parameters, Trace, World};
 use palisade_wire::{Mode, NodeId, Operation, Outcome, RangeId};
 use support::{RANGE, SECOND_US, holds, move_range};
@@ -220,6 +221,46 @@ fn scenario_k33_replicas_of_any_shard_whose_disk_hangs_are_rebuilt() {
             ranges.all(|range| range.is_in_place() && range.placement.nodes().all(|n| n.0 != 1))
         };
         assert!(world.wait_for(60 * SECOND_US, is_empty), "replicas stay on shard {shard}");
+        holds(world);
+    }
+}
+
+/// Bug: only the commits of clients were slowed. So the changed rows of a replica that does not
+/// lead had no bound, if its tables were written more slowly than its log. A chain goes on
+/// without such a member.
+#[test]
+fn replica_whose_tables_lag_stays_within_its_memory() {
+    const MEMORY_BYTES: u64 = 1 << 20;
+    for mode in [Mode::Raft, Mode::Chain] {
+        let parameters = Parameters {
+            tables: TableFormat { table_bytes: 16 << 10, inline_bytes: 0, ..Default::default() },
+            checkpoint_bytes: 16 << 10,
+            memory_bytes: MEMORY_BYTES,
+            memory_retention_us: 100_000,
+            keys: 20_000,
+            value_bytes: 1_000,
+            think_us: 2_000,
+            read_percent: 0,
+            pair_percent: 0,
+            transaction_percent: 0,
+            snapshot_percent: 0,
+            ..Parameters::quiet(7, 3, 1, 1, Some(mode))
+        };
+        let mut world = World::new(parameters, Trace::Off);
+        world.run_for(3 * SECOND_US);
+        let sequencers = [RANGE, RangeId(2)].map(|range| world.await_sequencer(range).node.0);
+        let node = (0..3).find(|node| !sequencers.contains(node)).unwrap();
+        world.hold_table_writes(node.into(), true);
+        let is_beyond = |world: &World| world.memory_bytes(node.into()) > 3 * MEMORY_BYTES;
+        assert!(!world.wait_for(10 * SECOND_US, is_beyond), "{mode:?}");
+        assert!(world.memory_bytes(node.into()) > MEMORY_BYTES / 4, "too little was written");
+        assert!(put(&mut world, RANGE) < SECOND_US, "{mode:?}: the range waits for it");
+        world.hold_table_writes(node.into(), false);
+        let applied = |world: &World, at| world.view(at, RANGE).map(|view| view.applied_index());
+        let sequencer = world.await_sequencer(RANGE);
+        let target = applied(&world, sequencer);
+        let has_caught_up = |world: &World| applied(world, support::at(node)) > target;
+        assert!(world.wait_for(60 * SECOND_US, has_caught_up), "{mode:?}: {:?}", world.verdict());
         holds(world);
     }
 }

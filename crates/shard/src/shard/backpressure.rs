@@ -8,13 +8,13 @@
 //! | half of the limit | the range with most changes takes a checkpoint; commits get an allowance |
 //! | up to the limit | the allowance falls with the room that is left |
 //! | beyond | it falls from 25 MB/s to a 64th of that, in steps |
+//! | twice the limit | entries of peers are dropped, until the checkpoint has caught up |
 //!
 //! The backlog falls with each step of a checkpoint. So under overload, commits run at the rate of
 //! the checkpoints, without pauses. The same steps apply if all memory exceeds its limit by a
 //! quarter, for instance because an open snapshot needs old versions.
 //!
-//! Left out: a follower does not slow its leader. Each range may keep a 16th of `checkpoint_bytes`
-//! in changes, and as much in entries.
+//! Left out: each range may keep a 16th of `checkpoint_bytes` in changes, and as much in entries.
 
 use palisade_clock::Now;
 
@@ -39,9 +39,45 @@ const MAX_STEPS: u64 = 6;
 const MIN_MEMORY_BYTES: u64 = 64 << 20;
 
 impl Shard {
+    /// Returns how many bytes commits may write until the next tick. `None` is no limit.
+    pub(super) fn commit_allowance_bytes(&self) -> Option<u64> {
+        let by_room = self.log.room.allowance_bytes(self.log_reserve);
+        let by_segments = self.log.allowance_bytes;
+        [by_room, by_segments, self.growth_allowance_bytes()].into_iter().flatten().min()
+    }
+
+    /// Returns true if the changed rows that leaders send outrun the tables. The work that this
+    /// waits for needs no further entry.
+    pub(super) fn lags_behind_leaders(&self) -> bool {
+        let is_writing = || {
+            let replica = self.replicas.get(&self.last_checkpoint);
+            replica.is_some_and(|it| it.is_taking_checkpoint()) || self.tables.is_growing()
+        };
+        self.replicas_memory.unflushed_bytes / 2 > self.pinned_limit_bytes() && is_writing()
+    }
+
+    /// Records whether entries are dropped while the file of the tables makes no progress. The log
+    /// gets no writes then, so its syncs can't show that the disk hangs.
+    pub(super) fn watch_table_file(&mut self, now: Now) {
+        let reads = (self.table_reads > 0).then_some(self.metrics.table_reads);
+        let progress = self.tables.awaited_progress().or(reads);
+        let progress = progress.filter(|_| self.lags_behind_leaders());
+        let stall = &mut self.table_work.stall;
+        if progress != stall.map(|(progress, _)| progress) {
+            *stall = progress.map(|progress| (progress, now.monotonic_us));
+        }
+    }
+
+    /// Returns since when entries have waited for the disk without progress, on the monotonic
+    /// clock.
+    pub(super) fn disk_waits_since_us(&self) -> Option<u64> {
+        let stalled_since_us = self.table_work.stall.map(|(_, since_us)| since_us);
+        self.unsynced_since_us.into_iter().chain(stalled_since_us).min()
+    }
+
     /// Returns how many bytes commits may write until the next tick, so that changed rows don't
     /// outrun the tables. `None` while there are few.
-    pub(super) fn growth_allowance_bytes(&self) -> Option<u64> {
+    fn growth_allowance_bytes(&self) -> Option<u64> {
         if self.tables.used() == 0 {
             return None;
         }

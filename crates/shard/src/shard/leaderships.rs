@@ -35,7 +35,7 @@ impl Shard {
         let has_room = self.log.room.accepts_peers(self.log_reserve);
         let is_slow = self.peers.slowness().is_some()
             || now.monotonic_us < self.spreading.refuses_until_us
-            || self.unsynced_since_us.is_some_and(|us| us + SLOW_SYNC_US <= now.monotonic_us);
+            || self.disk_waits_since_us().is_some_and(|us| us + SLOW_SYNC_US <= now.monotonic_us);
         // Those are always active.
         let mut active = self.active.iter().filter_map(|range| self.replicas.get(range));
         if !has_room || is_slow || active.any(|replica| replica.is_damaged()) {

@@ -469,7 +469,8 @@ impl Shard {
         if self.inputs_wait {
             self.peers.record_busy(now.monotonic_us);
         }
-        self.peers.watch_speed(self.unsynced_since_us, now.monotonic_us);
+        self.watch_table_file(now);
+        self.peers.watch_speed(self.disk_waits_since_us(), now.monotonic_us);
         let changed = self.peers.tick(now.monotonic_us);
         self.effects.reconnects.extend(self.peers.broken_connections(now.monotonic_us));
         self.expire_forwarded(now);
@@ -532,10 +533,9 @@ impl Shard {
             self.work.input(0);
             self.request(origin, operation, now);
         }
-        let room = self.log.room;
-        let others = [self.growth_allowance_bytes(), self.log.allowance_bytes].into_iter();
-        let allowance = || others.chain([room.allowance_bytes(self.log_reserve)]).flatten().min();
-        self.pacing.begin_interval(allowance, now);
+        if self.pacing.is_interval_due(now) {
+            self.pacing.begin_interval(self.commit_allowance_bytes(), now);
+        }
         while self.work.is_left_for_waiting()
             && let Some(waited) = self.pacing.next(now)
         {

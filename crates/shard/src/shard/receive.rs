@@ -94,11 +94,13 @@ impl Shard {
         }
     }
 
-    /// Returns true if there is room for what a peer's message writes.
+    /// Returns true if there is room for what a peer's message writes, in the log and in memory.
     fn has_room_for(&self, body: &mut PeerBody) -> bool {
         let (room, reserve) = (self.log.room, self.log_reserve);
         if room.accepts_peers(reserve) {
-            return true;
+            let is_snapshot = matches!(body, PeerBody::Snapshot { .. });
+            let changes_rows = !is_snapshot && body.range() != Some(RangeId::CONTROL);
+            return !(changes_rows && self.lags_behind_leaders());
         }
         // A few entries at a time: they show which earlier ones are committed.
         body.keep_entries(FEW_ENTRIES_BYTES);

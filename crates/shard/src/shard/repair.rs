@@ -54,7 +54,7 @@ impl Shard {
         let others = self.peers.addresses().map(|peer| peer.node);
         let mut lost: Vec<_> =
             others.filter(|node| hears_control_range && self.peers.is_silent(*node)).collect();
-        if self.unsynced_since_us.is_some_and(|us| us + HUNG_DISK_US <= now.monotonic_us) {
+        if self.disk_waits_since_us().is_some_and(|us| us + HUNG_DISK_US <= now.monotonic_us) {
             lost.push(self.config.at.node);
         }
         lost

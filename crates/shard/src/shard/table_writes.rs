@@ -37,7 +37,7 @@ impl Shard {
         let is_flushing = replica.is_some_and(|replica| replica.is_flushing());
         // What the disk can't take is not made up for.
         if is_flushing && self.tables.keeps_up(MAX_PENDING_TABLES) {
-            let is_urgent = self.lacks_log() || !self.pacing.is_empty();
+            let is_urgent = self.lacks_log() || self.delays_writes();
             let speed = if is_urgent { URGENT_SPEED } else { 1 };
             self.table_work.flush.0 += speed * by_time + FLUSH_FACTOR * grown_bytes;
             self.advance_flush(now);
@@ -51,6 +51,11 @@ impl Shard {
         } else {
             self.table_work.merge = DueWork(0);
         }
+    }
+
+    /// Returns true if commits wait for a checkpoint, or if entries of peers are dropped for it.
+    fn delays_writes(&self) -> bool {
+        !self.pacing.is_empty() || self.lags_behind_leaders()
     }
 
     fn advance_flush(&mut self, now: Now) {
@@ -96,7 +101,7 @@ impl Shard {
         let merge = work.merging.front().and_then(|range| self.replicas.get(range));
         let due =
             [flush.map(|_| work.flush), merge.filter(|it| it.can_merge()).map(|_| work.merge)];
-        let much_us = if self.pacing.is_empty() { MUCH_WRITE_US } else { 0 };
+        let much_us = if self.delays_writes() { 0 } else { MUCH_WRITE_US };
         let due_us = |due: DueWork| if due.is_much() { much_us } else { WRITE_US };
         due.into_iter().flatten().map(due_us).min()
     }

@@ -86,6 +86,8 @@ pub(crate) struct TableSlots {
     file: TableProgress,
     /// Slots that the file should have, by the requests of this turn.
     needed: u32,
+    /// The same by the last request, also of an earlier turn.
+    last_needed: u32,
     /// Slots that the file should keep, if this turn has given up the others.
     shrinks_to: Option<u32>,
     /// True if something waits until all writes are durable.
@@ -145,7 +147,7 @@ impl TableSlots {
         }
         let kept = self.end.max(self.needed_when_idle() + ahead);
         if self.file.slots > kept + kept / SPARE_PART + SPARE_SLOTS {
-            (self.file.slots, self.shrinks_to) = (kept, Some(kept));
+            (self.file.slots, self.shrinks_to, self.last_needed) = (kept, Some(kept), 0);
         }
     }
 
@@ -165,7 +167,7 @@ impl TableSlots {
         self.take_returned();
         let free = u32::try_from(self.free.len()).expect("slots have 32-bit numbers");
         let needed = self.end.saturating_add(slots.saturating_sub(free));
-        self.needed = self.needed.max(needed);
+        (self.needed, self.last_needed) = (self.needed.max(needed), needed);
         if needed <= self.file.slots {
             SlotRoom::Ready
         } else if needed <= self.file.max_slots {
@@ -173,6 +175,19 @@ impl TableSlots {
         } else {
             SlotRoom::Full
         }
+    }
+
+    /// Returns true if the last request for room waits until the file has grown.
+    pub(crate) fn is_growing(&self) -> bool {
+        self.file.slots < self.last_needed && self.last_needed <= self.file.max_slots
+    }
+
+    /// Returns a count that rises as the file completes its pending writes, or else as it grows.
+    /// `None` if it has neither to do.
+    pub(crate) fn awaited_progress(&self) -> Option<u64> {
+        let TableProgress { durable_writes, slots, .. } = self.file;
+        let writes = (durable_writes < self.writes).then_some(durable_writes);
+        writes.or(self.is_growing().then_some(slots.into()))
     }
 
     /// Returns how many tables can be written at once.
