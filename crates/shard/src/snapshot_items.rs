@@ -176,17 +176,48 @@ impl Iterator for Items {
 
 /// Encodes an item with one field of variable length.
 pub(crate) fn item(tag: u8, field: &[u8]) -> Bytes {
-    joined_item(tag, &[field])
+    let mut out = BytesMut::with_capacity(KEY_AT + field.len());
+    out.put_u8(tag);
+    field.encode(&mut out);
+    out.freeze()
 }
 
-/// Encodes an item whose field is given in parts.
-pub(crate) fn joined_item(tag: u8, parts: &[&[u8]]) -> Bytes {
-    let field_bytes: usize = parts.iter().map(|part| part.len()).sum();
-    let mut out = BytesMut::with_capacity(KEY_AT + field_bytes);
-    out.put_u8(tag);
-    out.put_u32_le(u32::try_from(field_bytes).expect("an item fits a part of a record"));
-    parts.iter().for_each(|part| out.put_slice(part));
-    out.freeze()
+/// An encoded item whose end shares the memory of others, until a part of a record needs it.
+#[derive(Clone, Debug)]
+pub(crate) struct SharedItem {
+    start: Bytes,
+    rest: Vec<Bytes>,
+}
+
+impl SharedItem {
+    /// Encodes an item with one field, which consists of `start` and `rest`.
+    pub(crate) fn new(tag: u8, start: &[u8], rest: Vec<Bytes>) -> Self {
+        let field_bytes = start.len() + rest.iter().map(Bytes::len).sum::<usize>();
+        let mut out = BytesMut::with_capacity(KEY_AT + start.len());
+        out.put_u8(tag);
+        out.put_u32_le(u32::try_from(field_bytes).expect("an item fits a part of a record"));
+        out.put_slice(start);
+        Self { start: out.freeze(), rest }
+    }
+
+    /// Appends the item.
+    pub(crate) fn put(&self, out: &mut BytesMut) {
+        out.put_slice(&self.start);
+        self.rest.iter().for_each(|bytes| out.put_slice(bytes));
+    }
+
+    /// Returns a copy of the item in one piece.
+    pub(crate) fn joined(self) -> Bytes {
+        let mut out = BytesMut::new();
+        self.put(&mut out);
+        out.freeze()
+    }
+}
+
+impl From<Bytes> for SharedItem {
+    fn from(item: Bytes) -> Self {
+        Self { start: item, rest: Vec::new() }
+    }
 }
 
 /// Encodes the items that precede all others: the digest of the applied entries, and the timestamp

@@ -18,7 +18,8 @@ use palisade_wire::{Encode, RangeId, RestoreMark, WireError};
 
 use crate::{
     snapshot_items::{
-        DECIDED, Item, OUTCOMES, PREPARED, RANGE_MAP, first_items, item, put_row, restore_item,
+        DECIDED, Item, OUTCOMES, PREPARED, RANGE_MAP, SharedItem, first_items, item, put_row,
+        restore_item,
     },
     state_machine::{Distributed, StateMachine},
     tables::{Loaded, LoadedRows, RangeTables, Wanted},
@@ -36,7 +37,7 @@ const MAX_PART_KEYS: usize = 16 * 1024;
 pub(crate) struct StateReader {
     at_ts: Timestamp,
     /// Encoded items that precede the outcomes and the rows.
-    items: VecDeque<Bytes>,
+    items: VecDeque<SharedItem>,
     outcomes: OutcomePieces,
     rows: Rows,
     part_bytes: usize,
@@ -80,7 +81,7 @@ impl StateReader {
         let has_rows = matches!(state, StateMachine::Keys { .. });
         let rows =
             if has_rows { Rows::From(Bytes::new(), LoadedRows::default()) } else { Rows::None };
-        Self { at_ts, items, outcomes: pieces, rows, part_bytes }
+        Self { at_ts, outcomes: pieces, rows, ..Self::of_items(items, part_bytes) }
     }
 
     /// Reads the rows as of an earlier timestamp, which must not be below the horizon.
@@ -91,6 +92,7 @@ impl StateReader {
     /// Creates a reader of items that are encoded already.
     pub(crate) fn of_items(items: VecDeque<Bytes>, part_bytes: usize) -> Self {
         let (at_ts, outcomes) = (Timestamp::MAX, OutcomePieces::default());
+        let items = items.into_iter().map(SharedItem::from).collect();
         Self { at_ts, items, outcomes, rows: Rows::None, part_bytes }
     }
 
@@ -98,7 +100,7 @@ impl StateReader {
     /// changed since.
     pub(crate) fn set_tables(
         &mut self,
-        items: impl Iterator<Item = Bytes>,
+        items: impl Iterator<Item = SharedItem>,
         changed: Option<ChangedKeys>,
     ) {
         self.items.extend(items);
@@ -107,13 +109,13 @@ impl StateReader {
 
     /// Adds items after those that name the tables.
     pub(crate) fn add_items(&mut self, items: impl IntoIterator<Item = Bytes>) {
-        self.items.extend(items);
+        self.items.extend(items.into_iter().map(SharedItem::from));
     }
 
     /// Returns a reader of the same parts, of a state that has no rows but those in tables.
     pub(crate) fn without_rows(&self) -> Self {
-        let reader = Self::of_items(self.items.clone(), self.part_bytes);
-        Self { outcomes: self.outcomes.clone(), ..reader }
+        let reader = Self::of_items(VecDeque::new(), self.part_bytes);
+        Self { items: self.items.clone(), outcomes: self.outcomes.clone(), ..reader }
     }
 
     /// Returns the timestamp that is read at. Versions visible there must be kept.
@@ -151,7 +153,7 @@ impl StateReader {
         while part.len() < self.part_bytes
             && let Some(item) = self.items.pop_front()
         {
-            part.extend_from_slice(&item);
+            item.put(&mut part);
         }
         while part.len() < self.part_bytes
             && let Some(piece) = self.outcomes.next()

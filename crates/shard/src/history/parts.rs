@@ -7,7 +7,7 @@ use palisade_clock::Timestamp;
 
 use super::writes::Period;
 use crate::{
-    snapshot_items::{SEGMENTS, base_item, item},
+    snapshot_items::{SEGMENTS, SharedItem, base_item, item},
     tables::{MAX_ITEM_TABLES, RangeTables, Table},
 };
 
@@ -48,7 +48,7 @@ impl Base {
         let new_runs = tables.runs().iter().filter(is_new);
         let new_tables = new_runs.flat_map(|run| run.tables.iter().cloned()).collect();
         let mut items = vec![base_item(at_ts, first_segment)];
-        items.extend(tables.to_items(&before));
+        items.extend(tables.to_items(&before).into_iter().map(SharedItem::joined));
         Self { at_ts, first_segment, tables: Arc::new(tables), new_tables, items }
     }
 }

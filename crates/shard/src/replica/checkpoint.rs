@@ -487,7 +487,7 @@ impl Replica {
         if self.config.planted.is(TestFault::SwapRuns) {
             items = self.tables.with_swapped_runs().to_items(&RangeTables::default());
         }
-        let items = [live_item(store.live())].into_iter().chain(items);
+        let items = [live_item(store.live()).into()].into_iter().chain(items);
         checkpoint.snapshot.reader.set_tables(items, changed);
         checkpoint.table_writes = turn.tables.last_write();
     }

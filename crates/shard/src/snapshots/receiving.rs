@@ -13,7 +13,7 @@ use palisade_wire::{RangeId, Reader, WireError};
 use crate::{
     checkpoint::{Checkpoint, Received, SnapshotInProgress, Transfer},
     config::ReplicaConfig,
-    snapshot_items::{Item, Items, TABLE, live_item},
+    snapshot_items::{Item, Items, SharedItem, TABLE, live_item},
     snapshot_state::{StateBuilder, StateReader},
     stored_tables::{NamedTables, StoredTables},
     tables::{
@@ -199,7 +199,8 @@ impl Receiving {
         }
         if !tables.state.is_empty() {
             self.items.push_back(live_item(self.live));
-            self.items.extend(tables.state.to_items(&RangeTables::default()));
+            let items = tables.state.to_items(&RangeTables::default());
+            self.items.extend(items.into_iter().map(SharedItem::joined));
         }
         self.items.extend(tables.history.to_all_items());
         let built = self.builder.finish()?;

@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     TestFault,
-    snapshot_items::{CURSOR, DELETED_SPANS, SHARED_RUN, TABLES, joined_item},
+    snapshot_items::{CURSOR, DELETED_SPANS, SHARED_RUN, SharedItem, TABLES},
 };
 
 /// Tables that one item of a record names, at most.
@@ -388,23 +388,23 @@ impl RangeTables {
 
     /// Returns the items that name the tables in a record. They follow those of `earlier`, and name
     /// a run that it has too only by its position.
-    pub(crate) fn to_items(&self, earlier: &Self) -> Vec<Bytes> {
-        let with_position = |tag, position: &Cursor, rest: &[&[u8]]| {
+    pub(crate) fn to_items(&self, earlier: &Self) -> Vec<SharedItem> {
+        let with_position = |tag, position: &Cursor, rest: &[Bytes]| {
             let mut encoded = BytesMut::new();
             position.encode(&mut encoded);
-            joined_item(tag, &[&[&encoded[..]], rest].concat())
+            SharedItem::new(tag, &encoded, rest.to_vec())
         };
         let mut items = Vec::new();
         items.extend((!self.is_empty()).then(|| with_position(CURSOR, &self.cursor, &[])));
         for run in &self.runs {
             for spans in run.deleted_spans.encode() {
-                items.push(with_position(DELETED_SPANS, &run.written, &[&spans]));
+                items.push(with_position(DELETED_SPANS, &run.written, &[spans.into()]));
             }
             if Self::shared_with(run, earlier).is_some() {
                 items.push(with_position(SHARED_RUN, &run.written, &[]));
                 continue;
             }
-            let names: Vec<_> = run.tables.names().collect();
+            let names: Vec<_> = run.tables.names().cloned().collect();
             for names in names.chunks(MAX_ITEM_TABLES / CHUNK_TABLES) {
                 items.push(with_position(TABLES, &run.written, names));
             }

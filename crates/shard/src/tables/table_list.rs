@@ -101,14 +101,14 @@ impl TableList {
     }
 
     /// Returns the names of the tables of each chunk, as a record has them.
-    pub(super) fn names(&self) -> impl Iterator<Item = &[u8]> {
+    pub(super) fn names(&self) -> impl Iterator<Item = &Bytes> {
         self.0.iter().map(|PlacedChunk { chunk, .. }| {
             let encode = || {
                 let mut names = BytesMut::with_capacity(chunk.name_bytes as usize);
                 chunk.tables.iter().for_each(|table| table.encode(&mut names));
                 names.freeze()
             };
-            &chunk.names.get_or_init(encode)[..]
+            chunk.names.get_or_init(encode)
         })
     }
 
@@ -296,7 +296,7 @@ mod tests {
                 assert_eq!(list.bytes(part.clone()), sum_bytes(&model[part]));
                 let mut names = BytesMut::new();
                 model.iter().for_each(|table| table.encode(&mut names));
-                assert_eq!(list.names().collect::<Vec<_>>().concat(), names);
+                assert_eq!(list.names().cloned().collect::<Vec<_>>().concat(), names);
                 assert_eq!(list.name_bytes(), names.len() as u64);
                 for _ in 0..20 {
                     let key = key(prefix_bytes, random.u32(..5 * NUMBERS));
