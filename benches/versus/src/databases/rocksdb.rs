@@ -1,7 +1,7 @@
 use std::path::Path;
 
 use rocksdb::{
-    BlockBasedOptions, Cache, Direction, IteratorMode, Options, TransactionDB,
+    BlockBasedOptions, Cache, DBCompressionType, Direction, IteratorMode, Options, TransactionDB,
     TransactionDBOptions, TransactionOptions, WriteBatchWithTransaction, WriteOptions,
 };
 
@@ -32,6 +32,8 @@ fn open_with(
     blocks.set_block_cache(&Cache::new_lru_cache(usize::try_from(cache_bytes)?));
     blocks.set_bloom_filter(10.0, false);
     options.create_if_missing(true);
+    // The default depends on the libraries with which RocksDB was built.
+    options.set_compression_type(DBCompressionType::None);
     options.set_block_based_table_factory(&blocks);
     let database: TransactionDB =
         TransactionDB::open(&options, &TransactionDBOptions::default(), path)?;
