@@ -133,3 +133,18 @@ impl SlotId {
         Self(id)
     }
 }
+
+#[cfg(test)]
+impl Slot {
+    pub(crate) fn for_test(key: &[u8]) -> Self {
+        Self {
+            key: Key::from_slice(key),
+            hash: KeyHash(0),
+            changed_in: 0,
+            is_based: true,
+            is_used: AtomicBool::new(false),
+            newest: (palisade_clock::Timestamp::ZERO, None),
+            previous: LastReplaced::default(),
+        }
+    }
+}

@@ -251,7 +251,7 @@ impl Store {
     fn remove(&mut self, id: SlotId) -> Slot {
         let slot = self.slots.remove(id);
         self.index.remove(slot.hash, id);
-        self.keys.remove(&slot.key, id);
+        self.keys.remove(&slot.key, id, &self.slots);
         slot
     }
 
@@ -266,11 +266,20 @@ impl Store {
         self.live.add(key, newest.1.as_ref());
         let key = Key::from_slice(key);
         let (previous, is_used) = (LastReplaced::default(), AtomicBool::new(false));
-        let slot = Slot { key: key.clone(), hash, changed_in, is_based, is_used, newest, previous };
+        let slot = Slot { key, hash, changed_in, is_based, is_used, newest, previous };
         let id = self.slots.insert(slot);
         self.index.insert(hash, id);
-        self.keys.insert(key, id);
+        self.keys.insert(id, &self.slots);
         id
+    }
+
+    /// Returns the slots of the keys in a span, in order.
+    fn slots_in<'a, 'b>(
+        &'a self,
+        begin: &'b [u8],
+        end: Option<&'b [u8]>,
+    ) -> impl DoubleEndedIterator<Item = &'a Slot> + use<'a, 'b> {
+        self.keys.range(begin, end, &self.slots).map(|id| &self.slots[id])
     }
 
     fn find(&self, hash: KeyHash, key: &[u8]) -> Option<SlotId> {
@@ -301,10 +310,8 @@ mod tests {
         ) -> Result<impl DoubleEndedIterator<Item = (&[u8], Timestamp, &Bytes)>, Collected>
         {
             self.check(at_ts)?;
-            let keys = self.keys.range(b"", None);
-            let keys = keys.filter(move |(key, _)| span.contains(&key[..]));
-            Ok(keys.filter_map(move |(_, id)| {
-                let slot = &self.slots[id];
+            let slots = self.slots_in(b"", None);
+            Ok(slots.filter(move |slot| span.contains(&slot.key[..])).filter_map(move |slot| {
                 let found = self.version_at(slot, at_ts);
                 let (ts, value) = found.expect("all rows are in memory")?.row()?;
                 Some((&slot.key[..], ts, value))

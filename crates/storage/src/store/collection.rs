@@ -94,7 +94,7 @@ impl Store {
         for _ in 0..max_keys {
             self.history.drop_first();
             self.recent.collect(Timestamp::MAX);
-            if let Some(id) = self.keys.pop_first() {
+            if let Some(id) = self.keys.pop_last() {
                 self.slots.remove(id);
             }
         }

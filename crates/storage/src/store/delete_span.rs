@@ -4,12 +4,7 @@ use bytes::Bytes;
 use palisade_clock::Timestamp;
 
 use super::{Store, Version};
-use crate::{
-    applied_write::AppliedWrite,
-    history::Dated,
-    key::{Key, KeyBounds},
-    slots::SlotId,
-};
+use crate::{applied_write::AppliedWrite, history::Dated, key::KeyBounds, slots::SlotId};
 
 /// A span with so few keys is deleted key by key.
 const FEW_KEYS: usize = 4;
@@ -28,11 +23,11 @@ impl Store {
         }
         self.recent.push_span(ts, bounds.clone());
         if let Some(keys) = self.few_keys(&bounds.0, bounds.1.as_deref()) {
-            for (key, id) in keys {
+            for id in keys {
                 let slot = &mut self.slots[id];
                 if slot.newest.0 < ts && slot.newest.1.is_some() {
                     let before_bytes = slot.newest.1.as_ref().map_or(0, Bytes::len);
-                    self.changes.record(&mut slot.changed_in, &key, before_bytes, None);
+                    self.changes.record(&mut slot.changed_in, &slot.key, before_bytes, None);
                     self.replace(id, (ts, None));
                 }
             }
@@ -46,13 +41,12 @@ impl Store {
     }
 
     /// Returns the keys of a span if they are few and all in memory.
-    fn few_keys(&self, begin: &[u8], end: Option<&[u8]>) -> Option<Vec<(Key, SlotId)>> {
+    fn few_keys(&self, begin: &[u8], end: Option<&[u8]>) -> Option<Vec<SlotId>> {
         let covered = self.coverage.end_after(begin)?;
         if covered.is_some_and(|covered| end.is_none_or(|end| covered < end)) {
             return None;
         }
-        let keys = self.keys.range(begin, end);
-        let few: Vec<_> = keys.take(FEW_KEYS + 1).map(|(key, id)| (key.clone(), id)).collect();
+        let few: Vec<_> = self.keys.range(begin, end, &self.slots).take(FEW_KEYS + 1).collect();
         Some(few).filter(|few| few.len() <= FEW_KEYS)
     }
 
@@ -109,12 +103,12 @@ impl Store {
             let written = self.deleted_spans_written();
             return self.deleted_spans.advance(written, self.last_ts, self.horizon_ts);
         };
-        let found = self.keys.range(next, end.as_deref()).next();
-        let Some((key, id)) = found else {
+        let found = self.keys.range(next, end.as_deref(), &self.slots).next();
+        let Some(id) = found else {
             self.deleted_spans.set_swept(None);
             return true;
         };
-        let after = [&key[..], b"\0"].concat();
+        let after = [&self.slots[id].key[..], b"\0"].concat();
         self.deleted_spans.set_swept(Some(after.into()));
         self.delete_hidden(id);
         true

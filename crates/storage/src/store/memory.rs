@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// Memory that a key takes beside its bytes and those of its newest value, about.
-const KEY_MEMORY_BYTES: u64 = 194;
+const KEY_MEMORY_BYTES: u64 = 150;
 
 /// Memory that a changed key takes in the list of changes, and in that of the checkpoint before.
 const CHANGE_MEMORY_BYTES: u64 = 96;
@@ -195,7 +195,8 @@ impl Store {
             self.load_key(&key, Some((ts, value)));
         }
         // No table has the others.
-        for (_, id) in self.keys.range(begin, end) {
+        let ids = self.keys.range(begin, end, &self.slots);
+        for id in ids.filter(|id| !self.slots[*id].is_based).collect::<Vec<_>>() {
             self.slots[id].is_based = true;
         }
         self.coverage.add(begin, end);

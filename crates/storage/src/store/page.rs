@@ -2,12 +2,12 @@
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
+use palisade_prefetch::prefetch_start;
 
 use super::{PageEnd, Store, Version};
 use crate::{
-    key::Key,
+    ordered_keys::Entry,
     read_error::{Collected, ReadError},
-    slots::SlotId,
 };
 
 /// A row of a table: its key, and its version there.
@@ -58,12 +58,13 @@ impl Store {
                 to = covered.filter(|covered| end.is_none_or(|end| *covered < end)).or(end);
             }
         }
-        let mut leaves = self.keys.leaves(from, to);
+        let mut leaves = self.keys.leaves(from, to, &self.slots);
         let (mut read, mut chunk_keys) = (0, FIRST_CHUNK);
         while let Some(mut leaf) = if backward { leaves.next_back() } else { leaves.next() } {
-            while let Some((next, _)) = if backward { leaf.last() } else { leaf.first() } {
+            while let Some(next) = if backward { leaf.last() } else { leaf.first() } {
                 if read == max_keys {
-                    return Ok(PageEnd { next: Some(bound_at(next, backward)), keys: read });
+                    let next = bound_at(&self.slots[next.id].key, backward);
+                    return Ok(PageEnd { next: Some(next), keys: read });
                 }
                 let len = leaf.len().min(chunk_keys).min(max_keys - read);
                 let chunk;
@@ -75,9 +76,10 @@ impl Store {
                 };
                 self.load(chunk);
                 for at in 0..len {
-                    let (key, id) = &chunk[if backward { len - 1 - at } else { at }];
+                    let slot = &self.slots[chunk[if backward { len - 1 - at } else { at }].id];
+                    let key = &slot.key[..];
                     read += 1;
-                    let found = self.version_at(&self.slots[*id], at_ts);
+                    let found = self.version_at(slot, at_ts);
                     let found = found.expect("all rows of the span are in memory");
                     if let Some((ts, value)) = found.and_then(Version::row)
                         && !take(key, ts, value)
@@ -116,7 +118,7 @@ impl Store {
         if end.is_some_and(|end| begin >= end) {
             return Ok(PageEnd { next: None, keys: 0 });
         }
-        let mut known = self.keys.range(begin, end);
+        let mut known = self.slots_in(begin, end);
         let next_known = || if backward { known.next_back() } else { known.next() };
         let mut known = std::iter::from_fn(next_known).peekable();
         let below = |bound: &[u8]| rows.partition_point(|(key, ..)| key < bound);
@@ -126,7 +128,7 @@ impl Store {
         let mut read = 0;
         loop {
             let in_table = rows.peek().map(|(key, ..)| &key[..]);
-            let in_memory = known.peek().map(|(key, _)| &key[..]);
+            let in_memory = known.peek().map(|slot| &slot.key[..]);
             let keys = in_table.into_iter().chain(in_memory);
             let Some(key) = (if backward { keys.max() } else { keys.min() }) else {
                 return Ok(PageEnd { next: None, keys: read });
@@ -138,9 +140,9 @@ impl Store {
             let row = rows.next_if(|(row_key, ..)| row_key == key);
             let row = row.map(|(_, ts, value)| (*ts, value));
             let row = row.filter(|(ts, _)| !self.is_deleted(key, *ts, at_ts));
-            let found = match known.next_if(|(known, _)| known[..] == *key) {
+            let found = match known.next_if(|slot| slot.key[..] == *key) {
                 None => row,
-                Some((_, id)) => match self.version_at(&self.slots[id], at_ts) {
+                Some(slot) => match self.version_at(slot, at_ts) {
                     Ok(found) => found.and_then(Version::row),
                     Err(_) => row,
                 },
@@ -153,15 +155,17 @@ impl Store {
         }
     }
 
-    /// Touches the slots and values of several keys at once, so that their cache misses overlap.
-    fn load(&self, keys: &[(Key, SlotId)]) {
-        let values = keys.iter().filter_map(|(_, id)| self.slots.get(*id)?.newest.1.as_ref());
+    /// Touches the slots, keys and values of several rows, so that their cache misses overlap.
+    fn load(&self, keys: &[Entry]) {
+        let slots = keys.iter().filter_map(|entry| self.slots.get(entry.id));
+        let values = slots.clone().filter_map(|slot| slot.newest.1.as_ref());
         // Values that were added in order lie side by side, and the processor reads them ahead.
         if let (Some(first), Some(last)) = (values.clone().next(), values.clone().next_back())
             && first.as_ptr().addr().abs_diff(last.as_ptr().addr()) < 2 * keys.len() * first.len()
         {
             return;
         }
+        slots.for_each(|slot| prefetch_start(&slot.key));
         let bytes = values.flat_map(|value| value.iter().step_by(CACHE_LINE_BYTES).take(MAX_LINES));
         std::hint::black_box(bytes.fold(0, |sum: u8, byte| sum.wrapping_add(*byte)));
     }
