@@ -13,7 +13,11 @@ impl Replica {
 
     /// Begins to read the table with a number below [`Replica::scrubbed_tables`].
     pub(crate) fn begin_scrub(&mut self, number: usize, turn: &mut Turn<'_>) {
-        let table = self.readable.current().tables().chain(self.history.tables()).nth(number);
+        let current = self.readable.current();
+        let table = match number.checked_sub(current.len()) {
+            None => current.tables_after(number).next(),
+            Some(number) => self.history.tables().get(number),
+        };
         if let Some(table) = table.cloned() {
             self.scrub = Some((self.loads.next_number(), Scrub::new(table)));
             self.read_for_scrub(turn);
