@@ -14,7 +14,8 @@
 //!
 //! Invariants:
 //! - A chunk never changes.
-//! - A chunk has at most `CHUNK_TABLES` tables, and half as many unless it is the only one.
+//! - A chunk has at most `CHUNK_TABLES` tables. Unless it is the only one, it has at least half as
+//!   many.
 
 use std::{
     ops::Range,
@@ -137,20 +138,34 @@ impl TableList {
 
     /// Returns the index of the first table whose last key is `key` or above.
     pub(super) fn first_from(&self, key: &[u8]) -> usize {
-        self.partition_point(0..self.len(), |table| table.last_key < *key)
+        self.search(key, head(key)).map_or(self.len(), |(placed, at)| placed.indexes.start + at)
     }
 
     /// Returns the table whose keys reach from `key` or below to `key` or above.
     pub(super) fn find(&self, key: &[u8]) -> Option<&Arc<Table>> {
         let key_head = head(key);
-        let at = self.0.partition_point(|placed| placed.last_head < key_head);
-        let Chunk { tables, heads, .. } = &*self.0.get(at)?.chunk;
-        let at = heads.partition_point(|(_, last)| *last < key_head);
-        match heads[at] {
-            (first, _) if first > key_head => None,
-            (first, last) if first < key_head && key_head < last => Some(&tables[at]),
-            _ => self.get(self.first_from(key)).filter(|table| table.first_key <= *key),
-        }
+        let (PlacedChunk { chunk, .. }, at) = self.search(key, key_head)?;
+        let (first_head, table) = (chunk.heads[at].0, &chunk.tables[at]);
+        first_head
+            .cmp(&key_head)
+            .then_with(|| table.first_key[..].cmp(key))
+            .is_le()
+            .then_some(table)
+    }
+
+    /// Returns the chunk of the first table whose last key is `key` or above, and the table's index
+    /// in it. Loads a table only if its head equals that of the key.
+    fn search(&self, key: &[u8], key_head: u128) -> Option<(&PlacedChunk, usize)> {
+        let at = self.0.partition_point(|PlacedChunk { last_head, chunk, .. }| {
+            let last_key = || &chunk.tables[chunk.tables.len() - 1].last_key[..];
+            last_head.cmp(&key_head).then_with(|| last_key().cmp(key)).is_lt()
+        });
+        let placed = self.0.get(at)?;
+        let Chunk { tables, heads, .. } = &*placed.chunk;
+        let below = heads.partition_point(|(_, last)| *last < key_head);
+        let equal = heads[below..].partition_point(|(_, last)| *last == key_head);
+        let equal_below = tables[below..below + equal].partition_point(|it| it.last_key < *key);
+        Some((placed, below + equal_below))
     }
 
     /// Replaces the tables with these indexes by others. Returns those that were there.
@@ -301,6 +316,8 @@ mod tests {
                 for _ in 0..20 {
                     let key = key(prefix_bytes, random.u32(..5 * NUMBERS));
                     let has_key = |it: &&Arc<Table>| it.first_key <= key && key <= it.last_key;
+                    let below = model.partition_point(|table| table.last_key < key);
+                    assert_eq!(list.first_from(&key), below);
                     assert_eq!(numbers(list.find(&key)), numbers(model.iter().find(has_key)));
                 }
             }
