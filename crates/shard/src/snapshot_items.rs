@@ -176,9 +176,15 @@ impl Iterator for Items {
 
 /// Encodes an item with one field of variable length.
 pub(crate) fn item(tag: u8, field: &[u8]) -> Bytes {
-    let mut out = BytesMut::with_capacity(KEY_AT + field.len());
+    item_start(tag, field.len(), field)
+}
+
+/// Encodes an item with one field of `field_bytes` bytes, up to the end of `start`.
+fn item_start(tag: u8, field_bytes: usize, start: &[u8]) -> Bytes {
+    let mut out = BytesMut::with_capacity(KEY_AT + start.len());
     out.put_u8(tag);
-    field.encode(&mut out);
+    out.put_u32_le(u32::try_from(field_bytes).expect("an item fits a part of a record"));
+    out.put_slice(start);
     out.freeze()
 }
 
@@ -193,11 +199,7 @@ impl SharedItem {
     /// Encodes an item with one field, which consists of `start` and `rest`.
     pub(crate) fn new(tag: u8, start: &[u8], rest: Vec<Bytes>) -> Self {
         let field_bytes = start.len() + rest.iter().map(Bytes::len).sum::<usize>();
-        let mut out = BytesMut::with_capacity(KEY_AT + start.len());
-        out.put_u8(tag);
-        out.put_u32_le(u32::try_from(field_bytes).expect("an item fits a part of a record"));
-        out.put_slice(start);
-        Self { start: out.freeze(), rest }
+        Self { start: item_start(tag, field_bytes, start), rest }
     }
 
     /// Appends the item.

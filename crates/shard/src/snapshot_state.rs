@@ -81,6 +81,7 @@ impl StateReader {
         let has_rows = matches!(state, StateMachine::Keys { .. });
         let rows =
             if has_rows { Rows::From(Bytes::new(), LoadedRows::default()) } else { Rows::None };
+        let items = items.into_iter().map(SharedItem::from).collect();
         Self { at_ts, outcomes: pieces, rows, ..Self::of_items(items, part_bytes) }
     }
 
@@ -90,9 +91,8 @@ impl StateReader {
     }
 
     /// Creates a reader of items that are encoded already.
-    pub(crate) fn of_items(items: VecDeque<Bytes>, part_bytes: usize) -> Self {
+    pub(crate) fn of_items(items: VecDeque<SharedItem>, part_bytes: usize) -> Self {
         let (at_ts, outcomes) = (Timestamp::MAX, OutcomePieces::default());
-        let items = items.into_iter().map(SharedItem::from).collect();
         Self { at_ts, items, outcomes, rows: Rows::None, part_bytes }
     }
 

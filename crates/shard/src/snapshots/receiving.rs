@@ -37,7 +37,7 @@ pub(super) struct Receiving {
     format: TableFormat,
     builder: StateBuilder,
     /// The items that are neither rows nor about tables.
-    items: VecDeque<Bytes>,
+    items: VecDeque<SharedItem>,
     /// The rows, while they are few.
     few_rows: Option<BytesMut>,
     rows: TableWriter,
@@ -162,7 +162,7 @@ impl Receiving {
         let named = self.named.get_or_insert_default();
         if let Some(item) = named.add(item, &mut self.builder, &mut claim)? {
             self.named.take_if(|_| !was_named);
-            self.items.push_back(encoded);
+            self.items.push_back(encoded.into());
             self.builder.add(item)?;
         }
         Ok(())
@@ -188,7 +188,7 @@ impl Receiving {
                     let Item::Row { key, row } = item?.0 else { unreachable!("these are rows") };
                     self.builder.add_row(&key, row);
                 }
-                self.items.extend((!rows.is_empty()).then_some(rows));
+                self.items.extend((!rows.is_empty()).then(|| rows.into()));
             }
             (None, None) => {
                 let written = Cursor::default().next_round();
@@ -198,11 +198,10 @@ impl Receiving {
             }
         }
         if !tables.state.is_empty() {
-            self.items.push_back(live_item(self.live));
-            let items = tables.state.to_items(&RangeTables::default());
-            self.items.extend(items.into_iter().map(SharedItem::joined));
+            self.items.push_back(live_item(self.live).into());
+            self.items.extend(tables.state.to_items(&RangeTables::default()));
         }
-        self.items.extend(tables.history.to_all_items());
+        self.items.extend(tables.history.to_all_items().into_iter().map(SharedItem::from));
         let built = self.builder.finish()?;
         if built.state.is_in_memory() != tables.state.is_empty() {
             return Err(WireError::Invalid("a snapshot lacks the position of its compaction"));
