@@ -149,7 +149,6 @@ impl MemoryLog {
 
     /// Drops the bytes of the released segments.
     fn cut_front(&mut self) {
-        self.release();
         self.starts.drain(..std::mem::take(&mut self.released));
         let Some(first) = self.starts.front() else { return };
         let base = first.position - SEGMENT_HEADER_BYTES as u64;
@@ -229,6 +228,7 @@ impl MemoryLog {
     /// [`RecordKind::Removal`](crate::RecordKind::Removal).
     pub fn forget(&mut self, group: u32) {
         self.retention.forget(group);
+        self.release();
     }
 
     /// Returns the bytes of the log.
