@@ -297,14 +297,15 @@ impl Replica {
                 StateMachine::Keys { store, .. },
                 RowsPlan::Tables { slice_bytes, changed: changed_to },
             ) => {
-                if plan.is_append() {
-                    store.count_changes_as_new();
-                }
                 let counted = self.counted_rows;
                 let slice = Slice { from: cursor.clone(), bytes: slice_bytes, counted };
-                let (at_ts, changed) = (store.last_ts(), store.take_changes());
-                let flush = Flush::new(at_ts, changed, changed_to, slice, sizes);
-                Some(if plan.is_append() { flush.appending() } else { flush })
+                if plan.is_append() {
+                    store.count_changes_as_new();
+                    Some(Flush::appending(store.last_ts(), store.take_changes(), slice, sizes))
+                } else {
+                    let (at_ts, changed) = (store.last_ts(), store.take_changes());
+                    Some(Flush::new(at_ts, changed, changed_to, slice, sizes))
+                }
             }
             (StateMachine::Keys { store, .. }, RowsPlan::AllToTables) => {
                 store.begin_tables();

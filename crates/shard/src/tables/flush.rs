@@ -146,9 +146,16 @@ impl Flush {
         }
     }
 
-    /// Gives the changed rows the filters of compacted ones, because no other table has their keys.
-    pub(crate) fn appending(self) -> Self {
-        Self { changed_bits: KeyBits::Compacted, ..self }
+    /// Starts to write changed rows whose keys no other table has, and an empty slice. They get the
+    /// filters of compacted rows.
+    pub(crate) fn appending(
+        at_ts: Timestamp,
+        changed: ChangedKeys,
+        slice: Slice,
+        format: TableFormat,
+    ) -> Self {
+        let flush = Self::new(at_ts, changed, ChangedRows::Tables, slice, format);
+        Self { changed_bits: KeyBits::Compacted, ..flush }
     }
 
     /// Starts to write all rows as of `at_ts`, from the beginning of a round of compaction on. The
