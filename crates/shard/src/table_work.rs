@@ -6,6 +6,8 @@ use std::{collections::VecDeque, mem};
 
 use palisade_wire::RangeId;
 
+use crate::tables::AwaitedProgress;
+
 /// A turn does this much work. If more is due, it does a part, up to half a millisecond of it.
 const FEW_BYTES: u64 = 64 * 1024;
 const MAX_BYTES: u64 = 256 * 1024;
@@ -24,9 +26,9 @@ pub(crate) struct TableWork {
     pub(crate) merging: VecDeque<RangeId>,
     /// The last write of a table, and when it was first seen, on the monotonic clock.
     pub(crate) last_write: (u64, u64),
-    /// While entries of peers are dropped and the file is awaited: a count of its progress, and
-    /// when that was first seen.
-    pub(crate) stall: Option<(u64, u64)>,
+    /// While entries of peers are dropped and the file is awaited: its progress, and when that was
+    /// first seen, on the monotonic clock.
+    pub(crate) stall: Option<(AwaitedProgress, u64)>,
 }
 
 /// Work that is due, in bytes.

@@ -19,7 +19,7 @@
 use palisade_clock::Now;
 
 use super::Shard;
-use crate::replica::Replica;
+use crate::{replica::Replica, tables::AwaitedProgress};
 
 /// Changed rows may take this part of the memory for rows, and entries twice as much. The allocator
 /// can't reuse much of the memory of the rows that they evict, so the process grows by as much.
@@ -47,7 +47,8 @@ impl Shard {
     }
 
     /// Returns true if the changed rows that leaders send outrun the tables. The work that this
-    /// waits for needs no further entry.
+    /// waits for needs no further entry. The rows of ranges that this shard leads count too: all
+    /// ranges share the memory and the file.
     pub(super) fn lags_behind_leaders(&self) -> bool {
         let is_writing = || {
             let replica = self.replicas.get(&self.last_checkpoint);
@@ -59,7 +60,8 @@ impl Shard {
     /// Records whether entries are dropped while the file of the tables makes no progress. The log
     /// gets no writes then, so its syncs can't show that the disk hangs.
     pub(super) fn watch_table_file(&mut self, now: Now) {
-        let reads = (self.table_reads > 0).then_some(self.metrics.table_reads);
+        let reads =
+            (self.table_reads > 0).then_some(AwaitedProgress::Reads(self.metrics.table_reads));
         let progress = self.tables.awaited_progress().or(reads);
         let progress = progress.filter(|_| self.lags_behind_leaders());
         let stall = &mut self.table_work.stall;

@@ -69,7 +69,7 @@ pub(crate) use plan::{COMPACTION_FACTOR, ChangedRows, Overlap, RowsPlan, RowsToP
 pub(crate) use range_tables::{MAX_ITEM_TABLES, Obsolete, RangeTables, Run};
 pub(crate) use readable::ReadableTables;
 pub(crate) use scrub::Scrub;
-pub(crate) use slots::{Slot, SlotRoom, TableSlots};
+pub(crate) use slots::{AwaitedProgress, Slot, SlotRoom, TableSlots};
 pub(crate) use table::{Damaged, Table, TableRecord, UNREADABLE};
 pub(crate) use table_list::TableList;
 pub(crate) use writer::{NoSlot, TableWriter};

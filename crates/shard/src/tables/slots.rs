@@ -94,6 +94,17 @@ pub(crate) struct TableSlots {
     wants_sync: bool,
 }
 
+/// The progress of the table file in the kind of work that the shard waits for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum AwaitedProgress {
+    /// Number of durable writes.
+    Writes(u64),
+    /// Number of slots in the file.
+    Slots(u32),
+    /// The shard's count of table reads.
+    Reads(u64),
+}
+
 impl TableSlots {
     /// Creates the slots of a file whose tables share a cache.
     pub(crate) fn new(blocks: BlockCache) -> Self {
@@ -182,12 +193,14 @@ impl TableSlots {
         self.file.slots < self.last_needed && self.last_needed <= self.file.max_slots
     }
 
-    /// Returns a count that rises as the file completes its pending writes, or else as it grows.
-    /// `None` if it has neither to do.
-    pub(crate) fn awaited_progress(&self) -> Option<u64> {
+    /// Returns how far the file is with its pending writes, or else with its growth. `None` if it
+    /// has neither to do.
+    pub(crate) fn awaited_progress(&self) -> Option<AwaitedProgress> {
         let TableProgress { durable_writes, slots, .. } = self.file;
-        let writes = (durable_writes < self.writes).then_some(durable_writes);
-        writes.or(self.is_growing().then_some(slots.into()))
+        if durable_writes < self.writes {
+            return Some(AwaitedProgress::Writes(durable_writes));
+        }
+        self.is_growing().then_some(AwaitedProgress::Slots(slots))
     }
 
     /// Returns how many tables can be written at once.
