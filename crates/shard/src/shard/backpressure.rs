@@ -7,11 +7,11 @@
 //! | --- | --- |
 //! | half of the limit | the range with most changes takes a checkpoint; commits get an allowance |
 //! | up to the limit | the allowance falls with the room that is left |
-//! | beyond | it falls from 25 MB/s to a 64th of that, in steps |
+//! | beyond | it falls from 25 MB/s to a 64th of that, without jumps |
 //! | twice the limit | entries of peers are dropped, until the checkpoint has caught up |
 //!
 //! The backlog falls with each step of a checkpoint. So under overload, commits run at the rate of
-//! the checkpoints, without pauses. The same steps apply if all memory exceeds its limit by a
+//! the checkpoints, without pauses. The same holds if all memory exceeds its limit by a
 //! quarter, for instance because an open snapshot needs old versions.
 //!
 //! Left out: each range may keep a 16th of `checkpoint_bytes` in changes, and as much in entries.
@@ -98,8 +98,9 @@ impl Shard {
     /// Returns the allowance for some memory, or `None` unless it exceeds `slow_bytes`.
     fn allowance_bytes(&self, used_bytes: u64, slow_bytes: u64, limit_bytes: u64) -> Option<u64> {
         let step_bytes = self.config.memory_bytes.max(MIN_MEMORY_BYTES) / STEP_PART;
-        let steps = (used_bytes.saturating_sub(limit_bytes) / step_bytes).min(MAX_STEPS);
-        let least_bytes = (self.log_reserve.checkpoint_turn_bytes() / 2) >> steps;
+        let excess_bytes = used_bytes.saturating_sub(limit_bytes);
+        let at_limit_bytes = self.log_reserve.checkpoint_turn_bytes() / 2;
+        let least_bytes = slowed_bytes(at_limit_bytes, excess_bytes, step_bytes);
         let granted_bytes = limit_bytes.saturating_sub(used_bytes) / GRANTED_PART;
         (used_bytes > slow_bytes).then_some(granted_bytes.max(least_bytes))
     }
@@ -127,5 +128,35 @@ impl Shard {
             replica.release_memory(!has_many_changes);
             self.touched.insert(*range);
         }
+    }
+}
+
+/// Returns the allowance at `excess_bytes` beyond a limit. From half a step on, it halves with each
+/// step, and is interpolated in between: 800 stays 800 up to 0.5 steps, is 600 at 1, and 400 at
+/// 1.5. So commits can settle at any rate that checkpoints keep up with.
+fn slowed_bytes(allowance_bytes: u64, excess_bytes: u64, step_bytes: u64) -> u64 {
+    let excess_bytes = excess_bytes.saturating_sub(step_bytes / 2).min(MAX_STEPS * step_bytes);
+    let before_bytes = allowance_bytes >> (excess_bytes / step_bytes);
+    let lost_bytes = u128::from(before_bytes / 2) * u128::from(excess_bytes % step_bytes);
+    before_bytes - (lost_bytes / u128::from(step_bytes)) as u64
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Bug: the allowance halved at once, so overload alternated between 95,000 and 48,000 rows in
+    /// a second.
+    #[test]
+    fn allowance_falls_without_jumps() {
+        let allowances: Vec<_> = (0..1_000).map(|it| slowed_bytes(6_400, it, 100)).collect();
+        assert_eq!(
+            [0, 50, 100, 150, 999].map(|at| allowances[at]),
+            [6_400, 6_400, 4_800, 3_200, 100]
+        );
+        for pair in allowances.windows(2) {
+            assert!(pair[1] <= pair[0] && pair[0] - pair[1] <= pair[0] / 100, "{pair:?}");
+        }
+        assert_eq!(slowed_bytes(6_400, u64::MAX, u64::MAX / STEP_PART), 100);
     }
 }
