@@ -47,7 +47,7 @@ pub(crate) struct Arguments {
     #[arg(long, default_value_t = 10)]
     seconds: u64,
     /// Seconds in which twice as many rows are offered as the database can write
-    #[arg(long, default_value_t = 600)]
+    #[arg(long, default_value_t = 600, value_parser = clap::value_parser!(u64).range(1..))]
     overload_seconds: u64,
     /// Runs only these steps, after the load
     #[arg(long, value_delimiter = ',', default_value = "overwrite,read,zipfian,put,overload,idle")]

@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use anyhow::{Context, ensure};
+use anyhow::ensure;
 use clap::ValueEnum;
 use fastrand::Rng;
 use rand::{SeedableRng, rngs::SmallRng};
@@ -48,7 +48,7 @@ pub(super) enum Step {
     Zipfian,
     /// Single durable puts
     Put,
-    /// Twice as many rows as `overwrite` has written in a second
+    /// Twice as many rows as the database can write
     Overload,
     /// Disk space and reads after a time without writes
     Idle,
@@ -72,13 +72,13 @@ pub(super) fn all(open: Open, path: &Path, arguments: &Arguments) -> anyhow::Res
     let mut random = Rng::with_seed(1);
     steps.write("load", 0..keys)?;
     let rows = keys * arguments.overwritten_percent / 100;
-    let mut batch_rows_per_s = None;
+    let mut is_overwritten = false;
     for step in &arguments.steps {
         match step {
             Step::Overwrite => {
                 steps.write("overwrite of 1%", (0..keys / 100).map(|_| random.u64(..keys)))?;
-                let per_s = steps.write("overwrite", (0..rows).map(|_| random.u64(..keys)))?;
-                batch_rows_per_s = Some(per_s);
+                steps.write("overwrite", (0..rows).map(|_| random.u64(..keys)))?;
+                is_overwritten = true;
                 report("overwrite: disk / data", steps.disk_per_data());
                 report("overwrite: memory, MiB", memory_mib()?);
             }
@@ -90,9 +90,9 @@ pub(super) fn all(open: Open, path: &Path, arguments: &Arguments) -> anyhow::Res
             }
             Step::Put => steps.put()?,
             Step::Overload => {
-                let per_s = batch_rows_per_s.context("`overload` must follow `overwrite`")?;
+                ensure!(is_overwritten, "`overload` must follow `overwrite`");
                 let duration = Duration::from_secs(arguments.overload_seconds);
-                overload::run(&*database, keys, per_s, duration)?;
+                overload::run(&*database, keys, duration)?;
             }
             Step::Idle => steps.idle()?,
         }
@@ -127,19 +127,17 @@ pub(super) fn restart(open: Open, path: &Path, arguments: &Arguments) -> anyhow:
 
 impl Steps<'_> {
     /// Writes rows in batches. The cost includes the work that follows in the background.
-    /// Returns how many rows were written in a second.
-    fn write(&self, step: &str, numbers: impl Iterator<Item = u64>) -> anyhow::Result<f64> {
+    fn write(&self, step: &str, numbers: impl Iterator<Item = u64>) -> anyhow::Result<()> {
         let (meter, mut rows) = (Meter::start(self.path)?, 0.0);
         let numbers = numbers.inspect(|_| rows += 1.0);
         self.database.load(&mut numbers.map(|number| (key(number), value(number))))?;
-        let per_s = rows / meter.usage()?.seconds;
-        report(&format!("{step}: rows/s"), per_s);
+        report(&format!("{step}: rows/s"), rows / meter.usage()?.seconds);
         self.settle()?;
         let (used, bytes) = (meter.usage()?, rows * ROW_BYTES);
         report(&format!("{step}: CPU µs/row"), used.cpu_s * 1e6 / rows);
         report(&format!("{step}: written / data, log included"), used.written_bytes / bytes);
         report(&format!("{step}: the same at the disk"), used.device_written_bytes / bytes);
-        Ok(per_s)
+        Ok(())
     }
 
     fn disk_per_data(&self) -> f64 {
