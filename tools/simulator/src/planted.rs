@@ -266,10 +266,10 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("reuse-named-slots", "", 2, |p| tables(p, TestFault::ReuseNamedSlots)),
     fault("read-obsolete-rows", "", 107, |p| tables(p, TestFault::ReadObsoleteRows)),
     fault("ignore-deleted-rows", "", 2, |p| tables(p, TestFault::IgnoreDeletedRows)),
-    fault("ignore-deleted-spans", "", 53, |p| tables(p, TestFault::IgnoreDeletedSpans)),
-    fault("forget-changes", "", 3, |p| tables(p, TestFault::ForgetChanges)),
-    fault("read-tables-early", "", 3, |p| cold_tables(p, TestFault::ReadTablesEarly)),
-    fault("use-replaced-tables", "", 5, |p| {
+    fault("ignore-deleted-spans", "", 134, |p| tables(p, TestFault::IgnoreDeletedSpans)),
+    fault("forget-changes", "", 5, |p| tables(p, TestFault::ForgetChanges)),
+    fault("read-tables-early", "", 5, |p| cold_tables(p, TestFault::ReadTablesEarly)),
+    fault("use-replaced-tables", "", 26, |p| {
         cold_tables(p, TestFault::UseReplacedTables);
         p.slow_tables = true;
     }),
