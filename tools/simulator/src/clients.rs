@@ -174,6 +174,7 @@ struct Current {
 
 impl Clients {
     pub(crate) fn new(parameters: &Parameters, ranges: &RangeMap) -> Self {
+        assert!(parameters.keys <= timestamps::FIRST_PAIR, "histories would take keys for pairs");
         let mut random = stream(parameters.seed, "workload");
         let keyed = &ranges.ranges()[1..];
         let of = |descriptor: &RangeDescriptor| Range {

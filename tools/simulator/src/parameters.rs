@@ -151,7 +151,7 @@ pub struct Parameters {
     pub clients: u32,
     /// Number of callers, spread over the clients. Each has one operation at a time.
     pub callers: u32,
-    /// Number of keys for puts and gets.
+    /// Number of keys for puts and gets, at most 10,000.
     pub keys: u32,
     /// Average interval between two operations of a caller.
     pub think_us: u64,

@@ -237,7 +237,7 @@ fn replica_whose_tables_lag_stays_within_its_memory() {
             checkpoint_bytes: 16 << 10,
             memory_bytes: MEMORY_BYTES,
             memory_retention_us: 100_000,
-            keys: 20_000,
+            keys: 10_000,
             value_bytes: 1_000,
             think_us: 2_000,
             read_percent: 0,
@@ -252,9 +252,11 @@ fn replica_whose_tables_lag_stays_within_its_memory() {
         let node = (0..3).find(|node| !sequencers.contains(node)).unwrap();
         world.hold_table_writes(node.into(), true);
         let is_beyond = |world: &World| world.memory_bytes(node.into()) > 3 * MEMORY_BYTES;
-        assert!(!world.wait_for(10 * SECOND_US, is_beyond), "{mode:?}");
+        for _ in 0..200 {
+            assert!(!world.wait_for(SECOND_US / 20, is_beyond), "{mode:?}");
+            assert!(put(&mut world, RANGE) < SECOND_US, "{mode:?}: the range waits for it");
+        }
         assert!(world.memory_bytes(node.into()) > MEMORY_BYTES / 4, "too little was written");
-        assert!(put(&mut world, RANGE) < SECOND_US, "{mode:?}: the range waits for it");
         world.hold_table_writes(node.into(), false);
         let applied = |world: &World, at| world.view(at, RANGE).map(|view| view.applied_index());
         let sequencer = world.await_sequencer(RANGE);

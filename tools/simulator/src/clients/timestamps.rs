@@ -18,7 +18,7 @@ use crate::{
 const FIT_TIMESTAMPS: &str = "every operation fits one timestamp, in real time";
 
 /// The first number of the keys in pairs, two for each range.
-const FIRST_PAIR: u32 = 10_000;
+pub(super) const FIRST_PAIR: u32 = 10_000;
 
 /// The first number of the cells.
 const FIRST_CELL: u32 = 20_000;
