@@ -2,7 +2,8 @@
 //! sockets or disk.
 #![allow(missing_docs, reason = "a benchmark")]
 
-#[path = "../crates/shard/tests/support/mod.rs"]
+#[path = "../crates/shard/tests/shard/support/mod.rs"]
+#[expect(dead_code, reason = "the tests use the rest")]
 mod support;
 
 use std::hint::black_box;

@@ -1,6 +1,7 @@
 //! Clusters of real processes for the whole-system tests.
-#![allow(dead_code, reason = "each test uses a part of this")]
+#![allow(dead_code, reason = "each test program uses a part of this")]
 
+pub(crate) mod operations;
 pub(crate) mod proxy;
 
 use std::{
@@ -172,6 +173,16 @@ pub(crate) async fn palisade(cluster: &Cluster, arguments: &[&str]) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_palisade"));
     command.args(arguments).arg("--connect").arg(addresses.join(","));
     tokio::task::spawn_blocking(move || command.output().unwrap()).await.unwrap()
+}
+
+/// Returns a command that runs the calling test alone, in another process.
+pub(crate) fn this_test() -> Command {
+    let thread = std::thread::current();
+    // A wrong name would select no test, and the command would succeed.
+    let name = thread.name().filter(|name| name.contains("::")).expect("the thread of a test");
+    let mut command = Command::new(std::env::current_exe().unwrap());
+    command.args(["--exact", name, "--nocapture"]);
+    command
 }
 
 /// Returns what a command has printed.

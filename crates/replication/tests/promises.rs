@@ -184,7 +184,7 @@ impl Replica {
 /// A follower holds a configuration that was never committed. A snapshot ends before it and shows
 /// that the follower's log is not the group's, so the configuration must not count any more.
 #[test]
-fn scenario_k7_snapshot_removes_later_uncommitted_members() {
+fn snapshot_removes_later_uncommitted_members() {
     let members_of = |voters: &[u16]| {
         let voters = voters.iter().copied().map(at).collect();
         let setup = Setup {

@@ -528,7 +528,7 @@ mod tests {
     use crate::work::TURN_WORK;
 
     #[test]
-    fn scenario_65_small_value_does_not_keep_its_commit() {
+    fn small_value_does_not_keep_its_commit() {
         let mut state = StateMachine::keys();
         let commit = Commit::new().put("small", "1").put("large", vec![2; 1 << 20]);
         let request = CommitRequest {

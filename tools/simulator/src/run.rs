@@ -64,7 +64,7 @@ pub struct Failure {
 
 /// Runs a cluster with its faults, then without, and checks that it works again.
 ///
-/// Sets a process-wide panic hook that prints nothing: a panic in a run is a [`Failure`].
+/// Sets a process-wide panic hook that hides the panics of runs: each is a [`Failure`].
 ///
 /// # Errors
 /// The first violation, with the trace. The same parameters fail again.
@@ -364,24 +364,29 @@ fn disagreement(world: &World) -> Option<String> {
 }
 
 thread_local! {
-    static LAST_PANIC: RefCell<String> = const { RefCell::new(String::new()) };
+    /// The message of the last panic, while the thread runs a simulation. Otherwise `None`.
+    static LAST_PANIC: RefCell<Option<String>> = const { RefCell::new(None) };
 }
 
 /// Runs a simulation, in which a panic is a violation.
 pub(crate) fn catch_panic<T>(run: impl FnOnce() -> Result<T, Violation>) -> Result<T, Violation> {
     silence_panics();
-    panic::catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|_| {
-        let detail = LAST_PANIC.with_borrow_mut(std::mem::take);
-        Err(Violation { invariant: "assertions hold", detail })
-    })
+    LAST_PANIC.set(Some(String::new()));
+    let result = panic::catch_unwind(AssertUnwindSafe(run));
+    let detail = LAST_PANIC.take().unwrap_or_default();
+    result.unwrap_or(Err(Violation { invariant: "assertions hold", detail }))
 }
 
-/// Keeps panics from being printed: a panic is the result of its run.
+/// Keeps the panics of simulations from being printed: a panic is the result of its run.
 fn silence_panics() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
-        panic::set_hook(Box::new(|info| {
-            LAST_PANIC.with_borrow_mut(|last| *last = info.to_string());
+        let print = panic::take_hook();
+        panic::set_hook(Box::new(move |info| {
+            LAST_PANIC.with_borrow_mut(|last| match last {
+                Some(last) => *last = info.to_string(),
+                None => print(info),
+            });
         }));
     });
 }

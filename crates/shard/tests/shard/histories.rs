@@ -1,0 +1,106 @@
+//! How a history uses the file, and gives it back: see `shard/src/history`. The simulator checks
+//! its answers.
+
+use palisade_clock::Timestamp;
+use palisade_wire::{Commit, RangeId, ReadKind, Rejection};
+
+use crate::support::{
+    alone::{Alone, VALUE_BYTES, retry, retry_for_timestamp},
+    memory_tables::MemoryTables,
+};
+
+const SECOND_US: u64 = 1_000_000;
+const DAY_US: u64 = 86_400 * SECOND_US;
+const KEYS: u64 = 200;
+
+/// Writes all keys `rounds` times, 800 kB each. Returns the last timestamp of each round.
+fn overwrite(alone: &mut Alone, rounds: u8) -> Vec<Timestamp> {
+    let mut write = |round: u8, first: u64| {
+        let put =
+            |commit: Commit, key| commit.put(format!("key {key:08}"), vec![round; VALUE_BYTES]);
+        retry_for_timestamp(|| alone.commit((first..first + 8).fold(Commit::new(), put)))
+    };
+    let round = |round| (0..KEYS).step_by(8).map(|first| write(round, first)).max().unwrap();
+    (0..rounds).map(round).collect()
+}
+
+/// Returns the round that a read at a timestamp finds.
+fn round_at(alone: &mut Alone, at_ts: Timestamp) -> Result<u8, Rejection> {
+    alone.read(77, ReadKind::AsOf(at_ts)).map(|value| value.unwrap()[0])
+}
+
+#[test]
+fn quiet_range_releases_its_history_and_then_writes_nothing() {
+    let mut alone = Alone::with_history(MemoryTables::new(10_000), 1, 60 * SECOND_US);
+    let rounds = overwrite(&mut alone, 40);
+    let mut alone = alone.restart();
+    assert_eq!(round_at(&mut alone, rounds[3]), Ok(3));
+    assert!(alone.storage().table_bytes > 32 << 20, "{:?}", alone.storage());
+    alone.run_for(150 * SECOND_US);
+    assert!(alone.storage().table_bytes < 2 << 20, "{:?}", alone.storage());
+    assert_eq!(round_at(&mut alone, rounds[3]), Err(Rejection::Collected));
+    assert_eq!(
+        (round_at(&mut alone, rounds[39]), alone.storage().shortened_histories),
+        (Ok(39), 0)
+    );
+    let before = (alone.tables().writes, alone.end());
+    alone.run_for(200 * SECOND_US);
+    assert_eq!((alone.tables().writes, alone.end()), before);
+}
+
+#[test]
+fn history_gives_way_to_the_rows_of_another_range() {
+    let mut alone = Alone::with_history(MemoryTables::new(1_500), 1, DAY_US);
+    let rounds = overwrite(&mut alone, 80);
+    assert_eq!((round_at(&mut alone, rounds[0]), alone.storage().shortened_histories), (Ok(0), 0));
+    // Three fifths of the file. The log holds a small part of that.
+    for number in 0..1_900_u32 {
+        let key = [&[0xff][..], &number.to_be_bytes()].concat();
+        retry(|| alone.commit_in(RangeId(2), Commit::new().put(key.clone(), vec![1; 30_000])));
+    }
+    assert!(alone.storage().shortened_histories > 0);
+    assert_eq!(round_at(&mut alone, rounds[0]), Err(Rejection::Collected));
+    assert_eq!(round_at(&mut alone, rounds[79]), Ok(79));
+}
+
+#[test]
+fn almost_full_file_keeps_the_latest_versions() {
+    let mut alone = Alone::with_history(MemoryTables::new(1_500), 1, DAY_US);
+    let rounds = overwrite(&mut alone, 200);
+    let mut alone = alone.restart();
+    assert_eq!(round_at(&mut alone, rounds[0]), Err(Rejection::Collected));
+    assert_eq!(round_at(&mut alone, rounds[150]), Ok(150));
+}
+
+#[test]
+fn only_replica_drops_its_history_up_to_a_damaged_segment() {
+    let mut alone = Alone::with_history(MemoryTables::new(10_000), 1, DAY_US);
+    let rounds = overwrite(&mut alone, 40);
+    alone.run_for(10 * SECOND_US);
+    // The tag of a write. The first slots have the first segments.
+    let first = alone.tables().beginning_with(&[17]).next();
+    alone.tables().unreadable = first;
+    let mut reads = (0..KEYS).map(|key| alone.read(key, ReadKind::AsOf(rounds[0])));
+    assert!(reads.any(|read| read == Err(Rejection::Damaged)));
+    alone.tables().unreadable = None;
+    alone.run_for(2 * SECOND_US);
+    assert_eq!(round_at(&mut alone, rounds[0]), Err(Rejection::Collected));
+    assert_eq!((round_at(&mut alone, rounds[30]), alone.storage().damaged_tables), (Ok(30), 1));
+}
+
+#[test]
+fn retention_begins_and_ends_with_a_start() {
+    let mut alone = Alone::with_tables(MemoryTables::new(10_000), u64::MAX);
+    let before = overwrite(&mut alone, 5);
+    alone.history_us = DAY_US;
+    let mut alone = alone.restart();
+    let kept = overwrite(&mut alone, 20);
+    let mut alone = alone.restart();
+    assert_eq!(round_at(&mut alone, before[0]), Err(Rejection::Collected));
+    assert_eq!(round_at(&mut alone, kept[0]), Ok(0));
+    alone.history_us = 0;
+    let mut alone = alone.restart();
+    assert_eq!(round_at(&mut alone, kept[0]), Err(Rejection::Collected));
+    alone.run_for(10 * SECOND_US);
+    assert!(alone.storage().table_bytes < 2 << 20, "{:?}", alone.storage());
+}

@@ -1,0 +1,13 @@
+//! One shard and its log, without peers.
+#![allow(clippy::disallowed_methods, reason = "reads the transcripts")]
+
+mod compaction;
+mod cut_logs;
+mod histories;
+mod log_room;
+mod memory;
+mod support;
+mod table_faults;
+mod tables;
+mod transcripts;
+mod turns;

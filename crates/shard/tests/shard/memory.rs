@@ -1,0 +1,71 @@
+//! Memory that only checkpoints can free stays in bounds.
+
+use std::ops::Range;
+
+use palisade_shard::TICK_US;
+use palisade_wire::{Commit, RangeId};
+
+use crate::support::alone::{Alone, retry};
+
+const MEMORY_BYTES: u64 = 24 << 20;
+
+/// Writes commits of 1,000-byte values to random keys of some ranges, one after the other. Returns
+/// the most memory that the shard has counted.
+fn most_memory_bytes(ranges: u16, keys: u32, (commits, rows): (u32, usize)) -> u64 {
+    let mut alone = Alone::with_large_log(ranges.div_ceil(2), MEMORY_BYTES);
+    let (mut random, mut most_bytes) = (fastrand::Rng::with_seed(1), 0);
+    for _ in 0..commits {
+        let at = random.u16(..ranges);
+        let prefix = (u32::from(at) * (1 << 16) / u32::from(ranges)) as u16;
+        let put = |commit: Commit, _| {
+            let key = [&prefix.to_be_bytes()[..], &random.u32(..keys).to_be_bytes()].concat();
+            commit.put(key, vec![1; 1_000])
+        };
+        let commit = (0..rows).fold(Commit::new(), put);
+        retry(|| alone.commit_in(RangeId(u32::from(at) + 1), commit.clone()));
+        most_bytes = most_bytes.max(alone.runtime.shard().memory_bytes());
+    }
+    most_bytes
+}
+
+/// No range has enough changes for a checkpoint of its own, but all together exceed the memory.
+#[test]
+fn changes_of_many_ranges_stay_within_the_memory() {
+    let most_bytes = most_memory_bytes(64, u32::MAX, (4_000, 16));
+    assert!(most_bytes < MEMORY_BYTES * 11 / 10, "{most_bytes}");
+}
+
+/// Few keys are written again and again, so only the entries take memory. Checkpoints release
+/// them once they take half of it.
+#[test]
+fn entries_of_many_ranges_stay_within_the_memory() {
+    let most_bytes = most_memory_bytes(64, 16, (4_000, 16));
+    assert!(most_bytes < MEMORY_BYTES * 3 / 4, "{most_bytes}");
+}
+
+#[test]
+fn commits_that_outrun_checkpoints_are_slowed() {
+    let most_bytes = most_memory_bytes(1, u32::MAX, (1_000, 100));
+    assert!(most_bytes < MEMORY_BYTES * 13 / 10, "{most_bytes}");
+}
+
+/// Slower commits would not free the rows of ranges that are too small for tables.
+#[test]
+fn small_ranges_beyond_the_memory_slow_no_commit() {
+    const RANGES: u16 = 512;
+    let mut alone = Alone::with_large_log(RANGES / 2, 1 << 20);
+    let commit = |at: u16, keys: Range<u16>, value: &[u8]| {
+        let key = |key: u16| [at * 128, key].map(u16::to_be_bytes).concat();
+        keys.fold(Commit::new(), |commit, number| commit.put(key(number), value))
+    };
+    for at in 1..RANGES {
+        retry(|| alone.commit_in(RangeId(u32::from(at) + 1), commit(at, 0..500, b"small")));
+    }
+    assert!(alone.runtime.shard().memory_bytes() > 50 << 20);
+    let began_us = alone.now_us;
+    for at in 0..2_000 {
+        retry(|| alone.commit(commit(0, at..at + 1, &[1; 2_000])));
+    }
+    assert!(alone.storage().tables > 0);
+    assert!(alone.now_us - began_us < 2_000 * 3 * TICK_US, "{}", alone.now_us - began_us);
+}

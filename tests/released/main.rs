@@ -1,0 +1,10 @@
+//! What was released stays valid: stored data, formats, programs and names.
+#![allow(
+    clippy::disallowed_methods,
+    clippy::disallowed_types,
+    reason = "tests run on the real machine"
+)]
+
+mod fixture;
+#[path = "../support/mod.rs"]
+mod support;

@@ -1,0 +1,92 @@
+//! The choice of the executor, and heartbeats under load with each.
+
+use std::{
+    env,
+    process::Command,
+    thread,
+    time::{Duration, Instant},
+};
+
+use palisade_cluster::{Cluster, ClusterOptions, ExecutorConfig};
+use palisade_load::{Keys, LoadOptions, Workload};
+use seccompiler::{
+    BpfProgram, SeccompAction, SeccompCmpArgLen, SeccompCmpOp, SeccompCondition, SeccompFilter,
+    SeccompRule,
+};
+
+use crate::support::{load, options, palisade, run, terms, text, wait_until_all_serve};
+
+/// The operation of io_uring_register(2) that provides receive buffers, since Linux 5.19.
+const REGISTER_PBUF_RING: u64 = 22;
+
+/// Makes the kernel answer this thread and its children as one before 5.19 would.
+fn imitate_old_kernel() {
+    let is_new =
+        SeccompCondition::new(1, SeccompCmpArgLen::Dword, SeccompCmpOp::Eq, REGISTER_PBUF_RING);
+    let rule = SeccompRule::new(vec![is_new.unwrap()]).unwrap();
+    let filter = SeccompFilter::new(
+        [(libc::SYS_io_uring_register, vec![rule])].into(),
+        SeccompAction::Allow,
+        SeccompAction::Errno(libc::EINVAL.cast_unsigned()),
+        env::consts::ARCH.try_into().unwrap(),
+    );
+    seccompiler::apply_filter(&BpfProgram::try_from(filter.unwrap()).unwrap()).unwrap();
+}
+
+fn doctor() -> String {
+    let mut doctor = Command::new(env!("CARGO_BIN_EXE_palisade"));
+    text(&doctor.args(["doctor", "--data-dir", env!("CARGO_TARGET_TMPDIR")]).output().unwrap())
+}
+
+fn start(executor: ExecutorConfig) -> Cluster {
+    Cluster::start(ClusterOptions { executor, shards: 1, ..options() }).unwrap()
+}
+
+#[test]
+fn executor_falls_back_to_glommio_on_old_kernel() {
+    const CHOICE: &str = "glommio, because the ring does not start";
+    let test = async || {
+        imitate_old_kernel();
+        assert!(doctor().contains(CHOICE), "{}", doctor());
+        let mut cluster = start(ExecutorConfig::Auto);
+        cluster.wait_until_serving().await.unwrap().put("key", "value").await.unwrap();
+        for command in [&["status"][..], &["bench", "--seconds", "1", "--keys", "10"]] {
+            let printed = text(&palisade(&cluster, command).await);
+            assert!(printed.contains(CHOICE), "{printed}");
+        }
+        let forced = start(ExecutorConfig::Ring).wait_until_serving().await.unwrap_err();
+        assert!(forced.to_string().contains("executor"), "{forced}");
+    };
+    // The filter lasts as long as the thread.
+    thread::spawn(move || run(test())).join().unwrap();
+}
+
+/// If the load kept heartbeats from being sent or read, ranges would elect leaders.
+#[test]
+fn executor_keeps_heartbeats_going_under_load() {
+    let ring = doctor().contains("executor ring").then_some((ExecutorConfig::Ring, "ring"));
+    for (executor, name) in ring.into_iter().chain([(ExecutorConfig::Glommio, "glommio")]) {
+        run(async {
+            let mut cluster = start(executor);
+            cluster.wait_until_serving().await.unwrap();
+            for node in 0..3 {
+                cluster.stop(node).unwrap();
+                // Generous, so that pauses of the machine do not decide.
+                cluster.change_config(node, |config| config.peer_round_trip_ms = 250);
+            }
+            (0..3).for_each(|node| cluster.start_node(node).unwrap());
+            let client = cluster.wait_until_serving().await.unwrap();
+            wait_until_all_serve(&client).await;
+            let status = text(&palisade(&cluster, &["status"]).await);
+            assert!(status.contains(&format!("{name}, because the configuration")), "{status}");
+
+            let keys = Keys::new(&client.topology().await.unwrap(), None, 1_000).unwrap();
+            let gets = load(Workload::Get, Duration::from_secs(6));
+            let gets = LoadOptions { clients: 2_000, record: false, ..gets };
+            let before = terms(&client).await;
+            palisade_load::run(&client, &keys, gets, Instant::now(), Vec::new(), async |_| {})
+                .await;
+            assert_eq!(terms(&client).await, before, "{name}");
+        });
+    }
+}

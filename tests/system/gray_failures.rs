@@ -1,0 +1,81 @@
+//! Nodes that answer, and do everything much more slowly than others.
+
+use std::{
+    net::SocketAddr,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::{Duration, Instant},
+};
+
+use palisade_client::{Client, Mode, NodeId, NodeProblem, Role, ShardStatus};
+use palisade_cluster::{Cluster, ClusterOptions};
+use palisade_load::Workload;
+
+use crate::support::{
+    load, load_while, options, pause, proxy::start_delaying_proxy, run, wait_until_all_serve,
+};
+
+/// Waits until a node has noticed its problem, has left its chains and leads nothing.
+async fn wait_until_left_out(client: &Client, node: NodeId, problem: NodeProblem) {
+    let deadline = Instant::now() + Duration::from_secs(60);
+    loop {
+        let nodes = client.status().await.unwrap();
+        let shards = nodes.iter().flat_map(|node| &node.shards);
+        let mut of_slow = shards.filter(|shard| shard.at.node == node).peekable();
+        let is_left_out = |shard: &ShardStatus| {
+            let mut ranges = shard.ranges.iter();
+            shard.slowness == Some(problem)
+                && ranges.all(|range| matches!(range.role, Role::Follower | Role::Learner))
+        };
+        if of_slow.peek().is_some() && of_slow.all(is_left_out) {
+            return;
+        }
+        assert!(Instant::now() < deadline, "{nodes:?}");
+        pause(Duration::from_millis(20)).await;
+    }
+}
+
+/// A disk that is a hundred times slower stops nothing: its node leaves its chains, and leads
+/// nothing.
+#[test]
+fn node_with_slow_disk_is_left_out() {
+    run(async {
+        let slow_disk = Some((1, 1_000));
+        let mut cluster = Cluster::start(ClusterOptions { slow_disk, ..options() }).unwrap();
+        let client = cluster.wait_until_serving().await.unwrap();
+        let start = Instant::now();
+        let options = load(Workload::Put, Duration::from_secs(8));
+        load_while(&client, Mode::Chain, options, start, async {
+            wait_until_left_out(&client, NodeId(1), NodeProblem::SlowDisk).await;
+        })
+        .await;
+    });
+}
+
+/// The messages of one node take 20 ms from some time on.
+#[test]
+fn node_with_slow_network_leaves_its_chains_and_leads_nothing() {
+    run(async {
+        let mut cluster = Cluster::start(ClusterOptions { shards: 1, ..options() }).unwrap();
+        let client = cluster.wait_until_serving().await.unwrap();
+        let delay_ms = Arc::new(AtomicU64::new(0));
+        cluster.stop(2).unwrap();
+        cluster.change_config(2, |config| {
+            for peer in config.nodes.iter_mut().filter(|peer| peer.node.0 != 2) {
+                let target = SocketAddr::new(peer.host, peer.peer_port);
+                peer.peer_port = start_delaying_proxy(target, delay_ms.clone());
+            }
+        });
+        cluster.start_node(2).unwrap();
+        wait_until_all_serve(&client).await;
+        pause(Duration::from_secs(1)).await;
+        delay_ms.store(20, Ordering::Relaxed);
+        wait_until_left_out(&client, NodeId(2), NodeProblem::SlowNetwork).await;
+        let others_are_normal =
+            |shard: &ShardStatus| shard.at.node.0 == 2 || shard.slowness.is_none();
+        let status = client.status().await.unwrap();
+        assert!(status.iter().flat_map(|node| &node.shards).all(others_are_normal), "{status:?}");
+    });
+}

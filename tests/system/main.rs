@@ -1,0 +1,46 @@
+//! Whole-system tests: real processes, sockets and disks.
+#![allow(
+    clippy::disallowed_methods,
+    clippy::disallowed_types,
+    reason = "tests run on the real machine"
+)]
+
+mod access;
+mod backup;
+mod bad_input;
+#[cfg(feature = "planted-faults")]
+mod checks_say_no;
+mod clocks;
+mod closed_pipe;
+mod commits;
+mod damage;
+mod database;
+mod distance;
+mod doctor;
+mod dropped_futures;
+mod durability;
+mod embedded;
+mod encryption;
+mod executors;
+mod failover;
+mod forwarding;
+mod full_disk;
+mod gray_failures;
+mod log_room;
+mod metrics;
+mod modes;
+mod moves;
+mod network;
+mod order;
+mod planned_stops;
+mod retention;
+mod serializability;
+mod shape;
+mod silence;
+mod soak;
+#[path = "../support/mod.rs"]
+mod support;
+mod transactions;
+mod wal_inspect;
+mod web_page;
+mod web_service;

@@ -1,0 +1,64 @@
+//! The web page of a node, in a headless browser.
+//!
+//! Needs Chromium, so it runs on request: `cargo test -p palisade-cli --test system web_page --
+//! --ignored`.
+
+use std::{
+    net::{SocketAddr, TcpListener},
+    process::Command,
+    time::{Duration, Instant},
+};
+
+use palisade_client::{Mode, NodeId};
+use palisade_cluster::{Cluster, ClusterOptions, ModeConfig};
+
+use crate::support::{keys, options, run, wait_until_all_serve};
+
+/// Returns the page as the browser shows it after the first pictures of the cluster.
+fn page(address: SocketAddr) -> String {
+    let shown = Command::new("chromium")
+        .args(["--headless=new", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage"])
+        .args(["--virtual-time-budget=3000", "--dump-dom"])
+        .arg(format!("http://{address}/"))
+        .output()
+        .expect("chromium runs");
+    String::from_utf8(shown.stdout).expect("the page is text")
+}
+
+/// Loads the page until it contains all texts, for a minute at most.
+fn wait_for(address: SocketAddr, texts: &[&str]) {
+    let begun = Instant::now();
+    loop {
+        let page = page(address);
+        let missing: Vec<_> = texts.iter().filter(|text| !page.contains(**text)).collect();
+        if missing.is_empty() {
+            return;
+        }
+        assert!(begun.elapsed() < Duration::from_secs(60), "{missing:?} are not in {page}");
+    }
+}
+
+#[test]
+#[ignore = "needs a browser"]
+fn page_shows_nodes_ranges_and_decisions() {
+    let address = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    run(async {
+        let options = ClusterOptions { mode: ModeConfig::Chain, ..options() };
+        let mut cluster = Cluster::start(options).unwrap();
+        cluster.wait_until_serving().await.unwrap();
+        cluster.stop(0).unwrap();
+        cluster.change_config(0, |config| config.metrics_address = Some(address));
+        cluster.start_node(0).unwrap();
+        let client = cluster.wait_until_serving().await.unwrap();
+        let keys = keys(&client, Mode::Chain).await;
+        client.put(keys.key(0), "value").await.unwrap();
+        wait_until_all_serve(&client).await;
+        wait_for(
+            address,
+            &["All nodes and ranges serve.", "seen by n0", "the control plane", " → "],
+        );
+        cluster.kill(2).unwrap();
+        let lost = format!("{} leaves the chain", NodeId(2));
+        wait_for(address, &["n2: does not answer", &lost, "is silent", "2 of 3 copies"]);
+    });
+}

@@ -1,0 +1,21 @@
+//! Simulated clusters under chosen faults.
+
+mod atomicity;
+mod damage;
+mod distributed;
+mod faults;
+mod gray_failures;
+mod lies;
+mod modes;
+mod moves;
+mod order_over_ranges;
+#[cfg(feature = "planted-faults")]
+mod planted;
+mod promises;
+mod recovery;
+mod repair;
+mod restore;
+mod storage;
+mod support;
+mod time_and_locks;
+mod turns;

@@ -1,0 +1,65 @@
+//! Proves that the simulator's checks can fail: each fault that is planted on purpose violates an
+//! invariant, at the seed that is recorded with it.
+
+use std::{num::NonZero, thread};
+
+use palisade_replication::Planted;
+use palisade_shard::TestFault;
+use palisade_simulator::{PLANTED_FAULTS, PlantedFault, simulate_storage};
+
+/// Returns why a fault is not caught, or `None` if it is.
+fn missed(fault: &PlantedFault) -> Option<String> {
+    let PlantedFault { name, seed, .. } = fault;
+    match fault.run(*seed) {
+        None => Some(format!("{name}: not caught at seed {seed}")),
+        Some(failure) if fault.is_caught(&failure) => None,
+        Some(failure) => Some(format!("{name}: caught as {}", failure.violation)),
+    }
+}
+
+#[test]
+fn planted_faults_are_detected_at_recorded_seeds() {
+    let threads = thread::available_parallelism().map_or(1, NonZero::get);
+    let part = |first: usize| {
+        let faults = PLANTED_FAULTS.iter().skip(first).step_by(threads);
+        faults.filter_map(missed).collect::<Vec<_>>()
+    };
+    let all_missed: Vec<_> = thread::scope(|scope| {
+        let parts: Vec<_> = (0..threads).map(|first| scope.spawn(move || part(first))).collect();
+        parts.into_iter().flat_map(|part| part.join().expect("runs catch panics")).collect()
+    });
+    assert!(
+        all_missed.is_empty(),
+        "run `palisade sim --planted all` for new seeds: {all_missed:#?}"
+    );
+}
+
+/// Each invariant of the storage has a fault that violates it: see `docs/design/tables.md`.
+#[test]
+fn planted_faults_of_the_storage_are_detected() {
+    let (answers, tables) = ("answers do not depend", "the tables that a log names");
+    let faults = [
+        (TestFault::ForgetChanges, answers),
+        (TestFault::SwapRuns, tables),
+        (TestFault::NameUnsyncedTables, tables),
+        (TestFault::ReuseNamedSlots, tables),
+        (TestFault::ForgetHorizon, answers),
+        (TestFault::EndlessFlush, "a turn writes few tables"),
+        (TestFault::ReadTablesEarly, ""),
+        (TestFault::MissingIsAbsent, answers),
+        (TestFault::ReadObsoleteRows, answers),
+        (TestFault::IgnoreDeletedRows, answers),
+        (TestFault::IgnoreDeletedSpans, answers),
+        (TestFault::MergeDropsDeletes, answers),
+        (TestFault::MergeKeepsObsolete, ""),
+        (TestFault::ForgetOpenSegment, answers),
+        (TestFault::IgnorePastSpans, answers),
+    ];
+    let is_missed = |(fault, invariant): &(TestFault, &str)| {
+        let mut found =
+            (0..1_000).filter_map(|seed| simulate_storage(seed, Planted::new(*fault)).err());
+        !found.any(|violation| violation.invariant.contains(invariant))
+    };
+    let missed: Vec<_> = faults.into_iter().filter(is_missed).collect();
+    assert!(missed.is_empty(), "missed: {missed:?}");
+}
