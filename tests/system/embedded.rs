@@ -376,7 +376,8 @@ fn error(path: &Path) -> String {
     }
 }
 
-/// Runs the calling test again in a process that may mount file systems. There, returns a disk of 100 MB.
+/// Runs the calling test again in a process that may mount file systems. There, returns a disk of
+/// 100 MB.
 fn own_disk() -> Option<PathBuf> {
     let Some(dir) = env::var_os(INSIDE) else {
         let dir = tempfile::tempdir().unwrap();
