@@ -245,6 +245,11 @@ impl Executor {
         for damage in effects.damage {
             match damage {
                 Damage::Found(table) => tracing::error!("{}: {table}", self.at),
+                Damage::Unreadable(entry) => tracing::error!(
+                    "{}: {entry}. This replica stops, until another one that has applied the entry \
+                     sends its data. Check that all nodes run a released program",
+                    self.at
+                ),
                 Damage::Repaired(range) => {
                     tracing::info!(
                         "{}: the data of {range} was replaced by another replica's",

@@ -221,6 +221,19 @@ pub struct DamagedTable {
     pub what: &'static str,
 }
 
+/// A committed entry is no command that this build knows. Skipping it could make the replica differ
+/// from those that can decode it. Not retryable.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+#[error("entry {index} of {range} can't be decoded ({cause})")]
+pub struct UnreadableEntry {
+    /// The range in whose log it is.
+    pub range: RangeId,
+    /// The index of the entry.
+    pub index: u64,
+    /// The error of the decoder.
+    pub cause: WireError,
+}
+
 /// Why a running shard must stop, as if its process had crashed. Not retryable: restart the node.
 #[derive(Debug, Error)]
 pub enum StopError {
@@ -230,6 +243,12 @@ pub enum StopError {
     /// A table is damaged, and no other node has its rows.
     #[error("{0}, and no other node has the rows. Restore the data directory from a copy")]
     Table(#[from] DamagedTable),
+    /// An entry can't be applied, and no other node has the state after it.
+    #[error(
+        "{0}, and no other node has its range. Use the program that wrote it, or restore the data \
+         directory from a copy"
+    )]
+    Entry(#[from] UnreadableEntry),
 }
 
 /// Counters of the log, set by the driver.

@@ -54,7 +54,7 @@ mod work;
 pub use cold_read::{ColdRow, ColdSpan, KEPT_READS, ReadNow};
 pub use config::{
     COMPARE_ENTRIES, DamagedTable, IDLE_US, LogCounters, MEMORY_RETENTION_US, ShardConfig,
-    ShardError, StopError, history_us_for,
+    ShardError, StopError, UnreadableEntry, history_us_for,
 };
 pub use fault::TestFault;
 pub use inbox::Inbox;

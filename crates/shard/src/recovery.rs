@@ -90,7 +90,7 @@ impl Recovery<'_> {
 }
 
 /// Returns the highest timestamp that the entries propose. Skips entries that are no command: they
-/// change nothing when they are applied.
+/// are never applied.
 pub(crate) fn last_proposed_ts<'a>(entries: impl Iterator<Item = &'a Entry>) -> Timestamp {
     let is_command = |entry: &&Entry| match entry.kind {
         EntryKind::Command => Command::from_payload(entry.payload.clone()).is_ok(),

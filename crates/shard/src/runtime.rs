@@ -179,8 +179,8 @@ pub struct Runtime<L, T> {
     /// Dropped before the log, which may hold the lock of the directory.
     tables: T,
     log: L,
-    /// Why the tables have failed. The next write ends the shard.
-    table_failure: Option<StopError>,
+    /// Why the shard can't continue. The next write ends it.
+    failure: Option<StopError>,
     /// The end of the log at the start.
     log_start: Position,
     syncs: u64,
@@ -222,7 +222,7 @@ impl<L: ShardLog, T: ShardTables> Runtime<L, T> {
             log_start: log.space().end,
             log,
             tables,
-            table_failure: None,
+            failure: None,
             syncs: 0,
             maintain_due_us: 0,
             reserved_bytes: 0,
@@ -272,12 +272,12 @@ impl<L: ShardLog, T: ShardTables> Runtime<L, T> {
         let (syncs, allowance_bytes) = (self.syncs, self.allowance_bytes());
         self.shard.set_log_counters(LogCounters { syncs, bytes, room, allowance_bytes });
         if let Err(error) = self.follow_tables(now) {
-            self.table_failure = Some(error.into());
+            self.failure = Some(error.into());
         }
         self.shard.take_inputs(inbox, now);
         let mut effects = self.shard.end_turn(now);
-        if let Some(lost) = effects.lost_table.take() {
-            self.table_failure = Some(lost.into());
+        if let Some(stop) = effects.stop.take() {
+            self.failure = Some(stop);
         }
         effects.table_reads.drain(..).for_each(|read| self.tables.read(read));
         let due_us = [effects.wake_after_us, self.tables.read_due_us()];
@@ -351,7 +351,7 @@ impl<L: ShardLog, T: ShardTables> Runtime<L, T> {
     ///
     /// An error must end the shard, which is like a crash just before the write.
     pub fn write(&mut self, mut appends: Vec<(RangeId, Append)>) -> Result<(), StopError> {
-        if let Some(error) = self.table_failure.take() {
+        if let Some(error) = self.failure.take() {
             return Err(error);
         }
         self.backlog_bytes += appends.iter().map(|(_, append)| self.log_bytes(append)).sum::<u64>();
@@ -383,7 +383,7 @@ impl<L: ShardLog, T: ShardTables> Runtime<L, T> {
     /// Returns the microseconds after which [`Runtime::write`] is due again, with or without
     /// further writes, or `None` if everything is written.
     pub fn backlog_due_us(&self) -> Option<u64> {
-        let is_due = !self.backlog.is_empty() || self.table_failure.is_some();
+        let is_due = !self.backlog.is_empty() || self.failure.is_some();
         is_due.then_some(BACKLOG_US)
     }
 

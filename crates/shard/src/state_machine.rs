@@ -15,14 +15,13 @@ use palisade_replication::Planted;
 use palisade_storage::{ChangedSize, KeyBounds, LiveData, ReadError, Store, Version};
 use palisade_txn::{Attempt, Command, CommitCommand, OutcomeTable, Settled, Verdict};
 use palisade_wire::{
-    Basis, Commit, Condition, Expected, NewValue, Outcome, Rejection, RestoreMark, TxnId,
-    WireError, Write,
+    Basis, Commit, Condition, Expected, NewValue, Outcome, Rejection, RestoreMark, TxnId, Write,
 };
 
 use crate::{TestFault, snapshot_items::ROW_OVERHEAD_BYTES, tables::Wanted, work::Work};
 use distributed::Parts;
 pub(crate) use distributed::{Decided, Distributed};
-pub(crate) use effect::{Effect, Settling};
+pub(crate) use effect::{Effect, NotApplied, Settling};
 use writes::{compute, write};
 
 /// Bytes that a range takes in a checkpoint of the range map, at most about.
@@ -74,7 +73,7 @@ impl StateMachine {
     ///
     /// # Errors
     ///
-    /// [`WireError`] if the payload is no command. The state is unchanged then, at all replicas.
+    /// [`NotApplied`]. The state is unchanged then.
     pub(crate) fn apply(
         &mut self,
         index: u64,
@@ -82,7 +81,7 @@ impl StateMachine {
         oldest_ts: Timestamp,
         planted: Planted<TestFault>,
         work: &mut Work,
-    ) -> Result<Effect, WireError> {
+    ) -> Result<Effect, NotApplied> {
         match self {
             Self::Keys { store, outcomes, distributed, restore } => {
                 let payload_bytes = payload.len();

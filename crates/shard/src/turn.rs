@@ -7,7 +7,7 @@ use palisade_replication::{Append, Context, InvalidMessage, Peers};
 use palisade_wire::{Outcome, PeerAddress, RangeId, Rejection, Request, Response};
 
 use crate::{
-    config::DamagedTable,
+    config::{DamagedTable, StopError, UnreadableEntry},
     log_room::Growth,
     messages::PeerMessage,
     metrics::{Metrics, RejectionStorm, SlowRequest},
@@ -78,10 +78,9 @@ pub struct ShardEffects {
     pub(crate) table_writes: Vec<TableWrite>,
     /// Parts of tables that are to be read. The runtime passes them to the file.
     pub(crate) table_reads: Vec<TableRead>,
-    /// A damaged table that is needed, of a range without another replica. The runtime ends the
-    /// shard.
-    pub(crate) lost_table: Option<DamagedTable>,
-    /// Damaged tables that were found, and ranges that were repaired, for the operator.
+    /// Damage that no other replica can repair. The runtime ends the shard.
+    pub(crate) stop: Option<StopError>,
+    /// Damage that was found, and ranges that were repaired, for the operator.
     pub damage: Vec<Damage>,
     /// Messages for ranges whose shards are not known yet.
     pub(crate) addressed: Vec<Addressed>,
@@ -102,11 +101,14 @@ pub struct ShardEffects {
     pub wake_after_us: Option<u64>,
 }
 
-/// What happened to a replica with a damaged table.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// What happened to a replica with damaged data.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Damage {
     /// A table is damaged. Unless the range has no other replica, its data is replaced.
     Found(DamagedTable),
+    /// The replica has stopped before an entry. It continues if another replica has applied the
+    /// entry, and sends its state.
+    Unreadable(UnreadableEntry),
     /// The data of this range was replaced by that of another replica.
     Repaired(RangeId),
 }

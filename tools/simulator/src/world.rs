@@ -429,6 +429,10 @@ impl World {
             let invariant = "only what the disk has damaged is damaged";
             self.violation.get_or_insert(Violation { invariant, detail });
         }
+        if let Some(entry) = damage.iter().find(|damage| matches!(damage, Damage::Unreadable(_))) {
+            let detail = format!("{}: {entry:?}", self.nodes[node].shards[slot].at);
+            self.violation.get_or_insert(Violation { invariant: "entries can be decoded", detail });
+        }
         if let Some((range, index)) = diverged {
             let at = self.nodes[node].shards[slot].at;
             let detail = format!("{range}: {at} differs from the others after entry {index}");

@@ -6,13 +6,13 @@ use palisade_clock::Timestamp;
 use palisade_replication::{Entry, EntryKind, Planted};
 use palisade_storage::MAX_PREFETCHED_KEYS;
 use palisade_txn::{Command, CommitCommand};
-use palisade_wire::{Outcome, RangeId, Rejection, WireError};
+use palisade_wire::{Outcome, RangeId, Rejection};
 
 use crate::{
     TestFault,
     metrics::SlowRequest,
     snapshot_state::Built,
-    state_machine::{Effect, StateMachine},
+    state_machine::{Effect, NotApplied, StateMachine},
     turn::{RequestOrigin, Turn},
     work::Work,
 };
@@ -51,7 +51,7 @@ impl Applied {
     ///
     /// # Errors
     ///
-    /// [`WireError`] if the entry is no command. It then changes nothing, at all replicas.
+    /// [`NotApplied`]. The index stays before an entry that is unreadable.
     ///
     /// # Panics
     ///
@@ -59,27 +59,28 @@ impl Applied {
     pub(super) fn apply(
         &mut self,
         range: RangeId,
-        entry: Entry,
+        entry: &Entry,
         oldest_ts: Timestamp,
         planted: Planted<TestFault>,
         work: &mut Work,
-    ) -> Result<Option<Effect>, WireError> {
-        let Entry { index, term, kind, payload } = entry;
+    ) -> Result<Option<Effect>, NotApplied> {
+        let Entry { index, term, kind, ref payload } = *entry;
         assert_eq!(index, self.index + 1, "{range}: applies out of order");
-        self.index = index;
-        self.digest = digest(self.digest, index, term, &payload);
-        match kind {
-            EntryKind::Command => {}
-            EntryKind::Members => return Ok(Some(Effect::done())),
-            EntryKind::Seal => {
-                self.state.advance(Command::proposed_ts_of(&payload));
-                return Ok(None);
+        let applied = match kind {
+            EntryKind::Command if payload.is_empty() => Ok(None),
+            EntryKind::Command => {
+                self.state.apply(index, payload.clone(), oldest_ts, planted, work).map(Some)
             }
+            EntryKind::Members => Ok(Some(Effect::done())),
+            EntryKind::Seal => {
+                self.state.advance(Command::proposed_ts_of(payload));
+                Ok(None)
+            }
+        };
+        if !matches!(applied, Err(NotApplied::Unreadable(_))) {
+            (self.index, self.digest) = (index, digest(self.digest, index, term, payload));
         }
-        if payload.is_empty() {
-            return Ok(None);
-        }
-        self.state.apply(index, payload, oldest_ts, planted, work).map(Some)
+        applied
     }
 }
 

@@ -17,6 +17,9 @@
 //! If the range has no other replica, reads of the rows fail with [`Rejection::Damaged`]. The node
 //! stops if an entry needs one, because its outcome is not known then. A history loses its versions
 //! up to the damaged table.
+//!
+//! A committed entry that can't be decoded stops the replica in the same way. It requests a state
+//! that includes the entry, so it stays stopped if no replica can decode it.
 
 use palisade_replication::After;
 use palisade_wire::{PeerAddress, Rejection};
@@ -24,7 +27,7 @@ use palisade_wire::{PeerAddress, Rejection};
 use super::{Replica, loads::Waiter, pending_reads::PendingRead, repair::Repair};
 use crate::{
     TestFault,
-    config::DamagedTable,
+    config::{DamagedTable, UnreadableEntry},
     history::Cut,
     messages::SnapshotMessage,
     tables::Damaged,
@@ -94,7 +97,7 @@ impl Replica {
             Waiter::Entry if has_others => {
                 repair.blocked_index = self.committed.front().map(|entry| entry.index);
             }
-            Waiter::Entry => turn.effects.lost_table = Some(self.damaged_table(damaged)),
+            Waiter::Entry => turn.effects.stop = Some(self.damaged_table(damaged).into()),
             Waiter::Checkpoint => {
                 repair.is_in_compaction = true;
                 self.abandon_checkpoint();
@@ -102,6 +105,19 @@ impl Replica {
             Waiter::Snapshot(to) => self.snapshots.end_sending_to(*to),
             Waiter::Comparison => self.comparison.abandon(),
             Waiter::LaterEntry | Waiter::Memory => {}
+        }
+    }
+
+    /// Stops applying entries before one that can't be decoded.
+    pub(super) fn stop_before(&mut self, entry: UnreadableEntry, turn: &mut Turn<'_>) {
+        let earlier = self.repair.take().filter(|repair| !repair.catches_up).unwrap_or_default();
+        let blocked_index = Some(entry.index);
+        self.repair = Some(Repair { blocked_index, is_unreadable: true, ..earlier });
+        self.group.set_impaired(true);
+        if self.has_others() {
+            turn.effects.damage.push(Damage::Unreadable(entry));
+        } else {
+            turn.effects.stop = Some(entry.into());
         }
     }
 
@@ -162,7 +178,7 @@ impl Replica {
         turn.effects.damage.push(Damage::Found(damaged));
         // The snapshot may need its slots.
         self.merge = None;
-        self.repair = Some(Repair { slot: damaged.slot, ..Repair::default() });
+        self.repair = Some(Repair { slot: Some(damaged.slot), ..Repair::default() });
         self.group.set_impaired(true);
     }
 
@@ -193,7 +209,7 @@ impl Replica {
             self.committed.len() <= MAX_LAG_ENTRIES
         } else {
             // Without another replica, only a delete of all its rows ends the damage.
-            !has_others && !tables.has_slot(repair.slot)
+            !has_others && !repair.slot.is_some_and(|slot| tables.has_slot(slot))
         };
         if is_over {
             self.repair = None;
@@ -221,7 +237,7 @@ impl Replica {
         let interval_us = REQUEST_US << repair.requests.min(MAX_DOUBLINGS);
         repair.requests += 1;
         repair.request_due_us = now_us + interval_us + 2 * self.config.round_trip_us;
-        let applied_index = self.applied.index;
+        let applied_index = self.applied.index + u64::from(repair.is_unreadable);
         self.send_snapshot(to, SnapshotMessage::Wanted { applied_index }, After::Nothing);
     }
 

@@ -63,13 +63,13 @@ pub(crate) use apply::Applied;
 pub(crate) use checkpoint_schedule::{CheckpointSchedule, Urgency};
 
 use crate::{
-    config::ReplicaConfig,
+    config::{ReplicaConfig, UnreadableEntry},
     group::Group,
     history::History,
     memory_use::MemoryUse,
     messages::PeerBody,
     snapshots::Snapshots,
-    state_machine::{Distributed, StateMachine},
+    state_machine::{Distributed, NotApplied, StateMachine},
     stored_tables::StoredTables,
     tables::{Merge, RangeTables, ReadableTables, Scrub, Slot},
     turn::{RequestOrigin, Served, Turn},
@@ -435,7 +435,7 @@ impl Replica {
     fn apply_committed(&mut self, oldest_ts: Timestamp, turn: &mut Turn<'_>) {
         let for_reads = if self.owes_reads() { turn.work.left() / 2 } else { 0 };
         let mut prefetched = 0;
-        while turn.work.left() > for_reads && !self.awaits_snapshot() {
+        while turn.work.left() > for_reads && !self.is_blocked() {
             if prefetched == 0 {
                 prefetched = self.applied.prefetch(&self.committed);
             }
@@ -529,13 +529,20 @@ impl Replica {
         let at = (entry.index, entry.term);
         let oldest_ts = self.oldest_ts(oldest_ts);
         let range = self.descriptor.range;
+        let applied = self.applied.apply(range, &entry, oldest_ts, self.config.planted, turn.work);
+        let effect = match applied {
+            Ok(effect) => effect,
+            Err(NotApplied::Contradiction(reason)) => {
+                turn.invalid(range, InvalidMessage { from: None, reason });
+                None
+            }
+            Err(NotApplied::Unreadable(cause)) => {
+                self.stop_before(UnreadableEntry { range, index: entry.index, cause }, turn);
+                return self.committed.push_front(entry);
+            }
+        };
         self.unapplied_bytes = self.unapplied_bytes.saturating_sub(entry.log_bytes());
-        let applied = self.applied.apply(range, entry, oldest_ts, self.config.planted, turn.work);
         self.record_history();
-        let effect = applied.unwrap_or_else(|_| {
-            turn.invalid(range, InvalidMessage { from: None, reason: "an entry is no command" });
-            None
-        });
         let (mut outcome, mut settling) = (None, None);
         if let Some(effect) = effect {
             if let Some((update, decision)) = effect.changed {

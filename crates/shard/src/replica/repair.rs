@@ -3,12 +3,14 @@
 /// The repair of a replica that can't read all of its rows.
 #[derive(Debug, Default)]
 pub(super) struct Repair {
-    /// The slot of the damaged table that was found first.
-    pub(super) slot: u32,
+    /// The slot of the damaged table that was found first. `None` if an entry can't be decoded.
+    pub(super) slot: Option<u32>,
     /// True once another state is installed. The entries that have waited follow.
     pub(super) catches_up: bool,
-    /// Index of an entry that needs a row which can't be read.
+    /// Index of an entry that needs a row which can't be read, or that can't be decoded.
     pub(super) blocked_index: Option<u64>,
+    /// True if that entry can't be decoded. Only a state that includes it is of use then.
+    pub(super) is_unreadable: bool,
     /// True if a checkpoint has needed such a row. Later ones read no tables.
     pub(super) is_in_compaction: bool,
     /// Number of snapshots that were requested.

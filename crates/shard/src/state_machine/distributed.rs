@@ -22,7 +22,7 @@ use palisade_wire::{
 };
 
 use super::{
-    effect::{Effect, Settling},
+    effect::{Effect, NotApplied, Settling},
     writes::write,
 };
 use crate::TestFault;
@@ -62,9 +62,9 @@ impl Distributed {
 
     /// Returns an error if a prepared transaction writes a key that a commit checks or writes. Its
     /// locks prevent that.
-    pub(super) fn check_free(&self, commit: &Commit) -> Result<(), WireError> {
+    pub(super) fn check_free(&self, commit: &Commit) -> Result<(), NotApplied> {
         if !self.prepared.is_empty() && self.prepared.writer_among(commit).is_some() {
-            return Err(WireError::Invalid("a key is used that a transaction has locked"));
+            return Err(NotApplied::Contradiction("a key is used that a transaction has locked"));
         }
         Ok(())
     }
@@ -103,7 +103,7 @@ impl Distributed {
 
 impl Parts<'_> {
     /// Prepares a transaction, unless it has expired or is decided.
-    pub(super) fn prepare(self, index: u64, prepare: Box<Prepare>) -> Result<Effect, WireError> {
+    pub(super) fn prepare(self, index: u64, prepare: Box<Prepare>) -> Result<Effect, NotApplied> {
         let Self { store, outcomes, distributed, .. } = self;
         let (txn, owner, coordinator) = (prepare.txn, prepare.owner, prepare.coordinator);
         let is_prepared = distributed.prepared.get(txn).is_some();
@@ -126,11 +126,11 @@ impl Parts<'_> {
     }
 
     /// Decides a transaction, unless it is decided already.
-    pub(super) fn decide(self, decide: Decide) -> Result<Effect, WireError> {
+    pub(super) fn decide(self, decide: Decide) -> Result<Effect, NotApplied> {
         let Self { store, outcomes, distributed, oldest_ts, .. } = self;
         let Decide { proposed_ts, commits, participants, request } = decide;
         if distributed.prepared.get(request.txn).is_some() {
-            return Err(WireError::Invalid("another entry decides a prepared transaction"));
+            return Err(NotApplied::Contradiction("another entry decides a prepared transaction"));
         }
         distributed.check_free(&request.commit)?;
         let now_ts = proposed_ts.max(store.last_ts().next());

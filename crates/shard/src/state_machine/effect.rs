@@ -2,7 +2,7 @@
 
 use palisade_clock::Timestamp;
 use palisade_control::{Decision, MapUpdate};
-use palisade_wire::{Outcome, RangeId, TxnId};
+use palisade_wire::{Outcome, RangeId, TxnId, WireError};
 
 /// What follows from an entry that was applied.
 #[derive(Debug)]
@@ -43,4 +43,19 @@ pub(crate) enum Settling {
     Prevented { txn: TxnId, expires_ts: Timestamp, coordinator: RangeId },
     /// The decision is applied: tell the coordinator.
     Resolved { txn: TxnId, coordinator: RangeId },
+}
+
+/// Why an entry has changed nothing.
+#[derive(Debug)]
+pub(crate) enum NotApplied {
+    /// The payload is no command of this build. Another build may know it, so the replica stops.
+    Unreadable(WireError),
+    /// No correct leader orders this command in this state. All replicas skip it.
+    Contradiction(&'static str),
+}
+
+impl From<WireError> for NotApplied {
+    fn from(cause: WireError) -> Self {
+        Self::Unreadable(cause)
+    }
 }

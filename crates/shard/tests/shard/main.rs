@@ -11,3 +11,4 @@ mod table_faults;
 mod tables;
 mod transcripts;
 mod turns;
+mod unreadable_entries;
