@@ -8,3 +8,4 @@
 mod fixture;
 #[path = "../support/mod.rs"]
 mod support;
+mod upgrade;

@@ -17,6 +17,7 @@ use palisade_cluster::{
 };
 use palisade_history::{Operation, Transaction};
 use palisade_load::{Keys, LoadOptions, Workload};
+use palisade_server::NodeConfig;
 
 /// Small logs, so that many clusters fit on one machine.
 pub(crate) const LOG: LogConfig = LogConfig {
@@ -173,6 +174,15 @@ pub(crate) async fn palisade(cluster: &Cluster, arguments: &[&str]) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_palisade"));
     command.args(arguments).arg("--connect").arg(addresses.join(","));
     tokio::task::spawn_blocking(move || command.output().unwrap()).await.unwrap()
+}
+
+/// Runs `palisade node add` for a node that was started.
+pub(crate) async fn add(cluster: &Cluster, new: &NodeConfig) -> Output {
+    let NodeConfig { node, client_port, peer_port, .. } = new;
+    let [node, client_port, peer_port] =
+        &[node.0, *client_port, *peer_port].map(|number| number.to_string());
+    let ports = ["--client-port", client_port, "--peer-port", peer_port];
+    palisade(cluster, &[&["node", "add", node, "--host", "127.0.0.1"][..], &ports].concat()).await
 }
 
 /// Returns a command that runs the calling test alone, in another process.

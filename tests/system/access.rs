@@ -16,8 +16,8 @@ use palisade_client::{
 use palisade_cluster::{Cluster, ClusterOptions};
 use palisade_wire::{
     AccessRole, ClientHello, ClusterSecret, Decode, Encode, Frame, FrameDecoder, FrameKind,
-    Initiator, NodeId, Operation, PROOF_BYTES, PROTOCOL_VERSION, PeerAddress, PeerHello, Request,
-    Welcome, decode_exact, write_frame,
+    Initiator, NodeId, Offer, Operation, PROOF_BYTES, PROTOCOL_VERSION, PeerAddress, PeerHello,
+    Request, Welcome, decode_exact, write_frame,
 };
 
 use crate::support::{options, run, wait_until_all_serve};
@@ -170,12 +170,20 @@ fn refusals_name_their_reason() {
         let client = cluster.wait_until_serving().await.unwrap();
         let cluster_id = client.topology().await.unwrap().cluster_id;
         let at = |node| PeerAddress { node: NodeId(node), shard: ShardId(0) };
-        let hello = PeerHello { cluster_id, from: at(1), to: at(0), key: None, nonce: [0; 32] };
+        let hello = PeerHello {
+            cluster_id,
+            from: at(1),
+            to: at(0),
+            key: None,
+            nonce: Offer::NEWEST.in_nonce([0; 32]),
+        };
         let client_key = Some(secret(1).key(AccessRole::Admin).id());
         let other_cluster = Refusal::OtherCluster { cluster_id };
         let peers = [
             (hello, Refusal::KeyNeeded),
             (PeerHello { key: client_key, ..hello }, Refusal::UnknownKey),
+            // A released program states no version.
+            (PeerHello { nonce: [0; 32], ..hello }, Refusal::OtherVersion { theirs: 20, ours: 19 }),
             (PeerHello { cluster_id: 7, ..hello }, other_cluster),
             (PeerHello { to: at(1), ..hello }, Refusal::OtherAddress),
             (PeerHello { from: at(9), ..hello }, Refusal::OtherAddress),
@@ -226,7 +234,13 @@ fn connection_without_the_right_proof_is_refused() {
         assert!(second_answer::<Refusal>(address, &hello, &request, FrameKind::Refusal).is_none());
         let at = |node| PeerAddress { node: NodeId(node), shard: ShardId(0) };
         let key = Some(secret(1).key(AccessRole::Peer).id());
-        let hello = PeerHello { cluster_id, from: at(1), to: at(0), key, nonce: [0; 32] };
+        let hello = PeerHello {
+            cluster_id,
+            from: at(1),
+            to: at(0),
+            key,
+            nonce: Offer::NEWEST.in_nonce([0; 32]),
+        };
         let hello = frame(FrameKind::PeerHello, &hello);
         let proof = frame(FrameKind::Proof, &Zeros);
         let refusal: Option<Refusal> =

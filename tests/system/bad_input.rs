@@ -17,7 +17,8 @@ use palisade_control::{MapUpdate, RangeDescriptor};
 use palisade_replication::{Entry, EntryKind, Heartbeat, Revocation, Revoked, SnapshotPart, raft};
 use palisade_shard::{Hello, PeerBody, PeerMessage, SnapshotMessage};
 use palisade_wire::{
-    ClientHello, Encode, FrameKind, Operation, PeerHello, ReadKind, Request, ShardId, write_frame,
+    ClientHello, Encode, FrameKind, Offer, Operation, PeerHello, ReadKind, Request, ShardId,
+    write_frame,
 };
 
 use crate::support::{BOTH_MODES, keys, options, pause, run};
@@ -293,13 +294,13 @@ fn hostile_peer_messages_do_not_stop_a_node() {
                 from: at(1),
                 to: at(0),
                 key: None,
-                nonce: [0; 32],
+                nonce: Offer::NEWEST.in_nonce([0; 32]),
             };
             frame(&mut bytes, FrameKind::PeerHello, &hello);
             frame(
                 &mut bytes,
                 FrameKind::Peer,
-                &PeerMessage { session: 1, sent_ts: Timestamp::ZERO, body },
+                &PeerMessage { session: 1, sent_ts: Timestamp::ZERO, versions: None, body },
             );
             let mut stream = TcpStream::connect(cluster.peer_address(0)).unwrap();
             // The node may close the connection before everything is written.

@@ -2,16 +2,14 @@
 
 use std::{
     fs,
-    process::Output,
     time::{Duration, Instant},
 };
 
 use palisade_client::{NodeId, RangeDescriptor};
 use palisade_cluster::{Cluster, ClusterOptions};
 use palisade_history::check_appends;
-use palisade_server::NodeConfig;
 
-use crate::support::{append_while, options, palisade, pause, run, text};
+use crate::support::{add, append_while, options, palisade, pause, run, text};
 
 #[test]
 fn drained_node_holds_nothing_and_transactions_stay_serializable() {
@@ -94,15 +92,6 @@ fn replicas_of_a_killed_node_are_rebuilt_on_another() {
         client.put("key", "later").await.unwrap();
         assert_eq!(&client.get("key").await.unwrap().unwrap().value[..], b"later");
     });
-}
-
-/// Runs `palisade node add` for a node that was started.
-async fn add(cluster: &Cluster, new: &NodeConfig) -> Output {
-    let NodeConfig { node, client_port, peer_port, .. } = new;
-    let [node, client_port, peer_port] =
-        &[node.0, *client_port, *peer_port].map(|number| number.to_string());
-    let ports = ["--client-port", client_port, "--peer-port", peer_port];
-    palisade(cluster, &[&["node", "add", node, "--host", "127.0.0.1"][..], &ports].concat()).await
 }
 
 #[test]

@@ -1,10 +1,13 @@
 //! The shape in which a cluster is created is durable: a start with another shape is refused.
 
-use palisade_client::NodeId;
-use palisade_cluster::{Cluster, ClusterOptions};
-use palisade_server::{Config, ModeConfig};
+use std::time::{Duration, Instant};
 
-use crate::support::{options, run, start_all};
+use palisade_client::{Admission, Change as MapChange, NodeId, NodeLocation, NodeStatus};
+use palisade_cluster::{Cluster, ClusterOptions};
+use palisade_server::{Config, ModeConfig, NodeConfig};
+use palisade_wire::{ClusterSecret, ClusterVersion};
+
+use crate::support::{options, palisade, pause, run, start_all, text};
 
 const ROWS: u32 = 2_000;
 
@@ -33,8 +36,8 @@ fn cluster_shape_change_is_refused_and_address_change_accepted() {
             config.nodes.push(node);
         };
         let changes: [(&str, Change); 6] = [
-            ("ranges_per_mode = 2", |config| config.ranges_per_mode = 4),
-            ("mode = mixed", |config| config.mode = ModeConfig::Raft),
+            ("ranges_per_mode = 2", |config| config.ranges_per_mode = Some(4)),
+            ("mode = mixed", |config| config.mode = Some(ModeConfig::Raft)),
             ("node numbers = [0, 1, 2]", added),
             ("node numbers = [0, 1, 2]", |config| config.nodes.truncate(2)),
             ("node numbers = [0, 1, 2]", |config| config.nodes.swap(1, 2)),
@@ -83,14 +86,70 @@ fn cluster_shape_is_not_recorded_by_refused_startup() {
         assert!(cluster.stop(0).unwrap());
         std::fs::remove_dir_all(cluster.dir().join("node-0/shard-001")).unwrap();
         for _ in 0..3 {
-            cluster.change_config(0, |config| config.ranges_per_mode = 4);
+            cluster.change_config(0, |config| config.ranges_per_mode = Some(4));
             cluster.start_node(0).unwrap();
             assert!(!cluster.wait_until_ended(0).unwrap(), "the shape was changed");
             let words = cluster.last_words(0);
             assert!(words.contains("ranges_per_mode = 2"), "{words}");
         }
-        cluster.change_config(0, |config| config.ranges_per_mode = 2);
+        cluster.change_config(0, |config| config.ranges_per_mode = Some(2));
         cluster.start_node(0).unwrap();
         cluster.wait_until_serving().await.unwrap();
+    });
+}
+
+/// The recorded values are not the defaults, so a node that took those would be refused or ignored.
+#[test]
+fn omitted_keys_mean_the_recorded_shape_which_a_new_node_learns_from_its_peers() {
+    run(async {
+        let secret = Some(ClusterSecret::from_bytes([7; 32]));
+        let few = ClusterOptions { ranges_per_mode: 2, mode: ModeConfig::Chain, ..options() };
+        let mut cluster = Cluster::start(ClusterOptions { secret, ..few }).unwrap();
+        let client = cluster.wait_until_serving().await.unwrap();
+        client.put("user/42", "Ann").await.unwrap();
+        assert!(cluster.stop_all().unwrap());
+        for node in 0..3 {
+            cluster
+                .change_config(node, |config| (config.ranges_per_mode, config.mode) = (None, None));
+        }
+        // It waits for the others, and a signal ends that.
+        let new = cluster.start_new_node().unwrap();
+        while !cluster.last_words(3).contains("waits for a peer") {
+            cluster.check_running().unwrap();
+            pause(Duration::from_millis(20)).await;
+        }
+        assert!(cluster.stop(3).unwrap());
+        start_all(&mut cluster, 3);
+        let client = cluster.wait_until_serving().await.unwrap();
+        assert_eq!(client.get("user/42").await.unwrap().unwrap().value, "Ann");
+        cluster.start_node(3).unwrap();
+        let NodeConfig { node, host, client_port, peer_port, .. } = new;
+        let location = NodeLocation { host, client_port, peer_port };
+        client.change_ranges(&MapChange::AddNode { node, location }).await.unwrap();
+        let takes_part = |status: &NodeStatus| {
+            let mut shards = status.shards.iter();
+            status.node == node && shards.all(|shard| shard.admission == Admission::Admitted)
+        };
+        let deadline = Instant::now() + Duration::from_secs(60);
+        while !client.status().await.unwrap().iter().any(takes_part) {
+            assert!(Instant::now() < deadline, "{}", cluster.last_words(3));
+            pause(Duration::from_millis(20)).await;
+        }
+    });
+}
+
+#[test]
+fn new_cluster_begins_at_the_newest_version() {
+    run(async {
+        let mut cluster = Cluster::start(ClusterOptions { shards: 1, ..options() }).unwrap();
+        cluster.wait_until_serving().await.unwrap();
+        let newest = ClusterVersion::NEWEST;
+        let status = text(&palisade(&cluster, &["status"]).await);
+        assert_eq!(status.matches(&format!("uses cluster version {newest}\n")).count(), 3);
+        assert!(!status.contains("finalize"), "{status}");
+        let finalized = palisade(&cluster, &["upgrade", "finalize"]).await;
+        assert!(finalized.status.success() && text(&finalized).contains("already"));
+        let identity = std::fs::read_to_string(cluster.dir().join("node-0/identity.toml")).unwrap();
+        assert!(identity.contains(&format!("format_version = {}", newest.info().data_format)));
     });
 }

@@ -25,10 +25,13 @@ impl Connection {
         Self { connect, key_file }
     }
 
-    pub(crate) async fn open(&self) -> Result<Client, Failure> {
+    pub(crate) fn options(&self) -> Result<ClientOptions, Failure> {
         let key = key::read(self.key_file.as_deref())?;
-        let options = ClientOptions { timeout: TIMEOUT, key, ..ClientOptions::default() };
-        let client = Client::connect(&self.connect, options).await.map_err(failed)?;
+        Ok(ClientOptions { timeout: TIMEOUT, key, ..ClientOptions::default() })
+    }
+
+    pub(crate) async fn open(&self) -> Result<Client, Failure> {
+        let client = Client::connect(&self.connect, self.options()?).await.map_err(failed)?;
         // Connections open in the background. This is enough time to reach a live node.
         tokio::time::sleep(Duration::from_millis(200)).await;
         Ok(client)

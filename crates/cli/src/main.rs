@@ -20,6 +20,7 @@ mod sim;
 mod start;
 mod status;
 mod storage;
+mod upgrade;
 mod wal;
 
 use std::process::ExitCode;
@@ -59,6 +60,8 @@ enum Command {
     Range(range::Arguments),
     /// List and drain nodes
     Node(node::Arguments),
+    /// Complete a rolling upgrade
+    Upgrade(upgrade::Arguments),
     /// Back up a running cluster, and restore or verify backups
     Backup(backup::Arguments),
     /// Check what on this machine would make a node slow or unsafe
@@ -92,6 +95,7 @@ fn main() -> ExitCode {
         Command::Status(arguments) => interruptible(status::run(arguments)),
         Command::Range(arguments) => interruptible(range::run(arguments)),
         Command::Node(arguments) => interruptible(node::run(arguments)),
+        Command::Upgrade(arguments) => interruptible(upgrade::run(arguments)),
         Command::Backup(arguments) => interruptible(backup::run(arguments)),
         Command::Doctor(arguments) => interruptible(doctor::run(&arguments)),
         Command::Storage(arguments) => storage::run(&arguments),

@@ -9,8 +9,9 @@ use palisade_wire::{
     Admission, Durations, Generation, NodeId, NodeProblem, NodeStatus, PeerStatus, ShardStatus,
     Stage,
 };
+use serde::Serialize;
 
-use crate::{Failure, connection::Connection, failed, output::print_line};
+use crate::{Failure, connection::Connection, failed, output::print_line, upgrade::Versions};
 
 /// Changes of the range map that are printed, at most.
 const MAX_DECISIONS: usize = 10;
@@ -24,11 +25,23 @@ pub(crate) struct Arguments {
     json: bool,
 }
 
+/// A node in the output of `--json`.
+#[derive(Debug, Serialize)]
+struct NodeJson<'a> {
+    #[serde(flatten)]
+    status: &'a NodeStatus,
+    versions: serde_json::Value,
+}
+
 pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let client = arguments.connection.open().await?;
     let known = client.topology().await.map_err(failed)?;
     let nodes = client.status().await.map_err(failed)?;
+    let addresses = client.topology().await.map_err(failed)?.nodes;
+    let versions = Versions::ask(&addresses, arguments.connection.options()?).await;
     if arguments.json {
+        let with_versions = |status| NodeJson { status, versions: versions.json_of(status.node) };
+        let nodes: Vec<_> = nodes.iter().map(with_versions).collect();
         let json = serde_json::to_string_pretty(&nodes).expect("a status always encodes");
         print_line(format_args!("{json}"))?;
         return Ok(());
@@ -82,6 +95,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
             print_line(format_args!("{}: its executor is {}", node.node, shard.executor))?;
         }
     }
+    versions.lines().iter().try_for_each(|line| print_line(format_args!("{line}")))?;
     for shard in shards {
         match shard.admission {
             Admission::Admitted => {}

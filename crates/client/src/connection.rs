@@ -18,9 +18,9 @@ use std::{
 use bytes::BytesMut;
 use palisade_control::Topology;
 use palisade_wire::{
-    AccessKey, ClientHello, Encode, Frame, FrameDecoder, FrameKind, Initiator, NONCE_BYTES,
-    Operation, Outcome, PeerAddress, Refusal, Request, Response, Welcome, WireError, decode_exact,
-    write_frame,
+    AccessKey, ClientHello, ClusterVersion, Encode, Frame, FrameDecoder, FrameKind, Initiator,
+    NONCE_BYTES, Offer, Operation, Outcome, PeerAddress, Refusal, Request, Response, Welcome,
+    WireError, decode_exact, write_frame,
 };
 use socket2::{SockRef, TcpKeepalive};
 use tokio::{
@@ -174,36 +174,52 @@ pub(crate) async fn fetch_topology(
     address: SocketAddr,
     access: Access,
 ) -> Result<Topology, Option<Refusal>> {
-    let Opened { mut stream, mut decoder, .. } = open(address, access).await?;
-    let request = Request::new(0, Operation::RangeMap);
-    let mut out = BytesMut::new();
-    write_frame(&mut out, FrameKind::Request, |out| request.encode(out));
-    stream.write_all(&out).await.map_err(|_| None)?;
-    let frame = read_frame(&mut stream, &mut decoder).await?;
-    if frame.kind == FrameKind::Refusal {
-        return Err(decode_exact(frame.payload).ok());
-    }
-    match decode_exact::<Response>(frame.payload).map_err(|_| None)?.outcome {
+    match open(address, access).await?.ask(Operation::RangeMap).await? {
         Outcome::RangeMap(bytes) => Topology::from_bytes(&bytes).map_err(|_| None),
         _ => Err(None),
     }
 }
 
 /// A connection after the handshake.
-struct Opened {
+pub(crate) struct Opened {
     stream: TcpStream,
     decoder: FrameDecoder,
     welcome: Welcome,
     round_trip_us: u64,
 }
 
+impl Opened {
+    /// Returns the newest version that the node's program knows.
+    pub(crate) fn node_version(&self) -> ClusterVersion {
+        Offer::of(&self.welcome.nonce).version
+    }
+
+    /// Sends one request, and returns its outcome.
+    ///
+    /// # Errors
+    ///
+    /// As for [`fetch_topology`].
+    pub(crate) async fn ask(mut self, operation: Operation) -> Result<Outcome, Option<Refusal>> {
+        let request = Request::new(0, operation);
+        let mut out = BytesMut::new();
+        write_frame(&mut out, FrameKind::Request, |out| request.encode(out));
+        self.stream.write_all(&out).await.map_err(|_| None)?;
+        let frame = read_frame(&mut self.stream, &mut self.decoder).await?;
+        if frame.kind == FrameKind::Refusal {
+            return Err(decode_exact(frame.payload).ok());
+        }
+        Ok(decode_exact::<Response>(frame.payload).map_err(|_| None)?.outcome)
+    }
+}
+
 /// Opens a connection, which may still be refused in its first answer.
-async fn open(address: SocketAddr, access: Access) -> Result<Opened, Option<Refusal>> {
+pub(crate) async fn open(address: SocketAddr, access: Access) -> Result<Opened, Option<Refusal>> {
     let mut stream = TcpStream::connect(address).await.map_err(|_| None)?;
     prepare(&stream).map_err(|_| None)?;
     let Access { cluster_id, key } = access;
     let mut nonce = [0; NONCE_BYTES];
     getrandom::fill(&mut nonce).map_err(|_| None)?;
+    let nonce = Offer::NEWEST.in_nonce(nonce);
     let hello = ClientHello { cluster_id, key: key.as_ref().map(AccessKey::id), nonce };
     let initiator = Initiator::new(key, &hello);
     let mut out = BytesMut::new();

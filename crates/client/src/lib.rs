@@ -68,6 +68,9 @@ mod snapshot;
 mod transaction;
 mod transaction_scan;
 mod transport;
+#[cfg(feature = "remote")]
+#[doc(hidden)]
+pub mod upgrade;
 mod watch;
 
 pub use blocking::{BlockingClient, BlockingSnapshot};

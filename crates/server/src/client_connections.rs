@@ -5,7 +5,7 @@ use std::rc::Rc;
 use futures_lite::FutureExt;
 use palisade_shard::Input;
 use palisade_wire::{
-    ClientHello, FrameDecoder, FrameKind, Outcome, Refusal, Rejection, Request, Response,
+    ClientHello, FrameDecoder, FrameKind, Offer, Outcome, Refusal, Rejection, Request, Response,
     decode_exact,
 };
 
@@ -32,6 +32,7 @@ pub(crate) async fn serve_client(
         if hello.cluster_id.is_some_and(|expected| expected != gate.cluster_id) {
             return Err(Refusal::OtherCluster { cluster_id: gate.cluster_id });
         }
+        Offer::of(&hello.nonce).accept(executor.versions.oldest_client())?;
         Ok(hello.key)
     };
     let accepted = handshake.accept((&gate, &gate.clients), FrameKind::ClientHello, check).await;

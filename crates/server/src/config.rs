@@ -6,10 +6,10 @@ use std::{
 };
 
 use palisade_clock::ClockSource;
-use palisade_control::{Bootstrap, MAX_RANGES, NodeAddress};
+use palisade_control::{Bootstrap, MAX_RANGES, NodeAddress, Shape};
 use palisade_shard::{Compression, LOG_AHEAD_BYTES, MEMORY_RETENTION_US};
 use palisade_wal::{Backend, LogOptions};
-use palisade_wire::{MAX_SNAPSHOT_AGE_US, Mode, NodeId, PeerAddress, ShardId};
+use palisade_wire::{ClusterVersion, MAX_SNAPSHOT_AGE_US, Mode, NodeId, PeerAddress, ShardId};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
@@ -29,12 +29,13 @@ pub struct Config {
     /// the first start.
     pub shards: u16,
     /// Half the number of ranges: in mode `mixed`, the number of ranges of each mode. Fixed at the
-    /// first start.
-    #[serde(default = "default_ranges_per_mode")]
-    pub ranges_per_mode: u16,
-    /// Replication mode of the ranges. Fixed at the first start.
-    #[serde(default)]
-    pub mode: ModeConfig,
+    /// first start. `None` means the cluster's recorded value, and 6 for a new cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ranges_per_mode: Option<u16>,
+    /// Replication mode of the ranges. Fixed at the first start. `None` means the cluster's
+    /// recorded value, and `mixed` for a new cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mode: Option<ModeConfig>,
     /// Network round trip between the two most distant nodes, in milliseconds, at most 500. 0
     /// within one data center. Larger values delay failure detection, and so failovers.
     #[serde(default, skip_serializing_if = "is_zero")]
@@ -255,9 +256,21 @@ pub enum ConfigError {
     Invalid(String),
 }
 
-fn default_ranges_per_mode() -> u16 {
-    6
+/// The values of the keys of the shape that a configuration omits.
+#[derive(Clone, Copy)]
+struct ShapeDefaults {
+    ranges_per_mode: u16,
+    only: Option<Mode>,
+    first_version: ClusterVersion,
 }
+
+/// The defaults of a cluster that this build creates.
+const NEW_CLUSTER: ShapeDefaults =
+    ShapeDefaults { ranges_per_mode: 6, only: None, first_version: ClusterVersion::NEWEST };
+
+/// The defaults of programs of version 19, which can't send their shape. They never change.
+const OLDEST_PROGRAM: ShapeDefaults =
+    ShapeDefaults { ranges_per_mode: 6, only: None, first_version: ClusterVersion::OLDEST };
 
 /// Returns a time in microseconds.
 fn never_if_zero(seconds: u64) -> u64 {
@@ -334,7 +347,7 @@ impl Config {
         if !(1..=MAX_SHARDS).contains(&self.shards) {
             return Err(format!("shards must be between 1 and {MAX_SHARDS}"));
         }
-        if self.ranges_per_mode == 0 || usize::from(self.ranges_per_mode) > MAX_RANGES / 2 {
+        if self.ranges_per_mode.is_some_and(|n| n == 0 || usize::from(n) > MAX_RANGES / 2) {
             return Err(format!("ranges_per_mode must be between 1 and {}", MAX_RANGES / 2));
         }
         for node in &self.nodes {
@@ -381,18 +394,34 @@ impl Config {
         never_if_zero(self.scrub_s)
     }
 
-    pub(crate) fn bootstrap(&self) -> Bootstrap {
+    /// Returns the configured shape. Omitted keys have the `recorded` values, or without those the
+    /// defaults of a new cluster.
+    pub(crate) fn shape(&self, recorded: Option<&Shape>) -> Shape {
+        self.shape_with(recorded.map_or(NEW_CLUSTER, |Shape { bootstrap, first_version }| {
+            let Bootstrap { ranges_per_mode, only, .. } = *bootstrap;
+            ShapeDefaults { ranges_per_mode, only, first_version: *first_version }
+        }))
+    }
+
+    /// Returns the shape that a program of version 19 derives from this configuration.
+    pub(crate) fn shape_of_oldest_program(&self) -> Shape {
+        self.shape_with(OLDEST_PROGRAM)
+    }
+
+    fn shape_with(&self, defaults: ShapeDefaults) -> Shape {
         let first = self.nodes.iter().filter(|node| !node.joined);
-        Bootstrap {
+        let bootstrap = Bootstrap {
             nodes: first.map(|node| node.node).collect(),
             shards: self.shards,
-            ranges_per_mode: self.ranges_per_mode,
+            ranges_per_mode: self.ranges_per_mode.unwrap_or(defaults.ranges_per_mode),
             only: match self.mode {
-                ModeConfig::Raft => Some(Mode::Raft),
-                ModeConfig::Chain => Some(Mode::Chain),
-                ModeConfig::Mixed => None,
+                Some(ModeConfig::Raft) => Some(Mode::Raft),
+                Some(ModeConfig::Chain) => Some(Mode::Chain),
+                Some(ModeConfig::Mixed) => None,
+                None => defaults.only,
             },
-        }
+        };
+        Shape { bootstrap, first_version: defaults.first_version }
     }
 
     /// Returns the memory for the rows of one shard, in bytes.

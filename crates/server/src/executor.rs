@@ -7,6 +7,7 @@ use std::{
     net::SocketAddr,
     process,
     rc::Rc,
+    sync::Arc,
     time::Duration,
 };
 
@@ -29,6 +30,7 @@ use crate::{
     reactor::{kernel_entries, sleep, yield_now},
     signal::Signal,
     tables::NodeTables,
+    versions::SharedVersions,
 };
 
 /// How long the replies of a drained shard are sent at most, in microseconds.
@@ -55,6 +57,7 @@ pub(crate) enum ShardCommand {
 pub(crate) struct Executor {
     pub(crate) at: PeerAddress,
     pub(crate) clock: KernelClock,
+    pub(crate) versions: Arc<SharedVersions>,
     pub(crate) inbox: Inbox,
     pub(crate) clients: RefCell<BTreeMap<ConnectionId, Rc<Outbound>>>,
     pub(crate) peers: RefCell<BTreeMap<PeerAddress, Rc<Outbound>>>,
@@ -88,14 +91,17 @@ impl Executor {
     pub(crate) fn new(
         at: PeerAddress,
         clock: KernelClock,
+        versions: Arc<SharedVersions>,
         runtime: Runtime<Log, NodeTables>,
         siblings: Vec<Sender<ShardCommand>>,
         peers: BTreeMap<PeerAddress, Rc<Outbound>>,
     ) -> Rc<Self> {
+        versions.take_from(runtime.shard());
         let added = runtime.shard().added_nodes().to_vec();
         let executor = Rc::new(Self {
             at,
             clock,
+            versions,
             inbox: Inbox::default(),
             clients: RefCell::default(),
             peers: RefCell::new(peers),
@@ -158,6 +164,7 @@ impl Executor {
     fn turn(&self) -> ShardEffects {
         let mut runtime = self.runtime.borrow_mut();
         runtime.shard_mut().set_kernel_entries(kernel_entries());
+        self.versions.pass_to(runtime.shard_mut());
         let now = self.clock.now();
         let effects = runtime.turn(&mut self.inbox.inputs(), now);
         if effects.has_storage_work {
@@ -166,6 +173,7 @@ impl Executor {
         }
         self.inbox.turn_ended();
         let shard = runtime.shard();
+        self.versions.take_from(shard);
         if shard.is_refused() && !self.reported_refusal.replace(true) {
             tracing::error!(
                 "{}: this shard's log is new, but its peers know another one at its address, which \
@@ -185,7 +193,8 @@ impl Executor {
         {
             tracing::error!(
                 "{}: {peer} was started with other node numbers, shards, ranges_per_mode or mode than \
-                 this node: the two ignore each other. Compare their configurations",
+                 this node, or one of them began a new cluster with a newer program: the two ignore \
+                 each other. Compare their configurations",
                 self.at
             );
         }
@@ -240,7 +249,7 @@ impl Executor {
     }
 
     fn carry_out(&self, effects: ShardEffects) {
-        let ShardEffects { appends, sends, replies, reconnects, installs, .. } = effects;
+        let ShardEffects { appends, mut sends, replies, reconnects, installs, .. } = effects;
         let ShardEffects { relays, slow, storm, invalid, diverged, decisions, .. } = effects;
         for damage in effects.damage {
             match damage {
@@ -289,7 +298,7 @@ impl Executor {
         let peers = self.peers.borrow();
         reconnects.iter().filter_map(|at| peers.get(at)).for_each(|peer| peer.close());
         drop(peers);
-        self.send(&sends);
+        self.send(&mut sends);
         self.reply(&replies);
         self.runtime.borrow_mut().shard_mut().reuse_lists(sends, replies);
         relays.into_iter().for_each(|envelope| self.relay(envelope));
@@ -364,13 +373,14 @@ impl Executor {
         self.added_peers.take()
     }
 
-    fn send(&self, sends: &[(PeerAddress, PeerMessage)]) {
+    fn send(&self, sends: &mut [(PeerAddress, PeerMessage)]) {
         let peers = self.peers.borrow();
         let mut is_any_busy = false;
-        for (to, message) in sends {
+        for (to, message) in &mut *sends {
             // Frames to a peer that is unreachable or too slow are dropped. The protocols expect
             // message loss.
             if let Some(peer) = peers.get(to) {
+                message.restrict_to(peer.version());
                 let frame = |out: &mut _| {
                     write_frame(out, FrameKind::Peer, |out| message.encode(out));
                 };
@@ -518,6 +528,7 @@ impl Executor {
         let peers = peers.iter();
         ShardReport {
             status: shard.status(now),
+            versions: shard.versions(),
             is_fenced: shard.is_fenced(now),
             is_draining: shard.is_draining(),
             connections: self.clients.borrow().len(),

@@ -8,12 +8,13 @@ use std::{
     time::Duration,
 };
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use futures_lite::FutureExt;
+use palisade_control::Shape;
 use palisade_wire::{
-    Accepted, Acceptor, AccessKey, AccessRole, ClusterSecret, Decode, Encode, Frame, FrameDecoder,
-    FrameKind, Initiator, KeyId, Keyring, NONCE_BYTES, Nonce, PeerAddress, Proof, Refusal, Welcome,
-    WireError, decode_exact, write_frame,
+    Accepted, Acceptor, AccessKey, AccessRole, ClusterSecret, ClusterVersion, Decode, Encode,
+    Frame, FrameDecoder, FrameKind, Initiator, KeyId, Keyring, NONCE_BYTES, Nonce, Offer,
+    PeerAddress, Proof, Refusal, Welcome, WireError, decode_exact, write_frame,
 };
 
 use crate::{
@@ -38,6 +39,8 @@ const REPORT_US: u64 = 10_000_000;
 pub(crate) struct Gate {
     pub(crate) cluster_id: u64,
     pub(crate) at: PeerAddress,
+    /// The encoded shape of the cluster, for nodes without data.
+    pub(crate) shape: Bytes,
     /// The key with which this shard connects to its peers.
     pub(crate) own_key: Option<AccessKey>,
     pub(crate) peers: Port,
@@ -57,10 +60,16 @@ pub(crate) struct Port {
 
 impl Gate {
     /// The node proves itself with the first secret, and accepts the keys of all.
-    pub(crate) fn new(cluster_id: u64, at: PeerAddress, secrets: &[ClusterSecret]) -> Self {
+    pub(crate) fn new(
+        cluster_id: u64,
+        at: PeerAddress,
+        shape: &Shape,
+        secrets: &[ClusterSecret],
+    ) -> Self {
         Self {
             cluster_id,
             at,
+            shape: shape.to_bytes(),
             own_key: secrets.first().map(|secret| secret.key(AccessRole::Peer)),
             peers: Port::new(Keyring::new(secrets, &[AccessRole::Peer])),
             clients: Port::new(Keyring::new(secrets, &[AccessRole::Client, AccessRole::Admin])),
@@ -161,7 +170,7 @@ impl Handshake<'_> {
         let hello = decode_exact::<H>(payload.clone()).map_err(|_| None)?;
         let key = check(&hello)?;
         let Gate { cluster_id, at, .. } = *gate;
-        let nonce = nonce().map_err(|_| None)?;
+        let nonce = nonce(Offer::NEWEST).map_err(|_| None)?;
         let welcome = Welcome { cluster_id, at, nonce, proof: None };
         let (welcome, acceptor) = Acceptor::answer(&port.keys, (payload, key), welcome)?;
         self.send(FrameKind::Welcome, &welcome).await.map_err(|_| None)?;
@@ -173,7 +182,8 @@ impl Handshake<'_> {
         Ok((hello, acceptor.check(proof)?))
     }
 
-    /// Opens a connection to the shard `to`. Returns the proof to send first, if one is needed.
+    /// Opens a connection to the shard `to`, whose version must not be below `oldest`. Returns the
+    /// version of the connection, and the proof to send first if one is needed.
     ///
     /// # Errors
     ///
@@ -183,7 +193,8 @@ impl Handshake<'_> {
         gate: &Gate,
         to: PeerAddress,
         initiator: &Initiator,
-    ) -> Result<Option<Proof>, Option<Refusal>> {
+        oldest: ClusterVersion,
+    ) -> Result<(ClusterVersion, Option<Proof>), Option<Refusal>> {
         let opening = async {
             let hello = initiator.hello();
             let mut out = BytesMut::new();
@@ -197,7 +208,9 @@ impl Handshake<'_> {
             if welcome.at != to {
                 return Err(Some(Refusal::OtherAddress));
             }
-            Ok(initiator.check(&welcome)?)
+            let offer = Offer::of(&welcome.nonce);
+            let too_old = Refusal::OtherVersion { theirs: offer.version.0, ours: oldest.0 };
+            Ok((offer.accept(oldest).map_err(|_| too_old)?, initiator.check(&welcome)?))
         };
         opening.or(timeout(OPEN_TIMEOUT)).await
     }
@@ -245,9 +258,9 @@ async fn timeout<T>(limit: Duration) -> Result<T, Option<Refusal>> {
     Err(None)
 }
 
-/// Returns random bytes for one handshake.
-pub(crate) fn nonce() -> io::Result<Nonce> {
+/// Returns the nonce for one handshake.
+pub(crate) fn nonce(offer: Offer) -> io::Result<Nonce> {
     let mut nonce = [0; NONCE_BYTES];
     getrandom::fill(&mut nonce).map_err(io::Error::other)?;
-    Ok(nonce)
+    Ok(offer.in_nonce(nonce))
 }

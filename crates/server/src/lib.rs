@@ -13,6 +13,7 @@
 
 mod client_connections;
 mod config;
+mod discovery;
 mod executor;
 mod framing;
 mod handshake;
@@ -32,6 +33,7 @@ mod secrets;
 mod signal;
 mod sockets;
 mod tables;
+mod versions;
 mod web;
 
 pub use config::{

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, fmt};
 
 use palisade_wire::{
-    Admission, Durations, PeerAddress, PeerStatus, Role, ShardStatus, StorageStatus,
+    Admission, Durations, NodeVersions, PeerAddress, PeerStatus, Role, ShardStatus, StorageStatus,
 };
 use prometheus_client::{
     collector::Collector,
@@ -17,6 +17,7 @@ use rustix::param::{clock_ticks_per_second, page_size};
 #[derive(Debug)]
 pub(crate) struct ShardReport {
     pub(crate) status: ShardStatus,
+    pub(crate) versions: NodeVersions,
     /// True if the error bound of the clock is too large to serve.
     pub(crate) is_fenced: bool,
     pub(crate) is_draining: bool,
@@ -180,6 +181,12 @@ impl Scrape {
     }
 
     fn encode_replication(&self, out: &mut DescriptorEncoder<'_>) -> fmt::Result {
+        self.gauge(out, ("cluster_version", "Cluster version that the shard uses"), |shard| {
+            shard.versions.cluster.0.into()
+        })?;
+        self.gauge(out, ("program_version", "Newest version that the program knows"), |shard| {
+            shard.versions.program.0.into()
+        })?;
         self.counter(out, ("applied_entries", "Entries applied"), |shard| {
             shard.status.applied_entries
         })?;

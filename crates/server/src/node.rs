@@ -6,16 +6,17 @@ use std::{
     net::{SocketAddr, TcpListener as Probe, TcpStream},
     panic, process,
     rc::Rc,
-    sync::Arc,
+    sync::{Arc, OnceLock},
     thread,
     time::{Duration, Instant},
 };
 
 use palisade_clock::{Interval, KernelClock, MAX_COMMIT_LEAD_US, Timestamp};
+use palisade_control::Shape;
 use palisade_shard::{
     COMPARE_ENTRIES, IDLE_US, Input, LOG_RESERVE_BYTES, MEMORY_RETENTION_US, RecoveryError,
-    Runtime, SNAPSHOT_PART_BYTES, ShardConfig, TABLE_BYTES, TICK_US, TURN_WORK, TableFormat,
-    history_us_for,
+    Replayed, Runtime, SNAPSHOT_PART_BYTES, ShardConfig, ShardError, TABLE_BYTES, TICK_US,
+    TURN_WORK, TableFormat, history_us_for,
 };
 use palisade_sync::{Receiver, Sender, Watermark, mailbox};
 use palisade_wal::{DataDir, DataDirError, Log, Owner, SlotLayout, WalError};
@@ -29,6 +30,7 @@ use thiserror::Error;
 use crate::{
     Config,
     client_connections::serve_client,
+    discovery::discover,
     executor::{Executor, ShardCommand},
     handshake::Gate,
     http::{Shards, serve},
@@ -40,6 +42,7 @@ use crate::{
     reactor::{ExecutorChoice, ExecutorKind, ExecutorThread, TcpListener, sleep, spawn},
     secrets::{SecretError, read_secrets},
     tables::NodeTables,
+    versions::SharedVersions,
     web::{Access, OverviewCache},
 };
 
@@ -150,6 +153,7 @@ pub fn run(config: Config, started: impl FnOnce()) -> Result<(), StartError> {
             .and_then(|listener| serve(listener, shards))
             .map_err(|source| StartError::Listen { address, source })?;
     }
+    let (shapes, versions) = (Arc::new(Shapes::default()), Arc::new(SharedVersions::default()));
     let mut shards = Vec::new();
     for (shard, receiver) in receivers.into_iter().enumerate() {
         let shard = ShardId(u16::try_from(shard).expect("the config allows fewer"));
@@ -162,6 +166,8 @@ pub fn run(config: Config, started: impl FnOnce()) -> Result<(), StartError> {
             choice: executor.clone(),
             secrets: secrets.clone(),
             data_dir: data_dir.clone(),
+            shapes: shapes.clone(),
+            versions: versions.clone(),
             shard,
             own_mailbox,
             siblings,
@@ -173,21 +179,29 @@ pub fn run(config: Config, started: impl FnOnce()) -> Result<(), StartError> {
         let thread = spawn_shard(start)?;
         shards.push(RunningShard { thread, opened, drained });
     }
-    let mut stopped = false;
-    for shard in &mut shards {
-        while !shard.opened.wait_for(1, Duration::from_millis(100)) {
-            stopped |= signals.pending().next().is_some();
-            if shard.drained.get() > 0 || stopped {
-                break;
+    let mut check_stop = || {
+        if signals.pending().next().is_some() {
+            // Nothing was written or served, and opening a long log takes its time.
+            tracing::info!("stopping before the logs are open");
+            process::exit(0);
+        }
+    };
+    let mut serves = Ok(false);
+    if all_reach(&shards, LOG_READ, &mut check_stop) {
+        let recorded = shapes.recorded.get();
+        let shape = shapes.resolved.get_or_init(|| match recorded {
+            Some(recorded) => config.shape(Some(recorded)),
+            None => {
+                let key = secrets.first().map(|secret| secret.key(AccessRole::Peer));
+                discover(&config, key, &mut check_stop)
             }
+        });
+        if all_reach(&shards, LISTENING, &mut check_stop) {
+            let first_version = recorded.is_none().then_some(shape.first_version);
+            serves = versions.follow(data_dir, first_version).map(|()| true);
         }
     }
-    if stopped {
-        // Nothing was written or served, and opening a long log takes its time.
-        tracing::info!("stopping before the logs are open");
-        process::exit(0);
-    }
-    let all_opened = shards.iter().all(|shard| shard.opened.get() > 0);
+    let all_opened = matches!(serves, Ok(true));
     verdict.advance(if all_opened { SERVE } else { GIVE_UP });
     if all_opened {
         started();
@@ -204,7 +218,34 @@ pub fn run(config: Config, started: impl FnOnce()) -> Result<(), StartError> {
         // Fails only if the mailbox is full or the shard has ended: it cannot drain then.
         let _ = sender.try_send(ShardCommand::Drain);
     }
-    finish(shards)
+    finish(shards)?;
+    Ok(serves.map(drop)?)
+}
+
+/// The stages of a shard's start: it has read its log, and then it has recovered and listens.
+const LOG_READ: u64 = 1;
+const LISTENING: u64 = 2;
+
+/// The shape of the cluster during a start.
+#[derive(Default)]
+struct Shapes {
+    /// The shape in the log of any shard. The others must have the same, or none.
+    recorded: OnceLock<Shape>,
+    /// The configured shape with the keys that it omits, once all logs are read.
+    resolved: OnceLock<Shape>,
+}
+
+/// Waits until all shards have reached a stage. Returns false if one has ended before.
+fn all_reach(shards: &[RunningShard], stage: u64, mut check_stop: impl FnMut()) -> bool {
+    shards.iter().all(|shard| {
+        while !shard.opened.wait_for(stage, Duration::from_millis(100)) {
+            check_stop();
+            if shard.drained.get() > 0 {
+                return false;
+            }
+        }
+        true
+    })
 }
 
 /// All shards have opened. Each may write to its log and serve.
@@ -218,7 +259,7 @@ const VERDICT_PAUSE: Duration = Duration::from_millis(1);
 
 struct RunningShard {
     thread: ExecutorThread<Result<(), StartError>>,
-    /// 1 once the shard's log and listeners are open.
+    /// The stage that the shard has reached: [`LOG_READ`] or [`LISTENING`].
     opened: Arc<Watermark>,
     /// 1 once the shard has ended.
     drained: Arc<Watermark>,
@@ -320,6 +361,8 @@ struct ShardThread {
     choice: ExecutorChoice,
     secrets: Vec<ClusterSecret>,
     data_dir: Arc<DataDir>,
+    shapes: Arc<Shapes>,
+    versions: Arc<SharedVersions>,
     shard: ShardId,
     own_mailbox: Sender<ShardCommand>,
     siblings: Vec<Sender<ShardCommand>>,
@@ -355,12 +398,35 @@ fn spawn_shard(start: ShardThread) -> Result<ExecutorThread<Result<(), StartErro
     kind.start(name, core, main).map_err(StartError::Executor)
 }
 
+/// Opens the log of a shard, whose records go to `replayed`, and the file of its tables.
+fn open_files(
+    config: &Config,
+    data_dir: &DataDir,
+    at: PeerAddress,
+    own_mailbox: Sender<ShardCommand>,
+    replayed: &mut Replayed,
+) -> Result<(Log, NodeTables), WalError> {
+    let (options, progress) = (config.log_options(at.shard), LogProgress::new(at));
+    let (log_dir, cipher) = (data_dir.log_dir(at.shard.0), data_dir.cipher());
+    let progress = |done| progress.report(done);
+    let log = Log::open_with_cipher(&log_dir, options, cipher, &progress, |record| {
+        replayed.visit(record);
+    })?;
+    let (path, limit_bytes) = (data_dir.tables_path(at.shard.0), config.log.data_limit_bytes);
+    // If the mailbox is full, its messages make a turn due.
+    let wake = move || drop(own_mailbox.try_send(ShardCommand::TakeRead));
+    let layout = SlotLayout::new(TABLE_BYTES, at.shard.0, cipher);
+    Ok((log, NodeTables::open(path, layout, limit_bytes, wake)?))
+}
+
 async fn run_shard(start: ShardThread) -> Result<(), StartError> {
     let ShardThread {
         config,
         choice,
         secrets,
         data_dir,
+        shapes,
+        versions,
         shard,
         own_mailbox,
         siblings,
@@ -372,12 +438,29 @@ async fn run_shard(start: ShardThread) -> Result<(), StartError> {
     let at = PeerAddress { node: config.node, shard };
     let clock = KernelClock::new(config.clock.source.into(), config.clock.bound_us);
 
+    let mut replayed = Replayed::default();
+    let opened_files = open_files(&config, &data_dir, at, own_mailbox, &mut replayed);
+    let files = opened_files.map_err(RecoveryError::Log)?;
+    let recorded =
+        replayed.shape().map_err(|error| RecoveryError::from(ShardError::from(error)))?;
+    if let Some(recorded) = recorded {
+        shapes.recorded.get_or_init(|| recorded);
+    }
+    opened.advance(LOG_READ);
+    let shape = loop {
+        match shapes.resolved.get() {
+            Some(shape) => break shape,
+            None if verdict.get() == GIVE_UP => return Ok(()),
+            None => sleep(VERDICT_PAUSE).await,
+        }
+    };
+
     let now = clock.now();
     let shard_config = ShardConfig {
         at,
         cluster_id: config.cluster_id,
         nodes: config.client_addresses(),
-        shape: Some(config.bootstrap()),
+        shape: Some(shape.clone()),
         max_offset_us: config.clock.max_offset_us,
         round_trip_us: u64::from(config.peer_round_trip_ms) * 1_000,
         max_snapshot_age_us: config.max_snapshot_age_s.saturating_mul(1_000_000),
@@ -404,25 +487,8 @@ async fn run_shard(start: ShardThread) -> Result<(), StartError> {
         .filter(|node| node.node != config.node)
         .map(|node| (PeerAddress { node: node.node, shard }, Outbound::unconnected()))
         .collect();
-    let ranges = config.bootstrap().range_map();
-    let mut runtime = Runtime::recover(
-        shard_config,
-        ranges,
-        || clock.now(),
-        |replayed| {
-            let (options, progress) = (config.log_options(shard), LogProgress::new(at));
-            let (log_dir, cipher) = (data_dir.log_dir(shard.0), data_dir.cipher());
-            let progress = |done| progress.report(done);
-            let log = Log::open_with_cipher(&log_dir, options, cipher, &progress, |record| {
-                replayed.visit(record);
-            })?;
-            let (path, limit_bytes) = (data_dir.tables_path(shard.0), config.log.data_limit_bytes);
-            // If the mailbox is full, its messages make a turn due.
-            let wake = move || drop(own_mailbox.try_send(ShardCommand::TakeRead));
-            let layout = SlotLayout::new(TABLE_BYTES, shard.0, cipher);
-            Ok((log, NodeTables::open(path, layout, limit_bytes, wake)?))
-        },
-    )?;
+    let ranges = shape.bootstrap.range_map();
+    let mut runtime = Runtime::from_replayed(shard_config, ranges, replayed, files, clock.now())?;
     runtime.shard_mut().set_executor(choice.status());
     check_clock(clock.now().wall, runtime.shard().logged_ts(), config.clock.max_offset_us)?;
     let [client_address, peer_address] = listen_addresses(&config, shard);
@@ -432,17 +498,17 @@ async fn run_shard(start: ShardThread) -> Result<(), StartError> {
     let (client_listener, peer_listener) = (listen(client_address)?, listen(peer_address)?);
     // Write nothing before all shards accept the configuration. A shard with a new log would record
     // a shape that another shard refuses.
-    opened.advance(1);
+    opened.advance(LISTENING);
     while verdict.get() == 0 {
         sleep(VERDICT_PAUSE).await;
     }
     if verdict.get() == GIVE_UP {
         return Ok(());
     }
-    let executor = Executor::new(at, clock, runtime, siblings, peers.clone());
+    let executor = Executor::new(at, clock, versions, runtime, siblings, peers.clone());
 
     let most = max_connections(config.shards);
-    let gate = Rc::new(Gate::new(config.cluster_id, at, &secrets));
+    let gate = Rc::new(Gate::new(config.cluster_id, at, shape, &secrets));
     let for_clients = (executor.clone(), gate.clone());
     spawn(accept(client_listener, most, move |connection| {
         let (executor, gate) = for_clients.clone();

@@ -13,6 +13,7 @@ use std::{
 };
 
 use bytes::BytesMut;
+use palisade_wire::ClusterVersion;
 
 use crate::{reactor::Writer, signal::Signal};
 
@@ -53,6 +54,8 @@ pub(crate) struct Outbound {
     closed: Cell<bool>,
     /// True once no other connection is to be opened.
     has_ended: Cell<bool>,
+    /// The version of the last connection to a peer.
+    version: Cell<Option<ClusterVersion>>,
 }
 
 impl Outbound {
@@ -119,12 +122,18 @@ impl Outbound {
 
     /// Starts on a new connection, with a first frame. Drops the queued frames, because parts of
     /// them may have been sent.
-    pub(crate) fn reopen(&self, hello: impl FnOnce(&mut BytesMut)) {
+    pub(crate) fn reopen(&self, version: ClusterVersion, hello: impl FnOnce(&mut BytesMut)) {
+        self.version.set(Some(version));
         self.is_sending.set(false);
         self.drop_queued();
         self.add(&mut self.urgent.borrow_mut(), hello);
         self.closed.set(false);
         self.filled.raise();
+    }
+
+    /// Returns the version of the connection to a peer. Without one, all frames are refused.
+    pub(crate) fn version(&self) -> ClusterVersion {
+        self.version.get().unwrap_or(ClusterVersion::OLDEST)
     }
 
     pub(crate) fn queued_bytes(&self) -> usize {
@@ -252,7 +261,7 @@ mod tests {
         assert!(!modest.push(write(0, 1)));
         drop((full, others));
         assert!(modest.push(write(0, 1)));
-        modest.reopen(write(0, 5));
+        modest.reopen(ClusterVersion::NEWEST, write(0, 5));
         assert_eq!(shared.get(), 5);
     }
 }

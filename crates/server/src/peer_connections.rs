@@ -2,11 +2,12 @@
 
 use std::{net::SocketAddr, rc::Rc, time::Duration};
 
+use bytes::BytesMut;
 use futures_lite::FutureExt;
 use palisade_shard::{Input, PeerMessage};
 use palisade_wire::{
-    AccessKey, Encode, FrameDecoder, FrameKind, Initiator, PeerAddress, PeerHello, Proof, Refusal,
-    decode_exact, write_frame,
+    AccessKey, ClusterVersion, Encode, FrameDecoder, FrameKind, Initiator, Offer, PeerAddress,
+    PeerHello, Proof, Refusal, decode_exact, write_frame,
 };
 
 use crate::{
@@ -31,10 +32,10 @@ pub(crate) async fn dial_peer(
     outbound: Rc<Outbound>,
 ) {
     while !outbound.has_ended() {
-        match open(&gate, to, address).await {
+        match open(&gate, to, address, executor.versions.oldest_peer()).await {
             Ok(_) if outbound.has_ended() => return,
-            Ok((mut connection, proof)) => {
-                outbound.reopen(|out| {
+            Ok((mut connection, version, proof)) => {
+                outbound.reopen(version, |out| {
                     if let Some(proof) = proof {
                         write_frame(out, FrameKind::Proof, |out| proof.encode(out));
                     }
@@ -51,12 +52,13 @@ pub(crate) async fn dial_peer(
     }
 }
 
-/// Returns a connection, and the proof to send on it.
+/// Returns a connection, its version, and the proof to send on it.
 async fn open(
     gate: &Gate,
     to: PeerAddress,
     address: SocketAddr,
-) -> Result<(Connection, Option<Proof>), Option<Refusal>> {
+    oldest: ClusterVersion,
+) -> Result<(Connection, ClusterVersion, Option<Proof>), Option<Refusal>> {
     let mut connection = connect(address, CONNECT_TIMEOUT).await.map_err(|_| None)?;
     prepare_for_peer(&connection).map_err(|_| None)?;
     let key = gate.own_key;
@@ -65,12 +67,12 @@ async fn open(
         from: gate.at,
         to,
         key: key.as_ref().map(AccessKey::id),
-        nonce: nonce().map_err(|_| None)?,
+        nonce: nonce(Offer::NEWEST).map_err(|_| None)?,
     };
     let mut decoder = FrameDecoder::for_handshake();
     let handshake = Handshake { connection: &mut connection, decoder: &mut decoder };
-    let proof = handshake.open(gate, to, &Initiator::new(key, &hello)).await?;
-    Ok((connection, proof))
+    let (version, proof) = handshake.open(gate, to, &Initiator::new(key, &hello), oldest).await?;
+    Ok((connection, version, proof))
 }
 
 /// Receives a peer's messages, until it disconnects or sends an invalid frame.
@@ -87,13 +89,23 @@ pub(crate) async fn serve_peer(executor: Rc<Executor>, gate: Rc<Gate>, mut conne
         if executor.is_removed(hello.from.node) {
             return Err(Refusal::Removed);
         }
-        if hello.to != gate.at || !executor.peers.borrow().contains_key(&hello.from) {
+        let offer = Offer::of(&hello.nonce);
+        // A node that joins asks for the shape before it is added.
+        let is_known = offer.asks_shape || executor.peers.borrow().contains_key(&hello.from);
+        if hello.to != gate.at || !is_known {
             return Err(Refusal::OtherAddress);
         }
+        offer.accept(executor.versions.oldest_peer())?;
         Ok(hello.key)
     };
     let accepted = handshake.accept((&gate, &gate.peers), FrameKind::PeerHello, check).await;
     let from = match accepted {
+        Ok((hello, _)) if Offer::of(&hello.nonce).asks_shape => {
+            let mut out = BytesMut::new();
+            write_frame(&mut out, FrameKind::Shape, |out| out.extend_from_slice(&gate.shape));
+            // The peer asks again if this fails.
+            return drop(connection.writer.write_all(out).await);
+        }
         Ok((hello, _)) => hello.from,
         Err(refusal) => {
             let what = format!("{}: a peer was refused with the words", gate.at);

@@ -22,15 +22,16 @@
 //! The record lists the replicas that were dropped here, because their ranges have moved away: see
 //! `shard::placement`. It also holds the shape in which the cluster was created. A start with
 //! another shape would have another range map, in which existing rows are not found. Peers compare
-//! shapes before anything else.
+//! shapes before anything else. The record ends with the cluster version that the shard uses.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::{BufMut, Bytes, BytesMut};
-use palisade_control::{MapUpdate, NodeDescriptor};
+use palisade_control::{MapUpdate, NodeDescriptor, Shape};
 use palisade_replication::{Append, Departure};
 use palisade_wire::{
-    Admission as Stage, Decode, Encode, NodeId, PeerAddress, RangeId, Reader, WireError,
+    Admission as Stage, ClusterVersion, Decode, Encode, NodeId, PeerAddress, RangeId, Reader,
+    WireError,
 };
 
 /// A shard's admission record, and what its peers have confirmed.
@@ -38,8 +39,12 @@ use palisade_wire::{
 pub(crate) struct Admission {
     incarnation: u64,
     session: u64,
-    /// Encoded shape in which the cluster was created; empty for an embedded database.
-    shape: Bytes,
+    /// The shape in which the cluster was created; `None` for an embedded database.
+    shape: Option<Shape>,
+    /// The cached [`Shape::checksum`], which every heartbeat carries.
+    shape_checksum: u32,
+    /// The cluster version that the shard uses. A restart must not return to an earlier one.
+    version: ClusterVersion,
     /// The registered incarnation of each peer.
     registry: BTreeMap<PeerAddress, u64>,
     /// Peers that have registered this shard's incarnation.
@@ -70,7 +75,7 @@ impl Admission {
     /// `shape` is used only if there are none.
     pub(crate) fn new(
         recovered: Option<(u64, Bytes)>,
-        shape: Bytes,
+        shape: Option<Shape>,
         fresh_incarnation: u64,
         registrars: Option<Vec<NodeId>>,
         trust_empty_log: bool,
@@ -78,7 +83,9 @@ impl Admission {
         let mut admission = Self {
             incarnation: fresh_incarnation.max(1),
             session: 1,
+            version: shape.as_ref().map_or(ClusterVersion::OLDEST, |shape| shape.first_version),
             shape,
+            shape_checksum: 0,
             registry: BTreeMap::new(),
             registered_at: BTreeSet::new(),
             departures: BTreeMap::new(),
@@ -96,8 +103,14 @@ impl Admission {
             admission.session = session + 1;
             admission.restore(record)?;
         }
+        admission.shape_checksum = admission.shape.as_ref().map_or(0, Shape::checksum);
         admission.count_registrars();
         Ok(admission)
+    }
+
+    /// Returns the shape in a record.
+    pub(crate) fn shape_in(record: Bytes) -> Result<Option<Shape>, WireError> {
+        Ok(Self::new(Some((0, record)), None, 0, None, false)?.shape)
     }
 
     /// Returns the record if it must be written, as write number `shard_appends + 1` of the shard.
@@ -124,10 +137,11 @@ impl Admission {
             [*term, last.0, last.1].into_iter().for_each(|number| payload.put_u64_le(number));
             payload.put_u8(u8::from(*is_back));
         }
-        self.shape.encode(&mut payload);
+        self.encoded_shape().encode(&mut payload);
         let added: Vec<_> = self.added_nodes.iter().cloned().map(MapUpdate::Node).collect();
         MapUpdate::to_bytes(&added).encode(&mut payload);
         payload.put_u64_le(self.promise_us);
+        self.version.encode_last(&mut payload);
         Some(Append::State { term: self.session, payload: payload.freeze() })
     }
 
@@ -135,7 +149,11 @@ impl Admission {
     pub(crate) fn record_bytes(&self) -> u64 {
         let peers = self.registry.len() + self.registered_at.len();
         let nodes = self.added_nodes.len() * (32 + 4 * self.registry.len());
-        (self.shape.len() + nodes + 16 * peers + 32 * self.departures.len() + 128) as u64
+        (self.encoded_shape().len() + nodes + 16 * peers + 32 * self.departures.len() + 128) as u64
+    }
+
+    fn encoded_shape(&self) -> Bytes {
+        self.shape.as_ref().map_or(Bytes::new(), Shape::to_bytes)
     }
 
     /// Requests that the record is written again, unchanged.
@@ -159,14 +177,28 @@ impl Admission {
             let (term, last) = (reader.u64()?, (reader.u64()?, reader.u64()?));
             self.departures.insert(range, (Departure { term, last }, reader.bool()?));
         }
-        self.shape = reader.bytes()?;
+        let shape = Some(reader.bytes()?).filter(|shape| !shape.is_empty());
+        self.shape = shape.as_deref().map(Shape::from_bytes).transpose()?;
         for update in MapUpdate::from_bytes(&reader.bytes()?)? {
             if let MapUpdate::Node(node) = update {
                 self.added_nodes.push(node);
             }
         }
         self.promise_us = reader.u64()?;
-        reader.finish()
+        self.version = ClusterVersion::decode_last(&reader.rest())?;
+        Ok(())
+    }
+
+    /// Returns the cluster version in the record.
+    pub(crate) fn version(&self) -> ClusterVersion {
+        self.version
+    }
+
+    /// Records the cluster version that the shard uses.
+    pub(crate) fn set_version(&mut self, version: ClusterVersion) {
+        if version != self.version {
+            (self.version, self.written) = (version, None);
+        }
     }
 
     /// Records the promise duration of this session, and returns the longest of all sessions, both
@@ -212,14 +244,14 @@ impl Admission {
         }
     }
 
-    /// Returns the encoded shape in which the cluster was created.
-    pub(crate) fn shape(&self) -> &Bytes {
-        &self.shape
+    /// Returns the shape in which the cluster was created, or `None` for an embedded database.
+    pub(crate) fn shape(&self) -> Option<&Shape> {
+        self.shape.as_ref()
     }
 
     /// Returns the checksum by which messages compare shapes.
     pub(crate) fn shape_checksum(&self) -> u32 {
-        crc32fast::hash(&self.shape)
+        self.shape_checksum
     }
 
     /// Records that the shard's first `shard_appends` writes are durable.
@@ -296,6 +328,7 @@ impl Admission {
 
 #[cfg(test)]
 mod tests {
+    use palisade_control::Bootstrap;
     use palisade_wire::{NodeId, ShardId};
 
     use super::*;
@@ -304,8 +337,9 @@ mod tests {
         PeerAddress { node: NodeId(node), shard: ShardId(0) }
     }
 
-    fn shape() -> Bytes {
-        Bytes::from_static(b"shape")
+    fn shape() -> Option<Shape> {
+        let nodes = vec![NodeId(0)];
+        Some(Shape::new(Bootstrap { nodes, shards: 1, ranges_per_mode: 1, only: None }))
     }
 
     fn begun(incarnation: u64, peers: usize) -> Admission {
@@ -348,9 +382,9 @@ mod tests {
         shard.receive(at(2), 100, 5);
         let Some(Append::State { term, payload }) = shard.record(1) else { panic!("changed") };
         let peers = Some(vec![NodeId(1), NodeId(2)]);
-        let again = Admission::new(Some((term, payload)), Bytes::new(), 77, peers, false);
+        let again = Admission::new(Some((term, payload)), None, 77, peers, false);
         let mut again = again.unwrap();
-        assert_eq!((again.session(), again.shape()), (2, &shape()));
+        assert_eq!((again.session(), again.shape()), (2, shape().as_ref()));
         assert!(!again.is_admitted());
         again.record(0).expect("a start is recorded");
         again.durable(1);

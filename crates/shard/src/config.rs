@@ -1,6 +1,6 @@
 //! Configuration of a shard and of its replicas, and why a shard cannot start.
 
-use palisade_control::{Bootstrap, NodeAddress, NodeDescriptor, ShapeChanged};
+use palisade_control::{NodeAddress, NodeDescriptor, Shape, ShapeChanged};
 use palisade_replication::{PeerTiming, Planted, chain, raft};
 use palisade_wal::WalError;
 use palisade_wire::{NodeId, PeerAddress, RangeId, WireError};
@@ -40,8 +40,9 @@ pub struct ShardConfig {
     pub cluster_id: u64,
     /// The cluster's nodes and their client addresses, for the range map that clients receive.
     pub nodes: Vec<NodeAddress>,
-    /// The parameters that the first range map was made from; `None` for an embedded database.
-    pub shape: Option<Bootstrap>,
+    /// The shape of the cluster; `None` for an embedded database. If the log has recorded one, the
+    /// settings must be the same, and its first version counts.
+    pub shape: Option<Shape>,
     /// How far ahead a remote clock may be before its messages are dropped, in microseconds. Client
     /// requests are rejected while the error bound of this clock exceeds the same limit.
     pub max_offset_us: u64,

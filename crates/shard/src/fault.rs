@@ -134,6 +134,10 @@ pub enum TestFault {
     WholeWatches,
     /// The replicas on node 1 hold other data than the others.
     OtherState,
+    /// The cluster version is raised before the directories of the other nodes are.
+    FinalizeEarly,
+    /// A node that is added after a finalization takes part before its directory is raised.
+    JoinEarly,
     /// A replication protocol breaks one of its rules.
     Protocol(ProtocolFault),
 }

@@ -16,6 +16,7 @@ mod checkpoint;
 mod cold_read;
 mod commit_wait;
 mod config;
+mod content_sum;
 mod drain;
 mod early_reads;
 mod fault;
@@ -48,6 +49,7 @@ mod stored_tables;
 mod table_work;
 mod tables;
 mod turn;
+mod upgrade;
 mod view;
 mod work;
 
@@ -60,7 +62,9 @@ pub use fault::TestFault;
 pub use inbox::Inbox;
 pub use inspection::{StoredRange, StoredTable, stored_ranges};
 pub use log_room::{LOG_RESERVE_BYTES, LogRoom, LogSpace, StateSize};
-pub use messages::{Hello, PeerBody, PeerMessage, SafeTimeMessage, SnapshotMessage};
+pub use messages::{
+    Hello, PeerBody, PeerMessage, SafeTimeMessage, SnapshotMessage, StateSum, SumOf,
+};
 pub use metrics::{RejectionStorm, SLOW_US, SlowRequest};
 pub use range_messages::{Ballot, PrepareRequest, Promise, RangeEnvelope, RangeMessage, Vote};
 pub use replay::{Recovered, ReplayError, Replayed, record_of};

@@ -4,7 +4,9 @@ use bytes::{BufMut, Bytes, BytesMut};
 use palisade_clock::Timestamp;
 use palisade_replication::{EntryKind, Heartbeat, SnapshotPart, chain, raft};
 use palisade_txn::Command;
-use palisade_wire::{Decode, Encode, RangeId, Reader, Request, Response, WireError};
+use palisade_wire::{
+    ClusterVersion, Decode, Encode, NodeVersions, RangeId, Reader, Request, Response, WireError,
+};
 
 use crate::range_messages::RangeEnvelope;
 
@@ -15,6 +17,9 @@ pub struct PeerMessage {
     pub session: u64,
     /// The sender's hybrid logical clock.
     pub sent_ts: Timestamp,
+    /// The versions of the sender, with heartbeats and changes of the range map. `None` with other
+    /// content, and on a connection of version 19.
+    pub versions: Option<NodeVersions>,
     /// The content.
     pub body: PeerBody,
 }
@@ -56,10 +61,8 @@ pub enum PeerBody {
     StateSum {
         /// The range of both replicas.
         range: RangeId,
-        /// Index of the last entry that was applied to the state.
-        index: u64,
         /// The checksum.
-        sum: u32,
+        sum: StateSum,
     },
     /// Changed range descriptors, encoded, for a receiver whose range map is older.
     Ranges(Bytes),
@@ -76,7 +79,22 @@ pub enum PeerBody {
     Envelope(Box<RangeEnvelope>),
 }
 
+impl PeerMessage {
+    /// Removes the fields that a connection of this version does not have. Whole messages need no
+    /// such step: a shard sends only those of the cluster version.
+    pub fn restrict_to(&mut self, connection: ClusterVersion) {
+        if connection < ClusterVersion::RECORDED_VERSIONS {
+            self.versions = None;
+        }
+    }
+}
+
 impl PeerBody {
+    /// Returns true if the message states the versions of its sender.
+    pub(crate) fn needs_versions(&self) -> bool {
+        matches!(self, Self::Hello(_) | Self::Ranges(_))
+    }
+
     /// Returns the range that the content is about, or `None` if it is about the whole shard.
     pub(crate) fn range(&self) -> Option<RangeId> {
         match self {
@@ -175,6 +193,26 @@ pub struct Hello {
     pub heartbeat: Heartbeat,
 }
 
+/// The checksum of a replica's state.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct StateSum {
+    /// Index of the last entry that was applied to the state.
+    pub index: u64,
+    /// The input of the checksum. Only checksums of the same input are compared.
+    pub of: SumOf,
+    /// The checksum.
+    pub crc: u32,
+}
+
+/// The input of a [`StateSum`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SumOf {
+    /// The bytes of a snapshot, at cluster version 19.
+    Snapshot,
+    /// The values in the state, from version 20 on.
+    Content,
+}
+
 /// A message of a snapshot transfer from one replica to another.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SnapshotMessage {
@@ -216,10 +254,17 @@ pub enum SafeTimeMessage {
     },
 }
 
+/// The tag of the sender's versions, which precede the tag of the content.
+const VERSIONS: u8 = 11;
+
 impl Encode for PeerMessage {
     fn encode(&self, out: &mut BytesMut) {
         out.put_u64_le(self.session);
         out.put_u64_le(self.sent_ts.to_bits());
+        if let Some(versions) = self.versions {
+            out.put_u8(VERSIONS);
+            versions.encode(out);
+        }
         match &self.body {
             PeerBody::Raft { range, message } => {
                 out.put_u8(1);
@@ -263,11 +308,14 @@ impl Encode for PeerMessage {
                 out.put_u8(9);
                 envelope.encode(out);
             }
-            PeerBody::StateSum { range, index, sum } => {
-                out.put_u8(10);
+            PeerBody::StateSum { range, sum } => {
+                out.put_u8(match sum.of {
+                    SumOf::Snapshot => 10,
+                    SumOf::Content => 12,
+                });
                 out.put_u32_le(range.0);
-                out.put_u64_le(*index);
-                out.put_u32_le(*sum);
+                out.put_u64_le(sum.index);
+                out.put_u32_le(sum.crc);
             }
             PeerBody::SafeTime { range, message } => {
                 out.put_u8(6);
@@ -289,7 +337,11 @@ impl Decode for PeerMessage {
     fn decode(reader: &mut Reader) -> Result<Self, WireError> {
         let session = reader.u64()?;
         let sent_ts = Timestamp::from_bits(reader.u64()?);
-        let body = match reader.u8()? {
+        let (versions, tag) = match reader.u8()? {
+            VERSIONS => (Some(NodeVersions::decode(reader)?), reader.u8()?),
+            tag => (None, tag),
+        };
+        let body = match tag {
             1 => PeerBody::Raft {
                 range: RangeId(reader.u32()?),
                 message: raft::Message::decode(reader)?,
@@ -325,15 +377,18 @@ impl Decode for PeerMessage {
             },
             7 => PeerBody::Request { to_session: reader.u64()?, request: Request::decode(reader)? },
             8 => PeerBody::Response(Response::decode(reader)?),
-            10 => PeerBody::StateSum {
+            tag @ (10 | 12) => PeerBody::StateSum {
                 range: RangeId(reader.u32()?),
-                index: reader.u64()?,
-                sum: reader.u32()?,
+                sum: StateSum {
+                    index: reader.u64()?,
+                    of: if tag == 10 { SumOf::Snapshot } else { SumOf::Content },
+                    crc: reader.u32()?,
+                },
             },
             9 => PeerBody::Envelope(Box::new(RangeEnvelope::decode(reader)?)),
             tag => return Err(WireError::UnknownTag { what: "peer message", tag }),
         };
-        Ok(Self { session, sent_ts, body })
+        Ok(Self { session, sent_ts, versions, body })
     }
 }
 

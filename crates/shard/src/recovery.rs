@@ -12,7 +12,7 @@ use crate::{
     group::{Group, GroupSetup},
     history::History,
     replica::{Applied, CheckpointSchedule, Replica, Start},
-    state_machine::StateMachine,
+    state_machine::{ControlState, StateMachine},
     stored_tables::{self, StoredTables},
     tables::TableSlots,
 };
@@ -47,8 +47,11 @@ impl Recovery<'_> {
         let Self { descriptor, ranges, recovered, departure, is_first } = self;
         let mut recovered = recovered.unwrap_or_default();
         let is_control = descriptor.range == RangeId::CONTROL;
-        let state =
-            if is_control { StateMachine::Control(ranges.clone()) } else { StateMachine::keys() };
+        let state = if is_control {
+            StateMachine::Control(ControlState::new(ranges.clone()))
+        } else {
+            StateMachine::keys()
+        };
         let mut applied = Applied { state, index: 0, digest: 0 };
         let (mut snapshot_bytes, mut tables) = (0, StoredTables::default());
         if !is_control && config.history_us > 0 {

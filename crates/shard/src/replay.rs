@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use palisade_control::Shape;
 use palisade_replication::{Append, Entry, EntryKind, RecoveredGroup, RecoveredSnapshot};
 use palisade_wal::{Record, RecordKind};
-use palisade_wire::RangeId;
+use palisade_wire::{RangeId, WireError};
 use thiserror::Error;
 
-use crate::TestFault;
+use crate::{TestFault, admission::Admission};
 
 /// The group number of the shard's own records.
 pub(crate) const SHARD_RECORD: RangeId = RangeId(u32::MAX);
@@ -122,6 +123,17 @@ impl Replayed {
             RecordKind::Seal => return,
         };
         group.push(Entry { index, term, kind, payload });
+    }
+
+    /// Returns the shape of the cluster that the log has recorded, or `None` if the log is new.
+    /// Call it after all records were visited.
+    ///
+    /// # Errors
+    ///
+    /// [`WireError`] if the shard's record can't be decoded. Not retryable.
+    pub fn shape(&self) -> Result<Option<Shape>, WireError> {
+        let record = self.groups.get(&SHARD_RECORD).and_then(|it| it.recovered.state.clone());
+        record.map_or(Ok(None), |(_, record)| Admission::shape_in(record))
     }
 
     /// Returns what the log held. Call it after all records were visited.

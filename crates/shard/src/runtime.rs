@@ -211,8 +211,23 @@ impl<L: ShardLog, T: ShardTables> Runtime<L, T> {
         open: impl FnOnce(&mut Replayed) -> Result<(L, T), E>,
     ) -> Result<Self, RecoveryError<E>> {
         let mut replayed = Replayed::default();
-        let (log, mut tables) = open(&mut replayed).map_err(RecoveryError::Log)?;
-        let now = now();
+        let files = open(&mut replayed).map_err(RecoveryError::Log)?;
+        Self::from_replayed(config, ranges, replayed, files, now())
+    }
+
+    /// Recovers a shard like [`Runtime::recover`], for a driver that needs the contents of the log
+    /// to complete the configuration.
+    ///
+    /// # Errors
+    ///
+    /// [`RecoveryError`]. No record was written.
+    pub fn from_replayed<E>(
+        config: ShardConfig,
+        ranges: RangeMap,
+        replayed: Replayed,
+        (log, mut tables): (L, T),
+        now: Now,
+    ) -> Result<Self, RecoveryError<E>> {
         let mut shard = Shard::new(config, ranges, replayed.finish()?, now)?;
         let progress = tables.progress().map_err(ShardError::from)?;
         shard.check_tables(progress, now).map_err(ShardError::from)?;

@@ -25,6 +25,7 @@
 //! | 18 | delete of a span | timestamp, its beginning, 0 or 1 and its end |
 //! | 19 | a table: its name, then its blocks and its index | bytes |
 //! | 20 | the last restore: when it began, and when it ended | `u64`, 0 or 1 and `u64` |
+//! | 21 | cluster version, from version 20 on | bytes |
 //!
 //! A table is named by its slot, the length of its blocks, the length and the checksum of its index
 //! (`u32` each), its first key and its last key. A table holds either rows (3, 8) or writes (17,
@@ -33,7 +34,9 @@
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use palisade_clock::Timestamp;
 use palisade_storage::{AppliedWrite, LiveData};
-use palisade_wire::{Decode, Encode, Reader, RestoreMark, WireError, check_key, check_value};
+use palisade_wire::{
+    ClusterVersion, Decode, Encode, Reader, RestoreMark, WireError, check_key, check_value,
+};
 
 const DIGEST: u8 = 1;
 pub(crate) const OUTCOMES: u8 = 2;
@@ -55,6 +58,7 @@ const KEY_WRITE: u8 = 17;
 const SPAN_DELETE: u8 = 18;
 pub(crate) const TABLE: u8 = 19;
 const RESTORE: u8 = 20;
+const CLUSTER_VERSION: u8 = 21;
 
 /// Bytes that a row takes beside its key and value: a tag, a timestamp and two lengths.
 pub(crate) const ROW_OVERHEAD_BYTES: u64 = 17;
@@ -90,6 +94,7 @@ pub(crate) enum Item {
     Write(AppliedWrite),
     Table(Bytes),
     Restore(RestoreMark),
+    ClusterVersion(ClusterVersion),
 }
 
 /// Decodes items, each with its encoding.
@@ -150,6 +155,7 @@ impl Items {
             }
             TABLE => Item::Table(reader.bytes()?),
             RESTORE => Item::Restore(RestoreMark::decode(reader)?),
+            CLUSTER_VERSION => Item::ClusterVersion(ClusterVersion::decode_last(&reader.bytes()?)?),
             tag => return Err(WireError::UnknownTag { what: "part of a snapshot", tag }),
         })
     }
@@ -238,6 +244,11 @@ pub(crate) fn restore_item(mark: RestoreMark) -> Bytes {
     let mut out = BytesMut::from(&[RESTORE][..]);
     mark.encode(&mut out);
     out.freeze()
+}
+
+/// Encodes the cluster version. The oldest one has no item.
+pub(crate) fn version_item(version: ClusterVersion) -> Option<Bytes> {
+    (version > ClusterVersion::OLDEST).then(|| item(CLUSTER_VERSION, &[version.0]))
 }
 
 /// Encodes how many rows a range has whose rows are in tables.

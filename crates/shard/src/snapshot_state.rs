@@ -14,14 +14,14 @@ use palisade_clock::Timestamp;
 use palisade_control::RangeMap;
 use palisade_storage::{ChangedKeys, LiveData, PageEnd, ReadError, Store};
 use palisade_txn::{OutcomePieces, OutcomeTable};
-use palisade_wire::{Encode, RangeId, RestoreMark, WireError};
+use palisade_wire::{ClusterVersion, Encode, RangeId, RestoreMark, WireError};
 
 use crate::{
     snapshot_items::{
         DECIDED, Item, OUTCOMES, PREPARED, RANGE_MAP, SharedItem, first_items, item, put_row,
-        restore_item,
+        restore_item, version_item,
     },
-    state_machine::{Distributed, StateMachine},
+    state_machine::{ControlState, Distributed, StateMachine},
     tables::{Loaded, LoadedRows, RangeTables, Wanted},
 };
 
@@ -30,7 +30,7 @@ pub const SNAPSHOT_PART_BYTES: usize = 256 * 1024;
 
 /// Keys that are looked at for one part, at most. Those that were added since the reader began have
 /// no place in it.
-const MAX_PART_KEYS: usize = 16 * 1024;
+pub(crate) const MAX_PART_KEYS: usize = 16 * 1024;
 
 /// Reads the state as it was when the reader was created, part by part.
 #[derive(Debug)]
@@ -76,7 +76,10 @@ impl StateReader {
                     pieces = outcomes.to_pieces();
                 }
             }
-            StateMachine::Control(map) => items.push_back(item(RANGE_MAP, &map.to_bytes())),
+            StateMachine::Control(ControlState { map, version }) => {
+                items.push_back(item(RANGE_MAP, &map.to_bytes()));
+                items.extend(version_item(*version));
+            }
         }
         let has_rows = matches!(state, StateMachine::Keys { .. });
         let rows =
@@ -221,6 +224,7 @@ pub(crate) struct StateBuilder {
     distributed: Box<Distributed>,
     restore: RestoreMark,
     map: Option<RangeMap>,
+    version: ClusterVersion,
     digest: u32,
     last_ts: Timestamp,
     /// The last key restored. Keys come in order, each once.
@@ -252,6 +256,7 @@ impl StateBuilder {
             distributed: Box::default(),
             restore: RestoreMark::NONE,
             map: None,
+            version: ClusterVersion::OLDEST,
             digest: 0,
             last_ts: Timestamp::ZERO,
             last_key: None,
@@ -273,9 +278,9 @@ impl StateBuilder {
     /// [`WireError`] if the item can't be decoded, belongs to another kind of range, or names
     /// tables.
     pub(crate) fn add(&mut self, item: Item) -> Result<(), WireError> {
-        let is_map = matches!(item, Item::RangeMap(_));
+        let is_of_control = matches!(item, Item::RangeMap(_) | Item::ClusterVersion(_));
         let is_control = self.range == RangeId::CONTROL;
-        if is_control != is_map && !matches!(item, Item::Digest(_) | Item::LastTs(_)) {
+        if is_control != is_of_control && !matches!(item, Item::Digest(_) | Item::LastTs(_)) {
             return Err(WireError::Invalid("a snapshot of another kind of range"));
         }
         match item {
@@ -286,6 +291,7 @@ impl StateBuilder {
             Item::Decided(piece) => self.distributed.restore_decided(piece)?,
             Item::Restore(mark) => self.restore = mark,
             Item::RangeMap(map) => self.map = Some(RangeMap::from_bytes(&map)?),
+            Item::ClusterVersion(version) => self.version = version,
             Item::Row { key, row } => {
                 self.check_row(&key, row.as_ref().map(|(ts, _)| *ts))?;
                 self.add_row(&key, row);
@@ -349,13 +355,13 @@ impl StateBuilder {
     /// is above the last commit.
     pub(crate) fn finish(self) -> Result<Built, WireError> {
         let Self { range, mut store, outcomes, distributed, restore, map, .. } = self;
-        let Self { digest, last_ts, newest_ts, bytes, .. } = self;
+        let Self { version, digest, last_ts, newest_ts, bytes, .. } = self;
         if newest_ts > last_ts {
             return Err(WireError::Invalid("a snapshot has timestamps above its last commit"));
         }
         store.restored(last_ts);
         let state = match map {
-            Some(map) => StateMachine::Control(map),
+            Some(map) => StateMachine::Control(ControlState { map, version }),
             None if range != RangeId::CONTROL => {
                 StateMachine::Keys { store, outcomes, distributed, restore }
             }

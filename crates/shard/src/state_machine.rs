@@ -1,5 +1,6 @@
 //! The state of a range, to which committed entries are applied.
 
+mod control;
 mod distributed;
 mod effect;
 mod scan;
@@ -10,7 +11,7 @@ use std::mem;
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
-use palisade_control::{Decision, MapUpdate, RangeMap};
+use palisade_control::{ControlCommand, MapUpdate};
 use palisade_replication::Planted;
 use palisade_storage::{ChangedSize, KeyBounds, LiveData, ReadError, Store, Version};
 use palisade_txn::{Attempt, Command, CommitCommand, OutcomeTable, Settled, Verdict};
@@ -19,6 +20,7 @@ use palisade_wire::{
 };
 
 use crate::{TestFault, snapshot_items::ROW_OVERHEAD_BYTES, tables::Wanted, work::Work};
+pub(crate) use control::ControlState;
 use distributed::Parts;
 pub(crate) use distributed::{Decided, Distributed};
 pub(crate) use effect::{Effect, NotApplied, Settling};
@@ -54,8 +56,8 @@ pub(crate) enum StateMachine {
         distributed: Box<Distributed>,
         restore: RestoreMark,
     },
-    /// The range map: the state of the control plane's own range.
-    Control(RangeMap),
+    /// The state of the control plane's own range.
+    Control(ControlState),
 }
 
 impl StateMachine {
@@ -127,16 +129,7 @@ impl StateMachine {
                 let outcome = apply_commit(store, outcomes, command, oldest_ts);
                 Ok(Effect { outcome, ..Effect::done() })
             }
-            Self::Control(map) => {
-                let decision = Decision::from_bytes(&payload)?;
-                Ok(match map.apply(&decision.change) {
-                    Ok(update) => Effect { changed: Some((update, decision)), ..Effect::done() },
-                    Err(_) => {
-                        let outcome = Outcome::Rejected(Rejection::InvalidChange);
-                        Effect { outcome, ..Effect::done() }
-                    }
-                })
-            }
+            Self::Control(state) => Ok(state.apply(ControlCommand::from_bytes(&payload)?)),
         }
     }
 
@@ -254,7 +247,7 @@ impl StateMachine {
             Self::Keys { outcomes, distributed, .. } => {
                 outcomes.pieces_bytes() + distributed.bytes()
             }
-            Self::Control(map) => map.ranges().len() as u64 * RANGE_BYTES,
+            Self::Control(state) => state.map.ranges().len() as u64 * RANGE_BYTES,
         }
     }
 
@@ -262,7 +255,7 @@ impl StateMachine {
     pub(crate) fn map_updates(&self) -> Vec<MapUpdate> {
         match self {
             Self::Keys { .. } => Vec::new(),
-            Self::Control(map) => map.updates(),
+            Self::Control(state) => state.map.updates(),
         }
     }
 

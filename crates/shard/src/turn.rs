@@ -4,7 +4,7 @@ use bytes::BytesMut;
 use palisade_clock::{Hlc, Now};
 use palisade_control::{Decision, MapUpdate};
 use palisade_replication::{Append, Context, InvalidMessage, Peers};
-use palisade_wire::{Outcome, PeerAddress, RangeId, Rejection, Request, Response};
+use palisade_wire::{ClusterVersion, Outcome, PeerAddress, RangeId, Rejection, Request, Response};
 
 use crate::{
     config::{DamagedTable, StopError, UnreadableEntry},
@@ -147,6 +147,8 @@ pub(crate) enum Served {
 #[derive(Debug)]
 pub(crate) struct Turn<'a> {
     pub(crate) now: Now,
+    /// The cluster version. Nothing of a later one may be written or sent.
+    pub(crate) version: ClusterVersion,
     pub(crate) hlc: &'a mut Hlc,
     pub(crate) peers: &'a Peers,
     pub(crate) effects: &'a mut ShardEffects,

@@ -10,28 +10,42 @@ const HEAD_BYTES: usize = 9;
 const COLLECTED_BYTES: usize = 128;
 
 /// A checksum that is being computed.
-pub(crate) struct Fingerprint {
+#[derive(Debug)]
+pub struct Fingerprint {
     hasher: crc32fast::Hasher,
     /// The first `len` bytes are not in `hasher` yet.
     collected: [u8; COLLECTED_BYTES],
     len: usize,
 }
 
+impl Default for Fingerprint {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
 impl Fingerprint {
-    pub(crate) fn new() -> Self {
+    /// Returns the checksum of no fields.
+    pub fn new() -> Self {
         Self { hasher: crc32fast::Hasher::new(), collected: [0; COLLECTED_BYTES], len: 0 }
     }
 
     /// Adds a field.
     #[inline]
-    pub(crate) fn add(&mut self, tag: u8, bytes: &[u8]) {
+    pub fn add(&mut self, tag: u8, bytes: &[u8]) {
         let mut head = [tag; HEAD_BYTES];
         head[1..].copy_from_slice(&(bytes.len() as u64).to_le_bytes());
         self.update(&head);
         self.update(bytes);
     }
 
-    pub(crate) fn finish(mut self) -> u32 {
+    /// Adds a field that consists of numbers, each as a little-endian `u64`.
+    pub fn add_numbers<const N: usize>(&mut self, tag: u8, numbers: [u64; N]) {
+        self.add(tag, numbers.map(u64::to_le_bytes).as_flattened());
+    }
+
+    /// Returns the checksum of all fields.
+    pub fn finish(mut self) -> u32 {
         self.flush();
         self.hasher.finalize()
     }

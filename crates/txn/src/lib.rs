@@ -24,6 +24,7 @@ mod shared_sessions;
 
 pub use command::CommitCommand;
 pub use distributed_command::{Command, Decide, Prepare};
+pub use fingerprint::Fingerprint;
 pub use lock_request::{LockError, LockEvent, LockRequest, Priority};
 pub use lock_spans::Strength;
 pub use lock_table::{IDLE_US, LockTable};

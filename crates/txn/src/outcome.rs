@@ -23,7 +23,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use palisade_clock::Timestamp;
 use palisade_wire::{CommitRequest, Reader, SessionId, TxnId, WireError};
 
-use crate::{CommitCommand, shared_sessions::SharedSessions};
+use crate::{CommitCommand, Fingerprint, shared_sessions::SharedSessions};
 
 /// Limit on the sessions and outcomes that one range remembers: about 64 MiB.
 const MAX_ENTRIES: usize = 1 << 20;
@@ -310,6 +310,28 @@ impl OutcomeTable {
 pub struct OutcomePieces {
     sessions: SharedSessions<SessionOutcomes>,
     visited: Option<SessionId>,
+}
+
+impl OutcomePieces {
+    /// Adds the values of the next session to a checksum, instead of encoding them. Returns about
+    /// how many bytes they take, or `None` after the last session. Replicas compare the result, so
+    /// it changes only with a cluster version.
+    pub fn add_next_to(&mut self, sum: &mut Fingerprint) -> Option<usize> {
+        self.sessions.visit_next(&mut self.visited, |id, session| {
+            let SessionOutcomes { settled_below, outcomes, expires_ts, queued_ts } = session;
+            sum.add_numbers(0, [id.0, *settled_below, expires_ts.to_bits(), queued_ts.to_bits()]);
+            for &Remembered { sequence, fingerprint, settled } in outcomes {
+                let (tag, condition, ts) = match settled {
+                    Settled::Committed(commit_ts) => (1, 0, commit_ts),
+                    Settled::Failed { condition, as_of_ts } => (2, condition, as_of_ts),
+                    Settled::Aborted => (3, 0, Timestamp::ZERO),
+                };
+                let numbers = [sequence, fingerprint.into(), condition.into(), ts.to_bits()];
+                sum.add_numbers(tag, numbers);
+            }
+            HEAD_BYTES + outcomes.len() * OUTCOME_BYTES
+        })
+    }
 }
 
 impl Iterator for OutcomePieces {

@@ -18,10 +18,14 @@ use thiserror::Error;
 
 use crate::directory::{create_durably, sync};
 
-const FORMAT_VERSION: u32 = 9;
+/// The newest format of a data directory that this build reads.
+pub const NEWEST_FORMAT: u32 = 10;
 
-/// The oldest format that this build reads. Such a directory gets the present one when it is used.
-const OLDEST_VERSION: u32 = 7;
+/// The format of a directory until [`DataDir::set_format`] is called.
+const FIRST_FORMAT: u32 = 9;
+
+/// The oldest format that this build reads.
+const OLDEST_FORMAT: u32 = 7;
 
 /// The file that names the owner.
 const IDENTITY: &str = "identity.toml";
@@ -178,7 +182,8 @@ impl DataDir {
     /// Those of [`DataDir::open`] but [`DataDirError::InUse`].
     pub fn claim(&mut self, owner: Owner, keys: &[EncryptionKey]) -> Result<(), DataDirError> {
         let found = Identity::read(&self.path.join(IDENTITY))?;
-        let mut identity = Identity::of(owner);
+        let format_version = found.as_ref().map_or(FIRST_FORMAT, |found| found.format_version);
+        let mut identity = Identity { format_version, ..Identity::of(owner) };
         let data_key = match &found {
             Some(found) => found.check(&self.path, owner, keys)?,
             // A new identity would hide that the key of the data is lost.
@@ -189,16 +194,48 @@ impl DataDir {
             None => keys.first().map(|_| EncryptionKey::random()).transpose()?,
         };
         self.cipher = data_key.as_ref().map(Cipher::new);
-        let is_current = |found: Identity| {
-            let first = &keys[..keys.len().min(1)];
-            found.format_version == FORMAT_VERSION && found.check(&self.path, owner, first).is_ok()
-        };
-        if found.is_some_and(is_current) {
+        let first = &keys[..keys.len().min(1)];
+        if found.is_some_and(|found| found.check(&self.path, owner, first).is_ok()) {
             return Ok(());
         }
         let wrapped = keys.first().zip(data_key).map(|(key, own)| Cipher::new(key).wrap(&own));
         identity.data_key = wrapped.transpose()?;
-        self.write_file(IDENTITY, &toml::to_string(&identity).expect("an identity always encodes"))
+        self.write_identity(&identity)
+    }
+
+    /// Returns the format that the directory states.
+    ///
+    /// # Errors
+    /// [`DataDirError::Io`] or [`DataDirError::Damaged`] if its identity can't be read.
+    pub fn format(&self) -> Result<u32, DataDirError> {
+        Ok(self.identity()?.format_version)
+    }
+
+    /// Durably states a format, so that programs which do not know it refuse the directory. Only a
+    /// directory without data may get an older one. Blocks until the disk has synced.
+    ///
+    /// # Errors
+    /// As for [`DataDir::format`], or if a write fails. The directory then has one of both formats.
+    ///
+    /// # Panics
+    /// If this build does not read the format.
+    pub fn set_format(&self, format_version: u32) -> Result<(), DataDirError> {
+        assert!((OLDEST_FORMAT..=NEWEST_FORMAT).contains(&format_version));
+        let identity = self.identity()?;
+        if identity.format_version == format_version {
+            // An earlier call may have failed between its rename and this sync.
+            return sync(&self.path).map_err(failed("sync", &self.path));
+        }
+        self.write_identity(&Identity { format_version, ..identity })
+    }
+
+    fn identity(&self) -> Result<Identity, DataDirError> {
+        let file = self.path.join(IDENTITY);
+        Identity::read(&file)?.ok_or_else(|| failed("read", &file)(io::ErrorKind::NotFound.into()))
+    }
+
+    fn write_identity(&self, identity: &Identity) -> Result<(), DataDirError> {
+        self.write_file(IDENTITY, &toml::to_string(identity).expect("an identity always encodes"))
     }
 
     /// Returns the cipher of the logs and the tables, or `None` if they are not encrypted.
@@ -252,9 +289,7 @@ impl DataDir {
     ///   retryable.
     pub fn existing(path: &Path, keys: &[EncryptionKey]) -> Result<(Self, Owner), DataDirError> {
         let mut dir = Self::lock(path, false)?;
-        let file = path.join(IDENTITY);
-        let found = Identity::read(&file)?
-            .ok_or_else(|| failed("read", &file)(io::Error::from(io::ErrorKind::NotFound)))?;
+        let found = dir.identity()?;
         let owner = found.owner();
         dir.cipher = found.check(path, owner, keys)?.as_ref().map(Cipher::new);
         Ok((dir, owner))
@@ -327,7 +362,7 @@ impl Identity {
     }
 
     fn of(Owner { cluster_id, node, shards }: Owner) -> Self {
-        Self { format_version: FORMAT_VERSION, cluster_id, node, shards, data_key: None }
+        Self { format_version: FIRST_FORMAT, cluster_id, node, shards, data_key: None }
     }
 
     fn owner(&self) -> Owner {
@@ -342,9 +377,19 @@ impl Identity {
         keys: &[EncryptionKey],
     ) -> Result<Option<EncryptionKey>, DataDirError> {
         let path = dir.to_owned();
-        if !(OLDEST_VERSION..=FORMAT_VERSION).contains(&self.format_version)
-            || self.owner() != owner
-        {
+        if !(OLDEST_FORMAT..=NEWEST_FORMAT).contains(&self.format_version) {
+            let advice = match self.format_version {
+                2 => {
+                    " (`palisade backup extract` turns the directories of such a cluster into a backup)"
+                }
+                0..OLDEST_FORMAT => " (no release has written it)",
+                _ => " (a later program has raised it: run that one)",
+            };
+            let found = format!("format {}{advice}", self.format_version);
+            let expected = format!("formats {OLDEST_FORMAT} to {NEWEST_FORMAT}");
+            return Err(DataDirError::Foreign { path, found, expected });
+        }
+        if self.owner() != owner {
             let (found, expected) = (self.describe(), Self::of(owner).describe());
             return Err(DataDirError::Foreign { path, found, expected });
         }
@@ -359,10 +404,7 @@ impl Identity {
     }
 
     fn describe(&self) -> String {
-        format!(
-            "node {} of cluster {} with {} shards (format {})",
-            self.node, self.cluster_id, self.shards, self.format_version
-        )
+        format!("node {} of cluster {} with {} shards", self.node, self.cluster_id, self.shards)
     }
 }
 
@@ -390,15 +432,19 @@ mod tests {
     }
 
     #[test]
-    fn directory_of_previous_format_is_upgraded() {
+    fn directory_keeps_its_format_until_another_is_set() {
         let path = tempfile::tempdir().unwrap();
         let identity = path.path().join(IDENTITY);
-        for (version, is_read) in [(6, false), (7, true), (8, true), (10, false)] {
+        for (version, is_read) in
+            [(6, false), (7, true), (8, true), (9, true), (10, true), (11, false)]
+        {
             let text = format!("format_version = {version}\ncluster_id = 1\nnode = 0\nshards = 1");
             fs::write(&identity, text).unwrap();
-            assert_eq!(DataDir::open(path.path(), OWNER, &[]).is_ok(), is_read);
-            let found = Identity::read(&identity).unwrap().unwrap().format_version;
-            assert_eq!(found, if is_read { FORMAT_VERSION } else { version });
+            let found = || Identity::read(&identity).unwrap().unwrap().format_version;
+            let dir = DataDir::open(path.path(), OWNER, &[]);
+            assert_eq!((dir.is_ok(), found()), (is_read, version));
+            dir.iter().for_each(|dir| dir.set_format(NEWEST_FORMAT).unwrap());
+            assert_eq!(found(), if is_read { NEWEST_FORMAT } else { version });
         }
     }
 
@@ -422,7 +468,8 @@ mod tests {
         let written = open(&[&old]).unwrap().cipher().unwrap().wrap(&old).unwrap();
         assert!(matches!(open(&[]), Err(DataDirError::WrongKey { given: 0, .. })));
         assert!(matches!(open(&[&new]), Err(DataDirError::WrongKey { given: 1, .. })));
-        open(&[&new, &old]).unwrap();
+        open(&[&old]).unwrap().set_format(NEWEST_FORMAT).unwrap();
+        assert_eq!(open(&[&new, &old]).unwrap().format().unwrap(), NEWEST_FORMAT);
         assert!(matches!(open(&[&old]), Err(DataDirError::WrongKey { .. })));
         let read = open(&[&new]).unwrap().cipher().unwrap().unwrap(&written);
         assert_eq!(read, Some(old), "the key of the data has changed");

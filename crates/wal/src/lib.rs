@@ -53,7 +53,7 @@ mod table_readers;
 mod tail;
 
 pub use blocking_sync::BlockingSync;
-pub use data_dir::{DataDir, DataDirError, Owner};
+pub use data_dir::{DataDir, DataDirError, NEWEST_FORMAT, Owner};
 pub use encrypted_records::RecordDecryptor;
 pub use error::WalError;
 pub use inspect::{InspectedRecord, InspectedSegment, Inspection, SegmentRole, inspect};

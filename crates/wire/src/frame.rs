@@ -20,7 +20,8 @@ use zerocopy::{
 
 use crate::{MAX_FRAME_BYTES, WireError};
 
-/// The protocol version of this build. Frames of any other version are rejected.
+/// The version in every frame's header. Frames of any other version are rejected. Later versions
+/// keep it: the handshake negotiates which messages a connection may carry.
 pub const PROTOCOL_VERSION: u8 = 19;
 
 /// Length of the frame header, in bytes.
@@ -61,6 +62,9 @@ pub enum FrameKind {
     Proof = 7,
     /// The last frame of a connection that is not accepted: a [`Refusal`](crate::Refusal).
     Refusal = 8,
+    /// The last frame to a peer whose [`Offer`](crate::Offer) asks for it: the shape of the
+    /// cluster, encoded by the control plane. From version 20 on.
+    Shape = 9,
 }
 
 impl FrameKind {
@@ -74,6 +78,7 @@ impl FrameKind {
             6 => Self::Peer,
             7 => Self::Proof,
             8 => Self::Refusal,
+            9 => Self::Shape,
             tag => return Err(WireError::UnknownTag { what: "frame kind", tag }),
         })
     }

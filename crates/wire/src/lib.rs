@@ -11,6 +11,7 @@
 mod arithmetic;
 mod bytes_like;
 mod checks;
+mod cluster_version;
 mod codec;
 mod commit;
 mod durations;
@@ -36,6 +37,7 @@ mod storage_status;
 pub use arithmetic::Arithmetic;
 pub use bytes_like::BytesLike;
 pub use checks::{check_bounds, check_key, check_value};
+pub use cluster_version::{ClusterVersion, NodeVersions, VERSIONS, VersionInfo};
 pub use codec::{Decode, Encode, Reader, WireError, decode_cold, decode_exact};
 pub use commit::{Commit, CommitRequest, Condition, Expected, NewValue, Write, Writes};
 pub use durations::{DURATION_BUCKETS, Durations};
@@ -45,7 +47,7 @@ pub use frame::{
 pub use generation::{Generation, Origin};
 pub use handshake::{
     Accepted, Acceptor, AccessKey, AccessRole, ClientHello, ClusterSecret, Initiator, KeyError,
-    KeyId, Keyring, NONCE_BYTES, Nonce, PROOF_BYTES, PeerHello, Proof, Refusal, Welcome,
+    KeyId, Keyring, NONCE_BYTES, Nonce, Offer, PROOF_BYTES, PeerHello, Proof, Refusal, Welcome,
 };
 pub use ids::{Mode, NodeId, PeerAddress, RangeId, SessionId, ShardId, TxnId};
 pub use key_span::{KeySpan, Prefix};

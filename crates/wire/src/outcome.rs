@@ -3,7 +3,9 @@
 use bytes::{BufMut, Bytes, BytesMut};
 use palisade_clock::Timestamp;
 
-use crate::{Basis, Decode, Encode, Page, Reader, Rejection, WireError, codec::put_bytes};
+use crate::{
+    Basis, Decode, Encode, NodeVersions, Page, Reader, Rejection, WireError, codec::put_bytes,
+};
 
 /// The response to a [`Request`](crate::Request).
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -59,8 +61,10 @@ pub enum Outcome {
     /// The state of the shard, as encoded by [`ShardStatus`](crate::ShardStatus::to_bytes).
     Status(Bytes),
     /// The change of the range map, or the first entry of a change of the members, is committed.
-    /// Or a leadership transfer has begun.
+    /// Or a leadership transfer or a finalization has begun.
     ControlDone,
+    /// The versions of the shard. Only answers [`Operation::Versions`](crate::Operation::Versions).
+    Versions(NodeVersions),
     /// The request was rejected.
     Rejected(Rejection),
 }
@@ -120,6 +124,10 @@ impl Encode for Response {
                 put_bytes(out, status);
             }
             Outcome::ControlDone => out.put_u8(6),
+            Outcome::Versions(versions) => {
+                out.put_u8(11);
+                versions.encode(out);
+            }
             Outcome::Rejected(rejection) => {
                 out.put_u8(7);
                 rejection.encode(out);
@@ -154,6 +162,7 @@ impl Decode for Response {
             4 => Outcome::RangeMap(reader.bytes()?),
             5 => Outcome::Status(reader.bytes()?),
             6 => Outcome::ControlDone,
+            11 => Outcome::Versions(NodeVersions::decode(reader)?),
             7 => Outcome::Rejected(Rejection::decode(reader)?),
             tag => return Err(WireError::UnknownTag { what: "outcome", tag }),
         };

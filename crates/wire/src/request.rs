@@ -128,6 +128,12 @@ pub enum Operation {
         /// Refused with [`Rejection::Restoring`] if a later restore has begun.
         mark: RestoreMark,
     },
+    /// Fetches the versions of this shard. From version 20 on.
+    Versions,
+    /// Begins to raise the cluster version to that of its programs, at the leader of the control
+    /// plane's range. Refused with [`Rejection::NotNow`] unless all nodes are live and have the
+    /// same program version. From version 20 on.
+    Finalize,
 }
 
 impl Operation {
@@ -143,8 +149,8 @@ impl Operation {
             | Self::Transfer { range, .. } => Some(*range),
             Self::Scan { scan, .. } => Some(scan.range),
             Self::Prepare { part, .. } => Some(part.range),
-            Self::Control(_) => Some(RangeId::CONTROL),
-            Self::KeepVersions { .. } | Self::RangeMap | Self::Status => None,
+            Self::Control(_) | Self::Finalize => Some(RangeId::CONTROL),
+            Self::KeepVersions { .. } | Self::RangeMap | Self::Status | Self::Versions => None,
         }
     }
 
@@ -197,7 +203,10 @@ impl Operation {
 
     /// Returns true if only administrators may request it.
     pub fn is_administrative(&self) -> bool {
-        matches!(self, Self::Control(_) | Self::Transfer { .. } | Self::MarkRestore { .. })
+        matches!(
+            self,
+            Self::Control(_) | Self::Transfer { .. } | Self::MarkRestore { .. } | Self::Finalize
+        )
     }
 }
 
@@ -299,6 +308,8 @@ impl Encode for Request {
                 out.put_u32_le(range.0);
                 mark.encode(out);
             }
+            Operation::Versions => out.put_u8(14),
+            Operation::Finalize => out.put_u8(15),
         }
     }
 }
@@ -361,6 +372,8 @@ impl Decode for Request {
                 range: RangeId(reader.u32()?),
                 mark: RestoreMark::decode(reader)?,
             },
+            14 => Operation::Versions,
+            15 => Operation::Finalize,
             tag => return Err(WireError::UnknownTag { what: "operation", tag }),
         };
         Ok(Self { request_id, limit_us, may_forward, is_restore, operation })

@@ -173,13 +173,13 @@ impl Cluster {
             node: NodeId(number),
             data_dir: dir.path().join(format!("node-{number}")),
             shards: options.shards,
-            ranges_per_mode: options.ranges_per_mode,
+            ranges_per_mode: Some(options.ranges_per_mode),
             peer_round_trip_ms: 0,
             rebuild_after_s: options.rebuild_after_s,
             scrub_s: options.scrub_s,
             max_snapshot_age_s: 60,
             retention_s: options.retention_s,
-            mode: options.mode,
+            mode: Some(options.mode),
             memory_limit_bytes: None,
             executor: options.executor,
             log: LogConfig { slow_after_syncs: slow_after_syncs(number), ..options.log },
@@ -451,6 +451,11 @@ impl Cluster {
     #[cfg(feature = "planted-faults")]
     pub fn set_fault(&mut self, node: u16, fault: Option<palisade_server::FaultConfig>) {
         self.configs[usize::from(node)].planted_fault = fault;
+    }
+
+    /// Sets the program of the nodes that are started from now on.
+    pub fn set_program(&mut self, program: PathBuf) {
+        self.options.program = program;
     }
 
     /// Changes the config of a node from its next start on.

@@ -7,6 +7,7 @@ use crate::{
     node::Node,
     operator::Operator,
     parameters::{FaultKind, Parameters, stream},
+    upgrade::Administrator,
 };
 
 /// Longest interval between two checks for faults that end.
@@ -27,6 +28,7 @@ pub(crate) struct Faults {
     /// Nodes whose clocks report a larger error bound, and until when.
     unsure: Vec<(usize, u64)>,
     operator: Operator,
+    administrator: Administrator,
 }
 
 impl Faults {
@@ -43,6 +45,7 @@ impl Faults {
             mend_us: 0,
             unsure: Vec::new(),
             operator: Operator::default(),
+            administrator: Administrator::new(parameters),
         }
     }
 
@@ -66,6 +69,7 @@ impl Faults {
                     world.now_us + self.random.u64(1..=2 * self.operator_interval_us);
                 self.operator.change_something(world, &mut self.random);
             }
+            self.administrator.act(world);
             world.look_whether_all_have_met();
             let next_us = self.next_us.min(self.next_change_us);
             world.run_until((world.now_us + CHECK_US).min(next_us).min(end_us));

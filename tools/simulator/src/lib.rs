@@ -36,6 +36,7 @@ mod snapshot_reads;
 mod storage;
 mod trace;
 mod turn_cost;
+mod upgrade;
 mod world;
 
 pub use invariants::Violation;

@@ -5,7 +5,8 @@
 
 use std::collections::VecDeque;
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
+use palisade_replication::{EntryKind, raft};
 use palisade_shard::{PeerBody, PeerMessage};
 use palisade_wire::{Encode, NodeId, decode_exact};
 
@@ -27,24 +28,44 @@ pub(crate) struct Lies {
     random: fastrand::Rng,
     /// The node whose messages are altered.
     pub(crate) liar: Option<NodeId>,
+    /// The node that receives an entry which can't be decoded, and whether it has.
+    garbled: Option<(NodeId, bool)>,
     /// Recent messages of all nodes.
     recent: VecDeque<PeerBody>,
 }
 
 impl Lies {
     pub(crate) fn new(seed: u64) -> Self {
-        Self { random: stream(seed, "lies"), liar: None, recent: VecDeque::new() }
+        Self { random: stream(seed, "lies"), liar: None, garbled: None, recent: VecDeque::new() }
     }
 
     /// Returns true once the messages of a node are altered.
     pub(crate) fn are_told(&self) -> bool {
-        self.liar.is_some()
+        self.liar.is_some() || self.garbled.is_some()
+    }
+
+    /// Replaces the next command that a node receives for a Raft group.
+    pub(crate) fn garble_next_entry(&mut self, to: NodeId) {
+        self.garbled = Some((to, false));
     }
 
     /// Returns the message of a node. If it is the liar's, returns it with a few fields changed, or
     /// another node's message as the liar's own. Every other message of the liar stays as it is, so
     /// that the receivers go on to believe it.
-    pub(crate) fn alter(&mut self, from: NodeId, mut message: PeerMessage) -> PeerMessage {
+    pub(crate) fn alter(
+        &mut self,
+        (from, to): (NodeId, NodeId),
+        mut message: PeerMessage,
+    ) -> PeerMessage {
+        if self.garbled == Some((to, false))
+            && let PeerBody::Raft { message, .. } = &mut message.body
+            && let raft::Body::Append { entries, .. } = &mut message.body
+            && let Some(entry) =
+                entries.first_mut().filter(|entry| entry.kind == EntryKind::Command)
+        {
+            entry.payload = Bytes::from_static(b"new");
+            self.garbled = Some((to, true));
+        }
         if !self.are_told() {
             return message;
         }

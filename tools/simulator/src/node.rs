@@ -1,7 +1,7 @@
 //! A node: its shards with their disks, its clocks, and its current faults.
 
 use palisade_clock::Now;
-use palisade_control::{Bootstrap, NodeAddress};
+use palisade_control::{Bootstrap, NodeAddress, Shape};
 use palisade_shard::{Inbox, Input, Replayed, Runtime, Shard, ShardConfig, ShardEffects};
 use palisade_wal::{MemoryLogDamage, Record};
 use palisade_wire::{NodeId, PeerAddress, ShardId};
@@ -13,12 +13,14 @@ use crate::{
     parameters::{Parameters, stream},
     simulated_log::{CrashedLog, LogSettings, SimulatedLog, Sync},
     simulated_tables::{CrashedTables, SimulatedTables},
+    upgrade::Installation,
 };
 
 #[derive(Debug)]
 pub(crate) struct Node {
     pub(crate) id: NodeId,
     pub(crate) clock: Clock,
+    pub(crate) installation: Installation,
     pub(crate) shards: Vec<Slot>,
     /// Number of crashes so far. Events for an earlier life are dropped.
     pub(crate) life: u32,
@@ -112,6 +114,7 @@ impl Node {
         Self {
             id,
             clock: Clock::new(parameters, random),
+            installation: Installation::new(parameters.first_version),
             shards: (0..parameters.shards).map(slot).collect(),
             life: 0,
             running: false,
@@ -197,6 +200,7 @@ impl Node {
         for (slot, runtime) in self.shards.iter_mut().zip(runtimes) {
             slot.runtime = Some(runtime);
         }
+        self.installation.start();
         self.running = true;
         Ok(())
     }
@@ -250,7 +254,7 @@ fn shard_config(
         at,
         cluster_id: 1,
         nodes: (0..parameters.nodes).filter(is_known).map(address).collect(),
-        shape: Some(shape.clone()),
+        shape: Some(Shape { bootstrap: shape.clone(), first_version: parameters.first_version }),
         // In runs with `clock_lie_us`, a clock that is wrong beyond its bound must be accepted.
         max_offset_us: parameters.max_offset_us + 2 * parameters.clock_lie_us,
         round_trip_us: round_trip_us(at, parameters, life),

@@ -7,7 +7,7 @@ use palisade_replication::Planted;
 use palisade_shard::{
     Compression, IDLE_US, MEMORY_RETENTION_US, TURN_WORK, TableFormat, TestFault,
 };
-use palisade_wire::{Mode, NodeId};
+use palisade_wire::{ClusterVersion, Mode, NodeId};
 
 /// Returns an independent stream of random numbers for one purpose. Drawing more numbers from one
 /// stream does not change the others.
@@ -94,6 +94,9 @@ pub struct Parameters {
     pub ranges_per_mode: u16,
     /// Puts all ranges in one mode, which then has twice as many.
     pub only: Option<Mode>,
+    /// The version at which the cluster begins. If it is not the newest, the nodes begin with old
+    /// programs, and an administrator upgrades the cluster while faults are injected.
+    pub first_version: ClusterVersion,
     /// How long faults are injected.
     pub fault_us: u64,
     /// How long the cluster may take after the faults to work again.
@@ -242,6 +245,10 @@ impl Parameters {
             only: *random
                 .choice(&[None, None, Some(Mode::Raft), Some(Mode::Chain)])
                 .expect("there are some"),
+            first_version: match stream(seed, "version").u8(0..3) {
+                0 => ClusterVersion::OLDEST,
+                _ => ClusterVersion::NEWEST,
+            },
             // Most of the cost of a run is idle time, so most runs are short and dense. Some are
             // long: logs and old versions need time to be collected.
             fault_us: if random.u8(0..8) == 0 {
@@ -342,6 +349,7 @@ impl Parameters {
             shards,
             ranges_per_mode,
             only,
+            first_version: ClusterVersion::NEWEST,
             fault_us: 0,
             faults: Vec::new(),
             joins: false,
@@ -450,12 +458,13 @@ impl fmt::Display for Parameters {
         writeln!(f, "seed {}", self.seed)?;
         writeln!(
             f,
-            "cluster: {} nodes of {} shards, {} of them from the start, {} ranges of each mode, only {:?}",
+            "cluster: {} nodes of {} shards, {} of them from the start, {} ranges of each mode, only {:?}, first version {}",
             self.nodes,
             self.shards,
             self.first_nodes(),
             self.ranges_per_mode,
-            self.only
+            self.only,
+            self.first_version
         )?;
         writeln!(
             f,

@@ -12,7 +12,7 @@ use std::{
 
 use palisade_replication::{Planted, ProtocolFault};
 use palisade_shard::{Compression, TableFormat, TestFault};
-use palisade_wire::Mode;
+use palisade_wire::{ClusterVersion, Mode};
 
 use crate::{Failure, FaultKind, Parameters, Trace, parameters::NEVER_COMPARE, simulate};
 
@@ -41,6 +41,7 @@ impl PlantedFault {
     pub fn run(&self, seed: u64) -> Option<Box<Failure>> {
         let mut parameters = Parameters::draw(seed);
         (parameters.compare_entries, parameters.history_us) = (NEVER_COMPARE, 0);
+        parameters.first_version = ClusterVersion::NEWEST;
         (self.plant)(&mut parameters);
         simulate(&parameters, Trace::Off).err()
     }
@@ -284,6 +285,14 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("other-state", "replicas hold the same data", 1, |p| {
         plant(p, TestFault::OtherState);
         (p.nodes, p.compare_entries) = (3, 16);
+    }),
+    fault("other-state-at-oldest-version", "replicas hold the same data", 1, |p| {
+        plant(p, TestFault::OtherState);
+        (p.nodes, p.compare_entries, p.first_version) = (3, 16, ClusterVersion::OLDEST);
+    }),
+    fault("finalize-early", "older programs never", 0, |p| {
+        plant(p, TestFault::FinalizeEarly);
+        (p.nodes, p.first_version) = (3, ClusterVersion::OLDEST);
     }),
     fault("run-expired", "", 3, |p| plant(p, TestFault::RunExpired)),
     fault("forget-forwarded", "", 118, |p| plant(p, TestFault::ForgetForwarded)),

@@ -21,6 +21,7 @@ use crate::{
     faults::Faults,
     invariants::RETENTION,
     node::Node,
+    upgrade::Administrator,
     world::FIRST_OWN_CONNECTION,
 };
 
@@ -166,10 +167,12 @@ fn heal(world: &mut World, faults: &mut Faults) -> Result<(), Violation> {
             world.clients.stop(world.now_us)?;
             stopped = true;
         }
+        let upgrading = Administrator::complete(world);
         if !stopped {
             continue;
         }
-        let Some(missing) = probes.advance(world).or_else(|| disagreement(world)) else {
+        let Some(missing) = probes.advance(world).or_else(|| disagreement(world)).or(upgrading)
+        else {
             return Ok(());
         };
         if world.now_us >= deadline_us {

@@ -2,6 +2,8 @@
 
 mod connections;
 mod nodes;
+mod tampering;
+mod versions;
 
 use std::{
     cmp::Reverse,
@@ -17,7 +19,7 @@ use palisade_shard::{
     ConnectionId, Damage, Input, PeerBody, PeerMessage, Runtime, Shard, ShardEffects,
 };
 use palisade_wire::{
-    Decode, Encode, NodeId, PeerAddress, RangeId, Request, Response, decode_exact,
+    ClusterVersion, Decode, Encode, NodeId, PeerAddress, RangeId, Request, Response, decode_exact,
 };
 
 use crate::{
@@ -96,6 +98,7 @@ enum Event {
     Broken { connection: ConnectionId },
     Crash { node: usize, life: u32 },
     Start { node: usize, life: u32 },
+    Raised { node: usize, life: u32, to: ClusterVersion },
 }
 
 impl World {
@@ -215,6 +218,7 @@ impl World {
                     self.crash_and_restart(node);
                 }
             }
+            Event::Raised { node, life, to } => self.directory_raised(node, life, to),
             Event::Start { node, life } => {
                 if self.nodes[node].life == life {
                     self.start(node);
@@ -270,11 +274,13 @@ impl World {
         }
     }
 
-    fn arrive(&mut self, from: PeerAddress, to: PeerAddress, message: PeerMessage) {
+    fn arrive(&mut self, from: PeerAddress, to: PeerAddress, mut message: PeerMessage) {
         self.record.mix(u64::from(from.node.0) << 16 | u64::from(to.node.0));
         if !matches!(message.body, PeerBody::Hello(_)) {
             self.record.line(self.now_us, || format!("{to} gets from {from}: {message:?}"));
         }
+        // The receiver may have been replaced by an old program since the message was sent.
+        message.restrict_to(self.nodes[usize::from(to.node.0)].installation.program);
         self.input(to, Input::Peer { from, message });
     }
 
@@ -291,6 +297,7 @@ impl World {
         let stop_us = self.stop_us();
         let paused_until_us = self.nodes[node].paused_until_us;
         let waking = paused_until_us > 0 && self.now_us < paused_until_us + WAKING_US;
+        let installation = self.nodes[node].installation;
         let place = &mut self.nodes[node].shards[slot];
         let (mut inputs, now) = match place.stopped.take() {
             None => (std::mem::take(&mut place.arrived), now),
@@ -325,6 +332,7 @@ impl World {
             });
         }
         let Some(runtime) = &mut place.runtime else { return };
+        installation.pass_to(runtime.shard_mut());
         runtime.log_mut().set_disk_full(is_full);
         runtime.tables_mut().set_disk_full(is_full);
         inputs.into_iter().for_each(|input| place.inbox.push(input));
@@ -341,6 +349,7 @@ impl World {
             self.violation = self.invariants.after_turn(at, runtime.shard(), now).err();
         }
         place.turn = Some(effects);
+        self.follow_versions(node, slot);
         let turn_us = self.turn_us() + takes_us;
         self.schedule(self.now_us + turn_us, Event::EndOfTurn { node, slot, life });
     }
@@ -455,9 +464,13 @@ impl World {
         }
         let from = self.nodes[node].shards[slot].at;
         let now_us = self.now_us;
-        for (to, message) in sends {
+        for (to, mut message) in sends {
             // As in production: a replica may have learned a wrong address from a liar.
             if to.node.0 >= self.parameters.nodes || to.shard != from.shard {
+                continue;
+            }
+            let receiver = &self.nodes[usize::from(to.node.0)].installation;
+            if !self.nodes[node].installation.connect(receiver, &mut message) {
                 continue;
             }
             let mut deliveries = std::mem::take(&mut self.deliveries);
@@ -465,7 +478,7 @@ impl World {
             if self.network.recorded == Some((from.node, to.node)) {
                 self.recorded.push((from, to, message.clone()));
             }
-            let message = self.lies.alter(from.node, through_codec(&message));
+            let message = self.lies.alter((from.node, to.node), through_codec(&message));
             for delay_us in deliveries.drain(..) {
                 let message = Box::new(message.clone());
                 self.schedule(now_us + delay_us, Event::Peer { from, to, message });
@@ -571,36 +584,6 @@ impl World {
     /// Measures the longest turn from now on.
     pub fn forget_longest_turn(&mut self) {
         self.longest_turn_us = 0;
-    }
-
-    /// Alters the messages of a node to its peers from now on, such that they can still be decoded.
-    /// From then on, only what would stop a node is a violation.
-    pub fn lie(&mut self, node: u16) {
-        self.lies.liar = Some(NodeId(node));
-    }
-
-    /// Records the messages from one node to another from now on. They are delivered as well.
-    pub fn record_messages(&mut self, from: u16, to: u16) {
-        self.network.recorded = Some((NodeId(from), NodeId(to)));
-    }
-
-    /// Delivers the recorded messages once more, at once, and stops recording.
-    pub fn replay_messages(&mut self) {
-        for (from, to, message) in std::mem::take(&mut self.recorded) {
-            let message = Box::new(message);
-            self.schedule(self.now_us + 1, Event::Peer { from, to, message });
-        }
-        self.network.recorded = None;
-    }
-
-    /// Delivers this content at once, with the session and the time of the last recorded message.
-    ///
-    /// # Panics
-    /// If no message is recorded.
-    pub fn deliver_as_recorded(&mut self, body: PeerBody) {
-        let (from, to, last) = self.recorded.last().cloned().expect("a message is recorded");
-        let message = Box::new(PeerMessage { body, ..last });
-        self.schedule(self.now_us + 1, Event::Peer { from, to, message });
     }
 }
 

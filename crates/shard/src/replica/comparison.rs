@@ -15,24 +15,21 @@
 use std::collections::BTreeMap;
 
 use palisade_replication::After;
-use palisade_wire::PeerAddress;
+use palisade_wire::{ClusterVersion, PeerAddress};
 
-use super::{
-    Replica,
-    loads::Waiter,
-    state_sums::{Reading, StateSum},
+use super::{Replica, loads::Waiter, state_sums::Reading};
+use crate::{
+    TestFault,
+    messages::{PeerBody, StateSum},
+    turn::Turn,
 };
-use crate::{TestFault, messages::PeerBody, snapshot_state::StateReader, turn::Turn};
 
 /// For each entry, about this many bytes of the state are read.
 const BYTES_PER_ENTRY: u64 = 64;
 
-/// Bytes of the state that are read in a tick, about.
-const PART_BYTES: usize = 256 * 1024;
-
 impl Replica {
     /// Begins to compute a checksum if the last applied entry is one after which all replicas do.
-    pub(super) fn compare_if_due(&mut self) {
+    pub(super) fn compare_if_due(&mut self, version: ClusterVersion) {
         let (index, state) = (self.applied.index, &self.applied.state);
         if index.is_multiple_of(self.config.compare_entries) {
             let entries = state.snapshot_bytes() / BYTES_PER_ENTRY;
@@ -46,10 +43,7 @@ impl Replica {
         let Some(at_ts) = state.settled_ts() else { return };
         self.comparison.is_due = false;
         if self.comparison.reading.is_none() && self.group.members().0.len() > 1 {
-            let reader = StateReader::new(state, self.applied.digest, PART_BYTES, false, false);
-            let reader = reader.with_rows_at(at_ts);
-            let sum = crc32fast::Hasher::new();
-            self.comparison.reading = Some(Box::new(Reading { index, sum, reader }));
+            self.comparison.reading = Some(Box::new(Reading::new(&self.applied, at_ts, version)));
         }
     }
 
@@ -64,27 +58,22 @@ impl Replica {
         if self.applied.state.is_mostly_garbage() || turn.exceeds_memory {
             return self.comparison.abandon();
         }
-        let (part, last) =
-            match reading.reader.next_part(&self.applied.state, self.readable.current()) {
-                Ok(part) => part,
-                Err(wanted) => return self.load(wanted, Waiter::Comparison, turn),
-            };
-        turn.work.keys(0, part.len());
-        reading.sum.update(&part);
-        if !last {
-            return;
-        }
+        let mut sum = match reading.advance(&self.applied.state, self.readable.current(), turn.work)
+        {
+            Ok(Some(sum)) => sum,
+            Ok(None) => return,
+            Err(wanted) => return self.load(wanted, Waiter::Comparison, turn),
+        };
+        self.comparison.reading = None;
         turn.metrics.compared_states += 1;
-        let Some(reading) = self.comparison.reading.take() else { return };
-        let (index, mut sum) = (reading.index, reading.sum.finalize());
         if self.config.planted.is(TestFault::OtherState) && self.config.me.node.0 == 1 {
-            sum ^= 1;
+            sum.crc ^= 1;
         }
-        self.comparison.own = Some((index, sum));
+        self.comparison.own = Some(sum);
         let (voters, learners) = self.group.members();
         let (range, me) = (self.descriptor.range, self.config.me);
         for to in voters.into_iter().chain(learners).filter(|to| *to != me) {
-            self.send(to, PeerBody::StateSum { range, index, sum }, After::Nothing);
+            self.send(to, PeerBody::StateSum { range, sum }, After::Nothing);
         }
         self.compare(turn);
     }
@@ -102,18 +91,18 @@ impl Replica {
 
     /// Reports this replica if most voters agree on another checksum.
     fn compare(&mut self, turn: &mut Turn<'_>) {
-        let Some((index, own)) = self.comparison.own else { return };
+        let Some(own) = self.comparison.own else { return };
         let (voters, _) = self.group.members();
         let mut votes: BTreeMap<u32, usize> = BTreeMap::new();
-        for (at, (of, sum)) in &self.comparison.others {
-            if *of == index && voters.contains(at) {
-                *votes.entry(*sum).or_default() += 1;
+        for (at, sum) in &self.comparison.others {
+            if (sum.index, sum.of) == (own.index, own.of) && voters.contains(at) {
+                *votes.entry(sum.crc).or_default() += 1;
             }
         }
         let is_contradicted =
-            votes.iter().any(|(sum, votes)| *sum != own && 2 * votes > voters.len());
+            votes.iter().any(|(crc, votes)| *crc != own.crc && 2 * votes > voters.len());
         if is_contradicted {
-            turn.effects.diverged = Some((self.descriptor.range, index));
+            turn.effects.diverged = Some((self.descriptor.range, own.index));
         }
     }
 }

@@ -126,7 +126,7 @@ impl Replica {
             Waiter::Snapshot(to) => self.send_parts(to, Some(loaded), turn),
             Waiter::Comparison => {
                 if let Some(reading) = &mut self.comparison.reading {
-                    reading.reader.take_in(loaded, tables);
+                    reading.take_in(loaded, tables);
                 }
                 self.tick_comparison(turn);
             }

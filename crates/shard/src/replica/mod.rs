@@ -69,7 +69,7 @@ use crate::{
     memory_use::MemoryUse,
     messages::PeerBody,
     snapshots::Snapshots,
-    state_machine::{Distributed, NotApplied, StateMachine},
+    state_machine::{ControlState, Distributed, NotApplied, StateMachine},
     stored_tables::StoredTables,
     tables::{Merge, RangeTables, ReadableTables, Scrub, Slot},
     turn::{RequestOrigin, Served, Turn},
@@ -242,6 +242,14 @@ impl Replica {
     /// Returns the state of the transactions over several ranges.
     pub(crate) fn distributed(&self) -> Option<&Distributed> {
         self.applied.state.distributed()
+    }
+
+    /// Returns the state of the control plane, or `None` for a range with keys.
+    pub(crate) fn control_state(&self) -> Option<&ControlState> {
+        match &self.applied.state {
+            StateMachine::Control(state) => Some(state),
+            StateMachine::Keys { .. } => None,
+        }
     }
 
     /// Returns a digest of all applied entries, in order.
@@ -559,7 +567,7 @@ impl Replica {
             }
         }
         turn.metrics.applied += 1;
-        self.compare_if_due();
+        self.compare_if_due(turn.version);
         self.proposals.applied(range, at, outcome.as_ref(), turn);
     }
 

@@ -1,14 +1,22 @@
 //! The checksums of the replicas of a range: see `comparison`.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 use palisade_clock::Timestamp;
-use palisade_wire::PeerAddress;
+use palisade_wire::{ClusterVersion, PeerAddress};
 
-use crate::snapshot_state::StateReader;
+use super::apply::Applied;
+use crate::{
+    content_sum::ContentSum,
+    messages::{StateSum, SumOf},
+    snapshot_state::StateReader,
+    state_machine::StateMachine,
+    tables::{Loaded, RangeTables, Wanted},
+    work::Work,
+};
 
-/// An index, and the checksum of the state after the entry there.
-pub(super) type StateSum = (u64, u32);
+/// Bytes of the state that are read in a tick, about.
+const PART_BYTES: usize = 256 * 1024;
 
 /// What a replica knows of the content of the others.
 #[derive(Debug, Default)]
@@ -23,15 +31,76 @@ pub(super) struct Comparison {
 /// A checksum that is being computed.
 #[derive(Debug)]
 pub(super) struct Reading {
-    pub(super) index: u64,
-    pub(super) sum: crc32fast::Hasher,
-    pub(super) reader: StateReader,
+    index: u64,
+    input: Input,
+}
+
+#[derive(Debug)]
+enum Input {
+    /// At version 19, whose programs compute nothing else.
+    Snapshot(StateReader, crc32fast::Hasher),
+    Content(ContentSum),
+}
+
+impl Reading {
+    /// Begins the checksum that a cluster version compares. Reads the rows as of `at_ts`.
+    pub(super) fn new(applied: &Applied, at_ts: Timestamp, version: ClusterVersion) -> Self {
+        let Applied { ref state, index, digest } = *applied;
+        let input = if version < ClusterVersion::RECORDED_VERSIONS {
+            let reader = StateReader::new(state, digest, PART_BYTES, false, false);
+            Input::Snapshot(reader.with_rows_at(at_ts), crc32fast::Hasher::new())
+        } else {
+            Input::Content(ContentSum::new(state, digest, at_ts))
+        };
+        Self { index, input }
+    }
+
+    /// Reads the next part. Returns the checksum after the last one.
+    ///
+    /// # Errors
+    ///
+    /// The rows that come next, if they are not in memory.
+    pub(super) fn advance(
+        &mut self,
+        state: &StateMachine,
+        tables: &Arc<RangeTables>,
+        work: &mut Work,
+    ) -> Result<Option<StateSum>, Wanted> {
+        let (of, bytes, crc) = match &mut self.input {
+            Input::Snapshot(reader, hasher) => {
+                let (part, is_last) = reader.next_part(state, tables)?;
+                hasher.update(&part);
+                (SumOf::Snapshot, part.len(), is_last.then(|| hasher.clone().finalize()))
+            }
+            Input::Content(sum) => {
+                let (bytes, crc) = sum.advance(state, tables, PART_BYTES)?;
+                (SumOf::Content, bytes, crc)
+            }
+        };
+        work.keys(0, bytes);
+        Ok(crc.map(|crc| StateSum { index: self.index, of, crc }))
+    }
+
+    /// Takes in rows that the reading has waited for, which were read from these tables.
+    pub(super) fn take_in(&mut self, loaded: Loaded, tables: &Arc<RangeTables>) {
+        match &mut self.input {
+            Input::Snapshot(reader, _) => reader.take_in(loaded, tables),
+            Input::Content(sum) => sum.take_in(loaded, tables),
+        }
+    }
+
+    fn protected_ts(&self) -> Timestamp {
+        match &self.input {
+            Input::Snapshot(reader, _) => reader.protected_ts(),
+            Input::Content(sum) => sum.at_ts(),
+        }
+    }
 }
 
 impl Comparison {
     /// Returns the timestamp whose versions must be kept. [`Timestamp::MAX`] if none is read.
     pub(super) fn protected_ts(&self) -> Timestamp {
-        self.reading.as_ref().map_or(Timestamp::MAX, |reading| reading.reader.protected_ts())
+        self.reading.as_ref().map_or(Timestamp::MAX, |reading| reading.protected_ts())
     }
 
     /// Ends the reading: the state was replaced.

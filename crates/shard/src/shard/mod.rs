@@ -3,6 +3,7 @@
 mod backpressure;
 mod checkpoints;
 mod courier;
+mod finalization;
 mod flush;
 mod histories;
 mod immediate_reads;
@@ -24,9 +25,9 @@ use std::{
     sync::Arc,
 };
 
-use bytes::{Bytes, BytesMut};
+use bytes::BytesMut;
 use palisade_clock::{BoundSource, Hlc, Interval, Now, Timestamp};
-use palisade_control::{Balance, Bootstrap, Decision, MapUpdate, RangeMap, Repairs};
+use palisade_control::{Balance, Decision, MapUpdate, RangeMap, Repairs};
 use palisade_replication::{Context, Effects, Peers};
 use palisade_wire::{Admission as Admitted, ExecutorStatus, PeerAddress, RangeId};
 
@@ -53,6 +54,7 @@ use crate::{
     table_work::TableWork,
     tables::{Slot, TableSlots},
     turn::{Input, ShardEffects, Turn},
+    upgrade::Upgrade,
     work::Work,
 };
 
@@ -64,6 +66,7 @@ macro_rules! lent {
     ($shard:expr, $now:expr) => {
         $crate::turn::Turn {
             now: $now,
+            version: $shard.upgrade.own().cluster,
             hlc: &mut $shard.hlc,
             peers: &$shard.peers,
             effects: &mut $shard.effects,
@@ -92,6 +95,7 @@ pub struct Shard {
     hlc: Hlc,
     random: fastrand::Rng,
     admission: Admission,
+    upgrade: Upgrade,
     peers: Peers,
     /// What each peer said last about itself.
     loads: BTreeMap<PeerAddress, PeerLoad>,
@@ -222,7 +226,6 @@ impl Shard {
         let Recovered { mut groups, shard } = recovered;
         let mut random = fastrand::Rng::with_seed(config.random_seed);
         let trust_empty_log = config.planted.is(TestFault::TrustEmptyLog);
-        let shape = config.shape.as_ref().map_or(Bytes::new(), Bootstrap::to_bytes);
         let own = ranges.nodes().iter().find(|known| known.node == config.at.node);
         let registrars = own.map(|own| own.registrars.clone());
         let began_alone = own.is_some() && ranges.nodes().len() == 1;
@@ -230,8 +233,13 @@ impl Shard {
         if began_alone && shard.is_none() && names_others {
             return Err(ShardError::LostLog);
         }
-        let mut admission =
-            Admission::new(shard, shape, random.u64(..), registrars, trust_empty_log)?;
+        let mut admission = Admission::new(
+            shard,
+            config.shape.clone(),
+            random.u64(..),
+            registrars,
+            trust_empty_log,
+        )?;
         let added = admission.added_nodes().to_vec();
         if began_alone && !added.is_empty() && !names_others {
             return Err(ShardError::OthersNotNamed);
@@ -240,8 +248,8 @@ impl Shard {
         admission.set_added_nodes(added, config.at.node);
         let reuses_ids = config.planted.is(TestFault::ReuseForwardIds);
         let forwarding = Forwarding::new(if reuses_ids { 0 } else { admission.session() });
-        if let Some(configured) = &config.shape {
-            configured.check_unchanged(&Bootstrap::from_bytes(admission.shape())?)?;
+        if let Some((configured, recorded)) = config.shape.as_ref().zip(admission.shape()) {
+            configured.bootstrap.check_unchanged(&recorded.bootstrap)?;
         }
         let others = config.nodes.iter().map(|node| PeerAddress { node: node.node, ..config.at });
         let others = others.filter(|other| *other != config.at);
@@ -289,6 +297,7 @@ impl Shard {
             ranges_version: ranges.version(),
             ranges,
             random,
+            upgrade: Upgrade::new(admission.version()),
             admission,
             peers,
             loads: BTreeMap::new(),
@@ -499,6 +508,7 @@ impl Shard {
         self.release_histories(now);
         self.report_ranges(now);
         self.change_ranges(now);
+        self.advance_finalization(now);
         self.spread_leaderships(now);
     }
 
@@ -549,6 +559,7 @@ impl Shard {
             self.advance_checkpoints(now);
         }
         let mut sends = mem::take(&mut self.sends);
+        self.admission.set_version(self.upgrade.own().cluster);
         if let Some(record) = self.admission.record(self.appends) {
             self.effects.appends.push((SHARD_RECORD, record));
             self.appends += 1;
@@ -596,8 +607,11 @@ impl Shard {
             let messages = sends.iter().filter(|send| !is_heartbeat(send)).count();
             self.metrics.messages_sent += messages as u64;
             let sent_ts = self.hlc.tick(now.wall);
-            let session = self.admission.session();
-            let message = |(to, body)| (to, PeerMessage { session, sent_ts, body });
+            let (session, own) = (self.admission.session(), self.upgrade.own());
+            let message = |(to, body): (_, PeerBody)| {
+                let versions = body.needs_versions().then_some(own);
+                (to, PeerMessage { session, sent_ts, versions, body })
+            };
             out.sends.extend(sends.drain(..).map(message));
         }
         sends.shrink_to(MAX_IDLE_QUEUE);

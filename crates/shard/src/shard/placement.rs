@@ -8,7 +8,7 @@
 use std::mem;
 
 use palisade_clock::Now;
-use palisade_control::{Bootstrap, NodeDescriptor, RangeDescriptor};
+use palisade_control::{NodeDescriptor, RangeDescriptor};
 use palisade_replication::{Append, Context};
 use palisade_wire::{Mode, NodeId, PeerAddress, RangeId};
 
@@ -75,9 +75,8 @@ impl Shard {
             departure = None;
         }
         // The log of range 0 begins with the first range map.
-        let is_control = range == RangeId::CONTROL;
-        let shape = is_control.then(|| Bootstrap::from_bytes(self.admission.shape()).ok());
-        let first = shape.flatten().map(|shape| shape.range_map());
+        let shape = self.admission.shape().filter(|_| range == RangeId::CONTROL);
+        let first = shape.map(|shape| shape.bootstrap.range_map());
         let ranges = first.as_ref().unwrap_or(&self.ranges);
         let recovery = Recovery { descriptor, ranges, recovered: None, departure, is_first: false };
         let (config, now_us) = (self.config.of_replicas(), now.monotonic_us);

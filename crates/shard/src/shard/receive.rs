@@ -3,7 +3,7 @@
 use palisade_clock::Now;
 use palisade_control::{MapUpdate, RangeDescriptor};
 use palisade_replication::raft;
-use palisade_wire::{Generation, Mode, PeerAddress, RangeId};
+use palisade_wire::{Generation, Mode, NodeVersions, PeerAddress, RangeId};
 
 use super::Shard;
 use crate::{
@@ -17,7 +17,8 @@ const FEW_ENTRIES_BYTES: usize = 4 * 1024;
 
 impl Shard {
     pub(super) fn receive(&mut self, from: PeerAddress, message: PeerMessage, now: Now) {
-        let PeerMessage { session, sent_ts, mut body } = message;
+        let PeerMessage { session, sent_ts, versions, mut body } = message;
+        let versions = versions.unwrap_or(NodeVersions::OLDEST);
         let is_possible = self.hlc.is_possible(body.proposed_ts(), now.wall);
         // A commit far in the future would delay all later ones of its range until then.
         if !is_possible || self.hlc.observe(sent_ts, now.wall).is_err() {
@@ -42,7 +43,12 @@ impl Shard {
         }
         let fits = !body.is_to_be_written() || self.has_room_for(&mut body);
         match body {
-            PeerBody::Hello(hello) => self.receive_hello(from, &hello, now),
+            PeerBody::Hello(hello) => {
+                self.upgrade.receive(from.node, versions);
+                self.receive_hello(from, &hello, now);
+            }
+            // The sender repeats them after each heartbeat.
+            PeerBody::Ranges(_) if self.joins_too_early(versions) => {}
             PeerBody::Ranges(updates) => {
                 // For every shard of this node, including this one.
                 let mut updates = MapUpdate::from_bytes(&updates).unwrap_or_default();
@@ -81,9 +87,9 @@ impl Shard {
                     replica.receive_snapshot(from, message, turn);
                 });
             }
-            PeerBody::StateSum { range, index, sum } => {
+            PeerBody::StateSum { range, sum } => {
                 self.with_replica(range, now, |replica, turn| {
-                    replica.receive_state_sum(from, (index, sum), turn);
+                    replica.receive_state_sum(from, sum, turn);
                 });
             }
             PeerBody::SafeTime { range, message } => {

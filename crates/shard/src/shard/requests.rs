@@ -110,8 +110,12 @@ impl Shard {
         operation: Operation,
         now: Now,
     ) -> Result<Served, Rejection> {
-        if let Operation::Status = operation {
-            return Ok(Served::Done(Outcome::Status(self.status(now).to_bytes())));
+        match operation {
+            Operation::Status => {
+                return Ok(Served::Done(Outcome::Status(self.status(now).to_bytes())));
+            }
+            Operation::Versions => return Ok(Served::Done(Outcome::Versions(self.versions()))),
+            _ => {}
         }
         if self.drain.rejects() {
             return Err(Rejection::Draining);
@@ -245,7 +249,11 @@ impl Shard {
             Operation::MarkRestore { range, mark } => {
                 self.with_replica(range, now, |r, turn| r.mark_restore(origin, mark, turn))
             }
-            Operation::RangeMap | Operation::Status | Operation::KeepVersions { .. } => {
+            Operation::Finalize => Some(self.finalize()),
+            Operation::RangeMap
+            | Operation::Status
+            | Operation::Versions
+            | Operation::KeepVersions { .. } => {
                 unreachable!("they were answered above")
             }
         };

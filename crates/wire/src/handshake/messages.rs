@@ -9,7 +9,7 @@ use crate::{Decode, Encode, PeerAddress, Reader, WireError};
 /// Length of a [`Nonce`], in bytes.
 pub const NONCE_BYTES: usize = 32;
 
-/// Random bytes that each side draws for one connection.
+/// Bytes that each side draws for one connection: its [`Offer`](crate::Offer), and random ones.
 pub type Nonce = [u8; NONCE_BYTES];
 
 /// A client's first frame.
@@ -69,7 +69,10 @@ pub enum Refusal {
     )]
     OtherAddress,
     /// The node speaks another version of the protocol.
-    #[error("the node speaks protocol version {theirs}, and this is version {ours}")]
+    #[error(
+        "the node speaks protocol version {theirs}, and this is version {ours}: upgrade the older \
+         program"
+    )]
     OtherVersion {
         /// The version of the side that refuses.
         theirs: u8,

@@ -13,6 +13,8 @@
 //! proof as its own. Each key belongs to one [`AccessRole`]; a key of a client proves nothing to a
 //! peer.
 //!
+//! The nonces also negotiate the version of the connection: see [`Offer`].
+//!
 //! A cluster without a secret neither gives nor asks for proofs. A side that holds a key refuses
 //! such a cluster.
 //!
@@ -22,10 +24,12 @@
 
 mod keys;
 mod messages;
+mod offer;
 mod proof;
 
 pub use keys::{
     AccessKey, AccessRole, ClusterSecret, KeyError, KeyId, Keyring, PROOF_BYTES, Proof,
 };
 pub use messages::{ClientHello, NONCE_BYTES, Nonce, PeerHello, Refusal, Welcome};
+pub use offer::Offer;
 pub use proof::{Accepted, Acceptor, Initiator};

@@ -15,6 +15,7 @@ mod pairs;
 mod state_machine_safety;
 mod stored_tables;
 mod transactions;
+mod versions;
 mod watches;
 
 use std::{
@@ -43,6 +44,7 @@ pub(crate) use pairs::Pairs;
 use state_machine_safety::StateMachineSafety;
 pub(crate) use stored_tables::StoredTables;
 pub(crate) use transactions::{Seen, Transactions};
+pub(crate) use versions::Versions;
 pub(crate) use watches::Watches;
 
 pub(crate) const LOG_ROOM: &str = "a log keeps room for what must be written";
@@ -79,6 +81,7 @@ pub(crate) struct Invariants {
     leases: LeaseExclusivity,
     matching: LogMatching,
     state_machines: StateMachineSafety,
+    pub(crate) versions: Versions,
 }
 
 impl Invariants {
@@ -93,6 +96,7 @@ impl Invariants {
             leases: LeaseExclusivity::default(),
             matching: LogMatching::default(),
             state_machines: StateMachineSafety::default(),
+            versions: Versions::default(),
         }
     }
 

@@ -4,7 +4,7 @@ use palisade_shard::{Compression, TableFormat};
 use palisade_simulator::{Parameters, Trace, World};
 use palisade_wire::{Mode, PeerAddress, Role};
 
-use crate::support::{RANGE, SECOND_US, at, holds};
+use crate::support::{RANGE, SECOND_US, at, holds, put, value};
 
 /// Returns a cluster under load whose rows are in tables, and not in memory.
 fn cold(mode: Mode, scrub_us: u64, think_us: u64) -> World {
@@ -85,4 +85,32 @@ fn lost_or_misdirected_write_is_found_and_repaired() {
         world.run_for(3 * SECOND_US);
         holds(world);
     }
+}
+
+/// A follower that skipped the entry would lack the write, and serve that once it leads.
+#[test]
+fn replica_stops_at_an_unreadable_entry_until_another_sends_its_state() {
+    let parameters = Parameters { callers: 0, ..Parameters::quiet(7, 3, 1, 1, Some(Mode::Raft)) };
+    let mut world = World::new(parameters, Trace::Off);
+    world.run_for(2 * SECOND_US);
+    let (leader, follower) = (world.await_leader(RANGE), with_role(&world, Role::Follower));
+    let state = |world: &World, at| {
+        let view = world.view(at, RANGE).unwrap();
+        (view.applied_index(), view.digest())
+    };
+    let before = state(&world, follower);
+    world.garble_next_entry(follower.node.0);
+    let write = world.put_operation(RANGE, 1);
+    world.send(leader, write);
+    // Finer than `wait_for`, because the repair is quick.
+    let stops = (0..10_000).any(|_| {
+        world.run_for(100);
+        is_damaged(&world, follower)
+    });
+    assert!(stops, "the follower has skipped the entry");
+    assert_eq!(state(&world, follower), before);
+    put(&mut world, 2);
+    let agrees = |world: &World| state(world, follower) == state(world, leader);
+    assert!(world.wait_for(10 * SECOND_US, |world| agrees(world) && !is_damaged(world, follower)));
+    assert_eq!(value(&mut world), Some(2));
 }

@@ -19,3 +19,4 @@ mod storage;
 mod support;
 mod time_and_locks;
 mod turns;
+mod upgrades;

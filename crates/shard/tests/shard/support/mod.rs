@@ -4,7 +4,7 @@ pub(crate) mod alone;
 pub(crate) mod memory_tables;
 
 use palisade_clock::Now;
-use palisade_control::Bootstrap;
+use palisade_control::{Bootstrap, Shape};
 use palisade_replication::Planted;
 use palisade_shard::{
     COMPARE_ENTRIES, IDLE_US, LOG_RESERVE_BYTES, Recovered, SNAPSHOT_PART_BYTES, Shard,
@@ -23,7 +23,7 @@ pub(crate) fn config(bootstrap: &Bootstrap) -> ShardConfig {
         at: PeerAddress { node: NodeId(0), shard: ShardId(0) },
         cluster_id: 1,
         nodes: Vec::new(),
-        shape: Some(bootstrap.clone()),
+        shape: Some(Shape::new(bootstrap.clone())),
         max_offset_us: 1_000,
         round_trip_us: 0,
         max_snapshot_age_us: palisade_wire::MAX_SNAPSHOT_AGE_US,

@@ -1,0 +1,154 @@
+//! `palisade upgrade`, and the versions in `palisade status`.
+
+use std::{
+    collections::BTreeMap,
+    time::{Duration, Instant},
+};
+
+use clap::{Args, Subcommand};
+use palisade_client::{
+    ClientError, ClientOptions, NodeAddress, NodeId, Rejection,
+    upgrade::{finalize_at, versions_at},
+};
+use palisade_wire::{ClusterVersion, NodeVersions};
+
+use crate::{Failure, connection::Connection, failed, moves::LOOK, output::print_line};
+
+/// How long `finalize` waits until all nodes use the new version.
+const FINALIZE_TIMEOUT: Duration = Duration::from_secs(30);
+
+#[derive(Debug, Args)]
+pub(crate) struct Arguments {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// Raise the cluster version once all nodes run the new program. There is no way back
+    Finalize {
+        #[command(flatten)]
+        connection: Connection,
+    },
+}
+
+pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
+    let Command::Finalize { connection } = arguments.command;
+    let nodes = connection.open().await?.fetch_topology().await.map_err(failed)?.nodes;
+    let options = connection.options()?;
+    let mut versions = Versions::ask(&nodes, options).await;
+    let target = versions.newest_program();
+    if versions.lagging().is_empty() {
+        return print_line(format_args!("the cluster version is {target} already"));
+    }
+    let obstacles = versions.obstacles();
+    if !obstacles.is_empty() {
+        let obstacles = obstacles.join("; ");
+        return Err(failed(format!("version {target} can't be finalized yet: {obstacles}")));
+    }
+    let deadline = Instant::now() + FINALIZE_TIMEOUT;
+    while !versions.lagging().is_empty() {
+        if Instant::now() >= deadline {
+            return Err(failed(format!(
+                "not all nodes use version {target} yet: {}. Check their logs, and that range 0 has \
+                 a leader; then repeat the command. Do not put an older program back",
+                versions.lagging().join("; ")
+            )));
+        }
+        // Only the leader of range 0 accepts it, and that range is on the first shards.
+        for address in nodes.iter().filter_map(|node| node.client.first()) {
+            if let Err(error @ ClientError::Rejected(Rejection::NotPermitted)) =
+                finalize_at(*address, options).await
+            {
+                return Err(failed(error));
+            }
+        }
+        tokio::time::sleep(LOOK).await;
+        versions = Versions::ask(&nodes, options).await;
+    }
+    print_line(format_args!("the cluster version is {target}"))
+}
+
+/// The versions of all nodes. `None` for a node with a shard that does not answer.
+#[derive(Debug)]
+pub(crate) struct Versions(BTreeMap<NodeId, Option<NodeVersions>>);
+
+impl Versions {
+    /// Asks all nodes at once.
+    pub(crate) async fn ask(nodes: &[NodeAddress], options: ClientOptions) -> Self {
+        let asking = nodes.iter().cloned().map(|NodeAddress { node, client }| async move {
+            let mut shards = Vec::new();
+            for address in client {
+                let Ok(versions) = versions_at(address, options).await else { return (node, None) };
+                shards.push(versions);
+            }
+            (node, shards.into_iter().min_by_key(|versions| versions.cluster))
+        });
+        Self(asking.collect::<tokio::task::JoinSet<_>>().join_all().await.into_iter().collect())
+    }
+
+    /// Returns the versions of a node, as `status --json` prints them.
+    pub(crate) fn json_of(&self, node: NodeId) -> serde_json::Value {
+        let Some(Some(NodeVersions { program, directory, cluster })) = self.0.get(&node) else {
+            return serde_json::Value::Null;
+        };
+        serde_json::json!({
+            "program": program.0,
+            "directory": directory.0,
+            "cluster": cluster.0,
+            "awaiting_finalization": cluster.later_changes().collect::<Vec<_>>(),
+        })
+    }
+
+    /// Returns the lines of `status`: each node's versions, and what waits for the finalization.
+    pub(crate) fn lines(&self) -> Vec<String> {
+        let mut lines = Vec::new();
+        for (node, NodeVersions { program, directory, cluster }) in self.known() {
+            let kept = if directory < program { "; the older program can be put back" } else { "" };
+            lines.push(format!(
+                "node {}: its program has version {program}, and uses cluster version {cluster}{kept}",
+                node.0
+            ));
+        }
+        let target = self.newest_program();
+        let cluster = self.known().map(|(_, known)| known.cluster).max();
+        if let Some(cluster) = cluster.filter(|cluster| *cluster < target) {
+            lines.push(format!("version {target} waits for `palisade upgrade finalize`"));
+            lines.extend(cluster.later_changes().map(|change| format!("  it brings: {change}")));
+            lines.extend(self.obstacles().iter().map(|obstacle| format!("  first: {obstacle}")));
+        }
+        lines
+    }
+
+    fn known(&self) -> impl Iterator<Item = (NodeId, NodeVersions)> {
+        self.0.iter().filter_map(|(node, versions)| Some((*node, (*versions)?)))
+    }
+
+    /// Returns the newest version of the nodes' programs and of this one.
+    fn newest_program(&self) -> ClusterVersion {
+        self.known().map(|(_, known)| known.program).fold(ClusterVersion::NEWEST, Ord::max)
+    }
+
+    /// Describes the nodes that keep a finalization from beginning.
+    fn obstacles(&self) -> Vec<String> {
+        let target = self.newest_program();
+        let describe = |(NodeId(node), versions): (&NodeId, &Option<NodeVersions>)| match versions {
+            None => Some(format!("node {node} does not answer: start it, or drain and remove it")),
+            Some(NodeVersions { program, .. }) => (*program < target)
+                .then(|| format!("node {node} runs a program of version {program}: replace it")),
+        };
+        self.0.iter().filter_map(describe).collect()
+    }
+
+    /// Describes the nodes that are not known to use the newest version.
+    fn lagging(&self) -> Vec<String> {
+        let target = self.newest_program();
+        let describe = |(NodeId(node), versions): (&NodeId, &Option<NodeVersions>)| match versions {
+            None => Some(format!("node {node} does not answer")),
+            Some(NodeVersions { directory, cluster, .. }) => (*cluster < target).then(|| {
+                format!("node {node} uses version {cluster}, and its directory has {directory}")
+            }),
+        };
+        self.0.iter().filter_map(describe).collect()
+    }
+}

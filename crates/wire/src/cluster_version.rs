@@ -1,0 +1,174 @@
+//! The versions of a cluster: the one list of changes to messages and stored data.
+//!
+//! A program decodes everything of all versions that it knows. It writes and sends only what the
+//! version of its cluster has, so that the previous program can run beside it, or replace it.
+//!
+//! To change a message, a record or a rule of applying:
+//! 1. Append a version to [`VERSIONS`], unless the last one is not released yet.
+//! 2. Give the new form a tag of its own, and use it only from that version on. A rule of applying
+//!    must follow from the tag of the entry: replicas learn of a version at different times.
+//! 3. Use the new form in `tests/released/upgrade.rs`.
+//!
+//! `docs/design/upgrades.md` describes how a cluster changes its version.
+
+use std::fmt;
+
+use bytes::{BufMut, BytesMut};
+
+use crate::{Decode, Encode, Reader, WireError};
+
+/// A version of a cluster's protocol and stored data. It may be newer than this build.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ClusterVersion(pub u8);
+
+/// The differences between a version and the one before.
+#[derive(Debug)]
+pub struct VersionInfo {
+    /// The version.
+    pub version: ClusterVersion,
+    /// The format of the data directories, which earlier programs refuse.
+    pub data_format: u32,
+    /// The oldest version of a client that can follow such a cluster.
+    pub oldest_client: ClusterVersion,
+    /// The changes, as `palisade status` prints them.
+    pub brings: &'static [&'static str],
+}
+
+/// All versions that this build knows, oldest first. Released rows never change.
+pub const VERSIONS: &[VersionInfo] = &[
+    VersionInfo {
+        version: ClusterVersion::OLDEST,
+        data_format: 9,
+        oldest_client: ClusterVersion::OLDEST,
+        brings: &[],
+    },
+    VersionInfo {
+        version: ClusterVersion::RECORDED_VERSIONS,
+        data_format: 10,
+        oldest_client: ClusterVersion::OLDEST,
+        brings: &[
+            "the cluster version is recorded in range 0 and in each log",
+            "replicas are compared by their content instead of its encoding",
+        ],
+    },
+];
+
+impl ClusterVersion {
+    /// The version of the release `0dc50e9`, whose programs state none.
+    pub const OLDEST: Self = Self(19);
+
+    /// Nodes state and record versions, and compare replicas by their content.
+    pub const RECORDED_VERSIONS: Self = Self(20);
+
+    /// The newest version that this build knows.
+    pub const NEWEST: Self = VERSIONS[VERSIONS.len() - 1].version;
+
+    /// Returns the newest version that a data directory of a format may hold.
+    pub fn of_data_format(data_format: u32) -> Self {
+        let newest = VERSIONS.iter().rfind(|known| known.data_format <= data_format);
+        newest.map_or(Self::OLDEST, |known| known.version)
+    }
+
+    /// Returns the row of this version in [`VERSIONS`], or the nearest one if it has none.
+    pub fn info(self) -> &'static VersionInfo {
+        VERSIONS.iter().rfind(|known| known.version <= self).unwrap_or(&VERSIONS[0])
+    }
+
+    /// Returns the changes of all later versions that this build knows.
+    pub fn later_changes(self) -> impl Iterator<Item = &'static str> {
+        let later = VERSIONS.iter().filter(move |known| known.version > self);
+        later.flat_map(|known| known.brings).copied()
+    }
+
+    /// Appends the version as the last field of a record. The oldest version has no such field.
+    pub fn encode_last(self, out: &mut impl BufMut) {
+        if self > Self::OLDEST {
+            out.put_u8(self.0);
+        }
+    }
+
+    /// Decodes the rest of a record, as [`ClusterVersion::encode_last`] wrote it.
+    ///
+    /// # Errors
+    ///
+    /// [`WireError`] if the bytes are no version that this build knows. Not retryable.
+    pub fn decode_last(rest: &[u8]) -> Result<Self, WireError> {
+        match *rest {
+            [] => Ok(Self::OLDEST),
+            [tag] if Self::OLDEST < Self(tag) && Self(tag) <= Self::NEWEST => Ok(Self(tag)),
+            [tag] => Err(WireError::UnknownTag { what: "cluster version", tag }),
+            _ => Err(WireError::TrailingBytes(rest.len())),
+        }
+    }
+}
+
+impl fmt::Display for ClusterVersion {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+/// How far a node has come in an upgrade. `cluster <= directory <= program`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct NodeVersions {
+    /// The newest version that its program knows.
+    pub program: ClusterVersion,
+    /// Its data directory durably refuses programs below this version. Never decreases.
+    pub directory: ClusterVersion,
+    /// The version that it uses. Never decreases.
+    pub cluster: ClusterVersion,
+}
+
+impl NodeVersions {
+    /// The versions of a node that states none.
+    pub const OLDEST: Self = Self {
+        program: ClusterVersion::OLDEST,
+        directory: ClusterVersion::OLDEST,
+        cluster: ClusterVersion::OLDEST,
+    };
+}
+
+impl Encode for NodeVersions {
+    fn encode(&self, out: &mut BytesMut) {
+        out.put_slice(&[self.program.0, self.directory.0, self.cluster.0]);
+    }
+}
+
+impl Decode for NodeVersions {
+    fn decode(reader: &mut Reader) -> Result<Self, WireError> {
+        let [program, directory, cluster] = reader.array()?.map(ClusterVersion);
+        if ![ClusterVersion::OLDEST, cluster, directory, program].is_sorted() {
+            return Err(WireError::Invalid("the versions of a node contradict each other"));
+        }
+        Ok(Self { program, directory, cluster })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A directory names only its format, so each version needs a format of its own.
+    #[test]
+    fn each_version_has_the_next_number_and_format() {
+        for pair in VERSIONS.windows(2) {
+            assert_eq!(pair[1].version.0, pair[0].version.0 + 1);
+            assert_eq!(pair[1].data_format, pair[0].data_format + 1);
+            assert!(pair[1].oldest_client >= pair[0].oldest_client && !pair[1].brings.is_empty());
+        }
+        for known in VERSIONS {
+            assert_eq!(ClusterVersion::of_data_format(known.data_format), known.version);
+        }
+    }
+
+    #[test]
+    fn oldest_version_adds_no_byte_to_a_record() {
+        for known in VERSIONS {
+            let mut out = Vec::new();
+            known.version.encode_last(&mut out);
+            assert_eq!(out.is_empty(), known.version == ClusterVersion::OLDEST);
+            assert_eq!(ClusterVersion::decode_last(&out), Ok(known.version));
+        }
+        assert!(ClusterVersion::decode_last(&[ClusterVersion::NEWEST.0 + 1]).is_err());
+    }
+}

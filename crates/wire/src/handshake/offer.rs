@@ -1,0 +1,81 @@
+//! The negotiation of a connection's version.
+//!
+//! Programs of version 19 refuse a hello with any other field or frame version. So each side states
+//! its newest version inside its nonce, as TLS 1.3 does for its downgrade protection:
+//!
+//! ```text
+//! offset  bytes  field
+//!      0      8  "palisade"
+//!      8      1  the newest version of the sender
+//!      9      1  1 if the sender asks for the shape of the cluster, else 0
+//!     10     22  random
+//! ```
+//!
+//! A nonce without the marker is that of version 19. The connection has the older of both
+//! versions. The proofs cover the nonces, and so the negotiation.
+
+use super::messages::{Nonce, Refusal};
+use crate::ClusterVersion;
+
+const MARKER: [u8; 8] = *b"palisade";
+const VERSION_AT: usize = MARKER.len();
+const ASKS_SHAPE_AT: usize = VERSION_AT + 1;
+
+/// What one side of a connection states in its nonce.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Offer {
+    /// The newest version that it knows.
+    pub version: ClusterVersion,
+    /// True for a node without data, which expects one [`Shape`](crate::FrameKind::Shape) frame.
+    pub asks_shape: bool,
+}
+
+impl Offer {
+    /// The offer of this build for an ordinary connection.
+    pub const NEWEST: Self = Self { version: ClusterVersion::NEWEST, asks_shape: false };
+
+    /// Returns a nonce that holds this offer, and the last bytes of `random`.
+    pub fn in_nonce(self, mut random: Nonce) -> Nonce {
+        random[..VERSION_AT].copy_from_slice(&MARKER);
+        (random[VERSION_AT], random[ASKS_SHAPE_AT]) = (self.version.0, self.asks_shape.into());
+        random
+    }
+
+    /// Returns the offer in the other side's nonce.
+    pub fn of(nonce: &Nonce) -> Self {
+        if !nonce.starts_with(&MARKER) {
+            return Self { version: ClusterVersion::OLDEST, asks_shape: false };
+        }
+        let (version, flags) = (ClusterVersion(nonce[VERSION_AT]), nonce[ASKS_SHAPE_AT]);
+        Self { version, asks_shape: flags & 1 != 0 }
+    }
+
+    /// Returns the version of a connection to the side that made this offer.
+    ///
+    /// # Errors
+    ///
+    /// [`Refusal::OtherVersion`], in the words of that side, if its version is below `oldest`.
+    pub fn accept(self, oldest: ClusterVersion) -> Result<ClusterVersion, Refusal> {
+        if self.version < oldest {
+            return Err(Refusal::OtherVersion { theirs: oldest.0, ours: self.version.0 });
+        }
+        Ok(self.version.min(ClusterVersion::NEWEST))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn connection_has_the_older_version_of_both_sides() {
+        let (oldest, newest) = (ClusterVersion::OLDEST, ClusterVersion::NEWEST);
+        let later = Offer { version: ClusterVersion(newest.0 + 5), asks_shape: true };
+        assert_eq!(Offer::of(&later.in_nonce([7; 32])), later);
+        assert_eq!(later.accept(oldest), Ok(newest));
+        let released = Offer::of(&[7; 32]);
+        assert_eq!((released.accept(oldest), released.asks_shape), (Ok(oldest), false));
+        let refusal = Refusal::OtherVersion { theirs: newest.0, ours: oldest.0 };
+        assert_eq!(released.accept(newest), Err(refusal));
+    }
+}

@@ -1,0 +1,225 @@
+//! A cluster of the released program is upgraded while it serves.
+//!
+//! `PALISADE_RELEASE` names the program of `0dc50e9`, which `.ci/nightly` builds from the history.
+//! Each cluster version adds the use of its new messages and records to this test.
+#![allow(clippy::print_stdout, reason = "reports its progress")]
+
+use std::{
+    env, fs,
+    path::{Path, PathBuf},
+    process::Command,
+    thread,
+    time::{Duration, Instant},
+};
+
+use palisade_client::{Client, Mode, NodeStatus};
+use palisade_cluster::{Cluster, ClusterOptions};
+use palisade_history::{Operation, check};
+use palisade_load::{Keys, LoadOptions, Workload};
+use palisade_wire::ClusterVersion;
+use serde_json::Value;
+
+use crate::support::{KEYS, add, last_words, load, options, palisade, run, text};
+
+/// The longest time for which a range may take no write.
+const MAX_PAUSE: Duration = Duration::from_secs(1);
+
+const OLD: u8 = ClusterVersion::OLDEST.0;
+const NEW: u8 = ClusterVersion::NEWEST.0;
+
+fn released_program() -> PathBuf {
+    env::var_os("PALISADE_RELEASE").expect("PALISADE_RELEASE names the released program").into()
+}
+
+fn present_program() -> PathBuf {
+    env!("CARGO_BIN_EXE_palisade").into()
+}
+
+/// A checked load from a present client and from a released one.
+struct Load {
+    client: Client,
+    keys: Keys,
+    addresses: String,
+    start: Instant,
+    history: Vec<Operation>,
+    rounds: u64,
+}
+
+impl Load {
+    fn new(cluster: &mut Cluster) -> Self {
+        run(async {
+            let client = cluster.wait_until_serving().await.unwrap();
+            let keys = Keys::new(&client.topology().await.unwrap(), None, KEYS).unwrap();
+            let addresses: Vec<_> = cluster.addresses().iter().map(ToString::to_string).collect();
+            let start = Instant::now();
+            let history = palisade_load::preload(&client, &keys, 256, start).await.unwrap();
+            Self { client, keys, addresses: addresses.join(","), start, history, rounds: 0 }
+        })
+    }
+
+    /// Runs rounds of the load until a step has ended. The step begins a second after the first.
+    fn during(&mut self, name: &str, step: impl AsyncFnOnce() + Send) {
+        thread::scope(|scope| {
+            let step = scope.spawn(|| {
+                thread::sleep(Duration::from_secs(1));
+                run(step());
+            });
+            while !step.is_finished() {
+                self.round(name);
+            }
+        });
+    }
+
+    fn round(&mut self, name: &str) {
+        const LENGTH: Duration = Duration::from_secs(4);
+        self.rounds += 1;
+        let (addresses, seed) = (&self.addresses, self.rounds);
+        let options = LoadOptions {
+            seed,
+            rate: Some(1_000),
+            ..load(Workload::Mixed { read_percent: 50, by_key: false }, LENGTH)
+        };
+        let history = std::mem::take(&mut self.history);
+        let load = palisade_load::run(
+            &self.client,
+            &self.keys,
+            options,
+            self.start,
+            history,
+            async |_| {},
+        );
+        let (measured, transactions) = thread::scope(|scope| {
+            let released = scope.spawn(|| released_transactions(addresses, seed, LENGTH));
+            (run(load), released.join().unwrap())
+        });
+        let pause = measured.longest_gap.expect("the load has puts");
+        println!(
+            "{name}: {} operations, {transactions} transactions, pause {pause:?}",
+            measured.ops
+        );
+        assert!(measured.ops > 0 && transactions > 0, "{name}: the load did nothing");
+        assert_eq!(measured.errors, 0, "{name}");
+        assert!(pause <= MAX_PAUSE, "{name}: a range took no write for {pause:?}");
+        self.history = measured.history;
+    }
+
+    fn check(mut self) {
+        let Self { client, keys, start, history, .. } = &mut self;
+        run(palisade_load::read_back(client, keys, *start, history)).unwrap();
+        check(history).unwrap();
+    }
+}
+
+/// Runs transactions over all ranges with the released program, which checks their history. Returns
+/// their number.
+fn released_transactions(addresses: &str, seed: u64, length: Duration) -> u64 {
+    let json = tempfile::NamedTempFile::new().unwrap();
+    let mut bench = Command::new(released_program());
+    bench.args(["bench", "--workload", "append", "--mode", "mixed", "--clients", "4"]);
+    bench.args(["--connect", addresses, "--seed", &seed.to_string()]);
+    bench.args(["--seconds", &length.as_secs().to_string(), "--json"]).arg(json.path());
+    let output = bench.output().unwrap();
+    assert!(output.status.success(), "{}", text(&output));
+    let results: Value = serde_json::from_slice(&fs::read(json.path()).unwrap()).unwrap();
+    assert_eq!(results["runs"][0]["errors"], 0, "{}", text(&output));
+    results["runs"][0]["ops"].as_u64().unwrap()
+}
+
+async fn replace(cluster: &mut Cluster, node: u16, program: &Path) {
+    assert!(cluster.stop(node).unwrap(), "{}", cluster.last_words(node));
+    cluster.set_program(program.to_owned());
+    cluster.start_node(node).unwrap();
+    cluster.wait_until_serving().await.unwrap();
+}
+
+/// Returns the versions of each node's program and of its cluster, as `status` prints them.
+async fn versions(cluster: &Cluster) -> Vec<(u8, u8)> {
+    let status = palisade(cluster, &["status", "--json"]).await;
+    let nodes: Vec<Value> = serde_json::from_slice(&status.stdout).unwrap();
+    let field = |node: &Value, name| node["versions"][name].as_u64().unwrap().try_into().unwrap();
+    nodes.iter().map(|node| (field(node, "program"), field(node, "cluster"))).collect()
+}
+
+fn start_released() -> Cluster {
+    Cluster::start(ClusterOptions { program: released_program(), ..options() }).unwrap()
+}
+
+#[test]
+#[ignore = "needs the released program"]
+fn nodes_are_replaced_put_back_replaced_and_finalized_under_load() {
+    let (released, present) = (released_program(), present_program());
+    let mut cluster = start_released();
+    let mut load = Load::new(&mut cluster);
+    let mut expected = [(OLD, OLD); 3];
+    for (program, version) in [(&present, NEW), (&released, OLD), (&present, NEW)] {
+        for node in 0..3 {
+            let name = format!("node {node} gets version {version}");
+            load.during(&name, async || replace(&mut cluster, node, program).await);
+            expected[usize::from(node)].0 = version;
+            assert_eq!(run(versions(&cluster)), expected, "{name}");
+            if let Some(old) = expected.iter().position(|(program, _)| *program == OLD) {
+                let refused = run(palisade(&cluster, &["upgrade", "finalize"]));
+                let reason = format!("node {old} runs a program of version {OLD}");
+                assert!(!refused.status.success() && text(&refused).contains(&reason), "{name}");
+            }
+        }
+    }
+    load.during("finalization", async || {
+        let finalized = palisade(&cluster, &["upgrade", "finalize"]).await;
+        assert!(finalized.status.success(), "{}", text(&finalized));
+    });
+    assert_eq!(run(versions(&cluster)), [(NEW, NEW); 3]);
+    load.during("the released program is refused", async || {
+        assert!(cluster.stop(0).unwrap());
+        cluster.set_program(released.clone());
+        cluster.start_node(0).unwrap();
+        assert!(!cluster.wait_until_ended(0).unwrap());
+        assert!(cluster.last_words(0).contains("(format 10)"), "{}", cluster.last_words(0));
+        replace(&mut cluster, 0, &present).await;
+    });
+    load.check();
+    for status in run(async { cluster.wait_until_serving().await.unwrap().status().await }).unwrap()
+    {
+        let invalid: u64 = status.shards.iter().map(|shard| shard.invalid_messages).sum();
+        assert_eq!(invalid, 0, "{}", last_words(&cluster));
+    }
+}
+
+/// A replica whose checksum differs from that of two others stops its node.
+#[test]
+#[ignore = "needs the released program"]
+fn replicas_of_both_programs_have_the_same_checksum() {
+    run(async {
+        let one_range = ClusterOptions { shards: 1, ranges_per_mode: 1, ..options() };
+        let mut cluster =
+            Cluster::start(ClusterOptions { program: released_program(), ..one_range }).unwrap();
+        let client = cluster.wait_until_serving().await.unwrap();
+        replace(&mut cluster, 0, &present_program()).await;
+        let keys = Keys::new(&client.topology().await.unwrap(), Some(Mode::Raft), KEYS).unwrap();
+        let puts = LoadOptions { clients: 128, ..load(Workload::Put, Duration::from_secs(2)) };
+        let write = async || {
+            palisade_load::run(&client, &keys, puts, Instant::now(), Vec::new(), async |_| {}).await
+        };
+        let has_compared = |node: &NodeStatus| node.shards[0].compared_states > 0;
+        while !client.status().await.unwrap().iter().all(has_compared) {
+            assert!(write().await.ops > 0);
+        }
+        write().await;
+        cluster.check_running().unwrap();
+    });
+}
+
+#[test]
+#[ignore = "needs the released program"]
+fn present_node_joins_released_ones_and_can_be_put_back() {
+    run(async {
+        let mut cluster = start_released();
+        cluster.wait_until_serving().await.unwrap();
+        cluster.set_program(present_program());
+        let new = cluster.start_new_node().unwrap();
+        let added = add(&cluster, &new).await;
+        assert!(added.status.success(), "{}{}", text(&added), cluster.last_words(3));
+        assert_eq!(versions(&cluster).await, [(OLD, OLD), (OLD, OLD), (OLD, OLD), (NEW, OLD)]);
+        replace(&mut cluster, 3, &released_program()).await;
+    });
+}
