@@ -6,6 +6,8 @@
 )]
 
 mod fixture;
+mod format_9;
+mod node_process;
 #[path = "../support/mod.rs"]
 mod support;
 mod upgrade;

@@ -1,0 +1,56 @@
+//! The directories of embedded databases.
+
+use palisade::{ClientOptions, StorageOptions};
+
+use super::{
+    Fixture,
+    comparison::{compare, write_more},
+    contents::Feature::{self, *},
+};
+use crate::support::run;
+
+/// The retention with which the fixtures were written: 126 years.
+const RETENTION_S: u64 = 4_000_000_000;
+
+fn open(fixture: &Fixture, retention_s: u64) -> palisade::Client {
+    let encryption_keys = fixture.keys.clone();
+    let storage = StorageOptions { retention_s, encryption_keys, ..StorageOptions::default() };
+    palisade::open_directory(fixture.path("data"), storage, ClientOptions::default()).unwrap()
+}
+
+/// Opens a fixture, compares it, writes to it, and opens it again.
+fn keeps_all_versions(name: &str, features: &[Feature]) {
+    let mut fixture = Fixture::unpack(name);
+    fixture.assert_features(&["data"], features);
+    run(async {
+        let client = open(&fixture, RETENTION_S);
+        compare(&client, &fixture.acknowledged).await;
+        write_more(&client, &mut fixture.acknowledged).await;
+        client.close().unwrap();
+        compare(&open(&fixture, RETENTION_S), &fixture.acknowledged).await;
+    });
+}
+
+#[test]
+fn killed_database_keeps_all_versions() {
+    keeps_all_versions("embedded", &[PlainTable, HistoryTable, RangeTombstone]);
+}
+
+#[test]
+fn killed_shards_commit_the_transaction_that_they_acknowledged_without_a_decision() {
+    let features = [SeveralShards, Lz4Table, HistoryTable, RangeTombstone, UndecidedTransaction];
+    keeps_all_versions("embedded-shards", &features);
+}
+
+#[test]
+fn encrypted_database_keeps_all_versions() {
+    keeps_all_versions("embedded-encrypted", &[Encryption]);
+}
+
+#[test]
+fn database_keeps_its_rows_when_it_drops_the_history() {
+    let mut fixture = Fixture::unpack("embedded");
+    fixture.acknowledged.readable.clear();
+    let retention_s = StorageOptions::default().retention_s;
+    run(compare(&open(&fixture, retention_s), &fixture.acknowledged));
+}

@@ -1,0 +1,99 @@
+//! The directories and configuration files of nodes.
+
+use std::{
+    fs,
+    path::Path,
+    time::{Duration, Instant},
+};
+
+use palisade::{Client, ClientOptions, Mode, NodeId};
+
+use super::{
+    Fixture,
+    comparison::{compare, learn_outcome, write_more},
+    contents::Feature::*,
+};
+use crate::{
+    node_process::{NodeProcess, Ports},
+    support::{pause, run},
+};
+
+/// Time limit of a start, and of each call.
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Starts the nodes of a fixture on fresh ports, and waits until all of their replicas serve.
+async fn start(fixture: &Fixture, nodes: u16) -> (Vec<NodeProcess>, Client) {
+    let (program, ports) = (Path::new(env!("CARGO_BIN_EXE_palisade")), Ports::reserve(nodes));
+    let start =
+        |node| NodeProcess::start(program, &fixture.path(&format!("node-{node}.toml")), ports);
+    let mut processes: Vec<_> = (0..nodes).map(start).collect();
+    let addresses: Vec<_> = (0..nodes).map(|node| ports.client_address(node)).collect();
+    let key = fs::read_to_string(fixture.path("admin-key")).ok().map(|key| key.parse().unwrap());
+    let options = ClientOptions { key, timeout: Duration::from_secs(1), ..Default::default() };
+    let (deadline, mut client) = (Instant::now() + TIMEOUT, None);
+    loop {
+        processes.iter_mut().for_each(NodeProcess::assert_running);
+        match &client {
+            None => client = Client::connect(&addresses, options).await.ok(),
+            Some(client) if all_serve(client, nodes).await => {
+                return (processes, client.with_timeout(TIMEOUT));
+            }
+            Some(_) => {}
+        }
+        assert!(Instant::now() < deadline, "the nodes do not serve");
+        pause(Duration::from_millis(20)).await;
+    }
+}
+
+async fn all_serve(client: &Client, nodes: u16) -> bool {
+    let status = client.status().await.unwrap_or_default();
+    let mut replicas = status.iter().flat_map(|node| &node.shards).flat_map(|shard| &shard.ranges);
+    status.len() == usize::from(nodes) && replicas.all(|replica| replica.ready)
+}
+
+/// Compares the rows and writes more. Then kills the nodes, starts them, and compares again.
+async fn keeps_all_versions(mut fixture: Fixture, nodes: u16, modes: [Mode; 4], zones: &[&str]) {
+    for is_first_start in [true, false] {
+        let (_processes, client) = start(&fixture, nodes).await;
+        learn_outcome(&client, &mut fixture.acknowledged).await;
+        compare(&client, &fixture.acknowledged).await;
+
+        let map = client.fetch_topology().await.unwrap().ranges;
+        assert_eq!(Vec::from_iter(map.ranges()[1..].iter().map(|range| range.mode)), modes);
+        let zone = |node| &map.node(NodeId(node)).unwrap().zone;
+        assert_eq!(Vec::from_iter((0..nodes).map(zone)), zones);
+        for shard in client.status().await.unwrap().iter().flat_map(|node| &node.shards) {
+            assert_eq!((shard.invalid_messages, shard.storage.damaged_tables), (0, 0));
+        }
+        if is_first_start {
+            write_more(&client, &mut fixture.acknowledged).await;
+        }
+    }
+}
+
+#[test]
+fn killed_cluster_keeps_all_versions_and_decides_its_prepared_transaction() {
+    let fixture = Fixture::unpack("cluster");
+    fixture.assert_features(
+        &["node-0", "node-1", "node-2"],
+        &[
+            PlainTable,
+            HistoryTable,
+            RangeTombstone,
+            ModeSwitch,
+            UndecidedTransaction,
+            UndecidedInCheckpoint,
+        ],
+    );
+    // The last two ranges have changed their modes.
+    let modes = [Mode::Raft, Mode::Chain, Mode::Chain, Mode::Raft];
+    run(keeps_all_versions(fixture, 3, modes, &["", "east", ""]));
+}
+
+#[test]
+fn encrypted_node_keeps_all_versions_and_accepts_its_access_key() {
+    let fixture = Fixture::unpack("node-encrypted");
+    fixture.assert_features(&["node-0"], &[SeveralShards, Encryption, Lz4Table]);
+    let modes = [Mode::Raft, Mode::Chain, Mode::Raft, Mode::Chain];
+    run(keeps_all_versions(fixture, 1, modes, &[""]));
+}
