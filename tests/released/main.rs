@@ -7,6 +7,7 @@
 
 mod fixture;
 mod format_9;
+mod golden;
 mod node_process;
 #[path = "../support/mod.rs"]
 mod support;

@@ -40,6 +40,8 @@ mod file;
 mod filter;
 mod flush;
 mod format;
+#[cfg(test)]
+mod golden;
 mod index;
 mod load;
 mod loaded_rows;
