@@ -8,6 +8,7 @@
 mod fixture;
 mod format_9;
 mod golden;
+mod names;
 mod node_process;
 #[path = "../support/mod.rs"]
 mod support;

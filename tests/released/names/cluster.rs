@@ -1,0 +1,94 @@
+//! Asks a running cluster of any release for its names: JSON fields, HTTP routes and metrics.
+
+use std::{
+    fs,
+    io::{self, Read, Write},
+    net::{SocketAddr, TcpStream},
+};
+
+use super::program::{Names, Program, fields};
+use crate::node_process::{NodeProcess, Ports};
+
+const NODES: u16 = 3;
+
+/// The routes to try. A program does not list its own.
+const ROUTES: [&str; 5] = ["/", "/cluster.json", "/healthz", "/metrics", "/readyz"];
+
+/// Labels whose values are data.
+const DATA_LABELS: [&str; 3] = ["peer", "reason", "shard"];
+
+/// Three nodes.
+pub(crate) struct Cluster<'a> {
+    program: &'a Program,
+    ports: Ports,
+    processes: Vec<NodeProcess>,
+}
+
+impl<'a> Cluster<'a> {
+    /// Starts the nodes from the configuration file of node 0, which must list all three.
+    pub(crate) fn start(program: &'a Program, config: &str) -> Self {
+        let ports = Ports::reserve(NODES);
+        let start = |node| {
+            let dir = program.dir.path().join(format!("node-{node}"));
+            fs::create_dir(&dir).unwrap();
+            let key = format!("palisade-encryption-key-{}", "07".repeat(32));
+            fs::write(dir.join("encryption-key"), key).unwrap();
+            let config = config.replacen("\nnode = 0\n", &format!("\nnode = {node}\n"), 1);
+            fs::write(dir.join("node.toml"), config).unwrap();
+            NodeProcess::start(&program.path, &dir.join("node.toml"), ports)
+        };
+        Self { program, ports, processes: (0..NODES).map(start).collect() }
+    }
+
+    /// Returns the names that the cluster shows at present. Some show only once it serves.
+    pub(crate) fn names(&mut self) -> Names {
+        self.processes.iter_mut().for_each(NodeProcess::assert_running);
+        let connect = format!("--connect {}", self.ports.client_address(0));
+        let run = |command: &str| self.program.run(&format!("{command} {connect}")).stdout;
+        // These add a decision, the origin of a generation, and a rejection.
+        run("range set-mode 1 chain");
+        run(&format!("node zone 0 {}", "too-long".repeat(10)));
+        let mut names = fields("status", &run("status --json"));
+        names.extend(fields("range-list", &run("range list --json")));
+        for node in 0..NODES {
+            names.extend(ROUTES.iter().flat_map(|route| self.route_names(node, route)));
+        }
+        names
+    }
+
+    fn route_names(&self, node: u16, route: &str) -> Names {
+        let response = get(self.ports.http_address(node), route).unwrap_or_default();
+        let Some((head, body)) = response.split_once("\r\n\r\n") else { return Names::new() };
+        if !head.starts_with("HTTP/1.1 200") {
+            return Names::new();
+        }
+        let mut names = match route {
+            "/metrics" => body.lines().flat_map(metric_names).collect(),
+            _ => fields(route, body.as_bytes()),
+        };
+        let media_type = head.lines().find_map(|line| line.strip_prefix("content-type: ")).unwrap();
+        names.insert(format!("route {route} {}", media_type.split(';').next().unwrap()));
+        names
+    }
+}
+
+fn get(address: SocketAddr, route: &str) -> io::Result<String> {
+    let (mut stream, mut response) = (TcpStream::connect(address)?, String::new());
+    write!(stream, "GET {route} HTTP/1.1\r\nHost: {address}\r\n\r\n")?;
+    stream.read_to_string(&mut response)?;
+    Ok(response)
+}
+
+/// Returns the type of a metric, or the name of a sample and each of its labels.
+fn metric_names(line: &str) -> Vec<String> {
+    if let Some(comment) = line.strip_prefix("# ") {
+        return Vec::from_iter(comment.strip_prefix("TYPE ").map(|it| format!("metric {it}")));
+    }
+    let mut parts = line.split(' ').next().unwrap().trim_end_matches('}').split(['{', ',']);
+    let name = format!("metric {}", parts.next().unwrap());
+    let labels = parts.map(|label| match label.split_once('=') {
+        Some((label, _)) if DATA_LABELS.contains(&label) => format!("{name}{{{label}}}"),
+        _ => format!("{name}{{{label}}}"),
+    });
+    labels.chain([name.clone()]).collect()
+}
