@@ -106,6 +106,8 @@ impl Load {
     fn check(mut self) {
         let Self { client, keys, start, history, .. } = &mut self;
         run(palisade_load::read_back(client, keys, *start, history)).unwrap();
+        // The released program writes key 0 before each of its runs.
+        history.retain(|operation| operation.key != 0);
         check(history).unwrap();
     }
 }
@@ -116,7 +118,7 @@ fn released_transactions(addresses: &str, seed: u64, length: Duration) -> u64 {
     let json = tempfile::NamedTempFile::new().unwrap();
     let mut bench = Command::new(released_program());
     bench.args(["bench", "--workload", "append", "--mode", "mixed", "--clients", "4"]);
-    bench.args(["--connect", addresses, "--seed", &seed.to_string()]);
+    bench.args(["--connect", addresses, "--keys", "1", "--seed", &seed.to_string()]);
     bench.args(["--seconds", &length.as_secs().to_string(), "--json"]).arg(json.path());
     let output = bench.output().unwrap();
     assert!(output.status.success(), "{}", text(&output));
