@@ -11,12 +11,12 @@ use std::{
 
 use bytes::BytesMut;
 use palisade_client::{
-    Change, Client, ClientError, ClientOptions, Mode, Refusal, Rejection, ShardId,
+    Change, Client, ClientError, ClientOptions, Mode, Refusal as Refused, Rejection, ShardId,
 };
 use palisade_cluster::{Cluster, ClusterOptions};
 use palisade_wire::{
     AccessRole, ClientHello, ClusterSecret, Decode, Encode, Frame, FrameDecoder, FrameKind,
-    Initiator, NodeId, Offer, Operation, PROOF_BYTES, PROTOCOL_VERSION, PeerAddress, PeerHello,
+    Initiator, NodeId, Offer, Operation, PROOF_BYTES, PROTOCOL_VERSION, PeerAddress, PeerHello, Refusal,
     Request, Welcome, decode_exact, write_frame,
 };
 
@@ -47,10 +47,10 @@ fn only_holders_of_a_key_are_served() {
         cluster.wait_until_serving().await.unwrap();
         let (own, other) = (secret(1), secret(2));
         let refused = async |key| connect(&cluster, key).await.unwrap_err();
-        assert_eq!(refused(None).await, ClientError::Refused(Refusal::KeyNeeded));
+        assert_eq!(refused(None).await, ClientError::Refused(Refused::KeyNeeded));
         let wrong = [(&other, AccessRole::Client), (&own, AccessRole::Peer)];
         for key in wrong {
-            assert_eq!(refused(Some(key)).await, ClientError::Refused(Refusal::UnknownKey));
+            assert_eq!(refused(Some(key)).await, ClientError::Refused(Refused::UnknownKey));
         }
 
         let client = connect(&cluster, Some((&own, AccessRole::Client))).await.unwrap();
@@ -75,7 +75,7 @@ fn client_with_a_key_refuses_a_cluster_without_a_secret() {
         let mut cluster = Cluster::start(ClusterOptions { nodes: 1, ..options() }).unwrap();
         cluster.wait_until_serving().await.unwrap();
         let refused = connect(&cluster, Some((&secret(1), AccessRole::Client))).await.unwrap_err();
-        assert_eq!(refused, ClientError::Refused(Refusal::NoProof));
+        assert_eq!(refused, ClientError::Refused(Refused::NoProof));
     });
 }
 
@@ -110,7 +110,7 @@ fn secret_is_replaced_node_by_node() {
             }
         }
         let refused = connect(&cluster, Some((&old, AccessRole::Client))).await.unwrap_err();
-        assert_eq!(refused, ClientError::Refused(Refusal::UnknownKey));
+        assert_eq!(refused, ClientError::Refused(Refused::UnknownKey));
     });
 }
 

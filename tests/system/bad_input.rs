@@ -11,9 +11,9 @@ use std::{
 };
 
 use bytes::{Bytes, BytesMut};
-use palisade_client::{MAX_VALUE_BYTES, Mode, NodeId, PeerAddress, Timestamp, Topology};
+use palisade_client::{MAX_VALUE_BYTES, Mode, NodeId, PeerAddress, Timestamp};
 use palisade_cluster::{Cluster, ClusterOptions};
-use palisade_control::{MapUpdate, RangeDescriptor};
+use palisade_control::{MapUpdate, RangeDescriptor, Topology};
 use palisade_replication::{Entry, EntryKind, Heartbeat, Revocation, Revoked, SnapshotPart, raft};
 use palisade_shard::{Hello, PeerBody, PeerMessage, SnapshotMessage};
 use palisade_wire::{
@@ -285,7 +285,7 @@ fn hostile_peer_messages_do_not_stop_a_node() {
         let options = ClusterOptions { shards: 1, ..options() };
         let mut cluster = Cluster::start(options).unwrap();
         let client = cluster.wait_until_serving().await.unwrap();
-        let topology = client.topology().await.unwrap();
+        let topology = client.internal().topology().await.unwrap();
         let at = |node| PeerAddress { node: NodeId(node), shard: ShardId(0) };
         for (number, body) in hostile_bodies(&topology, at(0)).into_iter().enumerate() {
             let mut bytes = BytesMut::new();

@@ -3,12 +3,12 @@
 
 use std::{process::Command, time::Duration};
 
-use palisade_client::{Commit, Mode};
+use palisade_client::Mode;
 use palisade_clock::{BoundSource, ClockSource, KernelClock, Timestamp};
 use palisade_cluster::{ClockConfig, ClockSourceConfig, Cluster, ClusterOptions};
 use palisade_txn::CommitCommand;
 use palisade_wal::{Backend, Log, LogOptions, Record, RecordKind};
-use palisade_wire::{CommitRequest, SessionId, TxnId};
+use palisade_wire::{Commit, CommitRequest, SessionId, TxnId};
 
 use crate::support::{LOG, keys, options, run};
 

@@ -113,7 +113,7 @@ pub(crate) async fn run(arguments: &Arguments) -> Result<(), Failure> {
     ];
     if !arguments.connect.is_empty() {
         let connection = Connection::new(arguments.connect.clone(), arguments.key_file.clone());
-        let nodes = connection.open().await?.status().await.map_err(failed)?;
+        let nodes = connection.open().await?.internal().status().await.map_err(failed)?;
         findings.extend(nodes.iter().flat_map(|node| &node.shards).map(storage));
     }
     if arguments.json {

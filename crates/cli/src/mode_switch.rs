@@ -2,7 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use palisade_client::{Change, Client, Mode, RangeId};
+use palisade_client::{Client, Mode, RangeId};
+use palisade_control::Change;
 
 use crate::{Failure, failed, moves::change_range, output::print_line};
 
@@ -26,7 +27,7 @@ pub(crate) async fn set_mode(client: &Client, range: RangeId, mode: Mode) -> Res
     })
     .await?;
     loop {
-        let topology = client.fetch_topology().await.map_err(failed)?;
+        let topology = client.internal().fetch_topology().await.map_err(failed)?;
         let known = topology.ranges.get(range).expect("ranges are never removed");
         if known.version >= version && !known.is_switching {
             let took_ms = start.elapsed().as_millis();

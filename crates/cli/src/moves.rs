@@ -2,7 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use palisade_client::{Change, Client, ClientError, NodeId, RangeDescriptor, RangeId, Rejection};
+use palisade_client::{Client, ClientError, NodeId, RangeId, Rejection};
+use palisade_control::{Change, RangeDescriptor};
 
 use crate::{Failure, failed, output::print_line};
 
@@ -30,7 +31,7 @@ pub(crate) async fn move_replica(
     let mut last_answer = start;
     loop {
         tokio::time::sleep(LOOK).await;
-        let topology = client.fetch_topology().await.map_err(failed)?;
+        let topology = client.internal().fetch_topology().await.map_err(failed)?;
         let known = topology.ranges.get(range).expect("ranges are never removed");
         if known.version < version {
             // This shard has not received the placement yet.
@@ -54,7 +55,7 @@ pub(crate) async fn move_replica(
 }
 
 pub(crate) async fn nodes_that_answer(client: &Client) -> Result<Vec<NodeId>, Failure> {
-    let nodes = client.status().await.map_err(failed)?;
+    let nodes = client.internal().status().await.map_err(failed)?;
     Ok(nodes.into_iter().map(|node| node.node).collect())
 }
 
@@ -104,11 +105,11 @@ pub(crate) async fn change_range(
     next: impl Fn(&RangeDescriptor, bool) -> Result<Option<Change>, Failure>,
 ) -> Result<u64, Failure> {
     for attempt in 0..TRIES {
-        let topology = client.fetch_topology().await.map_err(failed)?;
+        let topology = client.internal().fetch_topology().await.map_err(failed)?;
         let known = topology.ranges.get(range);
         let known = known.ok_or_else(|| Failure::Usage(format!("there is no {range}")))?;
         let Some(change) = next(known, attempt > 0)? else { return Ok(known.version) };
-        match client.change_ranges(&change).await {
+        match client.internal().change_ranges(&change).await {
             Ok(()) => return Ok(known.version + 1),
             // The range has changed since it was looked at.
             Err(ClientError::Rejected(Rejection::InvalidChange)) => {}

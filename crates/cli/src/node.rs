@@ -4,10 +4,9 @@ use std::{net::IpAddr, time::Instant};
 
 use clap::{Args, Subcommand};
 use comfy_table::{Table, presets::UTF8_FULL_CONDENSED};
-use palisade_client::{
-    Admission, Change, Client, ClientError, NodeDescriptor, NodeId, NodeLocation, RangeDescriptor,
-    Rejection, ShardStatus, Topology,
-};
+use palisade_client::{Client, ClientError, NodeId, Rejection};
+use palisade_control::{Change, NodeDescriptor, NodeLocation, RangeDescriptor, Topology};
+use palisade_wire::{Admission, ShardStatus};
 
 use crate::{
     Failure,
@@ -113,7 +112,7 @@ async fn record_location(
     node: NodeId,
     location: NodeLocation,
 ) -> Result<(), Failure> {
-    let topology = client.fetch_topology().await.map_err(failed)?;
+    let topology = client.internal().fetch_topology().await.map_err(failed)?;
     match topology.ranges.node(node) {
         // An earlier try has added it.
         Some(known) if known.location == Some(location) => Ok(()),
@@ -122,7 +121,7 @@ async fn record_location(
         }
         _ => {
             let change = Change::AddNode { node, location };
-            client.change_ranges(&change).await.map_err(failed)
+            client.internal().change_ranges(&change).await.map_err(failed)
         }
     }
 }
@@ -131,7 +130,7 @@ async fn record_location(
 async fn wait_until_admitted(client: &Client, node: NodeId) -> Result<(), Failure> {
     let start = Instant::now();
     while start.elapsed() < MAX_SILENCE {
-        let status = client.status().await.map_err(failed)?;
+        let status = client.internal().status().await.map_err(failed)?;
         let mut shards = status.iter().filter(|known| known.node == node).flat_map(|n| &n.shards);
         let takes_part = |shard: &ShardStatus| shard.admission == Admission::Admitted;
         // A node that does not answer has no shards here.
@@ -147,7 +146,7 @@ async fn wait_until_admitted(client: &Client, node: NodeId) -> Result<(), Failur
 }
 
 async fn list(client: &Client) -> Result<(), Failure> {
-    let topology = client.fetch_topology().await.map_err(failed)?;
+    let topology = client.internal().fetch_topology().await.map_err(failed)?;
     let alive = nodes_that_answer(client).await?;
     let mut table = Table::new();
     table.load_style(UTF8_FULL_CONDENSED);
@@ -173,19 +172,19 @@ fn is_drained(topology: &Topology, node: NodeId) -> bool {
 }
 
 async fn mark(client: &Client, node: NodeId, is_drained: bool) -> Result<(), Failure> {
-    let topology = client.fetch_topology().await.map_err(failed)?;
+    let topology = client.internal().fetch_topology().await.map_err(failed)?;
     if topology.nodes.iter().all(|known| known.node != node) {
         return Err(Failure::Usage(format!("there is no {node}")));
     }
-    client.change_ranges(&Change::Drain { node, is_drained }).await.map_err(failed)
+    client.internal().change_ranges(&Change::Drain { node, is_drained }).await.map_err(failed)
 }
 
 async fn set_zone(client: &Client, node: NodeId, zone: String) -> Result<(), Failure> {
-    let topology = client.fetch_topology().await.map_err(failed)?;
+    let topology = client.internal().fetch_topology().await.map_err(failed)?;
     if find(&topology, node)?.zone == zone {
         return Ok(());
     }
-    client.change_ranges(&Change::SetZone { node, zone }).await.map_err(failed)
+    client.internal().change_ranges(&Change::SetZone { node, zone }).await.map_err(failed)
 }
 
 fn find(topology: &Topology, node: NodeId) -> Result<&NodeDescriptor, Failure> {
@@ -196,7 +195,7 @@ fn find(topology: &Topology, node: NodeId) -> Result<&NodeDescriptor, Failure> {
 async fn remove(client: &Client, node: NodeId) -> Result<(), Failure> {
     let start = Instant::now();
     loop {
-        let topology = client.fetch_topology().await.map_err(failed)?;
+        let topology = client.internal().fetch_topology().await.map_err(failed)?;
         let known = find(&topology, node)?;
         if known.is_removed {
             return print_line(format_args!("{node} is removed. Its process stops if it runs"));
@@ -206,7 +205,7 @@ async fn remove(client: &Client, node: NodeId) -> Result<(), Failure> {
                 "{node} may hold replicas: run `palisade node drain` first"
             )));
         }
-        match client.change_ranges(&Change::RemoveNode { node }).await {
+        match client.internal().change_ranges(&Change::RemoveNode { node }).await {
             // A range moves, perhaps away from this node.
             Err(ClientError::Rejected(Rejection::InvalidChange))
                 if start.elapsed() < MAX_SILENCE => {}
@@ -219,7 +218,7 @@ async fn remove(client: &Client, node: NodeId) -> Result<(), Failure> {
 
 /// Marks a node as drained, and waits until the cluster has moved its replicas.
 async fn drain(client: &Client, node: NodeId) -> Result<(), Failure> {
-    let topology = client.fetch_topology().await.map_err(failed)?;
+    let topology = client.internal().fetch_topology().await.map_err(failed)?;
     let alive = nodes_that_answer(client).await?;
     let mut held = topology.ranges.ranges().iter().filter(|range| range.is_on(node));
     let has_nowhere = |range: &&RangeDescriptor| !has_free_node(range, &topology, &alive);
@@ -232,7 +231,7 @@ async fn drain(client: &Client, node: NodeId) -> Result<(), Failure> {
     mark(client, node, true).await?;
     let (mut left, mut free_since) = (0, Instant::now());
     loop {
-        let topology = client.fetch_topology().await.map_err(failed)?;
+        let topology = client.internal().fetch_topology().await.map_err(failed)?;
         let ranges = topology.ranges.ranges().iter();
         let held: Vec<_> = ranges.filter(|range| range.is_on(node)).collect();
         if held.is_empty() {
@@ -286,8 +285,8 @@ fn has_free_node(range: &RangeDescriptor, topology: &Topology, alive: &[NodeId])
 
 #[cfg(test)]
 mod tests {
-    use palisade_client::{Mode, NodeAddress};
-    use palisade_control::Bootstrap;
+    use palisade_client::Mode;
+    use palisade_control::{Bootstrap, NodeAddress};
 
     use super::*;
 

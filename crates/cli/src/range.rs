@@ -2,7 +2,8 @@
 
 use clap::{Args, Subcommand, ValueEnum};
 use comfy_table::{Table, presets::UTF8_FULL_CONDENSED};
-use palisade_client::{Generation, Mode, NodeId, PeerAddress, RangeDescriptor, RangeId};
+use palisade_client::{Generation, Mode, NodeId, PeerAddress, RangeId};
+use palisade_control::RangeDescriptor;
 
 use crate::{
     Failure, connection::Connection, failed, mode_switch::set_mode, moves::move_replica,
@@ -81,7 +82,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         }
         Command::Transfer { range, to, connection } => {
             let client = connection.open().await?;
-            let topology = client.fetch_topology().await.map_err(failed)?;
+            let topology = client.internal().fetch_topology().await.map_err(failed)?;
             let range = RangeId(range);
             let known = topology.ranges.get(range);
             let known = known.ok_or_else(|| Failure::Usage(format!("there is no {range}")))?;
@@ -96,7 +97,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
 }
 
 async fn list(connection: &Connection, json: bool) -> Result<(), Failure> {
-    let topology = connection.open().await?.fetch_topology().await.map_err(failed)?;
+    let topology = connection.open().await?.internal().fetch_topology().await.map_err(failed)?;
     if json {
         let json = serde_json::to_string_pretty(topology.ranges.ranges());
         return print_line(format_args!("{}", json.expect("a range always encodes")));

@@ -35,9 +35,9 @@ struct NodeJson<'a> {
 
 pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let client = arguments.connection.open().await?;
-    let known = client.topology().await.map_err(failed)?;
-    let nodes = client.status().await.map_err(failed)?;
-    let addresses = client.topology().await.map_err(failed)?.nodes;
+    let known = client.internal().topology().await.map_err(failed)?;
+    let nodes = client.internal().status().await.map_err(failed)?;
+    let addresses = client.internal().topology().await.map_err(failed)?.nodes;
     let versions = Versions::ask(&addresses, arguments.connection.options()?).await;
     if arguments.json {
         let with_versions = |status| NodeJson { status, versions: versions.json_of(status.node) };

@@ -1,9 +1,10 @@
 //! The calls of administrators and of tools: what the cluster is like, and changes of it.
 
-use palisade_control::{Change, Topology};
-use palisade_wire::{NodeStatus, Outcome, PeerAddress, RangeId, ShardId, ShardStatus};
+use palisade_wire::{Outcome, PeerAddress, RangeId};
 
-use crate::{Client, ClientError, calls::Call, error::unexpected};
+use crate::{
+    Change, Client, ClientError, NodeStatus, ShardStatus, Topology, calls::Call, error::unexpected,
+};
 
 impl Client {
     /// Returns the nodes and ranges of the cluster, as this client currently knows them. Sends
@@ -22,7 +23,7 @@ impl Client {
     /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn topology(&self) -> Result<Topology, ClientError> {
-        decoded(&self.call(Call::Topology).await?)
+        self.internal().topology().await.map(Topology::of)
     }
 
     /// Returns the nodes and ranges of the cluster, as one of its shards knows them now, or with
@@ -41,9 +42,7 @@ impl Client {
     /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn fetch_topology(&self) -> Result<Topology, ClientError> {
-        self.call(Call::FetchTopology).await?;
-        // A shard that has just started may know less than this client.
-        self.topology().await
+        self.internal().fetch_topology().await.map(Topology::of)
     }
 
     /// Returns the status that a shard reports of itself.
@@ -66,11 +65,7 @@ impl Client {
     /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn shard_status(&self, at: PeerAddress) -> Result<ShardStatus, ClientError> {
-        match self.call(Call::Status(at)).await? {
-            Outcome::Status(bytes) => ShardStatus::from_bytes(&bytes)
-                .map_err(|error| ClientError::Protocol(error.to_string())),
-            other => Err(unexpected(&other)),
-        }
+        self.internal().shard_status(at).await.map(ShardStatus::of)
     }
 
     /// Returns the status of every node. Nodes with a shard that does not answer are left out.
@@ -94,27 +89,7 @@ impl Client {
     /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn status(&self) -> Result<Vec<NodeStatus>, ClientError> {
-        // Nodes may have been added. If no shard answers, none of those below will.
-        let topology = match self.fetch_topology().await {
-            Err(ClientError::Deadline { .. }) => self.topology().await?,
-            fetched => fetched?,
-        };
-        let mut nodes = Vec::new();
-        for node in &topology.nodes {
-            let mut shards = Vec::new();
-            for shard in 0..node.client.len() {
-                let shard = ShardId(u16::try_from(shard).expect("shards are numbered by u16"));
-                match self.shard_status(PeerAddress { node: node.node, shard }).await {
-                    Ok(status) => shards.push(status),
-                    Err(ClientError::NodeDown | ClientError::Deadline { .. }) => {}
-                    Err(error) => return Err(error),
-                }
-            }
-            if shards.len() == node.client.len() {
-                nodes.push(NodeStatus { node: node.node, shards });
-            }
-        }
-        Ok(nodes)
+        Ok(self.internal().status().await?.into_iter().map(NodeStatus::of).collect())
     }
 
     /// Changes the range map. [`Change`] documents the preconditions, and which changes are for
@@ -145,10 +120,7 @@ impl Client {
     /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn change_ranges(&self, change: &Change) -> Result<(), ClientError> {
-        match self.call(Call::Control(change.to_bytes())).await? {
-            Outcome::ControlDone => Ok(()),
-            other => Err(unexpected(&other)),
-        }
+        self.internal().change_ranges(&change.clone().internal()).await
     }
 
     /// Transfers the leadership of a range in Raft mode. Returns once the transfer has begun; it
@@ -181,14 +153,5 @@ impl Client {
             Outcome::ControlDone => Ok(()),
             other => Err(unexpected(&other)),
         }
-    }
-}
-
-fn decoded(outcome: &Outcome) -> Result<Topology, ClientError> {
-    match outcome {
-        Outcome::RangeMap(bytes) => {
-            Topology::from_bytes(bytes).map_err(|error| ClientError::Protocol(error.to_string()))
-        }
-        other => Err(unexpected(other)),
     }
 }

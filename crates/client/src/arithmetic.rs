@@ -10,7 +10,8 @@ impl Client {
     /// table.
     ///
     /// The client reads nothing, and concurrent calls do not wait for each other's locks: use this
-    /// for counters. To change other keys with it, see [`Commit::compute`].
+    /// for counters. To change other keys with it, see
+    /// [`Commit::compute`](crate::Commit::compute).
     ///
     /// # Errors
     ///
@@ -27,7 +28,7 @@ impl Client {
     /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn add(&self, key: impl BytesLike, number: i64) -> Result<Committed, ClientError> {
-        self.commit(Commit::new().compute(key, Arithmetic::Add(number))).await
+        self.commit_internal(Commit::new().compute(key, Arithmetic::Add(number))).await
     }
 
     /// Writes a number if the key has no value or a larger integer. Otherwise like [`Client::add`].
@@ -44,7 +45,7 @@ impl Client {
     /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn min(&self, key: impl BytesLike, number: i64) -> Result<Committed, ClientError> {
-        self.commit(Commit::new().compute(key, Arithmetic::Min(number))).await
+        self.commit_internal(Commit::new().compute(key, Arithmetic::Min(number))).await
     }
 
     /// Writes a number if the key has no value or a smaller integer. Otherwise like
@@ -62,6 +63,6 @@ impl Client {
     /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn max(&self, key: impl BytesLike, number: i64) -> Result<Committed, ClientError> {
-        self.commit(Commit::new().compute(key, Arithmetic::Max(number))).await
+        self.commit_internal(Commit::new().compute(key, Arithmetic::Max(number))).await
     }
 }

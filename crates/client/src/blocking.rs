@@ -5,13 +5,14 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use palisade_clock::Timestamp;
-use palisade_wire::{BytesLike, Commit, Expected, NodeStatus};
+use palisade_wire::BytesLike;
 
 #[cfg(feature = "remote")]
 use crate::ClientOptions;
 use crate::{
-    BlockingScan, BlockingWatch, Client, ClientError, Committed, KeySpan, Snapshot, Versioned,
-    blocking_transaction::BlockingTransaction, transaction::tries::Tries, transport::block_on,
+    BlockingScan, BlockingWatch, Client, ClientError, Commit, Committed, Expected, KeySpan,
+    NodeStatus, Snapshot, Versioned, blocking_transaction::BlockingTransaction,
+    transaction::tries::Tries, transport::block_on,
 };
 
 /// A [`Client`] whose calls block the calling thread, at most for the time limit of

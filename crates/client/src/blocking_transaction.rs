@@ -1,9 +1,11 @@
 //! The blocking form of a transaction.
 
 use bytes::Bytes;
-use palisade_wire::{BytesLike, Expected};
+use palisade_wire::BytesLike;
 
-use crate::{ClientError, Committed, KeySpan, Transaction, TransactionScan, transport::block_on};
+use crate::{
+    ClientError, Committed, Expected, KeySpan, Transaction, TransactionScan, transport::block_on,
+};
 
 /// A [`Transaction`] whose calls block the calling thread.
 #[derive(Debug)]

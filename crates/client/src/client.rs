@@ -9,12 +9,12 @@ use bytes::Bytes;
 use futures_util::TryFutureExt;
 use palisade_clock::Timestamp;
 use palisade_wire::{
-    AccessKey, BytesLike, Commit, CommitProtocol, Expected, KeySpan, Outcome, ReadKind, Rejection,
-    SessionId, TxnId, check_key,
+    self as wire, BytesLike, CommitProtocol, KeySpan, Outcome, ReadKind, SessionId, TxnId,
+    check_key,
 };
 
 use crate::{
-    ClientError, ClientState, InProcess,
+    ClientBuilder, ClientError, ClientOptions, ClientState, Commit, Expected, InProcess, Rejection,
     calls::{Call, ReadMode},
     entropy::fresh_session,
     in_process::Command,
@@ -26,36 +26,6 @@ use crate::{
 /// Longest time limit of a call, about 100 years. Later deadlines may be beyond the range of an
 /// [`Instant`].
 const MAX_TIMEOUT: Duration = Duration::from_secs(100 * 365 * 24 * 3_600);
-
-/// Options of a client.
-#[derive(Clone, Copy, Debug)]
-pub struct ClientOptions {
-    /// Id of the cluster. Nodes of another cluster are ignored. `None`, the default, accepts any
-    /// cluster.
-    pub cluster_id: Option<u64>,
-    /// Time limit of a call. Past it, the call ends with [`ClientError::Deadline`]. 10 seconds by
-    /// default. A commit whose outcome is unknown may still take effect until 5
-    /// seconds after its time limit, and 10 minutes after its start at the latest. Longer limits
-    /// than 100 years, such as [`Duration::MAX`], count as 100 years.
-    pub timeout: Duration,
-    /// Key for a cluster that has a secret, from `palisade key derive`. Clusters without a secret
-    /// are then refused. `None`, the default, for a cluster without a secret.
-    pub key: Option<AccessKey>,
-    /// How commits over several ranges become certain. [`CommitProtocol::Parallel`] by default; the
-    /// other one is there to be compared with it.
-    pub commit_protocol: CommitProtocol,
-}
-
-impl Default for ClientOptions {
-    fn default() -> Self {
-        Self {
-            cluster_id: None,
-            timeout: Duration::from_secs(10),
-            key: None,
-            commit_protocol: CommitProtocol::default(),
-        }
-    }
-}
 
 /// A client of a cluster or of an embedded database. Clones share the connections and the session.
 ///
@@ -103,15 +73,16 @@ impl Client {
         state: Arc<ClientState>,
         options: ClientOptions,
     ) -> Result<Self, ClientError> {
-        Self::new(Transport::InProcess(database), state, options)
+        ClientBuilder::from(options).in_process(database, state)
     }
 
     pub(crate) fn new(
         transport: Transport,
         state: Arc<ClientState>,
-        options: ClientOptions,
+        builder: &ClientBuilder,
     ) -> Result<Self, ClientError> {
-        let ClientOptions { timeout, commit_protocol, .. } = options;
+        let ClientOptions { timeout, commit_protocol, .. } = builder.options;
+        let commit_protocol = commit_protocol.internal();
         let lock_session = fresh_session()?;
         Ok(Self { transport, state, lock_session, timeout, commit_protocol, is_restore: false })
     }
@@ -179,7 +150,7 @@ impl Client {
         key: impl BytesLike,
         value: impl BytesLike,
     ) -> Result<Committed, ClientError> {
-        self.commit(Commit::new().put(key, value)).await
+        self.commit_internal(wire::Commit::new().put(key, value)).await
     }
 
     /// Writes a key that has no value yet.
@@ -205,7 +176,8 @@ impl Client {
         value: impl BytesLike,
     ) -> Result<Committed, ClientError> {
         let key = key.into_bytes_like();
-        self.commit(Commit::new().expect(key.clone(), Expected::Absent).put(key, value)).await
+        let commit = wire::Commit::new().expect(key.clone(), wire::Expected::Absent);
+        self.commit_internal(commit.put(key, value)).await
     }
 
     /// Writes a key if it matches `expected`.
@@ -232,7 +204,8 @@ impl Client {
         value: impl BytesLike,
     ) -> Result<Committed, ClientError> {
         let key = key.into_bytes_like();
-        self.commit(Commit::new().expect(key.clone(), expected).put(key, value)).await
+        let commit = wire::Commit::new().expect(key.clone(), expected.internal());
+        self.commit_internal(commit.put(key, value)).await
     }
 
     /// Deletes a key. Succeeds also if the key has no value. Waits as [`Client::commit`] does.
@@ -249,7 +222,7 @@ impl Client {
     /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn delete(&self, key: impl BytesLike) -> Result<Committed, ClientError> {
-        self.commit(Commit::new().delete(key)).await
+        self.commit_internal(wire::Commit::new().delete(key)).await
     }
 
     /// Deletes all keys of a span at one timestamp, however many there are. A commit can also
@@ -277,7 +250,7 @@ impl Client {
     /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn delete_span(&self, span: impl KeySpan) -> Result<Committed, ClientError> {
-        self.commit(Commit::new().delete_span(span)).await
+        self.commit_internal(wire::Commit::new().delete_span(span)).await
     }
 
     /// Commits several writes atomically, if all conditions hold. If several writes have the same
@@ -325,7 +298,15 @@ impl Client {
     /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn commit(&self, commit: Commit) -> Result<Committed, ClientError> {
-        commit.check().map_err(ClientError::Rejected)?;
+        self.commit_internal(commit.internal()).await
+    }
+
+    /// Commits like [`Client::commit`]. The calls that write one key build this type directly.
+    pub(crate) async fn commit_internal(
+        &self,
+        commit: wire::Commit,
+    ) -> Result<Committed, ClientError> {
+        commit.check().map_err(ClientError::rejected)?;
         let protocol = self.commit_protocol;
         let conditions = commit.conditions.len();
         let conditional = commit.depends_on_state().then(|| commit.clone());
@@ -425,7 +406,7 @@ impl Client {
     }
 
     async fn get_as(&self, key: &[u8], mode: ReadMode) -> Result<Option<Versioned>, ClientError> {
-        check_key(key).map_err(ClientError::Rejected)?;
+        check_key(key).map_err(ClientError::rejected)?;
         if let Some(outcome) = self.transport.get(key, ReadKind::Latest) {
             return Versioned::of(self.seen(outcome));
         }
@@ -499,6 +480,22 @@ impl Client {
 
     pub(crate) fn count_rerun(&self) {
         self.state.reruns.fetch_add(1, Ordering::Relaxed);
+    }
+}
+
+impl ClientBuilder {
+    /// Returns a client of a database in this process, like [`Client::in_process`].
+    ///
+    /// # Errors
+    ///
+    /// As for [`Client::in_process`].
+    #[doc(hidden)]
+    pub fn in_process(
+        &self,
+        database: Arc<dyn InProcess>,
+        state: Arc<ClientState>,
+    ) -> Result<Client, ClientError> {
+        Client::new(Transport::InProcess(database), state, self)
     }
 }
 

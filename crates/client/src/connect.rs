@@ -5,8 +5,8 @@ use std::{net::SocketAddr, sync::Arc};
 use tokio::sync::{Notify, mpsc, oneshot};
 
 use crate::{
-    Client, ClientError, ClientOptions, ClientState, connection::Access, driver::Driver,
-    entropy::fresh_session, remote::Remote, transport::Transport,
+    Client, ClientBuilder, ClientError, ClientOptions, ClientState, connection::Access,
+    driver::Driver, entropy::fresh_session, remote::Remote, transport::Transport,
 };
 
 /// Capacity of the queue of calls to the driver. Further callers wait until it has room.
@@ -42,7 +42,7 @@ impl Client {
         addresses: &[SocketAddr],
         options: ClientOptions,
     ) -> Result<Self, ClientError> {
-        Self::start(addresses, options, Driver::spawn).await
+        ClientBuilder::from(options).connect(addresses).await
     }
 
     /// Connects like [`Client::connect`], but runs the connections in the caller's thread, as a
@@ -75,22 +75,18 @@ impl Client {
         addresses: &[SocketAddr],
         options: ClientOptions,
     ) -> Result<Self, ClientError> {
-        Self::start(addresses, options, |driver| {
-            tokio::task::spawn_local(driver.drive());
-            Ok(())
-        })
-        .await
+        ClientBuilder::from(options).connect_local(addresses).await
     }
 
     async fn start(
         addresses: &[SocketAddr],
-        options: ClientOptions,
+        builder: &ClientBuilder,
         start: impl FnOnce(Driver) -> Result<(), ClientError>,
     ) -> Result<Self, ClientError> {
         let (calls, queued) = mpsc::channel(MAX_CALLS);
         let (ready, is_ready) = oneshot::channel();
         let (state, snapshot_opened) = (Arc::new(ClientState::default()), Arc::new(Notify::new()));
-        let ClientOptions { cluster_id, timeout, key, .. } = options;
+        let ClientOptions { cluster_id, timeout, key, .. } = builder.options;
         start(Driver {
             addresses: addresses.to_vec(),
             access: Access { cluster_id, key },
@@ -102,6 +98,34 @@ impl Client {
             ready,
         })?;
         is_ready.await.map_err(|_| ClientError::Closed)??;
-        Self::new(Transport::Remote(Remote { calls, snapshot_opened }), state, options)
+        Self::new(Transport::Remote(Remote { calls, snapshot_opened }), state, builder)
+    }
+}
+
+impl ClientBuilder {
+    /// Connects to a cluster, like [`Client::connect`].
+    ///
+    /// # Errors
+    ///
+    /// As for [`Client::connect`].
+    pub async fn connect(&self, addresses: &[SocketAddr]) -> Result<Client, ClientError> {
+        Client::start(addresses, self, Driver::spawn).await
+    }
+
+    /// Connects to a cluster, like [`Client::connect_local`].
+    ///
+    /// # Errors
+    ///
+    /// As for [`Client::connect_local`].
+    ///
+    /// # Panics
+    ///
+    /// Outside a `LocalSet`.
+    pub async fn connect_local(&self, addresses: &[SocketAddr]) -> Result<Client, ClientError> {
+        Client::start(addresses, self, |driver| {
+            tokio::task::spawn_local(driver.drive());
+            Ok(())
+        })
+        .await
     }
 }

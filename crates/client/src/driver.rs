@@ -126,7 +126,7 @@ async fn discover(
         return Ok(topology);
     }
     if let Some(refusal) = refused.get() {
-        return Err(ClientError::Refused(refusal));
+        return Err(ClientError::refused(refusal));
     }
     let addresses: Vec<_> = addresses.iter().map(ToString::to_string).collect();
     Err(ClientError::Unreachable { addresses: addresses.join(", ") })

@@ -4,10 +4,13 @@ use std::{error, fmt, ops::Deref, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
-use palisade_wire::{MAX_SNAPSHOT_AGE_US, Outcome, Refusal, Rejection};
+use palisade_wire::{self as wire, MAX_SNAPSHOT_AGE_US, Outcome};
 use thiserror::Error;
 
-use crate::calls::{MAX_PENDING, MAX_PENDING_BYTES};
+use crate::{
+    Refusal, Rejection,
+    calls::{MAX_PENDING, MAX_PENDING_BYTES},
+};
 
 /// An error of a call.
 ///
@@ -156,6 +159,10 @@ pub enum ClientError {
     /// unknown. Not retryable with the same client.
     #[error("the client was closed")]
     Closed,
+    /// No call fails with it: a commit or a transaction may have keys in several ranges.
+    #[deprecated = "no call fails with it"]
+    #[error("the keys lie in several ranges: make it several transactions")]
+    SeveralRanges,
 }
 
 impl ClientError {
@@ -189,6 +196,8 @@ impl ClientError {
             | Self::WrongType { .. }
             | Self::Stopped { .. }
             | Self::Closed => false,
+            #[expect(deprecated, reason = "a program may build it")]
+            Self::SeveralRanges => false,
         }
     }
 
@@ -220,7 +229,24 @@ impl ClientError {
             | Self::NoEntropy(_)
             | Self::TooManyCalls
             | Self::NodeDown => false,
+            #[expect(deprecated, reason = "a program may build it")]
+            Self::SeveralRanges => false,
         }
+    }
+
+    /// Returns the error of a call that ends with a rejection. All rejections reach callers through
+    /// it, so this is where a reason that the frozen [`Rejection`] lacks gets a variant of its own.
+    ///
+    /// It is no `From`: with a second such impl, `run(|tx| { …; Ok(()) })?` would need a type
+    /// annotation in a function that returns `ClientError`.
+    pub(crate) fn rejected(rejection: wire::Rejection) -> Self {
+        Self::Rejected(Rejection::of(rejection))
+    }
+
+    /// Returns the error of a connection that is refused, like [`ClientError::rejected`].
+    #[cfg(feature = "remote")]
+    pub(crate) fn refused(refusal: wire::Refusal) -> Self {
+        Self::Refused(Refusal::of(refusal))
     }
 }
 
@@ -265,7 +291,7 @@ fn row_name(key: Option<&Bytes>) -> String {
 /// Returns the error for an outcome that is not of the kind that the call expects.
 pub(crate) fn unexpected(outcome: &Outcome) -> ClientError {
     match outcome {
-        Outcome::Rejected(rejection) => ClientError::Rejected(*rejection),
+        Outcome::Rejected(rejection) => ClientError::rejected(*rejection),
         other => ClientError::Protocol(format!("an answer of another kind: {other:?}")),
     }
 }

@@ -22,6 +22,9 @@
 //! - An unknown outcome is reported as unknown, never as a failure.
 //! - Every call ends by its deadline, except that a blocking call of an embedded database may
 //!   finish a sync of the log first.
+//! - A program that builds with a release builds with all later ones. [`ClientError`],
+//!   [`ClientBuilder`] and [`ClusterStatus`] take what is new. Only the interface for drivers
+//!   ([`router`], [`InProcess`]) changes with the internal crates, whose messages it passes.
 //!
 //! ```no_run
 //! # #[cfg(feature = "remote")]
@@ -42,9 +45,11 @@ mod administration;
 mod arithmetic;
 mod blocking;
 mod blocking_transaction;
+mod builder;
 mod calls;
 mod client;
 mod client_state;
+mod cluster_status;
 #[cfg(feature = "remote")]
 mod connect;
 #[cfg(feature = "remote")]
@@ -54,8 +59,10 @@ mod driver;
 mod entropy;
 mod error;
 mod in_process;
+mod internal;
 mod open_snapshots;
 mod open_transactions;
+mod released;
 #[cfg(feature = "remote")]
 mod remote;
 mod restore;
@@ -75,22 +82,26 @@ mod watch;
 
 pub use blocking::{BlockingClient, BlockingSnapshot};
 pub use blocking_transaction::{BlockingTransaction, BlockingTransactionScan};
+pub use builder::ClientBuilder;
 pub use bytes::Bytes;
-pub use client::{Client, ClientOptions};
+pub use client::Client;
 pub use client_state::ClientState;
+pub use cluster_status::ClusterStatus;
 pub use error::{Cause, ClientError};
 pub use in_process::{Command, InProcess};
-pub use palisade_clock::{BoundSource, Timestamp};
-pub use palisade_control::{
-    Change, NodeAddress, NodeDescriptor, NodeLocation, Placement, RangeDescriptor, RangeMap,
-    Topology,
-};
+#[doc(hidden)]
+pub use internal::InternalClient;
+pub use palisade_clock::Timestamp;
 pub use palisade_wire::{
-    AccessKey, Admission, Arithmetic, BytesLike, Commit, CommitProtocol, Condition, Expected,
-    Generation, KeySpan, MAX_COMMIT_BYTES, MAX_COMMIT_PARTS, MAX_KEY_BYTES, MAX_PAGE_BYTES,
-    MAX_PAGE_ROWS, MAX_SNAPSHOT_AGE_US, MAX_VALUE_BYTES, Mode, NewValue, NodeId, NodeProblem,
-    NodeStatus, PeerAddress, Prefix, RangeId, RangeStatus, Refusal, Rejection, Role, Row, ShardId,
-    ShardStatus, Span, StorageStatus, Write,
+    AccessKey, BytesLike, Generation, KeySpan, MAX_COMMIT_BYTES, MAX_COMMIT_PARTS, MAX_KEY_BYTES,
+    MAX_PAGE_BYTES, MAX_PAGE_ROWS, MAX_SNAPSHOT_AGE_US, MAX_VALUE_BYTES, Mode, NodeId, PeerAddress,
+    Prefix, RangeId, Row, ShardId, Span,
+};
+pub use released::{
+    Admission, Arithmetic, BoundSource, Change, ClientOptions, Commit, CommitProtocol, Condition,
+    Expected, NewValue, NodeAddress, NodeDescriptor, NodeLocation, NodeProblem, NodeStatus,
+    Placement, RangeDescriptor, RangeMap, RangeStatus, Refusal, Rejection, Role, ShardStatus,
+    StorageStatus, Topology, Write,
 };
 pub use restore::Restore;
 pub use results::{ClientStats, Committed, Versioned};

@@ -168,7 +168,7 @@ impl Scan {
     /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn next_page(&mut self) -> Result<Option<Vec<Row>>, ClientError> {
-        self.checked.map_err(ClientError::Rejected)?;
+        self.checked.map_err(ClientError::rejected)?;
         while self.max_rows > 0
             && let Some(span) = self.left.clone().filter(|span| !span.is_empty())
         {

@@ -8,10 +8,10 @@ use std::{
 use bytes::Bytes;
 use futures_util::future::try_join_all;
 use palisade_clock::Timestamp;
-use palisade_wire::{Basis, Outcome, ReadKind, Rejection, check_key};
+use palisade_wire::{Basis, Outcome, ReadKind, check_key};
 
 use crate::{
-    Client, ClientError, Versioned,
+    Client, ClientError, Rejection, Versioned,
     calls::{Call, ReadMode, ScanSpan},
     error::unexpected,
     open_snapshots::OpenSnapshot,
@@ -198,7 +198,7 @@ impl Snapshot {
     /// ```
     pub async fn get(&self, key: impl AsRef<[u8]>) -> Result<Option<Versioned>, ClientError> {
         let key = key.as_ref();
-        check_key(key).map_err(ClientError::Rejected)?;
+        check_key(key).map_err(ClientError::rejected)?;
         let immediate = |kind| self.client.transport.get(key, kind);
         let call = |mode| Call::Get { key: Bytes::copy_from_slice(key), mode };
         Versioned::of(self.read(immediate, call).await?)

@@ -10,23 +10,27 @@ use std::{
 use bytes::Bytes;
 use palisade_clock::Timestamp;
 use palisade_wire::{
-    Basis, BytesLike, Commit, Condition, Expected, NewValue, Outcome, Rejection, Span, Write,
-    check_key, check_value,
+    self as wire, Basis, BytesLike, Commit, Condition, NewValue, Outcome, Span, Write, check_key,
+    check_value,
 };
 
 use crate::{
-    Client, ClientError,
+    Client, ClientError, Expected, Rejection,
     calls::{Call, Locks, ReadMode, ScanSpan},
     error::unexpected,
     results::Committed,
 };
 
 /// Returns true if a key with this version and value matches what is expected.
-fn matches(expected: &Expected, version_ts: Option<Timestamp>, found: Option<&Bytes>) -> bool {
+fn matches(
+    expected: &wire::Expected,
+    version_ts: Option<Timestamp>,
+    found: Option<&Bytes>,
+) -> bool {
     match expected {
-        Expected::Absent => found.is_none(),
-        Expected::Value(value) => found == Some(value),
-        Expected::Version(ts) => found.is_some() && version_ts == Some(*ts),
+        wire::Expected::Absent => found.is_none(),
+        wire::Expected::Value(value) => found == Some(value),
+        wire::Expected::Version(ts) => found.is_some() && version_ts == Some(*ts),
     }
 }
 
@@ -182,7 +186,7 @@ impl Transaction {
     /// ```
     pub fn put(&mut self, key: impl BytesLike, value: impl BytesLike) -> Result<(), ClientError> {
         let value = value.into_bytes_like();
-        check_value(&value).map_err(ClientError::Rejected)?;
+        check_value(&value).map_err(ClientError::rejected)?;
         self.write(key.into_bytes_like(), Some(value))
     }
 
@@ -243,7 +247,7 @@ impl Transaction {
                 (Some(version_ts), found)
             }
         };
-        if !matches(&expected, version_ts, found.as_ref()) {
+        if !matches(&expected.internal(), version_ts, found.as_ref()) {
             return Err(ClientError::ConditionFailed { condition: 0 });
         }
         self.put(key, value)
@@ -312,7 +316,7 @@ impl Transaction {
     pub fn rollback(self) {}
 
     fn write(&mut self, key: Bytes, value: Option<Bytes>) -> Result<(), ClientError> {
-        check_key(&key).map_err(ClientError::Rejected)?;
+        check_key(&key).map_err(ClientError::rejected)?;
         self.writes.insert(key, value);
         Ok(())
     }
@@ -366,7 +370,7 @@ impl Transaction {
         key: Bytes,
         locks: Locks,
     ) -> Result<(Timestamp, Option<Bytes>), ClientError> {
-        check_key(&key).map_err(ClientError::Rejected)?;
+        check_key(&key).map_err(ClientError::rejected)?;
         let read_for_update = locks.exclusive.then(|| key.clone());
         match self.call(Call::Get { key, mode: ReadMode::Locked(locks) }).await? {
             Outcome::Value { version_ts, value, .. } => {
@@ -450,7 +454,7 @@ impl Transaction {
             };
         }
         if !commit.is_empty() {
-            commit.check().map_err(ClientError::Rejected)?;
+            commit.check().map_err(ClientError::rejected)?;
         }
         // Without writes and without locks there is nothing to commit.
         if commit.is_empty() && self.locks.tokens.is_empty() {

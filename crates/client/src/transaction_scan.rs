@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use palisade_wire::{MAX_PAGE_ROWS, Outcome, Rejection};
+use palisade_wire::{self as wire, MAX_PAGE_ROWS, Outcome};
 
 use crate::{
-    ClientError, KeySpan, Prefix, Transaction,
+    ClientError, KeySpan, Prefix, Rejection, Transaction,
     calls::{Call, ReadMode, ScanSpan},
     error::unexpected,
 };
@@ -90,7 +90,7 @@ pub struct TransactionScan<'a> {
     exclusive: bool,
     skips_locked: bool,
     /// Whether the bounds have the size of a key.
-    checked: Result<(), Rejection>,
+    checked: Result<(), wire::Rejection>,
 }
 
 impl<'a> TransactionScan<'a> {
@@ -212,7 +212,7 @@ impl<'a> TransactionScan<'a> {
     /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn next_page(&mut self) -> Result<Option<Vec<(Bytes, Bytes)>>, ClientError> {
-        self.checked.map_err(ClientError::Rejected)?;
+        self.checked.map_err(ClientError::rejected)?;
         if self.max_rows == 0 {
             return Ok(None);
         }

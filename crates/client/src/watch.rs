@@ -88,7 +88,7 @@ impl Client {
     /// ```
     pub async fn watch(&self, span: impl KeySpan) -> Result<Watch, ClientError> {
         let (span, snapshot) = (ScanSpan::over(span), self.snapshot());
-        span.check().map_err(ClientError::Rejected)?;
+        span.check().map_err(ClientError::rejected)?;
         let any_row = ScanSpan { max_rows: 1, ..ScanSpan::new(span.begin.clone(), None) };
         match snapshot.page(&any_row).await? {
             Outcome::Page { basis: Basis::AsOf(now_ts), .. } => {
@@ -135,7 +135,7 @@ impl Client {
         seen_ts: Timestamp,
     ) -> Result<Watch, ClientError> {
         let span = ScanSpan::over(span);
-        span.check().map_err(ClientError::Rejected)?;
+        span.check().map_err(ClientError::rejected)?;
         Ok(self.watch_span(span, seen_ts))
     }
 

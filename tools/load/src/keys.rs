@@ -124,7 +124,7 @@ impl Keys {
 
 #[cfg(test)]
 mod tests {
-    use palisade_client::{NodeId, RangeDescriptor};
+    use palisade_client::{NodeId, RangeDescriptor, RangeMap};
     use rand::SeedableRng;
 
     use super::*;
@@ -139,6 +139,7 @@ mod tests {
             only: None,
         }
         .range_map();
+        let ranges = RangeMap::from_bytes(&ranges.to_bytes()).unwrap();
         let topology = Topology { cluster_id: 1, nodes: Vec::new(), ranges, now_ts: None };
         for mode in [None, Some(Mode::Raft), Some(Mode::Chain)] {
             let keys = Keys::new(&topology, mode, 50).unwrap();

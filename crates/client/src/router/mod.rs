@@ -161,7 +161,8 @@ pub enum RouterEffect {
 /// use palisade_client::router::{
 ///     Call, CallId, FIRST_WINDOW, ReadMode, Router, RouterConfig, RouterEffect, RouterInput,
 /// };
-/// use palisade_client::{NodeAddress, PeerAddress, Timestamp, Topology};
+/// use palisade_client::{PeerAddress, Timestamp};
+/// use palisade_control::{NodeAddress, Topology};
 /// use palisade_wire::{Outcome, Rejection, Request, Response, SessionId};
 ///
 /// let at = PeerAddress::default();
@@ -459,7 +460,7 @@ impl Router {
             self.retries += 1;
             pending.may_have_run |= rejection.is_outcome_unknown();
         }
-        let refused = |rejection| Err(ClientError::Rejected(rejection));
+        let refused = |rejection| Err(ClientError::rejected(rejection));
         let has_no_locks = matches!(pending.call, Call::Commit { locks: None, .. });
         match rejection {
             Rejection::Aborted if has_no_locks => self.try_commit_again(request_id),

@@ -21,7 +21,7 @@ impl Router {
                 let request = pending.request(request_id, range, &self.sessions, self.now_us);
                 self.send(at, request);
             }
-            None => self.finish(request_id, Err(ClientError::Rejected(Rejection::Collected))),
+            None => self.finish(request_id, Err(ClientError::rejected(Rejection::Collected))),
         }
     }
 

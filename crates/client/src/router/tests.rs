@@ -425,14 +425,14 @@ fn expired_commit_gets_later_expiry_if_never_executed() {
     cluster.step(RouterInput::Disconnected(to));
     let (_, again) = sent(cluster.wait());
     let refused = result(cluster.reject(again.request_id, Rejection::Expired));
-    assert_eq!(refused, Err(ClientError::Rejected(Rejection::Expired)));
+    assert_eq!(refused, Err(ClientError::rejected(Rejection::Expired)));
 }
 
 #[test]
 fn control_change_invalid_after_lost_reply_is_unknown() {
     let mut cluster = Cluster::new(Mode::Raft);
     let change = || Call::Control(Bytes::from_static(b"change"));
-    let rejected = |rejection| Err(ClientError::Rejected(rejection));
+    let rejected = |rejection| Err(ClientError::rejected(rejection));
     let (_, request) = sent(cluster.start(change()));
     let refused = result(cluster.reject(request.request_id, Rejection::InvalidChange));
     assert_eq!(refused, rejected(Rejection::InvalidChange));
@@ -449,7 +449,7 @@ fn commit_lifetime_rejection_after_lost_reply_is_unknown() {
     cluster.step(RouterInput::Disconnected(to));
     let (_, again) = sent(cluster.wait());
     let refused = result(cluster.reject(again.request_id, Rejection::LifetimeTooLong));
-    assert_eq!(refused, Err(ClientError::Rejected(Rejection::Unknown)));
+    assert_eq!(refused, Err(ClientError::rejected(Rejection::Unknown)));
 }
 
 #[test]

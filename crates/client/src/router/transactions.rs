@@ -50,7 +50,7 @@ impl Router {
         let mut participants = Vec::new();
         if ranges.len() > 1 {
             if commit.depends_on_state() {
-                return Err(ClientError::Rejected(Rejection::WrongRange));
+                return Err(ClientError::rejected(Rejection::WrongRange));
             }
             ranges.remove(&range);
             let mut whole = std::mem::take(commit);
@@ -72,7 +72,7 @@ impl Router {
             if participants.len() > MAX_PARTICIPANTS || is_large {
                 let count = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
                 let size = Rejection::CommitSize { parts: count(parts), bytes: count(bytes) };
-                return Err(ClientError::Rejected(size));
+                return Err(ClientError::rejected(size));
             }
         }
         Ok(self.named(range, participants))

@@ -11,9 +11,9 @@ use std::{
 };
 
 use hyper::body::Bytes;
-use palisade_client::{Client, ClientError, ClientOptions, ShardStatus, Topology};
-use palisade_control::RangeDescriptor;
-use palisade_wire::{AccessKey, Mode, NodeId, PeerAddress, RangeId, ShardId};
+use palisade_client::{Client, ClientError, ClientOptions};
+use palisade_control::{RangeDescriptor, Topology};
+use palisade_wire::{AccessKey, Mode, NodeId, PeerAddress, RangeId, ShardId, ShardStatus};
 use serde::Serialize;
 use tokio::{
     sync::Mutex,
@@ -147,14 +147,14 @@ impl OverviewCache {
     }
 
     async fn take(&self, client: &Client) -> Result<ClusterOverview, ClientError> {
-        let topology = match client.fetch_topology().await {
-            Err(ClientError::Deadline { .. }) => client.topology().await?,
+        let topology = match client.internal().fetch_topology().await {
+            Err(ClientError::Deadline { .. }) => client.internal().topology().await?,
             fetched => fetched?,
         };
         let mut asked = JoinSet::new();
         for at in shards(&topology) {
             let client = client.clone();
-            asked.spawn_local(async move { (at, client.shard_status(at).await.ok()) });
+            asked.spawn_local(async move { (at, client.internal().shard_status(at).await.ok()) });
         }
         let mut answers = asked.join_all().await;
         let taken_us = SystemTime::UNIX_EPOCH.elapsed().map_or(0, |since| since.as_micros());

@@ -2,10 +2,10 @@
 //! step.
 
 use bytes::Bytes;
-use palisade_client::ClientError;
+use palisade_client::{ClientError, Rejection};
 use palisade_clock::Timestamp;
 use palisade_history::{Action, Completion, timestamps::Order};
-use palisade_wire::{Outcome, Rejection};
+use palisade_wire::Outcome;
 
 use super::{Clients, PairAction, Task, unique};
 use crate::{

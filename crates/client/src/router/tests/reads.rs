@@ -14,7 +14,7 @@ fn read_of_collected_versions_tries_each_replica_once() {
     }
     assert_eq!(tried.len(), 3);
     let refused = result(cluster.reject(request.request_id, Rejection::Collected));
-    assert_eq!(refused, Err(ClientError::Rejected(Rejection::Collected)));
+    assert_eq!(refused, Err(ClientError::rejected(Rejection::Collected)));
 }
 
 #[test]

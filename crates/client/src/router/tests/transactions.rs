@@ -14,7 +14,7 @@ fn commit_across_ranges_has_a_coordinator_and_no_conditions() {
         locks: None,
         protocol: CommitProtocol::default(),
     }));
-    assert_eq!(refused, Err(ClientError::Rejected(Rejection::WrongRange)));
+    assert_eq!(refused, Err(ClientError::rejected(Rejection::WrongRange)));
     let (_, first) = sent(cluster.start(Call::Commit {
         commit,
         locks: None,

@@ -1,0 +1,87 @@
+//! The state of a whole cluster, in a type that can grow.
+
+use palisade_wire::NodeId;
+
+use crate::{BlockingClient, Client, ClientError, NodeStatus, Topology, transport::block_on};
+
+/// The nodes and ranges of a cluster, and the status of each node. A database in this process is
+/// one node.
+///
+/// [`NodeStatus`] and [`Topology`] keep their fields in all releases. What later releases report
+/// beyond them is returned by methods of this type.
+#[derive(Clone, Debug)]
+pub struct ClusterStatus {
+    topology: Topology,
+    nodes: Vec<NodeStatus>,
+}
+
+impl ClusterStatus {
+    /// Returns the nodes and ranges, as they were before the nodes reported.
+    pub fn topology(&self) -> &Topology {
+        &self.topology
+    }
+
+    /// Returns the status of each node all of whose shards have answered.
+    pub fn nodes(&self) -> &[NodeStatus] {
+        &self.nodes
+    }
+
+    /// Returns the nodes with a shard that has not answered, except those that were removed from
+    /// the cluster.
+    pub fn unreachable_nodes(&self) -> impl Iterator<Item = NodeId> {
+        let members = self.topology.ranges.nodes().iter().filter(|known| !known.is_removed);
+        let has_answered = |node: &NodeId| self.nodes.iter().any(|status| status.node == *node);
+        members.map(|known| known.node).filter(move |node| !has_answered(node))
+    }
+}
+
+impl Client {
+    /// Returns the state of the whole cluster. Takes as long as [`Client::status`].
+    ///
+    /// # Errors
+    ///
+    /// As for [`Client::status`]. A shard that does not answer is no error.
+    ///
+    /// # Panics
+    ///
+    /// As for [`Client::status`].
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
+    /// for node in client.cluster_status().await?.unreachable_nodes() {
+    ///     println!("{node} does not answer");
+    /// }
+    /// # Ok::<(), Error>(()) }).unwrap();
+    /// ```
+    pub async fn cluster_status(&self) -> Result<ClusterStatus, ClientError> {
+        let (topology, nodes) = self.internal().cluster_status().await?;
+        let nodes = nodes.into_iter().map(NodeStatus::of).collect();
+        Ok(ClusterStatus { topology: Topology::of(topology), nodes })
+    }
+}
+
+impl BlockingClient {
+    /// Returns the state of the whole cluster, like [`Client::cluster_status`].
+    ///
+    /// # Errors
+    ///
+    /// As for [`Client::status`].
+    ///
+    /// # Panics
+    ///
+    /// As for [`Client::status`].
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
+    /// let status = client.cluster_status()?;
+    /// assert_eq!((status.nodes().len(), status.unreachable_nodes().count()), (1, 0));
+    /// # Ok::<(), Error>(())
+    /// ```
+    pub fn cluster_status(&self) -> Result<ClusterStatus, ClientError> {
+        block_on(self.inner().cluster_status())
+    }
+}

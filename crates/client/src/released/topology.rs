@@ -1,0 +1,58 @@
+//! The nodes and ranges of a cluster.
+
+use std::net::SocketAddr;
+
+use bytes::Bytes;
+use palisade_clock::Timestamp;
+use palisade_control as control;
+use palisade_wire::{PeerAddress, WireError, decode_cold};
+use serde::{Deserialize, Serialize};
+
+use super::{node::NodeAddress, range_map::RangeMap};
+
+/// A cluster, as one of its shards knows it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Topology {
+    /// The id of the cluster.
+    pub cluster_id: u64,
+    /// The nodes, with their addresses for clients.
+    pub nodes: Vec<NodeAddress>,
+    /// The range map.
+    pub ranges: RangeMap,
+    /// The reading of the shard's clock for this topology, or `None` if its error bound is too
+    /// large. Clients compute the expiry of their requests from it.
+    pub now_ts: Option<Timestamp>,
+}
+
+impl Topology {
+    /// Returns the address for clients of a shard, or `None` if the shard is unknown.
+    pub fn client_address(&self, at: PeerAddress) -> Option<SocketAddr> {
+        let node = self.nodes.iter().find(|node| node.node == at.node)?;
+        node.client.get(usize::from(at.shard.0)).copied()
+    }
+
+    /// Encodes the topology.
+    #[expect(clippy::missing_panics_doc, reason = "all fields can be encoded")]
+    pub fn to_bytes(&self) -> Bytes {
+        postcard::to_stdvec(self).expect("a topology always encodes").into()
+    }
+
+    /// Decodes the output of [`Topology::to_bytes`].
+    ///
+    /// # Errors
+    ///
+    /// If the bytes are no topology. Not retryable.
+    pub fn from_bytes(bytes: &[u8]) -> Result<Self, WireError> {
+        decode_cold(bytes)
+    }
+
+    pub(crate) fn of(topology: control::Topology) -> Self {
+        let control::Topology { cluster_id, nodes, ranges, now_ts } = topology;
+        Self {
+            cluster_id,
+            nodes: nodes.into_iter().map(NodeAddress::of).collect(),
+            ranges: RangeMap::of(ranges),
+            now_ts,
+        }
+    }
+}
