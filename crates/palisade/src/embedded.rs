@@ -5,7 +5,7 @@ use std::{path::Path, sync::Arc};
 use palisade_client::{Client, ClientOptions, ClientState};
 use palisade_embedded::{Database, StorageOptions};
 
-use crate::Error;
+use crate::{DatabaseBuilder, Error};
 
 /// Opens the database in a directory, like [`open_with`](crate::open_with) with `file:DIRECTORY`,
 /// and with options for its storage. Reads the log in the calling thread.
@@ -27,13 +27,12 @@ use crate::Error;
 /// BlockingClient::from(db).put("key", "value")?;
 /// # Ok::<(), palisade::Error>(())
 /// ```
-#[expect(clippy::needless_pass_by_value, reason = "callers build the options for this call")]
 pub fn open_directory(
     directory: impl AsRef<Path>,
     storage: StorageOptions,
     options: ClientOptions,
 ) -> Result<Client, Error> {
-    open(options, |state| Database::in_directory(directory.as_ref(), &storage, state))
+    DatabaseBuilder::from(options).storage(storage).open_directory(directory)
 }
 
 /// Opens a new database in memory, like [`open_with`](crate::open_with) with `mem:`, and with
@@ -54,15 +53,51 @@ pub fn open_directory(
 /// db.commit(Commit::new().put("apple", "1").put("pear", "2"))?;
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
-#[expect(clippy::needless_pass_by_value, reason = "callers build the options for this call")]
 pub fn open_memory(storage: StorageOptions, options: ClientOptions) -> Result<Client, Error> {
-    open(options, |state| Database::in_memory(&storage, state))
+    DatabaseBuilder::from(options).storage(storage).open_memory()
 }
 
-fn open(
-    options: ClientOptions,
-    open: impl FnOnce(&Arc<ClientState>) -> Result<Database, palisade_embedded::OpenError>,
-) -> Result<Client, Error> {
-    let state = Arc::new(ClientState::default());
-    Ok(Client::in_process(Arc::new(open(&state)?), state, options)?)
+impl DatabaseBuilder {
+    /// Opens the database in a directory, like [`open_directory`].
+    ///
+    /// # Errors
+    ///
+    /// As for [`open_directory`].
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # let directory = tempfile::tempdir().unwrap();
+    /// let db = palisade::DatabaseBuilder::new().open_directory(directory.path().join("db"))?;
+    /// palisade::BlockingClient::from(db).put("key", "value")?;
+    /// # Ok::<(), palisade::Error>(())
+    /// ```
+    pub fn open_directory(&self, directory: impl AsRef<Path>) -> Result<Client, Error> {
+        self.embed(|state| Database::in_directory(directory.as_ref(), &self.storage, state))
+    }
+
+    /// Opens a new database in memory, like [`open_memory`].
+    ///
+    /// # Errors
+    ///
+    /// As for [`open_memory`].
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// let db = palisade::DatabaseBuilder::new().open_memory()?;
+    /// palisade::BlockingClient::from(db).put("key", "value")?;
+    /// # Ok::<(), palisade::Error>(())
+    /// ```
+    pub fn open_memory(&self) -> Result<Client, Error> {
+        self.embed(|state| Database::in_memory(&self.storage, state))
+    }
+
+    fn embed(
+        &self,
+        open: impl FnOnce(&Arc<ClientState>) -> Result<Database, palisade_embedded::OpenError>,
+    ) -> Result<Client, Error> {
+        let state = Arc::new(ClientState::default());
+        Ok(self.client.in_process(Arc::new(open(&state)?), state)?)
+    }
 }

@@ -90,11 +90,18 @@
 //! | `palisade://HOST:PORT,…` | also the loss of a minority of nodes | any number of programs |
 //!
 //! Open the database once, and clone the client for each thread or task. The directory of a new
-//! database must be empty or missing. `open_directory` takes `StorageOptions`, with the limits on
+//! database must be empty or missing. [`DatabaseBuilder`] takes options, such as the limits on
 //! memory and disk. Call [`Client::close`] at the end, which reports errors of the disk.
 //!
 //! The program `palisade` runs the nodes of a cluster: see `docs/operations.md`. Name several nodes
 //! in the address. One must answer, and the client learns the others from it.
+//!
+//! # Later releases
+//!
+//! A program that builds with this release builds with all later ones. The enums keep their
+//! variants and the structs their public fields, unless they are `non_exhaustive`. New options come
+//! to [`DatabaseBuilder`], new reports to [`ClusterStatus`], and new reasons for a failure to
+//! [`ClientError`] and [`Error`].
 //!
 //! # Features
 //!
@@ -106,6 +113,9 @@
 #[cfg(not(any(feature = "embedded", feature = "remote")))]
 compile_error!("the crate palisade needs the feature `embedded` or `remote`");
 
+mod builder;
+#[cfg(all(feature = "embedded", feature = "remote"))]
+mod deprecated;
 #[cfg(feature = "embedded")]
 mod embedded;
 mod error;
@@ -114,6 +124,7 @@ mod open;
 mod remote;
 mod table;
 
+pub use builder::DatabaseBuilder;
 #[cfg(feature = "embedded")]
 pub use embedded::{open_directory, open_memory};
 pub use error::Error;
@@ -134,9 +145,9 @@ pub use palisade_client::{
 
 // The state of a cluster.
 pub use palisade_client::{
-    AccessKey, Admission, BoundSource, Change, CommitProtocol, Mode, NodeAddress, NodeId,
-    NodeProblem, NodeStatus, PeerAddress, RangeDescriptor, RangeId, RangeMap, RangeStatus, Refusal,
-    Role, ShardId, ShardStatus, StorageStatus, Topology,
+    AccessKey, Admission, BoundSource, Change, ClusterStatus, CommitProtocol, Mode, NodeAddress,
+    NodeId, NodeProblem, NodeStatus, PeerAddress, RangeDescriptor, RangeId, RangeMap, RangeStatus,
+    Refusal, Role, ShardId, ShardStatus, StorageStatus, Topology,
 };
 
 // Limits.
@@ -150,6 +161,15 @@ pub use palisade_embedded::{
     Backend, Compression, DataDirError, EncryptionKey, InvalidKey, NoEntropy,
     OpenError as EmbeddedError, ReplayError, ShardError, SplitKeysError, StorageOptions, WalError,
 };
+
+// The names of release `0650e8c`.
+#[cfg(all(feature = "embedded", feature = "remote"))]
+#[expect(deprecated, reason = "exports the deprecated types")]
+pub use deprecated::{
+    BlockingDatabase, BlockingDatabaseSnapshot, Database, DatabaseSnapshot, OpenError,
+};
+#[doc(hidden)]
+pub use palisade_client::InProcess;
 
 #[cfg(all(doctest, feature = "embedded"))]
 #[doc = include_str!("../../../README.md")]

@@ -3,11 +3,9 @@
 use futures_lite::future::block_on;
 use palisade_client::{BlockingClient, Client, ClientOptions};
 
-use crate::Error;
-#[cfg(feature = "embedded")]
-use crate::embedded;
 #[cfg(feature = "remote")]
 use crate::remote;
+use crate::{DatabaseBuilder, Error};
 
 /// Opens a database by its address:
 ///
@@ -67,6 +65,7 @@ pub async fn open(address: &str) -> Result<Client, Error> {
 
 /// Opens a database like [`open`], with options for its calls. `timeout` also limits connecting. A
 /// database in this process ignores `cluster_id`, `key` and `commit_protocol`.
+/// [`DatabaseBuilder`] has all options.
 ///
 /// # Errors
 ///
@@ -85,28 +84,7 @@ pub async fn open(address: &str) -> Result<Client, Error> {
 /// # Ok::<(), palisade::Error>(()) }).unwrap();
 /// ```
 pub async fn open_with(address: &str, options: ClientOptions) -> Result<Client, Error> {
-    if address == "mem:" {
-        #[cfg(feature = "embedded")]
-        return embedded::open_memory(Default::default(), options);
-    } else if let Some(directory) = address.strip_prefix("file:").filter(|it| !it.is_empty()) {
-        #[cfg(feature = "embedded")]
-        return embedded::open_directory(directory, Default::default(), options);
-        #[cfg(not(feature = "embedded"))]
-        let _ = directory;
-    } else if let Some(nodes) = address.strip_prefix("palisade://") {
-        #[cfg(feature = "remote")]
-        return remote::connect(nodes, address, options).await;
-        #[cfg(not(feature = "remote"))]
-        let _ = nodes;
-    } else {
-        return Err(Error::Address { address: address.to_owned() });
-    }
-    #[allow(unreachable_code, reason = "with all features, each branch returns")]
-    {
-        let is_remote = address.starts_with("palisade://");
-        let feature = if is_remote { "remote" } else { "embedded" };
-        Err(Error::Feature { address: address.to_owned(), feature })
-    }
+    DatabaseBuilder::from(options).open(address).await
 }
 
 /// Opens a database like [`open`], for calls that block the calling thread.
@@ -142,5 +120,64 @@ pub fn open_blocking(address: &str) -> Result<BlockingClient, Error> {
 /// # Ok::<(), palisade::Error>(())
 /// ```
 pub fn open_blocking_with(address: &str, options: ClientOptions) -> Result<BlockingClient, Error> {
-    Ok(block_on(open_with(address, options))?.into())
+    DatabaseBuilder::from(options).open_blocking(address)
+}
+
+impl DatabaseBuilder {
+    /// Opens a database by its address, like [`open`].
+    ///
+    /// # Errors
+    ///
+    /// As for [`open`].
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # futures_lite::future::block_on(async {
+    /// let builder = palisade::DatabaseBuilder::new().timeout(std::time::Duration::from_secs(3));
+    /// let db = builder.open("mem:").await?;
+    /// assert_eq!(db.get("key").await?, None);
+    /// # Ok::<(), palisade::Error>(()) }).unwrap();
+    /// ```
+    pub async fn open(&self, address: &str) -> Result<Client, Error> {
+        if address == "mem:" {
+            #[cfg(feature = "embedded")]
+            return self.open_memory();
+        } else if let Some(directory) = address.strip_prefix("file:").filter(|it| !it.is_empty()) {
+            #[cfg(feature = "embedded")]
+            return self.open_directory(directory);
+            #[cfg(not(feature = "embedded"))]
+            let _ = directory;
+        } else if let Some(nodes) = address.strip_prefix("palisade://") {
+            #[cfg(feature = "remote")]
+            return remote::connect(nodes, address, &self.client).await;
+            #[cfg(not(feature = "remote"))]
+            let _ = nodes;
+        } else {
+            return Err(Error::Address { address: address.to_owned() });
+        }
+        #[allow(unreachable_code, reason = "with all features, each branch returns")]
+        {
+            let is_remote = address.starts_with("palisade://");
+            let feature = if is_remote { "remote" } else { "embedded" };
+            Err(Error::Feature { address: address.to_owned(), feature })
+        }
+    }
+
+    /// Opens a database by its address, like [`open_blocking`].
+    ///
+    /// # Errors
+    ///
+    /// As for [`open`].
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// let db = palisade::DatabaseBuilder::new().open_blocking("mem:")?;
+    /// assert_eq!(db.get("key")?, None);
+    /// # Ok::<(), palisade::Error>(())
+    /// ```
+    pub fn open_blocking(&self, address: &str) -> Result<BlockingClient, Error> {
+        Ok(block_on(self.open(address))?.into())
+    }
 }

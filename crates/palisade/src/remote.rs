@@ -5,7 +5,7 @@ use std::{
     net::{SocketAddr, ToSocketAddrs},
 };
 
-use palisade_client::{Client, ClientOptions};
+use palisade_client::{Client, ClientBuilder};
 
 use crate::Error;
 
@@ -13,9 +13,9 @@ use crate::Error;
 pub(crate) async fn connect(
     nodes: &str,
     address: &str,
-    options: ClientOptions,
+    builder: &ClientBuilder,
 ) -> Result<Client, Error> {
-    Ok(Client::connect(&resolve(nodes, address)?, options).await?)
+    Ok(builder.connect(&resolve(nodes, address)?).await?)
 }
 
 /// Returns the addresses of the nodes. One is enough, so names that can't be resolved are skipped:
