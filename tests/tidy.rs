@@ -41,6 +41,10 @@ fn files(extensions: &[&str]) -> Vec<PathBuf> {
         for entry in fs::read_dir(directory).expect("a directory") {
             let path = entry.expect("an entry").path();
             let name = path.file_name().expect("a name").to_string_lossy().into_owned();
+            // Released programs stay as they were written.
+            if path.ends_with("release_0650e8c/examples") {
+                continue;
+            }
             if path.is_dir() && !name.starts_with('.') && !name.starts_with("target") {
                 directories.push(path);
             } else if path.extension().is_some_and(|e| extensions.iter().any(|x| e == *x)) {

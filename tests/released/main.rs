@@ -10,6 +10,7 @@ mod format_9;
 mod golden;
 mod names;
 mod node_process;
+mod programs;
 #[path = "../support/mod.rs"]
 mod support;
 mod upgrade;
