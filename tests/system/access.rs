@@ -16,8 +16,8 @@ use palisade_client::{
 use palisade_cluster::{Cluster, ClusterOptions};
 use palisade_wire::{
     AccessRole, ClientHello, ClusterSecret, Decode, Encode, Frame, FrameDecoder, FrameKind,
-    Initiator, NodeId, Offer, Operation, PROOF_BYTES, PROTOCOL_VERSION, PeerAddress, PeerHello, Refusal,
-    Request, Welcome, decode_exact, write_frame,
+    Initiator, NodeId, Offer, Operation, PROOF_BYTES, PROTOCOL_VERSION, PeerAddress, PeerHello,
+    Refusal, Request, Welcome, decode_exact, write_frame,
 };
 
 use crate::support::{options, run, wait_until_all_serve};

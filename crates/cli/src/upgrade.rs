@@ -7,9 +7,10 @@ use std::{
 
 use clap::{Args, Subcommand};
 use palisade_client::{
-    ClientError, ClientOptions, NodeAddress, NodeId, Rejection,
+    ClientError, ClientOptions, NodeId, Rejection,
     upgrade::{finalize_at, versions_at},
 };
+use palisade_control::NodeAddress;
 use palisade_wire::{ClusterVersion, NodeVersions};
 
 use crate::{Failure, connection::Connection, failed, moves::LOOK, output::print_line};
@@ -34,7 +35,7 @@ enum Command {
 
 pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let Command::Finalize { connection } = arguments.command;
-    let nodes = connection.open().await?.fetch_topology().await.map_err(failed)?.nodes;
+    let nodes = connection.open().await?.internal().fetch_topology().await.map_err(failed)?.nodes;
     let options = connection.options()?;
     let mut versions = Versions::ask(&nodes, options).await;
     let target = versions.newest_program();

@@ -59,5 +59,5 @@ async fn ask(
         opened.ask(operation).await.map(Some)
     };
     let answer = timeout(options.timeout, asking).await.unwrap_or(Err(None));
-    answer.map_err(|refusal| refusal.map_or(ClientError::NodeDown, ClientError::Refused))
+    answer.map_err(|refusal| refusal.map_or(ClientError::NodeDown, ClientError::refused))
 }
