@@ -22,6 +22,7 @@ use crate::{
     log::StorageOptions,
     machine::{EmbeddedMachine, Request},
     messages::Message,
+    migration,
     recovery::recover,
     shards::{Shards, SharedShard},
 };
@@ -54,6 +55,8 @@ impl Database {
     /// Opens the database in a directory, which is created if it does not exist. Only one process
     /// can have the directory open. `client` is the state of the database's only client.
     ///
+    /// A directory of data format 2 is migrated first, to a database with the options in `storage`.
+    ///
     /// # Errors
     ///
     /// [`OpenError::DataDir`] if another process has the directory open (retryable), and every
@@ -63,6 +66,7 @@ impl Database {
         storage: &StorageOptions,
         client: &Arc<ClientState>,
     ) -> Result<Self, OpenError> {
+        migration::complete(path, storage, Self::open)?;
         Self::open(Some(path), storage, client)
     }
 

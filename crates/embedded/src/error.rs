@@ -1,8 +1,8 @@
 //! Why a database cannot be opened.
 
-use std::io;
+use std::{io, path::PathBuf};
 
-use palisade_client::ClientError;
+use palisade_client::{Cause, ClientError};
 use palisade_shard::{RecoveryError, ReplayError, ShardError};
 use palisade_wal::{DataDirError, WalError};
 use thiserror::Error;
@@ -34,6 +34,17 @@ pub enum OpenError {
     /// The log cannot be written, or the operating system provides no randomness.
     #[error(transparent)]
     Client(ClientError),
+    /// A directory of data format 2 cannot be migrated. No row was lost: once the cause is fixed,
+    /// the next open completes the migration.
+    #[error("cannot migrate {path} from data format 2: {cause}", path = path.display())]
+    #[non_exhaustive]
+    Migration {
+        /// The directory.
+        path: PathBuf,
+        /// The error of the step that failed.
+        #[source]
+        cause: Cause,
+    },
 }
 
 impl OpenError {

@@ -40,6 +40,7 @@ mod local_shard;
 mod log;
 mod machine;
 mod messages;
+mod migration;
 mod recovery;
 mod shards;
 mod split_keys;

@@ -9,9 +9,9 @@ use palisade_client::{
 use palisade_clock::{Now, Timestamp};
 use palisade_shard::{
     ColdRow, ColdSpan, ConnectionId, Inbox, Input, LoadedRows, ReadNow, Runtime, ShardEffects,
-    StopError, TICK_US, TableReadId,
+    ShardLog, ShardTables, StopError, TICK_US, TableReadId,
 };
-use palisade_wal::{BlockingSync, SyncPlan, TableFile, TableReader};
+use palisade_wal::{BlockingSync, Position, SyncPlan, TableFile, TableReader, WalError};
 use palisade_wire::{Outcome, PeerAddress, RangeId, ReadKind, ScanRequest, ShardId};
 
 use crate::{
@@ -135,6 +135,30 @@ impl LocalShard {
     /// Returns a reader for the rows that [`LocalShard::get`] does not find in memory.
     pub(crate) fn table_reader(&self) -> Option<TableReader> {
         self.runtime.tables().as_ref().map(TableFile::blocking_reader)
+    }
+
+    /// Returns where the log's active segment begins.
+    pub(crate) fn active_segment(&self) -> Position {
+        self.runtime.log().space().active
+    }
+
+    /// Requests the checkpoints that release the log before `position`. Returns false if it is
+    /// released, or if the file of the tables can't grow.
+    ///
+    /// # Errors
+    ///
+    /// A table could not be written. The shard must stop.
+    pub(crate) fn request_release(&mut self, position: Position) -> Result<bool, WalError> {
+        let tables = self.runtime.tables_mut().progress()?;
+        let (shard, log) = (self.runtime.shard(), self.runtime.log());
+        if tables.slots >= tables.max_slots || log.space().first >= position {
+            return Ok(false);
+        }
+        let applied = |group| shard.view(RangeId(group)).map_or(0, |view| view.applied_index());
+        let retained: Vec<_> = log.retained(applied).collect();
+        self.runtime.shard_mut().compact(&retained);
+        self.inbox.push(Input::Tick);
+        Ok(true)
     }
 
     /// Returns true if there is memory for more rows.

@@ -102,6 +102,24 @@ impl EmbeddedMachine {
         self.ended.clone().map_or(Ok(()), Err)
     }
 
+    /// Runs the shard until checkpoints have released all segments before the active one. Gives up
+    /// at the `deadline`, or if the file of the tables can't grow.
+    ///
+    /// # Errors
+    ///
+    /// [`ClientError::Stopped`] if the log or the tables cannot be written.
+    pub(crate) fn release_log(&mut self, deadline: Instant) -> Result<(), ClientError> {
+        let position = self.shard().map_or(0, LocalShard::active_segment);
+        while let (None, Some(shard)) = (&self.ended, &mut self.shard) {
+            match shard.request_release(position) {
+                Ok(true) if Instant::now() < deadline => self.run_alone(&mut Vec::new()),
+                Ok(_) => break,
+                Err(error) => self.end(stopped(Cause::new(error))),
+            }
+        }
+        self.ended.clone().map_or(Ok(()), Err)
+    }
+
     /// Runs the shard, and syncs its log if that is needed. Otherwise waits until something is due,
     /// or until a table was read.
     fn run_alone(&mut self, replies: &mut Replies) {

@@ -30,7 +30,7 @@ impl Shard {
     ///
     /// Entries that are not applied can't be released. While a group has some at the beginning of
     /// the log, rewriting would be in vain.
-    pub(crate) fn compact(&mut self, retained: &[Retained]) {
+    pub fn compact(&mut self, retained: &[Retained]) {
         let first = retained.iter().map(|retained| retained.from).min();
         let pinning = retained.iter().filter(|retained| Some(retained.from) == first);
         let stuck = pinning.clone().filter(|retained| retained.unapplied == first);
