@@ -5,14 +5,15 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use palisade_client::{Client, ClientError};
+use palisade_client::{Bytes, Client, ClientError, Timestamp};
 use palisade_encryption::EncryptionKey;
 
 use crate::{
     BackupError, Summary,
+    change::Change,
     changes::{Changes, Source},
     database::DatabaseRows,
-    file::{Header, Writer},
+    file::{Header, Reader, Writer},
     state::State,
 };
 
@@ -61,6 +62,43 @@ pub async fn create(
     let rows = changes.rows;
     earlier.finish().await?;
     Ok(Summary { at_ts, rows, changes: file.finish(rows)? })
+}
+
+/// Writes a backup of `rows`, whose keys ascend, as the data at `at_ts`. The file gets its name
+/// once it was read back and compared with them. `keys` are as for [`create`].
+///
+/// This serves `palisade backup extract`, and is no part of the stable interface.
+///
+/// # Errors
+///
+/// - [`BackupError::Io`] if there is a file at `path`, or if the file can't be written.
+/// - [`BackupError::Damaged`] if other rows are read back, or if the keys do not ascend.
+#[doc(hidden)]
+pub fn create_from_rows(
+    rows: impl Iterator<Item = (Bytes, Bytes)> + Clone,
+    at_ts: Timestamp,
+    path: &Path,
+    keys: &[EncryptionKey],
+) -> Result<Summary, BackupError> {
+    if path.exists() {
+        return Err(BackupError::io("create", path)(ErrorKind::AlreadyExists.into()));
+    }
+    let header = Header { id: random_number()?, before: 0, at_ts };
+    let mut file = Writer::create(path, header, keys.first())?;
+    let changes = rows.map(|(key, value)| Change::Put { key, value });
+    let rows =
+        changes.clone().try_fold(0, |rows, change| file.write(&change).map(|()| rows + 1))?;
+    let compare = |written: &Path| {
+        let mut reader = Reader::open(written, keys)?;
+        for expected in changes.map(Some).chain([None]) {
+            if reader.next()? != expected {
+                let what = "it differs from the rows that were written";
+                return Err(BackupError::Damaged { path: written.to_owned(), what });
+            }
+        }
+        reader.check(rows).map(drop)
+    };
+    Ok(Summary { at_ts, rows, changes: file.finish_checked(rows, compare)? })
 }
 
 /// Returns a number that no other backup has.

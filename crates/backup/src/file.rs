@@ -143,12 +143,25 @@ impl Writer {
 
     /// Completes the file, durably, and returns the number of its records.
     pub(crate) fn finish(self, rows: u64) -> Result<u64, BackupError> {
+        self.finish_checked(rows, |_| Ok(()))
+    }
+
+    /// Completes the file like [`Writer::finish`]. It gets its name only if `check` accepts it.
+    pub(crate) fn finish_checked(
+        self,
+        rows: u64,
+        check: impl FnOnce(&Path) -> Result<(), BackupError>,
+    ) -> Result<u64, BackupError> {
         let Self { path, partial, mut out, records } = self;
-        let finish = || {
+        let end = || {
             out.write_all(&[END])?;
             out.write_all(&rows.to_le_bytes())?;
             out.write_all(&records.to_le_bytes())?;
-            out.finish()?.finish()?.sync_all()?;
+            out.finish()?.finish()?.sync_all()
+        };
+        end().map_err(BackupError::io("write", &partial.0))?;
+        check(&partial.0)?;
+        let finish = || {
             // Unlike a rename, this replaces no other file. Some file systems have no such links.
             match fs::hard_link(&partial.0, &path) {
                 Err(error) if error.kind() != ErrorKind::AlreadyExists => {

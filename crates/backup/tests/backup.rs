@@ -14,7 +14,7 @@ use std::{
 };
 
 use futures_lite::future::{block_on, poll_once};
-use palisade_backup::{BackupError, EncryptionKey, create, restore, verify};
+use palisade_backup::{BackupError, EncryptionKey, create, create_from_rows, restore, verify};
 use palisade_client::{
     Client, ClientError, ClientOptions, ClientState, Command, InProcess, Rejection, Timestamp,
     router::ScanSpan,
@@ -270,4 +270,21 @@ fn commit_that_waits_for_a_lock_is_refused_once_a_restore_has_begun() {
         assert!(client.get("key").await.unwrap().is_none());
         client.put("key", "value").await.unwrap();
     });
+}
+
+#[test]
+fn backup_of_given_rows_gets_its_name_only_if_they_are_read_back() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("backup");
+    // Each call returns another value, so the file seems to have changed.
+    let calls = AtomicU64::new(0);
+    let changing = |key: &'static str| (key.into(), calls.fetch_add(1, Relaxed).to_string().into());
+    let created = create_from_rows(["a"].into_iter().map(changing), Timestamp::ZERO, &path, &[]);
+    assert!(matches!(created, Err(BackupError::Damaged { .. })), "{created:?}");
+    assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
+
+    let rows = [("a".into(), "1".into()), ("b".into(), "2".into())];
+    let summary = create_from_rows(rows.into_iter(), Timestamp::from_bits(7), &path, &[]).unwrap();
+    assert_eq!((summary.rows, summary.at_ts.to_bits()), (2, 7));
+    assert_eq!(block_on(verify(&[path], &[])).unwrap(), summary);
 }

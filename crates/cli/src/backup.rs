@@ -1,12 +1,17 @@
 //! `palisade backup`.
 
-use std::{path::PathBuf, time::Instant};
+use std::{
+    path::{Path, PathBuf},
+    time::Instant,
+};
 
 use clap::{Args, Subcommand};
-use palisade_backup::{Summary, create, restore, verify};
-use palisade_client::Client;
+use palisade_backup::{Summary, create, create_from_rows, restore, verify};
+use palisade_client::{Client, Timestamp};
 
-use crate::{Failure, connection::Connection, failed, key::EncryptionKeys, output::print_line};
+use crate::{
+    Failure, connection::Connection, failed, interruptible, key::EncryptionKeys, output::print_line,
+};
 
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
@@ -43,6 +48,14 @@ enum Command {
         #[command(flatten)]
         connection: Connection,
     },
+    /// Write a backup from the directories of a stopped cluster of data format 2
+    Extract {
+        /// The file to create
+        file: PathBuf,
+        /// The data directories of all nodes. One may be left out if it is lost or damaged
+        #[arg(required = true, value_name = "DIR")]
+        directories: Vec<PathBuf>,
+    },
     /// Read a backup, and check that it is complete
     Verify {
         /// The backup and those before it, the first one first
@@ -51,25 +64,32 @@ enum Command {
     },
 }
 
-pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
+pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
     let (start, keys) = (Instant::now(), arguments.keys.read()?);
     match arguments.command {
-        Command::Create { file, after, unencrypted, connection } => {
+        Command::Create { file, after, unencrypted, connection } => interruptible(async {
             let client = connection.open().await?;
             if keys.is_empty() && !unencrypted {
                 refuse_if_encrypted(&client).await?;
             }
-            let Summary { at_ts, rows, changes } =
-                create(&client, &after, &file, &keys).await.map_err(failed)?;
-            let bytes = file.metadata().map_err(failed)?.len();
-            print_line(format_args!(
-                "{}: {rows} rows at {at_ts}, {changes} of them in the file, {} KiB, in {:.1} s",
-                file.display(),
-                bytes >> 10,
-                start.elapsed().as_secs_f64()
-            ))
+            print_created(
+                &file,
+                create(&client, &after, &file, &keys).await.map_err(failed)?,
+                start,
+            )
+        }),
+        // It never yields, so a handler of Ctrl-C would not run.
+        Command::Extract { file, directories } => {
+            let contents = palisade_legacy::read_cluster(&directories).map_err(failed)?;
+            let rows = contents.rows.iter().map(|(key, it)| (key.clone(), it.value.clone()));
+            let at_ts = Timestamp::from_bits(contents.last_ts);
+            print_created(
+                &file,
+                create_from_rows(rows, at_ts, &file, &keys).map_err(failed)?,
+                start,
+            )
         }
-        Command::Restore { files, replace, connection } => {
+        Command::Restore { files, replace, connection } => interruptible(async {
             let client = connection.open().await?;
             let Summary { at_ts, rows, changes } =
                 restore(&client, &files, &keys, replace).await.map_err(failed)?;
@@ -77,12 +97,23 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
                 "restored {rows} rows of {at_ts}, {changes} changes, in {:.1} s",
                 start.elapsed().as_secs_f64()
             ))
-        }
-        Command::Verify { files } => {
+        }),
+        Command::Verify { files } => interruptible(async {
             let Summary { at_ts, rows, .. } = verify(&files, &keys).await.map_err(failed)?;
             print_line(format_args!("complete: {rows} rows at {at_ts}"))
-        }
+        }),
     }
+}
+
+fn print_created(file: &Path, summary: Summary, start: Instant) -> Result<(), Failure> {
+    let Summary { at_ts, rows, changes } = summary;
+    let bytes = file.metadata().map_err(failed)?.len();
+    print_line(format_args!(
+        "{}: {rows} rows at {at_ts}, {changes} of them in the file, {} KiB, in {:.1} s",
+        file.display(),
+        bytes >> 10,
+        start.elapsed().as_secs_f64()
+    ))
 }
 
 /// Fails if a node encrypts its data, or if none answers: a backup without a key would reveal it.

@@ -96,7 +96,7 @@ fn main() -> ExitCode {
         Command::Range(arguments) => interruptible(range::run(arguments)),
         Command::Node(arguments) => interruptible(node::run(arguments)),
         Command::Upgrade(arguments) => interruptible(upgrade::run(arguments)),
-        Command::Backup(arguments) => interruptible(backup::run(arguments)),
+        Command::Backup(arguments) => backup::run(arguments),
         Command::Doctor(arguments) => interruptible(doctor::run(&arguments)),
         Command::Storage(arguments) => storage::run(&arguments),
         Command::Wal(arguments) => wal::run(&arguments),
