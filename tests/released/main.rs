@@ -6,6 +6,7 @@
 )]
 
 mod fixture;
+mod format_2;
 mod format_9;
 mod golden;
 mod names;
