@@ -12,7 +12,9 @@ use palisade_shard::{
     ShardLog, ShardTables, StopError, TICK_US, TableReadId,
 };
 use palisade_wal::{BlockingSync, Position, SyncPlan, TableFile, TableReader, WalError};
-use palisade_wire::{Outcome, PeerAddress, RangeId, ReadKind, ScanRequest, ShardId};
+use palisade_wire::{
+    ClusterVersion, Outcome, PeerAddress, RangeId, ReadKind, ScanRequest, ShardId,
+};
 
 use crate::{
     clock::Clock,
@@ -94,6 +96,11 @@ impl LocalShard {
             renewal_due_us: now_us + RENEWAL_US,
             leads: false,
         }
+    }
+
+    /// Lets the shard use a version. No other node must agree.
+    pub(crate) fn use_version(&mut self, version: ClusterVersion) {
+        self.runtime.shard_mut().set_node_versions(version, version);
     }
 
     /// Takes in a message of another shard.

@@ -15,7 +15,7 @@ use palisade_client::{
 use palisade_shard::LoadedRows;
 use palisade_sync::group_commit::Machine;
 use palisade_wal::{Backend, BlockingSync, SyncPlan, WalError};
-use palisade_wire::{Outcome, SessionId, TxnId};
+use palisade_wire::{ClusterVersion, Outcome, SessionId, TxnId};
 
 use crate::{
     local_shard::{LocalShard, Replies},
@@ -100,6 +100,11 @@ impl EmbeddedMachine {
             self.run_alone(&mut replies);
         }
         self.ended.clone().map_or(Ok(()), Err)
+    }
+
+    /// Lets the shard use a version, to which the directory must have been raised.
+    pub(crate) fn use_version(&mut self, version: ClusterVersion) {
+        self.shard.iter_mut().for_each(|shard| shard.use_version(version));
     }
 
     /// Runs the shard until checkpoints have released all segments before the active one. Gives up

@@ -14,7 +14,7 @@ use palisade_shard::{
     SNAPSHOT_PART_BYTES, ShardConfig, TURN_WORK, TableFormat, history_us_for,
 };
 use palisade_wal::{DataDir, Owner, Record};
-use palisade_wire::NodeId;
+use palisade_wire::{ClusterVersion, NodeId};
 
 use crate::{
     clock::Clock,
@@ -96,6 +96,12 @@ pub(crate) fn recover_machines(
         let mut machine = EmbeddedMachine::new(shard, storage.log_backend);
         machine.start_up(descriptor.start.clone().into()).map_err(OpenError::Client)?;
         machines.push(machine);
+    }
+    // Only a database that has opened is closed to older programs. On a full disk it serves at its
+    // present version, so that rows can be deleted, and the next open raises it.
+    let newest = ClusterVersion::NEWEST;
+    if lock.is_none_or(|lock| lock.set_format(newest.info().data_format).is_ok()) {
+        machines.iter_mut().for_each(|machine| machine.use_version(newest));
     }
     Ok(Recovered { ranges, clock, neighbours, machines })
 }

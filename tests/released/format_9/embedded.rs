@@ -1,6 +1,9 @@
 //! The directories of embedded databases.
 
+use std::fs;
+
 use palisade::{ClientOptions, StorageOptions};
+use palisade_wal::NEWEST_FORMAT;
 
 use super::{
     Fixture,
@@ -53,4 +56,22 @@ fn database_keeps_its_rows_when_it_drops_the_history() {
     fixture.acknowledged.readable.clear();
     let retention_s = StorageOptions::default().retention_s;
     run(compare(&open(&fixture, retention_s), &fixture.acknowledged));
+}
+
+#[test]
+fn directory_is_raised_only_by_an_open_that_succeeds() {
+    let fixture = Fixture::unpack("embedded");
+    let has_format = |format: u32| {
+        let identity = fs::read_to_string(fixture.path("data/identity.toml")).unwrap();
+        identity.contains(&format!("format_version = {format}\n"))
+    };
+    // This open fails late: the identity and the log are in order.
+    let (tables, aside) = (fixture.path("data/shard-000/tables"), fixture.path("tables"));
+    fs::rename(&tables, &aside).unwrap();
+    let storage = StorageOptions { retention_s: RETENTION_S, ..StorageOptions::default() };
+    palisade::open_directory(fixture.path("data"), storage, ClientOptions::default()).unwrap_err();
+    assert!(has_format(9));
+    fs::rename(&aside, &tables).unwrap();
+    run(compare(&open(&fixture, RETENTION_S), &fixture.acknowledged));
+    assert!(has_format(NEWEST_FORMAT));
 }

@@ -3,10 +3,12 @@
 use std::{
     fs,
     path::Path,
+    process::Command,
     time::{Duration, Instant},
 };
 
 use palisade::{Client, ClientOptions, Mode, NodeId};
+use palisade_wal::NEWEST_FORMAT;
 
 use super::{
     Fixture,
@@ -15,7 +17,7 @@ use super::{
 };
 use crate::{
     node_process::{NodeProcess, Ports},
-    support::{pause, run},
+    support::{pause, run, text},
 };
 
 /// Time limit of a start, and of each call.
@@ -88,6 +90,47 @@ fn killed_cluster_keeps_all_versions_and_decides_its_prepared_transaction() {
     // The last two ranges have changed their modes.
     let modes = [Mode::Raft, Mode::Chain, Mode::Chain, Mode::Raft];
     run(keeps_all_versions(fixture, 3, modes, &["", "east", ""]));
+}
+
+/// Runs a command of the program against the cluster of a client. Returns its success and output.
+async fn command(client: &Client, arguments: &[&str]) -> (bool, String) {
+    let address = client.topology().await.unwrap().nodes[0].client[0].to_string();
+    let mut command = Command::new(env!("CARGO_BIN_EXE_palisade"));
+    let output = command.args(arguments).args(["--connect", &address]).output().unwrap();
+    (output.status.success(), text(&output))
+}
+
+#[test]
+fn cluster_keeps_its_format_until_all_nodes_finalize() {
+    let mut fixture = Fixture::unpack("cluster");
+    let identities = [0, 1, 2].map(|node| fixture.path(&format!("node-{node}/identity.toml")));
+    let have_format = |format: u32| {
+        let line = format!("format_version = {format}\n");
+        identities.iter().all(|path| fs::read_to_string(path).unwrap().contains(&line))
+    };
+    run(async {
+        let (mut processes, client) = start(&fixture, 3).await;
+        learn_outcome(&client, &mut fixture.acknowledged).await;
+        let (_, status) = command(&client, &["status"]).await;
+        assert_eq!(status.matches("version 19; the older program can be put back").count(), 3);
+        assert!(status.contains("waits for `palisade upgrade finalize`"), "{status}");
+        processes.pop();
+        let (succeeds, refusal) = command(&client, &["upgrade", "finalize"]).await;
+        assert!(!succeeds && refusal.contains("node 2 does not answer"), "{refusal}");
+        drop(processes);
+
+        let (processes, client) = start(&fixture, 3).await;
+        assert!(have_format(9));
+        let (succeeds, output) = command(&client, &["upgrade", "finalize"]).await;
+        assert!(succeeds && have_format(NEWEST_FORMAT), "{output}");
+        write_more(&client, &mut fixture.acknowledged).await;
+        drop(processes);
+
+        let (_processes, client) = start(&fixture, 3).await;
+        compare(&client, &fixture.acknowledged).await;
+        let (_, status) = command(&client, &["status"]).await;
+        assert!(!status.contains("version 19") && !status.contains("finalize"), "{status}");
+    });
 }
 
 #[test]
