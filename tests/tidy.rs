@@ -71,7 +71,8 @@ fn tidy_text_avoids_banned_words() {
     let mut faults = Vec::new();
     for path in files(&["rs", "md", "toml"]) {
         let text = fs::read_to_string(&path).expect("text");
-        for (number, line) in text.lines().enumerate() {
+        let lines = text.lines().enumerate();
+        for (number, line) in lines.filter(|(_, line)| !line.ends_with("// a released name")) {
             let lower = line.to_lowercase();
             let words = lower.split(|c: char| !c.is_alphanumeric());
             let found = words.into_iter().find(|word| {

@@ -19,6 +19,7 @@ mod range;
 mod sim;
 mod start;
 mod status;
+mod status_json;
 mod storage;
 mod upgrade;
 mod wal;

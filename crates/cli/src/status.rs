@@ -9,9 +9,11 @@ use palisade_wire::{
     Admission, Durations, Generation, NodeId, NodeProblem, NodeStatus, PeerStatus, ShardStatus,
     Stage,
 };
-use serde::Serialize;
 
-use crate::{Failure, connection::Connection, failed, output::print_line, upgrade::Versions};
+use crate::{
+    Failure, connection::Connection, failed, output::print_line, status_json::to_json,
+    upgrade::Versions,
+};
 
 /// Changes of the range map that are printed, at most.
 const MAX_DECISIONS: usize = 10;
@@ -25,14 +27,6 @@ pub(crate) struct Arguments {
     json: bool,
 }
 
-/// A node in the output of `--json`.
-#[derive(Debug, Serialize)]
-struct NodeJson<'a> {
-    #[serde(flatten)]
-    status: &'a NodeStatus,
-    versions: serde_json::Value,
-}
-
 pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let client = arguments.connection.open().await?;
     let known = client.internal().topology().await.map_err(failed)?;
@@ -40,11 +34,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let addresses = client.internal().topology().await.map_err(failed)?.nodes;
     let versions = Versions::ask(&addresses, arguments.connection.options()?).await;
     if arguments.json {
-        let with_versions = |status| NodeJson { status, versions: versions.json_of(status.node) };
-        let nodes: Vec<_> = nodes.iter().map(with_versions).collect();
-        let json = serde_json::to_string_pretty(&nodes).expect("a status always encodes");
-        print_line(format_args!("{json}"))?;
-        return Ok(());
+        return print_line(format_args!("{}", to_json(&nodes, &versions)));
     }
     let mut table = Table::new();
     table.load_style(UTF8_FULL_CONDENSED);
