@@ -12,14 +12,17 @@ use std::{
     time::{Duration, Instant},
 };
 
-use palisade_client::{Client, Mode, NodeStatus};
+use palisade_client::{
+    Admission, Change, Client, Mode, NodeLocation, NodeStatus, PeerAddress, ShardId,
+};
 use palisade_cluster::{Cluster, ClusterOptions};
 use palisade_history::{Operation, check};
 use palisade_load::{Keys, LoadOptions, Workload};
+use palisade_server::NodeConfig;
 use palisade_wire::ClusterVersion;
 use serde_json::Value;
 
-use crate::support::{KEYS, add, last_words, load, options, palisade, run, text};
+use crate::support::{KEYS, add, last_words, load, options, palisade, pause, run, text};
 
 /// The longest time for which a range may take no write.
 const MAX_PAUSE: Duration = Duration::from_secs(1);
@@ -223,5 +226,32 @@ fn present_node_joins_released_ones_and_can_be_put_back() {
         assert!(added.status.success(), "{}{}", text(&added), cluster.last_words(3));
         assert_eq!(versions(&cluster).await, [(OLD, OLD), (OLD, OLD), (OLD, OLD), (NEW, OLD)]);
         replace(&mut cluster, 3, &released_program()).await;
+    });
+}
+
+/// The other nodes list the spare one, so they are connected to it before it is added.
+#[test]
+#[ignore = "needs the released program"]
+fn released_spare_node_neither_delays_a_finalization_nor_joins_after_it() {
+    run(async {
+        let mut cluster = start_released();
+        let client = cluster.wait_until_serving().await.unwrap();
+        let spare = cluster.start_new_node().unwrap();
+        for node in 0..3 {
+            cluster.change_config(node, |config| config.nodes.push(spare.clone()));
+            replace(&mut cluster, node, &present_program()).await;
+        }
+        let finalized = palisade(&cluster, &["upgrade", "finalize"]).await;
+        assert!(finalized.status.success(), "{}", text(&finalized));
+        let NodeConfig { node, host, client_port, peer_port, .. } = spare;
+        let location = NodeLocation { host, client_port, peer_port };
+        client.change_ranges(&Change::AddNode { node, location }).await.unwrap();
+        let deadline = Instant::now() + Duration::from_secs(60);
+        while !cluster.last_words(3).contains("protocol version 20, and this is version 19") {
+            assert!(Instant::now() < deadline, "it is not refused: {}", cluster.last_words(3));
+            pause(Duration::from_millis(100)).await;
+        }
+        let status = client.shard_status(PeerAddress { node, shard: ShardId(0) }).await.unwrap();
+        assert_eq!(status.admission, Admission::Joining);
     });
 }

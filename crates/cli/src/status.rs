@@ -31,8 +31,9 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let client = arguments.connection.open().await?;
     let known = client.internal().topology().await.map_err(failed)?;
     let nodes = client.internal().status().await.map_err(failed)?;
-    let addresses = client.internal().topology().await.map_err(failed)?.nodes;
-    let versions = Versions::ask(&addresses, arguments.connection.options()?).await;
+    // The status has fetched the latest topology.
+    let latest = client.internal().topology().await.map_err(failed)?;
+    let versions = Versions::ask(&latest, arguments.connection.options()?).await;
     if arguments.json {
         return print_line(format_args!("{}", to_json(&nodes, &versions)));
     }

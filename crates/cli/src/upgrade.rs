@@ -10,7 +10,7 @@ use palisade_client::{
     ClientError, ClientOptions, NodeId, Rejection,
     upgrade::{finalize_at, versions_at},
 };
-use palisade_control::NodeAddress;
+use palisade_control::{NodeAddress, Topology};
 use palisade_wire::{ClusterVersion, NodeVersions};
 
 use crate::{Failure, connection::Connection, failed, moves::LOOK, output::print_line};
@@ -35,9 +35,9 @@ enum Command {
 
 pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let Command::Finalize { connection } = arguments.command;
-    let nodes = connection.open().await?.internal().fetch_topology().await.map_err(failed)?.nodes;
+    let topology = connection.open().await?.internal().fetch_topology().await.map_err(failed)?;
     let options = connection.options()?;
-    let mut versions = Versions::ask(&nodes, options).await;
+    let mut versions = Versions::ask(&topology, options).await;
     let target = versions.newest_program();
     if versions.lagging().is_empty() {
         return print_line(format_args!("the cluster version is {target} already"));
@@ -57,7 +57,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
             )));
         }
         // Only the leader of range 0 accepts it, and that range is on the first shards.
-        for address in nodes.iter().filter_map(|node| node.client.first()) {
+        for address in topology.nodes.iter().filter_map(|node| node.client.first()) {
             if let Err(error @ ClientError::Rejected(Rejection::NotPermitted)) =
                 finalize_at(*address, options).await
             {
@@ -65,7 +65,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
             }
         }
         tokio::time::sleep(LOOK).await;
-        versions = Versions::ask(&nodes, options).await;
+        versions = Versions::ask(&topology, options).await;
     }
     print_line(format_args!("the cluster version is {target}"))
 }
@@ -75,9 +75,11 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
 pub(crate) struct Versions(BTreeMap<NodeId, Option<NodeVersions>>);
 
 impl Versions {
-    /// Asks all nodes at once.
-    pub(crate) async fn ask(nodes: &[NodeAddress], options: ClientOptions) -> Self {
-        let asking = nodes.iter().cloned().map(|NodeAddress { node, client }| async move {
+    /// Asks all nodes of the range map at once. A configuration may list others, which were not
+    /// added yet.
+    pub(crate) async fn ask(topology: &Topology, options: ClientOptions) -> Self {
+        let members = topology.nodes.iter().filter(|it| topology.ranges.node(it.node).is_some());
+        let asking = members.cloned().map(|NodeAddress { node, client }| async move {
             let mut shards = Vec::new();
             for address in client {
                 let Ok(versions) = versions_at(address, options).await else { return (node, None) };

@@ -4,11 +4,12 @@
 //! the program that created the cluster and this one. The version at which the cluster began is in
 //! no configuration. So the recorded shape counts: that in this node's logs, else that of a peer.
 //!
-//! A founder that no peer answers creates the cluster. A node that joins waits for an answer.
+//! A founder that no peer answers creates the cluster. It waits while peers refuse it, and a
+//! node that joins waits for an answer.
 
 use std::{
-    io::{Read, Write},
-    net::{SocketAddr, TcpStream},
+    io::{self, Read, Write},
+    net::TcpStream,
     thread,
     time::{Duration, Instant},
 };
@@ -21,12 +22,13 @@ use palisade_wire::{
 };
 use thiserror::Error;
 
-use crate::{Config, handshake::nonce};
+use crate::{Config, NodeConfig, handshake::nonce};
 
-/// Time limit of a connection, and of each read and write on it.
-const TIMEOUT: Duration = Duration::from_secs(1);
+/// Time limit for a connection to open, and for the answer on it. It allows for the longest round
+/// trip that a cluster may have.
+const TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Pause between two questions of a node that joins.
+/// Pause between two questions to the same peer.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// Interval between two log lines of a node that waits.
@@ -36,7 +38,7 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 #[derive(Debug, Error)]
 enum NoAnswer {
     #[error(transparent)]
-    Io(#[from] std::io::Error),
+    Io(#[from] io::Error),
     #[error(transparent)]
     Wire(#[from] palisade_wire::WireError),
     #[error(transparent)]
@@ -44,6 +46,9 @@ enum NoAnswer {
     #[error("it ends the connection, or sends an unexpected frame")]
     Unexpected,
 }
+
+/// The answer of a peer: its shape, or `None` from a program of version 19, which sends none.
+type Answer = Result<Option<Shape>, NoAnswer>;
 
 /// Returns the shape of the cluster for a node whose logs have recorded none. Calls `check_stop`
 /// while it waits.
@@ -54,46 +59,67 @@ pub(crate) fn discover(
 ) -> Shape {
     let mut report_due = Instant::now();
     loop {
-        let failures = match ask_all(config, key) {
-            Ok(recorded) => return config.shape(Some(&recorded)),
-            Err(_) if !config.own().joined => return config.shape(None),
-            Err(failures) => failures.join("; "),
-        };
+        let answers = ask_all(config, key);
+        if let Some(shape) = choose(config, &answers) {
+            return shape;
+        }
         if Instant::now() >= report_due {
             report_due = Instant::now() + REPORT_INTERVAL;
-            tracing::info!("this node joins the cluster, and waits for a peer: {failures}");
+            let failure = |(peer, answer): &(&NodeConfig, Answer)| {
+                Some(format!("{}: {}", peer.node, answer.as_ref().err()?))
+            };
+            let failures = answers.iter().filter_map(failure).collect::<Vec<_>>().join("; ");
+            tracing::warn!("this node has no data yet, and waits for a peer: {failures}");
         }
         check_stop();
         thread::sleep(RETRY_PAUSE);
     }
 }
 
-/// Asks all peers at once. Returns the shape that began first, or why each peer has sent none.
-fn ask_all(config: &Config, key: Option<AccessKey>) -> Result<Shape, Vec<String>> {
-    let answers: Vec<_> = thread::scope(|scope| {
-        let others = config.nodes.iter().filter(|other| other.node != config.node);
-        let asking = others.map(|other| {
-            let to = PeerAddress { node: other.node, shard: ShardId(0) };
-            let address = SocketAddr::new(other.host, other.peer_port);
-            scope.spawn(move || ask(config, key, to, address).map_err(|why| format!("{to}: {why}")))
-        });
-        let asking: Vec<_> = asking.collect();
-        asking.into_iter().map(|thread| thread.join().expect("a panic ends the process")).collect()
-    });
-    let oldest = answers.iter().flatten().min_by_key(|shape| shape.first_version).cloned();
-    oldest.ok_or_else(|| answers.into_iter().filter_map(Result::err).collect())
+/// Returns the shape that follows from the answers of all peers, or `None` to ask them again.
+fn choose(config: &Config, answers: &[(&NodeConfig, Answer)]) -> Option<Shape> {
+    let answered = || answers.iter().filter_map(|(_, answer)| answer.as_ref().ok());
+    let has_old_peer = answered().any(Option::is_none);
+    // Beside an old program, a later first version is that of a node which is mistaken itself.
+    let is_credible =
+        |shape: &&Shape| !has_old_peer || shape.first_version == ClusterVersion::OLDEST;
+    let sent = answered().flatten().filter(is_credible).min_by_key(|shape| shape.first_version);
+    if sent.is_some() {
+        return Some(config.shape(sent));
+    }
+    if has_old_peer {
+        if config.ranges_per_mode.is_none() || config.mode.is_none() {
+            tracing::warn!(
+                "the peers run a program of version 19, which can't send `ranges_per_mode` and \
+                 `mode`: omitted keys get the defaults of that program"
+            );
+        }
+        return Some(config.shape_of_oldest_program());
+    }
+    // A founder needs more than half of the others. Those that refuse it may have a cluster.
+    let founders = || answers.iter().filter(|(peer, _)| !peer.joined);
+    let refusing = founders().filter(|(_, it)| matches!(it, Err(NoAnswer::Refused(_)))).count();
+    let is_refused = refusing > 0 && 2 * refusing >= founders().count();
+    (!config.own().joined && !is_refused).then(|| config.shape(None))
 }
 
-fn ask(
-    config: &Config,
-    key: Option<AccessKey>,
-    to: PeerAddress,
-    address: SocketAddr,
-) -> Result<Shape, NoAnswer> {
-    let stream = TcpStream::connect_timeout(&address, TIMEOUT)?;
+/// Asks all peers at once.
+fn ask_all(config: &Config, key: Option<AccessKey>) -> Vec<(&NodeConfig, Answer)> {
+    thread::scope(|scope| {
+        let others = config.nodes.iter().filter(|other| other.node != config.node);
+        let asking = others.map(|other| scope.spawn(move || (other, ask(config, key, other))));
+        let asking: Vec<_> = asking.collect();
+        asking.into_iter().map(|thread| thread.join().expect("a panic ends the process")).collect()
+    })
+}
+
+fn ask(config: &Config, key: Option<AccessKey>, other: &NodeConfig) -> Answer {
+    let to = PeerAddress { node: other.node, shard: ShardId(0) };
+    let stream = TcpStream::connect_timeout(&(other.host, other.peer_port).into(), TIMEOUT)?;
     stream.set_read_timeout(Some(TIMEOUT))?;
     stream.set_write_timeout(Some(TIMEOUT))?;
-    let mut peer = Peer { stream, decoder: FrameDecoder::default() };
+    let mut peer =
+        Peer { stream, decoder: FrameDecoder::for_handshake(), deadline: Instant::now() + TIMEOUT };
     let hello = PeerHello {
         cluster_id: config.cluster_id,
         from: PeerAddress { node: config.node, ..to },
@@ -105,16 +131,19 @@ fn ask(
     let welcome = decode_exact::<Welcome>(peer.receive(FrameKind::Welcome)?.payload)?;
     let proof = Initiator::new(key, &hello).check(&welcome)?;
     if Offer::of(&welcome.nonce).version == ClusterVersion::OLDEST {
-        return Ok(config.shape_of_oldest_program());
+        return Ok(None);
     }
+    peer.decoder.end_handshake();
     proof.map_or(Ok(()), |proof| peer.send(FrameKind::Proof, &proof))?;
-    Ok(Shape::from_bytes(&peer.receive(FrameKind::Shape)?.payload)?)
+    Ok(Some(Shape::from_bytes(&peer.receive(FrameKind::Shape)?.payload)?))
 }
 
 /// A blocking connection: the executors do not run yet.
 struct Peer {
     stream: TcpStream,
     decoder: FrameDecoder,
+    /// No read begins after this time, so a peer that trickles bytes can't hold up the start.
+    deadline: Instant,
 }
 
 impl Peer {
@@ -133,11 +162,69 @@ impl Peer {
                     return Err(NoAnswer::Refused(decode_exact(payload)?));
                 }
                 Some(_) => return Err(NoAnswer::Unexpected),
+                None if Instant::now() > self.deadline => {
+                    return Err(io::Error::from(io::ErrorKind::TimedOut).into());
+                }
                 None => match self.stream.read(&mut bytes)? {
                     0 => return Err(NoAnswer::Unexpected),
                     read => self.decoder.buffer().extend_from_slice(&bytes[..read]),
                 },
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use palisade_wire::Refusal;
+
+    use super::*;
+
+    const OLD: ClusterVersion = ClusterVersion::OLDEST;
+    const NEW: ClusterVersion = ClusterVersion::NEWEST;
+
+    /// Returns the configuration of the last of three nodes, without the keys of the shape.
+    fn config(joined: bool) -> Config {
+        let node = |node| {
+            let joined = joined && node == 2;
+            format!(
+                "{{ node = {node}, host = '::1', client_port = 1, peer_port = 2, joined = {joined} }}"
+            )
+        };
+        let nodes = [0, 1, 2].map(node).join(", ");
+        let text =
+            format!("cluster_id = 1\nnode = 2\ndata_dir = ''\nshards = 1\nnodes = [{nodes}]");
+        toml::from_str(&text).unwrap()
+    }
+
+    /// Returns `ranges_per_mode` and the first version that follow from the answers of both peers.
+    fn chosen(joined: bool, answers: [Answer; 2]) -> Option<(u16, ClusterVersion)> {
+        let config = config(joined);
+        let shape = choose(&config, &config.nodes.iter().zip(answers).collect::<Vec<_>>())?;
+        Some((shape.bootstrap.ranges_per_mode, shape.first_version))
+    }
+
+    fn sent(ranges_per_mode: u16, first_version: ClusterVersion) -> Answer {
+        let config = Config { ranges_per_mode: Some(ranges_per_mode), ..config(false) };
+        Ok(Some(Shape { first_version, ..config.shape(None) }))
+    }
+
+    fn absent() -> Answer {
+        Err(NoAnswer::Unexpected)
+    }
+
+    #[test]
+    fn shape_that_a_peer_sends_counts_before_any_default() {
+        assert_eq!(chosen(true, [Ok(None), sent(2, OLD)]), Some((2, OLD)));
+        assert_eq!(chosen(false, [absent(), sent(2, NEW)]), Some((2, NEW)));
+        assert_eq!(chosen(false, [sent(3, NEW), sent(2, OLD)]), Some((2, OLD)));
+        assert_eq!(chosen(true, [Ok(None), sent(2, NEW)]), Some((6, OLD)));
+    }
+
+    #[test]
+    fn only_a_founder_that_is_not_refused_creates_a_cluster() {
+        assert_eq!(chosen(false, [absent(), absent()]), Some((6, NEW)));
+        assert_eq!(chosen(false, [absent(), Err(Refusal::UnknownKey.into())]), None);
+        assert_eq!(chosen(true, [absent(), absent()]), None);
     }
 }

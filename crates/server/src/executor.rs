@@ -193,8 +193,9 @@ impl Executor {
         {
             tracing::error!(
                 "{}: {peer} was started with other node numbers, shards, ranges_per_mode or mode than \
-                 this node, or one of them began a new cluster with a newer program: the two ignore \
-                 each other. Compare their configurations",
+                 this node, or one of both has created a cluster of its own with a newer program: the \
+                 two ignore each other. Compare their configurations. Empty the data directory of a \
+                 node that has never taken part, and start it while the others run",
                 self.at
             );
         }
@@ -375,11 +376,15 @@ impl Executor {
 
     fn send(&self, sends: &mut [(PeerAddress, PeerMessage)]) {
         let peers = self.peers.borrow();
-        let mut is_any_busy = false;
+        let (oldest_peer, mut is_any_busy) = (self.versions.oldest_peer(), false);
         for (to, message) in &mut *sends {
             // Frames to a peer that is unreachable or too slow are dropped. The protocols expect
             // message loss.
             if let Some(peer) = peers.get(to) {
+                if peer.version() < oldest_peer {
+                    // The directory was raised after this connection was opened.
+                    peer.close();
+                }
                 message.restrict_to(peer.version());
                 let frame = |out: &mut _| {
                     write_frame(out, FrameKind::Peer, |out| message.encode(out));

@@ -99,14 +99,14 @@ pub(crate) async fn serve_peer(executor: Rc<Executor>, gate: Rc<Gate>, mut conne
         Ok(hello.key)
     };
     let accepted = handshake.accept((&gate, &gate.peers), FrameKind::PeerHello, check).await;
-    let from = match accepted {
+    let (from, version) = match accepted {
         Ok((hello, _)) if Offer::of(&hello.nonce).asks_shape => {
             let mut out = BytesMut::new();
             write_frame(&mut out, FrameKind::Shape, |out| out.extend_from_slice(&gate.shape));
             // The peer asks again if this fails.
             return drop(connection.writer.write_all(out).await);
         }
-        Ok((hello, _)) => hello.from,
+        Ok((hello, _)) => (hello.from, Offer::of(&hello.nonce).version),
         Err(refusal) => {
             let what = format!("{}: a peer was refused with the words", gate.at);
             return gate.peers.refused.report(&what, refusal, executor.now_us());
@@ -115,7 +115,8 @@ pub(crate) async fn serve_peer(executor: Rc<Executor>, gate: Rc<Gate>, mut conne
     decoder.end_handshake();
     let partial = &executor.partial_of_peers;
     while let Ok(frame) = partial.read_frame(&mut connection.reader, &mut decoder).await {
-        if frame.kind != FrameKind::Peer {
+        // The directory may have been raised since the handshake.
+        if frame.kind != FrameKind::Peer || version < executor.versions.oldest_peer() {
             return;
         }
         match decode_exact::<PeerMessage>(frame.payload) {

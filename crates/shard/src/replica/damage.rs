@@ -121,6 +121,12 @@ impl Replica {
         }
     }
 
+    /// Refuses a new entry while the replica is stopped: the log would keep all of them.
+    pub(super) fn check_not_stopped(&self) -> Result<(), Rejection> {
+        let is_stopped = self.repair.as_ref().is_some_and(|repair| repair.is_unreadable);
+        if is_stopped { Err(Rejection::NotServing { hint: None }) } else { Ok(()) }
+    }
+
     /// Returns the answer to a read whose rows are damaged.
     pub(super) fn rejection_for_damage(&self) -> Rejection {
         if self.has_others() { Rejection::NotServing { hint: None } } else { Rejection::Damaged }

@@ -295,6 +295,7 @@ impl Replica {
     /// left is for entries that end something: a decision must not wait behind new writes.
     fn propose_new(&mut self, payload: Bytes, turn: &Turn<'_>) -> Result<(u64, u64), Rejection> {
         const RESERVED_BYTES: usize = 1024 * 1024;
+        self.check_not_stopped()?;
         let uncommitted_bytes = self.group.uncommitted_bytes() + payload.len();
         if uncommitted_bytes > MAX_UNCOMMITTED_BYTES - RESERVED_BYTES {
             return Err(Rejection::Overloaded);
@@ -309,6 +310,7 @@ impl Replica {
         payload: Bytes,
         turn: &Turn<'_>,
     ) -> Result<Served, Rejection> {
+        self.check_not_stopped()?;
         if self.proposals.len() >= MAX_WAITING {
             return Err(Rejection::Overloaded);
         }
