@@ -17,7 +17,7 @@ use futures_lite::future::{block_on, poll_once};
 use palisade_backup::{BackupError, EncryptionKey, create, create_from_rows, restore, verify};
 use palisade_client::{
     Client, ClientError, ClientOptions, ClientState, Command, InProcess, Rejection, Timestamp,
-    router::ScanSpan,
+    routing::ScanSpan,
 };
 use palisade_embedded::{Database, StorageOptions};
 use palisade_sync::Submission;

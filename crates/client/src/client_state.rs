@@ -8,7 +8,7 @@ use std::sync::{
 use palisade_clock::Timestamp;
 
 use crate::{
-    open_snapshots::OpenSnapshots, open_transactions::OpenTransactions, router::RouterInput,
+    open_snapshots::OpenSnapshots, open_transactions::OpenTransactions, routing::RouterInput,
 };
 
 /// State shared by the clones of a client and the driver of their calls: counters, open snapshots

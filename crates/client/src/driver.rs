@@ -35,7 +35,7 @@ use crate::{
     connection::{Access, Connection, ConnectionEvent, fetch_topology},
     entropy::fresh_session,
     in_process::Command,
-    router::{FIRST_WINDOW, Router, RouterConfig, RouterEffect, RouterInput},
+    routing::{FIRST_WINDOW, Router, RouterConfig, RouterEffect, RouterInput},
 };
 
 /// Interval of [`ClientState::renewals`].

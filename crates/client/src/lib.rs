@@ -23,8 +23,8 @@
 //! - Every call ends by its deadline, except that a blocking call of an embedded database may
 //!   finish a sync of the log first.
 //! - A program that builds with a release builds with all later ones. [`ClientError`],
-//!   [`ClientBuilder`] and [`ClusterStatus`] take what is new. Only the interface for drivers
-//!   ([`router`], [`InProcess`]) changes with the internal crates, whose messages it passes.
+//!   [`ClientBuilder`] and [`ClusterStatus`] take what is new. Only [`InProcess`] changes with
+//!   the internal crates, without which it can't be implemented.
 //!
 //! ```no_run
 //! # #[cfg(feature = "remote")]
@@ -67,7 +67,8 @@ mod released;
 mod remote;
 mod restore;
 mod results;
-pub mod router;
+#[doc(hidden)]
+pub mod routing;
 mod rows;
 mod scan;
 mod sessions;
@@ -101,7 +102,7 @@ pub use released::{
     Admission, Arithmetic, BoundSource, Change, ClientOptions, Commit, CommitProtocol, Condition,
     Expected, NewValue, NodeAddress, NodeDescriptor, NodeLocation, NodeProblem, NodeStatus,
     Placement, RangeDescriptor, RangeMap, RangeStatus, Refusal, Rejection, Role, ShardStatus,
-    StorageStatus, Topology, Write,
+    StorageStatus, Topology, Write, router,
 };
 pub use restore::Restore;
 pub use results::{ClientStats, Committed, Versioned};

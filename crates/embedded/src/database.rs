@@ -10,7 +10,7 @@ use std::{
 
 use palisade_client::{
     ClientError, ClientState, Command, InProcess,
-    router::{Call, ScanSpan},
+    routing::{Call, ScanSpan},
 };
 use palisade_clock::Timestamp;
 use palisade_shard::{KEPT_READS, LoadedRows, ReadNow};
@@ -243,7 +243,7 @@ mod tests {
 
     use palisade_client::{
         BlockingClient, Cause, Client, ClientOptions,
-        router::{Call, ReadMode},
+        routing::{Call, ReadMode},
     };
     use palisade_wire::{Commit, CommitProtocol};
 

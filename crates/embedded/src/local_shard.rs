@@ -4,7 +4,7 @@ use std::{mem, sync::Arc, time::Duration};
 
 use palisade_client::{
     ClientError, ClientState, Command,
-    router::{CallId, Router, RouterEffect, RouterInput, ScanSpan},
+    routing::{CallId, Router, RouterEffect, RouterInput, ScanSpan},
 };
 use palisade_clock::{Now, Timestamp};
 use palisade_shard::{

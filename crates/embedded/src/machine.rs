@@ -10,7 +10,7 @@ use std::{
 use bytes::Bytes;
 use palisade_client::{
     Cause, ClientError, Command,
-    router::{Call, Locks, ScanSpan},
+    routing::{Call, Locks, ScanSpan},
 };
 use palisade_shard::LoadedRows;
 use palisade_sync::group_commit::Machine;

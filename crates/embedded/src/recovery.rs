@@ -4,7 +4,7 @@ use std::{mem, path::Path, sync::Arc, thread};
 
 use palisade_client::{
     ClientState,
-    router::{FIRST_WINDOW, Router, RouterConfig, fresh_session},
+    routing::{FIRST_WINDOW, Router, RouterConfig, fresh_session},
 };
 use palisade_clock::Timestamp;
 use palisade_control::{NodeAddress, RangeDescriptor, RangeMap, Topology, range_map_of_one_node};

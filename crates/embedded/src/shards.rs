@@ -4,7 +4,7 @@ use std::sync::{Arc, OnceLock, Weak};
 
 use palisade_client::{
     Command,
-    router::{Call, Locks},
+    routing::{Call, Locks},
 };
 use palisade_clock::Timestamp;
 use palisade_control::RangeMap;

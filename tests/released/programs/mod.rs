@@ -100,3 +100,12 @@ fn programs_of_all_releases_run_on_a_cluster() {
         release_0dc50e9::calls::calls(&client).await.unwrap();
     });
 }
+
+#[test]
+fn router_takes_the_exported_topology_and_commit() {
+    let storage = palisade::StorageOptions { split_keys: vec!["m".into()], ..Default::default() };
+    let client = palisade::open_memory(storage, palisade::ClientOptions::default()).unwrap();
+    let topology = futures_lite::future::block_on(client.topology()).unwrap();
+    let shard_of = |key| release_0dc50e9::router::route(&topology, key).shard.0;
+    assert_eq!([shard_of("account/7"), shard_of("user/42")], [0, 1]);
+}

@@ -13,7 +13,9 @@ mod watching;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use palisade_client::router::{Call, CallId, Locks, ReadMode, RouterEffect, RouterInput, ScanSpan};
+use palisade_client::routing::{
+    Call, CallId, Locks, ReadMode, RouterEffect, RouterInput, ScanSpan,
+};
 use palisade_clock::Timestamp;
 use palisade_control::{RangeDescriptor, RangeMap};
 use palisade_history::{

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use palisade_client::router::{Call, Locks, ReadMode, ScanSpan};
+use palisade_client::routing::{Call, Locks, ReadMode, ScanSpan};
 use palisade_wire::{Basis, Commit, LockGrant, Outcome, Page, TxnId};
 
 use crate::invariants::Seen;

@@ -1,7 +1,7 @@
 //! Clients that read the cells of several ranges at one timestamp.
 
 use bytes::Bytes;
-use palisade_client::router::{Call, ReadMode, ScanSpan};
+use palisade_client::routing::{Call, ReadMode, ScanSpan};
 use palisade_clock::Timestamp;
 use palisade_wire::{Basis, Outcome, ReadKind};
 

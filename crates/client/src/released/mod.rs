@@ -31,6 +31,7 @@ mod range_map;
 mod range_status;
 mod refusal;
 mod rejection;
+pub mod router;
 mod status;
 mod storage_status;
 mod topology;

@@ -113,6 +113,10 @@ impl RangeMap {
         control::RangeMap::from_bytes(bytes).map(Self::of)
     }
 
+    pub(super) fn internal(self) -> control::RangeMap {
+        self.internal
+    }
+
     pub(super) fn of(internal: control::RangeMap) -> Self {
         let ranges: Vec<_> = internal.ranges().iter().cloned().map(RangeDescriptor::of).collect();
         let nodes = internal.nodes().iter().cloned().map(NodeDescriptor::of).collect();

@@ -46,6 +46,13 @@ impl Topology {
         decode_cold(bytes)
     }
 
+    pub(super) fn internal(self) -> control::Topology {
+        let Self { cluster_id, nodes, ranges, now_ts } = self;
+        let address = |NodeAddress { node, client }| control::NodeAddress { node, client };
+        let nodes = nodes.into_iter().map(address).collect();
+        control::Topology { cluster_id, nodes, ranges: ranges.internal(), now_ts }
+    }
+
     pub(crate) fn of(topology: control::Topology) -> Self {
         let control::Topology { cluster_id, nodes, ranges, now_ts } = topology;
         Self {

@@ -27,6 +27,7 @@ macro_rules! fields {
 pub(crate) mod calls;
 pub(crate) mod cluster_types;
 pub(crate) mod errors;
+pub(crate) mod router;
 pub(crate) mod traits;
 pub(crate) mod values;
 

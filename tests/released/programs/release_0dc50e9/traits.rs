@@ -105,7 +105,7 @@ implement! {
     std::ops::RangeToInclusive<Vec<u8>>, (std::ops::Bound<Bytes>, std::ops::Bound<Bytes>),
 }
 
-// The interface for drivers keeps its names. Its contents are those of the internal crates.
+// The interface for drivers. Its messages are those of the internal crates.
 implement! {
     [Send] for Arc<dyn InProcess>, CallId, Command, Locks, ReadMode, Router, RouterConfig,
     RouterEffect, RouterInput, ScanSpan, palisade_client::router::Call,

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, fmt};
 
-use palisade_client::router::{Router, RouterConfig, RouterEffect, RouterInput};
+use palisade_client::routing::{Router, RouterConfig, RouterEffect, RouterInput};
 use palisade_control::{NodeAddress, RangeMap, Topology};
 use palisade_shard::ConnectionId;
 use palisade_wire::{

@@ -1,6 +1,6 @@
 //! Callers that watch a range: they read all changes between two timestamps.
 
-use palisade_client::router::{Call, ReadMode, ScanSpan};
+use palisade_client::routing::{Call, ReadMode, ScanSpan};
 use palisade_clock::Timestamp;
 use palisade_wire::{Outcome, ReadKind};
 

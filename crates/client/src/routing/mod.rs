@@ -158,7 +158,7 @@ pub enum RouterEffect {
 /// # Examples
 ///
 /// ```
-/// use palisade_client::router::{
+/// use palisade_client::routing::{
 ///     Call, CallId, FIRST_WINDOW, ReadMode, Router, RouterConfig, RouterEffect, RouterInput,
 /// };
 /// use palisade_client::{PeerAddress, Timestamp};
