@@ -19,6 +19,7 @@
 mod clients;
 mod clock;
 mod faults;
+mod installation;
 mod interactive;
 mod invariants;
 mod lies;

@@ -9,11 +9,11 @@ use palisade_wire::{NodeId, PeerAddress, ShardId};
 use crate::{
     Violation,
     clock::Clock,
+    installation::Installation,
     invariants::{StoredTables, named},
     parameters::{Parameters, stream},
     simulated_log::{CrashedLog, LogSettings, SimulatedLog, Sync},
     simulated_tables::{CrashedTables, SimulatedTables},
-    upgrade::Installation,
 };
 
 #[derive(Debug)]

@@ -61,7 +61,7 @@ impl Shard {
     }
 
     /// Returns true if this shard must not learn from a peer that its node was added. No
-    /// finalization waits for a node that is added after it, so the node raises its directory first.
+    /// finalization waits for a node that is added later, so that node raises its directory first.
     pub(super) fn joins_too_early(&self, peer: NodeVersions) -> bool {
         let waits = !self.admission.is_admitted() && !self.config.planted.is(TestFault::JoinEarly);
         waits && peer.directory > self.upgrade.own().directory

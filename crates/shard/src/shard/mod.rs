@@ -5,6 +5,7 @@ mod checkpoints;
 mod courier;
 mod finalization;
 mod flush;
+mod heartbeats;
 mod histories;
 mod immediate_reads;
 mod inputs;
@@ -41,7 +42,7 @@ use crate::{
     forwarding::{Forwarding, is_peer},
     log_room::{Growth, LogReserve, StateSize},
     memory_use::MemoryUse,
-    messages::{Hello, PeerBody, PeerMessage},
+    messages::{PeerBody, PeerMessage},
     metrics::Metrics,
     pacing::Pacing,
     protections::Protections,
@@ -510,29 +511,6 @@ impl Shard {
         self.change_ranges(now);
         self.advance_finalization(now);
         self.spread_leaderships(now);
-    }
-
-    /// Builds the heartbeats that are due. They must carry the revocations of this turn, so every
-    /// replica must have been flushed before.
-    fn send_heartbeats(&mut self, now: Now) {
-        let ranges_version = self.ranges_version;
-        let due = self.peers.heartbeats(now.monotonic_us);
-        let leaderships = if due.is_empty() { 0 } else { self.announced_leaderships(now) };
-        for (to, heartbeat) in due {
-            let (incarnation, registered) = self.admission.introduction(to);
-            let shape_checksum = self.admission.shape_checksum();
-            let is_admitted = self.admission.is_admitted();
-            let hello = Hello {
-                shape_checksum,
-                incarnation,
-                registered,
-                is_admitted,
-                leaderships,
-                ranges_version,
-                heartbeat,
-            };
-            self.hellos.push((to, PeerBody::Hello(hello)));
-        }
     }
 
     /// Ends the turn and returns the effects of its inputs.

@@ -6,10 +6,7 @@ use palisade_replication::raft;
 use palisade_wire::{Generation, Mode, NodeVersions, PeerAddress, RangeId};
 
 use super::Shard;
-use crate::{
-    messages::{Hello, PeerBody, PeerMessage},
-    spreading::PeerLoad,
-};
+use crate::messages::{PeerBody, PeerMessage};
 
 /// Bytes of entries that a group takes from a message although there is no room, beyond the first
 /// entry.
@@ -127,24 +124,6 @@ impl Shard {
             let is_stuck = self.stuck.contains(&range);
             is_stuck || replica.is_some_and(|it| it.is_recovering() || it.is_damaged())
         })
-    }
-
-    fn receive_hello(&mut self, from: PeerAddress, hello: &Hello, now: Now) {
-        let revocations = self.peers.receive(from, &hello.heartbeat, now.monotonic_us);
-        let Hello { is_admitted, leaderships, .. } = *hello;
-        self.loads.insert(from, PeerLoad { is_admitted, leaderships });
-        if hello.ranges_version < self.ranges_version {
-            let updates = MapUpdate::to_bytes(&self.ranges.updates());
-            self.hellos.push((from, PeerBody::Ranges(updates)));
-        }
-        if !self.admission.is_admitted() {
-            return;
-        }
-        for revocation in revocations {
-            self.with_replica(revocation.range, now, |replica, turn| {
-                replica.group.revoked(from, revocation, turn.context());
-            });
-        }
     }
 
     /// Creates the replica if a Raft leader sends entries for a range that has none here: the
