@@ -382,7 +382,8 @@ impl Identity {
                 2 => {
                     " (`palisade backup extract` turns the directories of such a cluster into a backup)"
                 }
-                0..OLDEST_FORMAT => " (no release has written it)",
+                0 => " (a migration was interrupted: open it as an embedded database)",
+                1..OLDEST_FORMAT => " (no release has written it)",
                 _ => " (a later program has raised it: run that one)",
             };
             let found = format!("format {}{advice}", self.format_version);
