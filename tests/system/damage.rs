@@ -116,6 +116,7 @@ fn storage_inspect_finds_damage_of_a_stopped_node() {
 }
 
 #[test]
+#[ignore = "nightly"]
 fn damaged_data_is_replaced_from_other_nodes() {
     run(async {
         let few = ClusterOptions { shards: 1, ranges_per_mode: 1, scrub_s: 1, ..options() };

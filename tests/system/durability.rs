@@ -183,6 +183,7 @@ fn log_largest_writes_succeed_when_segment_preallocation_lags() {
 /// Writes 400 MiB to each node, whose logs are limited to 128 MiB per shard. All nodes are
 /// restarted after each round.
 #[test]
+#[ignore = "nightly"]
 fn log_compaction_sustains_writes_beyond_limit_bytes() {
     const WRITERS: u32 = 8;
     const WRITES: usize = 400;

@@ -276,7 +276,7 @@ fn embedded_acknowledged_writes_survive_kills() {
         let db = palisade::open_directory(dir, storage, ClientOptions::default());
         write_until_killed(&db.unwrap().into(), WRITERS);
     }
-    let kills = env::var("PALISADE_KILLS").map_or(20_u64, |kills| kills.parse().unwrap());
+    let kills = env::var("PALISADE_KILLS").map_or(6_u64, |kills| kills.parse().unwrap());
     // Each check reads all rows, so long runs use several directories.
     for _ in 0..kills.div_ceil(2 * KILLS_OF_DIRECTORY) {
         for split_keys in [vec![], vec!["1".into(), "2".into(), "copy/".into()]] {

@@ -63,6 +63,7 @@ fn executor_falls_back_to_glommio_on_old_kernel() {
 
 /// If the load kept heartbeats from being sent or read, ranges would elect leaders.
 #[test]
+#[ignore = "nightly"]
 fn executor_keeps_heartbeats_going_under_load() {
     let ring = doctor().contains("executor ring").then_some((ExecutorConfig::Ring, "ring"));
     for (executor, name) in ring.into_iter().chain([(ExecutorConfig::Glommio, "glommio")]) {

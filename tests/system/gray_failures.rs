@@ -40,6 +40,7 @@ async fn wait_until_left_out(client: &Client, node: NodeId, problem: NodeProblem
 /// A disk that is a hundred times slower stops nothing: its node leaves its chains, and leads
 /// nothing.
 #[test]
+#[ignore = "nightly"]
 fn node_with_slow_disk_is_left_out() {
     run(async {
         let slow_disk = Some((1, 1_000));

@@ -39,6 +39,7 @@ async fn comes_to_rest(client: &Client) {
 }
 
 #[test]
+#[ignore = "nightly"]
 fn log_takes_many_times_its_limit_and_rests_when_idle() {
     run(async {
         let log = LogConfig { limit_bytes: LIMIT_BYTES, ..LOG };

@@ -12,6 +12,7 @@ use palisade_history::check_appends;
 use crate::support::{add, append_while, options, palisade, pause, run, text};
 
 #[test]
+#[ignore = "nightly"]
 fn drained_node_holds_nothing_and_transactions_stay_serializable() {
     run(async {
         let mut cluster = Cluster::start(ClusterOptions { nodes: 4, ..options() }).unwrap();

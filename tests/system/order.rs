@@ -25,6 +25,7 @@ fn check(history: &[TimestampedOperation]) {
 }
 
 #[test]
+#[ignore = "nightly"]
 fn timestamp_order_holds_over_all_ranges() {
     run(async {
         let mut cluster = Cluster::start(options()).unwrap();
@@ -35,6 +36,7 @@ fn timestamp_order_holds_over_all_ranges() {
 }
 
 #[test]
+#[ignore = "nightly"]
 fn timestamp_order_holds_over_all_ranges_under_node_kills() {
     run(async {
         let mut cluster = Cluster::start(options()).unwrap();

@@ -34,14 +34,17 @@ async fn disturb(cluster: &mut Cluster) {
 /// Records transactions on the lists of one mode, or of both, while nodes fail. Checks their order.
 async fn check(cluster: &mut Cluster, client: &Client, mode: Option<Mode>) {
     let histories = env::var("PALISADE_HISTORIES").map_or(1, |number| number.parse().unwrap());
-    for history in 0..histories {
+    let (mut history, mut all_in_order) = (0, 0);
+    // A busy machine needs more histories for the same number of transactions.
+    while history < histories || all_in_order <= 100 * histories {
+        assert!(history < 10 * histories, "only {all_in_order} transactions took effect");
         let length = Duration::from_secs(7);
         let transactions =
             append_while(client, mode, history, length, disturb(&mut *cluster)).await;
         let in_order = check_appends(&transactions);
         let in_order = in_order.unwrap_or_else(|violation| panic!("{mode:?}: {violation}"));
-        assert!(in_order > 100, "{in_order} of {} transactions took effect", transactions.len());
         println!("{mode:?}: {in_order} of {} transactions are in order", transactions.len());
+        (history, all_in_order) = (history + 1, all_in_order + in_order as u64);
     }
 }
 

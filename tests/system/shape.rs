@@ -24,9 +24,12 @@ fn cluster_shape_change_is_refused_and_address_change_accepted() {
         let few = ClusterOptions { shards: 1, ranges_per_mode: 2, ..options() };
         let mut cluster = Cluster::start(few).unwrap();
         let client = cluster.wait_until_serving().await.unwrap();
+        let mut puts = tokio::task::JoinSet::new();
         for row in 0..ROWS {
-            client.put(key(row), vec![1]).await.unwrap();
+            let client = client.with_timeout(Duration::from_secs(60));
+            puts.spawn(async move { client.put(key(row), vec![1]).await.unwrap() });
         }
+        puts.join_all().await;
         drop(client);
         (0..3).for_each(|node| assert!(cluster.stop(node).unwrap()));
 

@@ -2,8 +2,8 @@
 //! history of all transactions over all ranges must be strictly serializable. After each round, the
 //! cluster must repair itself and still hold the lists of earlier rounds.
 //!
-//! `PALISADE_SOAK_S=7200 cargo test --release -p palisade-cli --test system soak -- --nocapture`
-//! does that for two hours. `PALISADE_SOAK_SEED` begins with another seed.
+//! `PALISADE_SOAK_S=7200 cargo test --release -p palisade-cli --test system soak -- --ignored
+//! --nocapture` does that for two hours. `PALISADE_SOAK_SEED` begins with another seed.
 #![allow(clippy::print_stdout, reason = "reports its progress")]
 
 use std::{
@@ -122,6 +122,7 @@ async fn check_kept(kept: &mut BTreeMap<Bytes, Bytes>, client: &Client) {
 }
 
 #[test]
+#[ignore = "nightly"]
 fn history_is_strictly_serializable_under_random_faults() {
     let begun = Instant::now();
     let length = Duration::from_secs(setting("PALISADE_SOAK_S", 1));

@@ -203,6 +203,7 @@ fn transaction_is_committed_or_rolled_back_by_hand() {
 /// An older transaction takes a lock before its owner learns that it has it. The owner runs again,
 /// and must not find its lock in the other range: idle locks end after 4 s.
 #[test]
+#[ignore = "nightly"]
 fn aborted_transaction_leaves_no_locks_in_other_ranges() {
     const TASKS: u64 = 12;
     run(async {

@@ -26,10 +26,12 @@ async fn request(at: SocketAddr, method: &str) -> (u16, String) {
     (head.split(' ').nth(1).unwrap().parse().unwrap(), body.to_owned())
 }
 
-/// Counts visits until `end`. Returns how many were counted, and how many may have been.
+/// Counts visits until `end`, and at least 20. Returns how many were counted, and how many may have
+/// been.
 async fn visit_until(at: SocketAddr, end: Instant) -> (u64, u64) {
     let (mut counted, mut unknown) = (0, 0);
-    while Instant::now() < end {
+    while Instant::now() < end || counted < 20 {
+        assert!(Instant::now() < end + Duration::from_secs(120), "the service counts nothing");
         match request(at, "POST").await {
             (200, _) => counted += 1,
             (504, _) => unknown += 1,

@@ -84,6 +84,7 @@ enum End {
 /// Each node ends at each moment of a commit, from the client's request until all ranges have
 /// applied the decision. The commit takes effect in all ranges or in none, as the answer states.
 #[test]
+#[ignore = "nightly"]
 fn commit_is_atomic_if_any_node_ends_at_any_moment() {
     const STEP_US: usize = 50;
     for variant in [Mode::Raft, Mode::Chain].into_iter().flat_map(all_variants) {

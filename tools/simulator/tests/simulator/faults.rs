@@ -225,6 +225,7 @@ fn returning_removed_replica_causes_no_election() {
 }
 
 #[test]
+#[ignore = "nightly"]
 fn snapshot_install_is_atomic_over_crashes() {
     for crash_us in (0..120_000).step_by(3_000) {
         let mut parameters = Parameters::quiet(crash_us, 3, 1, 1, Some(Mode::Raft));
@@ -287,6 +288,7 @@ fn partial_partitions_end_with_stable_leader() {
 }
 
 #[test]
+#[ignore = "nightly"]
 fn messages_replayed_an_hour_late_have_no_effect() {
     for (from, to) in [(0, 1), (1, 0), (2, 1)] {
         // Few operations, because this run simulates an hour.

@@ -60,6 +60,7 @@ fn member_with_slow_disk_stays_out_of_its_chain() {
 /// All messages of one node take 3 ms instead of 0.1 ms. It leaves its chains, gives up its
 /// leaderships, and returns once its network is as fast as the others'.
 #[test]
+#[ignore = "nightly"]
 fn node_with_slow_network_is_left_out() {
     for node in 0..3 {
         let mut parameters = Parameters::quiet(7, 3, 1, 3, None);
@@ -92,6 +93,7 @@ fn node_with_slow_network_is_left_out() {
 /// Bug: the link between two members of a chain became slow, and all writes waited for it. One of
 /// them leaves, and joins again only where it is not next to the other.
 #[test]
+#[ignore = "nightly"]
 fn chain_does_not_use_a_slow_link() {
     for (one, other) in [(0, 1), (1, 2), (0, 2)] {
         let mut parameters = Parameters::quiet(7, 3, 1, 3, Some(Mode::Chain));

@@ -96,6 +96,7 @@ fn range_without_writes_changes_its_mode_repeatedly() {
 
 /// Crashes a node at every step of a switch, for a moment or for longer than the switch takes.
 #[test]
+#[ignore = "nightly"]
 fn switch_completes_over_crashes() {
     for first in [Mode::Raft, Mode::Chain] {
         for (round, crash_us) in (0..60_000).step_by(2_500).enumerate() {
@@ -117,6 +118,7 @@ fn switch_completes_over_crashes() {
 
 /// All nodes lose power at every step of a switch.
 #[test]
+#[ignore = "nightly"]
 fn switch_completes_after_all_nodes_crash() {
     for first in [Mode::Raft, Mode::Chain] {
         for crash_us in (0..60_000).step_by(2_500) {

@@ -75,6 +75,7 @@ fn range_serves_while_its_destination_is_down() {
 
 /// Crashes a node at every step of a move.
 #[test]
+#[ignore = "nightly"]
 fn move_completes_over_crashes() {
     for mode in [Mode::Raft, Mode::Chain] {
         for (seed, crash_us) in (0..600_000).step_by(40_000).enumerate() {
@@ -95,6 +96,7 @@ fn move_completes_over_crashes() {
 
 /// A move is reverted at any moment. The new replicas no longer count, and are dropped.
 #[test]
+#[ignore = "nightly"]
 fn reverted_move_leaves_no_further_members() {
     for mode in [Mode::Raft, Mode::Chain] {
         for after_us in (0..200_000).step_by(10_000) {
