@@ -118,7 +118,8 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         }
         for range in &shard.storage.damaged_ranges {
             print_line(format_args!(
-                "{}: a table or an entry of {range} can't be read; another replica's data replaces it",
+                "{}: a table or an entry of {range} can't be read; another replica's data \
+                 replaces it",
                 shard.at
             ))?;
         }

@@ -39,7 +39,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let options = connection.options()?;
     let mut versions = Versions::ask(&topology, options).await;
     let target = versions.newest_program();
-    if versions.lagging().is_empty() {
+    if versions.cluster() == Some(target) {
         return print_line(format_args!("the cluster version is {target} already"));
     }
     let obstacles = versions.obstacles();
@@ -51,8 +51,8 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     while !versions.lagging().is_empty() {
         if Instant::now() >= deadline {
             return Err(failed(format!(
-                "not all nodes use version {target} yet: {}. Check their logs, and that range 0 has \
-                 a leader; then repeat the command. Do not put an older program back",
+                "not all nodes use version {target} yet: {}. Check their logs, and that range 0 \
+                 has a leader; then repeat the command. Do not put an older program back",
                 versions.lagging().join("; ")
             )));
         }
@@ -108,14 +108,11 @@ impl Versions {
         let mut lines = Vec::new();
         for (node, NodeVersions { program, directory, cluster }) in self.known() {
             let kept = if directory < program { "; the older program can be put back" } else { "" };
-            lines.push(format!(
-                "node {}: its program has version {program}, and uses cluster version {cluster}{kept}",
-                node.0
-            ));
+            let uses = format!("uses cluster version {cluster}{kept}");
+            lines.push(format!("node {}: its program has version {program}, and {uses}", node.0));
         }
         let target = self.newest_program();
-        let cluster = self.known().map(|(_, known)| known.cluster).max();
-        if let Some(cluster) = cluster.filter(|cluster| *cluster < target) {
+        if let Some(cluster) = self.cluster().filter(|cluster| *cluster < target) {
             lines.push(format!("version {target} waits for `palisade upgrade finalize`"));
             lines.extend(cluster.later_changes().map(|change| format!("  it brings: {change}")));
             lines.extend(self.obstacles().iter().map(|obstacle| format!("  first: {obstacle}")));
@@ -125,6 +122,11 @@ impl Versions {
 
     fn known(&self) -> impl Iterator<Item = (NodeId, NodeVersions)> {
         self.0.iter().filter_map(|(node, versions)| Some((*node, (*versions)?)))
+    }
+
+    /// Returns the newest version that a node uses. The others learn it from their peers.
+    fn cluster(&self) -> Option<ClusterVersion> {
+        self.known().map(|(_, known)| known.cluster).max()
     }
 
     /// Returns the newest version of the nodes' programs and of this one.

@@ -187,9 +187,8 @@ mod tests {
     fn config(joined: bool) -> Config {
         let node = |node| {
             let joined = joined && node == 2;
-            format!(
-                "{{ node = {node}, host = '::1', client_port = 1, peer_port = 2, joined = {joined} }}"
-            )
+            let address = "host = '::1', client_port = 1, peer_port = 2";
+            format!("{{ node = {node}, {address}, joined = {joined} }}")
         };
         let nodes = [0, 1, 2].map(node).join(", ");
         let text =

@@ -379,9 +379,7 @@ impl Identity {
         let path = dir.to_owned();
         if !(OLDEST_FORMAT..=NEWEST_FORMAT).contains(&self.format_version) {
             let advice = match self.format_version {
-                2 => {
-                    " (`palisade backup extract` turns the directories of such a cluster into a backup)"
-                }
+                2 => " (`palisade backup extract` turns such a cluster into a backup)",
                 0 => " (a migration was interrupted: open it as an embedded database)",
                 1..OLDEST_FORMAT => " (no release has written it)",
                 _ => " (a later program has raised it: run that one)",

@@ -458,7 +458,8 @@ impl fmt::Display for Parameters {
         writeln!(f, "seed {}", self.seed)?;
         writeln!(
             f,
-            "cluster: {} nodes of {} shards, {} of them from the start, {} ranges of each mode, only {:?}, first version {}",
+            "cluster: {} nodes of {} shards, {} of them from the start, {} ranges of each mode, \
+             only {:?}, first version {}",
             self.nodes,
             self.shards,
             self.first_nodes(),

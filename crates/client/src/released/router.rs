@@ -191,8 +191,8 @@ impl Router {
     ///
     /// If the topology lists more than 65,536 shards of one node, which no node can have.
     pub fn new(config: RouterConfig) -> Self {
-        let RouterConfig { topology, session, now_ts, now_us, first_window, random, fresh_session } =
-            config;
+        let RouterConfig { topology, session, now_ts, now_us, .. } = config;
+        let RouterConfig { first_window, random, fresh_session, .. } = config;
         let topology = topology.internal();
         let config = routing::RouterConfig {
             topology,
