@@ -314,16 +314,22 @@ impl Totals {
                 continue;
             };
             for (now, then) in node.shards.iter().zip(&earlier.shards) {
-                totals.syncs += now.log_syncs - then.log_syncs;
-                totals.entries += now.log_entries - then.log_entries;
-                totals.bytes += now.log_bytes - then.log_bytes;
-                totals.messages += now.messages_sent - then.messages_sent;
-                let entries = now.executor.kernel_entries - then.executor.kernel_entries;
-                totals.kernel_entries += entries;
+                totals.syncs += growth(then.log_syncs, now.log_syncs);
+                totals.entries += growth(then.log_entries, now.log_entries);
+                totals.bytes += growth(then.log_bytes, now.log_bytes);
+                totals.messages += growth(then.messages_sent, now.messages_sent);
+                totals.kernel_entries +=
+                    growth(then.executor.kernel_entries, now.executor.kernel_entries);
             }
         }
         totals
     }
+}
+
+/// Returns by how much a counter has grown at least. One that fell began again at zero, because its
+/// node was restarted.
+fn growth(then: u64, now: u64) -> u64 {
+    now.checked_sub(then).unwrap_or(now)
 }
 
 /// Returns the verdict on the total of balances, or that the history is not checked yet.
@@ -351,4 +357,16 @@ fn series(measured: &Measured) -> Vec<Bucket> {
         p99_us: bucket.latency_us.p99,
     };
     measured.series.iter().map(bucket).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::growth;
+
+    #[test]
+    fn counter_of_a_restarted_node_counts_from_zero() {
+        assert_eq!(growth(100, 130), 30);
+        assert_eq!(growth(100, 100), 0);
+        assert_eq!(growth(100, 7), 7);
+    }
 }
