@@ -251,7 +251,15 @@ fn released_spare_node_neither_delays_a_finalization_nor_joins_after_it() {
             assert!(Instant::now() < deadline, "it is not refused: {}", cluster.last_words(3));
             pause(Duration::from_millis(100)).await;
         }
-        let status = client.shard_status(PeerAddress { node, shard: ShardId(0) }).await.unwrap();
+        let status = loop {
+            // The client learns of the node with the topology, and then connects to it.
+            client.fetch_topology().await.unwrap();
+            match client.shard_status(PeerAddress { node, shard: ShardId(0) }).await {
+                Ok(status) => break status,
+                Err(error) => assert!(Instant::now() < deadline, "no status: {error}"),
+            }
+            pause(Duration::from_millis(100)).await;
+        };
         assert_eq!(status.admission, Admission::Joining);
     });
 }
