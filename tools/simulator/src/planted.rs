@@ -210,13 +210,13 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("early-locked-reads", TRANSACTIONS, 2, |p| plant(p, TestFault::EarlyLockedReads)),
     fault("hasty-snapshots", TRANSACTIONS, 5, |p| plant(p, TestFault::HastySnapshots)),
     fault("eager-safe-time", TRANSACTIONS, 5, |p| plant(p, TestFault::EagerSafeTime)),
-    fault("forget-prepared", "", 74, |p| plant(p, TestFault::ForgetPrepared)),
+    fault("forget-prepared", "", 2, |p| plant(p, TestFault::ForgetPrepared)),
     fault("ignore-prepared", TRANSACTIONS, 12, |p| plant(p, TestFault::IgnorePrepared)),
     fault("guess-aborts", TRANSACTIONS, 2, |p| plant(p, TestFault::GuessAborts)),
     fault("abort-prepared", TRANSACTIONS, 34, |p| plant(p, TestFault::AbortPrepared)),
-    fault("eager-votes", TRANSACTIONS, 3, |p| plant(p, TestFault::EagerVotes)),
+    fault("eager-votes", TRANSACTIONS, 107, |p| plant(p, TestFault::EagerVotes)),
     fault("skip-participant", "", 2, |p| plant(p, TestFault::SkipParticipant)),
-    fault("forget-decisions", "", 3, |p| plant(p, TestFault::ForgetDecisions)),
+    fault("forget-decisions", "", 5, |p| plant(p, TestFault::ForgetDecisions)),
     // Leaders change often while transactions are prepared.
     fault("forget-read-locks", "", 417, |p| {
         plant(p, TestFault::ForgetReadLocks);
@@ -267,8 +267,8 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("reuse-named-slots", "", 2, |p| tables(p, TestFault::ReuseNamedSlots)),
     fault("read-obsolete-rows", "", 107, |p| tables(p, TestFault::ReadObsoleteRows)),
     fault("ignore-deleted-rows", "", 2, |p| tables(p, TestFault::IgnoreDeletedRows)),
-    fault("ignore-deleted-spans", "", 134, |p| tables(p, TestFault::IgnoreDeletedSpans)),
-    fault("forget-changes", "", 5, |p| tables(p, TestFault::ForgetChanges)),
+    fault("ignore-deleted-spans", "", 704, |p| tables(p, TestFault::IgnoreDeletedSpans)),
+    fault("forget-changes", "", 3, |p| tables(p, TestFault::ForgetChanges)),
     fault("read-tables-early", "", 5, |p| cold_tables(p, TestFault::ReadTablesEarly)),
     fault("use-replaced-tables", "", 26, |p| {
         cold_tables(p, TestFault::UseReplacedTables);
