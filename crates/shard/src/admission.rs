@@ -41,6 +41,8 @@ pub(crate) struct Admission {
     session: u64,
     /// The shape in which the cluster was created; `None` for an embedded database.
     shape: Option<Shape>,
+    /// The cached [`Shape::to_bytes`], whose length every check of the log's room needs.
+    encoded_shape: Bytes,
     /// The cached [`Shape::checksum`], which every heartbeat carries.
     shape_checksum: u32,
     /// The cluster version that the shard uses. A restart must not return to an earlier one.
@@ -85,6 +87,7 @@ impl Admission {
             session: 1,
             version: shape.as_ref().map_or(ClusterVersion::OLDEST, |shape| shape.first_version),
             shape,
+            encoded_shape: Bytes::new(),
             shape_checksum: 0,
             registry: BTreeMap::new(),
             registered_at: BTreeSet::new(),
@@ -103,7 +106,10 @@ impl Admission {
             admission.session = session + 1;
             admission.restore(record)?;
         }
-        admission.shape_checksum = admission.shape.as_ref().map_or(0, Shape::checksum);
+        if let Some(shape) = &admission.shape {
+            admission.encoded_shape = shape.to_bytes();
+            admission.shape_checksum = shape.checksum();
+        }
         admission.count_registrars();
         Ok(admission)
     }
@@ -137,7 +143,7 @@ impl Admission {
             [*term, last.0, last.1].into_iter().for_each(|number| payload.put_u64_le(number));
             payload.put_u8(u8::from(*is_back));
         }
-        self.encoded_shape().encode(&mut payload);
+        self.encoded_shape.encode(&mut payload);
         let added: Vec<_> = self.added_nodes.iter().cloned().map(MapUpdate::Node).collect();
         MapUpdate::to_bytes(&added).encode(&mut payload);
         payload.put_u64_le(self.promise_us);
@@ -149,11 +155,7 @@ impl Admission {
     pub(crate) fn record_bytes(&self) -> u64 {
         let peers = self.registry.len() + self.registered_at.len();
         let nodes = self.added_nodes.len() * (32 + 4 * self.registry.len());
-        (self.encoded_shape().len() + nodes + 16 * peers + 32 * self.departures.len() + 128) as u64
-    }
-
-    fn encoded_shape(&self) -> Bytes {
-        self.shape.as_ref().map_or(Bytes::new(), Shape::to_bytes)
+        (self.encoded_shape.len() + nodes + 16 * peers + 32 * self.departures.len() + 128) as u64
     }
 
     /// Requests that the record is written again, unchanged.
