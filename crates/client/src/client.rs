@@ -20,7 +20,7 @@ use crate::{
     in_process::Command,
     open_snapshots::OpenSnapshot,
     results::{ClientStats, Committed, Versioned},
-    transport::Transport,
+    transport::{Target, Transport},
 };
 
 /// Longest time limit of a call, about 100 years. Later deadlines may be beyond the range of an
@@ -77,13 +77,14 @@ impl Client {
     }
 
     pub(crate) fn new(
-        transport: Transport,
+        target: Target,
         state: Arc<ClientState>,
         builder: &ClientBuilder,
     ) -> Result<Self, ClientError> {
         let ClientOptions { timeout, commit_protocol, .. } = builder.options;
         let commit_protocol = commit_protocol.internal();
         let lock_session = fresh_session()?;
+        let transport = Transport::new(target);
         Ok(Self { transport, state, lock_session, timeout, commit_protocol, is_restore: false })
     }
 
@@ -108,11 +109,7 @@ impl Client {
     /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub fn close(self) -> Result<(), ClientError> {
-        match &self.transport {
-            #[cfg(feature = "remote")]
-            Transport::Remote(_) => Ok(()),
-            Transport::InProcess(database) => database.close(),
-        }
+        self.transport.close()
     }
 
     /// Returns the same client with another time limit for its calls; see
@@ -495,7 +492,7 @@ impl ClientBuilder {
         database: Arc<dyn InProcess>,
         state: Arc<ClientState>,
     ) -> Result<Client, ClientError> {
-        Client::new(Transport::InProcess(database), state, self)
+        Client::new(Target::InProcess(database), state, self)
     }
 }
 

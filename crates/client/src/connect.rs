@@ -6,7 +6,7 @@ use tokio::sync::{Notify, mpsc, oneshot};
 
 use crate::{
     Client, ClientBuilder, ClientError, ClientOptions, ClientState, connection::Access,
-    driver::Driver, entropy::fresh_session, remote::Remote, transport::Transport,
+    driver::Driver, entropy::fresh_session, remote::Remote, transport::Target,
 };
 
 /// Capacity of the queue of calls to the driver. Further callers wait until it has room.
@@ -98,7 +98,7 @@ impl Client {
             ready,
         })?;
         is_ready.await.map_err(|_| ClientError::Closed)??;
-        Self::new(Transport::Remote(Remote { calls, snapshot_opened }), state, builder)
+        Self::new(Target::Remote(Remote { calls, snapshot_opened }), state, builder)
     }
 }
 

@@ -163,6 +163,12 @@ pub enum ClientError {
     #[deprecated = "no call fails with it"]
     #[error("the keys lie in several ranges: make it several transactions")]
     SeveralRanges,
+    /// The client was inherited through `fork`, and only the parent can use it. Nothing was changed.
+    /// Not retryable with the same client.
+    #[error(
+        "the client belongs to the process that this one was forked from: open it after the fork"
+    )]
+    Forked,
 }
 
 impl ClientError {
@@ -195,6 +201,7 @@ impl ClientError {
             | Self::NoEntropy(_)
             | Self::WrongType { .. }
             | Self::Stopped { .. }
+            | Self::Forked
             | Self::Closed => false,
             #[expect(deprecated, reason = "a program may build it")]
             Self::SeveralRanges => false,
@@ -228,6 +235,7 @@ impl ClientError {
             | Self::Refused(_)
             | Self::NoEntropy(_)
             | Self::TooManyCalls
+            | Self::Forked
             | Self::NodeDown => false,
             #[expect(deprecated, reason = "a program may build it")]
             Self::SeveralRanges => false,

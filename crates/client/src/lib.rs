@@ -58,6 +58,7 @@ mod connection;
 mod driver;
 mod entropy;
 mod error;
+mod fork;
 mod in_process;
 mod internal;
 mod open_snapshots;

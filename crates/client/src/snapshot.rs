@@ -15,7 +15,6 @@ use crate::{
     calls::{Call, ReadMode, ScanSpan},
     error::unexpected,
     open_snapshots::OpenSnapshot,
-    transport::Transport,
 };
 
 /// Limit on the pending reads of one [`Snapshot::get_many`], so that the client's queue has room
@@ -240,7 +239,7 @@ impl Snapshot {
 
     /// Returns true if the database runs in this process.
     pub(crate) fn is_in_process(&self) -> bool {
-        matches!(self.client.transport, Transport::InProcess(_))
+        self.client.transport.is_in_process()
     }
 
     /// Tries `immediate` first, then sends a call.

@@ -15,10 +15,17 @@ use palisade_wire::{Outcome, ReadKind};
 
 #[cfg(feature = "remote")]
 use crate::remote::{Remote, RemoteCall};
-use crate::{ClientError, InProcess, calls::ScanSpan, in_process::Command};
+use crate::{ClientError, InProcess, calls::ScanSpan, fork::Creator, in_process::Command};
+
+/// Reaches a database from the process that has created it. A forked child's calls do nothing.
+#[derive(Clone, Debug)]
+pub(crate) struct Transport {
+    target: Target,
+    creator: Creator,
+}
 
 #[derive(Clone, Debug)]
-pub(crate) enum Transport {
+pub(crate) enum Target {
     #[cfg(feature = "remote")]
     Remote(Remote),
     InProcess(Arc<dyn InProcess>),
@@ -48,25 +55,51 @@ impl Future for StartedCall {
 }
 
 impl Transport {
+    pub(crate) fn new(target: Target) -> Self {
+        Self { target, creator: Creator::this_process() }
+    }
+
+    pub(crate) fn is_in_process(&self) -> bool {
+        matches!(self.target, Target::InProcess(_))
+    }
+
+    /// Returns the target, unless this is a forked child.
+    fn target(&self) -> Option<&Target> {
+        (!self.creator.is_another()).then_some(&self.target)
+    }
+
+    /// Closes a database in this process.
+    pub(crate) fn close(&self) -> Result<(), ClientError> {
+        match self.target().ok_or(ClientError::Forked)? {
+            #[cfg(feature = "remote")]
+            Target::Remote(_) => Ok(()),
+            Target::InProcess(database) => database.close(),
+        }
+    }
+
     /// Starts a call at once. Call this only from a future that is being polled.
     pub(crate) fn start(&self, command: Command) -> StartedCall {
-        match self {
+        let Some(target) = self.target() else {
+            return StartedCall::Done(ready(Err(ClientError::Forked)));
+        };
+        match target {
             #[cfg(feature = "remote")]
-            Self::Remote(remote) => StartedCall::Remote(remote.start(command)),
-            Self::InProcess(database) if MAY_BLOCK.get() => {
+            Target::Remote(remote) => StartedCall::Remote(remote.start(command)),
+            Target::InProcess(database) if MAY_BLOCK.get() => {
                 let _restored = Blocking::forbid();
                 StartedCall::Done(ready(database.call(command)))
             }
-            Self::InProcess(database) => StartedCall::Submitted(database.submit(command)),
+            Target::InProcess(database) => StartedCall::Submitted(database.submit(command)),
         }
     }
 
     /// Starts a call whose result is not needed. It may be dropped under overload.
     pub(crate) fn send(&self, command: Command) {
-        match self {
+        let Some(target) = self.target() else { return };
+        match target {
             #[cfg(feature = "remote")]
-            Self::Remote(remote) => remote.send(command),
-            Self::InProcess(database) => {
+            Target::Remote(remote) => remote.send(command),
+            Target::InProcess(database) => {
                 let _restored = Blocking::forbid();
                 drop(database.submit(command));
             }
@@ -75,10 +108,10 @@ impl Transport {
 
     /// Reads a key without waiting, if that is possible.
     pub(crate) fn get(&self, key: &[u8], kind: ReadKind) -> Option<Outcome> {
-        match self {
+        match self.target()? {
             #[cfg(feature = "remote")]
-            Self::Remote(_) => None,
-            Self::InProcess(database) => {
+            Target::Remote(_) => None,
+            Target::InProcess(database) => {
                 let restored = Blocking::forbid();
                 database.get(key, kind, restored.0)
             }
@@ -87,10 +120,10 @@ impl Transport {
 
     /// Reads a page of a scan without waiting, if that is possible.
     pub(crate) fn page(&self, span: &ScanSpan, kind: ReadKind) -> Option<Outcome> {
-        match self {
+        match self.target()? {
             #[cfg(feature = "remote")]
-            Self::Remote(_) => None,
-            Self::InProcess(database) => {
+            Target::Remote(_) => None,
+            Target::InProcess(database) => {
                 let restored = Blocking::forbid();
                 database.page(span, kind, restored.0)
             }
@@ -100,20 +133,22 @@ impl Transport {
     /// Makes a database in this process keep the versions at a timestamp of the caller, which may
     /// be about to be collected. A cluster does so when the snapshot is opened.
     pub(crate) fn keep_versions(&self, at_ts: Timestamp) {
-        match self {
+        let Some(target) = self.target() else { return };
+        match target {
             #[cfg(feature = "remote")]
-            Self::Remote(_) => {}
-            Self::InProcess(database) => database.keep_versions(at_ts),
+            Target::Remote(_) => {}
+            Target::InProcess(database) => database.keep_versions(at_ts),
         }
     }
 
     /// Makes the cluster keep the versions of a snapshot that was just opened.
     pub(crate) fn snapshot_opened(&self) {
-        match self {
+        let Some(target) = self.target() else { return };
+        match target {
             #[cfg(feature = "remote")]
-            Self::Remote(remote) => remote.snapshot_opened(),
+            Target::Remote(remote) => remote.snapshot_opened(),
             // Every version is kept for one second, and the next renewal comes sooner.
-            Self::InProcess(_) => {}
+            Target::InProcess(_) => {}
         }
     }
 }

@@ -1,9 +1,10 @@
 //! An open database, with its threads.
 
 use std::{
-    fmt,
+    fmt, mem,
     panic::{self, AssertUnwindSafe},
     path::Path,
+    process,
     sync::Arc,
     thread::{self, JoinHandle},
 };
@@ -35,6 +36,8 @@ const MAX_LOADS: usize = 32;
 pub struct Database {
     shards: Arc<Shards>,
     threads: Vec<JoinHandle<()>>,
+    /// The process that has opened it.
+    process_id: u32,
 }
 
 impl Database {
@@ -76,7 +79,8 @@ impl Database {
         client: &Arc<ClientState>,
     ) -> Result<Self, OpenError> {
         let shards = recover(directory, storage, client)?;
-        let mut database = Self { shards: shards.clone(), threads: Vec::new() };
+        let mut database =
+            Self { shards: shards.clone(), threads: Vec::new(), process_id: process::id() };
         for shard in 0..shards.all.len() {
             database.spawn("palisade-timer", shard, keep_time)?;
             database.spawn("palisade-sync", shard, GroupCommit::flush_until_closed)?;
@@ -213,6 +217,10 @@ impl InProcess for Database {
 
 impl Drop for Database {
     fn drop(&mut self) {
+        if self.process_id != process::id() {
+            // A forked child has none of the threads, and the files are its parent's.
+            return mem::forget((self.shards.clone(), mem::take(&mut self.threads)));
+        }
         // Calls in progress have received the error.
         let _ = self.close();
         self.shards.all.iter().for_each(|shard| shard.machine.close());

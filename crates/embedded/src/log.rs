@@ -41,7 +41,8 @@ pub struct StorageOptions {
     /// The process takes more, depending on its allocator: see `docs/operations.md`.
     pub memory_limit_bytes: u64,
     /// How the log is written: past the page cache by default. The files are the same, so the
-    /// setting may change with each start.
+    /// setting may change with each start. A file system that copies on write always uses the
+    /// default.
     pub log_backend: Backend,
     /// How rows are compressed on the disk, once they have left the log: not at all by default. It
     /// may change with each start.
@@ -118,14 +119,12 @@ impl EmbeddedLog {
             limit_bytes: (storage.log_limit_bytes / u64::from(owner.shards)).max(LEAST_LOG_BYTES),
             ahead_bytes: LOG_AHEAD_BYTES,
             waits_for_ahead: false,
-            backend: storage.log_backend,
+            backend: lock.safe_backend(storage.log_backend),
         };
-        let log_dir = lock.log_dir(shard);
-        let log =
-            Box::new(Log::open_with_cipher(&log_dir, options, lock.cipher(), &|_| {}, visit)?);
+        let log = Box::new(Log::open_in(&lock, options, &|_| {}, visit)?);
         let limit_bytes = storage.data_limit_bytes / u64::from(owner.shards);
         let layout = SlotLayout::new(TABLE_BYTES, shard, lock.cipher());
-        let tables = TableFile::open(lock.tables_path(shard), layout, limit_bytes, wake)?;
+        let tables = TableFile::open_in(&lock, shard, layout, limit_bytes, wake)?;
         Ok((Self::Directory { log, _lock: lock }, tables))
     }
 

@@ -64,6 +64,7 @@ pub(crate) fn recover_machines(
         Some(path) => {
             DataDir::check_unused(path, &[split_keys::FILE])?;
             let lock = DataDir::create(path)?;
+            lock.check_constant(split_keys::FILE)?;
             let split_keys = split_keys::record(&storage.split_keys, path, &lock)?;
             (Some(lock), split_keys)
         }
@@ -85,6 +86,9 @@ pub(crate) fn recover_machines(
         let runtime = recover_shard(config, ranges.clone(), directory, storage, clock, served)?;
         runtimes.push(runtime);
     }
+    lock.as_ref().map_or(Ok(()), |lock| lock.begin_monitoring(&[split_keys::FILE]))?;
+    let backend =
+        lock.as_ref().map_or(storage.log_backend, |it| it.safe_backend(storage.log_backend));
     // All shards use the same clock, so a snapshot includes what was acknowledged before, in each.
     runtimes.iter().for_each(|runtime| clock.move_beyond(runtime.shard().logged_ts()));
     let (neighbours, mut machines) = (Neighbours::new(shards), Vec::new());
@@ -93,7 +97,7 @@ pub(crate) fn recover_machines(
         let place = (descriptor.members[0], descriptor.range);
         let (neighbours, client) = (neighbours.clone(), client.clone());
         let shard = LocalShard::new(place, neighbours, router, runtime, clock, client);
-        let mut machine = EmbeddedMachine::new(shard, storage.log_backend);
+        let mut machine = EmbeddedMachine::new(shard, backend);
         machine.start_up(descriptor.start.clone().into()).map_err(OpenError::Client)?;
         machines.push(machine);
     }

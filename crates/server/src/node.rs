@@ -15,11 +15,11 @@ use palisade_clock::{Interval, KernelClock, MAX_COMMIT_LEAD_US, Timestamp};
 use palisade_control::Shape;
 use palisade_shard::{
     COMPARE_ENTRIES, IDLE_US, Input, LOG_RESERVE_BYTES, MEMORY_RETENTION_US, RecoveryError,
-    Replayed, Runtime, SNAPSHOT_PART_BYTES, ShardConfig, ShardError, TABLE_BYTES, TICK_US,
-    TURN_WORK, TableFormat, history_us_for,
+    Replayed, Runtime, SNAPSHOT_PART_BYTES, ShardConfig, ShardError, TICK_US, TURN_WORK,
+    TableFormat, history_us_for,
 };
 use palisade_sync::{Receiver, Sender, Watermark, mailbox};
-use palisade_wal::{DataDir, DataDirError, Log, Owner, SlotLayout, WalError};
+use palisade_wal::{DataDir, DataDirError, Log, Owner, WalError};
 use palisade_wire::{AccessRole, ClusterSecret, PeerAddress, ShardId};
 use rustix::process::{
     DumpableBehavior, Resource, Rlimit, getrlimit, set_dumpable_behavior, setrlimit,
@@ -28,7 +28,7 @@ use signal_hook::{consts::TERM_SIGNALS, iterator::Signals, low_level::signal_nam
 use thiserror::Error;
 
 use crate::{
-    Config,
+    Config, LogBackend,
     client_connections::serve_client,
     discovery::discover,
     executor::{Executor, ShardCommand},
@@ -109,10 +109,9 @@ pub enum StartError {
 /// # Errors
 ///
 /// [`StartError`], if a shard cannot start. Nothing was served.
-pub fn run(config: Config, started: impl FnOnce()) -> Result<(), StartError> {
-    let config = Arc::new(config);
+pub fn run(mut config: Config, started: impl FnOnce()) -> Result<(), StartError> {
     // Checks that can fail come before the panic hook and the threads.
-    let Config { cluster_id, node, shards, .. } = *config;
+    let Config { cluster_id, node, shards, .. } = config;
     let owner = Owner { cluster_id, node: node.0, shards };
     let secrets: Vec<ClusterSecret> =
         config.secret_file.as_deref().map_or(Ok(Vec::new()), read_secrets)?;
@@ -126,6 +125,11 @@ pub fn run(config: Config, started: impl FnOnce()) -> Result<(), StartError> {
         tracing::warn!("a core dump would show the keys and the data: {error}");
     }
     let data_dir = Arc::new(DataDir::open(&config.data_dir, owner, &keys)?);
+    if data_dir.safe_backend(config.log.backend.into()) != config.log.backend.into() {
+        tracing::info!("the file system copies on write, so the log uses the backend \"direct\"");
+        config.log.backend = LogBackend::Direct;
+    }
+    let config = Arc::new(config);
     for shard in 0..config.shards {
         for address in listen_addresses(&config, ShardId(shard)) {
             check_free(address).map_err(|source| StartError::Listen { address, source })?;
@@ -198,7 +202,10 @@ pub fn run(config: Config, started: impl FnOnce()) -> Result<(), StartError> {
         });
         if all_reach(&shards, LISTENING, &mut check_stop) {
             let first_version = recorded.is_none().then_some(shape.first_version);
-            serves = versions.follow(data_dir, first_version).map(|()| true);
+            serves = data_dir
+                .begin_monitoring(&[])
+                .and_then(|()| versions.follow(data_dir.clone(), first_version))
+                .map(|()| true);
         }
     }
     let all_opened = matches!(serves, Ok(true));
@@ -219,6 +226,9 @@ pub fn run(config: Config, started: impl FnOnce()) -> Result<(), StartError> {
         let _ = sender.try_send(ShardCommand::Drain);
     }
     finish(shards)?;
+    if let Err(error) = data_dir.record_progress() {
+        tracing::warn!("{error}; the next start is as after a crash");
+    }
     Ok(serves.map(drop)?)
 }
 
@@ -407,16 +417,11 @@ fn open_files(
     replayed: &mut Replayed,
 ) -> Result<(Log, NodeTables), WalError> {
     let (options, progress) = (config.log_options(at.shard), LogProgress::new(at));
-    let (log_dir, cipher) = (data_dir.log_dir(at.shard.0), data_dir.cipher());
     let progress = |done| progress.report(done);
-    let log = Log::open_with_cipher(&log_dir, options, cipher, &progress, |record| {
-        replayed.visit(record);
-    })?;
-    let (path, limit_bytes) = (data_dir.tables_path(at.shard.0), config.log.data_limit_bytes);
+    let log = Log::open_in(data_dir, options, &progress, |record| replayed.visit(record))?;
     // If the mailbox is full, its messages make a turn due.
     let wake = move || drop(own_mailbox.try_send(ShardCommand::TakeRead));
-    let layout = SlotLayout::new(TABLE_BYTES, at.shard.0, cipher);
-    Ok((log, NodeTables::open(path, layout, limit_bytes, wake)?))
+    Ok((log, NodeTables::open(data_dir, at.shard.0, config.log.data_limit_bytes, wake)?))
 }
 
 async fn run_shard(start: ShardThread) -> Result<(), StartError> {

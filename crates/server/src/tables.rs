@@ -9,8 +9,8 @@
 use std::{cell::RefCell, collections::VecDeque, io, mem, path::PathBuf, rc::Rc};
 
 use bytes::Bytes;
-use palisade_shard::{ShardTables, TableProgress, TableRead, TableReadId, TableWrite};
-use palisade_wal::{SlotLayout, TableFile, WalError};
+use palisade_shard::{ShardTables, TABLE_BYTES, TableProgress, TableRead, TableReadId, TableWrite};
+use palisade_wal::{DataDir, SlotLayout, TableFile, WalError};
 use tokio::sync::OnceCell;
 
 use crate::reactor::{DirectFile, spawn};
@@ -45,14 +45,17 @@ struct RingReads {
 }
 
 impl NodeTables {
-    /// Opens the file, which takes at most `limit_bytes`. `wake` makes a turn due, from any thread.
+    /// Opens the file of a shard, which takes at most `limit_bytes`. `wake` makes a turn due, from
+    /// any thread.
     pub(crate) fn open(
-        path: PathBuf,
-        layout: SlotLayout,
+        data_dir: &DataDir,
+        shard: u16,
         limit_bytes: u64,
         wake: impl Fn() + Clone + Send + Sync + 'static,
     ) -> Result<Self, WalError> {
-        let file = TableFile::open(path.clone(), layout.clone(), limit_bytes, wake.clone())?;
+        let (path, layout) =
+            (data_dir.tables_path(shard), SlotLayout::new(TABLE_BYTES, shard, data_dir.cipher()));
+        let file = TableFile::open_in(data_dir, shard, layout.clone(), limit_bytes, wake.clone())?;
         let (done, wake) = (RefCell::default(), Box::new(wake));
         let ring = Rc::new(RingReads { path, layout, file: OnceCell::new(), done, wake });
         Ok(Self { file, ring, pending: 0, threads_first: false, has_warned: false })
@@ -135,5 +138,9 @@ impl ShardTables for NodeTables {
 
     fn retry(&mut self) {
         self.file.retry();
+    }
+
+    fn is_outdated(&self) -> bool {
+        self.file.is_outdated()
     }
 }

@@ -26,12 +26,12 @@ use palisade_wire::RangeId;
 use thiserror::Error;
 
 use crate::{
-    config::{LogCounters, ShardConfig, ShardError, StopError},
+    config::{DamagedTable, LogCounters, ShardConfig, ShardError, StopError},
     inbox::Inbox,
     log_room::{LOG_RESERVE_BYTES, LogReserve, LogRoom, LogSpace},
     replay::{ReplayError, Replayed, record_of},
     shard::Shard,
-    tables::ShardTables,
+    tables::{ShardTables, TableProgress},
     turn::{Input, ShardEffects},
 };
 
@@ -230,6 +230,12 @@ impl<L: ShardLog, T: ShardTables> Runtime<L, T> {
     ) -> Result<Self, RecoveryError<E>> {
         let mut shard = Shard::new(config, ranges, replayed.finish()?, now)?;
         let progress = tables.progress().map_err(ShardError::from)?;
+        if tables.is_outdated() {
+            // None of its tables can be trusted.
+            let what = "the file of the tables and the manifest are from different times";
+            let checked = shard.check_tables(TableProgress::default(), now);
+            checked.map_err(|table| ShardError::from(DamagedTable { what, ..table }))?;
+        }
         shard.check_tables(progress, now).map_err(ShardError::from)?;
         shard.set_table_progress(progress);
         Ok(Self {

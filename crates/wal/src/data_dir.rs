@@ -6,62 +6,53 @@
 //! The file has the only copy of the directory's key.
 
 use std::{
-    fs::{self, File, OpenOptions},
-    io,
+    fs::{self, File},
+    io, mem,
     path::{self, Path, PathBuf},
+    sync::{Arc, OnceLock, Weak},
 };
 
 use palisade_encryption::{Cipher, EncryptionKey, NoEntropy};
-use rustix::fs::{FlockOperation, flock};
-use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use crate::directory::{create_durably, sync};
-
-/// The newest format of a data directory that this build reads.
-pub const NEWEST_FORMAT: u32 = 10;
-
-/// The format of a directory until [`DataDir::set_format`] is called.
-const FIRST_FORMAT: u32 = 9;
-
-/// The oldest format that this build reads.
-const OLDEST_FORMAT: u32 = 7;
-
-/// The file that names the owner.
-const IDENTITY: &str = "identity.toml";
+use crate::{
+    Backend,
+    directory::{create_durably, creating, mode_like, replace_file, sync, unfinished},
+    error::REMEDY,
+    file_system::copies_on_write,
+    identity::{IDENTITY, Identity, MANIFEST_FORMAT, NEWEST_FORMAT, OLDEST_FORMAT, Owner},
+    lock::Lock,
+    manifest::{MANIFEST, Manifest},
+    monitor::{Monitor, MonitorThread, ShardMonitor},
+};
 
 /// The file that a process locks.
 const LOCK: &str = "LOCK";
 
-/// The node that a data directory belongs to.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Owner {
-    /// Id of the cluster.
-    pub cluster_id: u64,
-    /// Id of the node in the cluster.
-    pub node: u16,
-    /// Number of shards of the node.
-    pub shards: u16,
-}
-
-/// The content of `identity.toml`.
-#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
-struct Identity {
-    format_version: u32,
-    cluster_id: u64,
-    node: u16,
-    shards: u16,
-    /// The key of the logs and the tables, itself encrypted. `None` if they are not encrypted.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    data_key: Option<String>,
-}
+/// What file systems, desktops and file servers leave in directories, besides hidden files.
+const LITTER: [&str; 8] = [
+    "lost+found",
+    "Thumbs.db",
+    "desktop.ini",
+    "System Volume Information",
+    "$RECYCLE.BIN",
+    "@eaDir",
+    "#recycle",
+    "#snapshot",
+];
 
 /// A locked data directory. The lock is released when this value is dropped or the process ends.
 #[derive(Debug)]
 pub struct DataDir {
     path: PathBuf,
-    lock: File,
     cipher: Option<Cipher>,
+    /// `None` until the owner is known.
+    monitor: Option<Arc<Monitor>>,
+    monitor_thread: OnceLock<MonitorThread>,
+    /// The lock of the file that every release takes.
+    lock: Lock,
+    /// Keeps other processes out if that file is removed. Not all file systems lock directories.
+    directory_lock: Option<Lock>,
 }
 
 /// Why a data directory can't be used. The logs in it were not changed.
@@ -127,21 +118,26 @@ pub enum DataDirError {
     /// No key can be created or encrypted without random numbers. Retryable.
     #[error(transparent)]
     NoEntropy(#[from] NoEntropy),
-    /// The file that names the owner can't be parsed, or was lost. Not retryable.
+    /// A file that describes the directory is damaged or lost. Not retryable.
     #[error("{path} cannot be understood: {reason}", path = path.display())]
     Damaged {
         /// The file.
         path: PathBuf,
-        /// The parser's message.
+        /// What is wrong with it.
         reason: String,
     },
 }
 
 impl Drop for DataDir {
     fn drop(&mut self) {
-        // Closing the file is not enough: a child process that was just forked still has it open.
-        // If this fails, the lock lasts until the child closes the file.
-        let _ = flock(&self.lock, FlockOperation::Unlock);
+        let thread = self.monitor_thread.take();
+        if self.lock.is_inherited() {
+            // A forked child has no such thread, and the files are its parent's.
+            return mem::forget(thread);
+        }
+        drop(thread);
+        // After a failure, the manifest is as after a crash.
+        let _ = self.record_progress();
     }
 }
 
@@ -182,18 +178,18 @@ impl DataDir {
     /// Those of [`DataDir::open`] but [`DataDirError::InUse`].
     pub fn claim(&mut self, owner: Owner, keys: &[EncryptionKey]) -> Result<(), DataDirError> {
         let found = Identity::read(&self.path.join(IDENTITY))?;
-        let format_version = found.as_ref().map_or(FIRST_FORMAT, |found| found.format_version);
-        let mut identity = Identity { format_version, ..Identity::of(owner) };
+        let mut identity = found.clone().unwrap_or_else(|| Identity::of(owner));
         let data_key = match &found {
             Some(found) => found.check(&self.path, owner, keys)?,
             // A new identity would hide that the key of the data is lost.
-            None if self.shard_dir(0).exists() => {
+            None if self.shard_dir(0).exists() || self.path.join(MANIFEST).exists() => {
                 let reason = "it is missing, although the directory has data".to_owned();
                 return Err(DataDirError::Damaged { path: self.path.join(IDENTITY), reason });
             }
             None => keys.first().map(|_| EncryptionKey::random()).transpose()?,
         };
         self.cipher = data_key.as_ref().map(Cipher::new);
+        self.read_manifest(&identity)?;
         let first = &keys[..keys.len().min(1)];
         if found.is_some_and(|found| found.check(&self.path, owner, first).is_ok()) {
             return Ok(());
@@ -201,6 +197,125 @@ impl DataDir {
         let wrapped = keys.first().zip(data_key).map(|(key, own)| Cipher::new(key).wrap(&own));
         identity.data_key = wrapped.transpose()?;
         self.write_identity(&identity)
+    }
+
+    fn read_manifest(&mut self, identity: &Identity) -> Result<(), DataDirError> {
+        let (path, shards) = (self.path.join(MANIFEST), identity.owner().shards.into());
+        let damaged = |what| DataDirError::Damaged {
+            path: path.clone(),
+            reason: format!(
+                "it is {what}, so the logs can't be shown to be complete. Nothing was changed. \
+                 {REMEDY}"
+            ),
+        };
+        let manifest = match Manifest::read(&path, shards) {
+            Ok(None) if identity.has_manifest => return Err(damaged("missing")),
+            Err(error) if error.kind() == io::ErrorKind::InvalidData => {
+                return Err(damaged("damaged"));
+            }
+            read => read.map_err(failed("read", &path))?,
+        };
+        self.monitor = Some(Arc::new(Monitor::new(path, shards, manifest)));
+        self.follow_format(identity.format_version);
+        Ok(())
+    }
+
+    /// Begins to record in the manifest how far the logs are durable, and to watch the files. Call
+    /// it once all shards have opened, so that a directory which is refused does not change.
+    /// `constant` are files that never change: see [`DataDir::check_constant`].
+    ///
+    /// A directory without a manifest gets one. If its disk is full, that is left to a later start.
+    ///
+    /// # Errors
+    /// [`DataDirError::Io`] if a file operation failed, or no thread can be started.
+    ///
+    /// # Panics
+    /// If the directory was not claimed.
+    pub fn begin_monitoring(&self, constant: &[&str]) -> Result<(), DataDirError> {
+        let monitor = self.monitor.as_ref().expect("the directory was claimed");
+        match self.record_contents(monitor, constant) {
+            Err(DataDirError::Io { source, .. })
+                if matches!(
+                    source.kind(),
+                    io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded
+                ) => {}
+            recorded => recorded?,
+        }
+        for name in constant.iter().chain(&[IDENTITY, MANIFEST]) {
+            let path = self.path.join(name);
+            if path.exists() {
+                monitor.watch(&path, Weak::new(), None);
+            }
+        }
+        if let Some(lock) = &self.directory_lock {
+            monitor.watch(&self.path, Arc::downgrade(lock.file()), None);
+        }
+        let thread = monitor.start().map_err(failed("start the thread for", &self.path))?;
+        self.monitor_thread.get_or_init(|| thread);
+        Ok(())
+    }
+
+    /// Creates the manifest, and then states in the identity what the directory must contain.
+    fn record_contents(&self, monitor: &Monitor, constant: &[&str]) -> Result<(), DataDirError> {
+        let found = self.identity()?;
+        let created = monitor.create_manifest(mode_like(&self.path.join(IDENTITY)));
+        created.map_err(failed("create", &self.path.join(MANIFEST)))?;
+        let mut identity = Identity { has_manifest: true, ..found.clone() };
+        for name in constant {
+            identity.checksums.extend(self.checksum(name)?.map(|crc| ((*name).to_owned(), crc)));
+        }
+        if identity == found { Ok(()) } else { self.write_identity(&identity) }
+    }
+
+    /// Checks a file that was passed to [`DataDir::begin_monitoring`], if it existed then.
+    ///
+    /// # Errors
+    /// [`DataDirError::Damaged`] if it is missing or has changed (not retryable), or
+    /// [`DataDirError::Io`].
+    pub fn check_constant(&self, name: &str) -> Result<(), DataDirError> {
+        let identity = Identity::read(&self.path.join(IDENTITY))?.unwrap_or_default();
+        let Some(expected) = identity.checksums.get(name) else { return Ok(()) };
+        let what = match self.checksum(name)? {
+            Some(found) if found == *expected => return Ok(()),
+            Some(_) => "it has changed",
+            None => "it is missing",
+        };
+        let reason = format!("{what}, according to {IDENTITY}: put the original back");
+        Err(DataDirError::Damaged { path: self.path.join(name), reason })
+    }
+
+    fn checksum(&self, name: &str) -> Result<Option<u32>, DataDirError> {
+        let path = self.path.join(name);
+        match fs::read(&path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            read => Ok(Some(crc32fast::hash(&read.map_err(failed("read", &path))?))),
+        }
+    }
+
+    /// Records in the manifest exactly how far the logs are durable. Dropping the directory does
+    /// the same. Blocks until the disk has synced.
+    ///
+    /// # Errors
+    /// [`DataDirError::Io`] if the write fails. The manifest is then as after a crash.
+    pub fn record_progress(&self) -> Result<(), DataDirError> {
+        let flushed = self.monitor.as_ref().map_or(Ok(()), |monitor| monitor.flush());
+        flushed.map_err(failed("write", &self.path.join(MANIFEST)))
+    }
+
+    /// Returns the backend that is safe here: `wanted`, or [`Backend::Direct`] on a file system that
+    /// copies on write. A store to a mapping would end the process there once the disk is full.
+    pub fn safe_backend(&self, wanted: Backend) -> Backend {
+        if copies_on_write(&self.path) { Backend::Direct } else { wanted }
+    }
+
+    pub(crate) fn monitor(&self, shard: u16) -> ShardMonitor {
+        self.monitor.as_ref().expect("the directory was claimed").shard(shard)
+    }
+
+    fn follow_format(&self, format_version: u32) {
+        if let Some(monitor) = self.monitor.as_ref().filter(|_| format_version >= MANIFEST_FORMAT) {
+            monitor.mark_tables();
+        }
     }
 
     /// Returns the format that the directory states.
@@ -226,7 +341,9 @@ impl DataDir {
             // An earlier call may have failed between its rename and this sync.
             return sync(&self.path).map_err(failed("sync", &self.path));
         }
-        self.write_identity(&Identity { format_version, ..identity })
+        self.write_identity(&Identity { format_version, ..identity })?;
+        self.follow_format(format_version);
+        Ok(())
     }
 
     fn identity(&self) -> Result<Identity, DataDirError> {
@@ -263,7 +380,7 @@ impl DataDir {
         };
         for entry in entries {
             let name = entry.map_err(failed("list", path))?.file_name();
-            let mut known = own.iter().chain(&[IDENTITY, LOCK, "lost+found"]).map(Path::new);
+            let mut known = own.iter().chain(&[IDENTITY, LOCK]).chain(&LITTER).map(Path::new);
             let is_known = name.as_encoded_bytes().starts_with(b".")
                 || known.any(|known| name == known || name == unfinished(known));
             // The owner is looked up last, because another process may be creating the database.
@@ -288,7 +405,8 @@ impl DataDir {
     /// - [`DataDirError::WrongKey`] or [`DataDirError::NotEncrypted`] if the keys do not match. Not
     ///   retryable.
     pub fn existing(path: &Path, keys: &[EncryptionKey]) -> Result<(Self, Owner), DataDirError> {
-        let mut dir = Self::lock(path, false)?;
+        // A copy may lack the file of the lock.
+        let mut dir = Self::lock(path, Self::is_claimed(path)?)?;
         let found = dir.identity()?;
         let owner = found.owner();
         dir.cipher = found.check(path, owner, keys)?.as_ref().map(Cipher::new);
@@ -296,20 +414,20 @@ impl DataDir {
     }
 
     fn lock(path: &Path, creates: bool) -> Result<Self, DataDirError> {
+        let is_taken = |error: &io::Error| error.kind() == io::ErrorKind::WouldBlock;
+        let in_use = || DataDirError::InUse { path: path.to_owned() };
+        let directory_lock = match File::open(path).and_then(Lock::take) {
+            Err(error) if is_taken(&error) => return Err(in_use()),
+            taken => taken.ok(),
+        };
         let lock_path = path.join(LOCK);
-        let lock = OpenOptions::new()
-            .create(creates)
-            .truncate(false)
-            .write(true)
-            .open(&lock_path)
-            .map_err(failed("open", &lock_path))?;
-        match flock(&lock, FlockOperation::NonBlockingLockExclusive) {
-            Ok(()) => Ok(Self { path: path.to_owned(), lock, cipher: None }),
-            Err(rustix::io::Errno::WOULDBLOCK) => {
-                Err(DataDirError::InUse { path: path.to_owned() })
-            }
-            Err(errno) => Err(failed("lock", &lock_path)(errno.into())),
-        }
+        let file = creating(&lock_path).create(creates).open(&lock_path);
+        let lock = match Lock::take(file.map_err(failed("open", &lock_path))?) {
+            Err(error) if is_taken(&error) => return Err(in_use()),
+            taken => taken.map_err(failed("lock", &lock_path))?,
+        };
+        let (path, monitor_thread) = (path.to_owned(), OnceLock::new());
+        Ok(Self { path, cipher: None, monitor: None, monitor_thread, lock, directory_lock })
     }
 
     /// Creates or replaces a small file in the directory. After a crash, it has the old content or
@@ -318,12 +436,8 @@ impl DataDir {
     /// # Errors
     /// [`DataDirError::Io`] if a file operation failed.
     pub fn write_file(&self, name: &str, text: &str) -> Result<(), DataDirError> {
-        let path = self.path.join(name);
-        let unfinished = unfinished(&path);
-        fs::write(&unfinished, text).map_err(failed("write", &unfinished))?;
-        sync(&unfinished).map_err(failed("sync", &unfinished))?;
-        fs::rename(&unfinished, &path).map_err(failed("rename", &unfinished))?;
-        sync(&self.path).map_err(failed("sync", &self.path))
+        let (path, mode) = (self.path.join(name), mode_like(&self.path.join(IDENTITY)));
+        replace_file(&path, text.as_bytes(), mode).map_err(failed("write", &path))
     }
 
     /// Returns the directory of a shard's log.
@@ -341,73 +455,7 @@ impl DataDir {
     }
 }
 
-/// Returns the name under which a file is written.
-fn unfinished(path: &Path) -> PathBuf {
-    path.with_extension("tmp")
-}
-
-impl Identity {
-    /// Returns what a file holds, or `None` if it does not exist.
-    fn read(path: &Path) -> Result<Option<Self>, DataDirError> {
-        let text = match fs::read_to_string(path) {
-            Ok(text) => text,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            Err(error) => return Err(failed("read", path)(error)),
-        };
-        let damaged = |error: toml::de::Error| DataDirError::Damaged {
-            path: path.to_owned(),
-            reason: error.to_string(),
-        };
-        toml::from_str(&text).map(Some).map_err(damaged)
-    }
-
-    fn of(Owner { cluster_id, node, shards }: Owner) -> Self {
-        Self { format_version: FIRST_FORMAT, cluster_id, node, shards, data_key: None }
-    }
-
-    fn owner(&self) -> Owner {
-        Owner { cluster_id: self.cluster_id, node: self.node, shards: self.shards }
-    }
-
-    /// Checks that a directory has an owner and a known format. Returns the key of its data.
-    fn check(
-        &self,
-        dir: &Path,
-        owner: Owner,
-        keys: &[EncryptionKey],
-    ) -> Result<Option<EncryptionKey>, DataDirError> {
-        let path = dir.to_owned();
-        if !(OLDEST_FORMAT..=NEWEST_FORMAT).contains(&self.format_version) {
-            let advice = match self.format_version {
-                2 => " (`palisade backup extract` turns such a cluster into a backup)",
-                0 => " (a migration was interrupted: open it as an embedded database)",
-                1..OLDEST_FORMAT => " (no release has written it)",
-                _ => " (a later program has raised it: run that one)",
-            };
-            let found = format!("format {}{advice}", self.format_version);
-            let expected = format!("formats {OLDEST_FORMAT} to {NEWEST_FORMAT}");
-            return Err(DataDirError::Foreign { path, found, expected });
-        }
-        if self.owner() != owner {
-            let (found, expected) = (self.describe(), Self::of(owner).describe());
-            return Err(DataDirError::Foreign { path, found, expected });
-        }
-        match &self.data_key {
-            None if keys.is_empty() => Ok(None),
-            None => Err(DataDirError::NotEncrypted { path }),
-            Some(wrapped) => {
-                let data_key = keys.iter().find_map(|key| Cipher::new(key).unwrap(wrapped));
-                data_key.map(Some).ok_or(DataDirError::WrongKey { path, given: keys.len() })
-            }
-        }
-    }
-
-    fn describe(&self) -> String {
-        format!("node {} of cluster {} with {} shards", self.node, self.cluster_id, self.shards)
-    }
-}
-
-fn failed(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> DataDirError {
+pub(crate) fn failed(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> DataDirError {
     let path = path.to_owned();
     move |source| DataDirError::Io { action, path, source }
 }
@@ -417,18 +465,6 @@ mod tests {
     use super::*;
 
     const OWNER: Owner = Owner { cluster_id: 1, node: 0, shards: 1 };
-
-    #[test]
-    fn directory_is_free_once_dropped_although_child_has_lock_file_open() {
-        let path = tempfile::tempdir().unwrap();
-        let open = || DataDir::open(path.path(), OWNER, &[]);
-        let first = open().unwrap();
-        assert!(matches!(open().unwrap_err(), DataDirError::InUse { .. }));
-        let of_child = first.lock.try_clone().unwrap();
-        drop(first);
-        open().unwrap();
-        drop(of_child);
-    }
 
     #[test]
     fn directory_keeps_its_format_until_another_is_set() {

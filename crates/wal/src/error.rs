@@ -5,6 +5,10 @@ use std::{io, path::PathBuf};
 use palisade_encryption::NoEntropy;
 use thiserror::Error;
 
+/// What to do about a file that is missing, old or damaged.
+pub(crate) const REMEDY: &str = "If the right file was only moved, put it back. Otherwise replace \
+    this node if others have its data, or run `palisade storage repair`";
+
 /// Why a log can't be opened or appended to.
 #[derive(Debug, Error)]
 pub enum WalError {
@@ -19,11 +23,10 @@ pub enum WalError {
         /// The error that the kernel returned.
         source: io::Error,
     },
-    /// Durable records are damaged. Not retryable: restore the file, or remove this node's data and
-    /// rebuild it from its peers.
+    /// Durable records are damaged or missing. Not retryable: replace the node, or repair a single
+    /// copy.
     #[error(
-        "{path} is damaged at byte {offset}: {what}; records after it show that it had been \
-         durable. Nothing was changed. Restore the file, or replace this replica",
+        "{path} is damaged at byte {offset}: {what}. Nothing was changed. {REMEDY}",
         path = path.display()
     )]
     Corrupt {

@@ -25,7 +25,8 @@
 //! written past the page cache.
 //!
 //! [`TableFile`] is the shard's other file: it holds rows that the log only names. Both are
-//! encrypted if their [`DataDir`] has a key.
+//! encrypted if their [`DataDir`] has a key. Its manifest records how far both were durable, so
+//! that a missing or older file is refused.
 //!
 //! Left out: repair of damaged records from peers. A damaged log is refused as a whole.
 #![allow(clippy::disallowed_methods, reason = "this crate is the disk that is handed to others")]
@@ -35,10 +36,15 @@ mod data_dir;
 mod directory;
 mod encrypted_records;
 mod error;
+mod file_system;
+mod identity;
 mod inspect;
 mod length;
+mod lock;
 mod log;
+mod manifest;
 mod memory_log;
+mod monitor;
 mod open;
 mod options;
 mod pages;
@@ -53,9 +59,10 @@ mod table_readers;
 mod tail;
 
 pub use blocking_sync::BlockingSync;
-pub use data_dir::{DataDir, DataDirError, NEWEST_FORMAT, Owner};
+pub use data_dir::{DataDir, DataDirError};
 pub use encrypted_records::RecordDecryptor;
 pub use error::WalError;
+pub use identity::{NEWEST_FORMAT, Owner};
 pub use inspect::{InspectedRecord, InspectedSegment, Inspection, SegmentRole, inspect};
 pub use length::LengthRule;
 pub use log::{Log, Retained, SyncPlan};

@@ -4,15 +4,17 @@ use std::{
     collections::VecDeque,
     ops::Range,
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{Arc, Weak},
 };
 
 use palisade_encryption::{Cipher, TRAILER_BYTES};
 
 use crate::{
-    LogOptions, OpenProgress, Position, Record, RecordKind, WalError,
+    DataDir, LogOptions, OpenProgress, Position, Record, RecordKind, WalError,
     encrypted_records::{RecordDecryptor, RecordEncryptor},
-    open::{End, Live, Opened, open_directory, slot_path},
+    manifest::LogMark,
+    monitor::ShardMonitor,
+    open::{End, Live, Opened, open_directory, refuse_if_missing, slot_path},
     options::PAGE_BYTES,
     record::{MAX_PAYLOAD_BYTES, Place, RECORD_HEADER_BYTES, encode, record_bytes},
     retention::{Note, Retention},
@@ -96,7 +98,7 @@ pub struct Log {
     /// The segments that the groups need, according to durable records.
     retention: Retention,
     /// Records that are not durable yet, each with its end.
-    unsynced: VecDeque<(Position, Note)>,
+    unsynced: VecDeque<(LogMark, Note)>,
     /// Segments that are no longer needed, but that no durable header excludes.
     released: VecDeque<Live>,
     /// The first segment of the log according to the latest durable header.
@@ -121,6 +123,8 @@ pub struct Log {
     /// Number of files that exist or are ordered; also the number of the next file.
     slots: u64,
     poisoned: bool,
+    /// `None` for a log outside of a [`DataDir`].
+    monitor: Option<ShardMonitor>,
 }
 
 impl Log {
@@ -153,12 +157,52 @@ impl Log {
         progress: &(dyn Fn(OpenProgress) + Sync),
         visit: impl FnMut(Record<'_>),
     ) -> Result<Self, WalError> {
+        Self::open_monitored(dir, options, cipher, None, progress, visit)
+    }
+
+    /// Opens the log of a shard in a data directory, like [`Log::open_with_cipher`]. Also refuses a
+    /// log that is missing, or that ends before what the directory knows to have been durable.
+    ///
+    /// # Errors
+    /// Those of [`Log::open_with_cipher`].
+    ///
+    /// # Panics
+    /// Unless the directory was claimed, and has the shard.
+    pub fn open_in(
+        data_dir: &DataDir,
+        options: LogOptions,
+        progress: &(dyn Fn(OpenProgress) + Sync),
+        visit: impl FnMut(Record<'_>),
+    ) -> Result<Self, WalError> {
+        let (dir, monitor) = (data_dir.log_dir(options.shard), data_dir.monitor(options.shard));
+        // Also without a manifest, the tables show that there was a log.
+        if data_dir.tables_path(options.shard).exists() {
+            refuse_if_missing(&dir)?;
+        }
+        Self::open_monitored(&dir, options, data_dir.cipher(), Some(monitor), progress, visit)
+    }
+
+    fn open_monitored(
+        dir: &Path,
+        options: LogOptions,
+        cipher: Option<&Cipher>,
+        monitor: Option<ShardMonitor>,
+        progress: &(dyn Fn(OpenProgress) + Sync),
+        visit: impl FnMut(Record<'_>),
+    ) -> Result<Self, WalError> {
         let encryptor = cipher.map(|cipher| RecordEncryptor::new(cipher, options.shard));
         let encryptor = encryptor.transpose()?.map(Box::new);
         let decryptor = RecordDecryptor::new(cipher, options.shard);
-        let opened = open_directory(dir, &options, decryptor, progress, visit)?;
+        let durable = monitor.as_ref().map(ShardMonitor::log_mark).unwrap_or_default();
+        let opened = open_directory(dir, &options, durable, decryptor, progress, visit)?;
         let Opened { end, mut live, released, claimed, mut idle, mut slots, retention } = opened;
-        let spares = SpareSegments::start(dir, &options)?;
+        if let Some(monitor) = &monitor {
+            for path in live.iter().chain(&released).map(|live| &live.path).chain(&idle) {
+                monitor.watch(path, Weak::new(), Some(options.segment_bytes));
+            }
+            end.iter().for_each(|end| end.active.watch(monitor, &options));
+        }
+        let spares = SpareSegments::start(dir, &options, monitor.clone())?;
         let end = match end {
             Some(end) => end,
             None => {
@@ -215,6 +259,7 @@ impl Log {
             reserved_files: 0,
             slots,
             poisoned: false,
+            monitor,
         };
         log.release();
         if log.options.waits_for_ahead {
@@ -237,6 +282,7 @@ impl Log {
     /// - [`WalError::Full`] if the limit allows no other segment. Retryable once segments are
     ///   released.
     /// - [`WalError::Io`] if the next segment could not be prepared. Retryable: it is tried again.
+    ///   Also if a file of its [`DataDir`] was removed or replaced. Not retryable.
     /// - [`WalError::Poisoned`] after a failed sync. Not retryable.
     ///
     /// # Panics
@@ -246,6 +292,7 @@ impl Log {
         if self.poisoned {
             return Err(WalError::Poisoned);
         }
+        self.monitor.as_ref().map_or(Ok(()), ShardMonitor::check)?;
         self.take_in_spare();
         let bytes = record_bytes(record.payload.len() + self.trailer_bytes());
         if !self.fits(bytes) {
@@ -254,7 +301,8 @@ impl Log {
         assert!(self.fits(bytes), "a fresh segment holds at least two of the longest records");
         self.write(record);
         self.appends += 1;
-        self.unsynced.push_back((self.end(), Note::new(record, self.sequence)));
+        let mark = LogMark { position: self.end(), crc: self.last_crc };
+        self.unsynced.push_back((mark, Note::new(record, self.sequence)));
         Ok(self.end())
     }
 
@@ -320,8 +368,13 @@ impl Log {
         while let Some(sealed) = self.sealing.pop_front_if(|sealed| sealed.end <= up_to) {
             self.spares.order(Order::Close(sealed.segment));
         }
-        while let Some((_, note)) = self.unsynced.pop_front_if(|(end, _)| *end <= up_to) {
+        let mut last = None;
+        while let Some((end, note)) = self.unsynced.pop_front_if(|(end, _)| end.position <= up_to) {
             self.retention.observe(note);
+            last = Some(end);
+        }
+        if let Some((monitor, last)) = self.monitor.as_ref().zip(last) {
+            monitor.log_synced(last);
         }
         if self.unsynced.is_empty() && self.unsynced.capacity() > MAX_IDLE_NOTES {
             self.unsynced = VecDeque::new();

@@ -11,6 +11,7 @@
 use std::{
     collections::{BTreeMap, VecDeque},
     fs,
+    io::{self, ErrorKind},
     os::unix::fs::FileExt,
     path::{Path, PathBuf},
     sync::atomic::{AtomicU64, AtomicUsize, Ordering},
@@ -21,6 +22,8 @@ use crate::{
     LogOptions, OpenProgress, Position, Record, WalError,
     directory::create_durably,
     encrypted_records::RecordDecryptor,
+    error::REMEDY,
+    manifest::LogMark,
     recovery::{Records, Scan, was_durable_beyond},
     retention::{Note, Retention},
     segment::{
@@ -73,24 +76,23 @@ pub(crate) fn slot_path(dir: &Path, slot: u64) -> PathBuf {
     dir.join(format!("{slot:08}.{SEGMENT_EXTENSION}"))
 }
 
-/// Reads a directory, replays its log, and prepares its files for appends.
+/// Reads a directory, replays its log, and prepares its files for appends. The log must reach
+/// `durable`.
 pub(crate) fn open_directory(
     dir: &Path,
     options: &LogOptions,
+    durable: LogMark,
     mut decryptor: RecordDecryptor,
     progress: &(dyn Fn(OpenProgress) + Sync),
     mut visit: impl FnMut(Record<'_>),
 ) -> Result<Opened, WalError> {
-    let of_shard = dir.parent().filter(|parent| !parent.as_os_str().is_empty());
-    for dir in of_shard.into_iter().chain([dir]) {
-        create_durably(dir).map_err(WalError::io("create", dir))?;
-    }
-    let Listed { slots: listed, unfinished } = list_slots(dir)?;
+    let Listed { slots: listed, unfinished } = list_if_present(dir)?;
     let slots = listed.iter().map(|(slot, _)| slot + 1).max().unwrap_or(0);
     let paths: Vec<_> = listed.into_iter().map(|(_, path)| path).collect();
     let files = verify_all(&paths, options, progress)?;
     let chain = Chain::find(&files, options)?;
     chain.refuse_if_damaged(&files, options)?;
+    chain.refuse_if_short(dir, &files, options, durable)?;
 
     let mut opened = Opened {
         end: None,
@@ -115,6 +117,10 @@ pub(crate) fn open_directory(
         }
     }
     // The directory is changed only from here on.
+    let of_shard = dir.parent().filter(|parent| !parent.as_os_str().is_empty());
+    for dir in of_shard.into_iter().chain([dir]) {
+        create_durably(dir).map_err(WalError::io("create", dir))?;
+    }
     for path in unfinished {
         fs::remove_file(&path).map_err(WalError::io("remove", &path))?;
     }
@@ -231,10 +237,48 @@ impl Chain {
             let base = segment_position(sequence, options.segment_bytes);
             if was_durable_beyond(&file.segment.bytes, sequence, base, from, self.end) {
                 let end = &files[*last];
-                return Err(end.corrupt(end.scan.end as u64, "a record does not verify"));
+                let what = "a record does not verify, and later ones show that it had been durable";
+                return Err(end.corrupt(end.scan.end as u64, what));
             }
         }
         Ok(())
+    }
+
+    /// Fails if the log in `dir` lacks a record that was durable.
+    pub(crate) fn refuse_if_short(
+        &self,
+        dir: &Path,
+        files: &[Verified],
+        options: &LogOptions,
+        durable: LogMark,
+    ) -> Result<(), WalError> {
+        let Some(last_byte) = durable.position.checked_sub(1) else { return Ok(()) };
+        let Some(last) = self.segments.last().map(|at| &files[*at]) else {
+            return Err(missing(dir));
+        };
+        if self.end < durable.position {
+            let what = if self.sealed {
+                "the log continues in another segment, which is missing, damaged or an older copy"
+            } else {
+                "the log had been durable beyond it, so the file is damaged or an older copy"
+            };
+            return Err(last.corrupt(last.scan.end as u64, what));
+        }
+        let sequence = last_byte / options.segment_bytes;
+        let mut started =
+            self.segments.iter().filter_map(|at| Some((&files[*at], files[*at].start()?)));
+        // A segment that was released can't be compared.
+        match started.find(|(_, start)| start.sequence == sequence) {
+            Some((file, start))
+                if file.records(start, options).crc_before(durable.position)
+                    != Some(durable.crc) =>
+            {
+                let what = "it does not have the record that the manifest names, so one of both \
+                            is from another data directory";
+                Err(WalError::Foreign { path: file.segment.path.clone(), what })
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Adds a file that is not part of the log to the released or the idle files.
@@ -263,12 +307,39 @@ impl Chain {
     }
 }
 
-/// The files in a log's directory.
+/// The files in a log's directory, without those of other programs.
+#[derive(Default)]
 pub(crate) struct Listed {
     /// Segments with their slots, sorted by slot.
     pub(crate) slots: Vec<(u64, PathBuf)>,
     /// Files whose creation was interrupted. They were never part of the log.
     unfinished: Vec<PathBuf>,
+}
+
+/// Fails if a directory has no segment that was started.
+pub(crate) fn refuse_if_missing(dir: &Path) -> Result<(), WalError> {
+    for (_, path) in list_if_present(dir)?.slots {
+        let mut magic = [0; 8];
+        let read = fs::File::open(&path).and_then(|file| file.read_at(&mut magic, 0));
+        if read.map_err(WalError::io("read", &path))? > 0 && magic != [0; 8] {
+            return Ok(());
+        }
+    }
+    Err(missing(dir))
+}
+
+fn missing(dir: &Path) -> WalError {
+    let cause = format!("its segments are missing. Nothing was changed. {REMEDY}");
+    WalError::io("open the log", dir)(io::Error::new(ErrorKind::NotFound, cause))
+}
+
+fn list_if_present(dir: &Path) -> Result<Listed, WalError> {
+    match list_slots(dir) {
+        Err(WalError::Io { source, .. }) if source.kind() == ErrorKind::NotFound => {
+            Ok(Listed::default())
+        }
+        listed => listed,
+    }
 }
 
 pub(crate) fn list_slots(dir: &Path) -> Result<Listed, WalError> {
@@ -279,13 +350,8 @@ pub(crate) fn list_slots(dir: &Path) -> Result<Listed, WalError> {
         let slot = path.file_stem().and_then(|stem| stem.to_str()).and_then(|s| s.parse().ok());
         match (extension, slot) {
             (Some(SEGMENT_EXTENSION), Some(slot)) => slots.push((slot, path)),
-            (Some("tmp"), _) => unfinished.push(path),
-            _ => {
-                return Err(WalError::Foreign {
-                    path,
-                    what: "it is not a log segment of Palisade",
-                });
-            }
+            (Some("tmp"), Some(_)) => unfinished.push(path),
+            _ => {}
         }
     }
     slots.sort();

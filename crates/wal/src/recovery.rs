@@ -55,6 +55,12 @@ impl<'a> Records<'a> {
         Self { bytes, sequence, base, scan }
     }
 
+    /// Returns the checksum of the record that ends at a position, or `None` if none ends there.
+    pub(crate) fn crc_before(mut self, position: Position) -> Option<u32> {
+        while self.base + (self.scan.end as u64) < position && self.next().is_some() {}
+        (self.base + self.scan.end as u64 == position).then_some(self.scan.last_crc)
+    }
+
     /// Consumes the remaining records and returns where they end.
     pub(crate) fn finish(mut self) -> Scan {
         self.by_ref().for_each(drop);

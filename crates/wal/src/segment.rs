@@ -21,7 +21,7 @@
 
 use std::{
     fs::{File, OpenOptions},
-    io,
+    io::{self, Read},
     ops::Range,
     os::unix::fs::FileExt,
     path::{Path, PathBuf},
@@ -38,7 +38,8 @@ use zerocopy::{
 };
 
 use crate::{
-    Backend, LogOptions, Position, WalError,
+    Backend, LogOptions, Position, WalError, directory, file_system,
+    monitor::ShardMonitor,
     options::PAGE_BYTES,
     tail::{Tail, page_of},
 };
@@ -78,7 +79,7 @@ struct SegmentHeader {
 pub(crate) struct Segment {
     pub(crate) path: Arc<Path>,
     memory: Memory,
-    file: File,
+    file: Arc<File>,
 }
 
 #[derive(Debug)]
@@ -163,13 +164,12 @@ impl Segment {
         options: &LogOptions,
         filling: Filling,
     ) -> Result<Self, WalError> {
-        let file = OpenOptions::new()
+        let file = directory::creating(path)
             .read(true)
-            .write(true)
-            .create(true)
             .truncate(true)
             .open(path)
             .map_err(WalError::io("create", path))?;
+        file_system::overwrite_in_place(&file);
         let bytes = options.segment_bytes;
         // A file system that can't allocate gets zeros. So does a full one, which then reports it.
         let is_allocated = filling == Filling::Allocated
@@ -205,7 +205,12 @@ impl Segment {
                 Memory::Direct(tail)
             }
         };
-        Ok(Self { path: path.into(), memory, file })
+        Ok(Self { path: path.into(), memory, file: Arc::new(file) })
+    }
+
+    /// Lets a monitor notice if the file is removed, replaced or truncated.
+    pub(crate) fn watch(&self, monitor: &ShardMonitor, options: &LogOptions) {
+        monitor.watch(&self.path, Arc::downgrade(&self.file), Some(options.segment_bytes));
     }
 
     /// Returns bytes of the pages from the durable position to the last record.
@@ -238,7 +243,7 @@ impl Segment {
         // Every byte of the file is allocated, so no access faults because a block is missing.
         let map = unsafe { MmapOptions::new().map_mut(file) }.map_err(WalError::io("map", path))?;
         map.advise(Advice::Random).map_err(WalError::io("advise on", path))?;
-        load(map.len(), |advice, at, len| map.advise_range(advice, at, len))
+        load(path, map.len(), |advice, at, len| map.advise_range(advice, at, len))
             .map_err(WalError::io("read", path))?;
         Ok(map)
     }
@@ -273,12 +278,34 @@ impl Segment {
 /// Reads a mapped file into the page cache, one page per folio. A store through the mapping dirties
 /// a whole folio, so with larger ones each small append would sync more than its pages. Page faults
 /// must not read ahead ([`Advice::Random`]), because that loads large folios.
-fn load(len: usize, advise: impl Fn(Advice, usize, usize) -> io::Result<()>) -> io::Result<()> {
+fn load(
+    path: &Path,
+    len: usize,
+    advise: impl Fn(Advice, usize, usize) -> io::Result<()>,
+) -> io::Result<()> {
     // The reads overlap.
     for at in (0..len).step_by(READ_AHEAD_BYTES) {
         advise(Advice::WillNeed, at, READ_AHEAD_BYTES.min(len - at))?;
     }
-    advise(Advice::PopulateRead, 0, len)
+    populate(path, len, advise)
+}
+
+/// Waits until the first `len` bytes of a mapped file are read. A fault on a page that can't be
+/// read would end the process.
+fn populate(
+    path: &Path,
+    len: usize,
+    advise: impl Fn(Advice, usize, usize) -> io::Result<()>,
+) -> io::Result<()> {
+    match advise(Advice::PopulateRead, 0, len) {
+        // Linux before 5.14 does not know the advice.
+        Err(error) if error.kind() == io::ErrorKind::InvalidInput => {
+            let file = File::open(path)?;
+            fadvise(&file, 0, None, FileAdvice::Random)?;
+            io::copy(&mut file.take(len as u64), &mut io::sink()).map(drop)
+        }
+        populated => populated,
+    }
 }
 
 /// Opens a segment's file without mapping it. Fails if its length is not `segment_bytes`.
@@ -326,17 +353,17 @@ impl SegmentBytes {
         // partly written record does not verify, and no byte of a record is used unchecked.
         let bytes = unsafe { MmapOptions::new().map(&file) }.map_err(WalError::io("map", path))?;
         bytes.advise(Advice::Random).map_err(WalError::io("advise on", path))?;
-        // A fault on a page that can't be read would end the process.
-        bytes
-            .advise_range(Advice::PopulateRead, 0, SEGMENT_HEADER_BYTES)
+        populate(path, SEGMENT_HEADER_BYTES, |advice, at, len| bytes.advise_range(advice, at, len))
             .map_err(WalError::io("read", path))?;
         Ok(Self { path: path.to_owned(), bytes })
     }
 
     /// Reads the whole file into the page cache.
     pub(crate) fn load(&self) -> Result<(), WalError> {
-        load(self.bytes.len(), |advice, at, len| self.bytes.advise_range(advice, at, len))
-            .map_err(WalError::io("read", &self.path))
+        load(&self.path, self.bytes.len(), |advice, at, len| {
+            self.bytes.advise_range(advice, at, len)
+        })
+        .map_err(WalError::io("read", &self.path))
     }
 
     /// Reads and checks the header. Fails with [`WalError::Foreign`] if the segment belongs to
@@ -416,8 +443,8 @@ fn check_length(file: &File, path: &Path, segment_bytes: u64) -> Result<(), WalE
     }
     Err(WalError::Foreign {
         path: path.to_owned(),
-        what: "its length is not the configured segment size (was the creation of the file \
-               interrupted, or log.segment_bytes changed?)",
+        what: "its length is not the configured segment size: the file was truncated, or \
+               log.segment_bytes was changed",
     })
 }
 

@@ -13,6 +13,7 @@ use crossbeam::channel::{Receiver, Sender, TryRecvError, bounded, unbounded};
 
 use crate::{
     LogOptions, WalError, directory,
+    monitor::ShardMonitor,
     segment::{Filling, Segment},
 };
 
@@ -39,7 +40,11 @@ pub(crate) enum Order {
 impl SpareSegments {
     /// Starts the thread. Drop waits until it ends, so that it can't create a file after another
     /// log has opened the directory.
-    pub(crate) fn start(dir: &Path, options: &LogOptions) -> Result<Self, WalError> {
+    pub(crate) fn start(
+        dir: &Path,
+        options: &LogOptions,
+        monitor: Option<ShardMonitor>,
+    ) -> Result<Self, WalError> {
         // Unbounded but short: at most one segment is prepared at a time, and few are closed
         // meanwhile.
         let (orders, incoming) = unbounded();
@@ -58,6 +63,9 @@ impl SpareSegments {
                             continue;
                         }
                     };
+                    if let (Ok(segment), Some(monitor)) = (&prepared, &monitor) {
+                        segment.watch(monitor, &options);
+                    }
                     if outgoing.send(prepared).is_err() {
                         return;
                     }

@@ -13,7 +13,7 @@ use std::{
     os::unix::fs::FileExt,
     path::{Path, PathBuf},
     sync::{
-        Arc,
+        Arc, Weak,
         atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering},
     },
     thread::{self, JoinHandle},
@@ -28,7 +28,9 @@ use rustix::{
 };
 
 use crate::{
-    WalError, directory,
+    DataDir, WalError, directory, file_system,
+    manifest::TableMark,
+    monitor::ShardMonitor,
     options::PAGE_BYTES,
     pages::{Pages, open_direct},
     slot_layout::SlotLayout,
@@ -56,6 +58,9 @@ pub struct TableFile<I> {
     orders: Option<Sender<Order>>,
     thread: Option<JoinHandle<()>>,
     done: Arc<Done>,
+    /// `None` for a file outside of a [`DataDir`].
+    monitor: Option<ShardMonitor>,
+    is_outdated: bool,
 }
 
 #[derive(Debug)]
@@ -150,7 +155,40 @@ impl<I: Send + 'static> TableFile<I> {
             orders: None,
             thread: None,
             done,
+            monitor: None,
+            is_outdated: false,
         })
+    }
+
+    /// Opens the file of a shard in a data directory, like [`TableFile::open`], and compares it with
+    /// the directory's manifest: see [`TableFile::is_outdated`].
+    ///
+    /// # Errors
+    /// As for [`TableFile::open`].
+    ///
+    /// # Panics
+    /// Unless the directory was claimed, and has the shard.
+    pub fn open_in(
+        data_dir: &DataDir,
+        shard: u16,
+        layout: SlotLayout,
+        limit_bytes: u64,
+        wake: impl Fn() + Send + Sync + 'static,
+    ) -> Result<Self, WalError> {
+        let (path, monitor) = (data_dir.tables_path(shard), data_dir.monitor(shard));
+        if path.exists() {
+            monitor.watch(&path, Weak::new(), None);
+        }
+        let mut tables = Self::open(path, layout, limit_bytes, wake)?;
+        tables.is_outdated = monitor.table_mark().is_some_and(|mark| tables.file.contradicts(mark));
+        tables.monitor = Some(monitor);
+        Ok(tables)
+    }
+
+    /// Returns true if the file lacked the last durable table when it was opened: it is an older
+    /// copy, or belongs to another directory.
+    pub fn is_outdated(&self) -> bool {
+        self.is_outdated
     }
 
     /// Starts to read a part of a slot, given in bytes. Reads that are not urgent delay others
@@ -271,9 +309,11 @@ impl<I: Send + 'static> TableFile<I> {
 
     fn start(&self) -> Result<(Sender<Order>, JoinHandle<()>), WalError> {
         let (orders, incoming) = unbounded();
-        let (file, done) = (self.file.clone(), self.done.clone());
+        let (file, done, monitor) = (self.file.clone(), self.done.clone(), self.monitor.clone());
         let thread = thread::Builder::new().name("palisade-tables".to_owned()).spawn(move || {
-            if let Err(error) = carry_out(&file.path, &file.layout, incoming, &done) {
+            if let Err(error) =
+                carry_out(&file.path, &file.layout, incoming, &done, monitor.as_ref())
+            {
                 done.fail(error);
             }
         });
@@ -306,31 +346,40 @@ fn carry_out(
     layout: &SlotLayout,
     orders: Receiver<Order>,
     done: &Done,
+    monitor: Option<&ShardMonitor>,
 ) -> Result<(), WalError> {
     let is_new = !path.exists();
-    let file = open_direct(path, File::options().create(true).truncate(false).write(true))
-        .map_err(WalError::io("open", path))?;
+    let file = open_direct(path, &mut directory::creating(path));
+    let file = Arc::new(file.map_err(WalError::io("open", path))?);
+    monitor.inspect(|monitor| monitor.watch(path, Arc::downgrade(&file), None));
     if is_new && let Some(dir) = path.parent() {
+        file_system::overwrite_in_place(&file);
         directory::sync(dir).map_err(WalError::io("sync", dir))?;
     }
     let (mut pages, mut encryptor) = (Pages::default(), layout.encryptor()?);
     let part_bytes = WRITE_BYTES / PAGE_BYTES as usize * layout.content_bytes();
     let (slot_bytes, mut writes) = (layout.slot_bytes(), 0);
+    let mut unsynced: Option<(u32, Bytes)> = None;
     for order in orders {
         if done.is_closed.load(Ordering::Relaxed) {
             break;
         }
         match order {
             Order::Write { slot, table } => {
+                monitor.map_or(Ok(()), |monitor| monitor.forget_tables(|other| other == slot))?;
                 let offsets = (layout.slot_at(slot)..).step_by(WRITE_BYTES);
                 for (part, offset) in table.chunks(part_bytes).zip(offsets) {
                     let pages = layout.to_pages((part, offset), encryptor.as_mut(), &mut pages);
                     file.write_all_at(pages, offset).map_err(WalError::io("write", path))?;
                 }
                 writes += 1;
+                unsynced = Some((slot, table));
             }
             Order::Sync => {
                 file.sync_data().map_err(WalError::io("sync", path))?;
+                if let Some((monitor, (slot, table))) = monitor.zip(unsynced.take()) {
+                    monitor.table_synced(TableMark::of(slot, &table));
+                }
                 done.durable_writes.store(writes, Ordering::Release);
             }
             Order::Grow { slots, needed } => {
@@ -346,6 +395,8 @@ fn carry_out(
                 done.growths.fetch_add(1, Ordering::Release);
             }
             Order::Shrink { slots } => {
+                unsynced.take_if(|(slot, _)| *slot >= slots);
+                monitor.map_or(Ok(()), |monitor| monitor.forget_tables(|slot| slot >= slots))?;
                 file.set_len(layout.slot_at(slots)).map_err(WalError::io("truncate", path))?;
             }
         }
@@ -364,7 +415,9 @@ fn grow(
     let at = |slots: u32| u64::from(slots) * slot_bytes;
     let mut slots = slots;
     while slots > before {
-        let allocated = retry_on_intr(|| fallocate(file, FallocateFlags::empty(), 0, at(slots)));
+        // Only the new part: XFS and ZFS need free space for all that is requested.
+        let (offset, bytes) = (at(before), at(slots) - at(before));
+        let allocated = retry_on_intr(|| fallocate(file, FallocateFlags::empty(), offset, bytes));
         let grown = match allocated.map_err(io::Error::from) {
             // Without support of the file system, only writes take the space.
             Err(error) if error.kind() == ErrorKind::Unsupported => {

@@ -25,6 +25,7 @@ use rustix::io::Errno;
 
 use crate::{
     WalError,
+    manifest::TableMark,
     pages::{Pages, open_direct},
     slot_layout::SlotLayout,
 };
@@ -188,6 +189,18 @@ fn is_damage(error: &WalError) -> bool {
 impl ReadFile {
     pub(crate) fn new(path: Arc<Path>, layout: SlotLayout) -> Self {
         Self { path, layout, file: OnceLock::new() }
+    }
+
+    /// Returns true if the slot of a table holds something else. Damage in one place does not
+    /// count: the reads of its rows report that.
+    pub(crate) fn contradicts(&self, mark: TableMark) -> bool {
+        let read = |part| self.read(&mut Pages::default(), mark.slot, &part);
+        // A page that was never written can't be decrypted.
+        let is_blank = |part| matches!(read(part), Err(WalError::Io { source, .. }) if source.kind() == ErrorKind::InvalidData);
+        match read(0..mark.bytes) {
+            Ok(content) => mark.contradicts(&content),
+            Err(_) => is_blank(0..1) && is_blank(mark.bytes - 1..mark.bytes),
+        }
     }
 
     /// Reads a part of a slot. `pages` are kept for the next one.

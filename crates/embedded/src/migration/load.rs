@@ -103,7 +103,9 @@ fn append(
     range: &RangeDescriptor,
     payloads: &mut Peekable<impl Iterator<Item = Bytes>>,
 ) -> Result<(), OpenError> {
-    let (lock, owner) = DataDir::existing(path, &storage.encryption_keys)?;
+    let (mut lock, owner) = DataDir::existing(path, &storage.encryption_keys)?;
+    lock.claim(owner, &storage.encryption_keys)?;
+    let mut sync = BlockingSync::new(lock.safe_backend(storage.log_backend));
     let (shard, mut index, mut term) = (range.members[0].shard.0, 0, 0);
     // A single replica never replaces an entry.
     let find_end = |record: Record<'_>| {
@@ -122,7 +124,6 @@ fn append(
             thread::sleep(SEGMENT_POLL);
         }
     }
-    let mut sync = BlockingSync::new(storage.log_backend);
     while let Some(pending) = log.sync_plan() {
         let PendingSync::Directory(plan) = &pending else { unreachable!("it has a directory") };
         log.copy_pages(plan, &mut sync);

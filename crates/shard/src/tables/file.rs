@@ -86,6 +86,11 @@ pub trait ShardTables {
 
     /// Lets the next reservation try again what has failed.
     fn retry(&mut self);
+
+    /// Returns true if the file was found to be older than the log at the start.
+    fn is_outdated(&self) -> bool {
+        false
+    }
 }
 
 /// `None` is for a shard without a file: all of its rows are in the log.
@@ -131,6 +136,10 @@ impl<T: ShardTables> ShardTables for Option<T> {
             file.retry();
         }
     }
+
+    fn is_outdated(&self) -> bool {
+        self.as_ref().is_some_and(T::is_outdated)
+    }
 }
 
 impl ShardTables for TableFile<TableReadId> {
@@ -169,5 +178,9 @@ impl ShardTables for TableFile<TableReadId> {
 
     fn retry(&mut self) {
         Self::retry(self);
+    }
+
+    fn is_outdated(&self) -> bool {
+        Self::is_outdated(self)
     }
 }

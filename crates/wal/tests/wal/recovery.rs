@@ -191,8 +191,7 @@ fn open_refuses_log_of_other_cluster_or_segment_size() {
     let error = Log::open(dir.path(), other, &|_| {}, |_| {}).unwrap_err();
     assert!(error.to_string().contains("segment size"), "{error}");
     fs::write(dir.path().join("notes.txt"), "mine").unwrap();
-    let error = open(dir.path()).unwrap_err();
-    assert!(error.to_string().contains("notes.txt"), "{error}");
+    open(dir.path()).expect("files of other programs are ignored");
 }
 
 #[test]

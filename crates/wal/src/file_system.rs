@@ -1,0 +1,23 @@
+//! Keeps the space of a file usable on file systems that copy on write.
+//!
+//! The log allocates its files ahead, and expects that an overwrite needs no further space. Where
+//! that is false, a full disk fails a write, and a store to a mapping raises `SIGBUS`.
+
+use std::{fs::File, path::Path};
+
+use rustix::fs::{IFlags, ioctl_getflags, ioctl_setflags, statfs};
+
+/// The magic numbers of btrfs, ZFS, bcachefs and NILFS.
+const COPY_ON_WRITE: [u32; 4] = [0x9123_683e, 0x2fc1_2fc1, 0xca45_1a4e, 0x3434];
+
+/// Returns true if an overwrite in this directory may need space at any time.
+pub(crate) fn copies_on_write(dir: &Path) -> bool {
+    // The type of the field differs between architectures.
+    statfs(dir).is_ok_and(|found| COPY_ON_WRITE.contains(&(found.f_type as u32)))
+}
+
+/// Asks the file system to overwrite an empty file's later blocks in place, like `chattr +C`.
+pub(crate) fn overwrite_in_place(file: &File) {
+    // Most file systems refuse the flag, because they always do so.
+    let _ = ioctl_getflags(file).and_then(|flags| ioctl_setflags(file, flags | IFlags::NOCOW));
+}
