@@ -188,7 +188,7 @@ pub enum ShardError {
     #[error("the log holds a command that this build cannot read: {0}")]
     Command(#[from] WireError),
     /// A table that the log names is damaged.
-    #[error("{0}. Restore the file of the tables, or replace this node")]
+    #[error("{0}. Restore the file of the tables, or run `palisade storage repair`")]
     Table(#[from] DamagedTable),
     /// The file of the tables can't be read.
     #[error(transparent)]
@@ -241,9 +241,6 @@ pub enum StopError {
     /// The log or the file of the tables has failed.
     #[error(transparent)]
     Wal(#[from] WalError),
-    /// A table is damaged, and no other node has its rows.
-    #[error("{0}, and no other node has the rows. Restore the data directory from a copy")]
-    Table(#[from] DamagedTable),
     /// An entry can't be applied, and no other node has the state after it.
     #[error(
         "{0}, and no other node has its range. Use the program that wrote it, or restore the data \

@@ -52,7 +52,7 @@ impl Recovery<'_> {
         } else {
             StateMachine::keys()
         };
-        let mut applied = Applied { state, index: 0, digest: 0 };
+        let mut applied = Applied::new(state);
         let (mut snapshot_bytes, mut tables) = (0, StoredTables::default());
         if !is_control && config.history_us > 0 {
             tables.history = History::of_empty_range();

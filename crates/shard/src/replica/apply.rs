@@ -10,6 +10,7 @@ use palisade_wire::{Outcome, RangeId, Rejection};
 
 use crate::{
     TestFault,
+    doubts::Doubts,
     metrics::SlowRequest,
     snapshot_state::Built,
     state_machine::{Effect, NotApplied, StateMachine},
@@ -25,12 +26,18 @@ pub(crate) struct Applied {
     pub(crate) index: u64,
     /// Digest of every entry applied so far, in order.
     pub(crate) digest: u32,
+    pub(crate) doubts: Doubts,
 }
 
 impl Applied {
+    /// Returns a state before the first entry.
+    pub(crate) fn new(state: StateMachine) -> Self {
+        Self { state, index: 0, digest: 0, doubts: Doubts::default() }
+    }
+
     /// Returns a state that was rebuilt from a snapshot up to `index`.
     pub(crate) fn from_snapshot(built: Built, index: u64) -> Self {
-        Self { state: built.state, index, digest: built.digest }
+        Self { index, digest: built.digest, ..Self::new(built.state) }
     }
 
     /// Prefetches the first key of each of the next entries. Returns how many entries this covers.
@@ -56,7 +63,7 @@ impl Applied {
     /// # Panics
     ///
     /// If the entry does not follow the last one.
-    pub(super) fn apply(
+    pub(crate) fn apply(
         &mut self,
         range: RangeId,
         entry: &Entry,
@@ -69,7 +76,10 @@ impl Applied {
         let applied = match kind {
             EntryKind::Command if payload.is_empty() => Ok(None),
             EntryKind::Command => {
-                self.state.apply(index, payload.clone(), oldest_ts, planted, work).map(Some)
+                let apply = |state: &mut StateMachine| {
+                    state.apply(index, payload.clone(), oldest_ts, planted, work)
+                };
+                self.doubts.apply(&mut self.state, payload, apply).map(Some)
             }
             EntryKind::Members => Ok(Some(Effect::done())),
             EntryKind::Seal => {

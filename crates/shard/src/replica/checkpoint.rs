@@ -71,9 +71,10 @@ impl Replica {
         }
     }
 
-    /// Returns false while a snapshot is to replace the state.
+    /// Returns false while a snapshot is to replace the state, or while keys are in doubt: only the
+    /// entries show that.
     pub(super) fn can_take_checkpoint(&self) -> bool {
-        !self.snapshots.is_receiving() && !self.awaits_snapshot()
+        !self.snapshots.is_receiving() && !self.awaits_snapshot() && self.applied.doubts.is_empty()
     }
 
     /// Returns the growth of the log after which a checkpoint is due, in bytes. The more changes
@@ -196,7 +197,7 @@ impl Replica {
         }
         let bytes = match was_taken {
             true => 0,
-            false if self.awaits_snapshot() => u64::MAX,
+            false if self.awaits_snapshot() || !self.applied.doubts.is_empty() => u64::MAX,
             false => self.checkpoint_left_bytes(),
         };
         rewrites.push(Rewrite { from, bytes });

@@ -19,7 +19,7 @@ use crate::{
 
 impl Replica {
     /// Orders a commit, now or once it has its locks.
-    pub(crate) fn commit(
+    pub(super) fn commit_readable(
         &mut self,
         origin: RequestOrigin,
         request: CommitRequest,

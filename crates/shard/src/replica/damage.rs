@@ -14,9 +14,8 @@
 //!
 //! Entries wait because the snapshot must not be older than the state.
 //!
-//! If the range has no other replica, reads of the rows fail with [`Rejection::Damaged`]. The node
-//! stops if an entry needs one, because its outcome is not known then. A history loses its versions
-//! up to the damaged table.
+//! If the range has no other replica, reads of the rows fail with [`Rejection::Damaged`], and so do
+//! commits that read them: see `row_checks`. A history loses its versions up to the damaged table.
 //!
 //! A committed entry that can't be decoded stops the replica in the same way. It requests a state
 //! that includes the entry, so it stays stopped if no replica can decode it.
@@ -97,7 +96,12 @@ impl Replica {
             Waiter::Entry if has_others => {
                 repair.blocked_index = self.committed.front().map(|entry| entry.index);
             }
-            Waiter::Entry => turn.effects.stop = Some(self.damaged_table(damaged).into()),
+            Waiter::Entry => self.applied.doubts.lacks_rows = true,
+            Waiter::Commit(number) => {
+                if let Some(commit) = self.loads.commits.remove(number) {
+                    turn.reject(commit.origin, rejection);
+                }
+            }
             Waiter::Checkpoint => {
                 repair.is_in_compaction = true;
                 self.abandon_checkpoint();

@@ -92,11 +92,13 @@ impl Replica {
     }
 
     /// Returns true if this replica sequences the writes for certain, has applied all entries that
-    /// it knows to be committed, and no transaction over several ranges is undecided.
+    /// it knows to be committed, no transaction over several ranges is undecided, and no key has
+    /// been in doubt.
     fn is_settled(&self, cx: Context<'_>) -> bool {
         self.transactions.term() == Some(self.group.term())
             && self.group.is_leased(cx)
             && self.committed.is_empty()
+            && self.applied.doubts.were_none()
             && self.distributed().is_some_and(|state| state.prepared.is_empty())
     }
 }

@@ -130,6 +130,10 @@ impl Replica {
                 }
                 self.tick_comparison(turn);
             }
+            Waiter::Commit(number) => {
+                self.take_in(&[loaded]);
+                self.row_was_checked(number, turn);
+            }
             Waiter::LaterEntry => self.take_in(&[loaded]),
             Waiter::Memory => {
                 self.take_in(&[loaded]);
@@ -183,7 +187,7 @@ impl Replica {
             self.loads.entry_rows = rows;
             let Some(entry) = self.committed.front() else { return true };
             let missing = self.applied.state.missing(&entry.payload);
-            if missing.is_empty() {
+            if missing.is_empty() || self.applied.doubts.lacks_rows {
                 self.loads.entry_rows.clear();
                 return true;
             }

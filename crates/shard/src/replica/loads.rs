@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use palisade_wire::{Locking, PeerAddress, ScanRequest};
+use palisade_wire::{CommitRequest, LockClaim, Locking, PeerAddress, ScanRequest};
 
 use super::pending_reads::PendingRead;
 use crate::{
@@ -18,6 +18,8 @@ pub(super) enum Waiter {
     Read(PendingRead),
     /// A scan that must find the end of its page before it can lock it.
     LockedScan(RequestOrigin, Box<ScanRequest>, Locking),
+    /// The commit with this number in [`Loads::commits`].
+    Commit(u64),
     /// The next committed entry.
     Entry,
     /// One of the entries after it, which will need the row soon.
@@ -35,8 +37,20 @@ pub(super) enum Waiter {
 impl Waiter {
     /// Returns true if a client may wait for the rows.
     pub(super) fn is_urgent(&self) -> bool {
-        matches!(self, Self::Read(_) | Self::LockedScan(..) | Self::Entry | Self::LaterEntry)
+        matches!(
+            self,
+            Self::Read(_) | Self::LockedScan(..) | Self::Commit(_) | Self::Entry | Self::LaterEntry
+        )
     }
+}
+
+/// A commit that is ordered once its rows were read.
+#[derive(Debug)]
+pub(super) struct CheckedCommit {
+    pub(super) origin: RequestOrigin,
+    pub(super) request: CommitRequest,
+    pub(super) claim: Option<LockClaim>,
+    pub(super) rows_left: usize,
 }
 
 /// The loads of a replica.
@@ -46,6 +60,7 @@ pub(super) struct Loads {
     in_progress: BTreeMap<u64, (Load, Waiter)>,
     /// The reads of the history, with their requests.
     pub(super) of_history: BTreeMap<u64, (Box<HistoryRead>, RequestOrigin)>,
+    pub(super) commits: BTreeMap<u64, CheckedCommit>,
     /// Numbers of some of the loads in progress.
     requests: usize,
     pub(super) for_entry: usize,
@@ -109,7 +124,7 @@ impl Loads {
     /// Returns the number of loads with the same kind of waiter.
     fn count(&mut self, waiter: &Waiter) -> &mut usize {
         match waiter {
-            Waiter::Read(_) | Waiter::LockedScan(..) => &mut self.requests,
+            Waiter::Read(_) | Waiter::LockedScan(..) | Waiter::Commit(_) => &mut self.requests,
             Waiter::Entry => &mut self.for_entry,
             Waiter::Checkpoint => &mut self.for_checkpoint,
             Waiter::Comparison => &mut self.for_comparison,

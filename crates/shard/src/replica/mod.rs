@@ -38,6 +38,7 @@ mod promises;
 mod reads;
 mod repair;
 mod restoring;
+mod row_checks;
 mod safe_time;
 mod scrub;
 mod snapshot_transfer;

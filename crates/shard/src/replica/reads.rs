@@ -249,6 +249,9 @@ impl Replica {
             }
             Level::Locked(locked) => self.read_locked_span(read, locked, loaded, turn.work),
         };
+        if self.reads_doubtful_key((read, level), outcome.as_ref().ok()) {
+            return turn.reject(*origin, Rejection::Damaged);
+        }
         match (outcome, level) {
             (Ok(Outcome::Rejected(Rejection::Collected)), Level::AsOf(at_ts))
                 if self.read_history(*origin, (read, *at_ts), turn) => {}

@@ -17,6 +17,10 @@ use crate::{
 impl Replica {
     /// Starts to send a snapshot to each of the replicas, unless one is being sent to it.
     pub(super) fn send_snapshots(&mut self, to: Vec<PeerAddress>, turn: &Turn<'_>) {
+        // The receiver would serve the keys in doubt.
+        if !self.applied.doubts.is_empty() {
+            return;
+        }
         let to: Vec<_> = to.into_iter().filter(|to| self.snapshots.can_send_to(*to)).collect();
         // A damaged replica may still have all rows: in memory, or outside the damaged blocks.
         let sends_tables = (!self.tables.is_empty() || self.keeps_history()) && !self.is_damaged();

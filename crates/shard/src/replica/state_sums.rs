@@ -45,7 +45,7 @@ enum Input {
 impl Reading {
     /// Begins the checksum that a cluster version compares. Reads the rows as of `at_ts`.
     pub(super) fn new(applied: &Applied, at_ts: Timestamp, version: ClusterVersion) -> Self {
-        let Applied { ref state, index, digest } = *applied;
+        let Applied { ref state, index, digest, .. } = *applied;
         let input = if version < ClusterVersion::RECORDED_VERSIONS {
             let reader = StateReader::new(state, digest, PART_BYTES, false, false);
             Input::Snapshot(reader.with_rows_at(at_ts), crc32fast::Hasher::new())

@@ -3,6 +3,7 @@
 
 mod compaction;
 mod cut_logs;
+mod damaged_rows;
 mod histories;
 mod log_room;
 mod memory;

@@ -1,0 +1,70 @@
+//! Commits that must read a damaged row, in a range without another replica.
+
+use palisade_wire::{Arithmetic, Commit, Expected, Outcome, Rejection};
+
+use crate::support::{
+    alone::{Alone, is_committed, retry},
+    memory_tables::MemoryTables,
+};
+
+const KEYS: u64 = 800;
+
+fn key(number: u64) -> String {
+    format!("key {number:08}")
+}
+
+/// Returns a shard whose rows are in tables, the first key of one of them, and its slot.
+fn cold() -> (Alone, u64, u32) {
+    let mut alone = Alone::with_tables(MemoryTables::new(10_000), 0);
+    (0..KEYS).step_by(8).for_each(|first| retry(|| alone.put(first, 8)));
+    alone.run_for(40_000_000);
+    let mut alone = alone.restart();
+    let starts = |number| [&[3, 12, 0, 0, 0], key(number).as_bytes()].concat();
+    let (first, slot) = (100..KEYS)
+        .find_map(|number| Some((number, alone.tables().beginning_with(&starts(number)).last()?)))
+        .unwrap();
+    (alone, first, slot)
+}
+
+#[test]
+fn commit_that_reads_a_damaged_row_fails_and_changes_nothing() {
+    let (mut alone, damaged, slot) = cold();
+    alone.tables().unreadable = Some(slot);
+    let healthy = alone.get(1);
+    for commit in [
+        Commit::new().expect(key(damaged), Expected::Absent).put(key(damaged), "new"),
+        Commit::new().compute(key(damaged), Arithmetic::Add(1)),
+        Commit::new().expect(key(damaged), Expected::Value("old".into())).delete(key(1)),
+    ] {
+        assert_eq!(alone.commit(commit), Outcome::Rejected(Rejection::Damaged));
+    }
+    let mut alone = alone.restart();
+    assert_eq!(alone.get(1), healthy);
+    let insert = Commit::new().expect(key(KEYS), Expected::Absent).put(key(KEYS), "new");
+    assert!(is_committed(&alone.commit(insert)));
+}
+
+#[test]
+fn logged_commit_that_reads_a_damaged_row_leaves_only_its_writes_in_doubt() {
+    let (mut alone, damaged, slot) = cold();
+    let expected = Expected::Value(alone.get(damaged).unwrap());
+    retry(|| {
+        let commit = Commit::new().expect(key(damaged), expected.clone());
+        alone.commit(commit.put(key(1), "new").put(key(2), "new"))
+    });
+    alone.tables().unreadable = Some(slot);
+    let mut alone = alone.restart();
+    assert_eq!(alone.try_to_get(1), Err(Rejection::Damaged), "the old value is stale");
+    assert!(alone.get_now(1).is_none());
+    let insert = Commit::new().expect(key(1), Expected::Absent).put(key(3), "new");
+    assert_eq!(alone.commit(insert), Outcome::Rejected(Rejection::Damaged));
+    retry(|| alone.commit(Commit::new().put(key(2), "later")));
+    // Enough for a checkpoint, which must not drop the entry.
+    (KEYS..KEYS + 320).step_by(8).for_each(|first| retry(|| alone.put(first, 8)));
+    let mut alone = alone.restart();
+    assert_eq!(alone.try_to_get(1), Err(Rejection::Damaged));
+    assert_eq!(alone.get(2).unwrap(), "later");
+    assert_eq!(alone.get(3).unwrap()[0], 3);
+    alone.tables().unreadable = None;
+    assert_eq!(alone.restart().get(1).unwrap(), "new");
+}
