@@ -3,6 +3,7 @@
 
 pub(crate) mod operations;
 pub(crate) mod proxy;
+pub(crate) mod stopped;
 
 use std::{
     collections::BTreeMap,

@@ -73,9 +73,10 @@ pub async fn create(
 ///
 /// - [`BackupError::Io`] if there is a file at `path`, or if the file can't be written.
 /// - [`BackupError::Damaged`] if other rows are read back, or if the keys do not ascend.
+/// - An error among the rows.
 #[doc(hidden)]
-pub fn create_from_rows(
-    rows: impl Iterator<Item = (Bytes, Bytes)> + Clone,
+pub fn create_from_rows<R: Iterator<Item = Result<(Bytes, Bytes), BackupError>>>(
+    rows: impl Fn() -> R,
     at_ts: Timestamp,
     path: &Path,
     keys: &[EncryptionKey],
@@ -85,13 +86,12 @@ pub fn create_from_rows(
     }
     let header = Header { id: random_number()?, before: 0, at_ts };
     let mut file = Writer::create(path, header, keys.first())?;
-    let changes = rows.map(|(key, value)| Change::Put { key, value });
-    let rows =
-        changes.clone().try_fold(0, |rows, change| file.write(&change).map(|()| rows + 1))?;
+    let changes = || rows().map(|row| row.map(|(key, value)| Change::Put { key, value }));
+    let rows = changes().try_fold(0, |rows, change| file.write(&change?).map(|()| rows + 1))?;
     let compare = |written: &Path| {
         let mut reader = Reader::open(written, keys)?;
-        for expected in changes.map(Some).chain([None]) {
-            if reader.next()? != expected {
+        for expected in changes().map(Some).chain([None]) {
+            if reader.next()? != expected.transpose()? {
                 let what = "it differs from the rows that were written";
                 return Err(BackupError::Damaged { path: written.to_owned(), what });
             }

@@ -279,12 +279,15 @@ fn backup_of_given_rows_gets_its_name_only_if_they_are_read_back() {
     // Each call returns another value, so the file seems to have changed.
     let calls = AtomicU64::new(0);
     let changing = |key: &'static str| (key.into(), calls.fetch_add(1, Relaxed).to_string().into());
-    let created = create_from_rows(["a"].into_iter().map(changing), Timestamp::ZERO, &path, &[]);
+    let created =
+        create_from_rows(|| ["a"].into_iter().map(changing).map(Ok), Timestamp::ZERO, &path, &[]);
     assert!(matches!(created, Err(BackupError::Damaged { .. })), "{created:?}");
     assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0);
 
     let rows = [("a".into(), "1".into()), ("b".into(), "2".into())];
-    let summary = create_from_rows(rows.into_iter(), Timestamp::from_bits(7), &path, &[]).unwrap();
+    let summary =
+        create_from_rows(|| rows.clone().into_iter().map(Ok), Timestamp::from_bits(7), &path, &[])
+            .unwrap();
     assert_eq!((summary.rows, summary.at_ts.to_bits()), (2, 7));
     assert_eq!(block_on(verify(&[path], &[])).unwrap(), summary);
 }

@@ -1,13 +1,18 @@
 //! `palisade backup`.
 
 use std::{
+    io,
     path::{Path, PathBuf},
     time::Instant,
 };
 
 use clap::{Args, Subcommand};
-use palisade_backup::{Summary, create, create_from_rows, restore, verify};
+use palisade_backup::{
+    BackupError, EncryptionKey, Summary, create, create_from_rows, restore, verify,
+};
 use palisade_client::{Client, Timestamp};
+use palisade_legacy::LegacyError;
+use palisade_salvage::Contents;
 
 use crate::{
     Failure, connection::Connection, failed, interruptible, key::EncryptionKeys, output::print_line,
@@ -48,11 +53,11 @@ enum Command {
         #[command(flatten)]
         connection: Connection,
     },
-    /// Write a backup from the directories of a stopped cluster of data format 2
+    /// Write a backup from the directories of a stopped cluster, or of an embedded database
     Extract {
         /// The file to create
         file: PathBuf,
-        /// The data directories of all nodes. One may be left out if it is lost or damaged
+        /// The data directories of all nodes, or of enough to hold every acknowledged commit
         #[arg(required = true, value_name = "DIR")]
         directories: Vec<PathBuf>,
     },
@@ -80,14 +85,7 @@ pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
         }),
         // It never yields, so a handler of Ctrl-C would not run.
         Command::Extract { file, directories } => {
-            let contents = palisade_legacy::read_cluster(&directories).map_err(failed)?;
-            let rows = contents.rows.iter().map(|(key, it)| (key.clone(), it.value.clone()));
-            let at_ts = Timestamp::from_bits(contents.last_ts);
-            print_created(
-                &file,
-                create_from_rows(rows, at_ts, &file, &keys).map_err(failed)?,
-                start,
-            )
+            print_created(&file, extract(&directories, &file, &keys)?, start)
         }
         Command::Restore { files, replace, connection } => interruptible(async {
             let client = connection.open().await?;
@@ -103,6 +101,31 @@ pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
             print_line(format_args!("complete: {rows} rows at {at_ts}"))
         }),
     }
+}
+
+fn extract(
+    directories: &[PathBuf],
+    file: &Path,
+    keys: &[EncryptionKey],
+) -> Result<Summary, Failure> {
+    let created = match palisade_legacy::read_cluster(directories) {
+        Err(LegacyError::OtherFormat { path, .. }) if path == directories[0] => {
+            let contents = Contents::read(directories, keys).map_err(failed)?;
+            let lost = |loss: palisade_salvage::Loss| BackupError::Io {
+                action: "read the rows for",
+                path: file.to_owned(),
+                source: io::Error::other(loss.to_string()),
+            };
+            let rows = || contents.rows().map(|row| row.map_err(lost));
+            create_from_rows(rows, contents.last_ts(), file, keys)
+        }
+        of_format_2 => {
+            let contents = of_format_2.map_err(failed)?;
+            let rows = || contents.rows.iter().map(|(key, it)| Ok((key.clone(), it.value.clone())));
+            create_from_rows(rows, Timestamp::from_bits(contents.last_ts), file, keys)
+        }
+    };
+    created.map_err(failed)
 }
 
 fn print_created(file: &Path, summary: Summary, start: Instant) -> Result<(), Failure> {

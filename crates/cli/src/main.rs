@@ -16,6 +16,7 @@ mod moves;
 mod node;
 mod output;
 mod range;
+mod repair;
 mod sim;
 mod start;
 mod status;
@@ -67,7 +68,7 @@ enum Command {
     Backup(backup::Arguments),
     /// Check what on this machine would make a node slow or unsafe
     Doctor(doctor::Arguments),
-    /// Inspect the data of a stopped node
+    /// Inspect or repair the data of a stopped node
     Storage(storage::Arguments),
     /// Inspect a log on disk
     Wal(wal::Arguments),

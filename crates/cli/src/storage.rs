@@ -1,15 +1,13 @@
-//! `palisade storage`: inspects the data of a stopped node.
+//! `palisade storage`: inspects or repairs the data of a stopped node.
 
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 use comfy_table::{Table, presets::UTF8_FULL_CONDENSED};
-use palisade_shard::{Replayed, StoredRange, StoredTable, TABLE_BYTES, stored_ranges};
-use palisade_wal::{
-    DataDir, RecordDecryptor, SlotLayout, TableFile, TableReader, WalError, inspect,
-};
+use palisade_salvage::{Directory, StoppedShard};
+use palisade_shard::{StoredRange, StoredTable, stored_ranges};
 
-use crate::{Failure, failed, key::EncryptionKeys, output::print_line};
+use crate::{Failure, failed, key::EncryptionKeys, output::print_line, repair};
 
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
@@ -32,25 +30,31 @@ enum Command {
         #[arg(long)]
         tables: bool,
     },
+    /// Make a stopped, damaged single copy readable. Prints what is lost, and asks first
+    Repair(repair::Arguments),
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
-    let Command::Inspect { dir, verify, tables } = &arguments.command;
-    let (data_dir, owner) = DataDir::existing(dir, &arguments.keys.read()?).map_err(failed)?;
-    let mut damaged = 0;
-    for shard in 0..owner.shards {
-        let path = data_dir.tables_path(shard);
-        let layout = SlotLayout::new(TABLE_BYTES, shard, data_dir.cipher());
-        let file = TableFile::<()>::open(path.clone(), layout, u64::MAX, || {});
-        let reader = file.map_err(failed)?.blocking_reader();
-        let ranges = read_ranges(&data_dir, shard)?;
+    let keys = arguments.keys.read()?;
+    match &arguments.command {
+        Command::Inspect { dir, verify, tables } => {
+            inspect(&Directory::read(dir, &keys).map_err(failed)?, *verify, *tables)
+        }
+        Command::Repair(arguments) => repair::run(arguments, &keys),
+    }
+}
+
+fn inspect(directory: &Directory, verify: bool, tables: bool) -> Result<(), Failure> {
+    let (owner, mut damaged) = (directory.owner, 0);
+    for (stopped, shard) in directory.shards.iter().zip(0..) {
+        let (path, ranges) = (directory.lock.tables_path(shard), read_ranges(directory, stopped)?);
         print_line(format_args!("node {}, shard {shard}: {}", owner.node, path.display()))?;
         print_line(format_args!("{}", overview(&ranges)))?;
         for range in &ranges {
             for table in range.tables.iter().chain(&range.history_tables) {
-                let found = if *verify { check(table, &reader) } else { Ok(()) };
+                let found = if verify { table.verify(&*stopped.tables) } else { Ok(()) };
                 damaged += usize::from(found.is_err());
-                if *tables || found.is_err() {
+                if tables || found.is_err() {
                     print_table(range, table, found.err())?;
                 }
             }
@@ -59,28 +63,26 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
     match damaged {
         0 => Ok(()),
         _ => Err(Failure::Failed(format!(
-            "{damaged} tables are damaged: the node replaces their rows if other nodes have them"
+            "{damaged} tables are damaged: the node replaces their rows if other nodes have them. \
+             For a single copy, run `palisade storage repair`"
         ))),
     }
 }
 
-fn read_ranges(data_dir: &DataDir, shard: u16) -> Result<Vec<StoredRange>, Failure> {
-    let mut decryptor = RecordDecryptor::new(data_dir.cipher(), shard);
-    let (mut replayed, mut refused) = (Replayed::default(), None);
-    let inspected = inspect(&data_dir.log_dir(shard), |path, found| {
-        match decryptor.decrypt(found.record, found.position) {
-            Some(record) => replayed.visit(record),
-            None => {
-                refused = Some(WalError::NotAuthentic { path: path.into(), offset: found.offset });
-            }
+/// Returns the ranges of a shard. Their sizes include the entries after the checkpoints.
+fn read_ranges(directory: &Directory, shard: &StoppedShard) -> Result<Vec<StoredRange>, Failure> {
+    if let Some(flaw) = &shard.flaw {
+        return Err(failed(flaw));
+    }
+    let mut ranges = stored_ranges(shard.log.recovered()).map_err(failed)?;
+    let Some(first) = directory.first_map().map_err(failed)? else { return Ok(ranges) };
+    for stored in &mut ranges {
+        if let Some(descriptor) = first.get(stored.range) {
+            let range = directory.range(descriptor, &first).map_err(failed)?;
+            (stored.data_bytes, stored.changed_bytes) = range.sizes();
         }
-    });
-    inspected.map_err(failed)?.end.and(refused.map_or(Ok(()), Err)).map_err(failed)?;
-    stored_ranges(replayed.finish().map_err(failed)?).map_err(failed)
-}
-
-fn check(table: &StoredTable, reader: &TableReader) -> Result<(), &'static str> {
-    table.verify(|slot, part| reader.read(slot, part).ok())
+    }
+    Ok(ranges)
 }
 
 fn overview(ranges: &[StoredRange]) -> Table {

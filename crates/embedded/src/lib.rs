@@ -44,6 +44,7 @@ mod migration;
 mod recovery;
 mod shards;
 mod split_keys;
+mod stopped;
 
 pub use database::Database;
 pub use error::OpenError;
@@ -52,3 +53,4 @@ pub use palisade_encryption::{EncryptionKey, InvalidKey, NoEntropy};
 pub use palisade_shard::{Compression, ReplayError, ShardError};
 pub use palisade_wal::{Backend, DataDirError, WalError};
 pub use split_keys::SplitKeysError;
+pub use stopped::stored_range_map;

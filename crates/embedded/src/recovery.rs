@@ -29,7 +29,7 @@ use crate::{
 
 /// Cluster id of all embedded databases. Clusters do not use it, so a node's directory is not
 /// opened as an embedded database.
-const CLUSTER_ID: u64 = u64::from_be_bytes(*b"embedded");
+pub(crate) const CLUSTER_ID: u64 = u64::from_be_bytes(*b"embedded");
 
 const CHECKPOINT_BYTES: u64 = 8 << 20;
 

@@ -77,7 +77,7 @@ pub(crate) fn record(
     if keys.is_empty() || found == keys { Ok(found) } else { Err(SplitKeysError::Changed { path }) }
 }
 
-fn read(path: &Path) -> Result<Option<Vec<Bytes>>, SplitKeysError> {
+pub(crate) fn read(path: &Path) -> Result<Option<Vec<Bytes>>, SplitKeysError> {
     let text = match fs::read_to_string(path) {
         Ok(text) => text,
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),

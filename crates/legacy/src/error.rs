@@ -26,7 +26,7 @@ pub enum LegacyError {
     },
     /// The directory has another format. Not retryable.
     #[error(
-        "{path} has data format {format}, not 2: start its nodes, and use `palisade backup create`",
+        "{path} has data format {format}, not 2: give the directories of one cluster",
         path = path.display()
     )]
     OtherFormat {

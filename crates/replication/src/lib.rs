@@ -25,6 +25,7 @@ mod liveness;
 mod members;
 mod quorum;
 pub mod raft;
+mod stopped;
 
 pub use contract::{
     After, Append, Context, Departure, Effects, Entry, EntryKind, InvalidMessage,
@@ -35,3 +36,4 @@ pub use fault::{Planted, ProtocolFault};
 pub use group_log::GroupLog;
 pub use liveness::{Heartbeat, PeerTiming, Peers, Revocation, Revoked};
 pub use members::Members;
+pub use stopped::log_of_single_member;

@@ -396,7 +396,7 @@ impl Config {
 
     /// Returns the configured shape. Omitted keys have the `recorded` values, or without those the
     /// defaults of a new cluster.
-    pub(crate) fn shape(&self, recorded: Option<&Shape>) -> Shape {
+    pub fn shape(&self, recorded: Option<&Shape>) -> Shape {
         self.shape_with(recorded.map_or(NEW_CLUSTER, |Shape { bootstrap, first_version }| {
             let Bootstrap { ranges_per_mode, only, .. } = *bootstrap;
             ShapeDefaults { ranges_per_mode, only, first_version: *first_version }

@@ -229,6 +229,16 @@ impl Admission {
         self.departures.get(&range).copied()
     }
 
+    /// Returns what all dropped replicas have left.
+    pub(crate) fn departures(&self) -> impl Iterator<Item = (RangeId, Departure)> {
+        self.departures.iter().map(|(range, (departure, _))| (*range, *departure))
+    }
+
+    /// Returns this incarnation, those of the peers, and whether a peer has registered this one.
+    pub(crate) fn incarnations(&self) -> (u64, BTreeMap<PeerAddress, u64>, bool) {
+        (self.incarnation, self.registry.clone(), !self.registered_at.is_empty())
+    }
+
     /// Returns the nodes that were added to the running cluster.
     pub(crate) fn added_nodes(&self) -> &[NodeDescriptor] {
         &self.added_nodes

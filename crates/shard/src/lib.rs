@@ -47,6 +47,7 @@ mod snapshot_state;
 mod snapshots;
 mod spreading;
 mod state_machine;
+mod stopped;
 mod stored_tables;
 mod table_work;
 mod tables;
@@ -73,9 +74,13 @@ pub use replay::{Recovered, ReplayError, Replayed, record_of};
 pub use runtime::{LOG_AHEAD_BYTES, RecoveryError, Runtime, ShardLog, TICK_US};
 pub use shard::Shard;
 pub use snapshot_state::SNAPSHOT_PART_BYTES;
+pub use stopped::{
+    Loss, LossKind, Rewriter, ShardRecord, StoppedError, StoppedLog, StoppedRange,
+    decide_transactions,
+};
 pub use tables::{
-    Compression, INLINE_BYTES, LoadedRows, ShardTables, TABLE_BYTES, TableFormat, TableProgress,
-    TableRead, TableReadId, TableWrite,
+    Compression, INLINE_BYTES, LoadedRows, ReadTable, ShardTables, TABLE_BYTES, TableFormat,
+    TableProgress, TableRead, TableReadId, TableWrite,
 };
 pub use turn::{ConnectionId, Damage, Input, ShardEffects};
 pub use view::ReplicaView;

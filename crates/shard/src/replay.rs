@@ -1,6 +1,6 @@
 //! Converts between log records and the writes of groups, and recovers groups from a log.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use palisade_control::Shape;
@@ -28,6 +28,8 @@ struct ReplayedGroup {
     /// A gap before the first of the entries. It is valid where the log's head was truncated, if a
     /// later snapshot covers it.
     missing: Option<Missing>,
+    /// The entries before the gaps that no snapshot covers, in order.
+    before_gaps: Vec<Entry>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -152,6 +154,22 @@ impl Replayed {
         recovered.shard = recovered.groups.remove(&SHARD_RECORD).and_then(|group| group.state);
         Ok(recovered)
     }
+
+    /// Returns each group up to its first gap, and the groups that have one.
+    pub(crate) fn finish_with_gaps(self) -> (BTreeMap<RangeId, RecoveredGroup>, BTreeSet<RangeId>) {
+        let (mut groups, mut gaps) = (BTreeMap::new(), BTreeSet::new());
+        for (range, ReplayedGroup { mut recovered, missing, before_gaps, .. }) in self.groups {
+            if missing.is_some() {
+                let first = recovered.snapshot.as_ref().map_or(0, |snapshot| snapshot.index) + 1;
+                let numbered = before_gaps.into_iter().zip(first..);
+                recovered.entries =
+                    numbered.map_while(|(it, index)| (it.index == index).then_some(it)).collect();
+                gaps.insert(range);
+            }
+            groups.insert(range, recovered);
+        }
+        (groups, gaps)
+    }
 }
 
 impl ReplayedGroup {
@@ -166,7 +184,7 @@ impl ReplayedGroup {
         let expected = base + self.recovered.entries.len() as u64 + 1;
         let entries = &mut self.recovered.entries;
         if index > expected || index == 0 {
-            entries.clear();
+            self.before_gaps.append(entries);
             self.missing = Some(Missing { expected, first: index });
         } else if index > base {
             let keep = usize::try_from(index - base - 1).expect("it is at most a length");
@@ -211,6 +229,7 @@ impl ReplayedGroup {
             let held = entries.partition_point(|entry| entry.index <= snapshot.index);
             entries.drain(..held);
         }
+        self.before_gaps.retain(|entry| entry.index > snapshot.index);
         let expected = snapshot.index + 1;
         self.missing = entries.first().filter(|entry| entry.index > expected).map(|entry| {
             // Entries between the snapshot and this one may be truncated with the log's head.

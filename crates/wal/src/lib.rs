@@ -51,6 +51,7 @@ mod pages;
 mod record;
 mod recovery;
 mod retention;
+mod salvage;
 mod segment;
 mod slot_layout;
 mod spare;
@@ -69,6 +70,7 @@ pub use log::{Log, Retained, SyncPlan};
 pub use memory_log::{MemoryLog, MemoryLogDamage, Remains};
 pub use options::{Backend, LogOptions, OpenProgress};
 pub use record::{MAX_PAYLOAD_BYTES, RECORD_HEADER_BYTES, Record, RecordKind, record_bytes};
+pub use salvage::{Salvaged, salvage};
 pub use slot_layout::SlotLayout;
 pub use table_file::{TableFile, TableReader};
 

@@ -410,6 +410,13 @@ pub(crate) fn read_owner(page: &[u8]) -> Option<LogOptions> {
     })
 }
 
+/// Returns the place of a segment in its log, or `None` as [`read_owner`] does.
+pub(crate) fn read_start(page: &[u8]) -> Option<SegmentStart> {
+    let SegmentHeader { sequence, previous_crc, first_needed, .. } = read_header(page).ok()??;
+    let (sequence, previous_crc) = (sequence.get(), previous_crc.get());
+    Some(SegmentStart { sequence, previous_crc, first_needed: first_needed.get() })
+}
+
 enum Unread {
     NotOurs,
     Version,

@@ -9,6 +9,7 @@ mod comparison;
 mod contents;
 mod embedded;
 mod nodes;
+mod stopped;
 
 use std::{collections::BTreeSet, fs, path::PathBuf};
 

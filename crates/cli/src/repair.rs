@@ -1,0 +1,72 @@
+//! `palisade storage repair`.
+
+use std::{
+    io::{self, IsTerminal},
+    path::{Path, PathBuf},
+};
+
+use clap::Args;
+use palisade_encryption::EncryptionKey;
+use palisade_salvage::{NodeSettings, Repair, resume_repair};
+use palisade_server::Config;
+use palisade_wal::Owner;
+
+use crate::{
+    Failure, failed,
+    output::{print_error, print_line},
+};
+
+#[derive(Debug, Args)]
+pub(crate) struct Arguments {
+    /// The data directory of a single node, or of an embedded database
+    dir: PathBuf,
+    /// Accept the losses without a question
+    #[arg(long)]
+    yes: bool,
+    /// The configuration of the node. Needed only if its logs have lost the number of ranges
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
+}
+
+pub(crate) fn run(arguments: &Arguments, keys: &[EncryptionKey]) -> Result<(), Failure> {
+    let Arguments { dir, yes, config } = arguments;
+    let settings = config.as_deref().map(read_settings).transpose()?;
+    let originals = match resume_repair(dir).map_err(failed)? {
+        Some(originals) => originals,
+        None => {
+            let Some(repair) = Repair::plan(dir, keys, settings.as_ref()).map_err(failed)? else {
+                return print_line(format_args!("no damage was found; nothing was changed"));
+            };
+            print_line(format_args!("{repair}"))?;
+            if !yes && !is_confirmed()? {
+                let advice = "nothing was changed: confirm the repair, or use `--yes`";
+                return Err(Failure::Failed(advice.to_owned()));
+            }
+            repair.carry_out().map_err(failed)?
+        }
+    };
+    print_line(format_args!(
+        "repaired. {} has the original files, and the losses in report.txt",
+        originals.display()
+    ))
+}
+
+fn read_settings(path: &Path) -> Result<NodeSettings, Failure> {
+    let config = Config::read(path).map_err(|error| Failure::Usage(error.to_string()))?;
+    Ok(NodeSettings {
+        owner: Owner { cluster_id: config.cluster_id, node: config.node.0, shards: config.shards },
+        shape: config.shape(None),
+        has_others: config.nodes.len() > 1,
+        segment_bytes: config.log.segment_bytes,
+    })
+}
+
+/// Asks on a terminal. Returns false without one.
+fn is_confirmed() -> Result<bool, Failure> {
+    let mut answer = String::new();
+    if io::stdin().is_terminal() {
+        print_error(format_args!("Type \"yes\" to repair the directory:"));
+        io::stdin().read_line(&mut answer).map_err(failed)?;
+    }
+    Ok(answer.trim() == "yes")
+}

@@ -1,0 +1,132 @@
+//! The rows of a stopped database.
+
+use std::{collections::BTreeMap, path::PathBuf};
+
+use bytes::Bytes;
+use palisade_clock::Timestamp;
+use palisade_control::{RangeDescriptor, RangeMap};
+use palisade_encryption::EncryptionKey;
+use palisade_shard::{Loss, StoppedRange, decide_transactions};
+use palisade_wire::RangeId;
+
+use crate::{choice::complete_replicas, directory::Directory, error::SalvageError};
+
+/// All ranges of a stopped database, without undecided transactions. The directories stay locked.
+pub struct Contents {
+    pub(crate) ranges: BTreeMap<RangeId, StoppedRange>,
+    pub(crate) directories: Vec<Directory>,
+}
+
+impl Contents {
+    /// Reads an embedded directory, or those of a cluster's nodes, and verifies that they have
+    /// every acknowledged commit. Holds the entries since the last checkpoints in memory.
+    ///
+    /// # Errors
+    ///
+    /// [`SalvageError::Incomplete`] if they can't prove that, [`SalvageError::Mismatch`],
+    /// [`SalvageError::NoShape`], and those of [`Directory::read`] and [`Directory::range`].
+    ///
+    /// # Panics
+    ///
+    /// If `paths` is empty.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// let contents = palisade_salvage::Contents::read(&["n0".into(), "n2".into()], &[])?;
+    /// println!("{} rows at {}", contents.rows().count(), contents.last_ts());
+    /// # Ok::<(), palisade_salvage::SalvageError>(())
+    /// ```
+    pub fn read(paths: &[PathBuf], keys: &[EncryptionKey]) -> Result<Self, SalvageError> {
+        let (mut directories, mut first) = (Vec::<Directory>::new(), None);
+        for path in paths {
+            let directory = Directory::read(path, keys)?;
+            let (own, map) = (directory.owner, directory.first_map()?);
+            let differs = map.is_some() && first.is_some() && map != first;
+            for Directory { owner, path: other, .. } in &directories {
+                let what = if differs
+                    || (owner.cluster_id, owner.shards) != (own.cluster_id, own.shards)
+                {
+                    "are of different clusters"
+                } else if owner.node == own.node {
+                    "are of the same node"
+                } else {
+                    continue;
+                };
+                let (other, path) = (other.display(), path.display());
+                return Err(SalvageError::Mismatch(format!("{other} and {path} {what}")));
+            }
+            first = first.or(map);
+            directories.push(directory);
+        }
+        let first = first.ok_or_else(|| SalvageError::NoShape(paths[0].clone()))?;
+        let (contents, advice) = match &directories[..] {
+            [only] if is_only_copy(only, &first)? => (
+                Self::of_only_copy(directories.remove(0), &first)?,
+                "`palisade storage repair` keeps the rest",
+            ),
+            _ => (Self::of_cluster(directories, &first)?, "give the directories of other nodes"),
+        };
+        if contents.ranges.values().any(StoppedRange::is_restoring) {
+            return Err(SalvageError::Incomplete("a restore has begun and not ended".to_owned()));
+        }
+        let loss = contents.rows().find_map(Result::err);
+        loss.map_or(Ok(contents), |loss| Err(SalvageError::Incomplete(format!("{loss}; {advice}"))))
+    }
+
+    /// Reads a directory that [has the only copy](is_only_copy), also if data is lost.
+    pub(crate) fn of_only_copy(only: Directory, first: &RangeMap) -> Result<Self, SalvageError> {
+        let ranges = all_ranges(first, |descriptor| only.range(descriptor, first))?;
+        Ok(Self { ranges, directories: vec![only] })
+    }
+
+    fn of_cluster(directories: Vec<Directory>, first: &RangeMap) -> Result<Self, SalvageError> {
+        let ranges = all_ranges(first, |descriptor| {
+            let replicas = complete_replicas(&directories, descriptor, first)?;
+            let (last, others) = replicas.split_last().expect("there is one at least");
+            for directory in others {
+                let range = directory.range(descriptor, first)?;
+                if range.rows().all(|row| row.is_ok()) {
+                    return Ok(range);
+                }
+            }
+            last.range(descriptor, first)
+        })?;
+        Ok(Self { ranges, directories })
+    }
+
+    /// Returns the timestamp of the last commit.
+    pub fn last_ts(&self) -> Timestamp {
+        self.ranges.values().map(StoppedRange::last_ts).max().unwrap_or_default()
+    }
+
+    /// Returns the keys and values in order, and the losses. Each call reads all tables.
+    pub fn rows(&self) -> impl Iterator<Item = Result<(Bytes, Bytes), Loss>> {
+        let rows = self.ranges.values().flat_map(StoppedRange::rows);
+        rows.map(|row| row.map(|(key, _, value)| (key, value)))
+    }
+}
+
+/// Returns true if a directory is that of an embedded database, or of the only node of a cluster.
+pub(crate) fn is_only_copy(directory: &Directory, first: &RangeMap) -> Result<bool, SalvageError> {
+    let (control, me) = (directory.range(&first.ranges()[0], first)?, directory.owner.node);
+    let map = control.map().expect("it is range 0");
+    let is_removed = |node| map.node(node).is_some_and(|known| known.is_removed);
+    let mut peers = directory.records().flat_map(|record| record.peers.keys());
+    Ok(map.nodes().iter().all(|known| known.is_removed != (known.node.0 == me))
+        && peers.all(|peer| is_removed(peer.node))
+        && !directory.records().any(|record| record.has_added_nodes))
+}
+
+/// Reads range 0, then all ranges in its map, and decides their transactions.
+fn all_ranges(
+    first: &RangeMap,
+    read: impl Fn(&RangeDescriptor) -> Result<StoppedRange, SalvageError>,
+) -> Result<BTreeMap<RangeId, StoppedRange>, SalvageError> {
+    let control = read(&first.ranges()[0])?;
+    let descriptors = control.map().expect("it is range 0").ranges().iter();
+    let ranges = descriptors.map(|it| Ok((it.range, read(it)?)));
+    let mut ranges = ranges.collect::<Result<_, SalvageError>>()?;
+    decide_transactions(&mut ranges);
+    Ok(ranges)
+}

@@ -1,0 +1,121 @@
+//! A locked data directory, with what is left of its logs.
+
+use std::{
+    fs::File,
+    io::ErrorKind,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+use palisade_control::{RangeDescriptor, RangeMap};
+use palisade_encryption::EncryptionKey;
+use palisade_shard::{ReadTable, ShardRecord, StoppedLog, StoppedRange, TABLE_BYTES};
+use palisade_wal::{DataDir, DataDirError, Owner, SlotLayout, TableFile, inspect, salvage};
+
+use crate::error::SalvageError;
+
+/// A data directory that no other process can use meanwhile.
+pub struct Directory {
+    /// Its path.
+    pub path: PathBuf,
+    /// Its node.
+    pub owner: Owner,
+    /// Its shards, in order.
+    pub shards: Vec<StoppedShard>,
+    /// Its lock.
+    pub lock: DataDir,
+}
+
+/// The files of a shard.
+pub struct StoppedShard {
+    /// What is left of the log.
+    pub log: StoppedLog,
+    /// Why the log is not whole, or a start would refuse it. `None` if it is intact.
+    pub flaw: Option<String>,
+    /// Reads the file of the tables.
+    pub tables: ReadTable,
+    /// Number of whole slots in that file.
+    pub(crate) slots: u32,
+    pub(crate) segment_bytes: Option<u64>,
+}
+
+impl Directory {
+    /// Locks a directory and reads its logs. The `keys` are ignored unless it is encrypted.
+    ///
+    /// # Errors
+    ///
+    /// [`SalvageError::DataDir`], [`SalvageError::Wal`] and [`SalvageError::Record`]. Damage of a
+    /// log is no error: see [`StoppedShard::flaw`].
+    pub fn read(path: &Path, keys: &[EncryptionKey]) -> Result<Self, SalvageError> {
+        let (lock, owner) = match DataDir::existing(path, keys) {
+            Err(DataDirError::NotEncrypted { .. }) => DataDir::existing(path, &[])?,
+            opened => opened?,
+        };
+        let shards = (0..owner.shards).map(|shard| StoppedShard::read(&lock, owner, shard));
+        Ok(Self { path: path.to_owned(), owner, shards: shards.collect::<Result<_, _>>()?, lock })
+    }
+
+    /// Returns the first range map, or `None` if no log of a node records it.
+    ///
+    /// # Errors
+    ///
+    /// [`SalvageError::SplitKeys`].
+    pub fn first_map(&self) -> Result<Option<RangeMap>, SalvageError> {
+        let recorded =
+            || Some(self.records().find_map(|it| it.shape.as_ref())?.bootstrap.range_map());
+        Ok(palisade_embedded::stored_range_map(&self.path, self.owner)?.or_else(recorded))
+    }
+
+    pub(crate) fn records(&self) -> impl Iterator<Item = &ShardRecord> {
+        self.shards.iter().filter_map(|shard| shard.log.record.as_ref())
+    }
+
+    /// Returns the shard of a range.
+    pub(crate) fn shard_of(&self, descriptor: &RangeDescriptor) -> &StoppedShard {
+        &self.shards[usize::from(descriptor.members[0].shard.0)]
+    }
+
+    /// Applies all entries of this directory's replica of a range. `first` is the first range map.
+    ///
+    /// # Errors
+    ///
+    /// [`SalvageError::Range`].
+    pub fn range(
+        &self,
+        descriptor: &RangeDescriptor,
+        first: &RangeMap,
+    ) -> Result<StoppedRange, SalvageError> {
+        let (StoppedShard { log, tables, .. }, range) =
+            (self.shard_of(descriptor), descriptor.range);
+        let group = log.group(range).cloned().unwrap_or_default();
+        Ok(StoppedRange::new((descriptor, first), group, log.cut(range), tables.clone())?)
+    }
+}
+
+impl StoppedShard {
+    /// Reads the files of a shard. Only this function judges whether its log is complete.
+    fn read(dir: &DataDir, owner: Owner, shard: u16) -> Result<Self, SalvageError> {
+        // The records alone show how far the log was durable.
+        let (durable, mut segment_bytes) = (0, None);
+        let log = StoppedLog::read(|visit| {
+            segment_bytes = salvage((dir, owner), shard, durable, visit)?;
+            Ok::<_, SalvageError>(())
+        })?;
+        let flaw = log.hole.clone().or_else(|| {
+            let inspected = inspect(&dir.log_dir(shard), |_, _| {});
+            inspected.and_then(|inspection| inspection.end).err().map(|error| error.to_string())
+        });
+        let path = dir.tables_path(shard);
+        // A missing permission must not be taken for damage.
+        if let Err(error) = File::open(&path)
+            && error.kind() != ErrorKind::NotFound
+        {
+            return Err(SalvageError::io("open", &path)(error));
+        }
+        let layout = SlotLayout::new(TABLE_BYTES, shard, dir.cipher());
+        let mut file = TableFile::<()>::open(path, layout, u64::MAX, || {})?;
+        let ((_, slots, _), reader) = (file.progress()?, file.blocking_reader());
+        let tables: ReadTable = Arc::new(move |slot, part| reader.read(slot, part).ok());
+        Ok(Self { log, flaw, tables, slots, segment_bytes })
+    }
+}

@@ -1,0 +1,137 @@
+//! Puts the files of a repair in place. The files alone determine the next step, so an interrupted
+//! repair continues like one that was not.
+//!
+//! ```text
+//! step      identity.toml   shard-NNN   repair-unfinished/
+//! stage     as it was       damaged     identity.toml, shard-NNN, originals/report.txt
+//! begin     MOVING          damaged     the same
+//! complete  MOVING          new         identity.toml, originals/shard-NNN     for each shard
+//!           as it was       new         gone; the originals are in before-repair-N/
+//! ```
+
+use std::{
+    fs::{self, File},
+    io::ErrorKind,
+    path::{Path, PathBuf},
+};
+
+use palisade_wal::DataDir;
+
+use crate::error::SalvageError;
+
+const IDENTITY: &str = "identity.toml";
+const REPORT: &str = "report.txt";
+
+/// The identity while files are moved. It is no TOML, so each release refuses it and quotes it.
+const MOVING: &str = "A repair was interrupted: run `palisade storage repair` again.\n";
+
+/// The places of a repair.
+pub(crate) struct Swap<'a> {
+    directory: &'a Path,
+    staged: PathBuf,
+    originals: PathBuf,
+}
+
+/// Completes a repair that was interrupted while it moved files. Returns the directory with the
+/// original files and `report.txt`, or `None` if there is no such repair.
+///
+/// # Errors
+///
+/// [`SalvageError::DataDir`] if the directory is in use, or the error of a file operation.
+pub fn resume_repair(directory: &Path) -> Result<Option<PathBuf>, SalvageError> {
+    let is_moving = || fs::read(directory.join(IDENTITY)).is_ok_and(|it| it == MOVING.as_bytes());
+    if !is_moving() {
+        return Ok(None);
+    }
+    let _lock = DataDir::create(directory)?;
+    // Another process may have completed it before the lock was taken.
+    is_moving().then(|| Swap::new(directory).complete()).transpose()
+}
+
+impl<'a> Swap<'a> {
+    pub(crate) fn new(directory: &'a Path) -> Self {
+        let staged = directory.join("repair-unfinished");
+        Self { directory, originals: staged.join("originals"), staged }
+    }
+
+    /// Creates a data directory with the same identity, whose shards `write` adds.
+    pub(crate) fn stage(
+        &self,
+        report: &str,
+        write: impl FnOnce(&Path) -> Result<(), SalvageError>,
+    ) -> Result<(), SalvageError> {
+        if !shards_in(&self.originals)?.is_empty() {
+            let why = format!("{} has original files: move them away", self.originals.display());
+            return Err(SalvageError::Refused(why));
+        }
+        self.remove_staged()?;
+        let stage = || {
+            drop(DataDir::create(&self.staged)?);
+            fs::create_dir(&self.originals).map_err(SalvageError::io("create", &self.originals))?;
+            let [identity, report_path] = [self.staged.join(IDENTITY), self.originals.join(REPORT)];
+            fs::copy(self.directory.join(IDENTITY), &identity)
+                .map_err(SalvageError::io("write", &identity))?;
+            fs::write(&report_path, format!("{report}\n"))
+                .map_err(SalvageError::io("write", &report_path))?;
+            write(&self.staged)?;
+            [&identity, &report_path, &self.originals, &self.staged]
+                .iter()
+                .try_for_each(|it| sync(it))
+        };
+        // The space is returned, because the disk may be full. The next try repeats this.
+        stage().inspect_err(|_| drop(self.remove_staged()))
+    }
+
+    /// Keeps every program from opening the directory, until the swap is complete.
+    pub(crate) fn begin(&self, lock: &DataDir) -> Result<(), SalvageError> {
+        Ok(lock.write_file(IDENTITY, MOVING)?)
+    }
+
+    /// Moves the files that are not in place yet. Returns the directory of the originals.
+    pub(crate) fn complete(&self) -> Result<PathBuf, SalvageError> {
+        for staged in shards_in(&self.staged)? {
+            let name = staged.file_name().expect("it was listed");
+            let place = self.directory.join(name);
+            if place.symlink_metadata().is_ok() {
+                rename(&place, &self.originals.join(name))?;
+            }
+            rename(&staged, &place)?;
+        }
+        let kept = |number: u32| self.directory.join(format!("before-repair-{number}"));
+        let mut number = (1..).find(|number| !kept(*number).exists()).expect("there are few");
+        if self.originals.exists() {
+            rename(&self.originals, &kept(number))?;
+        } else {
+            number -= 1;
+        }
+        rename(&self.staged.join(IDENTITY), &self.directory.join(IDENTITY))?;
+        self.remove_staged()?;
+        Ok(kept(number))
+    }
+
+    fn remove_staged(&self) -> Result<(), SalvageError> {
+        match fs::remove_dir_all(&self.staged) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+            removed => removed.map_err(SalvageError::io("remove", &self.staged)),
+        }
+    }
+}
+
+fn shards_in(directory: &Path) -> Result<Vec<PathBuf>, SalvageError> {
+    let entries = match directory.read_dir() {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
+        entries => entries.and_then(Iterator::collect::<Result<Vec<_>, _>>),
+    };
+    let entries = entries.map_err(SalvageError::io("list", directory))?.into_iter();
+    let shards = entries.filter(|it| it.file_name().as_encoded_bytes().starts_with(b"shard-"));
+    Ok(shards.map(|entry| entry.path()).collect())
+}
+
+fn rename(from: &Path, to: &Path) -> Result<(), SalvageError> {
+    fs::rename(from, to).map_err(SalvageError::io("rename", from))?;
+    [to, from].into_iter().filter_map(Path::parent).try_for_each(sync)
+}
+
+fn sync(path: &Path) -> Result<(), SalvageError> {
+    File::open(path).and_then(|file| file.sync_all()).map_err(SalvageError::io("sync", path))
+}

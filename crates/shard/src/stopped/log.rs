@@ -1,0 +1,115 @@
+//! What the log of a stopped shard holds of each range, also if it has holes.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use palisade_control::Shape;
+use palisade_replication::{Append, Departure, RecoveredGroup};
+use palisade_wal::{RecordKind, Salvaged};
+use palisade_wire::{PeerAddress, RangeId, WireError};
+
+use crate::{Recovered, Replayed, admission::Admission, replay::SHARD_RECORD};
+
+/// The log of a stopped shard. Each range has its last checkpoint, and the entries that follow it
+/// without a gap.
+#[derive(Debug)]
+pub struct StoppedLog {
+    groups: BTreeMap<RangeId, RecoveredGroup>,
+    /// The ranges that have entries behind a gap.
+    gaps: BTreeSet<RangeId>,
+    /// The ranges that have an entry behind the last hole.
+    continued: BTreeSet<RangeId>,
+    /// The place and the cause of the last hole, or `None` if the log is complete.
+    pub hole: Option<String>,
+    /// The shard's own record, unless it is lost.
+    pub record: Option<ShardRecord>,
+}
+
+/// What a shard has recorded about itself and its peers.
+#[derive(Clone, Debug)]
+pub struct ShardRecord {
+    /// The shape of the cluster. `None` for an embedded database.
+    pub shape: Option<Shape>,
+    /// The random number that the shard drew when its log was created.
+    pub incarnation: u64,
+    /// The incarnations of the peers that it has met.
+    pub peers: BTreeMap<PeerAddress, u64>,
+    /// True if a peer has confirmed its incarnation.
+    pub is_known: bool,
+    /// True if nodes were added to the cluster, and not removed.
+    pub has_added_nodes: bool,
+    /// What the replicas that were dropped have left.
+    pub departures: BTreeMap<RangeId, Departure>,
+    stored: (u64, Bytes),
+}
+
+impl StoppedLog {
+    /// Collects the parts of a log, which `read` passes to its argument in order.
+    ///
+    /// # Errors
+    ///
+    /// That of `read`, or [`WireError`] if the shard's record can't be decoded.
+    pub fn read<E: From<WireError>>(
+        read: impl FnOnce(&mut dyn FnMut(Salvaged<'_>)) -> Result<(), E>,
+    ) -> Result<Self, E> {
+        let (mut replayed, mut continued, mut hole) = (Replayed::default(), BTreeSet::new(), None);
+        read(&mut |part| match part {
+            Salvaged::Record(record) => {
+                if matches!(record.kind, RecordKind::Entry | RecordKind::Members) {
+                    continued.insert(RangeId(record.group));
+                }
+                replayed.visit(record);
+            }
+            Salvaged::Hole(cause) => {
+                continued.clear();
+                hole = Some(cause);
+            }
+        })?;
+        let (mut groups, gaps) = replayed.finish_with_gaps();
+        let record = groups.remove(&SHARD_RECORD).and_then(|group| group.state);
+        let record = record.map(ShardRecord::decode).transpose()?;
+        Ok(Self { groups, gaps, continued, hole, record })
+    }
+
+    /// Returns what the log holds of a range.
+    pub fn group(&self, range: RangeId) -> Option<&RecoveredGroup> {
+        self.groups.get(&range)
+    }
+
+    /// Returns why a range with a single replica may lack its last entries, or `None` if it has
+    /// all. Entries are numbered, so one behind the last hole shows that none is missing.
+    pub fn cut(&self, range: RangeId) -> Option<String> {
+        if self.gaps.contains(&range) {
+            Some(self.hole.clone().unwrap_or_else(|| format!("the log lacks entries of {range}")))
+        } else {
+            self.hole.clone().filter(|_| !self.continued.contains(&range))
+        }
+    }
+
+    /// Returns the groups for [`stored_ranges`](crate::stored_ranges).
+    pub fn recovered(&self) -> Recovered {
+        Recovered { groups: self.groups.clone(), shard: None }
+    }
+}
+
+impl ShardRecord {
+    fn decode(stored: (u64, Bytes)) -> Result<Self, WireError> {
+        let admission = Admission::new(Some(stored.clone()), None, 0, None, false)?;
+        let (incarnation, peers, is_known) = admission.incarnations();
+        Ok(Self {
+            shape: admission.shape().cloned(),
+            incarnation,
+            peers,
+            is_known,
+            has_added_nodes: !admission.added_nodes().is_empty(),
+            departures: admission.departures().collect(),
+            stored,
+        })
+    }
+
+    /// Returns the write that puts the record into another log.
+    pub fn to_append(&self) -> (RangeId, Append) {
+        let (term, payload) = self.stored.clone();
+        (SHARD_RECORD, Append::State { term, payload })
+    }
+}

@@ -1,0 +1,80 @@
+//! Decides the transactions over several ranges that are prepared in a stopped database, as their
+//! coordinators would after a start.
+
+use std::collections::BTreeMap;
+
+use palisade_clock::Timestamp;
+use palisade_txn::{Command, Prepare, Prepared, Settled};
+use palisade_wire::RangeId;
+
+use super::range::{Loss, LossKind, StoppedRange};
+use crate::key_spans::written_by;
+
+type Ranges = BTreeMap<RangeId, StoppedRange>;
+
+enum Decision {
+    Commit(Timestamp),
+    Abort,
+    /// It may be in a part of a log that is lost.
+    Unknown,
+}
+
+/// Applies a decision to each prepared part in the `ranges`, which are all ranges of a database. A
+/// part whose decision may be lost is aborted, and its keys are reported as a [`Loss`].
+pub fn decide_transactions(ranges: &mut Ranges) {
+    let mut decided = Vec::new();
+    for (id, range) in ranges.iter() {
+        let parts = range.applied.state.distributed().into_iter().flat_map(|it| it.prepared.iter());
+        decided.extend(parts.map(|part| (*id, part.clone(), decision(ranges, &part.prepare))));
+    }
+    for (id, Prepared { prepare, floor_ts, .. }, decision) in decided {
+        let range = ranges.get_mut(&id).expect("it has the part");
+        let commit_ts = match decision {
+            Decision::Commit(commit_ts) => Some(commit_ts),
+            Decision::Abort => None,
+            Decision::Unknown => {
+                let kind = LossKind::CommitsAfter(floor_ts.previous());
+                let cause = "the decision about a transaction over several ranges is lost";
+                let loss = |span| Loss { span, kind, cause: cause.to_owned() };
+                range.losses.extend(written_by(&prepare.writes).map(loss));
+                None
+            }
+        };
+        range.apply_payload(Command::Resolve { txn: prepare.txn, commit_ts }.to_payload());
+    }
+}
+
+fn decision(ranges: &Ranges, part: &Prepare) -> Decision {
+    let Prepare { txn, coordinator, expires_ts, .. } = *part;
+    let prepared_in = |id: &RangeId| {
+        let found = ranges.get(id)?.applied.state.distributed()?.prepared.get(txn);
+        found.filter(|it| {
+            (it.prepare.coordinator, it.prepare.expires_ts) == (coordinator, expires_ts)
+        })
+    };
+    let without = |id: &RangeId| match ranges.get(id) {
+        Some(range) if range.is_cut => Decision::Unknown,
+        _ => Decision::Abort,
+    };
+    let Some(state) = ranges.get(&coordinator).map(|range| &range.applied.state) else {
+        return Decision::Abort;
+    };
+    let decided = state.distributed().and_then(|state| state.decided.get(&txn));
+    match state.outcome_of(txn).or(decided.map(|it| Settled::Committed(it.commit_ts))) {
+        Some(Settled::Committed(commit_ts)) => return Decision::Commit(commit_ts),
+        Some(_) => return Decision::Abort,
+        None => {}
+    }
+    // A coordinator may abort a transaction whose parts are all prepared.
+    let Some(own) = prepared_in(&coordinator).filter(|_| !ranges[&coordinator].is_cut) else {
+        return without(&coordinator);
+    };
+    let mut commit_ts = own.floor_ts;
+    for participant in &own.prepare.participants {
+        match prepared_in(participant) {
+            Some(prepared) => commit_ts = commit_ts.max(prepared.floor_ts),
+            None => return without(participant),
+        }
+    }
+    Decision::Commit(commit_ts)
+}

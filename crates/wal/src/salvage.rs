@@ -1,0 +1,200 @@
+//! Reads what is left of a log: all records that verify, also those behind damage. Changes nothing.
+//!
+//! ```text
+//! record record ▒▒▒▒▒▒ record record ▒▒▒ record
+//!               hole                 torn tail: no record shows that it was durable
+//! ```
+
+use std::{
+    collections::BTreeMap,
+    fs::File,
+    io::ErrorKind,
+    os::unix::fs::FileExt,
+    path::{Path, PathBuf},
+};
+
+use rustix::io::Errno;
+
+use crate::{
+    DataDir, Owner, Position, Record, RecordDecryptor, RecordKind, WalError,
+    record::{Decoded, RECORD_HEADER_BYTES, decode},
+    segment::{SEGMENT_HEADER_BYTES, read_owner, read_start, segment_position},
+};
+
+/// A part of a log.
+#[derive(Debug)]
+pub enum Salvaged<'a> {
+    /// A record that verifies, decrypted.
+    Record(Record<'a>),
+    /// Records may be lost here. The text names the place and the cause.
+    Hole(String),
+}
+
+/// The files of a log by their sequences, from the first needed one on.
+struct Segments {
+    paths: BTreeMap<u64, PathBuf>,
+    first: u64,
+    segment_bytes: u64,
+}
+
+/// What a walk through the segments meets.
+enum Met<'a> {
+    Record(Decoded<'a>),
+    /// The next record can't be read.
+    Break(String),
+    /// The same at the end of the files, where the log certainly or possibly went on.
+    LostEnd(String),
+}
+
+/// Passes the records and the holes of a shard's log to `visit`, in order. The log is known to have
+/// been durable up to `durable`. Returns the size of its segments, unless no header is left.
+///
+/// # Errors
+///
+/// [`WalError::Io`] if a file can't be read for another reason than damage.
+pub fn salvage(
+    (dir, owner): (&DataDir, Owner),
+    shard: u16,
+    mut durable: Position,
+    mut visit: impl FnMut(Salvaged<'_>),
+) -> Result<Option<u64>, WalError> {
+    let log_dir = dir.log_dir(shard);
+    let Some(segments) = Segments::find(&log_dir, owner, shard)? else {
+        visit(Salvaged::Hole(format!("{} has no segment of the log", log_dir.display())));
+        return Ok(None);
+    };
+    segments.walk(|_, met| {
+        if let Met::Record(decoded) = met {
+            durable = durable.max(decoded.durable);
+        }
+    })?;
+    let (mut decryptor, mut has_ended) = (RecordDecryptor::new(dir.cipher(), shard), false);
+    let hole = |position: Position, cause: &str| {
+        Salvaged::Hole(format!("{} at position {position}: {cause}", log_dir.display()))
+    };
+    segments.walk(|position, met| match met {
+        _ if has_ended => {}
+        Met::Record(decoded) if decoded.record.kind == RecordKind::Seal => {}
+        Met::Record(decoded) => visit(match decryptor.decrypt(decoded.record, position) {
+            Some(record) => Salvaged::Record(record),
+            None => hole(position, "a record can't be decrypted"),
+        }),
+        Met::Break(_) if position >= durable => has_ended = true,
+        Met::Break(cause) | Met::LostEnd(cause) => visit(hole(position, &cause)),
+    })?;
+    Ok(Some(segments.segment_bytes))
+}
+
+impl Segments {
+    fn find(dir: &Path, owner: Owner, shard: u16) -> Result<Option<Self>, WalError> {
+        let entries = match dir.read_dir() {
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+            entries => entries.map_err(WalError::io("list", dir))?,
+        };
+        let (mut paths, mut unplaced) = (BTreeMap::new(), Vec::new());
+        let (mut first, mut segment_bytes) = (0, None);
+        for entry in entries {
+            let path = entry.map_err(WalError::io("list", dir))?.path();
+            if path.extension().is_none_or(|extension| extension != "seg") {
+                continue;
+            }
+            let page = read(&path, SEGMENT_HEADER_BYTES as u64)?;
+            match read_owner(&page).zip(read_start(&page)) {
+                Some((of, start))
+                    if (of.cluster_id, of.node, of.shard)
+                        == (owner.cluster_id, owner.node, shard) =>
+                {
+                    (first, segment_bytes) =
+                        (first.max(start.first_needed), Some(of.segment_bytes));
+                    paths.insert(start.sequence, path);
+                }
+                Some(_) => {}
+                None => unplaced.push(path),
+            }
+        }
+        let Some(segment_bytes) = segment_bytes else { return Ok(None) };
+        let mut paths = paths.split_off(&first);
+        // The checksum of a record covers the sequence, so it replaces a damaged header.
+        for path in unplaced {
+            let bytes = read(&path, segment_bytes)?;
+            let records = bytes.get(SEGMENT_HEADER_BYTES..).unwrap_or_default();
+            let next = paths.last_key_value().map_or(first, |(last, _)| last + 1);
+            let fits = |sequence: &u64| {
+                let base = segment_position(*sequence, segment_bytes);
+                !paths.contains_key(sequence)
+                    && decode(records, *sequence, base + SEGMENT_HEADER_BYTES as u64).is_some()
+            };
+            if let Some(sequence) = (first..=next).find(fits) {
+                paths.insert(sequence, path);
+            }
+        }
+        Ok(Some(Self { paths, first, segment_bytes }))
+    }
+
+    fn walk(&self, mut meet: impl FnMut(Position, Met<'_>)) -> Result<(), WalError> {
+        let last = self.paths.last_key_value().map_or(self.first, |(last, _)| *last);
+        let mut last_crc = None;
+        for sequence in self.first..=last {
+            let base = segment_position(sequence, self.segment_bytes);
+            let Some(path) = self.paths.get(&sequence) else {
+                meet(base, Met::LostEnd(format!("segment {sequence} is missing")));
+                last_crc = None;
+                continue;
+            };
+            let (bytes, name) = (read(path, self.segment_bytes)?, path.display());
+            let (mut offset, mut is_broken, mut is_sealed) = (SEGMENT_HEADER_BYTES, false, false);
+            while !is_sealed && offset as u64 + RECORD_HEADER_BYTES as u64 <= self.segment_bytes {
+                let (position, rest) = (base + offset as u64, bytes.get(offset..).unwrap_or(&[]));
+                let decoded = decode(rest, sequence, position);
+                let follows = |it: &Decoded<'_>| last_crc.is_none_or(|crc| crc == it.previous_crc);
+                if !is_broken && !decoded.as_ref().is_some_and(follows) {
+                    let is_blank = rest.starts_with(&[0; RECORD_HEADER_BYTES]);
+                    let is_cut = (bytes.len() as u64) < self.segment_bytes && !is_blank;
+                    meet(
+                        position,
+                        if is_cut {
+                            Met::LostEnd(format!("{name} is truncated to {} bytes", bytes.len()))
+                        } else {
+                            Met::Break(format!("{name} has no valid record at byte {offset}"))
+                        },
+                    );
+                }
+                is_broken = decoded.is_none();
+                last_crc = decoded.map(|decoded| decoded.crc);
+                match decoded {
+                    Some(decoded) => {
+                        offset += decoded.bytes;
+                        is_sealed = decoded.record.kind == RecordKind::Seal;
+                        meet(position, Met::Record(decoded));
+                    }
+                    None if rest.is_empty() => break,
+                    // Records are aligned to eight bytes.
+                    None => offset += 8,
+                }
+            }
+            if is_sealed && sequence == last {
+                let cause = format!("the segment that follows {name} is missing");
+                meet(base + offset as u64, Met::LostEnd(cause));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns up to `max_bytes` bytes of a file. Pages that the disk can't read are filled with ones.
+fn read(path: &Path, max_bytes: u64) -> Result<Vec<u8>, WalError> {
+    let file = File::open(path).map_err(WalError::io("open", path))?;
+    let len = file.metadata().map_err(WalError::io("inspect", path))?.len().min(max_bytes);
+    let mut bytes = vec![0; usize::try_from(len).expect("a segment fits the memory")];
+    if file.read_exact_at(&mut bytes, 0).is_ok() {
+        return Ok(bytes);
+    }
+    let offsets = (0..).step_by(SEGMENT_HEADER_BYTES);
+    for (page, offset) in bytes.chunks_mut(SEGMENT_HEADER_BYTES).zip(offsets) {
+        match file.read_exact_at(page, offset) {
+            Err(error) if Errno::from_io_error(&error) == Some(Errno::IO) => page.fill(u8::MAX),
+            read => read.map_err(WalError::io("read", path))?,
+        }
+    }
+    Ok(bytes)
+}

@@ -1,0 +1,31 @@
+//! `palisade backup extract` reads the directories of the release.
+
+use palisade::Timestamp;
+
+use super::{Fixture, acknowledged::Write};
+use crate::support::{run, stopped::extract};
+
+#[test]
+fn backup_from_stopped_directories_has_every_acknowledged_row() {
+    for name in ["embedded", "embedded-shards", "embedded-encrypted", "node-encrypted", "cluster"] {
+        let mut fixture = Fixture::unpack(name);
+        let entries = fixture.dir.path().read_dir().unwrap().map(|entry| entry.unwrap().path());
+        let directories = entries.filter(|path| path.join("identity.toml").exists());
+        let mut arguments: Vec<_> = directories.map(|path| path.display().to_string()).collect();
+        arguments
+            .extend(fixture.keys.first().map(|_| "--encryption-key-file=encryption-key".into()));
+        let found = run(extract(fixture.dir.path(), &arguments.join(" "), &fixture.keys)).unwrap();
+        // A commit whose outcome is unknown is included as a whole or not at all.
+        let in_flight = fixture.acknowledged.in_flight.clone();
+        let is_there =
+            |write: &Write| matches!(write, Write::Put(key, it) if found.get(key) == Some(it));
+        if in_flight.iter().any(is_there) {
+            fixture.acknowledged.commits.push((Timestamp::MAX, in_flight));
+        }
+        let expected = fixture.acknowledged.rows_at(Timestamp::MAX);
+        for (key, row) in &expected {
+            assert!(found.get(&key[..]).is_some_and(|it| *it == row.value), "{name}: {key:?}");
+        }
+        assert_eq!(found.len(), expected.len(), "{name}");
+    }
+}
