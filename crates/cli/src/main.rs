@@ -16,6 +16,7 @@ mod moves;
 mod node;
 mod output;
 mod range;
+mod recover;
 mod repair;
 mod sim;
 mod start;
@@ -62,6 +63,8 @@ enum Command {
     Range(range::Arguments),
     /// List and drain nodes
     Node(node::Arguments),
+    /// Continue a cluster whose majority is lost for good; may lose data
+    Recover(recover::Arguments),
     /// Complete a rolling upgrade
     Upgrade(upgrade::Arguments),
     /// Back up a running cluster, and restore or verify backups
@@ -97,6 +100,7 @@ fn main() -> ExitCode {
         Command::Status(arguments) => interruptible(status::run(arguments)),
         Command::Range(arguments) => interruptible(range::run(arguments)),
         Command::Node(arguments) => interruptible(node::run(arguments)),
+        Command::Recover(arguments) => interruptible(recover::run(arguments)),
         Command::Upgrade(arguments) => interruptible(upgrade::run(arguments)),
         Command::Backup(arguments) => backup::run(arguments),
         Command::Doctor(arguments) => interruptible(doctor::run(&arguments)),

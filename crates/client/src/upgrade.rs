@@ -1,10 +1,12 @@
-//! The requests of `palisade status` and `palisade upgrade` about versions. Internal.
+//! The requests of `palisade status` and `palisade upgrade` about versions, and those of
+//! `palisade recover`. Internal.
 //!
 //! Each goes to one shard over a connection of its own, because only the handshake shows whether
 //! the node knows the request.
 
 use std::net::SocketAddr;
 
+use palisade_control::{RecoveryRequest, Survey};
 use palisade_wire::{ClusterVersion, NodeVersions, Operation, Outcome};
 use tokio::time::timeout;
 
@@ -40,6 +42,27 @@ pub async fn finalize_at(address: SocketAddr, options: ClientOptions) -> Result<
     match ask(address, options, Operation::Finalize).await? {
         None => Err(ClientError::Protocol("the node runs a program of version 19".to_owned())),
         Some(Outcome::ControlDone) => Ok(()),
+        Some(other) => Err(unexpected(&other)),
+    }
+}
+
+/// Sends a request of a recovery to the shard at an address. Returns its survey, or `None` if the
+/// node runs a program of version 19. Needs a Tokio runtime.
+///
+/// # Errors
+///
+/// Those of [`versions_at`], and [`ClientError::Rejected`]: the key is not that of an
+/// administrator, or the shard can't take the step.
+pub async fn recover_at(
+    address: SocketAddr,
+    options: ClientOptions,
+    request: RecoveryRequest,
+) -> Result<Option<Survey>, ClientError> {
+    match ask(address, options, Operation::Recover(request.to_bytes())).await? {
+        None => Ok(None),
+        Some(Outcome::Survey(bytes)) => Survey::from_bytes(&bytes)
+            .map(Some)
+            .map_err(|error| ClientError::Protocol(error.to_string())),
         Some(other) => Err(unexpected(&other)),
     }
 }

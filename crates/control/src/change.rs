@@ -102,6 +102,8 @@ pub enum Change {
         /// The epoch of the placement. It must still be the present epoch.
         epoch: u64,
     },
+    /// Replaces a range or a node by the later one of a recovery. From cluster version 20 on.
+    Recover(Box<MapUpdate>),
 }
 
 /// The reason why a change was refused. Deterministic: every replica refuses the same changes.
@@ -194,6 +196,12 @@ impl RangeMap {
             }
             Change::AddNode { node, location } => {
                 return self.add(node, location).map(MapUpdate::Node);
+            }
+            Change::Recover(ref update) => {
+                return self
+                    .supersede(update)
+                    .then(|| (**update).clone())
+                    .ok_or(InvalidChange::Done);
             }
             Change::RemoveNode { node } => return self.remove_node(node).map(MapUpdate::Node),
             Change::Drain { node, is_drained } => {
@@ -333,7 +341,7 @@ impl RangeDescriptor {
 
     /// Decides which replicas outside the placement may join the chain again: none if the chain
     /// holds its placement, or else all that have been members since.
-    fn keep_replaced(&mut self) {
+    pub(crate) fn keep_replaced(&mut self) {
         if self.mode == Mode::Raft || self.holds_placement() {
             return self.replaced.clear();
         }
@@ -359,6 +367,7 @@ impl Change {
             Self::AppendToChain { .. }
             | Self::CompleteTail { .. }
             | Self::BeginGeneration { .. }
+            | Self::Recover(_)
             | Self::Settle { .. } => false,
         }
     }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use palisade_wire::{NodeId, NodeProblem, WireError, decode_cold};
 use serde::{Deserialize, Serialize};
 
-use crate::Change;
+use crate::{Change, MapUpdate};
 
 /// A change of the range map, why it is made, and when.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -97,6 +97,11 @@ impl fmt::Display for Change {
             Self::Drain { node, is_drained: false } => write!(f, "{node} may hold replicas again"),
             Self::SetZone { node, zone } if zone.is_empty() => write!(f, "{node} is in no zone"),
             Self::SetZone { node, zone } => write!(f, "{node} is in zone {zone}"),
+            Self::Recover(update) => match &**update {
+                MapUpdate::Range(known) => write!(f, "{}: is recovered", known.range),
+                MapUpdate::Node(known) if known.is_removed => write!(f, "{} is lost", known.node),
+                MapUpdate::Node(known) => write!(f, "{} survives", known.node),
+            },
             Self::Settle { range, .. } => write!(f, "{range}: has moved"),
         }
     }

@@ -21,6 +21,7 @@ mod membership;
 mod node;
 mod placement;
 mod range_map;
+mod recovery;
 mod repair;
 mod shape;
 mod topology;
@@ -36,6 +37,10 @@ pub use decision::{Decision, Reason};
 pub use node::{NodeDescriptor, NodeLocation};
 pub use placement::Placement;
 pub use range_map::{RangeDescriptor, RangeMap};
+pub use recovery::{
+    Loss, PreparedPart, RECOVERY_PAUSE_US, RangePlan, Recovery, RecoveryError, RecoveryPlan,
+    RecoveryRequest, ReplicaSurvey, Survey,
+};
 pub use repair::{Finding, RangeReport, Repairs, ShardReport};
 pub use shape::Shape;
 pub use topology::{NodeAddress, Topology};

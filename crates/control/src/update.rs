@@ -67,6 +67,21 @@ impl RangeMap {
         }
     }
 
+    /// Replaces a range or a node by one of a later version, even if no changes lead there. Returns
+    /// false if the version is not later, or if the range is unknown or has other keys.
+    pub fn supersede(&mut self, update: &MapUpdate) -> bool {
+        let MapUpdate::Range(later) = update else {
+            let is_later = self.lacks(update);
+            self.install(update);
+            return is_later;
+        };
+        let known = self.get_mut(later.range).filter(|known| {
+            known.version < later.version
+                && (&known.start, &known.end) == (&later.start, &later.end)
+        });
+        known.map(|known| known.clone_from(later)).is_some()
+    }
+
     /// Replaces a range or a node by a later one from another shard. Ignores an update that the map
     /// does not [lack](Self::lacks).
     pub fn install(&mut self, update: &MapUpdate) {

@@ -357,6 +357,7 @@ impl Executor {
         let peer = PeerAddress { node: added.node, ..self.at };
         let mut peers = self.peers.borrow_mut();
         if let Some(location) = added.location
+            && !added.is_removed
             && peer != self.at
             && !peers.contains_key(&peer)
         {

@@ -43,6 +43,15 @@ pub(crate) async fn dial_peer(
                 // A write to a peer that does not read may wait for minutes.
                 outbound.drain_into(&mut connection.writer).or(outbound.wait_closed()).await;
             }
+            Err(Some(Refusal::Removed)) if !executor.is_removed(gate.at.node) => {
+                tracing::error!(
+                    "{}: {to} says that this node was removed from the cluster, shutting down. \
+                     Erase its data directory: it must not serve again",
+                    gate.at
+                );
+                // Without a drain, which would go on serving. The log is safe as after a crash.
+                signal_hook::low_level::exit(1);
+            }
             Err(refusal) => {
                 let what = format!("{}: {to} refuses the connection", gate.at);
                 gate.dialed.report(&what, refusal, executor.now_us());

@@ -312,6 +312,11 @@ impl Admission {
         self.has_begun
     }
 
+    /// Returns true if the present record is durable.
+    pub(crate) fn is_recorded(&self) -> bool {
+        self.written.is_some() && self.is_durable
+    }
+
     /// Returns true if other nodes would notice that the log was lost.
     pub(crate) fn has_registrars(&self) -> bool {
         self.registrars.as_ref().is_some_and(|registrars| !registrars.is_empty())

@@ -138,6 +138,12 @@ pub enum TestFault {
     FinalizeEarly,
     /// A node that is added after a finalization takes part before its directory is raised.
     JoinEarly,
+    /// A recovery keeps only the entries that a survivor knows to be committed.
+    SurveyOnlyCommitted,
+    /// A restart forgets which nodes were removed.
+    ForgetFence,
+    /// A participant does not report a commit to a coordinator that has lost the decision.
+    IgnoreLostDecisions,
     /// A replication protocol breaks one of its rules.
     Protocol(ProtocolFault),
 }

@@ -237,6 +237,8 @@ impl Group {
     /// placement may have added it again.
     pub(crate) fn has_left(&self, descriptor: &RangeDescriptor) -> bool {
         match self {
+            // A halted replica may hold the only copy.
+            _ if Generation::of(self.term()) > descriptor.generation() => false,
             Self::Raft(Running { protocol, .. }) => {
                 let is_latest = protocol.members().epoch <= descriptor.epoch;
                 !descriptor.is_moving && is_latest && protocol.role() != Role::Leader

@@ -65,6 +65,8 @@ pub enum Outcome {
     ControlDone,
     /// The versions of the shard. Only answers [`Operation::Versions`](crate::Operation::Versions).
     Versions(NodeVersions),
+    /// The shard's state for a recovery, encoded by the control plane. From version 20 on.
+    Survey(Bytes),
     /// The request was rejected.
     Rejected(Rejection),
 }
@@ -123,6 +125,10 @@ impl Encode for Response {
                 out.put_u8(5);
                 put_bytes(out, status);
             }
+            Outcome::Survey(survey) => {
+                out.put_u8(24);
+                put_bytes(out, survey);
+            }
             Outcome::ControlDone => out.put_u8(6),
             Outcome::Versions(versions) => {
                 out.put_u8(11);
@@ -162,6 +168,7 @@ impl Decode for Response {
             4 => Outcome::RangeMap(reader.bytes()?),
             5 => Outcome::Status(reader.bytes()?),
             6 => Outcome::ControlDone,
+            24 => Outcome::Survey(reader.bytes()?),
             11 => Outcome::Versions(NodeVersions::decode(reader)?),
             7 => Outcome::Rejected(Rejection::decode(reader)?),
             tag => return Err(WireError::UnknownTag { what: "outcome", tag }),

@@ -134,6 +134,9 @@ pub enum Operation {
     /// plane's range. Refused with [`Rejection::NotNow`] unless all nodes are live and have the
     /// same program version. From version 20 on.
     Finalize,
+    /// A step of a recovery from a lost majority. The control plane defines the encoding. From
+    /// version 20 on.
+    Recover(Bytes),
 }
 
 impl Operation {
@@ -151,6 +154,7 @@ impl Operation {
             Self::Prepare { part, .. } => Some(part.range),
             Self::Control(_) | Self::Finalize => Some(RangeId::CONTROL),
             Self::KeepVersions { .. } | Self::RangeMap | Self::Status | Self::Versions => None,
+            Self::Recover(_) => None,
         }
     }
 
@@ -165,7 +169,7 @@ impl Operation {
             Self::Prepare { part, .. } => part.commit.bytes(),
             Self::Get { key, .. } => key.len(),
             Self::Scan { scan, .. } => scan.begin.len() + scan.end.as_ref().map_or(0, Bytes::len),
-            Self::Control(change) => change.len(),
+            Self::Control(bytes) | Self::Recover(bytes) => bytes.len(),
             _ => 0,
         }
     }
@@ -205,7 +209,11 @@ impl Operation {
     pub fn is_administrative(&self) -> bool {
         matches!(
             self,
-            Self::Control(_) | Self::Transfer { .. } | Self::MarkRestore { .. } | Self::Finalize
+            Self::Control(_)
+                | Self::Transfer { .. }
+                | Self::MarkRestore { .. }
+                | Self::Finalize
+                | Self::Recover(_)
         )
     }
 }
@@ -310,6 +318,10 @@ impl Encode for Request {
             }
             Operation::Versions => out.put_u8(14),
             Operation::Finalize => out.put_u8(15),
+            Operation::Recover(request) => {
+                out.put_u8(24);
+                put_bytes(out, request);
+            }
         }
     }
 }
@@ -374,6 +386,7 @@ impl Decode for Request {
             },
             14 => Operation::Versions,
             15 => Operation::Finalize,
+            24 => Operation::Recover(reader.bytes()?),
             tag => return Err(WireError::UnknownTag { what: "operation", tag }),
         };
         Ok(Self { request_id, limit_us, may_forward, is_restore, operation })

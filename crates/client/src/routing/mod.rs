@@ -445,6 +445,7 @@ impl Router {
             for update in later.ranges.updates() {
                 self.routes.topology.ranges.install(&update);
             }
+            self.routes.forget_removed_hints();
             let added = later.nodes.into_iter().flat_map(|node| self.routes.add(node));
             self.effects.extend(added.map(RouterEffect::Connect));
         }

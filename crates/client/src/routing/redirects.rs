@@ -31,7 +31,9 @@ impl Router {
         if pending.call.read_at_sequencer() {
             return self.read_at_sequencer(request_id);
         }
-        if let Some(range) = pending.range(&self.routes) {
+        let is_removed =
+            self.routes.topology.ranges.node(hint.node).is_some_and(|it| it.is_removed);
+        if let Some(range) = pending.range(&self.routes).filter(|_| !is_removed) {
             *self.routes.serving_at(range) = hint;
         }
         // Follow the first hint at once. A second one may lead in a circle.

@@ -50,6 +50,14 @@ impl Routes {
         shards
     }
 
+    /// Forgets the hints that name removed nodes: after a recovery, those may serve old data.
+    pub(super) fn forget_removed_hints(&mut self) {
+        let ranges = &self.topology.ranges;
+        for hints in [&mut self.serving, &mut self.reading] {
+            hints.retain(|_, at| ranges.node(at.node).is_none_or(|known| !known.is_removed));
+        }
+    }
+
     pub(super) fn random_shard(&mut self) -> Option<PeerAddress> {
         self.random.choice(&self.shards).copied()
     }

@@ -26,6 +26,13 @@ impl Raft {
         !is_first && !self.has_past && self.term == generation.first_term()
     }
 
+    /// Returns true if this replica knows no members, and a restart would find the same state.
+    pub fn is_halted(&self) -> bool {
+        self.members().voters.is_empty()
+            && self.log.is_state_durable()
+            && self.commit_index >= self.recovered_commit
+    }
+
     /// Returns index and term of the seal of the present generation, if the log holds it.
     pub(super) fn seal_at(&self) -> Option<(u64, u64)> {
         self.log.seal().filter(|(_, term)| self.is_current(*term))

@@ -21,6 +21,11 @@ impl Group {
         }
     }
 
+    /// Returns true if the replica durably knows no members: see `replica::halt`.
+    pub(crate) fn is_halted(&self) -> bool {
+        matches!(self, Self::Raft(running) if running.protocol.is_halted())
+    }
+
     /// Ends the log in the present mode.
     pub(crate) fn seal(&mut self, payload: Bytes, cx: Context<'_>) -> Result<(), Refusal> {
         either!(self, running => running.protocol.seal(payload, cx, &mut running.effects))

@@ -95,6 +95,13 @@ impl Replica {
             return self.vote(coordinator, txn, expires_ts, Ok(floor_ts), turn);
         }
         match self.applied.state.outcome_of(txn) {
+            // The coordinator's range has lost its decision. That timestamp is the highest floor.
+            Some(Settled::Committed(commit_ts))
+                if self.descriptor.was_recovered()
+                    && !self.config.planted.is(TestFault::IgnoreLostDecisions) =>
+            {
+                self.vote(coordinator, txn, expires_ts, Ok(commit_ts), turn);
+            }
             Some(Settled::Committed(_)) => {}
             Some(_) => {
                 let message = RangeMessage::Prevented { txn, expires_ts };

@@ -19,6 +19,7 @@ mod comparison;
 mod coordinator;
 mod damage;
 mod dirty_keys;
+mod halt;
 mod history;
 mod idle_compaction;
 mod idle_stage;

@@ -11,6 +11,7 @@ mod immediate_reads;
 mod inputs;
 mod leaderships;
 mod log_limits;
+mod lost_majority;
 mod memory;
 mod placement;
 mod receive;
@@ -242,7 +243,7 @@ impl Shard {
             trust_empty_log,
         )?;
         let added = admission.added_nodes().to_vec();
-        if began_alone && !added.is_empty() && !names_others {
+        if began_alone && added.iter().any(|known| !known.is_removed) && !names_others {
             return Err(ShardError::OthersNotNamed);
         }
         config.add_nodes(&added);
@@ -360,7 +361,8 @@ impl Shard {
             sends: Vec::new(),
             hellos: Vec::new(),
             scratch: BytesMut::new(),
-        })
+        }
+        .with_recorded_fence(now))
     }
 
     /// Returns the highest commit timestamp that the log held at the start.

@@ -10,7 +10,7 @@ use std::mem;
 use palisade_clock::Now;
 use palisade_control::{NodeDescriptor, RangeDescriptor};
 use palisade_replication::{Append, Context};
-use palisade_wire::{Mode, NodeId, PeerAddress, RangeId};
+use palisade_wire::{ClusterVersion, Mode, NodeId, PeerAddress, RangeId};
 
 use super::Shard;
 use crate::{TestFault, memory_use::MemoryUse, recovery::Recovery, work::DROPPED_KEYS};
@@ -29,9 +29,13 @@ impl Shard {
         }
         let nodes = self.ranges.nodes().iter();
         let added = nodes.filter(|known| known.location.is_some() && !known.is_removed);
-        let added: Vec<_> = added.cloned().collect();
+        let mut added: Vec<_> = added.cloned().collect();
         for node in self.config.add_nodes(&added) {
             self.peers.add(PeerAddress { node, ..self.config.at });
+        }
+        // The record keeps removed nodes fenced over a restart. Version 19 would connect to them.
+        if self.versions().cluster >= ClusterVersion::RECORDED_VERSIONS {
+            added.extend(self.ranges.nodes().iter().filter(|known| known.is_removed).cloned());
         }
         self.admission.set_added_nodes(added, self.config.at.node);
     }
@@ -41,7 +45,8 @@ impl Shard {
         self.ranges.node(node).is_some_and(|known| known.is_removed)
     }
 
-    /// Returns the nodes that were added to the running cluster, as far as this shard knows.
+    /// Returns the nodes that were added to the running cluster, as far as this shard knows, and
+    /// those that were removed.
     pub fn added_nodes(&self) -> &[NodeDescriptor] {
         self.admission.added_nodes()
     }
@@ -69,7 +74,14 @@ impl Shard {
 
     /// Creates an empty replica.
     pub(super) fn add_replica(&mut self, range: RangeId, now: Now) {
-        let Some(descriptor) = self.ranges.get(range) else { return };
+        if let Some(descriptor) = self.ranges.get(range).cloned() {
+            self.create_replica(&descriptor, now);
+        }
+    }
+
+    /// Creates an empty replica in the generation of a descriptor.
+    pub(super) fn create_replica(&mut self, descriptor: &RangeDescriptor, now: Now) {
+        let range = descriptor.range;
         let mut departure = self.admission.returned(range);
         if self.config.planted.is(TestFault::ForgetDepartures) {
             departure = None;

@@ -16,6 +16,9 @@ impl Shard {
     pub(super) fn receive(&mut self, from: PeerAddress, message: PeerMessage, now: Now) {
         let PeerMessage { session, sent_ts, versions, mut body } = message;
         let versions = versions.unwrap_or(NodeVersions::OLDEST);
+        if matches!(body, PeerBody::Hello(_)) && self.is_removed(from.node) {
+            return;
+        }
         let is_possible = self.hlc.is_possible(body.proposed_ts(), now.wall);
         // A commit far in the future would delay all later ones of its range until then.
         if !is_possible || self.hlc.observe(sent_ts, now.wall).is_err() {

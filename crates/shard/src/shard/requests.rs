@@ -131,6 +131,7 @@ impl Shard {
                 };
                 return Ok(Served::Done(Outcome::RangeMap(topology.to_bytes())));
             }
+            Operation::Recover(request) => return self.recover(&request, now),
             Operation::KeepVersions { at_ts } => {
                 let latest_ts = Timestamp::from_physical_us(now.wall.latest_us);
                 if !self.protections.protect(at_ts.min(latest_ts), now) {
@@ -253,6 +254,7 @@ impl Shard {
             Operation::RangeMap
             | Operation::Status
             | Operation::Versions
+            | Operation::Recover(_)
             | Operation::KeepVersions { .. } => {
                 unreachable!("they were answered above")
             }

@@ -1,0 +1,196 @@
+//! `palisade recover`: continues a cluster whose majority is lost for good.
+
+use std::{
+    io::{self, IsTerminal},
+    time::{Duration, Instant},
+};
+
+use clap::Args;
+use palisade_client::{ClientError, ClientOptions, Refusal, Rejection, upgrade::recover_at};
+use palisade_control::{
+    Loss, RECOVERY_PAUSE_US, RangePlan, Recovery, RecoveryError, RecoveryPlan, RecoveryRequest,
+    Survey, Topology,
+};
+use palisade_wire::{NodeId, PeerAddress, RangeId, ShardId};
+
+use crate::{
+    Failure,
+    connection::Connection,
+    failed,
+    output::{print_error, print_line},
+};
+
+/// How long the survivors may take to halt and resume.
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+#[derive(Debug, Args)]
+pub(crate) struct Arguments {
+    /// Numbers of the nodes that are lost for good, comma-separated. All others must run
+    #[arg(long, value_delimiter = ',', required = true)]
+    lost: Vec<u16>,
+    /// Carry out the plan without a prompt
+    #[arg(long)]
+    yes: bool,
+    /// Let ranges without any surviving replica come back empty
+    #[arg(long)]
+    accept_empty: bool,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
+    let Arguments { lost, yes, accept_empty, connection } = arguments;
+    let lost: Vec<_> = lost.into_iter().map(NodeId).collect();
+    let topology = connection.open().await?.internal().topology().await.map_err(failed)?;
+    let options = ClientOptions { cluster_id: Some(topology.cluster_id), ..connection.options()? };
+    let cluster = Cluster { topology, options, lost };
+    let Some(plan) = cluster.plan().await? else {
+        return print_line(format_args!("nothing to recover: these nodes are removed already"));
+    };
+    print_plan(&plan)?;
+    let is_emptied = |range: &RangePlan| {
+        range.loss == Loss::Everything && range.descriptor.range != RangeId::CONTROL
+    };
+    if plan.ranges().iter().any(is_emptied) && !accept_empty {
+        return Err(failed(
+            "nothing was changed: some ranges have no surviving replica. Add --accept-empty to let \
+             them come back without their rows",
+        ));
+    }
+    if !yes && !is_confirmed().await? {
+        return Err(failed("nothing was changed: confirm the plan at a terminal, or with --yes"));
+    }
+    cluster.carry_out(Recovery::new(plan)).await.map_err(|cause| {
+        failed(format!(
+            "the recovery is not complete: {cause}. Ranges may be halted until you repeat the \
+             command"
+        ))
+    })?;
+    print_line(format_args!(
+        "the cluster is recovered. Erase the lost nodes, and replace them with `palisade node add`"
+    ))
+}
+
+/// The nodes to ask.
+struct Cluster {
+    topology: Topology,
+    options: ClientOptions,
+    lost: Vec<NodeId>,
+}
+
+impl Cluster {
+    /// Surveys all shards, also the lost ones, and makes the plan.
+    async fn plan(&self) -> Result<Option<RecoveryPlan>, Failure> {
+        let shards = self.topology.nodes.first().map_or(0, |node| node.client.len());
+        let shards = u16::try_from(shards).map_err(failed)?;
+        let all = self.topology.nodes.iter().flat_map(|known| {
+            (0..shards).map(|shard| PeerAddress { node: known.node, shard: ShardId(shard) })
+        });
+        let surveys = self.ask(all.map(|at| (at, RecoveryRequest::Survey)).collect()).await;
+        RecoveryPlan::new(&self.lost, shards, &surveys.map_err(failed)?).map_err(
+            |error| match error {
+                RecoveryError::NoSuchNode(_) => Failure::Usage(error.to_string()),
+                _ => failed(error),
+            },
+        )
+    }
+
+    async fn carry_out(&self, mut recovery: Recovery) -> Result<(), String> {
+        let deadline = Instant::now() + TIMEOUT;
+        loop {
+            let surveys = self.ask(recovery.requests()).await?;
+            let is_late = Instant::now() >= deadline;
+            match recovery.advance(&surveys) {
+                Ok(true) => return Ok(()),
+                Ok(false) if is_late => return Err("see the logs of the survivors".to_owned()),
+                Err(RecoveryError::Silent(_)) if !is_late => {}
+                Ok(false) => {}
+                Err(error) => return Err(error.to_string()),
+            }
+            tokio::time::sleep(Duration::from_micros(RECOVERY_PAUSE_US)).await;
+        }
+    }
+
+    /// Sends all requests at once. Returns the surveys of the shards that answer.
+    async fn ask(
+        &self,
+        requests: Vec<(PeerAddress, RecoveryRequest)>,
+    ) -> Result<Vec<Survey>, String> {
+        let asking = requests.into_iter().filter_map(|(at, request)| {
+            let address = self.topology.client_address(at)?;
+            Some((at, tokio::spawn(recover_at(address, self.options, request))))
+        });
+        let mut surveys = Vec::new();
+        for (at, answer) in asking.collect::<Vec<_>>() {
+            match answer.await.map_err(|error| error.to_string())? {
+                // A new node may have the address of a lost one.
+                Ok(Some(survey)) => surveys.extend((survey.at == at).then_some(survey)),
+                Ok(None) => return Err(RecoveryError::OldVersion(at.node).to_string()),
+                Err(
+                    ClientError::NodeDown
+                    | ClientError::Refused(Refusal::OtherCluster { .. })
+                    | ClientError::Rejected(Rejection::NotServing { .. } | Rejection::Overloaded),
+                ) => {}
+                Err(ClientError::Rejected(Rejection::InvalidChange)) => {
+                    return Err(format!("{at} hears a lost node, or another recovery runs"));
+                }
+                Err(error) => return Err(format!("{at}: {error}")),
+            }
+        }
+        Ok(surveys)
+    }
+}
+
+fn print_plan(plan: &RecoveryPlan) -> Result<(), Failure> {
+    let lost: Vec<_> = plan.lost().map(|known| known.node.to_string()).collect();
+    print_line(format_args!("removed for good: {}", lost.join(", ")))?;
+    for range in plan.ranges().iter().filter(|it| it.is_affected || !it.in_doubt.is_empty()) {
+        print_line(format_args!("{}", describe(range)))?;
+        if range.is_damaged {
+            print_line(format_args!("  that replica has damaged rows"))?;
+        }
+        for part in &range.in_doubt {
+            let ((session, sequence), key) = (part.txn, part.key.escape_ascii());
+            print_line(format_args!(
+                "  transaction {session:x}/{sequence} is prepared here (key \"{key}\"), and {} may \
+                 have lost its decision: it may be aborted here and committed elsewhere",
+                part.coordinator
+            ))?;
+        }
+    }
+    print_line(format_args!("all ranges pause for the recovery"))
+}
+
+/// Returns the span of a range, the survivor from which it continues, and what it may lose.
+fn describe(RangePlan { descriptor, loss, last_ts, .. }: &RangePlan) -> String {
+    let (range, founder) = (descriptor.range, descriptor.members[0].node);
+    if range == RangeId::CONTROL {
+        let loses = if *loss == Loss::Nothing { "nothing is" } else { "its last changes may be" };
+        return format!("{range} (the range map): continues on {founder}; {loses} lost");
+    }
+    let quoted = |key: &Vec<u8>| format!("\"{}\"", key.escape_ascii());
+    let end = descriptor.end.as_ref().map_or("the end".to_owned(), quoted);
+    let loses = match (loss, last_ts.physical_us()) {
+        (Loss::Nothing, _) => "nothing is lost".to_owned(),
+        (Loss::LastWrites, 0) => "it has received no write, and any write may be lost".to_owned(),
+        (Loss::LastWrites, us) => {
+            let (seconds, rest_us) = (us / 1_000_000, us % 1_000_000);
+            format!("writes after Unix time {seconds}.{rest_us:06} may be lost")
+        }
+        (Loss::Everything, _) => "no replica survives, so ALL ROWS ARE LOST".to_owned(),
+    };
+    format!("{range} ({} to {end}): continues on {founder}; {loses}", quoted(&descriptor.start))
+}
+
+/// Asks for a confirmation. Returns false if standard input is no terminal.
+async fn is_confirmed() -> Result<bool, Failure> {
+    if !io::stdin().is_terminal() {
+        return Ok(false);
+    }
+    print_error(format_args!("This can't be undone. Type `recover` to continue:"));
+    // A thread of its own, so that Ctrl-C does not wait for the line.
+    let (sender, line) = tokio::sync::oneshot::channel();
+    std::thread::spawn(move || sender.send(io::stdin().lines().next()));
+    let line = line.await.map_err(failed)?.transpose().map_err(failed)?;
+    Ok(line.is_some_and(|line| line.trim() == "recover"))
+}

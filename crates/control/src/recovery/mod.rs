@@ -1,0 +1,19 @@
+//! Continues a cluster whose majority is lost for good: see `docs/design/recovery.md`.
+//!
+//! ```text
+//! survey ── plan ── confirmation ── halt all replicas ── plan again ── resume range 0 ── others
+//! ```
+//!
+//! Invariants:
+//! - No range resumes before every surviving shard has durably fenced the lost nodes and halted.
+//! - A range resumes from a log that holds every entry which a survivor has applied.
+//! - Each attempt uses generations and versions above those of all earlier attempts.
+
+mod descriptors;
+mod messages;
+mod plan;
+mod rounds;
+
+pub use messages::{PreparedPart, RecoveryRequest, ReplicaSurvey, Survey};
+pub use plan::{Loss, RangePlan, RecoveryError, RecoveryPlan};
+pub use rounds::{RECOVERY_PAUSE_US, Recovery};

@@ -1,0 +1,313 @@
+//! Chooses the replica from which each range continues, and finds what may be lost.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use palisade_clock::Timestamp;
+use palisade_wire::{ClusterVersion, Generation, Mode, NodeId, PeerAddress, RangeId, ShardId};
+use thiserror::Error;
+
+use super::{
+    descriptors::version_of,
+    messages::{PreparedPart, ReplicaSurvey, Survey},
+};
+use crate::{MapUpdate, NodeDescriptor, RangeDescriptor, RangeMap};
+
+/// Generations that a recovery skips: the lost nodes may have begun some that no survivor knows.
+const SKIPPED_GENERATIONS: usize = 8;
+
+/// Why a recovery can't begin or continue.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
+pub enum RecoveryError {
+    /// No shard has answered. Retryable.
+    #[error("no surviving node answers")]
+    NoSurvivor,
+    /// A lost node is not in the range map. Not retryable.
+    #[error("there is no {0}")]
+    NoSuchNode(NodeId),
+    /// A lost node has answered, or a survivor receives its heartbeats. Retryable once it is down.
+    #[error("{0} is named as lost, but it runs: stop it for good, or do not name it")]
+    NotLost(NodeId),
+    /// A shard of a survivor has not answered. Retryable.
+    #[error("{0} does not answer, and is not named as lost: start it, or name it as lost")]
+    Silent(NodeId),
+    /// A survivor is not admitted. Retryable if it is starting.
+    #[error(
+        "{0} takes no part in the cluster: wait if it is starting, or stop it and name it as lost"
+    )]
+    NotAdmitted(NodeId),
+    /// The cluster version is 19. Not retryable.
+    #[error(
+        "a recovery needs cluster version 20, and {0} uses version 19: stop the survivors, write a \
+         backup from their directories with `palisade backup extract`, and restore it in a new \
+         cluster"
+    )]
+    OldVersion(NodeId),
+    /// The survivors hold less than the confirmed plan said, or another recovery runs. Retryable
+    /// with a new plan.
+    #[error("{0} has changed since the plan was made")]
+    Changed(RangeId),
+    /// Hundreds of recoveries, or thousands of mode changes, have taken place. Not retryable.
+    #[error("the ranges have used up their generations: restore a backup in a new cluster")]
+    NoGenerations,
+}
+
+/// What a range may lose.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Loss {
+    /// Nothing: every commit needed a survivor.
+    Nothing,
+    /// The commits that only the lost nodes have received.
+    LastWrites,
+    /// All of its state: no survivor has a replica.
+    Everything,
+}
+
+/// How one range continues.
+#[derive(Clone, Debug)]
+pub struct RangePlan {
+    /// Its next descriptor. The only member is the replica from which it continues.
+    pub descriptor: RangeDescriptor,
+    /// True if it has had a replica on a lost node.
+    pub is_affected: bool,
+    /// What it may lose.
+    pub loss: Loss,
+    /// The highest timestamp in the log that continues.
+    pub last_ts: Timestamp,
+    /// True if the chosen replica can't read all of its rows.
+    pub is_damaged: bool,
+    /// Its prepared transactions whose decision may be lost.
+    pub in_doubt: Vec<PreparedPart>,
+}
+
+/// How a cluster continues without its lost nodes.
+#[derive(Clone, Debug)]
+pub struct RecoveryPlan {
+    /// The generation from which on replicas are halted and resumed.
+    pub(super) first: Generation,
+    /// The next range map.
+    pub(super) map: RangeMap,
+    pub(super) survivors: Vec<PeerAddress>,
+    ranges: Vec<RangePlan>,
+}
+
+/// A surviving replica with its address.
+type Holder<'a> = (PeerAddress, &'a ReplicaSurvey);
+
+impl RecoveryPlan {
+    /// Makes the plan from the surveys of all shards that answer. Each node has `shards` shards.
+    /// Returns `None` if the lost nodes are removed already, and no recovery is pending.
+    ///
+    /// # Errors
+    ///
+    /// [`RecoveryError`], which says if it is retryable.
+    pub fn new(
+        lost: &[NodeId],
+        shards: u16,
+        surveys: &[Survey],
+    ) -> Result<Option<Self>, RecoveryError> {
+        let map = merged_map(surveys)?;
+        if let Some(node) = lost.iter().find(|node| map.node(**node).is_none()) {
+            return Err(RecoveryError::NoSuchNode(*node));
+        }
+        let is_lost = |known: &&NodeDescriptor| known.is_removed || lost.contains(&known.node);
+        let all_lost: Vec<_> = map.nodes().iter().filter(is_lost).map(|known| known.node).collect();
+        let mut running = surveys.iter().flat_map(|it| it.heard.iter().chain([&it.at.node]));
+        if let Some(node) = running.find(|node| lost.contains(node)) {
+            return Err(RecoveryError::NotLost(*node));
+        }
+        let mut survivors = Vec::new();
+        for NodeDescriptor { node, .. } in map.nodes().iter().filter(|known| !is_lost(known)) {
+            for shard in (0..shards).map(ShardId) {
+                let survey = surveys.iter().find(|it| it.at == PeerAddress { node: *node, shard });
+                let survey = survey.ok_or(RecoveryError::Silent(*node))?;
+                if ClusterVersion(survey.cluster_version) < ClusterVersion::RECORDED_VERSIONS {
+                    return Err(RecoveryError::OldVersion(*node));
+                }
+                if !survey.is_admitted {
+                    return Err(RecoveryError::NotAdmitted(*node));
+                }
+                survivors.push(survey.clone());
+            }
+        }
+        let is_done = |survey: &Survey| {
+            !survey.is_recovering && lost.iter().all(|node| survey.fenced.contains(node))
+        };
+        if !survivors.is_empty() && survivors.iter().all(is_done) {
+            return Ok(None);
+        }
+        let replicas = survivors.iter().flat_map(|survey| &survey.replicas);
+        let terms = replicas.map(|it| it.term).chain(map.ranges().iter().map(|it| it.epoch));
+        let mut first = Generation::of(terms.max().unwrap_or(0));
+        let node_version = map.nodes().iter().map(|known| known.version).max().unwrap_or(0);
+        // An interrupted recovery may have fenced nodes, and halted no replica.
+        while version_of(first) < node_version {
+            first = first.next().ok_or(RecoveryError::NoGenerations)?;
+        }
+        let first = (0..SKIPPED_GENERATIONS).try_fold(first, |generation, _| generation.next());
+        Self::in_generation(first.ok_or(RecoveryError::NoGenerations)?, &all_lost, &survivors)
+            .map(Some)
+    }
+
+    /// Makes the plan from the surveys of all surviving shards.
+    pub(super) fn in_generation(
+        first: Generation,
+        lost: &[NodeId],
+        surveys: &[Survey],
+    ) -> Result<Self, RecoveryError> {
+        let mut map = merged_map(surveys)?;
+        let mut holders: BTreeMap<RangeId, Vec<Holder<'_>>> = BTreeMap::new();
+        for survey in surveys {
+            for replica in &survey.replicas {
+                holders.entry(replica.range).or_default().push((survey.at, replica));
+            }
+        }
+        let (mut ranges, mut founders) = (Vec::<RangePlan>::new(), BTreeMap::new());
+        for known in map.ranges() {
+            let holders = ranked(known, holders.remove(&known.range).unwrap_or_default());
+            let has_lost_control = ranges.first().is_some_and(|it| it.loss > Loss::Nothing);
+            let range = Surviving { known, holders: &holders, lost };
+            ranges.push(range.plan(first, surveys[0].at.node, has_lost_control)?);
+            founders.extend(holders.first().map(|(_, replica)| (known.range, *replica)));
+        }
+        let lossy = ranges.iter().filter(|range| range.loss > Loss::Nothing);
+        let lossy: BTreeSet<_> = lossy.map(|range| range.descriptor.range).collect();
+        let is_in_doubt = |part: &&PreparedPart| {
+            let coordinator = founders.get(&part.coordinator);
+            let is_decided = coordinator.is_some_and(|it| it.decided.contains(&part.txn));
+            lossy.contains(&part.coordinator) && !is_decided
+        };
+        for range in &mut ranges {
+            let founder = founders.get(&range.descriptor.range);
+            let prepared = founder.into_iter().flat_map(|replica| &replica.prepared);
+            range.in_doubt = prepared.filter(is_in_doubt).cloned().collect();
+            map.supersede(&MapUpdate::Range(range.descriptor.clone()));
+        }
+        for mut node in map.nodes().to_vec() {
+            node.version = version_of(first);
+            node.is_removed |= lost.contains(&node.node);
+            node.is_drained |= node.is_removed;
+            map.supersede(&MapUpdate::Node(node));
+        }
+        Ok(Self { first, map, survivors: surveys.iter().map(|it| it.at).collect(), ranges })
+    }
+
+    /// Returns the plans of all ranges, range 0 first.
+    pub fn ranges(&self) -> &[RangePlan] {
+        &self.ranges
+    }
+
+    /// Returns the nodes that are fenced: the lost ones, and those that were removed earlier.
+    pub fn lost(&self) -> impl Iterator<Item = &NodeDescriptor> {
+        self.map.nodes().iter().filter(|known| known.is_removed)
+    }
+}
+
+/// Returns the latest descriptor of each range and node that any shard knows.
+fn merged_map(surveys: &[Survey]) -> Result<RangeMap, RecoveryError> {
+    let mut map = surveys.first().ok_or(RecoveryError::NoSurvivor)?.map.clone();
+    for update in surveys.iter().flat_map(|survey| survey.map.updates()) {
+        map.supersede(&update);
+    }
+    Ok(map)
+}
+
+/// Returns the replicas that have data or are members, the best one first.
+///
+/// The best one holds every entry that another has applied, or their states would diverge. Then the
+/// rule of Raft's elections decides. But a chain's full copy beats a longer log of an earlier
+/// epoch, whose further entries the chain has dropped.
+fn ranked<'a>(known: &RangeDescriptor, mut holders: Vec<Holder<'a>>) -> Vec<Holder<'a>> {
+    let is_full_copy = |at: &PeerAddress| known.full_copies().contains(at);
+    holders.retain(|(at, replica)| replica.last().1 > 0 || is_full_copy(at));
+    let committed = holders.iter().map(|(_, it)| it.committed).max_by_key(|(_, index)| *index);
+    holders.sort_by_key(|(at, replica)| {
+        let (term, index) = replica.last();
+        let is_kept = known.mode == Mode::Chain && term < known.epoch && is_full_copy(at);
+        let is_complete = committed.is_none_or(|entry| replica.holds(entry));
+        (is_complete, term, is_kept, index, !replica.is_damaged, known.members.first() == Some(at))
+    });
+    holders.reverse();
+    holders
+}
+
+/// What is left of a range.
+struct Surviving<'a> {
+    known: &'a RangeDescriptor,
+    /// The best one first.
+    holders: &'a [Holder<'a>],
+    lost: &'a [NodeId],
+}
+
+impl Surviving<'_> {
+    /// Returns the plan. A range without any surviving placement goes to the node `spare`.
+    fn plan(
+        &self,
+        first: Generation,
+        spare: NodeId,
+        has_lost_control: bool,
+    ) -> Result<RangePlan, RecoveryError> {
+        let best = self.holders.first().map(|(_, replica)| *replica);
+        let mut next = self.known.clone();
+        // The replicas may have changed their mode after the last map that has survived.
+        let of_log = best.map_or(0, |replica| replica.last().0);
+        if Generation::of(of_log) > next.generation() {
+            (next.mode, next.epoch) = (next.mode_in(Generation::of(of_log)), of_log);
+        }
+        let placement = &mut next.placement;
+        let wanted = placement.replicas.len();
+        placement.replicas.retain(|at| !self.is_lost(at));
+        for (at, _) in self.holders {
+            if placement.replicas.len() < wanted && !placement.replicas.contains(at) {
+                placement.replicas.push(*at);
+            }
+        }
+        if placement.replicas.is_empty() {
+            placement.replicas.push(PeerAddress { node: spare, ..self.known.members[0] });
+        }
+        placement.learners.retain(|at| !self.is_lost(at) && !placement.replicas.contains(at));
+        let founder = self.holders.first().map_or(placement.replicas[0], |(at, _)| *at);
+        let resumed = next.resumed(first, founder, best.map_or((0, 0), ReplicaSurvey::last));
+        let loss = self.loss(has_lost_control);
+        Ok(RangePlan {
+            descriptor: resumed.ok_or(RecoveryError::NoGenerations)?,
+            is_affected: loss > Loss::Nothing || self.lost.iter().any(|it| self.known.is_on(*it)),
+            loss,
+            last_ts: best.map_or(Timestamp::ZERO, |replica| replica.last_ts),
+            is_damaged: best.is_some_and(|replica| replica.is_damaged),
+            in_doubt: Vec::new(),
+        })
+    }
+
+    fn is_lost(&self, at: &PeerAddress) -> bool {
+        self.lost.contains(&at.node)
+    }
+
+    /// Finds whether the lost nodes can have committed alone, by any members that a survivor knows.
+    /// With range 0 on their side, one of them can have continued a chain.
+    fn loss(&self, has_lost_control: bool) -> Loss {
+        let commit_alone = |mode: Mode, members: &[PeerAddress]| {
+            let lost = members.iter().filter(|at| self.is_lost(at)).count();
+            let may_be_chain = mode == Mode::Chain || self.known.is_switching;
+            let are_enough = match mode {
+                Mode::Raft => 2 * lost > members.len(),
+                Mode::Chain => lost == members.len(),
+            };
+            lost > 0 && (are_enough || may_be_chain && has_lost_control)
+        };
+        let by_replica = |(_, replica): &Holder<'_>| {
+            let mode = self.known.mode_in(Generation::of(replica.term));
+            replica.electorates.iter().any(|members| commit_alone(mode, members))
+        };
+        let RangeDescriptor { mode, members, placement, .. } = self.known;
+        let by_map = [members, self.known.full_copies(), &placement.replicas];
+        if self.holders.is_empty() {
+            Loss::Everything
+        } else if by_map.iter().any(|members| commit_alone(*mode, members))
+            || self.holders.iter().any(by_replica)
+        {
+            Loss::LastWrites
+        } else {
+            Loss::Nothing
+        }
+    }
+}

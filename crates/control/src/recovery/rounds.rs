@@ -1,0 +1,102 @@
+//! The rounds of requests that carry out a confirmed plan.
+
+use palisade_wire::{Generation, NodeId, PeerAddress, RangeId};
+
+use super::{
+    messages::{RecoveryRequest, Survey},
+    plan::{Loss, RangePlan, RecoveryError, RecoveryPlan},
+};
+
+/// The shortest pause between two rounds, in microseconds. The timestamps that leaders have
+/// promised to transactions before the halt have passed by then.
+pub const RECOVERY_PAUSE_US: u64 = 100_000;
+
+/// A recovery in progress. It has no I/O: the driver sends [`Recovery::requests`], passes the
+/// answers to [`Recovery::advance`], pauses for [`RECOVERY_PAUSE_US`], and repeats that.
+#[derive(Debug)]
+pub struct Recovery {
+    confirmed: RecoveryPlan,
+    /// The plan from the logs of the halted replicas.
+    plan: RecoveryPlan,
+    has_halted: bool,
+}
+
+impl Recovery {
+    /// Begins to carry out a plan that the administrator has confirmed.
+    pub fn new(confirmed: RecoveryPlan) -> Self {
+        Self { plan: confirmed.clone(), confirmed, has_halted: false }
+    }
+
+    /// Returns true once all replicas have halted, so that the next round resumes the ranges.
+    pub fn has_halted(&self) -> bool {
+        self.has_halted
+    }
+
+    /// Returns the requests of the next round: one for each surviving shard.
+    pub fn requests(&self) -> Vec<(PeerAddress, RecoveryRequest)> {
+        let request = |at: PeerAddress| {
+            let mut founded = self.plan.ranges().iter().filter(|range| founder(range) == at);
+            if !self.has_halted {
+                let empty = founded.filter(|range| range.loss == Loss::Everything);
+                RecoveryRequest::Halt {
+                    first_term: self.plan.first.first_term(),
+                    lost: self.plan.lost().cloned().collect(),
+                    empty: empty.map(|range| range.descriptor.range).collect(),
+                }
+            } else if founded.any(|range| range.descriptor.range == RangeId::CONTROL) {
+                RecoveryRequest::Resume(self.plan.map.clone())
+            } else {
+                RecoveryRequest::Survey
+            }
+        };
+        self.plan.survivors.iter().map(|at| (*at, request(*at))).collect()
+    }
+
+    /// Takes in the answers to a round. Returns true if the recovery is complete.
+    ///
+    /// # Errors
+    ///
+    /// [`RecoveryError::Silent`] if an answer is missing: the round may be repeated.
+    /// [`RecoveryError::Changed`] if more would be lost than was confirmed: it needs a new plan.
+    pub fn advance(&mut self, surveys: &[Survey]) -> Result<bool, RecoveryError> {
+        let is_silent = |at: &&PeerAddress| surveys.iter().all(|survey| survey.at != **at);
+        if let Some(at) = self.plan.survivors.iter().find(is_silent) {
+            return Err(RecoveryError::Silent(at.node));
+        }
+        if self.has_halted {
+            return Ok(surveys.iter().all(|survey| !survey.is_recovering));
+        }
+        let (first, lost) = (self.plan.first, self.plan.lost().map(|known| known.node));
+        let lost: Vec<NodeId> = lost.collect();
+        for survey in surveys {
+            if !lost.iter().all(|node| survey.fenced.contains(node)) {
+                return Ok(false);
+            }
+            for replica in &survey.replicas {
+                let halted = survey.map.get(replica.range).and_then(|known| known.halted(first));
+                let generation = Some(Generation::of(replica.term));
+                if generation > halted.map(|halted| halted.generation()) {
+                    return Err(RecoveryError::Changed(replica.range));
+                }
+                if !replica.is_halted || generation < Some(first) {
+                    return Ok(false);
+                }
+            }
+        }
+        let plan = RecoveryPlan::in_generation(first, &lost, surveys)?;
+        let mut pairs = plan.ranges().iter().zip(self.confirmed.ranges());
+        if let Some((range, _)) = pairs.find(|(range, confirmed)| range.loss > confirmed.loss) {
+            return Err(RecoveryError::Changed(range.descriptor.range));
+        }
+        self.has_halted = plan.ranges().iter().all(|range| {
+            let at_founder = surveys.iter().filter(|survey| survey.at == founder(range));
+            at_founder.flat_map(|it| &it.replicas).any(|it| it.range == range.descriptor.range)
+        });
+        self.plan = plan;
+        Ok(false)
+    }
+}
+
+fn founder(range: &RangePlan) -> PeerAddress {
+    range.descriptor.members[0]
+}
