@@ -37,6 +37,7 @@ mod moves;
 mod network;
 mod order;
 mod planned_stops;
+mod recover;
 mod repair;
 mod retention;
 mod serializability;

@@ -1,6 +1,7 @@
 //! Callers and their clients. Each caller has one operation at a time, and makes the calls of it
 //! through a client: the router of production, whose connections are simulated.
 
+mod after_recovery;
 mod client;
 mod connections;
 mod draw;

@@ -13,8 +13,8 @@
 //!
 //! [`simulate_storage`] runs one shard with more rows, and compares each answer with a model.
 //!
-//! Left out: the real log's files and the executor (they have tests of their own), and the loss of
-//! more than one node's disk in a run, which Palisade does not promise to survive.
+//! Left out: the real log's files and the executor (they have tests of their own). Only
+//! [`simulate_recovery`] loses more than one node's disk in a run.
 
 mod clients;
 mod clock;
@@ -23,6 +23,7 @@ mod installation;
 mod interactive;
 mod invariants;
 mod lies;
+mod lost_majority;
 mod network;
 mod node;
 mod operator;
@@ -41,6 +42,7 @@ mod upgrade;
 mod world;
 
 pub use invariants::Violation;
+pub use lost_majority::{RecoverySummary, simulate_recovery};
 pub use parameters::{ALL_FAULTS, FaultKind, Parameters};
 #[cfg(feature = "planted-faults")]
 pub use planted::{MAX_SEEDS, PLANTED_FAULTS, PlantedFault};

@@ -139,7 +139,7 @@ fn check_retention(world: &World) -> Result<(), Violation> {
 }
 
 /// Ends the faults. Within a time bound, everything that can work must work again.
-fn heal(world: &mut World, faults: &mut Faults) -> Result<(), Violation> {
+pub(crate) fn heal(world: &mut World, faults: &mut Faults) -> Result<(), Violation> {
     world.network.calm();
     faults.make_sure(world, u64::MAX);
     for node in 0..world.nodes.len() {

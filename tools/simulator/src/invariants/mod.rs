@@ -8,6 +8,7 @@ mod external_consistency;
 mod leader_completeness;
 mod lease_exclusivity;
 mod log_matching;
+mod lost_majority;
 mod monotone;
 mod observation;
 mod own_term_commits;
@@ -77,6 +78,8 @@ pub(crate) struct Invariants {
     dropped: BTreeMap<(RangeId, PeerAddress), u64>,
     committed: BTreeMap<RangeId, Committed>,
     lost: BTreeSet<NodeId>,
+    /// The nodes that a recovery has removed. They are not checked.
+    pub(crate) fenced: BTreeSet<NodeId>,
     elections: ElectionSafety,
     leases: LeaseExclusivity,
     matching: LogMatching,
@@ -92,6 +95,7 @@ impl Invariants {
             dropped: BTreeMap::new(),
             committed: BTreeMap::new(),
             lost: BTreeSet::new(),
+            fenced: BTreeSet::new(),
             elections: ElectionSafety::default(),
             leases: LeaseExclusivity::default(),
             matching: LogMatching::default(),
@@ -107,6 +111,9 @@ impl Invariants {
         shard: &Shard,
         now: Now,
     ) -> Result<(), Violation> {
+        if self.fenced.contains(&at.node) {
+            return Ok(());
+        }
         let known = self.replicas.entry(at).or_default();
         if !known.iter().copied().eq(shard.views().map(|view| view.range())) {
             *known = shard.views().map(|view| view.range()).collect();

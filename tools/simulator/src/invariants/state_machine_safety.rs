@@ -17,6 +17,11 @@ pub(crate) struct StateMachineSafety {
 impl StateMachineSafety {
     pub(crate) const NAME: &'static str = "state machine safety";
 
+    /// Forgets the states of a range after an index, which a recovery has lost.
+    pub(crate) fn forget_after(&mut self, range: RangeId, kept_index: u64) {
+        self.digests.retain(|(of, index), _| *of != range || *index <= kept_index);
+    }
+
     /// Checks the entries that a replica has committed above `from`, and adds them to `committed`.
     pub(crate) fn check(
         &mut self,

@@ -24,7 +24,7 @@ impl World {
     }
 
     /// Lets the clients act, sends what they send, and stores the first violation.
-    pub(super) fn with_clients<T>(
+    pub(crate) fn with_clients<T>(
         &mut self,
         act: impl FnOnce(&mut Clients, u64, &mut Vec<ClientSend>) -> Result<T, Violation>,
     ) -> Option<T> {
@@ -44,6 +44,7 @@ impl World {
         // Nothing is promised about the data of a cluster with a liar.
         if let Some(runtime) = &self.nodes[node].shards[slot].runtime
             && !self.lies.are_told()
+            && !self.invariants.fenced.contains(&self.nodes[node].id)
             && let Err(violation) =
                 self.clients.read_now(runtime.shard(), runtime.tables(), now, self.now_us)
         {

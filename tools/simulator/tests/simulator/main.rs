@@ -6,6 +6,7 @@ mod distributed;
 mod faults;
 mod gray_failures;
 mod lies;
+mod lost_majority;
 mod modes;
 mod moves;
 mod order_over_ranges;

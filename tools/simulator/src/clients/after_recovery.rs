@@ -1,0 +1,50 @@
+//! The clients of a cluster that was recovered from a lost majority.
+
+use std::mem;
+
+use bytes::Bytes;
+use palisade_client::routing::RouterInput;
+use palisade_control::RangeMap;
+use palisade_wire::{Outcome, PeerAddress, Response};
+
+use super::{ClientSend, Clients};
+use crate::{Parameters, Violation};
+
+impl Clients {
+    /// Begins new histories on other keys, because acknowledged writes may be lost. The routers and
+    /// their connections stay. The callers must have stopped, and their calls must have ended.
+    pub(crate) fn begin_new_histories(&mut self, parameters: &Parameters, ranges: &RangeMap) {
+        let mut old = mem::replace(self, Self::new(parameters, ranges));
+        mem::swap(&mut self.clients, &mut old.clients);
+        mem::swap(&mut self.connections, &mut old.connections);
+        (self.connections_opened, self.calls_started) = (old.connections_opened, old.calls_started);
+        for (caller, earlier) in self.callers.iter_mut().zip(&old.callers) {
+            caller.owners = earlier.owners;
+        }
+        for (start, range) in self.starts.iter_mut().zip(&mut self.ranges) {
+            start.extend_from_slice(b"\0new");
+            range.start.clone_from(start);
+        }
+        for (number, (key, place)) in (0_u32..).zip(&mut self.keys) {
+            *key = [&self.starts[*place][..], &number.to_be_bytes()].concat().into();
+        }
+    }
+
+    /// Passes the topology that a survivor has returned to every client.
+    pub(crate) fn learn_recovery(
+        &mut self,
+        (from, topology): (PeerAddress, &Bytes),
+        ranges: &RangeMap,
+        now_us: u64,
+        out: &mut Vec<ClientSend>,
+    ) -> Result<(), Violation> {
+        for (range, known) in self.ranges.iter_mut().zip(&ranges.ranges()[1..]) {
+            range.members.clone_from(&known.members);
+        }
+        (0..self.clients.len()).try_for_each(|client| {
+            let outcome = Outcome::RangeMap(topology.clone());
+            let response = Response { request_id: u64::MAX, outcome };
+            self.step(client, RouterInput::Answer { from, response }, now_us, out)
+        })
+    }
+}
