@@ -10,8 +10,8 @@
 use std::collections::BTreeSet;
 
 use palisade_control::{
-    Change, Loss, RECOVERY_PAUSE_US, REPLICAS, RangeDescriptor, Recovery, RecoveryPlan,
-    RecoveryRequest, Survey,
+    Change, Loss, RECOVERY_PAUSE_US, REPLICAS, RangeDescriptor, Recovery, RecoveryError,
+    RecoveryPlan, RecoveryRequest, Survey,
 };
 use palisade_replication::Planted;
 use palisade_shard::TestFault;
@@ -193,6 +193,7 @@ impl Run {
             }
             if recovery.has_halted() && !std::mem::replace(&mut self.has_halted, true) {
                 for range in &self.lossy {
+                    self.world.clients.forget_commits();
                     let has_lost = self.world.invariants.forget_lost_entries(*range);
                     self.summary.has_lost_entries |= has_lost;
                 }
@@ -202,8 +203,8 @@ impl Run {
     }
 
     /// Names a new node as lost that has not been admitted, as the error advises.
-    fn follow_advice(&mut self, error: palisade_control::RecoveryError) -> String {
-        if let palisade_control::RecoveryError::NotAdmitted(node) = error
+    fn follow_advice(&mut self, error: RecoveryError) -> String {
+        if let RecoveryError::NotAdmitted(node) = error
             && node.0 >= self.world.parameters.first_nodes()
         {
             self.destroy(node);

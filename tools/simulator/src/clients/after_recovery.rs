@@ -11,6 +11,11 @@ use super::{ClientSend, Clients};
 use crate::{Parameters, Violation};
 
 impl Clients {
+    /// Stops to repeat the commits that were answered so far: the recovery may lose them.
+    pub(crate) fn forget_commits(&mut self) {
+        self.old.clear();
+    }
+
     /// Begins new histories on other keys, because acknowledged writes may be lost. The routers and
     /// their connections stay. The callers must have stopped, and their calls must have ended.
     pub(crate) fn begin_new_histories(&mut self, parameters: &Parameters, ranges: &RangeMap) {

@@ -33,7 +33,7 @@ fn recovery_keeps_what_survivors_had_and_serves_again() {
 #[test]
 #[ignore = "nightly"]
 fn recovery_holds_over_many_seeds() {
-    assert!(recover(24..200).iter().any(|run| run.has_empty_range));
+    assert!(recover(24..400).iter().any(|run| run.has_empty_range));
 }
 
 #[test]
