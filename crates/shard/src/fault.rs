@@ -142,8 +142,6 @@ pub enum TestFault {
     SurveyOnlyCommitted,
     /// A restart forgets which nodes were removed.
     ForgetFence,
-    /// A participant does not report a commit to a coordinator that has lost the decision.
-    IgnoreLostDecisions,
     /// A replication protocol breaks one of its rules.
     Protocol(ProtocolFault),
 }

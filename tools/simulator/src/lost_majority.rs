@@ -73,10 +73,22 @@ pub fn simulate_recovery(
     parameters.rebuild_after_us = random.u64(1..4) * SECOND_US;
     // An empty range has no history of the time before.
     parameters.history_us = 0;
-    let world = World::new(parameters, Trace::Off);
-    let (lost, lossy, summary) = Default::default();
-    let mut run = Run { world, random, lost, lossy, summary, has_halted: false };
+    let mut run = Run::new(World::new(parameters, Trace::Off), random);
     catch_panic(|| run.run()).map(|()| run.summary)
+}
+
+impl World {
+    /// Destroys nodes for good, and recovers the cluster. If writes may be lost, the clients stop.
+    ///
+    /// # Errors
+    /// The first violation, or why the recovery has not ended.
+    pub fn recover(self, lost: &[u16]) -> Result<Self, Violation> {
+        let random = stream(self.parameters.seed, "recovery");
+        let mut run = Run::new(self, random);
+        lost.iter().for_each(|node| run.destroy(NodeId(*node)));
+        run.wait(SECOND_US)?;
+        named(ENDS, run.attempt(false)?.map_or(Ok(()), Err)).map(|()| run.world)
+    }
 }
 
 struct Run {
@@ -91,6 +103,11 @@ struct Run {
 }
 
 impl Run {
+    fn new(world: World, random: fastrand::Rng) -> Self {
+        let (lost, lossy, summary) = Default::default();
+        Self { world, random, lost, lossy, summary, has_halted: false }
+    }
+
     fn run(&mut self) -> Result<(), Violation> {
         let mut faults = Faults::new(&self.world.parameters);
         let first_shards = self.world.parameters.first_nodes() * self.world.parameters.shards;

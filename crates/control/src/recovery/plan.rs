@@ -311,3 +311,37 @@ impl Surviving<'_> {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Bootstrap;
+
+    /// Returns which log continues a range on the nodes 0, 1 and 2 in epoch 2. The first log is on
+    /// node 2, the second on node 3. Each has its last committed entry and its last entry.
+    fn best(mode: Mode, logs: [[(u64, u64); 2]; 2]) -> usize {
+        let nodes = (0..4).map(NodeId).collect();
+        let map = Bootstrap { nodes, shards: 1, ranges_per_mode: 1, only: Some(mode) }.range_map();
+        let known = RangeDescriptor { epoch: 2, ..map.ranges()[1].clone() };
+        let replicas = logs.map(|[committed, last]| ReplicaSurvey {
+            committed,
+            uncommitted: vec![last],
+            ..ReplicaSurvey::default()
+        });
+        let addresses = [2, 3].map(|node| PeerAddress { node: NodeId(node), shard: ShardId(0) });
+        let (at, _) = ranked(&known, addresses.into_iter().zip(&replicas).collect())[0];
+        usize::from(at.node.0 - 2)
+    }
+
+    #[test]
+    fn later_term_wins_unless_it_lacks_a_committed_entry() {
+        assert_eq!(best(Mode::Raft, [[(1, 4), (1, 9)], [(1, 4), (2, 5)]]), 1);
+        assert_eq!(best(Mode::Raft, [[(1, 5), (1, 9)], [(1, 4), (2, 5)]]), 0);
+    }
+
+    #[test]
+    fn full_copy_of_a_chain_beats_the_longer_log_of_a_removed_member() {
+        let logs = [[(1, 4), (1, 5)], [(1, 4), (1, 9)]];
+        assert_eq!((best(Mode::Chain, logs), best(Mode::Raft, logs)), (0, 1));
+    }
+}

@@ -96,10 +96,7 @@ impl Replica {
         }
         match self.applied.state.outcome_of(txn) {
             // The coordinator's range has lost its decision. That timestamp is the highest floor.
-            Some(Settled::Committed(commit_ts))
-                if self.descriptor.was_recovered()
-                    && !self.config.planted.is(TestFault::IgnoreLostDecisions) =>
-            {
+            Some(Settled::Committed(commit_ts)) if self.descriptor.was_recovered() => {
                 self.vote(coordinator, txn, expires_ts, Ok(commit_ts), turn);
             }
             Some(Settled::Committed(_)) => {}
