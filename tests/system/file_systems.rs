@@ -1,4 +1,5 @@
 //! Kernels, permissions and file systems other than those of the other tests.
+#![allow(clippy::print_stdout, reason = "a test shows what it has measured")]
 
 use std::{
     env,

@@ -1,4 +1,5 @@
 //! Files of real data directories that are missing, truncated, old, damaged or foreign.
+#![allow(clippy::print_stdout, reason = "a failed test shows its cases")]
 
 use std::{
     collections::BTreeMap,

@@ -123,6 +123,12 @@ fn overwrite(path: &Path, at: u64) {
     File::options().write(true).open(path).unwrap().write_all_at(b"damage", at).unwrap();
 }
 
+/// Only the manifest shows that this is no torn tail.
+fn overwrite_last_entry(dir: &Path) {
+    let (path, at) = entries(dir).pop().unwrap();
+    overwrite(&path, at + 100);
+}
+
 fn truncate(path: &Path, bytes: u64) {
     File::options().write(true).open(path).unwrap().set_len(bytes).unwrap();
 }
@@ -131,13 +137,15 @@ fn truncate(path: &Path, bytes: u64) {
 fn each_kind_of_damage_is_repaired_with_a_true_report() {
     type Damage = fn(&Path, &(PathBuf, u64));
     // The damage, a part of the report, and the least number of rows that are left.
-    let cases: [(Damage, &str, usize); 8] = [
+    let cases: [(Damage, &str, usize); 10] = [
         (|dir, _| overwrite(&dir.join(TABLES), 205_000), "checksum of a block", 2_500),
         (|dir, _| truncate(&dir.join(TABLES), 3 << 20), "rows are lost", 1_000),
         (|dir, _| fs::remove_file(dir.join(TABLES)).unwrap(), "rows are lost", 500),
         (|_, (path, at)| overwrite(path, at + 100), "commits after", 2_500),
         (|_, (path, at)| truncate(path, at + 100), "is truncated", 2_500),
         (|_, (path, _)| fs::remove_file(path).unwrap(), "is missing", 2_000),
+        (|dir, _| fs::remove_file(dir.join("db/manifest")).unwrap(), "commits after", 2_513),
+        (|dir, _| overwrite_last_entry(dir), "commits after", 2_500),
         (|_, (path, _)| overwrite(path, 20), "no row is lost", 2_513),
         (|dir, _| fs::remove_dir_all(dir.join(LOG)).unwrap(), "below \"m\": rows are lost", 13),
     ];
@@ -185,6 +193,8 @@ fn repair_that_was_interrupted_after_any_step_is_completed() {
     let steps = [
         ("identity.toml", "repair-unfinished/identity.toml"),
         ("before-repair-1", "repair-unfinished/originals"),
+        ("manifest", "repair-unfinished/manifest"),
+        ("repair-unfinished/originals/manifest", "manifest"),
         ("shard-001", "repair-unfinished/shard-001"),
         ("repair-unfinished/originals/shard-001", "shard-001"),
         ("shard-000", "repair-unfinished/shard-000"),

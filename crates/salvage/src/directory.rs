@@ -10,7 +10,9 @@ use std::{
 use palisade_control::{RangeDescriptor, RangeMap};
 use palisade_encryption::EncryptionKey;
 use palisade_shard::{ReadTable, ShardRecord, StoppedLog, StoppedRange, TABLE_BYTES};
-use palisade_wal::{DataDir, DataDirError, Owner, SlotLayout, TableFile, inspect, salvage};
+use palisade_wal::{
+    DataDir, DataDirError, Owner, Position, SlotLayout, TableFile, check_log_in, salvage,
+};
 
 use crate::error::SalvageError;
 
@@ -47,11 +49,16 @@ impl Directory {
     /// [`SalvageError::DataDir`], [`SalvageError::Wal`] and [`SalvageError::Record`]. Damage of a
     /// log is no error: see [`StoppedShard::flaw`].
     pub fn read(path: &Path, keys: &[EncryptionKey]) -> Result<Self, SalvageError> {
-        let (lock, owner) = match DataDir::existing(path, keys) {
+        let (mut lock, owner) = match DataDir::existing(path, keys) {
             Err(DataDirError::NotEncrypted { .. }) => DataDir::existing(path, &[])?,
             opened => opened?,
         };
-        let shards = (0..owner.shards).map(|shard| StoppedShard::read(&lock, owner, shard));
+        let lost_manifest = match lock.read_manifest() {
+            Err(error @ DataDirError::Damaged { .. }) => Some(error.to_string()),
+            read => read.map(|()| None)?,
+        };
+        let read = |shard| StoppedShard::read((&lock, owner), shard, lost_manifest.as_deref());
+        let shards = (0..owner.shards).map(read);
         Ok(Self { path: path.to_owned(), owner, shards: shards.collect::<Result<_, _>>()?, lock })
     }
 
@@ -94,17 +101,24 @@ impl Directory {
 
 impl StoppedShard {
     /// Reads the files of a shard. Only this function judges whether its log is complete.
-    fn read(dir: &DataDir, owner: Owner, shard: u16) -> Result<Self, SalvageError> {
-        // The records alone show how far the log was durable.
-        let (durable, mut segment_bytes) = (0, None);
+    fn read(
+        (dir, owner): (&DataDir, Owner),
+        shard: u16,
+        lost_manifest: Option<&str>,
+    ) -> Result<Self, SalvageError> {
+        let (durable, refusal) = match lost_manifest {
+            // Records may have followed the end of the log.
+            Some(cause) => (Position::MAX, Some(cause.to_owned())),
+            None => {
+                let refusal = check_log_in(dir, shard).err().map(|error| error.to_string());
+                (dir.durable_position(shard), refusal)
+            }
+        };
+        let mut segment_bytes = None;
         let log = StoppedLog::read(|visit| {
             segment_bytes = salvage((dir, owner), shard, durable, visit)?;
             Ok::<_, SalvageError>(())
         })?;
-        let flaw = log.hole.clone().or_else(|| {
-            let inspected = inspect(&dir.log_dir(shard), |_, _| {});
-            inspected.and_then(|inspection| inspection.end).err().map(|error| error.to_string())
-        });
         let path = dir.tables_path(shard);
         // A missing permission must not be taken for damage.
         if let Err(error) = File::open(&path)
@@ -113,7 +127,15 @@ impl StoppedShard {
             return Err(SalvageError::io("open", &path)(error));
         }
         let layout = SlotLayout::new(TABLE_BYTES, shard, dir.cipher());
-        let mut file = TableFile::<()>::open(path, layout, u64::MAX, || {})?;
+        let mut file = match lost_manifest {
+            Some(_) => TableFile::<()>::open(path.clone(), layout, u64::MAX, || {})?,
+            None => TableFile::open_in(dir, shard, layout, u64::MAX, || {})?,
+        };
+        let outdated = || format!("{} and the manifest are from different times", path.display());
+        let flaw = match lost_manifest {
+            Some(_) => refusal,
+            None => log.hole.clone().or(refusal).or_else(|| file.is_outdated().then(outdated)),
+        };
         let ((_, slots, _), reader) = (file.progress()?, file.blocking_reader());
         let tables: ReadTable = Arc::new(move |slot, part| reader.read(slot, part).ok());
         Ok(Self { log, flaw, tables, slots, segment_bytes })

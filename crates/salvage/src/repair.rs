@@ -135,6 +135,7 @@ fn flaws(directory: &Directory, first: &RangeMap) -> Result<Vec<String>, Salvage
             flaws.push(format!("{}: {count} tables are damaged or missing", path.display()));
         }
     }
+    flaws.dedup();
     let control = first.ranges()[0].range;
     if directory.records().any(|it| it.shape.is_some())
         && directory.shards[0].log.cut(control).is_some()

@@ -8,8 +8,10 @@
 //! complete  MOVING          new         identity.toml, originals/shard-NNN     for each shard
 //!           as it was       new         gone; the originals are in before-repair-N/
 //! ```
+//! The manifest moves like a shard.
 
 use std::{
+    ffi::OsString,
     fs::{self, File},
     io::ErrorKind,
     path::{Path, PathBuf},
@@ -20,6 +22,7 @@ use palisade_wal::DataDir;
 use crate::error::SalvageError;
 
 const IDENTITY: &str = "identity.toml";
+const MANIFEST: &str = "manifest";
 const REPORT: &str = "report.txt";
 
 /// The identity while files are moved. It is no TOML, so each release refuses it and quotes it.
@@ -60,19 +63,21 @@ impl<'a> Swap<'a> {
         report: &str,
         write: impl FnOnce(&Path) -> Result<(), SalvageError>,
     ) -> Result<(), SalvageError> {
-        if !shards_in(&self.originals)?.is_empty() {
+        if !data_in(&self.originals)?.is_empty() {
             let why = format!("{} has original files: move them away", self.originals.display());
             return Err(SalvageError::Refused(why));
         }
         self.remove_staged()?;
         let stage = || {
-            drop(DataDir::create(&self.staged)?);
+            let lock = DataDir::create(&self.staged)?;
             fs::create_dir(&self.originals).map_err(SalvageError::io("create", &self.originals))?;
             let [identity, report_path] = [self.staged.join(IDENTITY), self.originals.join(REPORT)];
             fs::copy(self.directory.join(IDENTITY), &identity)
                 .map_err(SalvageError::io("write", &identity))?;
             fs::write(&report_path, format!("{report}\n"))
                 .map_err(SalvageError::io("write", &report_path))?;
+            lock.reset_manifest()?;
+            drop(lock);
             write(&self.staged)?;
             [&identity, &report_path, &self.originals, &self.staged]
                 .iter()
@@ -89,7 +94,7 @@ impl<'a> Swap<'a> {
 
     /// Moves the files that are not in place yet. Returns the directory of the originals.
     pub(crate) fn complete(&self) -> Result<PathBuf, SalvageError> {
-        for staged in shards_in(&self.staged)? {
+        for staged in data_in(&self.staged)? {
             let name = staged.file_name().expect("it was listed");
             let place = self.directory.join(name);
             if place.symlink_metadata().is_ok() {
@@ -117,14 +122,16 @@ impl<'a> Swap<'a> {
     }
 }
 
-fn shards_in(directory: &Path) -> Result<Vec<PathBuf>, SalvageError> {
+/// Returns the shards and the manifest in a directory.
+fn data_in(directory: &Path) -> Result<Vec<PathBuf>, SalvageError> {
     let entries = match directory.read_dir() {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
         entries => entries.and_then(Iterator::collect::<Result<Vec<_>, _>>),
     };
     let entries = entries.map_err(SalvageError::io("list", directory))?.into_iter();
-    let shards = entries.filter(|it| it.file_name().as_encoded_bytes().starts_with(b"shard-"));
-    Ok(shards.map(|entry| entry.path()).collect())
+    let is_data =
+        |name: OsString| name == MANIFEST || name.as_encoded_bytes().starts_with(b"shard-");
+    Ok(entries.filter(|it| is_data(it.file_name())).map(|entry| entry.path()).collect())
 }
 
 fn rename(from: &Path, to: &Path) -> Result<(), SalvageError> {

@@ -16,13 +16,13 @@ use palisade_encryption::{Cipher, EncryptionKey, NoEntropy};
 use thiserror::Error;
 
 use crate::{
-    Backend,
+    Backend, Position,
     directory::{create_durably, creating, mode_like, replace_file, sync, unfinished},
     error::REMEDY,
     file_system::copies_on_write,
     identity::{IDENTITY, Identity, MANIFEST_FORMAT, NEWEST_FORMAT, OLDEST_FORMAT, Owner},
     lock::Lock,
-    manifest::{MANIFEST, Manifest},
+    manifest::{MANIFEST, Manifest, Marks},
     monitor::{Monitor, MonitorThread, ShardMonitor},
 };
 
@@ -130,12 +130,10 @@ pub enum DataDirError {
 
 impl Drop for DataDir {
     fn drop(&mut self) {
-        let thread = self.monitor_thread.take();
         if self.lock.is_inherited() {
             // A forked child has no such thread, and the files are its parent's.
-            return mem::forget(thread);
+            return mem::forget(self.monitor_thread.take());
         }
-        drop(thread);
         // After a failure, the manifest is as after a crash.
         let _ = self.record_progress();
     }
@@ -189,7 +187,7 @@ impl DataDir {
             None => keys.first().map(|_| EncryptionKey::random()).transpose()?,
         };
         self.cipher = data_key.as_ref().map(Cipher::new);
-        self.read_manifest(&identity)?;
+        self.monitor_with(&identity)?;
         let first = &keys[..keys.len().min(1)];
         if found.is_some_and(|found| found.check(&self.path, owner, first).is_ok()) {
             return Ok(());
@@ -199,7 +197,35 @@ impl DataDir {
         self.write_identity(&identity)
     }
 
-    fn read_manifest(&mut self, identity: &Identity) -> Result<(), DataDirError> {
+    /// Reads the manifest of a directory from [`DataDir::existing`]. The functions that open or
+    /// inspect files *in* a directory need it.
+    ///
+    /// # Errors
+    /// [`DataDirError::Damaged`] if it is missing or damaged (not retryable), or
+    /// [`DataDirError::Io`].
+    pub fn read_manifest(&mut self) -> Result<(), DataDirError> {
+        self.monitor_with(&self.identity()?)
+    }
+
+    /// Returns the position up to which the manifest knows a shard's log to have been durable.
+    ///
+    /// # Panics
+    /// Unless the manifest was read, and has the shard.
+    pub fn durable_position(&self, shard: u16) -> Position {
+        self.monitor(shard).log_mark().position
+    }
+
+    /// Writes a manifest that knows nothing of the shards, for a directory whose logs are new.
+    ///
+    /// # Errors
+    /// [`DataDirError::Io`] or [`DataDirError::Damaged`] if a file can't be read or written.
+    pub fn reset_manifest(&self) -> Result<(), DataDirError> {
+        let marks = vec![Marks::default(); self.identity()?.shards.into()];
+        let (path, mode) = (self.path.join(MANIFEST), mode_like(&self.path.join(IDENTITY)));
+        Manifest::create(&path, &marks, mode).map(drop).map_err(failed("write", &path))
+    }
+
+    fn monitor_with(&mut self, identity: &Identity) -> Result<(), DataDirError> {
         let (path, shards) = (self.path.join(MANIFEST), identity.owner().shards.into());
         let damaged = |what| DataDirError::Damaged {
             path: path.clone(),
@@ -293,12 +319,14 @@ impl DataDir {
     }
 
     /// Records in the manifest exactly how far the logs are durable. Dropping the directory does
-    /// the same. Blocks until the disk has synced.
+    /// the same. Blocks until the disk has synced. Does nothing before
+    /// [`DataDir::begin_monitoring`].
     ///
     /// # Errors
     /// [`DataDirError::Io`] if the write fails. The manifest is then as after a crash.
     pub fn record_progress(&self) -> Result<(), DataDirError> {
-        let flushed = self.monitor.as_ref().map_or(Ok(()), |monitor| monitor.flush());
+        let monitor = self.monitor.as_ref().filter(|_| self.monitor_thread.get().is_some());
+        let flushed = monitor.map_or(Ok(()), |monitor| monitor.flush());
         flushed.map_err(failed("write", &self.path.join(MANIFEST)))
     }
 

@@ -3,7 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use crate::{
-    LogOptions, Position, Record, WalError,
+    DataDir, LogOptions, Position, Record, WalError,
+    manifest::LogMark,
     open::{Chain, Listed, list_slots, verify_all},
     segment::{Header, SEGMENT_HEADER_BYTES, read_owner},
 };
@@ -76,6 +77,26 @@ pub struct InspectedRecord<'a> {
 /// - [`WalError::Foreign`] if a file does not belong to the log. Not retryable.
 pub fn inspect(
     dir: &Path,
+    visit: impl FnMut(&Path, InspectedRecord<'_>),
+) -> Result<Inspection, WalError> {
+    inspect_up_to(dir, LogMark::default(), visit)
+}
+
+/// Checks the log of a shard as a start does, also against the manifest. Changes nothing.
+///
+/// # Errors
+/// The reason why a start would refuse the log.
+///
+/// # Panics
+/// Unless the manifest was read, and has the shard.
+pub fn check_log_in(data_dir: &DataDir, shard: u16) -> Result<(), WalError> {
+    let durable = data_dir.monitor(shard).log_mark();
+    inspect_up_to(&data_dir.log_dir(shard), durable, |_, _| {})?.end.map(drop)
+}
+
+fn inspect_up_to(
+    dir: &Path,
+    durable: LogMark,
     mut visit: impl FnMut(&Path, InspectedRecord<'_>),
 ) -> Result<Inspection, WalError> {
     let Listed { slots, .. } = list_slots(dir)?;
@@ -139,6 +160,7 @@ pub fn inspect(
     segments.sort_by_key(|segment| (segment.role != SegmentRole::Live, segment.sequence));
     let end = chain.and_then(|chain| {
         chain.refuse_if_damaged(&files, &options)?;
+        chain.refuse_if_short(dir, &files, &options, durable)?;
         Ok(chain.end)
     });
     Ok(Inspection { owner: Some(options), segments, end })

@@ -64,7 +64,9 @@ pub use data_dir::{DataDir, DataDirError};
 pub use encrypted_records::RecordDecryptor;
 pub use error::WalError;
 pub use identity::{NEWEST_FORMAT, Owner};
-pub use inspect::{InspectedRecord, InspectedSegment, Inspection, SegmentRole, inspect};
+pub use inspect::{
+    InspectedRecord, InspectedSegment, Inspection, SegmentRole, check_log_in, inspect,
+};
 pub use length::LengthRule;
 pub use log::{Log, Retained, SyncPlan};
 pub use memory_log::{MemoryLog, MemoryLogDamage, Remains};

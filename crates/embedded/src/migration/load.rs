@@ -104,7 +104,7 @@ fn append(
     payloads: &mut Peekable<impl Iterator<Item = Bytes>>,
 ) -> Result<(), OpenError> {
     let (mut lock, owner) = DataDir::existing(path, &storage.encryption_keys)?;
-    lock.claim(owner, &storage.encryption_keys)?;
+    lock.read_manifest()?;
     let mut sync = BlockingSync::new(lock.safe_backend(storage.log_backend));
     let (shard, mut index, mut term) = (range.members[0].shard.0, 0, 0);
     // A single replica never replaces an entry.
