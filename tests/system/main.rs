@@ -47,6 +47,8 @@ mod soak;
 #[path = "../support/mod.rs"]
 mod support;
 mod transactions;
+mod true_errors;
+mod true_health;
 mod wal_inspect;
 mod web_page;
 mod web_service;

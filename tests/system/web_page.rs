@@ -59,6 +59,6 @@ fn page_shows_nodes_ranges_and_decisions() {
         );
         cluster.kill(2).unwrap();
         let lost = format!("{} leaves the chain", NodeId(2));
-        wait_for(address, &["n2: does not answer", &lost, "is silent", "2 of 3 copies"]);
+        wait_for(address, &["n2: does not answer", &lost, "is silent", "serves, 2 of 3 copies"]);
     });
 }

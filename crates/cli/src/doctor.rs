@@ -19,7 +19,12 @@ use rustix::{
 };
 use serde::Serialize;
 
-use crate::{Failure, connection::Connection, failed, output::print_line};
+use crate::{
+    Failure,
+    connection::Connection,
+    output::print_line,
+    survey::{Survey, check_health},
+};
 
 /// The first version of Linux that can populate a mapping for writing.
 const LEAST_LINUX: (u32, u32) = (5, 14);
@@ -47,7 +52,7 @@ pub(crate) struct Arguments {
     /// Number of shards of the node; the number of cores by default
     #[arg(long)]
     shards: Option<u16>,
-    /// Also check the storage of a running cluster: its client addresses, comma-separated
+    /// Also check a running cluster and its storage: its client addresses, comma-separated
     #[arg(long, value_delimiter = ',')]
     connect: Vec<SocketAddr>,
     /// File with a key from `palisade key derive`, for a cluster that has a secret
@@ -66,7 +71,7 @@ enum Verdict {
     Assumed,
     /// A node works, but slowly.
     Slow,
-    /// A node does not start, or can lose acknowledged data.
+    /// A node does not start or can lose acknowledged data, or the cluster is not healthy.
     Unsafe,
 }
 
@@ -111,10 +116,12 @@ pub(crate) async fn run(arguments: &Arguments) -> Result<(), Failure> {
         direct_writes(dir),
         syncs(dir),
     ];
+    let bad = findings.iter().filter(|finding| finding.verdict == Verdict::Unsafe);
+    let bad: Vec<_> = bad.map(|finding| finding.check).collect();
+    let mut problems = Vec::new();
     if !arguments.connect.is_empty() {
         let connection = Connection::new(arguments.connect.clone(), arguments.key_file.clone());
-        let nodes = connection.open().await?.internal().status().await.map_err(failed)?;
-        findings.extend(nodes.iter().flat_map(|node| &node.shards).map(storage));
+        problems = examine(&connection, &mut findings).await?;
     }
     if arguments.json {
         let json = serde_json::to_string_pretty(&findings).expect("findings always encode");
@@ -130,12 +137,37 @@ pub(crate) async fn run(arguments: &Arguments) -> Result<(), Failure> {
         }
         print_line(format_args!("{table}"))?;
     }
-    let bad: Vec<_> = findings.iter().filter(|it| it.verdict == Verdict::Unsafe).collect();
-    if bad.is_empty() {
-        return Ok(());
+    let unfit = format!("a node should not run here: {}", bad.join(", "));
+    match check_health(&problems) {
+        health if bad.is_empty() => health,
+        Err(Failure::Failed(unhealthy)) => Err(Failure::Failed(format!("{unfit}; {unhealthy}"))),
+        _ => Err(Failure::Failed(unfit)),
     }
-    let names: Vec<_> = bad.iter().map(|finding| finding.check).collect();
-    Err(Failure::Failed(format!("a node should not run here: {}", names.join(", "))))
+}
+
+/// Adds the findings about a running cluster, and returns its problems.
+async fn examine(
+    connection: &Connection,
+    findings: &mut Vec<Finding>,
+) -> Result<Vec<String>, Failure> {
+    let survey = async { Survey::take(&connection.open().await?).await };
+    let (nodes, mut problems) = match survey.await {
+        Ok(Survey { nodes, problems, .. }) => (nodes, problems),
+        Err(Failure::Failed(problem)) => (Vec::new(), vec![problem]),
+        Err(other) => return Err(other),
+    };
+    let is_healthy = problems.is_empty();
+    let found = if is_healthy { "all nodes and ranges serve".into() } else { problems.join("; ") };
+    let advice = "see `palisade status`, and the logs of the nodes";
+    findings.push(Finding::new("cluster", found).unless(is_healthy, Verdict::Unsafe, advice));
+    for shard in nodes.iter().flat_map(|node| &node.shards) {
+        let finding = storage(shard);
+        if finding.verdict == Verdict::Unsafe {
+            problems.push(format!("{}: its disk has damaged tables", shard.at));
+        }
+        findings.push(finding);
+    }
+    Ok(problems)
 }
 
 fn kernel() -> Finding {
@@ -237,14 +269,13 @@ fn file_system(dir: &Path) -> Finding {
 
 fn room(dir: &Path) -> Finding {
     let found = statfs(dir).map(|it| it.f_bavail * u64::try_from(it.f_bsize).unwrap_or(0));
-    let bytes = found.unwrap_or(0);
+    let (bytes, found) = match found {
+        Ok(bytes) => (bytes, format!("{} MiB are free", bytes >> 20)),
+        Err(error) => (0, format!("unknown: {error}")),
+    };
     let advice = "make room: each shard's log may grow to log.limit_bytes; writes are refused \
                   when it can't";
-    Finding::new("room", format!("{} MiB are free", bytes >> 20)).unless(
-        bytes >= ROOM_BYTES,
-        Verdict::Slow,
-        advice,
-    )
+    Finding::new("room", found).unless(bytes >= ROOM_BYTES, Verdict::Slow, advice)
 }
 
 fn direct_writes(dir: &Path) -> Finding {

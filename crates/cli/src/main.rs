@@ -23,6 +23,8 @@ mod start;
 mod status;
 mod status_json;
 mod storage;
+mod survey;
+mod transfer;
 mod upgrade;
 mod wal;
 
@@ -57,7 +59,7 @@ enum Command {
     Start(start::Arguments),
     /// Simulate whole clusters under faults in virtual time
     Sim(sim::Arguments),
-    /// Show the state of a running cluster
+    /// Show the state of a running cluster; exit status 1 if it is not healthy
     Status(status::Arguments),
     /// List, move and transfer ranges
     Range(range::Arguments),

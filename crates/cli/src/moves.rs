@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use palisade_client::{Client, ClientError, NodeId, RangeId, Rejection};
-use palisade_control::{Change, RangeDescriptor};
+use palisade_control::{Change, InvalidChange, RangeDescriptor};
 
 use crate::{Failure, failed, output::print_line};
 
@@ -104,6 +104,7 @@ pub(crate) async fn change_range(
     range: RangeId,
     next: impl Fn(&RangeDescriptor, bool) -> Result<Option<Change>, Failure>,
 ) -> Result<u64, Failure> {
+    let mut obstacle = InvalidChange::Outdated;
     for attempt in 0..TRIES {
         let topology = client.internal().fetch_topology().await.map_err(failed)?;
         let known = topology.ranges.get(range);
@@ -111,12 +112,29 @@ pub(crate) async fn change_range(
         let Some(change) = next(known, attempt > 0)? else { return Ok(known.version) };
         match client.internal().change_ranges(&change).await {
             Ok(()) => return Ok(known.version + 1),
-            // The range has changed since it was looked at.
-            Err(ClientError::Rejected(Rejection::InvalidChange)) => {}
+            Err(ClientError::Rejected(Rejection::InvalidChange)) => {
+                // If this map admits the change, the range has changed since.
+                let refused = topology.ranges.clone().apply(&change).err();
+                obstacle = refused.unwrap_or(InvalidChange::Outdated);
+                if !matches!(obstacle, InvalidChange::Outdated | InvalidChange::NotNow) {
+                    break;
+                }
+            }
             Err(error) if error.is_outcome_unknown() => {}
             Err(error) => return Err(failed(error)),
         }
         tokio::time::sleep(LOOK).await;
     }
-    Err(Failure::Failed(format!("{range} changes all the time: try again later")))
+    Err(Failure::Failed(format!("{range} can't be changed: {obstacle}")))
+}
+
+/// Returns the failure of a change. A rejection carries no cause, so the latest map provides it.
+pub(crate) async fn explain(client: &Client, change: &Change, error: ClientError) -> Failure {
+    if error == ClientError::Rejected(Rejection::InvalidChange)
+        && let Ok(mut topology) = client.internal().fetch_topology().await
+        && let Err(cause) = topology.ranges.apply(change)
+    {
+        return failed(format!("the change is refused: {cause}"));
+    }
+    failed(error)
 }

@@ -12,7 +12,7 @@ use crate::{
     Failure,
     connection::Connection,
     failed,
-    moves::{LOOK, MAX_SILENCE, nodes_that_answer, silent_node, waits_for},
+    moves::{LOOK, MAX_SILENCE, explain, nodes_that_answer, silent_node, waits_for},
     output::print_line,
 };
 
@@ -114,15 +114,22 @@ async fn record_location(
 ) -> Result<(), Failure> {
     let topology = client.internal().fetch_topology().await.map_err(failed)?;
     match topology.ranges.node(node) {
+        Some(known) if known.is_removed => {
+            Err(Failure::Usage(format!("{node} was removed: a new node needs a new number")))
+        }
         // An earlier try has added it.
         Some(known) if known.location == Some(location) => Ok(()),
         Some(known) if known.location.is_none() => {
             Err(Failure::Usage(format!("there has been a {node} from the start")))
         }
-        _ => {
-            let change = Change::AddNode { node, location };
-            client.internal().change_ranges(&change).await.map_err(failed)
-        }
+        _ => change_node(client, &Change::AddNode { node, location }).await,
+    }
+}
+
+async fn change_node(client: &Client, change: &Change) -> Result<(), Failure> {
+    match client.internal().change_ranges(change).await {
+        Ok(()) => Ok(()),
+        Err(error) => Err(explain(client, change, error).await),
     }
 }
 
@@ -151,7 +158,7 @@ async fn list(client: &Client) -> Result<(), Failure> {
     let mut table = Table::new();
     table.load_style(UTF8_FULL_CONDENSED);
     table.set_header(["node", "zone", "shards", "replicas", "state"]);
-    for node in &topology.nodes {
+    for node in topology.members() {
         let ranges = topology.ranges.ranges().iter();
         let replicas = ranges.filter(|range| range.is_on(node.node)).count();
         let mut state =
@@ -176,7 +183,7 @@ async fn mark(client: &Client, node: NodeId, is_drained: bool) -> Result<(), Fai
     if topology.nodes.iter().all(|known| known.node != node) {
         return Err(Failure::Usage(format!("there is no {node}")));
     }
-    client.internal().change_ranges(&Change::Drain { node, is_drained }).await.map_err(failed)
+    change_node(client, &Change::Drain { node, is_drained }).await
 }
 
 async fn set_zone(client: &Client, node: NodeId, zone: String) -> Result<(), Failure> {
@@ -184,7 +191,7 @@ async fn set_zone(client: &Client, node: NodeId, zone: String) -> Result<(), Fai
     if find(&topology, node)?.zone == zone {
         return Ok(());
     }
-    client.internal().change_ranges(&Change::SetZone { node, zone }).await.map_err(failed)
+    change_node(client, &Change::SetZone { node, zone }).await
 }
 
 fn find(topology: &Topology, node: NodeId) -> Result<&NodeDescriptor, Failure> {
@@ -210,7 +217,8 @@ async fn remove(client: &Client, node: NodeId) -> Result<(), Failure> {
             Err(ClientError::Rejected(Rejection::InvalidChange))
                 if start.elapsed() < MAX_SILENCE => {}
             Err(error) if error.is_outcome_unknown() => {}
-            done => done.map_err(failed)?,
+            Err(error) => return Err(explain(client, &Change::RemoveNode { node }, error).await),
+            Ok(()) => {}
         }
         tokio::time::sleep(LOOK).await;
     }

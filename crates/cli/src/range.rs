@@ -7,7 +7,7 @@ use palisade_control::RangeDescriptor;
 
 use crate::{
     Failure, connection::Connection, failed, mode_switch::set_mode, moves::move_replica,
-    output::print_line,
+    output::print_line, transfer::transfer,
 };
 
 #[derive(Debug, Args)]
@@ -81,17 +81,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
             set_mode(&connection.open().await?, RangeId(range), mode).await
         }
         Command::Transfer { range, to, connection } => {
-            let client = connection.open().await?;
-            let topology = client.internal().fetch_topology().await.map_err(failed)?;
-            let range = RangeId(range);
-            let known = topology.ranges.get(range);
-            let known = known.ok_or_else(|| Failure::Usage(format!("there is no {range}")))?;
-            if known.mode == Mode::Chain {
-                return Err(Failure::Usage(format!("{range} is a chain, which has no leader")));
-            }
-            let to = known.members.iter().find(|member| member.node == NodeId(to));
-            let to = to.ok_or_else(|| Failure::Usage(format!("{range} has no replica there")))?;
-            client.transfer_leadership(range, *to).await.map_err(failed)
+            transfer(&connection.open().await?, RangeId(range), NodeId(to)).await
         }
     }
 }

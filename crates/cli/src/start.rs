@@ -19,11 +19,17 @@ pub(crate) struct Arguments {
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
-    let filter = EnvFilter::try_from_env("PALISADE_LOG").unwrap_or_else(|_| EnvFilter::new("info"));
+    let (filter, invalid) = match std::env::var("PALISADE_LOG").map(EnvFilter::try_new) {
+        Ok(Ok(filter)) => (filter, None),
+        other => (EnvFilter::new("info"), other.ok().and_then(Result::err)),
+    };
     // If an event can't be written, because the disk is full, the subscriber would report that to
     // the same file, and panic.
     let events = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr);
     events.log_internal_errors(false).init();
+    if let Some(error) = invalid {
+        tracing::warn!("PALISADE_LOG is ignored: {error}");
+    }
     let config = Config::read(&arguments.config).map_err(|e| Failure::Usage(e.to_string()))?;
     if arguments.stop_with_parent {
         thread::spawn(|| {
@@ -38,6 +44,6 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
         tracing::warn!("this node breaks its promises on purpose: {fault:?}");
     }
     let (node, shards) = (config.node, config.shards);
-    palisade_server::run(config, || tracing::info!("node {} serves, {shards} shards", node.0))
+    palisade_server::run(config, || tracing::info!("node {} listens, {shards} shards", node.0))
         .map_err(|error| Failure::Usage(error.to_string()))
 }

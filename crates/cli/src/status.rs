@@ -11,7 +11,11 @@ use palisade_wire::{
 };
 
 use crate::{
-    Failure, connection::Connection, failed, output::print_line, status_json::to_json,
+    Failure,
+    connection::Connection,
+    output::print_line,
+    status_json::to_json,
+    survey::{Survey, check_health},
     upgrade::Versions,
 };
 
@@ -29,14 +33,20 @@ pub(crate) struct Arguments {
 
 pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let client = arguments.connection.open().await?;
-    let known = client.internal().topology().await.map_err(failed)?;
-    let nodes = client.internal().status().await.map_err(failed)?;
-    // The status has fetched the latest topology.
-    let latest = client.internal().topology().await.map_err(failed)?;
-    let versions = Versions::ask(&latest, arguments.connection.options()?).await;
+    let survey = Survey::take(&client).await?;
+    let versions = Versions::ask(&survey.topology, arguments.connection.options()?).await;
     if arguments.json {
-        return print_line(format_args!("{}", to_json(&nodes, &versions)));
+        print_line(format_args!("{}", to_json(&survey.nodes, &versions)))?;
+    } else {
+        print(&survey, &versions)?;
     }
+    check_health(&survey.problems)
+}
+
+fn print(
+    Survey { topology: known, nodes, .. }: &Survey,
+    versions: &Versions,
+) -> Result<(), Failure> {
     let mut table = Table::new();
     table.load_style(UTF8_FULL_CONDENSED);
     table.set_header([
@@ -72,7 +82,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         }
     }
     print_line(format_args!("{table}"))?;
-    print_line(format_args!("{}", stages(&nodes)))?;
+    print_line(format_args!("{}", stages(nodes)))?;
     for shard in &shards {
         print_line(format_args!("{}: {}", shard.at, shard.storage))?;
         print_line(format_args!("{}", of_log(shard)))?;
@@ -80,7 +90,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
             print_line(format_args!("{}", of_link(shard, peer)))?;
         }
     }
-    for node in &nodes {
+    for node in nodes {
         if let Some(shard) = node.shards.first() {
             print_line(format_args!("{}", of_clock(node.node, shard)))?;
             print_line(format_args!("{}: its executor is {}", node.node, shard.executor))?;
@@ -132,11 +142,11 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
             }
         }
     }
-    for (proposed_us, change, reason) in decisions(&nodes) {
+    for (proposed_us, change, reason) in decisions(nodes) {
         let ago_s = now_us().saturating_sub(proposed_us) / 1_000_000;
         print_line(format_args!("{ago_s} s ago: {change}, because {reason}"))?;
     }
-    for node in known.nodes {
+    for node in known.members() {
         if !nodes.iter().any(|answered| answered.node == node.node) {
             print_line(format_args!("node {} does not answer", node.node.0))?;
         }

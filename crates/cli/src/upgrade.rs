@@ -78,7 +78,7 @@ impl Versions {
     /// Asks all nodes of the range map at once. A configuration may list others, which were not
     /// added yet.
     pub(crate) async fn ask(topology: &Topology, options: ClientOptions) -> Self {
-        let members = topology.nodes.iter().filter(|it| topology.ranges.node(it.node).is_some());
+        let members = topology.members();
         let asking = members.cloned().map(|NodeAddress { node, client }| async move {
             let mut shards = Vec::new();
             for address in client {

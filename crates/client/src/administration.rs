@@ -1,6 +1,6 @@
 //! The calls of administrators and of tools: what the cluster is like, and changes of it.
 
-use palisade_wire::{Outcome, PeerAddress, RangeId};
+use palisade_wire::{Mode, Outcome, PeerAddress, RangeId};
 
 use crate::{
     Change, Client, ClientError, NodeStatus, ShardStatus, Topology, calls::Call, error::unexpected,
@@ -124,14 +124,16 @@ impl Client {
     }
 
     /// Transfers the leadership of a range in Raft mode. Returns once the transfer has begun; it
-    /// may fail later, and the leader then stays.
+    /// may fail later, and the leader then stays. Succeeds without a change if `to` leads already.
     ///
     /// # Errors
     ///
     /// - [`ClientError::Rejected`] with [`Rejection::NotPermitted`]: the client has no key of an
     ///   administrator. Not retryable.
-    /// - [`ClientError::Deadline`]: `to` is no voter that could lead, the range is a chain, or
-    ///   there was no answer in time. Retryable.
+    /// - [`ClientError::CannotLead`]: the range does not exist, is a chain, or has no voter at
+    ///   `to`. Not retryable.
+    /// - [`ClientError::Deadline`]: `to` lags or is not live, or there was no answer in time.
+    ///   Retryable.
     /// - [`ClientError::Closed`] and [`ClientError::Protocol`]. Not retryable.
     ///
     /// [`Rejection::NotPermitted`]: crate::Rejection::NotPermitted
@@ -149,9 +151,29 @@ impl Client {
         range: RangeId,
         to: PeerAddress,
     ) -> Result<(), ClientError> {
+        // The map of this client may be outdated.
+        if obstacle(&self.internal().topology().await?, range, to).is_some()
+            && let Some(reason) = obstacle(&self.internal().fetch_topology().await?, range, to)
+        {
+            return Err(ClientError::CannotLead { range, to, reason });
+        }
         match self.call(Call::Transfer { range, to }).await? {
             Outcome::ControlDone => Ok(()),
             other => Err(unexpected(&other)),
         }
     }
+}
+
+/// Returns why a shard can't lead a range until the map changes, or `None` if it may.
+fn obstacle(
+    topology: &palisade_control::Topology,
+    range: RangeId,
+    to: PeerAddress,
+) -> Option<&'static str> {
+    let Some(known) = topology.ranges.get(range) else { return Some("there is no such range") };
+    if known.mode == Mode::Chain && !known.is_switching {
+        return Some("the range is a chain");
+    }
+    let is_voter = known.members.contains(&to) || known.placement.replicas.contains(&to);
+    (!is_voter).then_some("the range has no voter there")
 }

@@ -22,8 +22,10 @@ impl Client {
     ///   Retryable.
     /// - [`ClientError::Refused`]: a node refuses the connection, such as one without the right
     ///   key, and no other address answers. Not retryable.
-    /// - [`ClientError::NoEntropy`] and [`ClientError::Protocol`]: the client cannot start. Not
-    ///   retryable.
+    /// - [`ClientError::WrongPort`]: another service answers, and no node does. Not retryable.
+    /// - [`ClientError::TooManyConnections`] and [`ClientError::NoResources`]: a node, or this
+    ///   process, is at a limit. Retryable.
+    /// - [`ClientError::NoEntropy`] and [`ClientError::Protocol`]. Not retryable.
     ///
     /// Nothing is changed in any case.
     ///

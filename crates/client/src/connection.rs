@@ -10,6 +10,7 @@
 
 use std::{
     cell::{Cell, RefCell},
+    convert::Infallible,
     io, mem,
     net::SocketAddr,
     time::Duration,
@@ -29,6 +30,8 @@ use tokio::{
     sync::Notify,
     time::{Instant, sleep, timeout},
 };
+
+use crate::connect_error::ConnectError;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
@@ -109,13 +112,15 @@ impl Connection {
         let mut reported = None;
         loop {
             let opened = timeout(CONNECT_TIMEOUT, open(address, access)).await;
-            if let Ok(Err(Some(refusal))) = opened
-                && reported != Some(refusal)
+            let opened = opened.unwrap_or(Err(ConnectError::NoAnswer));
+            let opened = opened.map_err(|error| error.at(address));
+            if let Err(Some(error)) = &opened
+                && reported.as_ref() != Some(error)
             {
-                tracing::warn!("{at} at {address} refuses the connection: {refusal}");
-                reported = Some(refusal);
+                tracing::warn!("cannot connect to {at} at {address}: {error}");
+                reported = Some(error.clone());
             }
-            if let Ok(Ok(Opened { stream, mut decoder, welcome, round_trip_us })) = opened
+            if let Ok(Opened { stream, mut decoder, welcome, round_trip_us }) = opened
                 && welcome.at == at
             {
                 reported = None;
@@ -127,7 +132,11 @@ impl Connection {
                     // No answer is reported after the connection was closed.
                     biased;
                     () = self.wait_until_closed() => {}
-                    _ = read_answers(&mut reader, &mut decoder, &report) => {}
+                    Err(error) = read_answers(&mut reader, &mut decoder, &report) => {
+                        if let ConnectError::Invalid(error) = error {
+                            tracing::warn!("the connection to {at} is closed: {error}");
+                        }
+                    }
                     () = self.write_out(writer, &report) => {}
                 }
                 if self.is_open.replace(false) {
@@ -169,14 +178,14 @@ impl Connection {
 ///
 /// # Errors
 ///
-/// The refusal of the node, or `None` if nothing that can be understood came.
+/// [`ConnectError`], also if the node is shutting down.
 pub(crate) async fn fetch_topology(
     address: SocketAddr,
     access: Access,
-) -> Result<Topology, Option<Refusal>> {
+) -> Result<Topology, ConnectError> {
     match open(address, access).await?.ask(Operation::RangeMap).await? {
-        Outcome::RangeMap(bytes) => Topology::from_bytes(&bytes).map_err(|_| None),
-        _ => Err(None),
+        Outcome::RangeMap(bytes) => Ok(Topology::from_bytes(&bytes)?),
+        _ => Err(ConnectError::NoAnswer),
     }
 }
 
@@ -199,26 +208,23 @@ impl Opened {
     /// # Errors
     ///
     /// As for [`fetch_topology`].
-    pub(crate) async fn ask(mut self, operation: Operation) -> Result<Outcome, Option<Refusal>> {
+    pub(crate) async fn ask(mut self, operation: Operation) -> Result<Outcome, ConnectError> {
         let request = Request::new(0, operation);
         let mut out = BytesMut::new();
         write_frame(&mut out, FrameKind::Request, |out| request.encode(out));
-        self.stream.write_all(&out).await.map_err(|_| None)?;
+        self.stream.write_all(&out).await?;
         let frame = read_frame(&mut self.stream, &mut self.decoder).await?;
-        if frame.kind == FrameKind::Refusal {
-            return Err(decode_exact(frame.payload).ok());
-        }
-        Ok(decode_exact::<Response>(frame.payload).map_err(|_| None)?.outcome)
+        Ok(decode_exact::<Response>(frame.payload)?.outcome)
     }
 }
 
 /// Opens a connection, which may still be refused in its first answer.
-pub(crate) async fn open(address: SocketAddr, access: Access) -> Result<Opened, Option<Refusal>> {
-    let mut stream = TcpStream::connect(address).await.map_err(|_| None)?;
-    prepare(&stream).map_err(|_| None)?;
+pub(crate) async fn open(address: SocketAddr, access: Access) -> Result<Opened, ConnectError> {
+    let mut stream = TcpStream::connect(address).await?;
+    prepare(&stream)?;
     let Access { cluster_id, key } = access;
     let mut nonce = [0; NONCE_BYTES];
-    getrandom::fill(&mut nonce).map_err(|_| None)?;
+    getrandom::fill(&mut nonce).map_err(ConnectError::NoEntropy)?;
     let nonce = Offer::NEWEST.in_nonce(nonce);
     let hello = ClientHello { cluster_id, key: key.as_ref().map(AccessKey::id), nonce };
     let initiator = Initiator::new(key, &hello);
@@ -227,24 +233,21 @@ pub(crate) async fn open(address: SocketAddr, access: Access) -> Result<Opened, 
         out.extend_from_slice(&initiator.hello());
     });
     let sent = Instant::now();
-    stream.write_all(&out).await.map_err(|_| None)?;
+    stream.write_all(&out).await?;
     let mut decoder = FrameDecoder::for_handshake();
     let frame = read_frame(&mut stream, &mut decoder).await?;
     let round_trip_us = u64::try_from(sent.elapsed().as_micros()).unwrap_or(u64::MAX);
-    if frame.kind == FrameKind::Refusal {
-        return Err(decode_exact(frame.payload).ok());
-    }
-    let welcome = decode_exact::<Welcome>(frame.payload).map_err(|_| None)?;
+    let welcome = decode_exact::<Welcome>(frame.payload)?;
     if frame.kind != FrameKind::Welcome {
-        return Err(None);
+        return Err(WireError::Invalid("the first frame is no welcome").into());
     }
     if cluster_id.is_some_and(|expected| expected != welcome.cluster_id) {
-        return Err(Some(Refusal::OtherCluster { cluster_id: welcome.cluster_id }));
+        return Err(Refusal::OtherCluster { cluster_id: welcome.cluster_id }.into());
     }
     if let Some(proof) = initiator.check(&welcome)? {
         out.clear();
         write_frame(&mut out, FrameKind::Proof, |out| proof.encode(out));
-        stream.write_all(&out).await.map_err(|_| None)?;
+        stream.write_all(&out).await?;
     }
     decoder.end_handshake();
     Ok(Opened { stream, decoder, welcome, round_trip_us })
@@ -268,11 +271,11 @@ async fn read_answers(
     stream: &mut (impl AsyncRead + Unpin),
     decoder: &mut FrameDecoder,
     report: impl Fn(ConnectionEvent),
-) -> Option<()> {
+) -> Result<Infallible, ConnectError> {
     loop {
         let mut answers = Vec::new();
-        while let Some(frame) = decoder.next_frame().ok()? {
-            answers.push(decode_exact(frame.payload).ok()?);
+        while let Some(frame) = decoder.next_frame()? {
+            answers.push(decode_exact(frame.payload)?);
         }
         if !answers.is_empty() {
             report(ConnectionEvent::Answers(answers));
@@ -283,30 +286,27 @@ async fn read_answers(
     }
 }
 
-/// Returns the next frame of a stream.
-///
-/// # Errors
-///
-/// [`Refusal::OtherVersion`] for a frame of another version; `None` at the end of the stream or if
-/// the frame is invalid.
+/// Returns the next frame of a stream, unless it is a refusal.
 async fn read_frame(
     stream: &mut (impl AsyncRead + Unpin),
     decoder: &mut FrameDecoder,
-) -> Result<Frame, Option<Refusal>> {
+) -> Result<Frame, ConnectError> {
     loop {
-        match decoder.next_frame() {
-            Ok(Some(frame)) => return Ok(frame),
-            Ok(None) => read(stream, decoder).await.ok_or(None)?,
-            Err(WireError::Version { theirs, ours }) => {
-                return Err(Some(Refusal::OtherVersion { theirs, ours }));
+        match decoder.next_frame()? {
+            Some(Frame { kind: FrameKind::Refusal, payload }) => {
+                return Err(ConnectError::Refused(decode_exact(payload)?));
             }
-            Err(_) => return Err(None),
+            Some(frame) => return Ok(frame),
+            None => read(stream, decoder).await?,
         }
     }
 }
 
-/// Reads the bytes that a stream has, or waits for the first. Returns `None` at its end.
-async fn read(stream: &mut (impl AsyncRead + Unpin), decoder: &mut FrameDecoder) -> Option<()> {
+/// Reads the bytes that a stream has, or waits for the first. Fails at its end.
+async fn read(
+    stream: &mut (impl AsyncRead + Unpin),
+    decoder: &mut FrameDecoder,
+) -> Result<(), ConnectError> {
     decoder.buffer().reserve(READ_BYTES);
-    (stream.read_buf(decoder.buffer()).await.ok()? > 0).then_some(())
+    if stream.read_buf(decoder.buffer()).await? > 0 { Ok(()) } else { Err(ConnectError::NoAnswer) }
 }

@@ -88,33 +88,39 @@ impl Driver {
 
     /// Starts a thread that runs [`Driver::drive`].
     pub(crate) fn spawn(self) -> Result<(), ClientError> {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(
-            |error| ClientError::Protocol(format!("no runtime for the client: {error}")),
-        )?;
+        let denied = |error: std::io::Error| ClientError::NoResources(error.to_string());
+        let runtime =
+            tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(denied)?;
         thread::Builder::new()
             .name("palisade-client".to_owned())
             .spawn(move || LocalSet::new().block_on(&runtime, self.drive()))
             .map(drop)
-            .map_err(|error| ClientError::Protocol(format!("no thread for the client: {error}")))
+            .map_err(denied)
     }
 }
 
-/// Requests the cluster's topology from the addresses in turn, until one answers, or all refuse.
+/// Requests the cluster's topology from the addresses in turn, until one answers, or all refuse
+/// for good.
 async fn discover(
     addresses: &[SocketAddr],
     access: Access,
     limit: Duration,
 ) -> Result<Topology, ClientError> {
-    let refused = Cell::new(None);
+    let refused = Cell::new(None::<ClientError>);
     let search = async {
         loop {
             let mut all_refuse = !addresses.is_empty();
             for address in addresses {
-                match timeout(Duration::from_secs(1), fetch_topology(*address, access)).await {
+                let fetched = timeout(Duration::from_secs(1), fetch_topology(*address, access));
+                let error = match fetched.await {
                     Ok(Ok(topology)) => return Some(topology),
-                    Ok(Err(Some(refusal))) => refused.set(Some(refusal)),
-                    Ok(Err(None)) | Err(_) => all_refuse = false,
-                }
+                    Ok(Err(error)) => error.at(*address),
+                    Err(_elapsed) => None,
+                };
+                all_refuse &= error.as_ref().is_some_and(|error| !error.is_retryable());
+                // If one address may accept a later try, the error is retryable.
+                let causes = refused.take().into_iter().chain(error);
+                refused.set(causes.max_by_key(ClientError::is_retryable));
             }
             if all_refuse {
                 return None;
@@ -125,8 +131,8 @@ async fn discover(
     if let Ok(Some(topology)) = timeout(limit, search).await {
         return Ok(topology);
     }
-    if let Some(refusal) = refused.get() {
-        return Err(ClientError::refused(refusal));
+    if let Some(error) = refused.take() {
+        return Err(error);
     }
     let addresses: Vec<_> = addresses.iter().map(ToString::to_string).collect();
     Err(ClientError::Unreachable { addresses: addresses.join(", ") })

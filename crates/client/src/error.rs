@@ -1,10 +1,10 @@
 //! The errors of a call.
 
-use std::{error, fmt, ops::Deref, sync::Arc, time::Duration};
+use std::{error, fmt, net::SocketAddr, ops::Deref, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
-use palisade_wire::{self as wire, MAX_SNAPSHOT_AGE_US, Outcome};
+use palisade_wire::{self as wire, MAX_IDLE_US, MAX_LOCKS, Outcome, PeerAddress, RangeId};
 use thiserror::Error;
 
 use crate::{
@@ -70,8 +70,42 @@ pub enum ClientError {
     /// The transaction has lost its locks: to an older transaction, after a change of leader, or
     /// because it was idle for too long. Nothing was written, and nothing will be.
     /// [`Client::run`](crate::Client::run) runs it again. Retryable as a new transaction.
-    #[error("the transaction has lost its locks, and did nothing: run it again")]
+    #[error(
+        "the transaction has lost its locks (to an older one, with a leader, or after {} s without \
+         a call), and did nothing: run it again",
+        MAX_IDLE_US / 1_000_000
+    )]
     Aborted,
+    /// Two tries of a transaction have lost their locks after 4 seconds without a call. Nothing was
+    /// changed. Not retryable: do the slow work before the first read, or after the commit.
+    #[error(
+        "the transaction made no call for {idle:.1?}, and locks last for {} s without one: do slow \
+         work outside of it; nothing was changed",
+        MAX_IDLE_US / 1_000_000
+    )]
+    #[non_exhaustive]
+    TransactionIdle {
+        /// The longest pause of the last try.
+        idle: Duration,
+    },
+    /// The transaction needs more than 16,384 locks in one range. Nothing was changed. Not
+    /// retryable: read with scans, or in a snapshot.
+    #[error(
+        "a transaction may take {MAX_LOCKS} locks in a range, one for each read, page of a scan and \
+         written key: read with scans, or in a snapshot; nothing was changed"
+    )]
+    TooManyLocks,
+    /// A leadership can't go to this shard. Nothing was changed. Not retryable.
+    #[error("{to} can't lead {range}: {reason}")]
+    #[non_exhaustive]
+    CannotLead {
+        /// The range.
+        range: RangeId,
+        /// The shard that was to lead it.
+        to: PeerAddress,
+        /// The cause, such as "the range is a chain".
+        reason: &'static str,
+    },
     /// No replica keeps the snapshot's versions any more. The snapshot is older than the database
     /// is configured for, usually [`MAX_SNAPSHOT_AGE_US`], or its timestamp lay too far in the past
     /// when it was opened.
@@ -79,9 +113,9 @@ pub enum ClientError {
     ///
     /// [`MAX_SNAPSHOT_AGE_US`]: crate::MAX_SNAPSHOT_AGE_US
     #[error(
-        "the snapshot of {at_ts} is too old: a snapshot stays readable for `max_snapshot_age_s` \
-         ({} s by default) or `retention_s`; open a new one",
-        MAX_SNAPSHOT_AGE_US / 1_000_000
+        "the snapshot of {at_ts} is too old: open a new one. Replaced versions are kept for \
+         `retention_s` (1 s by default). Only a snapshot that is opened within that time keeps \
+         them longer, up to `max_snapshot_age_s`, and not over a restore"
     )]
     SnapshotTooOld {
         /// The timestamp of the snapshot; zero if no read has set it.
@@ -119,11 +153,38 @@ pub enum ClientError {
     /// Only connecting fails with it. Nothing was changed. Not retryable.
     #[error("the connection is refused: {0}")]
     Refused(#[source] Refusal),
+    /// An address is not the client port of a node, and no other address answers. Only connecting
+    /// fails with it. Nothing was changed. Not retryable.
+    #[error("{address} is not the client port of a node: {found}")]
+    #[non_exhaustive]
+    WrongPort {
+        /// The address.
+        address: SocketAddr,
+        /// What answers there.
+        found: &'static str,
+    },
+    /// A node had no room for another connection within the time limit, and no other address
+    /// answers. Only connecting fails with it. Nothing was changed. Retryable.
+    #[error(
+        "{address} refuses the connection: {}",
+        wire::Refusal::TooManyConnections { limit: *limit }
+    )]
+    #[non_exhaustive]
+    TooManyConnections {
+        /// The address.
+        address: SocketAddr,
+        /// The connections that the node accepts there.
+        limit: u32,
+    },
+    /// The operating system denies this process a socket or a thread, usually at its limit of open
+    /// files. Only connecting fails with it. Nothing was changed. Retryable.
+    #[error("this process gets no socket or thread for a client: {0}; check its limits (ulimit)")]
+    NoResources(String),
     /// The shard whose status was requested does not answer. Nothing was changed. Retryable.
     #[error("the node does not answer")]
     NodeDown,
-    /// An answer is invalid, because the versions of client and cluster do not match, or the
-    /// client's thread cannot start. The outcome of a change is unknown. Not retryable.
+    /// An answer is invalid, because the versions of client and cluster do not match. The outcome
+    /// of a change is unknown. Not retryable.
     #[error("the answer of the cluster cannot be understood: {0}")]
     Protocol(String),
     /// The operating system provides no randomness for the names of transactions. Nothing was
@@ -190,6 +251,8 @@ impl ClientError {
             | Self::Unreachable { .. }
             | Self::NodeDown
             | Self::TooManyCalls
+            | Self::TooManyConnections { .. }
+            | Self::NoResources(_)
             | Self::Aborted => true,
             Self::Rejected(rejection) => rejection.is_retryable(),
             Self::ConditionFailed { .. }
@@ -202,6 +265,10 @@ impl ClientError {
             | Self::WrongType { .. }
             | Self::Stopped { .. }
             | Self::Forked
+            | Self::TransactionIdle { .. }
+            | Self::TooManyLocks
+            | Self::CannotLead { .. }
+            | Self::WrongPort { .. }
             | Self::Closed => false,
             #[expect(deprecated, reason = "a program may build it")]
             Self::SeveralRanges => false,
@@ -236,6 +303,12 @@ impl ClientError {
             | Self::NoEntropy(_)
             | Self::TooManyCalls
             | Self::Forked
+            | Self::TransactionIdle { .. }
+            | Self::TooManyLocks
+            | Self::CannotLead { .. }
+            | Self::WrongPort { .. }
+            | Self::TooManyConnections { .. }
+            | Self::NoResources(_)
             | Self::NodeDown => false,
             #[expect(deprecated, reason = "a program may build it")]
             Self::SeveralRanges => false,
@@ -253,8 +326,16 @@ impl ClientError {
 
     /// Returns the error of a connection that is refused, like [`ClientError::rejected`].
     #[cfg(feature = "remote")]
-    pub(crate) fn refused(refusal: wire::Refusal) -> Self {
-        Self::Refused(Refusal::of(refusal))
+    pub(crate) fn refused(address: SocketAddr, refusal: wire::Refusal) -> Self {
+        match refusal {
+            wire::Refusal::TooManyConnections { limit } => {
+                Self::TooManyConnections { address, limit }
+            }
+            wire::Refusal::PeerPort => {
+                Self::WrongPort { address, found: "it is a `peer_port`; use the `client_port`" }
+            }
+            other => Self::Refused(Refusal::of(other)),
+        }
     }
 }
 

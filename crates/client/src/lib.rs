@@ -53,6 +53,8 @@ mod cluster_status;
 #[cfg(feature = "remote")]
 mod connect;
 #[cfg(feature = "remote")]
+mod connect_error;
+#[cfg(feature = "remote")]
 mod connection;
 #[cfg(feature = "remote")]
 mod driver;

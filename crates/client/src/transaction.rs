@@ -1,6 +1,7 @@
 //! Interactive transactions, which read, compute and write.
 
 pub(crate) mod tries;
+mod usage;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -20,6 +21,10 @@ use crate::{
     error::unexpected,
     results::Committed,
 };
+use usage::Usage;
+
+/// The reason of a deadline that has passed between two calls.
+const TIME_USED_UP: &str = "all calls of a transaction share this limit, and it had passed";
 
 /// Returns true if a key with this version and value matches what is expected.
 fn matches(
@@ -60,6 +65,7 @@ pub struct Transaction {
     /// The last error of a call other than `Aborted`. `commit` returns it, because the body may
     /// have ignored it and computed from a read that failed.
     failed: Option<ClientError>,
+    usage: Usage,
 }
 
 impl Transaction {
@@ -76,6 +82,7 @@ impl Transaction {
             read_for_update: BTreeSet::new(),
             is_aborted: false,
             failed: None,
+            usage: Usage::default(),
         }
     }
 
@@ -90,8 +97,9 @@ impl Transaction {
     ///
     /// - [`ClientError::Aborted`]: the locks are lost. Retryable as a new transaction, which
     ///   [`Client::run`] starts.
-    /// - [`ClientError::Deadline`]: no answer in time, others hold the locks for too long, or the
-    ///   transaction has too many. Retryable as a new transaction.
+    /// - [`ClientError::Deadline`]: no answer in time, or others hold the locks for too long.
+    ///   Retryable as a new transaction.
+    /// - [`ClientError::TooManyLocks`]. Not retryable.
     /// - [`ClientError::Closed`] and [`ClientError::Protocol`]. Not retryable.
     /// - [`ClientError::Rejected`] with [`Rejection::KeySize`](crate::Rejection::KeySize): the key
     ///   is empty or longer than [`MAX_KEY_BYTES`](crate::MAX_KEY_BYTES). Not retryable.
@@ -388,9 +396,29 @@ impl Transaction {
         Locks { exclusive, unanswered: Vec::new(), ..self.locks.clone() }
     }
 
+    /// Checks that a call can succeed within the limits of the transaction.
+    async fn admit(&mut self, call: &Call) -> Result<(), ClientError> {
+        if self.is_aborted {
+            return Err(ClientError::Aborted);
+        }
+        let now = Instant::now();
+        self.usage.begin_call(now);
+        if now >= self.deadline {
+            let (after, reason) = (self.client.timeout, TIME_USED_UP);
+            return Err(ClientError::Deadline { after, reason, outcome_unknown: false });
+        }
+        if self.usage.is_near_limit(call) {
+            let topology = self.client.internal().topology().await?;
+            if self.usage.exceeds_limit(call, &topology.ranges) {
+                return Err(ClientError::TooManyLocks);
+            }
+        }
+        Ok(())
+    }
+
     pub(crate) async fn call(&mut self, call: Call) -> Result<Outcome, ClientError> {
-        let result = if self.is_aborted {
-            Err(ClientError::Aborted)
+        let result = if let Err(error) = self.admit(&call).await {
+            Err(error)
         } else {
             let tokens = match &call {
                 Call::Commit { locks: Some(locks), .. } => &locks.tokens,
@@ -411,15 +439,18 @@ impl Transaction {
             Err(error) => self.failed = Some(error.clone()),
             Ok(_) => {}
         }
+        let mut granted = None;
         if let Ok(Outcome::Value { basis, .. } | Outcome::Page { basis, .. }) = &result
             && let Basis::Locked(grant) = basis
         {
+            granted = Some(grant.token.range);
             self.locks.start_ts = Some(grant.start_ts);
             self.reading = None;
             if !self.locks.tokens.contains(&grant.token) {
                 self.locks.tokens.push(grant.token);
             }
         }
+        self.usage.end_call(granted, Instant::now());
         result
     }
 

@@ -12,6 +12,7 @@ use tokio::time::timeout;
 
 use crate::{
     ClientError, ClientOptions,
+    connect_error::ConnectError,
     connection::{Access, open},
     error::unexpected,
 };
@@ -81,6 +82,6 @@ async fn ask(
         }
         opened.ask(operation).await.map(Some)
     };
-    let answer = timeout(options.timeout, asking).await.unwrap_or(Err(None));
-    answer.map_err(|refusal| refusal.map_or(ClientError::NodeDown, ClientError::refused))
+    let answer = timeout(options.timeout, asking).await.unwrap_or(Err(ConnectError::NoAnswer));
+    answer.map_err(|error| error.at(address).unwrap_or(ClientError::NodeDown))
 }

@@ -142,7 +142,7 @@ pub enum InvalidChange {
     #[error("this has been changed already")]
     Done,
     /// Another change of the range is under way. Retryable.
-    #[error("another change of the range is under way")]
+    #[error("the range moves, changes its mode or lacks a replica: retry once it is in place")]
     NotNow,
     /// The range has changed its mode thousands of times, or it is the control plane's own. Not
     /// retryable.

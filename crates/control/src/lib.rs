@@ -17,6 +17,7 @@ mod bootstrap;
 mod change;
 mod command;
 mod decision;
+mod health;
 mod membership;
 mod node;
 mod placement;
@@ -34,6 +35,7 @@ pub use bootstrap::{Bootstrap, MAX_RANGES, REPLICAS, ShapeChanged, range_map_of_
 pub use change::{Change, InvalidChange};
 pub use command::ControlCommand;
 pub use decision::{Decision, Reason};
+pub use health::Health;
 pub use node::{NodeDescriptor, NodeLocation};
 pub use placement::Placement;
 pub use range_map::{RangeDescriptor, RangeMap};

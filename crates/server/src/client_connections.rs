@@ -14,18 +14,31 @@ use crate::{
     handshake::{Gate, Handshake},
     outbound::Outbound,
     reactor::Connection,
-    sockets::prepare,
+    refusals::{ConnectionError, Side},
+    sockets::{prepare, remote_address},
 };
 
-/// Serves one client until it disconnects or sends an invalid frame.
+/// Serves one client until it disconnects or sends an invalid frame. Refuses it if the port has no
+/// `room`.
 pub(crate) async fn serve_client(
     executor: Rc<Executor>,
     gate: Rc<Gate>,
-    mut accepting: Connection,
+    connection: Connection,
+    room: Result<(), Refusal>,
 ) {
-    if prepare(&accepting).is_err() {
-        return;
+    let address = remote_address(&connection);
+    if let Err(error) = serve(&executor, &gate, connection, room).await {
+        executor.report_connection(Side::Client, address, &error);
     }
+}
+
+async fn serve(
+    executor: &Executor,
+    gate: &Gate,
+    mut accepting: Connection,
+    room: Result<(), Refusal>,
+) -> Result<(), ConnectionError> {
+    prepare(&accepting)?;
     let mut decoder = FrameDecoder::for_handshake();
     let handshake = Handshake { connection: &mut accepting, decoder: &mut decoder };
     let check = |hello: &ClientHello| {
@@ -33,16 +46,10 @@ pub(crate) async fn serve_client(
             return Err(Refusal::OtherCluster { cluster_id: gate.cluster_id });
         }
         Offer::of(&hello.nonce).accept(executor.versions.oldest_client())?;
-        Ok(hello.key)
+        room.map(|()| hello.key)
     };
-    let accepted = handshake.accept((&gate, &gate.clients), FrameKind::ClientHello, check).await;
-    let accepted = match accepted {
-        Ok((_, accepted)) => accepted,
-        Err(refusal) => {
-            let what = format!("{}: a client was refused with the words", gate.at);
-            return gate.clients.refused.report(&what, refusal, executor.now_us());
-        }
-    };
+    let (_, accepted) =
+        handshake.accept((gate, &gate.clients), FrameKind::ClientHello, check).await?;
     decoder.end_handshake();
     let Connection { mut reader, mut writer, .. } = accepting;
     let (connection, outbound) =
@@ -51,30 +58,30 @@ pub(crate) async fn serve_client(
 
     let requests = async {
         let partial = &executor.partial_of_clients;
-        while let Ok(frame) = partial.read_frame(&mut reader, &mut decoder).await {
+        loop {
+            let frame = partial.read_frame(&mut reader, &mut decoder).await?;
             if frame.kind != FrameKind::Request {
-                return;
+                return Err(ConnectionError::UNEXPECTED);
             }
-            match decode_exact::<Request>(frame.payload) {
-                Ok(Request { request_id, operation, .. })
-                    if operation.is_administrative() && !accepted.is_admin() =>
-                {
-                    let outcome = Outcome::Rejected(Rejection::NotPermitted);
-                    executor.reject(connection, Response { request_id, outcome });
-                    // Nothing else here may wait. Turns and other connections must go on.
-                    futures_lite::future::yield_now().await;
-                }
-                Ok(request) => executor.inbox.push(Input::Request { connection, request }),
-                Err(error) => {
-                    tracing::debug!("a client's connection is closed: {error}");
-                    return;
-                }
+            let request = decode_exact::<Request>(frame.payload)?;
+            if request.operation.is_administrative() && !accepted.is_admin() {
+                let outcome = Outcome::Rejected(Rejection::NotPermitted);
+                executor.reject(connection, Response { request_id: request.request_id, outcome });
+                // Nothing else here may wait. Turns and other connections must go on.
+                futures_lite::future::yield_now().await;
+            } else {
+                executor.inbox.push(Input::Request { connection, request });
             }
             executor.inbox.wait_for_requests().await;
         }
     };
-    // All three end together, so that no queue or socket outlives its place among the connections.
-    requests.or(outbound.drain_into(&mut writer)).or(outbound.wait_closed()).await;
+    let answers = async {
+        outbound.drain_into(&mut writer).or(outbound.wait_closed()).await;
+        if outbound.is_overfull() { Err(ConnectionError::Unread) } else { Ok(()) }
+    };
+    // Both end together, so that no queue or socket outlives its place among the connections.
+    let ended = requests.or(answers).await;
     executor.clients.borrow_mut().remove(&connection);
     outbound.close();
+    ended
 }

@@ -28,6 +28,7 @@ use crate::{
     metrics::ShardReport,
     outbound::{Outbound, QueuedBytes},
     reactor::{kernel_entries, sleep, yield_now},
+    refusals::{ConnectionError, Refusals, Side},
     signal::Signal,
     tables::NodeTables,
     versions::SharedVersions,
@@ -75,6 +76,9 @@ pub(crate) struct Executor {
     /// Changes that a sibling's mailbox had no room for; sent again in the next turn.
     unsent: RefCell<Vec<(usize, MapUpdate)>>,
     next_connection: Cell<u64>,
+    refusals: Refusals,
+    /// When the shard started, in microseconds since the Unix epoch.
+    started_us: u64,
     /// When the shard was first seen to have drained.
     drained_us: Cell<Option<u64>>,
     /// The clock source that was last reported.
@@ -98,6 +102,7 @@ impl Executor {
     ) -> Rc<Self> {
         versions.take_from(runtime.shard());
         let added = runtime.shard().added_nodes().to_vec();
+        let started_us = clock.now().wall.reading_us();
         let executor = Rc::new(Self {
             at,
             clock,
@@ -115,6 +120,8 @@ impl Executor {
             siblings,
             unsent: RefCell::default(),
             next_connection: Cell::new(0),
+            refusals: Refusals::new(at),
+            started_us,
             drained_us: Cell::new(None),
             reported_clock: Cell::new(None),
             reported_refusal: Cell::new(false),
@@ -268,6 +275,8 @@ impl Executor {
                 }
             }
         }
+        // A restart applies the earlier decisions again.
+        let decisions = decisions.iter().filter(|it| it.proposed_us >= self.started_us);
         for Decision { change, reason, .. } in decisions {
             tracing::info!("{change}, because {reason}");
         }
@@ -415,6 +424,11 @@ impl Executor {
         self.clock.now().monotonic_us
     }
 
+    /// Counts and logs a connection with `other` that has failed.
+    pub(crate) fn report_connection(&self, side: Side, other: String, error: &ConnectionError) {
+        self.refusals.report(side, other, error, self.now_us());
+    }
+
     /// Rejects a request that the shard does not see.
     pub(crate) fn reject(&self, connection: ConnectionId, response: Response) {
         self.runtime.borrow_mut().shard_mut().record_rejected(&response);
@@ -538,6 +552,7 @@ impl Executor {
             is_fenced: shard.is_fenced(now),
             is_draining: shard.is_draining(),
             connections: self.clients.borrow().len(),
+            failed_connections: self.refusals.counts(),
             client_queued_bytes: self.queued_bytes.get(),
             peer_queued_bytes: peers.map(|(at, peer)| (*at, peer.queued_bytes())).collect(),
         }

@@ -3,10 +3,13 @@
 use std::time::Duration;
 
 use futures_lite::FutureExt;
-use palisade_wire::{Frame, FrameDecoder, WireError};
+use palisade_wire::{Frame, FrameDecoder};
 use tokio::sync::Semaphore;
 
-use crate::reactor::{Reader, sleep};
+use crate::{
+    reactor::{Reader, sleep},
+    refusals::ConnectionError,
+};
 
 /// Frames beyond this length need room before their rest is read, in bytes.
 const LONG_FRAME_BYTES: usize = 64 * 1024;
@@ -38,20 +41,20 @@ impl PartialFrames {
         &self,
         reader: &mut Reader,
         decoder: &mut FrameDecoder,
-    ) -> Result<Frame, Option<WireError>> {
+    ) -> Result<Frame, ConnectionError> {
         loop {
             if let Some(frame) = decoder.next_frame()? {
                 return Ok(frame);
             }
             let bytes = decoder.partial_frame_bytes();
             if bytes > LONG_FRAME_BYTES {
-                let permits = u32::try_from(bytes).map_err(|_| None)?;
-                let _room = self.0.acquire_many(permits).await.map_err(|_| None)?;
+                let permits = u32::try_from(bytes).expect("the decoder has checked the length");
+                let _room = self.0.acquire_many(permits).await.expect("it is never closed");
                 let missing = FRAME_ROOM_BYTES + bytes - decoder.buffer().len();
                 decoder.buffer().reserve(missing);
                 let timeout = async {
                     sleep(LONG_FRAME_TIMEOUT).await;
-                    Err(None)
+                    Err(ConnectionError::TimedOut)
                 };
                 return read_frame(reader, decoder).or(timeout).await;
             }
@@ -64,11 +67,11 @@ impl PartialFrames {
 ///
 /// # Errors
 ///
-/// `None` at the end of the stream, or if it cannot be read; otherwise why no frame can be decoded.
+/// [`ConnectionError`] at the end of the stream, or if no frame can be read or decoded.
 pub(crate) async fn read_frame(
     reader: &mut Reader,
     decoder: &mut FrameDecoder,
-) -> Result<Frame, Option<WireError>> {
+) -> Result<Frame, ConnectionError> {
     loop {
         if let Some(frame) = decoder.next_frame()? {
             return Ok(frame);
@@ -77,9 +80,9 @@ pub(crate) async fn read_frame(
     }
 }
 
-async fn read(reader: &mut Reader, decoder: &mut FrameDecoder) -> Result<(), Option<WireError>> {
-    match reader.read(decoder.buffer()).await {
-        Ok(0) | Err(_) => Err(None),
-        Ok(_) => Ok(()),
+async fn read(reader: &mut Reader, decoder: &mut FrameDecoder) -> Result<(), ConnectionError> {
+    match reader.read(decoder.buffer()).await? {
+        0 => Err(ConnectionError::Closed),
+        _ => Ok(()),
     }
 }

@@ -1,12 +1,6 @@
 //! The handshake of a connection, on both sides.
 
-use std::{
-    cell::{Cell, RefCell},
-    collections::VecDeque,
-    io,
-    rc::Rc,
-    time::Duration,
-};
+use std::{cell::RefCell, collections::VecDeque, io, rc::Rc, time::Duration};
 
 use bytes::{Bytes, BytesMut};
 use futures_lite::FutureExt;
@@ -20,6 +14,7 @@ use palisade_wire::{
 use crate::{
     framing::read_frame,
     reactor::{Connection, sleep},
+    refusals::ConnectionError,
     signal::Signal,
 };
 
@@ -30,9 +25,6 @@ const OPEN_TIMEOUT: Duration = Duration::from_secs(1);
 /// Connections to a port whose handshake may be under way. One more ends the oldest, so that those
 /// that send nothing keep no others out.
 const MAX_HANDSHAKES: usize = 256;
-
-/// Time between two log lines about refused connections, in microseconds.
-const REPORT_US: u64 = 10_000_000;
 
 /// Decides who may connect to a shard.
 #[derive(Debug)]
@@ -45,7 +37,6 @@ pub(crate) struct Gate {
     pub(crate) own_key: Option<AccessKey>,
     pub(crate) peers: Port,
     pub(crate) clients: Port,
-    pub(crate) dialed: Refusals,
 }
 
 /// A port at which a shard accepts connections.
@@ -55,7 +46,6 @@ pub(crate) struct Port {
     keys: Keyring,
     /// The connections whose handshake is under way, oldest first.
     handshakes: RefCell<VecDeque<Rc<Signal>>>,
-    pub(crate) refused: Refusals,
 }
 
 impl Gate {
@@ -73,14 +63,13 @@ impl Gate {
             own_key: secrets.first().map(|secret| secret.key(AccessRole::Peer)),
             peers: Port::new(Keyring::new(secrets, &[AccessRole::Peer])),
             clients: Port::new(Keyring::new(secrets, &[AccessRole::Client, AccessRole::Admin])),
-            dialed: Refusals::default(),
         }
     }
 }
 
 impl Port {
     fn new(keys: Keyring) -> Self {
-        Self { keys, handshakes: RefCell::default(), refused: Refusals::default() }
+        Self { keys, handshakes: RefCell::default() }
     }
 
     /// Adds a handshake. Returns the signal that ends it.
@@ -101,26 +90,6 @@ impl Port {
     }
 }
 
-/// Logs refused connections, at most one every ten seconds.
-#[derive(Debug, Default)]
-pub(crate) struct Refusals {
-    /// When one was last logged, and how many were not since.
-    reported: Cell<Option<(u64, u64)>>,
-}
-
-impl Refusals {
-    /// Logs a refusal, if there is one.
-    pub(crate) fn report(&self, what: &str, refusal: Option<Refusal>, now_us: u64) {
-        let Some(refusal) = refusal else { return };
-        let (since_us, others) = self.reported.get().unwrap_or_default();
-        if since_us > 0 && now_us < since_us + REPORT_US {
-            return self.reported.set(Some((since_us, others + 1)));
-        }
-        self.reported.set(Some((now_us.max(1), 0)));
-        tracing::warn!("{what}: {refusal}; {others} more since the last report");
-    }
-}
-
 /// A connection during its handshake.
 #[derive(Debug)]
 pub(crate) struct Handshake<'a> {
@@ -134,17 +103,17 @@ impl Handshake<'_> {
     ///
     /// # Errors
     ///
-    /// The refusal, which was sent. `None` if the connection broke, was too slow, or sent nothing
-    /// that is a hello.
+    /// The refusal, which was sent, or the error of a connection that broke, was too slow, or sent
+    /// no hello.
     pub(crate) async fn accept<H: Decode>(
         mut self,
         (gate, port): (&Gate, &Port),
         kind: FrameKind,
         check: impl Fn(&H) -> Result<Option<KeyId>, Refusal>,
-    ) -> Result<(H, Accepted), Option<Refusal>> {
+    ) -> Result<(H, Accepted), ConnectionError> {
         let accepting = async {
             let result = self.accept_hello((gate, port), kind, check).await;
-            if let Err(Some(refusal)) = &result {
+            if let Err(ConnectionError::Refused(refusal)) = &result {
                 // The other side may have closed the connection.
                 let _ = self.send(FrameKind::Refusal, refusal).await;
             }
@@ -153,7 +122,7 @@ impl Handshake<'_> {
         let ended = port.begin();
         let evicted = async {
             ended.wait().await;
-            Err(None)
+            Err(ConnectionError::TimedOut)
         };
         let result = accepting.or(timeout(ACCEPT_TIMEOUT)).or(evicted).await;
         port.end(&ended);
@@ -165,20 +134,20 @@ impl Handshake<'_> {
         (gate, port): (&Gate, &Port),
         kind: FrameKind,
         check: impl Fn(&H) -> Result<Option<KeyId>, Refusal>,
-    ) -> Result<(H, Accepted), Option<Refusal>> {
+    ) -> Result<(H, Accepted), ConnectionError> {
         let payload = self.receive_as_acceptor(kind).await?.payload;
-        let hello = decode_exact::<H>(payload.clone()).map_err(|_| None)?;
+        let hello = decode_exact::<H>(payload.clone())?;
         let key = check(&hello)?;
         let Gate { cluster_id, at, .. } = *gate;
-        let nonce = nonce(Offer::NEWEST).map_err(|_| None)?;
+        let nonce = nonce(Offer::NEWEST)?;
         let welcome = Welcome { cluster_id, at, nonce, proof: None };
         let (welcome, acceptor) = Acceptor::answer(&port.keys, (payload, key), welcome)?;
-        self.send(FrameKind::Welcome, &welcome).await.map_err(|_| None)?;
+        self.send(FrameKind::Welcome, &welcome).await?;
         if let Some(accepted) = acceptor.without_proof() {
             return Ok((hello, accepted));
         }
         let proof = self.receive_as_acceptor(FrameKind::Proof).await?.payload;
-        let proof = decode_exact::<Proof>(proof).map_err(|_| None)?;
+        let proof = decode_exact::<Proof>(proof)?;
         Ok((hello, acceptor.check(proof)?))
     }
 
@@ -194,19 +163,19 @@ impl Handshake<'_> {
         to: PeerAddress,
         initiator: &Initiator,
         oldest: ClusterVersion,
-    ) -> Result<(ClusterVersion, Option<Proof>), Option<Refusal>> {
+    ) -> Result<(ClusterVersion, Option<Proof>), ConnectionError> {
         let opening = async {
             let hello = initiator.hello();
             let mut out = BytesMut::new();
             write_frame(&mut out, FrameKind::PeerHello, |out| out.extend_from_slice(&hello));
-            self.connection.writer.write_all(out).await.0.map_err(|_| None)?;
+            self.connection.writer.write_all(out).await.0?;
             let welcome = self.receive_as_initiator().await?.payload;
-            let welcome = decode_exact::<Welcome>(welcome).map_err(|_| None)?;
+            let welcome = decode_exact::<Welcome>(welcome)?;
             if welcome.cluster_id != gate.cluster_id {
-                return Err(Some(Refusal::OtherCluster { cluster_id: welcome.cluster_id }));
+                return Err(Refusal::OtherCluster { cluster_id: welcome.cluster_id }.into());
             }
             if welcome.at != to {
-                return Err(Some(Refusal::OtherAddress));
+                return Err(Refusal::OtherAddress.into());
             }
             let offer = Offer::of(&welcome.nonce);
             let too_old = Refusal::OtherVersion { theirs: offer.version.0, ours: oldest.0 };
@@ -216,33 +185,33 @@ impl Handshake<'_> {
     }
 
     /// Returns the next frame, which must be of a kind, or the refusal to send.
-    async fn receive_as_acceptor(&mut self, kind: FrameKind) -> Result<Frame, Option<Refusal>> {
-        let frame = self.receive().await.map_err(|error| match error {
+    async fn receive_as_acceptor(&mut self, kind: FrameKind) -> Result<Frame, ConnectionError> {
+        match self.receive().await {
+            Ok(frame) if frame.kind == kind => Ok(frame),
+            Ok(frame) => Err(match (kind, frame.kind) {
+                (FrameKind::PeerHello, FrameKind::ClientHello) => Refusal::PeerPort.into(),
+                (FrameKind::ClientHello, FrameKind::PeerHello) => Refusal::OtherAddress.into(),
+                _ => ConnectionError::UNEXPECTED,
+            }),
             // In the words of the other side.
-            Some(WireError::Version { theirs, ours }) => {
-                Some(Refusal::OtherVersion { theirs: ours, ours: theirs })
+            Err(ConnectionError::Invalid(WireError::Version { theirs, ours })) => {
+                Err(Refusal::OtherVersion { theirs: ours, ours: theirs }.into())
             }
-            _ => None,
-        })?;
-        if frame.kind == kind { Ok(frame) } else { Err(None) }
-    }
-
-    /// Returns a welcome, or the refusal that came instead.
-    async fn receive_as_initiator(&mut self) -> Result<Frame, Option<Refusal>> {
-        let frame = self.receive().await.map_err(|error| match error {
-            Some(WireError::Version { theirs, ours }) => {
-                Some(Refusal::OtherVersion { theirs, ours })
-            }
-            _ => None,
-        })?;
-        match frame.kind {
-            FrameKind::Welcome => Ok(frame),
-            FrameKind::Refusal => Err(decode_exact(frame.payload).ok()),
-            _ => Err(None),
+            Err(error) => Err(error),
         }
     }
 
-    async fn receive(&mut self) -> Result<Frame, Option<WireError>> {
+    /// Returns a welcome, or the refusal that came instead.
+    async fn receive_as_initiator(&mut self) -> Result<Frame, ConnectionError> {
+        let frame = self.receive().await?;
+        match frame.kind {
+            FrameKind::Welcome => Ok(frame),
+            FrameKind::Refusal => Err(ConnectionError::Refused(decode_exact(frame.payload)?)),
+            _ => Err(ConnectionError::UNEXPECTED),
+        }
+    }
+
+    async fn receive(&mut self) -> Result<Frame, ConnectionError> {
         read_frame(&mut self.connection.reader, self.decoder).await
     }
 
@@ -253,9 +222,9 @@ impl Handshake<'_> {
     }
 }
 
-async fn timeout<T>(limit: Duration) -> Result<T, Option<Refusal>> {
+async fn timeout<T>(limit: Duration) -> Result<T, ConnectionError> {
     sleep(limit).await;
-    Err(None)
+    Err(ConnectionError::TimedOut)
 }
 
 /// Returns the nonce for one handshake.

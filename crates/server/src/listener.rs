@@ -2,17 +2,31 @@
 
 use std::{cell::Cell, future::Future, rc::Rc, time::Duration};
 
-use crate::reactor::{Connection, TcpListener, sleep, spawn};
+use palisade_wire::Refusal;
 
-/// Accepts connections, and serves each in a task of its own. At most `max_connections` are open.
+use crate::{
+    executor::Executor,
+    reactor::{Connection, TcpListener, sleep, spawn},
+    refusals::Side,
+    sockets::remote_address,
+};
+
+/// Connections beyond the limit that may be open until their handshake has refused them.
+const MAX_REFUSING: usize = 8;
+
+/// Accepts connections, and serves each in a task of its own. Beyond `max_connections`, `serve`
+/// receives the refusal to send.
 pub(crate) async fn accept<F>(
-    listener: TcpListener,
+    (listener, side): (TcpListener, Side),
     max_connections: usize,
-    serve: impl Fn(Connection) -> F,
+    executor: Rc<Executor>,
+    serve: impl Fn(Connection, Result<(), Refusal>) -> F,
 ) where
     F: Future<Output = ()> + 'static,
 {
-    let open = Rc::new(Cell::new(0));
+    let limit = u32::try_from(max_connections).unwrap_or(u32::MAX);
+    let full = Refusal::TooManyConnections { limit };
+    let (open, refusing) = (Rc::new(Cell::new(0)), Rc::new(Cell::new(0)));
     loop {
         let accepted = match listener.accept().await {
             Ok(accepted) => accepted,
@@ -22,16 +36,19 @@ pub(crate) async fn accept<F>(
                 continue;
             }
         };
-        if open.get() >= max_connections {
-            // Closes the connection. The client tries again, or another shard.
+        let (count, room) = if open.get() < max_connections {
+            (open.clone(), Ok(()))
+        } else if refusing.get() < MAX_REFUSING {
+            (refusing.clone(), Err(full))
+        } else {
+            executor.report_connection(side, remote_address(&accepted), &full.into());
             continue;
-        }
-        open.set(open.get() + 1);
-        let (open, connection) = (open.clone(), serve(accepted));
-        let task = async move {
-            connection.await;
-            open.set(open.get() - 1);
         };
-        spawn(task);
+        count.set(count.get() + 1);
+        let connection = serve(accepted, room);
+        spawn(async move {
+            connection.await;
+            count.set(count.get() - 1);
+        });
     }
 }

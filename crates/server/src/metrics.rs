@@ -13,6 +13,8 @@ use prometheus_client::{
 };
 use rustix::param::{clock_ticks_per_second, page_size};
 
+use crate::refusals::Cause;
+
 /// What a shard reports for one scrape.
 #[derive(Debug)]
 pub(crate) struct ShardReport {
@@ -22,6 +24,7 @@ pub(crate) struct ShardReport {
     pub(crate) is_fenced: bool,
     pub(crate) is_draining: bool,
     pub(crate) connections: usize,
+    pub(crate) failed_connections: Vec<(Cause, u64)>,
     /// Bytes of answers that wait for clients to read.
     pub(crate) client_queued_bytes: usize,
     /// Bytes that wait to be sent to each peer.
@@ -244,6 +247,15 @@ impl Scrape {
         self.gauge(out, ("connections", "Connections of clients"), |shard| {
             shard.connections as u64
         })?;
+        let failed = self.0.iter().flat_map(|shard| {
+            shard.failed_connections.iter().map(move |&((port, reason), count)| {
+                let mut labels = labels(shard, "port", port.to_owned());
+                labels.push(("reason", reason.to_owned()));
+                (labels, count)
+            })
+        });
+        let name = ("failed_connections", "Connections that were refused, ended or not opened");
+        values_of(out, name, MetricType::Counter, failed)?;
         self.gauge(out, ("client_queued_bytes", "Answers that clients have not read"), |shard| {
             shard.client_queued_bytes as u64
         })?;

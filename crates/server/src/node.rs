@@ -33,6 +33,7 @@ use crate::{
     discovery::discover,
     executor::{Executor, ShardCommand},
     handshake::Gate,
+    health_log,
     http::{Shards, serve},
     listener::accept,
     log_progress::LogProgress,
@@ -40,6 +41,7 @@ use crate::{
     outbound::Outbound,
     peer_connections::{dial_peer, serve_peer},
     reactor::{ExecutorChoice, ExecutorKind, ExecutorThread, TcpListener, sleep, spawn},
+    refusals::Side,
     secrets::{SecretError, read_secrets},
     tables::NodeTables,
     versions::SharedVersions,
@@ -104,7 +106,7 @@ pub enum StartError {
 }
 
 /// Runs a node until it receives SIGTERM, SIGQUIT or SIGINT, and then drains it. Calls `started`
-/// once every shard serves.
+/// once every shard listens. The node logs when it serves, which needs its peers.
 ///
 /// # Errors
 ///
@@ -212,6 +214,7 @@ pub fn run(mut config: Config, started: impl FnOnce()) -> Result<(), StartError>
     verdict.advance(if all_opened { SERVE } else { GIVE_UP });
     if all_opened {
         started();
+        health_log::spawn(node, senders.clone());
         let signal = signals.forever().next().and_then(signal_name).unwrap_or("a signal");
         tracing::info!("{signal}: draining; another one ends the node at once");
         thread::spawn(move || {
@@ -515,14 +518,19 @@ async fn run_shard(start: ShardThread) -> Result<(), StartError> {
     let most = max_connections(config.shards);
     let gate = Rc::new(Gate::new(config.cluster_id, at, shape, &secrets));
     let for_clients = (executor.clone(), gate.clone());
-    spawn(accept(client_listener, most, move |connection| {
-        let (executor, gate) = for_clients.clone();
-        serve_client(executor, gate, connection)
-    }));
+    spawn(accept(
+        (client_listener, Side::Client),
+        most,
+        executor.clone(),
+        move |connection, room| {
+            let (executor, gate) = for_clients.clone();
+            serve_client(executor, gate, connection, room)
+        },
+    ));
     let for_peers = (executor.clone(), gate.clone());
-    spawn(accept(peer_listener, most, move |connection| {
+    spawn(accept((peer_listener, Side::Peer), most, executor.clone(), move |connection, room| {
         let (executor, gate) = for_peers.clone();
-        serve_peer(executor, gate, connection)
+        serve_peer(executor, gate, connection, room)
     }));
     for (to, outbound) in peers {
         let address = config.peer_address(to).expect("peers were made from the config");

@@ -196,9 +196,13 @@ impl Outbound {
     }
 
     fn refuses(&self) -> bool {
+        self.closed.get() || self.is_overfull()
+    }
+
+    /// Returns true if so much is queued that frames are refused.
+    pub(crate) fn is_overfull(&self) -> bool {
         let queued = self.queued_bytes.get();
-        self.closed.get()
-            || queued > MAX_QUEUED_BYTES
+        queued > MAX_QUEUED_BYTES
             || (queued > FAIR_BYTES && self.shared_bytes.get() > MAX_SHARED_BYTES)
     }
 

@@ -15,7 +15,8 @@ use crate::{
     handshake::{Gate, Handshake, nonce},
     outbound::Outbound,
     reactor::{Connection, connect, sleep},
-    sockets::prepare_for_peer,
+    refusals::{ConnectionError, Side},
+    sockets::{prepare_for_peer, remote_address},
 };
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -31,10 +32,13 @@ pub(crate) async fn dial_peer(
     address: SocketAddr,
     outbound: Rc<Outbound>,
 ) {
+    // A peer that is down is reported once. A refusal needs an operator, and is repeated.
+    let mut is_reported = false;
     while !outbound.has_ended() {
         match open(&gate, to, address, executor.versions.oldest_peer()).await {
             Ok(_) if outbound.has_ended() => return,
             Ok((mut connection, version, proof)) => {
+                is_reported = false;
                 outbound.reopen(version, |out| {
                     if let Some(proof) = proof {
                         write_frame(out, FrameKind::Proof, |out| proof.encode(out));
@@ -43,7 +47,7 @@ pub(crate) async fn dial_peer(
                 // A write to a peer that does not read may wait for minutes.
                 outbound.drain_into(&mut connection.writer).or(outbound.wait_closed()).await;
             }
-            Err(Some(Refusal::Removed)) if !executor.is_removed(gate.at.node) => {
+            Err(ConnectionError::Refused(Refusal::Removed)) if !executor.is_removed(gate.at.node) => {
                 tracing::error!(
                     "{}: {to} says that this node was removed from the cluster, shutting down. \
                      Erase its data directory: it must not serve again",
@@ -52,10 +56,11 @@ pub(crate) async fn dial_peer(
                 // Without a drain, which would go on serving. The log is safe as after a crash.
                 signal_hook::low_level::exit(1);
             }
-            Err(refusal) => {
-                let what = format!("{}: {to} refuses the connection", gate.at);
-                gate.dialed.report(&what, refusal, executor.now_us());
+            Err(error) if !is_reported || matches!(error, ConnectionError::Refused(_)) => {
+                is_reported = true;
+                executor.report_connection(Side::Outgoing, format!("{to} at {address}"), &error);
             }
+            Err(_) => {}
         }
         sleep(RETRY_PAUSE).await;
     }
@@ -67,16 +72,16 @@ async fn open(
     to: PeerAddress,
     address: SocketAddr,
     oldest: ClusterVersion,
-) -> Result<(Connection, ClusterVersion, Option<Proof>), Option<Refusal>> {
-    let mut connection = connect(address, CONNECT_TIMEOUT).await.map_err(|_| None)?;
-    prepare_for_peer(&connection).map_err(|_| None)?;
+) -> Result<(Connection, ClusterVersion, Option<Proof>), ConnectionError> {
+    let mut connection = connect(address, CONNECT_TIMEOUT).await?;
+    prepare_for_peer(&connection)?;
     let key = gate.own_key;
     let hello = PeerHello {
         cluster_id: gate.cluster_id,
         from: gate.at,
         to,
         key: key.as_ref().map(AccessKey::id),
-        nonce: nonce(Offer::NEWEST).map_err(|_| None)?,
+        nonce: nonce(Offer::NEWEST)?,
     };
     let mut decoder = FrameDecoder::for_handshake();
     let handshake = Handshake { connection: &mut connection, decoder: &mut decoder };
@@ -84,11 +89,27 @@ async fn open(
     Ok((connection, version, proof))
 }
 
-/// Receives a peer's messages, until it disconnects or sends an invalid frame.
-pub(crate) async fn serve_peer(executor: Rc<Executor>, gate: Rc<Gate>, mut connection: Connection) {
-    if prepare_for_peer(&connection).is_err() {
-        return;
+/// Receives a peer's messages, until it disconnects or sends an invalid frame. Refuses it if the
+/// port has no `room`.
+pub(crate) async fn serve_peer(
+    executor: Rc<Executor>,
+    gate: Rc<Gate>,
+    connection: Connection,
+    room: Result<(), Refusal>,
+) {
+    let address = remote_address(&connection);
+    if let Err(error) = receive(&executor, &gate, connection, room).await {
+        executor.report_connection(Side::Peer, address, &error);
     }
+}
+
+async fn receive(
+    executor: &Executor,
+    gate: &Gate,
+    mut connection: Connection,
+    room: Result<(), Refusal>,
+) -> Result<(), ConnectionError> {
+    prepare_for_peer(&connection)?;
     let mut decoder = FrameDecoder::for_handshake();
     let handshake = Handshake { connection: &mut connection, decoder: &mut decoder };
     let check = |hello: &PeerHello| {
@@ -105,36 +126,28 @@ pub(crate) async fn serve_peer(executor: Rc<Executor>, gate: Rc<Gate>, mut conne
             return Err(Refusal::OtherAddress);
         }
         offer.accept(executor.versions.oldest_peer())?;
-        Ok(hello.key)
+        room.map(|()| hello.key)
     };
-    let accepted = handshake.accept((&gate, &gate.peers), FrameKind::PeerHello, check).await;
-    let (from, version) = match accepted {
-        Ok((hello, _)) if Offer::of(&hello.nonce).asks_shape => {
-            let mut out = BytesMut::new();
-            write_frame(&mut out, FrameKind::Shape, |out| out.extend_from_slice(&gate.shape));
-            // The peer asks again if this fails.
-            return drop(connection.writer.write_all(out).await);
-        }
-        Ok((hello, _)) => (hello.from, Offer::of(&hello.nonce).version),
-        Err(refusal) => {
-            let what = format!("{}: a peer was refused with the words", gate.at);
-            return gate.peers.refused.report(&what, refusal, executor.now_us());
-        }
-    };
+    let (hello, _) = handshake.accept((gate, &gate.peers), FrameKind::PeerHello, check).await?;
+    let (from, Offer { version, asks_shape }) = (hello.from, Offer::of(&hello.nonce));
+    if asks_shape {
+        let mut out = BytesMut::new();
+        write_frame(&mut out, FrameKind::Shape, |out| out.extend_from_slice(&gate.shape));
+        return Ok(connection.writer.write_all(out).await.0?);
+    }
     decoder.end_handshake();
     let partial = &executor.partial_of_peers;
-    while let Ok(frame) = partial.read_frame(&mut connection.reader, &mut decoder).await {
-        // The directory may have been raised since the handshake.
-        if frame.kind != FrameKind::Peer || version < executor.versions.oldest_peer() {
-            return;
+    loop {
+        let frame = partial.read_frame(&mut connection.reader, &mut decoder).await?;
+        if frame.kind != FrameKind::Peer {
+            return Err(ConnectionError::UNEXPECTED);
         }
-        match decode_exact::<PeerMessage>(frame.payload) {
-            Ok(message) => executor.inbox.push(Input::Peer { from, message }),
-            Err(error) => {
-                tracing::warn!("{}: the connection from {from} is closed: {error}", gate.at);
-                return;
-            }
+        // The directory was raised since the handshake. The next one reports that.
+        if version < executor.versions.oldest_peer() {
+            return Ok(());
         }
+        let message = decode_exact::<PeerMessage>(frame.payload)?;
+        executor.inbox.push(Input::Peer { from, message });
         executor.inbox.wait_for_messages().await;
     }
 }

@@ -19,6 +19,14 @@ const USER_TIMEOUT: Duration = Duration::from_secs(20);
 /// queued, but not what the kernel has.
 const UNSENT_BYTES: u32 = 128 * 1024;
 
+/// Returns the address of the other side, for the log.
+pub(crate) fn remote_address(stream: &impl AsRawFd) -> String {
+    match SockRef::from(stream).peer_addr().map(|address| address.as_socket()) {
+        Ok(Some(address)) => address.to_string(),
+        _ => "an address that has disconnected".to_owned(),
+    }
+}
+
 /// Sets the options of a connection to a peer.
 pub(crate) fn prepare_for_peer(stream: &impl AsRawFd) -> io::Result<()> {
     prepare(stream)?;

@@ -71,7 +71,7 @@ pub struct RejectionStorm {
     pub rejections: u64,
     /// In which time, in microseconds.
     pub during_us: u64,
-    /// The reason that was the most frequent one since the shard's start.
+    /// The most frequent reason among them.
     pub reason: &'static str,
 }
 
@@ -116,8 +116,9 @@ pub(crate) struct Metrics {
     invalid_reported_us: Option<u64>,
     /// Rejected requests, by the name of the reason.
     rejections: BTreeMap<&'static str, u64>,
-    /// Rejections since the time, on the monotonic clock.
-    recent: (u64, u64),
+    /// The same since `recent_us` on the monotonic clock.
+    recent: BTreeMap<&'static str, u64>,
+    recent_us: u64,
     /// Slow requests that no driver has taken yet.
     slow: Vec<SlowRequest>,
 }
@@ -130,13 +131,14 @@ impl Metrics {
         now_us: u64,
     ) -> Option<RejectionStorm> {
         replies.for_each(|response| self.count_rejection(response));
-        let (rejections, since_us) = self.recent;
-        let during_us = now_us.saturating_sub(since_us);
+        let during_us = now_us.saturating_sub(self.recent_us);
         if during_us < STORM_US {
             return None;
         }
-        self.recent = (0, now_us);
-        let (reason, _) = self.rejections.iter().max_by_key(|(_, count)| **count)?;
+        self.recent_us = now_us;
+        let recent = std::mem::take(&mut self.recent);
+        let rejections = recent.values().sum();
+        let (reason, _) = recent.into_iter().max_by_key(|(_, count)| *count)?;
         (rejections >= STORM_REJECTIONS).then_some(RejectionStorm { rejections, during_us, reason })
     }
 
@@ -144,7 +146,7 @@ impl Metrics {
     pub(crate) fn count_rejection(&mut self, response: &Response) {
         if let Outcome::Rejected(rejection) = response.outcome {
             *self.rejections.entry(rejection.name()).or_default() += 1;
-            self.recent.0 += 1;
+            *self.recent.entry(rejection.name()).or_default() += 1;
         }
     }
 
@@ -209,5 +211,8 @@ mod tests {
             RejectionStorm { rejections: 10_000, during_us: STORM_US, reason: "overloaded" };
         assert_eq!(storms, [storm, storm]);
         assert_eq!(metrics.rejections()["overloaded"], 20_020);
+        let locked = Response { request_id: 1, outcome: Outcome::Rejected(Rejection::Locked) };
+        let later = metrics.count_rejections(std::iter::repeat_n(&locked, 10_000), 50_000_000);
+        assert_eq!(later, Some(RejectionStorm { reason: "locked", ..storm }));
     }
 }

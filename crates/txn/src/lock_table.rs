@@ -27,7 +27,9 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use palisade_clock::Timestamp;
-use palisade_wire::{LockClaim, LockGrant, LockToken, RangeId, Span, TxnId};
+use palisade_wire::{
+    LockClaim, LockGrant, LockToken, MAX_IDLE_US, MAX_LOCKS, RangeId, Span, TxnId,
+};
 
 use crate::{
     lock_request::{LockError, LockEvent, LockRequest, Priority},
@@ -40,15 +42,12 @@ const MAX_OWNERS: usize = 16 * 1024;
 /// Limit on waiting requests.
 const MAX_WAITING: usize = 16 * 1024;
 
-/// Limit on the locks of one transaction: those it holds, and those of a new request.
-const MAX_LOCKS: usize = 16 * 1024;
-
 /// Limit on the locks of all transactions, held or waited for.
 const MAX_LOCKS_OF_ALL: usize = 256 * 1024;
 
 /// A transaction without a request for this long, in microseconds, loses its locks. Its client may
 /// be dead.
-pub const IDLE_US: u64 = 4_000_000;
+pub const IDLE_US: u64 = MAX_IDLE_US;
 
 /// The locks of a range: their owners, and the requests that wait.
 #[derive(Debug)]

@@ -21,8 +21,9 @@ pub fn check_key(key: &[u8]) -> Result<(), Rejection> {
 ///
 /// [`Rejection::KeySize`] if a bound is longer. Not retryable.
 pub fn check_bounds(begin: &[u8], end: Option<&[u8]>) -> Result<(), Rejection> {
-    let mut bounds = [Some(begin), end].into_iter().flatten().filter(|bound| !bound.is_empty());
-    bounds.try_for_each(|bound| check_key(bound.strip_suffix(b"\0").unwrap_or(bound)))
+    let key_bytes = |bound: &[u8]| bound.strip_suffix(b"\0").unwrap_or(bound).len();
+    let mut bounds = [Some(begin), end].into_iter().flatten();
+    bounds.find(|bound| key_bytes(bound) > MAX_KEY_BYTES).map_or(Ok(()), check_key)
 }
 
 /// Checks the length of a value.

@@ -39,6 +39,9 @@ pub enum WireError {
         /// The version of this build.
         ours: u8,
     },
+    /// The bytes are no frame of any protocol version.
+    #[error("the other side does not speak the protocol of Palisade")]
+    OtherProtocol,
     /// The length field of a frame is over the limit.
     #[error("a frame of {bytes} bytes is over the limit of {limit}")]
     FrameTooLarge {

@@ -130,7 +130,7 @@ impl Commit {
     #[must_use]
     pub fn delete_span(mut self, span: impl KeySpan) -> Self {
         let (begin, end) = span.into_bounds();
-        self.add_deleted_span(Span { begin, end });
+        self.add_deleted_span(Span { begin, end }.without_zero_bounds());
         self
     }
 
@@ -276,6 +276,11 @@ impl Commit {
         self.keys().try_for_each(|key| check_key(key))?;
         let mut spans = self.deleted_spans.iter();
         spans.try_for_each(|span| check_bounds(&span.begin, span.end.as_deref()))?;
+        // A replica of version 19 can't decode such an entry: see `Span::without_zero_bounds`.
+        let is_zero = |span: &Span| span.begin[..] == [0] || span.end.as_deref() == Some(&[0]);
+        if self.deleted_spans.iter().any(is_zero) {
+            return Err(Rejection::KeySize { bytes: 0 });
+        }
         self.values().try_for_each(|value| check_value(value))?;
         if parts == 0 || parts > MAX_COMMIT_PARTS || bytes > MAX_COMMIT_BYTES {
             let count = |n| u32::try_from(n).unwrap_or(u32::MAX);

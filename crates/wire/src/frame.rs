@@ -159,8 +159,8 @@ impl FrameDecoder {
     ///
     /// # Errors
     ///
-    /// [`WireError::Version`], [`WireError::FrameTooLarge`], [`WireError::Checksum`] or
-    /// [`WireError::UnknownTag`]. None is retryable: close the connection.
+    /// [`WireError::Version`], [`WireError::OtherProtocol`], [`WireError::FrameTooLarge`],
+    /// [`WireError::Checksum`] or [`WireError::UnknownTag`]. None is retryable: close the stream.
     pub fn next_frame(&mut self) -> Result<Option<Frame>, WireError> {
         if self.buffer.len() < FRAME_HEADER_BYTES {
             return Ok(None);
@@ -168,6 +168,10 @@ impl FrameDecoder {
         let header = FrameHeader::read_from_bytes(&self.buffer[..FRAME_HEADER_BYTES])
             .expect("the slice is as long as the header");
         if header.version != PROTOCOL_VERSION {
+            // The header of every version has these zeros. Text, such as HTTP, has none.
+            if header.zero != U16::ZERO {
+                return Err(WireError::OtherProtocol);
+            }
             return Err(WireError::Version { theirs: header.version, ours: PROTOCOL_VERSION });
         }
         let bytes = header.length.get() as usize;
@@ -257,9 +261,12 @@ mod tests {
     }
 
     #[test]
-    fn decoder_rejects_other_protocol_version() {
+    fn decoder_tells_other_version_from_other_protocol() {
         let mut decoder = FrameDecoder::default();
+        decoder.buffer().extend_from_slice(&[0, 0, 0, 0, 0, 0, 0, 0, 7, 1, 0, 0]);
+        assert!(matches!(decoder.next_frame(), Err(WireError::Version { theirs: 7, .. })));
+        decoder.buffer().clear();
         decoder.buffer().extend_from_slice(b"GET / HTTP/1.1\r\n\r\n");
-        assert!(matches!(decoder.next_frame(), Err(WireError::Version { .. })));
+        assert_eq!(decoder.next_frame(), Err(WireError::OtherProtocol));
     }
 }

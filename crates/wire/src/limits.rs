@@ -12,6 +12,20 @@ pub const MAX_COMMIT_PARTS: usize = 1024;
 /// Maximum total size of all keys and values of a commit, in bytes.
 pub const MAX_COMMIT_BYTES: usize = MAX_KEY_BYTES + MAX_VALUE_BYTES;
 
+/// Limit on the participants of a commit, besides its coordinator.
+pub const MAX_PARTICIPANTS: usize = 63;
+
+/// Maximum size of a transaction's part in one of several ranges, in bytes: its writes, and the
+/// keys and spans that it has read.
+pub const MAX_PREPARE_BYTES: usize = MAX_ENTRY_BYTES / 4 * 3;
+
+/// Maximum number of locks of a transaction in one range: one for each read of a key, for each page
+/// of a scan, and for each key that it writes.
+pub const MAX_LOCKS: usize = 16 * 1024;
+
+/// A transaction without a request for this long loses its locks, in microseconds.
+pub const MAX_IDLE_US: u64 = 4_000_000;
+
 /// Terms, log indexes and other counts in messages are below this.
 pub const MAX_COUNT: u64 = 1 << 62;
 

@@ -4,9 +4,6 @@ use bytes::{BufMut, BytesMut};
 
 use crate::{Commit, Decode, Encode, LockClaim, RangeId, Reader, WireError};
 
-/// Limit on the participants of a commit, besides its coordinator.
-pub const MAX_PARTICIPANTS: usize = 63;
-
 /// The part of a commit in a range other than its coordinator's.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Participant {

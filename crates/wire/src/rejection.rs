@@ -5,14 +5,14 @@ use thiserror::Error;
 
 use crate::{
     Decode, Encode, MAX_COMMIT_BYTES, MAX_COMMIT_PARTS, MAX_KEY_BYTES, MAX_LIFETIME_US,
-    MAX_VALUE_BYTES, PeerAddress, Reader, WireError,
+    MAX_PARTICIPANTS, MAX_PREPARE_BYTES, MAX_VALUE_BYTES, PeerAddress, Reader, WireError,
 };
 
 /// Why a request was rejected. Unless stated otherwise, the request had no effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum Rejection {
     /// This replica does not serve the request now. Retryable at `hint`, or at another replica.
-    #[error("the replica does not lead the range")]
+    #[error("the replica does not serve the range now")]
     NotServing {
         /// The replica that serves it, if known.
         hint: Option<PeerAddress>,
@@ -28,7 +28,7 @@ pub enum Rejection {
     Draining,
     /// The outcome is unknown: leadership changed while the entry was in flight, or an earlier try
     /// of the commit is still in flight. Retrying a commit under the same id returns its outcome.
-    #[error("the outcome is unknown: leadership changed under the request")]
+    #[error("the outcome is unknown: the answer to a try was lost, or is still to come")]
     Unknown,
     /// The log has reached its configured limit, or the disk is full. Retryable later, once
     /// checkpoints have released segments of the log. Writes are slowed down before.
@@ -53,11 +53,9 @@ pub enum Rejection {
         /// The length in bytes.
         bytes: u32,
     },
-    /// The commit has no parts, too many parts, or too many bytes. Not retryable: split it.
-    #[error(
-        "a commit of {parts} parts and {bytes} bytes is not allowed (1 to {MAX_COMMIT_PARTS} \
-         parts, {MAX_COMMIT_BYTES} bytes)"
-    )]
+    /// The commit has no parts, too many parts, or too many bytes. If `parts` and `bytes` are both
+    /// within their limits, it covers more than 64 ranges. Not retryable: split it.
+    #[error("{}", exceeded_limit(*parts as usize, *bytes as usize))]
     CommitSize {
         /// The number of conditions and writes.
         parts: u32,
@@ -69,7 +67,7 @@ pub enum Rejection {
     WrongRange,
     /// The commit has expired, or its session has settled it. This try had no effect, but an
     /// earlier one may have taken effect. Not retryable.
-    #[error("the transaction's lifetime is over: it is not run any more")]
+    #[error("the commit has expired, and the outcome of its earlier tries is unknown")]
     Expired,
     /// The commit would expire more than [`MAX_LIFETIME_US`] from now, which is longer than ranges
     /// remember outcomes. Not retryable.
@@ -88,7 +86,8 @@ pub enum Rejection {
     /// The leadership can't be transferred now: another transfer is pending, or the target is not
     /// another live voter. Retryable later.
     #[error(
-        "leadership can't be transferred now: a transfer is pending, or the target is not live"
+        "not possible now: a transfer of the leadership is pending, or a node that is needed lags, \
+         is not live, or runs an older program"
     )]
     NotNow,
     /// The error bound of the node's clock exceeds the cluster's limit. Retryable at another node,
@@ -209,6 +208,24 @@ impl Rejection {
     /// Returns true if this or an earlier try of the request may have taken effect.
     pub fn is_outcome_unknown(self) -> bool {
         matches!(self, Self::Unknown | Self::Expired)
+    }
+}
+
+/// Describes the limit that a [`Rejection::CommitSize`] reports.
+fn exceeded_limit(parts: usize, bytes: usize) -> String {
+    if bytes > MAX_COMMIT_BYTES {
+        format!(
+            "a commit of {bytes} bytes is too large: split it. Its keys and values may have \
+             {MAX_COMMIT_BYTES} bytes; in each of several ranges, {MAX_PREPARE_BYTES} together with \
+             the keys that its transaction has read"
+        )
+    } else if parts > MAX_COMMIT_PARTS {
+        format!("a commit of {parts} parts is over the limit of {MAX_COMMIT_PARTS}: split it")
+    } else if parts == 0 {
+        "the commit is empty: it has no condition, no write, and no span that holds a key".into()
+    } else {
+        let ranges = MAX_PARTICIPANTS + 1;
+        format!("the keys that are read and written lie in more than {ranges} ranges: use fewer")
     }
 }
 

@@ -35,6 +35,14 @@ impl Span {
         Self { begin: both.slice(..key.len()), end: Some(both) }
     }
 
+    /// Returns the span of the same keys without the bound `[0]`, which the commits of cluster
+    /// version 19 can't have. No key lies below that bound, so the empty one replaces it.
+    #[must_use]
+    pub fn without_zero_bounds(self) -> Self {
+        let replaced = |bound: Bytes| if bound[..] == [0] { Bytes::new() } else { bound };
+        Self { begin: replaced(self.begin), end: self.end.map(replaced) }
+    }
+
     /// Returns the span as bounds of a search.
     pub fn bounds(&self) -> (Bound<&[u8]>, Bound<&[u8]>) {
         let end = self.end.as_deref().map_or(Bound::Unbounded, Bound::Excluded);

@@ -21,6 +21,7 @@ const LAST_KIND: u8 = 9;
 enum End {
     Incomplete,
     Version,
+    OtherProtocol,
     TooLarge,
     Checksum,
     Kind,
@@ -56,6 +57,7 @@ fn compare(stream: &[u8], seed: u8) -> bool {
         let agrees = match end {
             End::Incomplete => error.is_none(),
             End::Version => matches!(error, Some(WireError::Version { .. })),
+            End::OtherProtocol => error == Some(WireError::OtherProtocol),
             End::TooLarge => matches!(error, Some(WireError::FrameTooLarge { .. })),
             End::Checksum => error == Some(WireError::Checksum),
             End::Kind => matches!(error, Some(WireError::UnknownTag { .. })),
@@ -70,7 +72,8 @@ fn compare(stream: &[u8], seed: u8) -> bool {
 fn split(stream: &[u8]) -> Result<&[u8], End> {
     let header = stream.get(..FRAME_HEADER_BYTES).ok_or(End::Incomplete)?;
     if header[VERSION_AT] != PROTOCOL_VERSION {
-        return Err(End::Version);
+        let is_header = header[KIND_AT + 1..] == [0, 0];
+        return Err(if is_header { End::Version } else { End::OtherProtocol });
     }
     let length = payload_bytes(header);
     if length > MAX_FRAME_BYTES {

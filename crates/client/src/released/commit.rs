@@ -52,7 +52,7 @@ impl Commit {
 
     /// Adds a span like [`Commit::delete_span`].
     pub fn add_deleted_span(&mut self, span: Span) {
-        self.rest.add_deleted_span(span);
+        self.rest.add_deleted_span(span.without_zero_bounds());
     }
 
     /// Returns the spans whose keys are deleted, in order. No two of them overlap or touch.

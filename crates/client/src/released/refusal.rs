@@ -35,6 +35,7 @@ pub enum Refusal {
 }
 
 impl Refusal {
+    /// Converts a reason that this type has. `ClientError::refused` takes all others first.
     #[cfg(feature = "remote")]
     pub(crate) fn of(refusal: wire::Refusal) -> Self {
         match refusal {
@@ -46,6 +47,9 @@ impl Refusal {
             wire::Refusal::NoProof => Self::NoProof,
             wire::Refusal::Removed => Self::Removed,
             wire::Refusal::WrongProof => Self::WrongProof,
+            wire::Refusal::TooManyConnections { .. } | wire::Refusal::PeerPort => {
+                unreachable!("{refusal:?} has a variant of `ClientError`")
+            }
         }
     }
 

@@ -38,7 +38,8 @@ pub enum Rejection {
         /// The length in bytes.
         bytes: u32,
     },
-    /// The commit has no parts, too many parts, or too many bytes. Not retryable: split it.
+    /// The commit has no parts, too many parts, or too many bytes. If `parts` and `bytes` are both
+    /// within their limits, it covers more than 64 ranges. Not retryable: split it.
     CommitSize {
         /// The number of conditions and writes.
         parts: u32,

@@ -474,7 +474,7 @@ impl Router {
             | Rejection::LifetimeTooLong
             | Rejection::StateTooLarge
             | Rejection::Restoring
-                if may_have_run =>
+                if may_have_run && pending.call.is_change() =>
             {
                 // An earlier try may have made this change, or committed.
                 self.finish(request_id, refused(Rejection::Unknown));

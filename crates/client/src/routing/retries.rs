@@ -66,14 +66,15 @@ pub(super) fn pause_us(tries: u32, random: &mut fastrand::Rng) -> u64 {
 /// Returns the cause of a retryable rejection, for the error of a call that ends by its deadline.
 pub(super) fn reason(rejection: Rejection) -> &'static str {
     match rejection {
-        Rejection::Overloaded | Rejection::TooManyOutcomes => "the shard is overloaded",
+        Rejection::Overloaded => "the shard is overloaded",
+        Rejection::TooManyOutcomes => "the range remembers the outcomes of too many commits",
         Rejection::Locked => "others hold the locks",
         Rejection::LogFull => "the shard's log is full",
         Rejection::ClockUncertain => "the node's clock is not trusted",
         Rejection::Draining => "the node is shutting down",
-        Rejection::NotNow => "leadership cannot be transferred now",
+        Rejection::NotNow => "a transfer is pending, or the next leader lags or is not live",
         Rejection::NotYet => "the timestamp to read at lies in the future",
-        Rejection::Unknown => "leadership changed during the request",
+        Rejection::Unknown => "the answer to a try was lost, or is still to come",
         _ => "no replica serves the range",
     }
 }

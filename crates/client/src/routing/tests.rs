@@ -261,7 +261,7 @@ fn deadline_error_states_whether_outcome_is_unknown() {
     let causes = [
         (Rejection::LogFull, "the shard's log is full", false),
         (Rejection::Locked, "others hold the locks", false),
-        (Rejection::Unknown, "leadership changed during the request", true),
+        (Rejection::Unknown, "the answer to a try was lost, or is still to come", true),
     ];
     for (rejection, reason, outcome_unknown) in causes {
         let (_, request) = sent(cluster.start(put(KEY)));

@@ -53,6 +53,10 @@ impl Router {
                 return Err(ClientError::rejected(Rejection::WrongRange));
             }
             ranges.remove(&range);
+            if ranges.len() > MAX_PARTICIPANTS {
+                // Sizes within their limits name the ranges as the cause. Locks count as a part.
+                return Err(too_large(commit.parts().max(1), commit.bytes()));
+            }
             let mut whole = std::mem::take(commit);
             let mut parts: BTreeMap<_, Commit> = BTreeMap::new();
             for write in std::mem::take(&mut whole.writes) {
@@ -68,11 +72,8 @@ impl Router {
             // Spans that were cut may be too many.
             let all = || participants.iter().map(|(_, part)| part).chain([&*commit]);
             let (parts, bytes) = (all().map(Commit::parts).sum(), all().map(Commit::bytes).sum());
-            let is_large = parts > MAX_COMMIT_PARTS || bytes > MAX_COMMIT_BYTES;
-            if participants.len() > MAX_PARTICIPANTS || is_large {
-                let count = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
-                let size = Rejection::CommitSize { parts: count(parts), bytes: count(bytes) };
-                return Err(ClientError::rejected(size));
+            if parts > MAX_COMMIT_PARTS || bytes > MAX_COMMIT_BYTES {
+                return Err(too_large(parts, bytes));
             }
         }
         Ok(self.named(range, participants))
@@ -182,6 +183,11 @@ impl Router {
             self.begin(release, None, NewCall { id, ..call });
         }
     }
+}
+
+fn too_large(parts: usize, bytes: usize) -> ClientError {
+    let count = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
+    ClientError::rejected(Rejection::CommitSize { parts: count(parts), bytes: count(bytes) })
 }
 
 impl Pending {

@@ -5,7 +5,7 @@ use std::time::Instant;
 use palisade_clock::Timestamp;
 use palisade_wire::Commit;
 
-use super::Transaction;
+use super::{TIME_USED_UP, Transaction};
 use crate::{Client, ClientError, results::Committed};
 
 impl Client {
@@ -20,8 +20,8 @@ impl Client {
     /// deadline, apart from the time that `body` itself takes.
     ///
     /// Waits for locks of older transactions, and for the commit as [`Client::commit`] does. A
-    /// transaction holds at most 16,384 locks: one for each key that it reads, and one for each
-    /// page of a scan.
+    /// transaction holds at most 16,384 locks in a range: one for each read of a key, for each page
+    /// of a scan, and for each key that it writes.
     ///
     /// The future may be dropped at any time, which releases the locks. If `body` has returned by
     /// then, the commit may still take effect, as a whole.
@@ -34,6 +34,8 @@ impl Client {
     ///   errors of sizes and conditions are excepted.
     /// - [`ClientError::Deadline`]: the time limit passed. Retryable. Its field `outcome_unknown`
     ///   states whether the commit may have taken effect.
+    /// - [`ClientError::TransactionIdle`]: two tries have lost their locks after 4 seconds without
+    ///   a call. [`ClientError::TooManyLocks`]. Nothing was changed. Neither is retryable.
     /// - Those of [`Client::commit`], except for a failed condition. The limits on the size of a
     ///   commit hold for all writes of the transaction.
     ///
@@ -147,11 +149,13 @@ pub(crate) struct Tries {
     deadline: Instant,
     /// The first try's start. It is the priority of all tries: older transactions win conflicts.
     start_ts: Option<Timestamp>,
+    /// True if a try has made no call for longer than locks last.
+    was_idle: bool,
 }
 
 impl Tries {
     pub(crate) fn new(client: Client) -> Self {
-        Self { deadline: client.deadline(), client, start_ts: None }
+        Self { deadline: client.deadline(), client, start_ts: None, was_idle: false }
     }
 
     pub(crate) fn begin(&self) -> Transaction {
@@ -166,26 +170,55 @@ impl Tries {
         mut transaction: Transaction,
         result: Result<T, E>,
     ) -> Option<Result<(T, Option<Committed>), E>> {
+        let (failed, was_idle) = (transaction.failed.clone(), transaction.usage.idle().is_some());
         match result {
-            Err(error) if !transaction.is_aborted => match transaction.confirm_reads().await {
+            _ if transaction.is_aborted => {}
+            // The body's own error stays, unless a long pause is the cause.
+            Err(_) if was_idle && failed.as_ref().is_some_and(is_time_used_up) => {}
+            Err(error) => match transaction.confirm_reads().await {
                 Ok(()) => return Some(Err(error)),
                 Err(ClientError::Aborted) => {}
-                Err(failed) => return Some(Err(failed.into())),
+                // The first failure is the cause: it may have used up the time.
+                Err(later) => return Some(Err(failed.unwrap_or(later).into())),
             },
-            Ok(value) if !transaction.is_aborted => match transaction.commit_writes().await {
+            Ok(value) => match transaction.commit_writes().await {
                 Ok(committed) => return Some(Ok((value, committed))),
-                Err(ClientError::Aborted) => {}
+                Err(error) if error == ClientError::Aborted || is_time_used_up(&error) => {}
                 Err(error) => return Some(Err(error.into())),
             },
-            _ => {}
         }
-        self.start_ts = transaction.locks.start_ts;
-        self.client.count_rerun();
-        if Instant::now() < self.deadline {
-            return None;
-        }
-        let after = self.client.timeout;
-        let reason = "the transaction lost its locks again and again";
-        Some(Err(ClientError::Deadline { after, reason, outcome_unknown: false }.into()))
+        self.after_failed_try(&transaction).err().map(|error| Err(error.into()))
     }
+
+    /// Prepares the next try, after one that has lost its locks or used up the time.
+    ///
+    /// # Errors
+    ///
+    /// The reason why there is no next try.
+    fn after_failed_try(&mut self, transaction: &Transaction) -> Result<(), ClientError> {
+        // One long pause may be an accident, such as a suspended process.
+        if let Some(idle) = transaction.usage.idle()
+            && std::mem::replace(&mut self.was_idle, true)
+        {
+            return Err(ClientError::TransactionIdle { idle });
+        }
+        let has_lost_locks = transaction.is_aborted || self.start_ts.is_some();
+        self.start_ts = transaction.locks.start_ts;
+        if Instant::now() < self.deadline {
+            self.client.count_rerun();
+            return Ok(());
+        }
+        let reason = if self.was_idle {
+            "the transaction made no call for longer than its locks last"
+        } else if has_lost_locks {
+            "the transaction lost its locks, and had no time left to run again"
+        } else {
+            TIME_USED_UP
+        };
+        Err(ClientError::Deadline { after: self.client.timeout, reason, outcome_unknown: false })
+    }
+}
+
+fn is_time_used_up(error: &ClientError) -> bool {
+    matches!(error, ClientError::Deadline { reason: TIME_USED_UP, .. })
 }

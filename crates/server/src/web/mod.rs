@@ -12,7 +12,7 @@ use std::{
 
 use hyper::body::Bytes;
 use palisade_client::{Client, ClientError, ClientOptions};
-use palisade_control::{RangeDescriptor, Topology};
+use palisade_control::{Health, RangeDescriptor, Topology};
 use palisade_wire::{AccessKey, Mode, NodeId, PeerAddress, RangeId, ShardId, ShardStatus};
 use serde::Serialize;
 use tokio::{
@@ -67,6 +67,8 @@ struct ClusterOverview {
     node: NodeId,
     /// In microseconds since the Unix epoch.
     taken_us: u64,
+    /// Empty if the cluster is healthy.
+    problems: Vec<String>,
     nodes: Vec<NodeOverview>,
     ranges: Vec<RangeOverview>,
 }
@@ -90,6 +92,7 @@ struct RangeOverview {
     members: Vec<PeerAddress>,
     /// Number of replicas that the range should have.
     replicas: usize,
+    serves: bool,
     is_moving: bool,
     is_switching: bool,
 }
@@ -158,7 +161,10 @@ impl OverviewCache {
         }
         let mut answers = asked.join_all().await;
         let taken_us = SystemTime::UNIX_EPOCH.elapsed().map_or(0, |since| since.as_micros());
-        let nodes = topology.nodes.iter().map(|known| {
+        let health =
+            Health::of(&topology, answers.iter().filter_map(|(_, status)| status.as_ref()));
+        let ranges = topology.ranges.ranges().iter();
+        let nodes = topology.members().map(|known| {
             let mut shards: Vec<_> =
                 answers.extract_if(.., |(at, _)| at.node == known.node).collect();
             shards.sort_by_key(|(at, _)| at.shard);
@@ -175,26 +181,28 @@ impl OverviewCache {
             node: self.access.node,
             taken_us: u64::try_from(taken_us).unwrap_or(u64::MAX),
             nodes: nodes.collect(),
-            ranges: topology.ranges.ranges().iter().map(RangeOverview::of).collect(),
+            ranges: ranges.map(|range| RangeOverview::of(range, &health)).collect(),
+            problems: health.problems,
         })
     }
 }
 
 fn shards(topology: &Topology) -> impl Iterator<Item = PeerAddress> {
-    topology.nodes.iter().flat_map(|known| {
+    topology.members().flat_map(|known| {
         let count = u16::try_from(known.client.len()).expect("shards are numbered by u16");
         (0..count).map(|shard| PeerAddress { node: known.node, shard: ShardId(shard) })
     })
 }
 
 impl RangeOverview {
-    fn of(known: &RangeDescriptor) -> Self {
+    fn of(known: &RangeDescriptor, health: &Health) -> Self {
         Self {
             range: known.range,
             start: known.start.escape_ascii().to_string(),
             mode: known.mode,
             members: known.members.clone(),
             replicas: known.placement.replicas.len(),
+            serves: !health.unavailable.contains(&known.range),
             is_moving: known.is_moving || !known.is_in_place() && !known.is_switching,
             is_switching: known.is_switching,
         }

@@ -59,7 +59,7 @@ use palisade_replication::{
 };
 use palisade_storage::LiveData;
 use palisade_txn::Prepared;
-use palisade_wire::{Outcome, PeerAddress, Rejection};
+use palisade_wire::{Outcome, PeerAddress, Rejection, Role};
 
 pub(crate) use apply::Applied;
 pub(crate) use checkpoint_schedule::{CheckpointSchedule, Urgency};
@@ -321,13 +321,15 @@ impl Replica {
         Ok(Served::Pending)
     }
 
-    /// Starts a transfer of the leadership.
+    /// Starts a transfer of the leadership, unless `to` has it.
     pub(crate) fn transfer(
         &mut self,
         to: PeerAddress,
         turn: &Turn<'_>,
     ) -> Result<Served, Rejection> {
-        self.group.transfer(to, turn.context()).map_err(refused)?;
+        if to != self.config.me || self.group.role() != Role::Leader {
+            self.group.transfer(to, turn.context()).map_err(refused)?;
+        }
         Ok(Served::Done(Outcome::ControlDone))
     }
 

@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use palisade_clock::Timestamp;
 use palisade_txn::{Command, Prepare, Prepared, Priority, Settled, Strength};
 use palisade_wire::{
-    Commit, CommitRequest, MAX_ENTRY_BYTES, MAX_LIFETIME_US, Outcome, Participant, RangeId,
+    Commit, CommitRequest, MAX_LIFETIME_US, MAX_PREPARE_BYTES, Outcome, Participant, RangeId,
     Rejection, Span, TxnId,
 };
 
@@ -32,10 +32,6 @@ use crate::{
     state_machine::Settling,
     turn::{Served, Turn},
 };
-
-/// Bytes of the writes of a transaction and of the spans that it has read in a range, at most. They
-/// are one entry, and an item of a part of a snapshot.
-const MAX_PREPARE_BYTES: usize = MAX_ENTRY_BYTES / 4 * 3;
 
 /// Transactions that may be prepared in a range. More are refused.
 const MAX_PREPARED: usize = 4 * 1024;

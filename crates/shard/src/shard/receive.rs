@@ -51,7 +51,9 @@ impl Shard {
             PeerBody::Ranges(_) if self.joins_too_early(versions) => {}
             PeerBody::Ranges(updates) => {
                 // For every shard of this node, including this one.
-                let mut updates = MapUpdate::from_bytes(&updates).unwrap_or_default();
+                let Ok(mut updates) = MapUpdate::from_bytes(&updates) else {
+                    return self.report_invalid(from, "invalid changes of the range map", now);
+                };
                 updates.retain(|update| self.ranges.lacks(update));
                 self.effects.installs.append(&mut updates);
             }

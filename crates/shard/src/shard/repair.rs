@@ -86,8 +86,9 @@ impl Shard {
         let node = PeerAddress { node: from.node, ..self.config.at };
         let is_missing = node != self.config.at && self.peers.is_missing(node);
         if to_range == RangeId::CONTROL {
-            let ShardReport { mut ranges, mut lost } =
-                ShardReport::from_bytes(reports).unwrap_or_default();
+            let Ok(ShardReport { mut ranges, mut lost }) = ShardReport::from_bytes(reports) else {
+                return self.report_invalid(from, "an invalid report", now);
+            };
             ranges.retain(|report| !is_missing || !report.blames());
             lost.retain(|node| !is_missing || *node == from.node);
             for report in ranges {

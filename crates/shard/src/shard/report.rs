@@ -2,11 +2,13 @@
 
 use palisade_clock::{BoundSource, Now, Timestamp};
 use palisade_control::{Decision, RangeMap};
+use palisade_replication::InvalidMessage;
 use palisade_wire::{
-    DecisionStatus, ExecutorStatus, PeerStatus, RangeId, Response, Role, ShardStatus, StorageStatus,
+    DecisionStatus, ExecutorStatus, PeerAddress, PeerStatus, RangeId, Response, Role, ShardStatus,
+    StorageStatus,
 };
 
-use super::Shard;
+use super::{Shard, lent};
 use crate::{drain::Drain, view::ReplicaView};
 
 /// Maximum number of decisions that a shard remembers.
@@ -34,6 +36,11 @@ impl Shard {
         if !control.is_some_and(|replica| replica.group.orders_writes()) {
             self.effects.decisions.clear();
         }
+    }
+
+    /// Counts and reports a message about the range map that no correct peer sends.
+    pub(super) fn report_invalid(&mut self, from: PeerAddress, reason: &'static str, now: Now) {
+        lent!(self, now).invalid(RangeId::CONTROL, InvalidMessage { from: Some(from), reason });
     }
 
     /// Returns the status of the shard and its ranges.

@@ -52,7 +52,11 @@ pub struct Welcome {
     pub proof: Option<Proof>,
 }
 
-/// Why a connection is refused. Nothing was done on it. Not retryable: a setting must change first.
+/// Why a connection is refused. Nothing was done on it. Only [`Refusal::TooManyConnections`] is
+/// retryable: for the others, a setting must change first.
+///
+/// Programs of version 19 lack the last two. They take a refusal that they can't decode for a
+/// closed connection, which is what a node of their version does in these cases.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum Refusal {
     /// The node belongs to another cluster.
@@ -94,6 +98,18 @@ pub enum Refusal {
     /// The other side does not hold the key.
     #[error("the other side does not hold the key that it names")]
     WrongProof,
+    /// The port has as many connections as it may.
+    #[error(
+        "the port has reached its limit of {limit} connections: share clients, or raise the node's \
+         limit of open files (ulimit -n), which gives a port up to 4096"
+    )]
+    TooManyConnections {
+        /// The limit.
+        limit: u32,
+    },
+    /// A client has connected to the port for peers.
+    #[error("the port is the node's `peer_port`, and clients need its `client_port`")]
+    PeerPort,
 }
 
 fn put_key(out: &mut BytesMut, key: Option<KeyId>) {
@@ -188,6 +204,11 @@ impl Encode for Refusal {
             Self::NoProof => out.put_u8(6),
             Self::WrongProof => out.put_u8(7),
             Self::Removed => out.put_u8(8),
+            Self::TooManyConnections { limit } => {
+                out.put_u8(16);
+                out.put_u32_le(limit);
+            }
+            Self::PeerPort => out.put_u8(17),
         }
     }
 }
@@ -203,6 +224,8 @@ impl Decode for Refusal {
             6 => Self::NoProof,
             7 => Self::WrongProof,
             8 => Self::Removed,
+            16 => Self::TooManyConnections { limit: reader.u32()? },
+            17 => Self::PeerPort,
             tag => return Err(WireError::UnknownTag { what: "refusal", tag }),
         })
     }

@@ -1,0 +1,41 @@
+//! Transfers the leadership of a range, and waits until the new leader has it.
+
+use std::time::{Duration, Instant};
+
+use palisade_client::{Client, ClientError, Mode, NodeId, PeerAddress, RangeId, Role};
+
+use crate::{Failure, failed, moves::MAX_SILENCE, output::print_line};
+
+/// Interval between two looks at the next leader.
+const LOOK: Duration = Duration::from_millis(10);
+
+pub(crate) async fn transfer(client: &Client, range: RangeId, node: NodeId) -> Result<(), Failure> {
+    let topology = client.internal().fetch_topology().await.map_err(failed)?;
+    let known = topology.ranges.get(range);
+    let known = known.ok_or_else(|| Failure::Usage(format!("there is no {range}")))?;
+    if known.mode == Mode::Chain {
+        return Err(Failure::Usage(format!("{range} is a chain, which has no leader")));
+    }
+    let to = known.members.iter().find(|member| member.node == node);
+    let to = *to.ok_or_else(|| Failure::Usage(format!("{range} has no replica on {node}")))?;
+    if leads(client, range, to).await? {
+        return print_line(format_args!("{node} leads {range} already"));
+    }
+    client.transfer_leadership(range, to).await.map_err(failed)?;
+    let start = Instant::now();
+    while !leads(client, range, to).await? {
+        if start.elapsed() > MAX_SILENCE {
+            return Err(failed(format!("the transfer began, but {node} does not lead {range}")));
+        }
+        tokio::time::sleep(LOOK).await;
+    }
+    print_line(format_args!("{node} leads {range}"))
+}
+
+async fn leads(client: &Client, range: RangeId, at: PeerAddress) -> Result<bool, Failure> {
+    let status = client.shard_status(at).await.map_err(|error| match error {
+        ClientError::NodeDown => failed(format!("{} does not answer", at.node)),
+        other => failed(other),
+    })?;
+    Ok(status.ranges.iter().any(|held| held.range == range && held.role == Role::Leader))
+}

@@ -1,0 +1,63 @@
+//! Why a connection to a shard does not open.
+
+use std::{io, net::SocketAddr};
+
+use palisade_wire::{Refusal, WireError};
+
+use crate::ClientError;
+
+/// The error numbers of a full table of files: `ENFILE` and `EMFILE`.
+const NO_FILES: [i32; 2] = [23, 24];
+
+/// Why a connection does not open, or ends before its first answer.
+#[derive(Debug)]
+pub(crate) enum ConnectError {
+    /// Nothing listens, or the connection has ended.
+    NoAnswer,
+    Refused(Refusal),
+    Invalid(WireError),
+    /// This process can't open a socket.
+    NoSocket(io::Error),
+    NoEntropy(getrandom::Error),
+}
+
+impl ConnectError {
+    /// Returns the error for a caller, or `None` if no cause is known.
+    pub(crate) fn at(self, address: SocketAddr) -> Option<ClientError> {
+        Some(match self {
+            Self::NoAnswer => return None,
+            Self::Refused(refusal) => ClientError::refused(address, refusal),
+            Self::Invalid(WireError::OtherProtocol) => {
+                let found = "it speaks another protocol, as a node's `metrics_address` does";
+                ClientError::WrongPort { address, found }
+            }
+            Self::Invalid(WireError::Version { theirs, ours }) => {
+                ClientError::refused(address, Refusal::OtherVersion { theirs, ours })
+            }
+            // The bytes were damaged on their way. Another connection may work.
+            Self::Invalid(WireError::Checksum) => return None,
+            Self::Invalid(error) => ClientError::Protocol(format!("{address}: {error}")),
+            Self::NoSocket(error) => ClientError::NoResources(error.to_string()),
+            Self::NoEntropy(error) => ClientError::NoEntropy(error.to_string()),
+        })
+    }
+}
+
+impl From<io::Error> for ConnectError {
+    fn from(error: io::Error) -> Self {
+        let is_local = error.raw_os_error().is_some_and(|number| NO_FILES.contains(&number));
+        if is_local { Self::NoSocket(error) } else { Self::NoAnswer }
+    }
+}
+
+impl From<Refusal> for ConnectError {
+    fn from(refusal: Refusal) -> Self {
+        Self::Refused(refusal)
+    }
+}
+
+impl From<WireError> for ConnectError {
+    fn from(error: WireError) -> Self {
+        Self::Invalid(error)
+    }
+}

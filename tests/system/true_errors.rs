@@ -1,0 +1,94 @@
+//! The errors of calls name their true cause, and are retryable only if a retry can succeed.
+
+use std::{
+    thread,
+    time::{Duration, Instant},
+};
+
+use palisade::{ClientError, Commit, Prefix, Rejection, Timestamp, open_blocking};
+use palisade_cluster::{Cluster, ClusterOptions};
+
+use crate::support::{options, run};
+
+#[test]
+fn span_may_begin_or_end_at_the_zero_byte() {
+    let db = open_blocking("mem:").unwrap();
+    let count = |rows: Result<Vec<_>, _>| rows.unwrap().len();
+    for key in [&[0][..], &[0, 7], &[1]] {
+        db.put(key.to_vec(), "value").unwrap();
+    }
+    assert_eq!(count(db.scan_prefix([0]).all()), 2);
+    assert_eq!(count(db.scan([0]..[1]).all()), 2);
+    assert_eq!(count(db.scan(..[0]).all()), 0);
+    assert_eq!(db.run(|tx| tx.scan_prefix([0]).all()).unwrap().len(), 2);
+    let mut watch = db.watch(Prefix([0])).unwrap();
+    db.commit(Commit::new().delete_span(..[0]).put([0, 8], "value")).unwrap();
+    assert_eq!(watch.next_changes().unwrap().len(), 1);
+    db.delete_span([0]..[1]).unwrap();
+    assert_eq!(count(db.scan(..).all()), 1);
+    db.put([0], "value").unwrap();
+    db.commit(Commit::new().delete_span(Prefix([0]))).unwrap();
+    assert_eq!(count(db.scan(..).all()), 1);
+}
+
+#[test]
+fn transaction_with_too_many_locks_fails_for_good() {
+    let db = open_blocking("mem:").unwrap().with_timeout(Duration::from_secs(30));
+    let read_and_write = |reads: u32, writes: u32| {
+        db.run(|tx| {
+            (0..reads).try_for_each(|key| tx.get(key.to_be_bytes()).map(drop))?;
+            (reads..reads + writes).try_for_each(|key| tx.put(key.to_be_bytes(), "value"))
+        })
+    };
+    for (reads, writes) in [(16_385, 0), (16_380, 5)] {
+        let error = read_and_write(reads, writes).unwrap_err();
+        assert!(error.to_string().contains("16384 locks"), "{error}");
+        assert!(!error.is_retryable() && !error.is_outcome_unknown(), "{error}");
+    }
+    read_and_write(16_380, 4).unwrap();
+}
+
+#[test]
+fn transaction_that_idles_in_each_try_names_the_pause() {
+    let db = open_blocking("mem:").unwrap().with_timeout(Duration::from_secs(20));
+    let mut tries = 0;
+    let idle = db.run(|tx| {
+        tries += 1;
+        tx.get_for_update("key")?;
+        let since = Instant::now();
+        // This waits until the transaction has lost its lock.
+        db.put("key", "other")?;
+        thread::sleep(Duration::from_secs(4).saturating_sub(since.elapsed()));
+        tx.put("key", "own")
+    });
+    let error = idle.unwrap_err();
+    assert!(error.to_string().contains("made no call for"), "{error}");
+    assert!(!error.is_retryable() && !error.is_outcome_unknown(), "{error}");
+    assert_eq!(tries, 2);
+}
+
+#[test]
+fn commit_over_too_many_ranges_names_the_ranges() {
+    run(async {
+        let alone = ClusterOptions { nodes: 1, shards: 1, ranges_per_mode: 33, ..options() };
+        let mut cluster = Cluster::start(alone).unwrap();
+        let client = cluster.wait_until_serving().await.unwrap();
+        let spread = (0..=u8::MAX).fold(Commit::new(), |commit, key| commit.put([key], "value"));
+        for result in [client.commit(spread).await, client.delete_span(..).await] {
+            let error = result.unwrap_err();
+            assert!(error.to_string().contains("more than 64 ranges"), "{error}");
+            // Programs split a commit that fails with this variant.
+            assert!(matches!(error, ClientError::Rejected(Rejection::CommitSize { .. })));
+        }
+        let empty = client.commit(Commit::new()).await.unwrap_err();
+        assert!(empty.to_string().contains("is empty"), "{empty}");
+    });
+}
+
+#[test]
+fn snapshot_beyond_the_retention_names_the_retention() {
+    let db = open_blocking("mem:").unwrap();
+    db.put("key", "value").unwrap();
+    let error = db.snapshot_at(Timestamp::from_physical_us(1)).get("key").unwrap_err().to_string();
+    assert!(error.contains("kept for `retention_s`") && !error.contains("60 s"), "{error}");
+}
