@@ -349,6 +349,14 @@ fn file_that_is_removed_or_replaced_while_open_stops_writes() {
 }
 
 #[test]
+fn close_reports_a_removed_segment() {
+    let dir = tempfile::tempdir().unwrap();
+    let db = open(dir.path()).unwrap();
+    fs::remove_file(dir.path().join("shard-000/log/00000000.seg")).unwrap();
+    assert!(db.close().unwrap_err().to_string().contains("removed or moved"));
+}
+
+#[test]
 fn directory_stays_locked_without_its_lock_file() {
     let dir = tempfile::tempdir().unwrap();
     let _db = open(dir.path()).unwrap();

@@ -352,6 +352,11 @@ impl LocalShard {
         }
     }
 
+    /// Fails if a file of the directory was removed or replaced.
+    pub(crate) fn check_files(&self) -> Result<(), WalError> {
+        self.runtime.log().check_files()
+    }
+
     /// Copies what a sync writes.
     pub(crate) fn copy_pages(&self, plan: &SyncPlan, sync: &mut BlockingSync) {
         self.runtime.log().copy_pages(plan, sync);

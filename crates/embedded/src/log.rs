@@ -128,6 +128,14 @@ impl EmbeddedLog {
         Ok((Self::Directory { log, _lock: lock }, tables))
     }
 
+    /// Fails if a file of the directory was removed or replaced.
+    pub(crate) fn check_files(&self) -> Result<(), WalError> {
+        match self {
+            Self::Memory { .. } => Ok(()),
+            Self::Directory { log, .. } => log.check_files(),
+        }
+    }
+
     /// Copies what a sync writes, if the log is in a directory.
     pub(crate) fn copy_pages(&self, plan: &SyncPlan, sync: &mut BlockingSync) {
         if let Self::Directory { log, .. } = self {

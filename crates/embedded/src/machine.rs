@@ -227,7 +227,10 @@ impl Machine for EmbeddedMachine {
             }
             (Request::Close, ..) => {
                 self.closing.push(id);
-                self.end(ClientError::Closed);
+                let checked = self.shard().map_or(Ok(()), LocalShard::check_files);
+                self.end(
+                    checked.map_or_else(|it| stopped(Cause::new(it)), |()| ClientError::Closed),
+                );
             }
         }
     }

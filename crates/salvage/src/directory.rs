@@ -131,7 +131,7 @@ impl StoppedShard {
             Some(_) => TableFile::<()>::open(path.clone(), layout, u64::MAX, || {})?,
             None => TableFile::open_in(dir, shard, layout, u64::MAX, || {})?,
         };
-        let outdated = || format!("{} and the manifest are from different times", path.display());
+        let outdated = || format!("{} is truncated, or an older copy", path.display());
         let flaw = match lost_manifest {
             Some(_) => refusal,
             None => log.hole.clone().or(refusal).or_else(|| file.is_outdated().then(outdated)),

@@ -47,7 +47,9 @@ pub(crate) async fn dial_peer(
                 // A write to a peer that does not read may wait for minutes.
                 outbound.drain_into(&mut connection.writer).or(outbound.wait_closed()).await;
             }
-            Err(ConnectionError::Refused(Refusal::Removed)) if !executor.is_removed(gate.at.node) => {
+            Err(ConnectionError::Refused(Refusal::Removed))
+                if !executor.is_removed(gate.at.node) =>
+            {
                 tracing::error!(
                     "{}: {to} says that this node was removed from the cluster, shutting down. \
                      Erase its data directory: it must not serve again",

@@ -232,11 +232,12 @@ impl<L: ShardLog, T: ShardTables> Runtime<L, T> {
         let progress = tables.progress().map_err(ShardError::from)?;
         if tables.is_outdated() {
             // None of its tables can be trusted.
-            let what = "the file of the tables and the manifest are from different times";
+            let what = "its file lacks what the manifest names: it is truncated, or an older copy";
             let checked = shard.check_tables(TableProgress::default(), now);
             checked.map_err(|table| ShardError::from(DamagedTable { what, ..table }))?;
+        } else {
+            shard.check_tables(progress, now).map_err(ShardError::from)?;
         }
-        shard.check_tables(progress, now).map_err(ShardError::from)?;
         shard.set_table_progress(progress);
         Ok(Self {
             shard,

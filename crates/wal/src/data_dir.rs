@@ -341,8 +341,8 @@ impl DataDir {
     }
 
     fn follow_format(&self, format_version: u32) {
-        if let Some(monitor) = self.monitor.as_ref().filter(|_| format_version >= MANIFEST_FORMAT) {
-            monitor.mark_tables();
+        if let Some(monitor) = &self.monitor {
+            monitor.set_marks_tables(format_version >= MANIFEST_FORMAT);
         }
     }
 
@@ -367,9 +367,10 @@ impl DataDir {
         let identity = self.identity()?;
         if identity.format_version == format_version {
             // An earlier call may have failed between its rename and this sync.
-            return sync(&self.path).map_err(failed("sync", &self.path));
+            sync(&self.path).map_err(failed("sync", &self.path))?;
+        } else {
+            self.write_identity(&Identity { format_version, ..identity })?;
         }
-        self.write_identity(&Identity { format_version, ..identity })?;
         self.follow_format(format_version);
         Ok(())
     }

@@ -306,6 +306,14 @@ impl Log {
         Ok(self.end())
     }
 
+    /// Checks that the files of its [`DataDir`] are still in place. Blocks.
+    ///
+    /// # Errors
+    /// [`WalError::Io`] if one was removed or replaced. Not retryable.
+    pub fn check_files(&self) -> Result<(), WalError> {
+        self.monitor.as_ref().map_or(Ok(()), ShardMonitor::check_now)
+    }
+
     /// Returns the bytes that encryption adds to each record.
     pub fn trailer_bytes(&self) -> usize {
         if self.encryptor.is_some() { TRAILER_BYTES } else { 0 }

@@ -45,7 +45,7 @@ pub(crate) struct LogMark {
 pub(crate) struct TableMark {
     pub(crate) slot: u32,
     pub(crate) bytes: u32,
-    /// The checksums of its two halves. Damage in one place changes only one of them.
+    /// The checksums of its first and last third. Damage in one place changes only one of them.
     crcs: [u32; 2],
 }
 
@@ -82,10 +82,14 @@ pub(crate) struct Manifest {
 }
 
 impl TableMark {
+    /// The least size of a table that is marked: no page has parts of both thirds.
+    pub(crate) const MIN_BYTES: usize = 4 * PAGE_BYTES as usize;
+
     pub(crate) fn of(slot: u32, table: &[u8]) -> Self {
-        let halves: [_; 2] = table.split_at(table.len() / 2).into();
+        let third = table.len() / 3;
+        let ends = [&table[..third], &table[table.len() - third..]];
         let bytes = u32::try_from(table.len()).expect("a table fits its slot");
-        Self { slot, bytes, crcs: halves.map(crc32fast::hash) }
+        Self { slot, bytes, crcs: ends.map(crc32fast::hash) }
     }
 
     /// Returns true if the slot holds something else than this table, with or without damage.

@@ -56,7 +56,6 @@ struct Recorded {
     /// By shard.
     tables: Vec<Option<TableMark>>,
     manifest: Option<Manifest>,
-    /// Opened with the first write.
     file: Option<Arc<File>>,
 }
 
@@ -108,23 +107,29 @@ impl Monitor {
         ShardMonitor { monitor: self.clone(), shard: shard.into() }
     }
 
-    /// Begins to record tables. No program without a manifest may open the directory any more.
-    pub(crate) fn mark_tables(&self) {
-        self.marks_tables.store(true, Ordering::Relaxed);
+    /// Sets whether tables are recorded: only once no program without a manifest may open the
+    /// directory.
+    pub(crate) fn set_marks_tables(&self, marks_tables: bool) {
+        self.marks_tables.store(marks_tables, Ordering::Relaxed);
     }
 
-    /// Creates the manifest with the permissions in `mode`, unless it exists.
+    /// Creates the manifest with the permissions in `mode`, unless it exists, and opens it: its
+    /// path may name another file later.
     pub(crate) fn create_manifest(&self, mode: u32) -> io::Result<()> {
         let mut recorded = self.recorded.lock();
         if recorded.manifest.is_none() {
             recorded.manifest = Some(Manifest::create(&self.path, &self.marks(&recorded), mode)?);
         }
-        Ok(())
+        self.manifest_file(&mut recorded.file).map(drop)
     }
 
     /// Expects that a path exists from now on, with this length, and names `file` while it is open.
     pub(crate) fn watch(&self, path: &Path, file: Weak<File>, bytes: Option<u64>) {
-        self.files.lock().insert(path.to_owned(), Expected { file, bytes });
+        let mut files = self.files.lock();
+        // A file that is still open remains the expected one.
+        if files.get(path).is_none_or(|expected| expected.file.strong_count() == 0) {
+            files.insert(path.to_owned(), Expected { file, bytes });
+        }
     }
 
     pub(crate) fn start(self: &Arc<Self>) -> io::Result<MonitorThread> {
@@ -157,15 +162,18 @@ impl Monitor {
         if manifest.all_copies(|copy| copy == marks) {
             return Ok(());
         }
-        let file = match file {
+        manifest.write(self.manifest_file(file)?, &marks)
+    }
+
+    fn manifest_file<'a>(&self, file: &'a mut Option<Arc<File>>) -> io::Result<&'a File> {
+        Ok(match file {
             Some(file) => file,
             None => {
                 let opened = Arc::new(File::options().write(true).open(&self.path)?);
                 self.watch(&self.path, Arc::downgrade(&opened), None);
                 file.insert(opened)
             }
-        };
-        manifest.write(file, &marks)
+        })
     }
 
     fn marks(&self, recorded: &Recorded) -> Vec<Marks> {
@@ -239,6 +247,12 @@ impl ShardMonitor {
     /// See [`Monitor::watch`].
     pub(crate) fn watch(&self, path: &Path, file: Weak<File>, bytes: Option<u64>) {
         self.monitor.watch(path, file, bytes);
+    }
+
+    /// Looks at all files of the directory, and fails if one has changed.
+    pub(crate) fn check_now(&self) -> Result<(), WalError> {
+        self.monitor.check_files();
+        self.check()
     }
 
     /// Fails if a file of the directory was found changed.

@@ -13,7 +13,7 @@ use std::{
     os::unix::fs::FileExt,
     path::{Path, PathBuf},
     sync::{
-        Arc, Weak,
+        Arc,
         atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering},
     },
     thread::{self, JoinHandle},
@@ -176,10 +176,10 @@ impl<I: Send + 'static> TableFile<I> {
         wake: impl Fn() + Send + Sync + 'static,
     ) -> Result<Self, WalError> {
         let (path, monitor) = (data_dir.tables_path(shard), data_dir.monitor(shard));
-        if path.exists() {
-            monitor.watch(&path, Weak::new(), None);
-        }
         let mut tables = Self::open(path, layout, limit_bytes, wake)?;
+        if let Ok(file) = tables.file.open() {
+            monitor.watch(&tables.file.path, Arc::downgrade(file), None);
+        }
         tables.is_outdated = monitor.table_mark().is_some_and(|mark| tables.file.contradicts(mark));
         tables.monitor = Some(monitor);
         Ok(tables)
@@ -373,7 +373,10 @@ fn carry_out(
                     file.write_all_at(pages, offset).map_err(WalError::io("write", path))?;
                 }
                 writes += 1;
-                unsynced = Some((slot, table));
+                unsynced.take_if(|(other, _)| *other == slot);
+                if table.len() >= TableMark::MIN_BYTES {
+                    unsynced = Some((slot, table));
+                }
             }
             Order::Sync => {
                 file.sync_data().map_err(WalError::io("sync", path))?;

@@ -41,7 +41,7 @@ const BACKGROUND_THREADS: usize = 2;
 pub(crate) struct ReadFile {
     pub(crate) path: Arc<Path>,
     pub(crate) layout: SlotLayout,
-    file: OnceLock<File>,
+    file: OnceLock<Arc<File>>,
 }
 
 /// Reads parts of a file. `I` identifies a read.
@@ -191,12 +191,23 @@ impl ReadFile {
         Self { path, layout, file: OnceLock::new() }
     }
 
+    /// Returns the file, which the first successful call opens.
+    pub(crate) fn open(&self) -> Result<&Arc<File>, WalError> {
+        if let Some(file) = self.file.get() {
+            return Ok(file);
+        }
+        let opened = open_direct(&self.path, File::options().read(true));
+        let opened = opened.map_err(WalError::io("open", &self.path))?;
+        Ok(self.file.get_or_init(|| Arc::new(opened)))
+    }
+
     /// Returns true if the slot of a table holds something else. Damage in one place does not
     /// count: the reads of its rows report that.
     pub(crate) fn contradicts(&self, mark: TableMark) -> bool {
         let read = |part| self.read(&mut Pages::default(), mark.slot, &part);
-        // A page that was never written can't be decrypted.
-        let is_blank = |part| matches!(read(part), Err(WalError::Io { source, .. }) if source.kind() == ErrorKind::InvalidData);
+        // A page that was never written is beyond the end, or can't be decrypted.
+        let kinds = [ErrorKind::UnexpectedEof, ErrorKind::InvalidData];
+        let is_blank = |part| matches!(read(part), Err(WalError::Io { source, .. }) if kinds.contains(&source.kind()));
         match read(0..mark.bytes) {
             Ok(content) => mark.contradicts(&content),
             Err(_) => is_blank(0..1) && is_blank(mark.bytes - 1..mark.bytes),
@@ -210,14 +221,7 @@ impl ReadFile {
         slot: u32,
         part: &Range<u32>,
     ) -> Result<Bytes, WalError> {
-        let file = match self.file.get() {
-            Some(file) => file,
-            None => {
-                let opened = open_direct(&self.path, File::options().read(true));
-                let opened = opened.map_err(WalError::io("open", &self.path))?;
-                self.file.get_or_init(|| opened)
-            }
-        };
+        let file = self.open()?;
         let Range { start, end } = self.layout.pages_of(slot, part);
         let pages = pages.take((end - start) as usize);
         let content = file.read_exact_at(pages, start).and_then(|()| {
