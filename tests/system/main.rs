@@ -30,6 +30,7 @@ mod forks;
 mod forwarding;
 mod full_disk;
 mod gray_failures;
+mod limits;
 mod log_room;
 mod metrics;
 mod modes;

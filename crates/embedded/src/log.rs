@@ -16,8 +16,8 @@ use palisade_wire::MAX_SNAPSHOT_AGE_US;
 /// The smallest size, because several segments are kept ready on the disk.
 const SEGMENT_BYTES: u64 = LogOptions::MIN_SEGMENT_BYTES;
 
-/// The least limit on the log of a shard. With less, a log that is almost empty would count as
-/// almost full, and slow the writes.
+/// The least limit on the log of a shard. A log of this size paces its writes even while it is
+/// almost empty; a smaller one would slow them further.
 const LEAST_LOG_BYTES: u64 = 80 << 20;
 
 /// How a database is stored. The shards share its limits equally.

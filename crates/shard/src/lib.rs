@@ -27,6 +27,7 @@ mod history;
 mod inbox;
 mod inspection;
 mod key_spans;
+mod limits;
 mod log_room;
 mod memory_use;
 mod messages;
@@ -64,6 +65,7 @@ pub use config::{
 pub use fault::TestFault;
 pub use inbox::Inbox;
 pub use inspection::{StoredRange, StoredTable, stored_ranges};
+pub use limits::least_log_bytes;
 pub use log_room::{LOG_RESERVE_BYTES, LogRoom, LogSpace, StateSize};
 pub use messages::{
     Hello, PeerBody, PeerMessage, SafeTimeMessage, SnapshotMessage, StateSum, SumOf,

@@ -3,7 +3,8 @@
 //! A full log must empty itself: checkpoints release its head, and they need log themselves. So
 //! clients may use only the *room*: what can be appended such that the log can still rewrite the
 //! whole state, even if the node crashes once in the middle of a checkpoint and has to begin it
-//! again. Each kind of write stops at its own reserve:
+//! again. Changed rows count as state, because the file of the tables may be full when they are
+//! due. Each kind of write stops at its own reserve:
 //!
 //! ```text
 //! room 64 MiB          16 MiB              12 MiB                            0
@@ -58,6 +59,16 @@ impl LogReserve {
         self.0 / 32
     }
 
+    /// Returns how much of a log the state may take, counted up to four times.
+    pub(crate) const fn usable_bytes(self, limit_bytes: u64) -> u64 {
+        limit_bytes.saturating_sub(self.0 + self.turn_bytes())
+    }
+
+    /// Bytes that commits may write in a tick as long as they are accepted at all.
+    const fn least_allowance_bytes(self) -> u64 {
+        self.0.div_ceil(4096)
+    }
+
     /// Below this much room, commits are slowed.
     const fn slow_bytes(self) -> u64 {
         4 * self.0
@@ -100,6 +111,18 @@ pub struct StateSize {
 }
 
 impl StateSize {
+    /// Returns the size of a state whose groups take these bytes.
+    pub(crate) fn of(groups: impl IntoIterator<Item = u64>) -> Self {
+        let mut size = Self::default();
+        groups.into_iter().for_each(|bytes| size.replace(0, bytes));
+        size
+    }
+
+    /// Returns how much of the usable log the state takes.
+    pub(crate) fn grown_bytes(self) -> u64 {
+        self.needed_bytes().saturating_add(2 * self.total_bytes)
+    }
+
     /// Changes the size of one group.
     pub(crate) fn replace(&mut self, before_bytes: u64, after_bytes: u64) {
         self.total_bytes = self.total_bytes - before_bytes + after_bytes;
@@ -144,9 +167,9 @@ pub struct LogRoom {
 pub(crate) enum Growth {
     /// They may.
     Accepted,
-    /// Not until entries are applied, which count as if each added to the state.
+    /// Not until checkpoints or pending commits have made the state smaller.
     Later,
-    /// The state is too large.
+    /// The state is too large, and no checkpoint can move it to tables.
     Refused,
 }
 
@@ -164,7 +187,7 @@ impl LogRoom {
     pub(crate) fn at_once(space: LogSpace, state: StateSize, reserve: LogReserve) -> Self {
         let left_bytes = space.left_bytes.saturating_sub(reserve.turn_bytes());
         // The log holds the state, and as much is for new writes until it is rewritten.
-        let usable_bytes = space.limit_bytes.saturating_sub(reserve.0 + reserve.turn_bytes());
+        let usable_bytes = reserve.usable_bytes(space.limit_bytes);
         Self {
             left_bytes,
             room_bytes: left_bytes.saturating_sub(state.needed_bytes()),
@@ -278,17 +301,45 @@ impl LogRoom {
         let ticks = self.rewrite_bytes.div_ceil(reserve.checkpoint_turn_bytes().max(1));
         let ticks = ticks.max(LEAST_TICKS);
         // The last bytes are used up soon, so that commits are refused instead of timing out.
-        let least_bytes = if self.room_bytes > reserve.0 { reserve.0 / 4096 } else { 0 };
+        let least_bytes =
+            if self.room_bytes > reserve.0 { reserve.least_allowance_bytes() } else { 0 };
         Some((spare_bytes / ticks).max(least_bytes))
+    }
+
+    /// Returns the allowance of deletes. It is never 0: they may use what values leave.
+    pub(crate) fn delete_allowance_bytes(self, reserve: LogReserve) -> Option<u64> {
+        let least_bytes = reserve.checkpoint_turn_bytes() / 8;
+        self.allowance_bytes(reserve).map(|bytes| bytes.max(least_bytes))
     }
 
     /// Returns how many bytes commits may write until the next tick, so that the state stays below
     /// its limit while a checkpoint makes it smaller. Never 0: if no checkpoint can, writes must
     /// reach the limit, and are refused there. `None` below half of the limit.
-    pub(crate) fn growth_allowance_bytes(self, state: StateSize) -> Option<u64> {
-        let left_bytes = self.usable_bytes.saturating_sub(grown_bytes(state));
+    pub(crate) fn growth_allowance_bytes(
+        self,
+        state: StateSize,
+        reserve: LogReserve,
+    ) -> Option<u64> {
+        let left_bytes = self.usable_bytes.saturating_sub(state.grown_bytes());
         // Each byte of the state counts up to four times.
-        (left_bytes < self.usable_bytes / 2).then_some((left_bytes / 4 / LEAST_TICKS).max(1))
+        let bytes = (left_bytes / 4 / LEAST_TICKS).max(reserve.least_allowance_bytes());
+        (left_bytes < self.usable_bytes / 2).then_some(bytes)
+    }
+
+    /// Returns true if moving `bytes` of the state to tables doubles what commits may still write,
+    /// by the room or by the limit of the state.
+    pub(crate) fn gains_by_flush(self, bytes: u64, state: StateSize, reserve: LogReserve) -> bool {
+        self.is_slow(reserve) && 2 * bytes >= self.room_bytes.saturating_sub(reserve.0)
+            || 4 * bytes >= self.usable_bytes.saturating_sub(state.grown_bytes())
+    }
+
+    /// Returns true if checkpoints that write `bytes` to the log double what commits may still
+    /// write, and release twice what they write. That does not hold for a log that was just
+    /// released, unless its checkpoints have crossed into a new segment.
+    pub(crate) fn gains_by_release(self, space: LogSpace, bytes: u64, reserve: LogReserve) -> bool {
+        let gain_bytes = (space.active - space.first).saturating_sub(bytes);
+        let spare_bytes = self.room_bytes.saturating_sub(reserve.0);
+        self.room_bytes > 0 && gain_bytes > spare_bytes.max(bytes).max(reserve.0 / 4)
     }
 
     /// Returns true if a client's operation is accepted at all.
@@ -338,16 +389,14 @@ impl LogRoom {
         self.left_bytes >= reserve.checkpoint_bytes() || bytes <= self.left_bytes / 2
     }
 
-    /// Returns whether the state may grow, of which `unapplied_bytes` are entries.
-    pub(crate) fn growth(self, state: StateSize, unapplied_bytes: impl FnOnce() -> u64) -> Growth {
-        let excess_bytes = grown_bytes(state).saturating_add(1).saturating_sub(self.usable_bytes);
-        if excess_bytes == 0 {
-            Growth::Accepted
-        } else if excess_bytes <= unapplied_bytes().saturating_mul(3) {
-            Growth::Later
-        } else {
-            Growth::Refused
-        }
+    /// Returns true if a state may grow.
+    pub(crate) fn has_room_for(self, state: StateSize) -> bool {
+        state.grown_bytes() < self.usable_bytes
+    }
+
+    /// Returns true if a state takes seven eighths of what it may take.
+    pub(crate) fn is_almost_filled_by(self, state: StateSize) -> bool {
+        state.grown_bytes() >= self.usable_bytes / 8 * 7
     }
 }
 
@@ -361,11 +410,6 @@ fn emptying_gain_bytes(
 ) -> Option<u64> {
     let fits = state.total_bytes + reserve.checkpoint_bytes() <= left_bytes;
     fits.then(|| (space.active - space.first).saturating_sub(state.total_bytes))
-}
-
-/// Returns how much of the usable log a state takes.
-fn grown_bytes(state: StateSize) -> u64 {
-    state.needed_bytes().saturating_add(2 * state.total_bytes)
 }
 
 #[cfg(test)]
@@ -434,7 +478,7 @@ mod tests {
     fn state_of_one_group_grows_up_to_a_quarter_of_the_limit() {
         let grows = |total_bytes, largest_bytes| {
             let size = StateSize { total_bytes, largest_bytes };
-            LogRoom::at_once(space(500, 500), size, RESERVE).growth(size, || 0) == Growth::Accepted
+            LogRoom::at_once(space(500, 500), size, RESERVE).has_room_for(size)
         };
         assert!(grows(249, 249) && !grows(250, 250));
         assert!(grows(320, 30) && !grows(333, 30));

@@ -28,6 +28,7 @@ use thiserror::Error;
 use crate::{
     config::{DamagedTable, LogCounters, ShardConfig, ShardError, StopError},
     inbox::Inbox,
+    limits::fit_to_limits,
     log_room::{LOG_RESERVE_BYTES, LogReserve, LogRoom, LogSpace},
     replay::{ReplayError, Replayed, record_of},
     shard::Shard,
@@ -228,6 +229,7 @@ impl<L: ShardLog, T: ShardTables> Runtime<L, T> {
         (log, mut tables): (L, T),
         now: Now,
     ) -> Result<Self, RecoveryError<E>> {
+        let config = fit_to_limits(config, log.space().limit_bytes, &ranges);
         let mut shard = Shard::new(config, ranges, replayed.finish()?, now)?;
         let progress = tables.progress().map_err(ShardError::from)?;
         if tables.is_outdated() {
@@ -355,6 +357,10 @@ impl<L: ShardLog, T: ShardTables> Runtime<L, T> {
         }
         // As if the backlog were written.
         let end = space.end + self.backlog_bytes;
+        if self.room.is_none() {
+            // The room may be used up before the next second.
+            self.maintain_due_us = 0;
+        }
         let known = self.room.filter(|(_, _, until_us)| now.monotonic_us < *until_us);
         let known = known.unwrap_or_else(|| {
             let retained = self.log.retained(|group| self.shard.applied_index(group));
@@ -449,7 +455,9 @@ impl<L: ShardLog, T: ShardTables> Runtime<L, T> {
             if empties {
                 self.empty_due_us = now_us + MAINTAIN_US;
             }
-            empties || room.gains_by_rewrite(reserve)
+            empties
+                || room.gains_by_rewrite(reserve)
+                || self.shard.needs_release(self.log.space(), room)
         });
         if gains || self.log.is_long(state.total_bytes) {
             let retained: Vec<_> =

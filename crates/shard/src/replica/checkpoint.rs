@@ -29,14 +29,14 @@ use crate::{
     turn::Turn,
 };
 
-/// Bytes that the protocol's state and the first part of a checkpoint take, about.
-const GROUP_OVERHEAD_BYTES: u64 = 512;
-
 /// A checkpoint of many rows is due once this part of them has changed, or of the memory for rows.
 const ROWS_PER_CHANGE: u64 = 32;
 
 /// The log of a large range grows by up to this many times `checkpoint_bytes` between checkpoints.
 const MAX_CHECKPOINT_FACTOR: u64 = 8;
+
+/// A checkpoint that is to drop deleted spans compacts this part of all rows.
+const COMPACTED_PART: u64 = 8;
 
 /// With more runs, compaction does not wait: a read searches the tables of each.
 const FEW_RUNS: usize = 32;
@@ -73,7 +73,7 @@ impl Replica {
 
     /// Returns false while a snapshot is to replace the state, or while keys are in doubt: only the
     /// entries show that.
-    pub(super) fn can_take_checkpoint(&self) -> bool {
+    pub(crate) fn can_take_checkpoint(&self) -> bool {
         !self.snapshots.is_receiving() && !self.awaits_snapshot() && self.applied.doubts.is_empty()
     }
 
@@ -136,36 +136,6 @@ impl Replica {
     /// `durable` writes.
     pub(crate) fn is_checkpoint_durable(&self, durable: u64) -> bool {
         !self.snapshots.is_taking_checkpoint() && self.schedule.is_durable(durable)
-    }
-
-    /// Returns at most how many bytes of log it takes to rewrite the state, including what the
-    /// entries add that are not applied yet.
-    pub(crate) fn state_bytes(&self) -> u64 {
-        let bytes = self.record_bytes() + self.unapplied_bytes;
-        // A sixteenth for the headers of records and for what segments leave unused.
-        let bytes = bytes + bytes / 16 + GROUP_OVERHEAD_BYTES;
-        // A checkpoint in progress holds what was deleted since it began.
-        if self.snapshots.is_taking_checkpoint() {
-            return bytes.max(self.schedule.planned_bytes());
-        }
-        bytes
-    }
-
-    /// Returns at most how many bytes the record of a checkpoint takes.
-    fn record_bytes(&self) -> u64 {
-        let state = &self.applied.state;
-        let rows_bytes = state.rows_bytes();
-        let is_small = rows_bytes <= self.config.tables.inline_bytes;
-        let is_in_record = self.tables.is_empty() || is_small && state.is_in_memory();
-        let rows_bytes = if is_in_record {
-            rows_bytes
-        } else {
-            // If the checkpoint in progress is abandoned, its changes are left to the next one.
-            let checkpoint = self.snapshots.checkpoint.as_ref();
-            let taken_bytes = checkpoint.map_or(0, |checkpoint| checkpoint.taken_bytes);
-            state.changed_bytes() + taken_bytes + self.tables.record_bytes()
-        };
-        rows_bytes + state.other_bytes() + self.history_record_bytes()
     }
 
     /// Returns about how many bytes checkpoints and the merge will write for the changes so far.
@@ -264,7 +234,8 @@ impl Replica {
             return None;
         }
         let taken_bytes = self.applied.state.changed_bytes();
-        let is_much = taken_bytes > self.config.tables.inline_bytes;
+        let inline_bytes = self.config.tables.inline_bytes;
+        let is_much = taken_bytes > inline_bytes;
         if is_much && !all_in_tables || !matches!(plan, RowsPlan::Tables { .. }) {
             // Its slots are needed, or its tables are replaced anyway.
             self.merge = None;
@@ -286,7 +257,8 @@ impl Replica {
         let free_slots = turn.tables.free_slots();
         let kept_changes =
             compacts.map(|compacts| KeptChanges { free_slots, compacts, rows_bytes });
-        self.kept_changes = kept_changes.filter(|_| is_much);
+        let keeps_all = plan == RowsPlan::Record && self.rows_bytes() > inline_bytes;
+        self.kept_changes = kept_changes.filter(|_| is_much || keeps_all);
         let backlog =
             if all_in_tables { self.flush_backlog(plan) } else { FlushBacklog::default() };
         self.schedule.begin(self.state_bytes());
@@ -345,6 +317,11 @@ impl Replica {
         // A base and a snapshot consist of tables.
         let needs_tables = !self.snapshots.waiting().is_empty() || self.needs_base(turn.now);
         let slice_bytes = COMPACTION_FACTOR.saturating_mul(self.checkpoint_bytes());
+        let idle_slice_bytes = match self.schedule.is_compaction_requested() {
+            true => slice_bytes.max(state.rows_bytes() / COMPACTED_PART).max(1),
+            false if self.compacts_while_idle() => slice_bytes,
+            false => 0,
+        };
         let rows = RowsToPlace {
             all_bytes: state.rows_bytes(),
             changed_bytes: state.changed_bytes(),
@@ -356,7 +333,7 @@ impl Replica {
             deleted_bytes: state.rows_bytes() - state.kept_rows_bytes(),
             was_underestimated: self.was_underestimated,
             history_slots,
-            idle_slice_bytes: if self.compacts_while_idle() { slice_bytes } else { 0 },
+            idle_slice_bytes,
             overlap: self.overlap(),
         };
         rows.plan(turn.tables)

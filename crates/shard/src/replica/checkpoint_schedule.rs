@@ -36,6 +36,8 @@ pub(crate) struct CheckpointSchedule {
     completed_by: u64,
     /// True if a checkpoint was requested to free the head of the log, even if none is due.
     is_requested: bool,
+    /// True if the next checkpoint is to compact, even if few rows have changed.
+    is_compaction_requested: bool,
 }
 
 impl CheckpointSchedule {
@@ -49,12 +51,23 @@ impl CheckpointSchedule {
             is_complete: false,
             completed_by: 0,
             is_requested: false,
+            is_compaction_requested: false,
         }
     }
 
     /// Requests a checkpoint.
     pub(super) fn request(&mut self) {
         self.is_requested = true;
+    }
+
+    /// Makes the next checkpoint compact.
+    pub(super) fn request_compaction(&mut self) {
+        self.is_compaction_requested = true;
+    }
+
+    /// Returns true if the next checkpoint is to compact.
+    pub(super) fn is_compaction_requested(&self) -> bool {
+        self.is_compaction_requested
     }
 
     /// Returns true if a checkpoint was requested.
@@ -74,7 +87,7 @@ impl CheckpointSchedule {
 
     /// Records that a requested checkpoint begins, or is not possible yet.
     pub(super) fn accept_request(&mut self) {
-        self.is_requested = false;
+        (self.is_requested, self.is_compaction_requested) = (false, false);
     }
 
     /// Records that a checkpoint of `planned_bytes` begins.

@@ -28,6 +28,7 @@ mod in_doubt;
 mod loading;
 mod loads;
 mod locked_reads;
+mod log_share;
 mod memory;
 mod merging;
 mod mode_switch;
@@ -63,6 +64,7 @@ use palisade_wire::{Outcome, PeerAddress, Rejection, Role};
 
 pub(crate) use apply::Applied;
 pub(crate) use checkpoint_schedule::{CheckpointSchedule, Urgency};
+pub(crate) use log_share::{GROUP_OVERHEAD_BYTES, LogShare};
 
 use crate::{
     config::{ReplicaConfig, UnreadableEntry},
@@ -481,11 +483,6 @@ impl Replica {
             !self.committed.is_empty() && self.loads.for_entry == 0 && !self.is_blocked();
         let has_entries = can_apply || !self.replaced.is_empty();
         has_entries || self.owes_reads() || !self.coordinator.ready.is_empty()
-    }
-
-    /// Returns at most how many bytes the entries take that are not applied.
-    pub(crate) fn unapplied_bytes(&self) -> u64 {
-        self.unapplied_bytes
     }
 
     /// Returns the number of committed entries for which the shard takes in fewer messages. None

@@ -256,6 +256,14 @@ impl Replica {
         spans.filter(|span| !is_written(span)).cloned().collect()
     }
 
+    /// Returns true if an earlier copy of a request has arrived, so that this one adds no entry.
+    pub(crate) fn has_part(&self, request: &PrepareRequest) -> bool {
+        self.prepared_part(request.txn).is_some()
+            || self.applied.state.outcome_of(request.txn).is_some()
+            || self.participation.preparing.contains(&request.txn)
+            || self.transactions.is_waiting(request.part.claim.owner)
+    }
+
     /// Returns the part of a transaction that is prepared here.
     fn prepared_part(&self, txn: TxnId) -> Option<&Prepared> {
         self.applied.state.distributed()?.prepared.get(txn)

@@ -202,6 +202,11 @@ impl Transactions {
         self.term
     }
 
+    /// Returns the bytes of the commits that wait for locks.
+    pub(super) fn waiting_bytes(&self) -> usize {
+        self.waiting_bytes
+    }
+
     /// Returns the index up to which entries may be of earlier terms.
     pub(super) fn begun_at(&self) -> u64 {
         self.begun_at

@@ -23,6 +23,8 @@ pub(super) struct Coordinator {
     pub(super) voting: BTreeMap<TxnId, Box<Voting>>,
     /// Bytes of the writes that they keep for the participants.
     pub(super) voting_bytes: usize,
+    /// Bytes of their own parts that only the decisions will add to the log.
+    pub(super) locked_bytes: usize,
     /// Those that may have their last vote since an entry was applied.
     pub(super) ready: Vec<TxnId>,
     /// Those whose own part an earlier leader has prepared, and whose votes are not asked for yet.
@@ -195,6 +197,13 @@ impl Voting {
         parts.map(|part| part.commit.bytes()).sum()
     }
 
+    fn locked_bytes(&self) -> usize {
+        match &self.own {
+            OwnPart::Locked { request, .. } => request.commit.bytes(),
+            OwnPart::Prepared { .. } => 0,
+        }
+    }
+
     /// Copies the writes for the participants out of the receive buffers that hold them.
     pub(super) fn detach(&mut self) {
         for part in self.participants.iter_mut().filter_map(|voter| voter.part.as_mut()) {
@@ -257,6 +266,7 @@ impl Coordinator {
     /// Begins to wait for votes.
     pub(super) fn begin(&mut self, txn: TxnId, voting: Voting) {
         self.voting_bytes += voting.bytes();
+        self.locked_bytes += voting.locked_bytes();
         let earlier = self.voting.insert(txn, Box::new(voting));
         assert!(earlier.is_none(), "{txn:?} waits for votes already");
     }
@@ -265,6 +275,7 @@ impl Coordinator {
     pub(super) fn end(&mut self, txn: TxnId) -> Option<Box<Voting>> {
         let voting = self.voting.remove(&txn)?;
         self.voting_bytes -= voting.bytes();
+        self.locked_bytes -= voting.locked_bytes();
         Some(voting)
     }
 

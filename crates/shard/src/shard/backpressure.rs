@@ -19,7 +19,7 @@
 use palisade_clock::Now;
 
 use super::Shard;
-use crate::{replica::Replica, tables::AwaitedProgress};
+use crate::{log_room::Growth, pacing::Allowances, replica::Replica, tables::AwaitedProgress};
 
 /// Changed rows may take this part of the memory for rows, and entries twice as much. The allocator
 /// can't reuse much of the memory of the rows that they evict, so the process grows by as much.
@@ -39,11 +39,26 @@ const MAX_STEPS: u64 = 6;
 const MIN_MEMORY_BYTES: u64 = 64 << 20;
 
 impl Shard {
-    /// Returns how many bytes commits may write until the next tick. `None` is no limit.
-    pub(super) fn commit_allowance_bytes(&self) -> Option<u64> {
-        let by_room = self.log.room.allowance_bytes(self.log_reserve);
-        let by_segments = self.log.allowance_bytes;
-        [by_room, by_segments, self.growth_allowance_bytes()].into_iter().flatten().min()
+    /// Returns how many bytes commits may write until the next tick.
+    pub(super) fn allowances(&self) -> Allowances {
+        let (room, reserve) = (self.log.room, self.log_reserve);
+        let by_growth = match self.growth {
+            Growth::Later => Some(0),
+            Growth::Accepted if self.tables.max_slots() > 0 => {
+                room.growth_allowance_bytes(self.state, reserve)
+            }
+            // A final refusal needs no delay.
+            Growth::Accepted | Growth::Refused => None,
+        };
+        let by_memory = self.memory_allowance_bytes();
+        let least = |limits: &[Option<u64>]| {
+            limits.iter().chain([&self.log.allowance_bytes]).flatten().copied().min()
+        };
+        let value_memory = by_memory.filter(|_| self.growth != Growth::Refused);
+        Allowances {
+            value_bytes: least(&[room.allowance_bytes(reserve), by_growth, value_memory]),
+            delete_bytes: least(&[room.delete_allowance_bytes(reserve), by_memory]),
+        }
     }
 
     /// Returns true if the changed rows that leaders send outrun the tables. The work that this
@@ -79,11 +94,10 @@ impl Shard {
 
     /// Returns how many bytes commits may write until the next tick, so that changed rows don't
     /// outrun the tables. `None` while there are few.
-    fn growth_allowance_bytes(&self) -> Option<u64> {
-        if self.tables.used() == 0 {
+    fn memory_allowance_bytes(&self) -> Option<u64> {
+        if self.tables.max_slots() == 0 {
             return None;
         }
-        let by_log = self.log.room.growth_allowance_bytes(self.state);
         let (pinned_bytes, limit_bytes) = (self.pinned_limit_bytes(), self.config.memory_bytes);
         let backlog_bytes = self.replicas_memory.unflushed_bytes;
         let by_backlog = self.allowance_bytes(backlog_bytes, pinned_bytes / 2, pinned_bytes);
@@ -92,7 +106,7 @@ impl Shard {
         let most_bytes = limit_bytes.saturating_add(limit_bytes / 4);
         let used_bytes = self.memory_bytes().saturating_sub(self.replicas_memory.fixed_bytes);
         let by_memory = self.allowance_bytes(used_bytes, limit_bytes, most_bytes);
-        [by_log, by_backlog, by_memory].into_iter().flatten().min()
+        [by_backlog, by_memory].into_iter().flatten().min()
     }
 
     /// Returns the allowance for some memory, or `None` unless it exceeds `slow_bytes`.
@@ -116,7 +130,7 @@ impl Shard {
         let (total, limit_bytes) = (self.replicas_memory, self.pinned_limit_bytes());
         let has_many_changes = total.unflushed_bytes > limit_bytes / 2;
         let is_due = has_many_changes || total.entries_bytes / 2 > limit_bytes;
-        if !is_due || self.touched.iter().any(|range| self.replicas[range].wants_checkpoint()) {
+        if !is_due || self.touched.iter().any(|range| self.checkpoint_urgency(*range).is_some()) {
             return;
         }
         let released_bytes = |replica: &Replica| match has_many_changes {

@@ -51,8 +51,19 @@ impl Shard {
     /// Returns true if commits are slowed, or soon will be, because checkpoints release too little
     /// log.
     pub(super) fn lacks_log(&self) -> bool {
-        let room = self.log.room;
-        room.is_slow(self.log_reserve) || room.growth_allowance_bytes(self.state).is_some()
+        let (room, reserve) = (self.log.room, self.log_reserve);
+        room.is_slow(reserve) || room.growth_allowance_bytes(self.state, reserve).is_some()
+    }
+
+    /// Returns why a replica writes a part of a checkpoint, or `None` if it must not. While the log
+    /// has little room, a checkpoint that was not requested waits, unless its rows go to tables.
+    pub(super) fn checkpoint_urgency(&self, range: RangeId) -> Option<Urgency> {
+        let (replica, room) = (&self.replicas[&range], self.log.room);
+        let must_wait = || {
+            room.is_slow(self.log_reserve) && replica.log_share(&self.tables).releasable_bytes == 0
+                || room.must_rewrite_first(replica.checkpoint_left_bytes(), self.state)
+        };
+        replica.checkpoint_urgency().filter(|urgency| *urgency < Urgency::HasGrown || !must_wait())
     }
 
     /// Writes parts of checkpoints, up to a limit. The limit is for all ticks of a turn together,
@@ -60,7 +71,7 @@ impl Shard {
     ///
     /// One checkpoint is completed before the next begins: a crash makes the ones in progress
     /// worthless, and the room of the log counts on the loss of one. Those that were requested, to
-    /// release the log, come first. While the log has little room, no others begin.
+    /// release the log, come first.
     pub(super) fn advance_checkpoints(&mut self, now: Now) {
         if !self.pacing.is_empty() {
             let turn = lent!(self, now);
@@ -71,15 +82,8 @@ impl Shard {
         }
         let after = (Bound::Excluded(self.last_checkpoint), Bound::Unbounded);
         let in_turn = self.touched.range(after).chain(&self.touched).take(self.touched.len());
-        let is_slow = self.log.room.is_slow(self.log_reserve);
-        let urgency_of = |range: &RangeId| self.replicas[range].checkpoint_urgency();
         let mut due: Vec<_> =
-            in_turn.filter_map(|range| Some((urgency_of(range)?, *range))).collect();
-        let must_wait = |range: &RangeId| {
-            let bytes = self.replicas[range].checkpoint_left_bytes();
-            is_slow || self.log.room.must_rewrite_first(bytes, self.state)
-        };
-        due.retain(|(urgency, range)| *urgency < Urgency::HasGrown || !must_wait(range));
+            in_turn.filter_map(|range| Some((self.checkpoint_urgency(*range)?, *range))).collect();
         due.sort_by_key(|(urgency, _)| *urgency);
         let (room, protected_ts) = (self.log.room, self.protections.oldest_ts(now));
         let mut turn = lent!(self, now);

@@ -10,12 +10,12 @@
 use std::mem;
 
 use palisade_clock::Now;
-use palisade_wire::{PeerAddress, RangeId, Rejection};
+use palisade_wire::{PeerAddress, RangeId};
 
 use super::Shard;
 use crate::{
     messages::PeerBody,
-    range_messages::{RangeEnvelope, RangeMessage, Vote},
+    range_messages::{RangeEnvelope, RangeMessage},
     turn::Addressed,
 };
 
@@ -91,13 +91,6 @@ impl Shard {
         if let RangeMessage::Reports(reports) = &envelope.message {
             return self.receive_reports(from, to_range, reports, now);
         }
-        let (room, reserve) = (self.log.room, self.log_reserve);
-        self.with_replica(to_range, now, |replica, turn| match envelope.message {
-            RangeMessage::Prepare(request) if !room.accepts_part(&request.part.commit, reserve) => {
-                let vote = Vote::new(request.txn, request.expires_ts, Err(Rejection::LogFull));
-                turn.send_to_range(to_range, from_range, 0, RangeMessage::Vote(vote));
-            }
-            message => replica.receive_txn(from_range, message, turn),
-        });
+        self.pace_message((from_range, to_range), envelope.message, now);
     }
 }

@@ -4,12 +4,22 @@
 use palisade_clock::Now;
 
 use super::Shard;
-use crate::{history::Cut, log_room::Growth};
+use crate::history::Cut;
 
 /// Time between two looks at all histories, in microseconds.
 const LOOK_US: u64 = 1_000_000;
 
 impl Shard {
+    /// Returns true if the log is about to refuse values, and a shorter history would prevent that.
+    pub(super) fn history_fills_log(&self) -> bool {
+        let largest = self.replicas.values().max_by_key(|replica| replica.history_tables());
+        largest.filter(|replica| replica.has_earlier_tables()).is_some_and(|replica| {
+            let state = self.lasting_state();
+            let is_much = 4 * replica.history_record_bytes() > state.total_bytes;
+            is_much && self.log.room.is_almost_filled_by(state)
+        })
+    }
+
     /// Requests the checkpoints that drop old versions.
     pub(super) fn release_histories(&mut self, now: Now) {
         if self.config.history_us == 0 || now.monotonic_us < self.histories_due_us {
@@ -22,12 +32,10 @@ impl Shard {
                 self.active.insert(*range);
             }
         }
-        let state_bytes = self.state_bytes();
+        let lacks_log = self.history_fills_log();
         let largest = self.replicas.iter_mut().max_by_key(|(_, replica)| replica.history_tables());
         let Some((range, replica)) = largest else { return };
         let lacks_slots = self.tables.used() > self.tables.max_slots() / 8 * 7;
-        let lacks_log =
-            self.growth == Growth::Refused && 4 * replica.history_record_bytes() > state_bytes;
         // The last cut frees its room only once its checkpoint is durable.
         let is_settled = replica.is_checkpoint_durable(self.durable_appends);
         if (lacks_slots || lacks_log) && is_settled && replica.has_earlier_tables() {

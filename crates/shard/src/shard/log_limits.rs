@@ -1,5 +1,6 @@
 //! What the replicas need of the log, and what may still be written to it.
 
+use palisade_clock::Now;
 use palisade_wal::Retained;
 use palisade_wire::RangeId;
 
@@ -8,7 +9,11 @@ use crate::{
     config::LogCounters,
     log_room::{Growth, LogReserve, LogRoom, LogSpace, Rewrite, StateSize},
     replay::SHARD_RECORD,
+    replica::{LogShare, Urgency},
 };
+
+/// Time between two tries to grow a file of tables that the disk had no room for, in microseconds.
+const FILE_RETRY_US: u64 = 1_000_000;
 
 impl Shard {
     /// Sets the log's counters. `room` decides which writes are accepted.
@@ -18,16 +23,87 @@ impl Shard {
         if last.is_some_and(|replica| replica.is_taking_checkpoint()) {
             self.log.room = log.room.during_checkpoint();
         }
-        self.growth = log.room.growth(self.state, || self.unapplied_bytes());
-        if self.growth == Growth::Refused {
-            // The largest replica may have become smaller since it was measured.
-            self.measure_largest();
-            self.growth = log.room.growth(self.state, || self.unapplied_bytes());
+        self.growth = self.find_growth();
+        if self.growth == Growth::Later {
+            self.pacing.hold_values();
         }
     }
 
-    fn unapplied_bytes(&self) -> u64 {
-        self.replicas.values().map(|replica| replica.unapplied_bytes()).sum()
+    fn find_growth(&self) -> Growth {
+        let room = self.log.room;
+        if room.has_room_for(self.state) {
+            return Growth::Accepted;
+        }
+        if !room.has_room_for(self.lasting_state()) && !self.history_fills_log() {
+            return Growth::Refused;
+        }
+        // Outcomes would never go away while commits wait for that.
+        let shares = self.log_shares();
+        let rest = shares.map(|(range, share)| {
+            self.replicas[&range].counted_bytes.saturating_sub(share.outcome_bytes)
+        });
+        if room.has_room_for(StateSize::of(rest)) { Growth::Accepted } else { Growth::Later }
+    }
+
+    fn log_shares(&self) -> impl Iterator<Item = (RangeId, LogShare)> {
+        self.replicas.iter().map(|(range, replica)| (*range, replica.log_share(&self.tables)))
+    }
+
+    /// Returns the state that no checkpoint moves to tables.
+    pub(super) fn lasting_state(&self) -> StateSize {
+        StateSize::of(self.log_shares().map(|(_, share)| share.lasting_bytes))
+    }
+
+    /// Returns the range whose checkpoint moves most of the state to tables, if commits would soon
+    /// stop without it.
+    fn range_to_flush(&self) -> Option<RangeId> {
+        if !self.lacks_log() {
+            return None;
+        }
+        let shares = self.log_shares().map(|(range, share)| (share.releasable_bytes, range));
+        let is_useful = |(bytes, range): &(u64, RangeId)| {
+            *bytes > 0 && self.replicas[range].can_take_checkpoint()
+        };
+        let shares: Vec<_> = shares.filter(is_useful).collect();
+        let all_bytes = shares.iter().map(|(bytes, _)| bytes).sum();
+        let gains = self.log.room.gains_by_flush(all_bytes, self.state, self.log_reserve);
+        shares.into_iter().max().filter(|_| gains).map(|(_, range)| range)
+    }
+
+    /// Returns true if the beginning of the log must be released before a range's checkpoint.
+    fn must_rewrite_before(&self, range: RangeId) -> bool {
+        self.log.room.must_rewrite_first(self.replicas[&range].checkpoint_left_bytes(), self.state)
+    }
+
+    /// Requests a checkpoint if changed rows take the room of the log, however few they are for
+    /// the schedule of their range.
+    pub(super) fn release_changes(&mut self) {
+        let Some(range) = self.range_to_flush() else { return };
+        let last = self.replicas.get(&self.last_checkpoint);
+        let is_busy = last.is_some_and(|it| it.checkpoint_urgency() == Some(Urgency::InProgress));
+        if !is_busy && !self.must_rewrite_before(range) {
+            self.replicas.get_mut(&range).expect("it was just found").release_log();
+            self.active.insert(range);
+        }
+    }
+
+    /// Returns true if the groups that pin the beginning of a log with little room should take
+    /// checkpoints, although the log is not long.
+    pub(crate) fn needs_release(&self, space: LogSpace, room: LogRoom) -> bool {
+        let moved_bytes = self.log_shares().map(|(_, share)| share.releasable_bytes).sum();
+        let bytes = self.state.total_bytes.saturating_sub(moved_bytes);
+        room.gains_by_release(space, bytes, self.log_reserve)
+            || self.range_to_flush().is_some_and(|range| self.must_rewrite_before(range))
+    }
+
+    /// Tries to grow the file of the tables while values are refused. No checkpoint would find out
+    /// that the disk has room again.
+    pub(super) fn retry_full_file(&mut self, now: Now) {
+        let is_needed = self.growth == Growth::Refused && !self.tables.can_grow();
+        if is_needed && now.monotonic_us >= self.file_retry_us {
+            self.file_retry_us = now.monotonic_us + FILE_RETRY_US;
+            self.tables.room_for(self.tables.free_slots().saturating_add(1));
+        }
     }
 
     /// Returns at most how many bytes of log it takes to rewrite the state of all groups.

@@ -13,6 +13,7 @@ mod leaderships;
 mod log_limits;
 mod lost_majority;
 mod memory;
+mod paced_writes;
 mod placement;
 mod receive;
 mod repair;
@@ -167,6 +168,8 @@ pub struct Shard {
     next_scrub: NextScrub,
     /// When the histories are looked at next, on the monotonic clock.
     histories_due_us: u64,
+    /// When a file of tables that could not grow is tried again, on the monotonic clock.
+    file_retry_us: u64,
     /// States of replicas that were dropped. They are dropped in steps.
     dropped: Vec<StateMachine>,
     /// A replica has reads that can be answered and were not, because the work was used up.
@@ -339,6 +342,7 @@ impl Shard {
             eviction_keys: 0,
             next_scrub,
             histories_due_us: 0,
+            file_retry_us: 0,
             dropped: Vec::new(),
             owes_reads: false,
             backlog: 0,
@@ -509,6 +513,7 @@ impl Shard {
         self.begin_waiting_merges(now);
         self.shrink_tables(now);
         self.release_histories(now);
+        self.retry_full_file(now);
         self.report_ranges(now);
         self.change_ranges(now);
         self.advance_finalization(now);
@@ -523,15 +528,7 @@ impl Shard {
             self.work.input(0);
             self.request(origin, operation, now);
         }
-        if self.pacing.is_interval_due(now) {
-            self.pacing.begin_interval(self.commit_allowance_bytes(), now);
-        }
-        while self.work.is_left_for_waiting()
-            && let Some(waited) = self.pacing.next(now)
-        {
-            self.work.input(0);
-            self.admit_paced(waited, now);
-        }
+        self.admit_waiting(now);
         self.write_tables(now);
         let ticked = mem::take(&mut self.ticked);
         if ticked && self.admission.is_admitted() {

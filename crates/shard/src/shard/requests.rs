@@ -10,7 +10,6 @@ use palisade_wire::{
 use super::{Shard, lent};
 use crate::{
     TestFault,
-    pacing::Waited,
     turn::{ConnectionId, RequestOrigin, Served},
 };
 
@@ -95,7 +94,12 @@ impl Shard {
         self.answer(origin, served, now);
     }
 
-    fn answer(&mut self, origin: RequestOrigin, served: Result<Served, Rejection>, now: Now) {
+    pub(super) fn answer(
+        &mut self,
+        origin: RequestOrigin,
+        served: Result<Served, Rejection>,
+        now: Now,
+    ) {
         let outcome = match served {
             Ok(Served::Pending) => return,
             Ok(Served::Done(outcome)) => outcome,
@@ -152,31 +156,11 @@ impl Shard {
         {
             return Err(Rejection::NotServing { hint: replica.group.leader() });
         }
-        if !self.log.room.accepts(&operation, self.log_reserve) {
-            return Err(Rejection::LogFull);
-        }
-        match self.pacing.pass(origin, operation, now)? {
-            Some(operation) => self.serve_paced(origin, operation, now),
-            None => Ok(Served::Pending),
-        }
-    }
-
-    /// Serves or rejects a request that has waited for room in the log.
-    pub(super) fn admit_paced(&mut self, waited: Waited, now: Now) {
-        let (origin, served) = match waited {
-            Waited::TooLong(origin) => (origin, Err(Rejection::LogFull)),
-            Waited::Admitted(origin, _) if self.drain.rejects() => {
-                (origin, Err(Rejection::Draining))
-            }
-            Waited::Admitted(origin, operation) => {
-                (origin, self.serve_paced(origin, operation, now))
-            }
-        };
-        self.answer(origin, served, now);
+        self.pace_request(origin, operation, now)
     }
 
     /// Starts a request that the log has room for.
-    fn serve_paced(
+    pub(super) fn serve_paced(
         &mut self,
         origin: RequestOrigin,
         operation: Operation,

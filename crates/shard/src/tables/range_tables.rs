@@ -164,6 +164,11 @@ impl RangeTables {
         self.record_bytes
     }
 
+    /// Returns the part of [`Self::record_bytes`] that names deleted spans.
+    pub(crate) fn spans_bytes(&self) -> u64 {
+        self.record_bytes.saturating_sub(self.runs.iter().map(|run| run.tables.name_bytes()).sum())
+    }
+
     /// Adds the tables of a checkpoint, which has moved compaction to where they were written.
     /// Returns what is obsolete now.
     ///

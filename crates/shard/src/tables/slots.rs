@@ -295,6 +295,11 @@ impl TableSlots {
         self.file.max_slots
     }
 
+    /// Returns true if neither its limit nor a full disk keeps the file from growing.
+    pub(crate) fn can_grow(&self) -> bool {
+        self.file.slots < self.file.max_slots
+    }
+
     /// Returns how many slots of the file are free.
     pub(crate) fn free_slots(&self) -> u32 {
         self.file.slots.saturating_sub(self.used())
