@@ -17,9 +17,8 @@ const CHECKPOINTS_IN_MEMORY: u64 = 18;
 /// Little memory does not make checkpoints smaller than this, in bytes: about one table.
 const LEAST_CHECKPOINT_BYTES: u64 = 1 << 20;
 
-/// The rows that checkpoints leave in the log take at most this part of the usable log. They count
-/// three times, and a history has as many.
-const INLINE_PART: u64 = 12;
+/// Small ranges take at most this part of the usable log, where they count three times.
+const INLINE_PART: u64 = 5;
 
 /// Returns a configuration whose checkpoints fit its memory, and whose small ranges together fit a
 /// log of `log_limit_bytes` bytes.
@@ -35,7 +34,10 @@ pub(crate) fn fit_to_limits(
     let replicas = ranges.ranges().iter().filter(|range| range.members.iter().any(is_here)).count();
     let usable_bytes = LogReserve(config.log_reserve_bytes).usable_bytes(log_limit_bytes);
     let share_bytes = usable_bytes / INLINE_PART / replicas.max(1) as u64;
-    config.tables.inline_bytes = config.tables.inline_bytes.min(share_bytes);
+    // A history leaves as many writes in the log as there are rows.
+    let copies = if config.history_us > 0 { 2 } else { 1 };
+    let rows_bytes = share_bytes.saturating_sub(GROUP_OVERHEAD_BYTES) / copies;
+    config.tables.inline_bytes = config.tables.inline_bytes.min(rows_bytes);
     config
 }
 

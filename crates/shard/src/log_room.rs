@@ -334,12 +334,12 @@ impl LogRoom {
     }
 
     /// Returns true if checkpoints that write `bytes` to the log double what commits may still
-    /// write, and release twice what they write. That does not hold for a log that was just
+    /// write, and release three times what they write. That does not hold for a log that was just
     /// released, unless its checkpoints have crossed into a new segment.
     pub(crate) fn gains_by_release(self, space: LogSpace, bytes: u64, reserve: LogReserve) -> bool {
         let gain_bytes = (space.active - space.first).saturating_sub(bytes);
         let spare_bytes = self.room_bytes.saturating_sub(reserve.0);
-        self.room_bytes > 0 && gain_bytes > spare_bytes.max(bytes).max(reserve.0 / 4)
+        self.room_bytes > 0 && gain_bytes > spare_bytes.max(2 * bytes).max(reserve.0 / 4)
     }
 
     /// Returns true if a client's operation is accepted at all.

@@ -54,6 +54,7 @@ pub(crate) struct Allowances {
 
 /// Work that may add an entry to the log.
 #[derive(Debug)]
+#[expect(clippy::large_enum_variant, reason = "most requests never wait, and need no allocation")]
 pub(crate) enum Paced {
     /// A request of a client.
     Request(RequestOrigin, Operation),

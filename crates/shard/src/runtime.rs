@@ -357,10 +357,6 @@ impl<L: ShardLog, T: ShardTables> Runtime<L, T> {
         }
         // As if the backlog were written.
         let end = space.end + self.backlog_bytes;
-        if self.room.is_none() {
-            // The room may be used up before the next second.
-            self.maintain_due_us = 0;
-        }
         let known = self.room.filter(|(_, _, until_us)| now.monotonic_us < *until_us);
         let known = known.unwrap_or_else(|| {
             let retained = self.log.retained(|group| self.shard.applied_index(group));
