@@ -98,7 +98,6 @@ impl Load {
 
     /// Runs the load, and checks its errors, its rows and the memory of each shard.
     fn check(self, db: &BlockingClient, settings: &str) {
-        println!("{settings}, {self:?}");
         let db = &db.with_timeout(STOPPED);
         let commits = self.commits();
         let write_all = move |writer: u64| {
