@@ -247,6 +247,7 @@ fn hostile_bodies(topology: &Topology, at: PeerAddress) -> Vec<PeerBody> {
             is_admitted: true,
             leaderships: 0,
             ranges_version: u64::MAX,
+            marks: None,
             heartbeat: Heartbeat {
                 sent_us: u64::MAX,
                 promise_us: u64::MAX,

@@ -36,6 +36,7 @@ mod metrics;
 mod modes;
 mod moves;
 mod network;
+mod older_copy;
 mod order;
 mod planned_stops;
 mod recover;

@@ -105,7 +105,8 @@ fn print(
             }
             Admission::Refused => {
                 print_line(format_args!(
-                    "{} is refused by its peers: its log was lost; give the node a new number",
+                    "{} is refused by its peers: the data directory of its node was lost, or is an \
+                     older copy. Add a node with a new number, then drain and remove this one",
                     shard.at
                 ))?;
             }

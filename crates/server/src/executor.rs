@@ -15,12 +15,14 @@ use palisade_clock::{BoundSource, Estimate, KernelClock};
 use palisade_control::{Decision, MapUpdate, NodeDescriptor};
 use palisade_replication::{Append, InvalidMessage};
 use palisade_shard::{
-    ConnectionId, Damage, Input, PeerBody, PeerMessage, RangeEnvelope, RejectionStorm, Runtime,
-    SLOW_US, ShardEffects, SlowRequest,
+    ConnectionId, Damage, Input, PeerBody, PeerMessage, RangeEnvelope, RefusalCause,
+    RejectionStorm, Runtime, SLOW_US, ShardEffects, SlowRequest,
 };
 use palisade_sync::Sender;
 use palisade_wal::{Log, SyncPlan};
-use palisade_wire::{Encode, FrameKind, NodeId, PeerAddress, RangeId, Response, write_frame};
+use palisade_wire::{
+    Encode, FrameKind, NodeId, PeerAddress, RangeId, Response, ShardId, write_frame,
+};
 
 use crate::{
     framing::PartialFrames,
@@ -50,6 +52,8 @@ pub(crate) enum ShardCommand {
     Relay(Box<RangeEnvelope>),
     /// A part of a table was read.
     TakeRead,
+    /// This other shard of the node is refused.
+    FollowRefusal(ShardId),
     /// Answer the pending requests, and stop.
     Drain,
 }
@@ -84,6 +88,8 @@ pub(crate) struct Executor {
     /// The clock source that was last reported.
     reported_clock: Cell<Option<BoundSource>>,
     reported_refusal: Cell<bool>,
+    /// True once all other shards of the node have received the refusal of this one.
+    shared_refusal: Cell<bool>,
     reported_removal: Cell<bool>,
     reported_other_shape: Cell<bool>,
     reported_failure: Cell<bool>,
@@ -125,6 +131,7 @@ impl Executor {
             drained_us: Cell::new(None),
             reported_clock: Cell::new(None),
             reported_refusal: Cell::new(false),
+            shared_refusal: Cell::new(false),
             reported_removal: Cell::new(false),
             reported_other_shape: Cell::new(false),
             reported_failure: Cell::new(false),
@@ -181,13 +188,8 @@ impl Executor {
         self.inbox.turn_ended();
         let shard = runtime.shard();
         self.versions.take_from(shard);
-        if shard.is_refused() && !self.reported_refusal.replace(true) {
-            tracing::error!(
-                "{}: this shard's log is new, but its peers know another one at its address, which \
-                 was lost. It takes no part: what it had promised is forgotten. Restore the data \
-                 directory, or give the node a new number",
-                self.at
-            );
+        if let Some(cause) = shard.refusal() {
+            self.spread_refusal(cause);
         }
         let is_first = self.at.shard.0 == 0;
         if is_first && shard.is_removed(self.at.node) && !self.reported_removal.replace(true) {
@@ -207,6 +209,25 @@ impl Executor {
             );
         }
         effects
+    }
+
+    /// Logs why the shard is refused, and closes the connections of its clients, which send their
+    /// pending requests elsewhere. Stops the other shards of the node.
+    fn spread_refusal(&self, cause: RefusalCause) {
+        if !self.reported_refusal.replace(true) {
+            tracing::error!("{}: {cause}", self.at);
+            self.clients.borrow().values().for_each(|client| client.close());
+        }
+        if !self.shared_refusal.get() && !matches!(cause, RefusalCause::Sibling(_)) {
+            // The next turn repeats this if a mailbox is full.
+            let command = || ShardCommand::FollowRefusal(self.at.shard);
+            self.shared_refusal.set(self.siblings.iter().all(|to| to.try_send(command()).is_ok()));
+        }
+    }
+
+    /// Stops taking part, because another shard of the node is refused.
+    pub(crate) fn follow_refusal(&self, sibling: ShardId) {
+        self.runtime.borrow_mut().shard_mut().follow_refusal(sibling);
     }
 
     /// Maintains the log, and reports the clock's source at the same interval.

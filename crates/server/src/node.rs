@@ -566,6 +566,7 @@ async fn run_shard(start: ShardThread) -> Result<(), StartError> {
                     // Fails if the asker has given up.
                     ShardCommand::Report(reply) => drop(reply.send(obeying.report())),
                     ShardCommand::Ping(reply) => drop(reply.send(())),
+                    ShardCommand::FollowRefusal(sibling) => obeying.follow_refusal(sibling),
                     ShardCommand::TakeRead => {}
                 }
             }

@@ -22,7 +22,8 @@
 //! The record lists the replicas that were dropped here, because their ranges have moved away: see
 //! `shard::placement`. It also holds the shape in which the cluster was created. A start with
 //! another shape would have another range map, in which existing rows are not found. Peers compare
-//! shapes before anything else. The record ends with the cluster version that the shard uses.
+//! shapes before anything else. The record ends with the cluster version that the shard uses, and
+//! from version 20 on with the marks that detect an older copy of a log: see `lineage`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,8 +32,22 @@ use palisade_control::{MapUpdate, NodeDescriptor, Shape};
 use palisade_replication::{Append, Departure};
 use palisade_wire::{
     Admission as Stage, ClusterVersion, Decode, Encode, NodeId, PeerAddress, RangeId, Reader,
-    WireError,
+    ShardId, WireError, decode_exact,
 };
+
+use crate::{
+    lineage::{Lineage, Mark, Marks, Meeting, RecordedMarks},
+    refusal::RefusalCause,
+};
+
+/// The last record of a shard in its log.
+#[derive(Clone, Debug)]
+pub(crate) struct ShardRecord {
+    pub(crate) session: u64,
+    pub(crate) payload: Bytes,
+    /// Number of writes that follow the record in the log.
+    pub(crate) later_writes: u64,
+}
 
 /// A shard's admission record, and what its peers have confirmed.
 #[derive(Debug)]
@@ -64,26 +79,35 @@ pub(crate) struct Admission {
     added_nodes: Vec<NodeDescriptor>,
     /// The longest promise to a leader that any session may have given, in microseconds.
     promise_us: u64,
-    refused: bool,
+    lineage: Lineage,
+    /// True if the end of the wait for peers was announced.
+    was_checked: bool,
+    /// Number of this session's first write with marks.
+    marks_written: Option<u64>,
+    /// A cause of refusal that each start finds again, so that the record does not hold it.
+    refused: Option<RefusalCause>,
     /// Number of the write that holds the present record, or `None` if it must be written.
     written: Option<u64>,
     is_durable: bool,
+    /// True if a durable record holds the present registry.
+    is_registry_durable: bool,
     /// True once this session's first record is durable.
     has_begun: bool,
 }
 
 impl Admission {
-    /// Creates the state for a shard, from the session and record in its log if there are any.
-    /// `shape` is used only if there are none.
+    /// Creates the state for a shard, from the record in its log if there is one. `shape` is used
+    /// only if there is none. `nonce` is random, and becomes the incarnation of a new log.
     pub(crate) fn new(
-        recovered: Option<(u64, Bytes)>,
+        recovered: Option<ShardRecord>,
         shape: Option<Shape>,
-        fresh_incarnation: u64,
+        nonce: u64,
         registrars: Option<Vec<NodeId>>,
         trust_empty_log: bool,
     ) -> Result<Self, WireError> {
+        let first = Mark { incarnation: nonce.max(1), session: 1, nonce, writes: 0 };
         let mut admission = Self {
-            incarnation: fresh_incarnation.max(1),
+            incarnation: first.incarnation,
             session: 1,
             version: shape.as_ref().map_or(ClusterVersion::OLDEST, |shape| shape.first_version),
             shape,
@@ -97,14 +121,20 @@ impl Admission {
             trust_empty_log,
             added_nodes: Vec::new(),
             promise_us: 0,
-            refused: false,
+            lineage: Lineage::new(None, first),
+            was_checked: false,
+            marks_written: None,
+            refused: None,
             written: None,
             is_durable: false,
+            is_registry_durable: false,
             has_begun: false,
         };
-        if let Some((session, record)) = recovered {
-            admission.session = session + 1;
-            admission.restore(record)?;
+        if let Some(record) = recovered {
+            admission.session = record.session + 1;
+            let marks = admission.restore(record)?;
+            let Self { incarnation, session, .. } = admission;
+            admission.lineage = Lineage::new(marks, Mark { incarnation, session, ..first });
         }
         if let Some(shape) = &admission.shape {
             admission.encoded_shape = shape.to_bytes();
@@ -115,8 +145,13 @@ impl Admission {
     }
 
     /// Returns the shape in a record.
-    pub(crate) fn shape_in(record: Bytes) -> Result<Option<Shape>, WireError> {
-        Ok(Self::new(Some((0, record)), None, 0, None, false)?.shape)
+    pub(crate) fn shape_in(record: ShardRecord) -> Result<Option<Shape>, WireError> {
+        Ok(Self::new(Some(record), None, 0, None, false)?.shape)
+    }
+
+    /// Returns the marks in a record, or `None` if it is of cluster version 19.
+    pub(crate) fn marks_in(record: ShardRecord) -> Result<Option<RecordedMarks>, WireError> {
+        Self::new(None, None, 0, None, false)?.restore(record)
     }
 
     /// Returns the record if it must be written, as write number `shard_appends + 1` of the shard.
@@ -148,6 +183,10 @@ impl Admission {
         MapUpdate::to_bytes(&added).encode(&mut payload);
         payload.put_u64_le(self.promise_us);
         self.version.encode_last(&mut payload);
+        if self.version >= ClusterVersion::RECORDED_VERSIONS {
+            self.lineage.record(shard_appends + 1, &mut payload);
+            self.marks_written.get_or_insert(shard_appends + 1);
+        }
         Some(Append::State { term: self.session, payload: payload.freeze() })
     }
 
@@ -155,18 +194,20 @@ impl Admission {
     pub(crate) fn record_bytes(&self) -> u64 {
         let peers = self.registry.len() + self.registered_at.len();
         let nodes = self.added_nodes.len() * (32 + 4 * self.registry.len());
-        (self.encoded_shape.len() + nodes + 16 * peers + 32 * self.departures.len() + 128) as u64
+        let lists = nodes + 16 * peers + 32 * self.departures.len() + self.lineage.record_bytes();
+        (self.encoded_shape.len() + lists + 128) as u64
     }
 
-    /// Requests that the record is written again, unchanged.
+    /// Requests that the record is written again, unless a write of it is in flight.
     pub(crate) fn rewrite(&mut self) {
         if self.is_durable {
             self.written = None;
         }
     }
 
-    fn restore(&mut self, record: Bytes) -> Result<(), WireError> {
-        let mut reader = Reader::new(record);
+    /// Reads a record. Returns its marks, whose last start ends where the log does.
+    fn restore(&mut self, record: ShardRecord) -> Result<Option<RecordedMarks>, WireError> {
+        let mut reader = Reader::new(record.payload);
         self.incarnation = reader.u64()?;
         for _ in 0..reader.u16()? {
             self.registry.insert(PeerAddress::decode(&mut reader)?, reader.u64()?);
@@ -187,8 +228,16 @@ impl Admission {
             }
         }
         self.promise_us = reader.u64()?;
-        self.version = ClusterVersion::decode_last(&reader.rest())?;
-        Ok(())
+        let mut rest = reader.rest();
+        self.version = ClusterVersion::decode_last(&rest.split_to(rest.len().min(1)))?;
+        if rest.is_empty() {
+            return Ok(None);
+        }
+        let mut marks: RecordedMarks = decode_exact(rest)?;
+        if let Some(last) = marks.starts.back_mut() {
+            last.writes = last.writes.saturating_add(record.later_writes);
+        }
+        Ok(Some(marks))
     }
 
     /// Returns the cluster version in the record.
@@ -269,9 +318,73 @@ impl Admission {
     /// Records that the shard's first `shard_appends` writes are durable.
     pub(crate) fn durable(&mut self, shard_appends: u64) {
         if self.written.is_some_and(|written| written <= shard_appends) {
-            self.is_durable = true;
-            self.has_begun = true;
+            (self.is_durable, self.is_registry_durable, self.has_begun) = (true, true, true);
         }
+        // With `trust_empty_log`, the shards behave as at cluster version 19.
+        let has_marks = self.marks_written.is_some_and(|written| written <= shard_appends);
+        if has_marks && !self.trust_empty_log {
+            self.lineage.record_durable();
+        }
+    }
+
+    pub(crate) fn lineage(&self) -> &Lineage {
+        &self.lineage
+    }
+
+    pub(crate) fn lineage_mut(&mut self) -> &mut Lineage {
+        &mut self.lineage
+    }
+
+    /// Makes this start wait for a heartbeat of each of `peers` that the log has met.
+    pub(crate) fn await_peers(&mut self, peers: impl Iterator<Item = PeerAddress>) {
+        self.lineage.await_peers(peers.filter(|peer| self.registry.contains_key(peer)));
+    }
+
+    /// Ends the wait for peers `wait_us` after the first call. Returns true once after it has ended.
+    pub(crate) fn has_become_checked(&mut self, wait_us: u64, now_us: u64) -> bool {
+        self.lineage.tick(wait_us, now_us);
+        self.lineage.is_checked() && !std::mem::replace(&mut self.was_checked, true)
+    }
+
+    /// Takes in the marks of a registered peer's heartbeat.
+    pub(crate) fn receive_marks(
+        &mut self,
+        from: PeerAddress,
+        marks: Option<Marks>,
+        now_us: u64,
+    ) -> Meeting {
+        let lacked = self.lineage.lacks();
+        let meeting = self.lineage.receive(from, marks, now_us);
+        if self.lineage.lacks() != lacked {
+            self.written = None;
+        }
+        if self.refusal().is_some() { Meeting::default() } else { meeting }
+    }
+
+    /// Returns the marks for a heartbeat, or `None` while the log has none.
+    pub(crate) fn marks_for(&self, to: PeerAddress) -> Option<Marks> {
+        let marks = self.lineage.marks_for(to, self.refusal().is_some());
+        marks.filter(|_| !self.trust_empty_log)
+    }
+
+    /// Returns true if messages of groups may pass between this shard and a peer.
+    pub(crate) fn is_linked(&self, peer: PeerAddress) -> bool {
+        (self.lineage.is_linked(peer) || self.trust_empty_log) && self.refusal().is_none()
+    }
+
+    /// Returns why the shard will never take part, or `None` if it may.
+    pub(crate) fn refusal(&self) -> Option<RefusalCause> {
+        match self.lineage.lacks() {
+            Some((peer, Mark { session, writes, .. })) => {
+                Some(RefusalCause::OlderLog { peer, session, writes })
+            }
+            None => self.refused,
+        }
+    }
+
+    /// Refuses the shard until its next start, because another shard of its node is refused.
+    pub(crate) fn follow_refusal(&mut self, sibling: ShardId) {
+        self.refused.get_or_insert(RefusalCause::Sibling(sibling));
     }
 
     /// Processes a peer's incarnation, and the one that the peer has registered for this shard.
@@ -284,12 +397,12 @@ impl Admission {
         });
         if registered == self.incarnation {
             changed |= known == incarnation && self.registered_at.insert(from);
-        } else if registered != 0 && !self.is_admitted() {
-            self.refused = true;
+        } else if registered != 0 && !self.is_registered && !self.trust_empty_log {
+            self.refused = Some(RefusalCause::LostLog);
         }
         if changed {
             self.written = None;
-            self.is_durable = false;
+            (self.is_durable, self.is_registry_durable) = (false, false);
             self.count_registrars();
         }
         known == incarnation
@@ -297,7 +410,7 @@ impl Admission {
 
     /// Returns this incarnation, and the one that is durably registered for the peer, or 0.
     pub(crate) fn introduction(&self, to: PeerAddress) -> (u64, u64) {
-        let may_register = self.is_durable && !self.refused;
+        let may_register = self.is_registry_durable && self.refusal().is_none();
         let registered = if may_register { self.registry.get(&to) } else { None };
         (self.incarnation, registered.copied().unwrap_or(0))
     }
@@ -324,7 +437,8 @@ impl Admission {
 
     /// Returns true if the shard's replicas may take part in their groups.
     pub(crate) fn is_admitted(&self) -> bool {
-        self.has_begun && !self.refused && (self.is_registered || self.trust_empty_log)
+        let is_known = self.is_registered || self.trust_empty_log;
+        self.has_begun && is_known && self.refused.is_none() && self.lineage.is_checked()
     }
 
     fn count_registrars(&mut self) {
@@ -335,7 +449,7 @@ impl Admission {
     }
 
     pub(crate) fn stage(&self) -> Stage {
-        match (self.refused, self.is_admitted()) {
+        match (self.refusal().is_some(), self.is_admitted()) {
             (true, _) => Stage::Refused,
             (false, true) => Stage::Admitted,
             (false, false) => Stage::Joining,
@@ -399,7 +513,13 @@ mod tests {
         shard.receive(at(2), 100, 5);
         let Some(Append::State { term, payload }) = shard.record(1) else { panic!("changed") };
         let peers = Some(vec![NodeId(1), NodeId(2)]);
-        let again = Admission::new(Some((term, payload)), None, 77, peers, false);
+        let again = Admission::new(
+            Some(ShardRecord { session: term, payload, later_writes: 0 }),
+            None,
+            77,
+            peers,
+            false,
+        );
         let mut again = again.unwrap();
         assert_eq!((again.session(), again.shape()), (2, shape().as_ref()));
         assert!(!again.is_admitted());

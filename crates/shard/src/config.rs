@@ -188,7 +188,10 @@ pub enum ShardError {
     #[error("the log holds a command that this build cannot read: {0}")]
     Command(#[from] WireError),
     /// A table that the log names is damaged.
-    #[error("{0}. Restore the file of the tables, or run `palisade storage repair`")]
+    #[error(
+        "{0}. If the right file was only moved, put it back. \
+         Otherwise run `palisade storage repair`"
+    )]
     Table(#[from] DamagedTable),
     /// The file of the tables can't be read.
     #[error(transparent)]
@@ -196,7 +199,8 @@ pub enum ShardError {
     /// The log is empty, and the configuration names nodes that were added to the cluster.
     #[error(
         "the log of this node is empty, although `nodes` has others with `joined = true`: it was \
-         lost. Restore the data directory. For a new cluster, leave the others out"
+         lost. Mount its disk, or replace this node by one with a new number. For a new cluster, \
+         leave the others out"
     )]
     LostLog,
     /// The cluster began with this node and has others, and the configuration names none of them.
@@ -243,8 +247,7 @@ pub enum StopError {
     Wal(#[from] WalError),
     /// An entry can't be applied, and no other node has the state after it.
     #[error(
-        "{0}, and no other node has its range. Use the program that wrote it, or restore the data \
-         directory from a copy"
+        "{0}, and no other node has its range. Use the program that wrote it, or restore a backup"
     )]
     Entry(#[from] UnreadableEntry),
 }

@@ -52,6 +52,8 @@ pub enum TestFault {
     AnswerFloor,
     /// A shard whose log was lost takes part at once, as if it had never voted or acknowledged.
     TrustEmptyLog,
+    /// A shard whose log is an older copy claims to have all writes that its peers have seen.
+    TrustOlderLog,
     /// Replies do not wait for the timestamp of the commit that they reveal to pass.
     NoCommitWait,
     /// Replies wait for only half of the clock's uncertainty.

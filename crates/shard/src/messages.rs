@@ -8,7 +8,7 @@ use palisade_wire::{
     ClusterVersion, Decode, Encode, NodeVersions, RangeId, Reader, Request, Response, WireError,
 };
 
-use crate::range_messages::RangeEnvelope;
+use crate::{lineage::Marks, range_messages::RangeEnvelope};
 
 /// A message from one shard to another.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -93,6 +93,12 @@ impl PeerBody {
     /// Returns true if the message states the versions of its sender.
     pub(crate) fn needs_versions(&self) -> bool {
         matches!(self, Self::Hello(_) | Self::Ranges(_))
+    }
+
+    /// Returns true if the message passes only between shards that have checked each other's logs.
+    /// A refused shard still receives the range map, by which its clients find the other nodes.
+    pub(crate) fn needs_link(&self) -> bool {
+        !matches!(self, Self::Hello(_) | Self::Ranges(_))
     }
 
     /// Returns the range that the content is about, or `None` if it is about the whole shard.
@@ -191,6 +197,8 @@ pub struct Hello {
     pub ranges_version: u64,
     /// The heartbeat, for all groups that the two shards share.
     pub heartbeat: Heartbeat,
+    /// How far the logs of both shards have come. `None` at cluster version 19.
+    pub marks: Option<Marks>,
 }
 
 /// The checksum of a replica's state.
@@ -257,6 +265,9 @@ pub enum SafeTimeMessage {
 /// The tag of the sender's versions, which precede the tag of the content.
 const VERSIONS: u8 = 11;
 
+/// The tag of a [`Hello`] that ends with [`Marks`].
+const MARKED_HELLO: u8 = 13;
+
 impl Encode for PeerMessage {
     fn encode(&self, out: &mut BytesMut) {
         out.put_u64_le(self.session);
@@ -277,7 +288,7 @@ impl Encode for PeerMessage {
                 message.encode(out);
             }
             PeerBody::Hello(hello) => {
-                out.put_u8(3);
+                out.put_u8(if hello.marks.is_some() { MARKED_HELLO } else { 3 });
                 out.put_u32_le(hello.shape_checksum);
                 out.put_u64_le(hello.incarnation);
                 out.put_u64_le(hello.registered);
@@ -285,6 +296,7 @@ impl Encode for PeerMessage {
                 out.put_u32_le(hello.leaderships);
                 out.put_u64_le(hello.ranges_version);
                 hello.heartbeat.encode(out);
+                hello.marks.inspect(|marks| marks.encode(out));
             }
             PeerBody::Snapshot { range, message } => {
                 out.put_u8(4);
@@ -350,7 +362,7 @@ impl Decode for PeerMessage {
                 range: RangeId(reader.u32()?),
                 message: chain::Message::decode(reader)?,
             },
-            3 => PeerBody::Hello(Hello {
+            3 | MARKED_HELLO => PeerBody::Hello(Hello {
                 shape_checksum: reader.u32()?,
                 incarnation: reader.u64()?,
                 registered: reader.u64()?,
@@ -358,6 +370,7 @@ impl Decode for PeerMessage {
                 leaderships: reader.u32()?,
                 ranges_version: reader.u64()?,
                 heartbeat: Heartbeat::decode(reader)?,
+                marks: (tag == MARKED_HELLO).then(|| Marks::decode(reader)).transpose()?,
             }),
             4 => PeerBody::Snapshot {
                 range: RangeId(reader.u32()?),

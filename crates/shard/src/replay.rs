@@ -9,7 +9,11 @@ use palisade_wal::{Record, RecordKind};
 use palisade_wire::{RangeId, WireError};
 use thiserror::Error;
 
-use crate::{TestFault, admission::Admission};
+use crate::{
+    TestFault,
+    admission::{Admission, ShardRecord},
+    lineage::RecordedMarks,
+};
 
 /// The group number of the shard's own records.
 pub(crate) const SHARD_RECORD: RangeId = RangeId(u32::MAX);
@@ -18,6 +22,7 @@ pub(crate) const SHARD_RECORD: RangeId = RangeId(u32::MAX);
 #[derive(Debug, Default)]
 pub struct Replayed {
     groups: BTreeMap<RangeId, ReplayedGroup>,
+    shard: Option<ShardRecord>,
 }
 
 #[derive(Debug, Default)]
@@ -44,7 +49,7 @@ struct Missing {
 #[derive(Debug, Default)]
 pub struct Recovered {
     pub(crate) groups: BTreeMap<RangeId, RecoveredGroup>,
-    pub(crate) shard: Option<(u64, Bytes)>,
+    pub(crate) shard: Option<ShardRecord>,
 }
 
 /// Why the valid records of a log are inconsistent. Not retryable.
@@ -99,8 +104,15 @@ impl Replayed {
     /// Adds the next record of the log.
     pub fn visit(&mut self, record: Record<'_>) {
         let range = RangeId(record.group);
-        let group = self.groups.entry(range).or_default();
         let payload = Bytes::copy_from_slice(record.payload);
+        if range == SHARD_RECORD && record.kind == RecordKind::State {
+            self.shard = Some(ShardRecord { session: record.term, payload, later_writes: 0 });
+            return;
+        }
+        if let Some(shard) = &mut self.shard {
+            shard.later_writes += u64::from(record.kind != RecordKind::Seal);
+        }
+        let group = self.groups.entry(range).or_default();
         let (index, term) = (record.index, record.term);
         let kind = match record.kind {
             RecordKind::Entry => EntryKind::Command,
@@ -134,8 +146,17 @@ impl Replayed {
     ///
     /// [`WireError`] if the shard's record can't be decoded. Not retryable.
     pub fn shape(&self) -> Result<Option<Shape>, WireError> {
-        let record = self.groups.get(&SHARD_RECORD).and_then(|it| it.recovered.state.clone());
-        record.map_or(Ok(None), |(_, record)| Admission::shape_in(record))
+        self.shard.clone().map_or(Ok(None), Admission::shape_in)
+    }
+
+    /// Returns how far the log has come, and how far it has seen those of its peers. `None` if the
+    /// log is new or of cluster version 19. Call it after all records were visited.
+    ///
+    /// # Errors
+    ///
+    /// [`WireError`] if the shard's record can't be decoded. Not retryable.
+    pub fn marks(&self) -> Result<Option<RecordedMarks>, WireError> {
+        self.shard.clone().map_or(Ok(None), Admission::marks_in)
     }
 
     /// Returns what the log held. Call it after all records were visited.
@@ -151,7 +172,7 @@ impl Replayed {
             }
             recovered.groups.insert(range, group.recovered);
         }
-        recovered.shard = recovered.groups.remove(&SHARD_RECORD).and_then(|group| group.state);
+        recovered.shard = self.shard;
         Ok(recovered)
     }
 

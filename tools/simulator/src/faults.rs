@@ -4,6 +4,7 @@ use palisade_wire::{Mode, NodeId};
 
 use crate::{
     World,
+    copies::Restorer,
     node::Node,
     operator::Operator,
     parameters::{FaultKind, Parameters, stream},
@@ -29,6 +30,7 @@ pub(crate) struct Faults {
     unsure: Vec<(usize, u64)>,
     operator: Operator,
     administrator: Administrator,
+    restorer: Restorer,
 }
 
 impl Faults {
@@ -46,6 +48,7 @@ impl Faults {
             unsure: Vec::new(),
             operator: Operator::default(),
             administrator: Administrator::new(parameters),
+            restorer: Restorer::new(parameters),
         }
     }
 
@@ -70,6 +73,7 @@ impl Faults {
                 self.operator.change_something(world, &mut self.random);
             }
             self.administrator.act(world);
+            self.restorer.act(world, Self::may_lose);
             world.look_whether_all_have_met();
             let next_us = self.next_us.min(self.next_change_us);
             world.run_until((world.now_us + CHECK_US).min(next_us).min(end_us));

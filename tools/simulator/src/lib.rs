@@ -18,6 +18,7 @@
 
 mod clients;
 mod clock;
+mod copies;
 mod faults;
 mod installation;
 mod interactive;
@@ -41,6 +42,7 @@ mod turn_cost;
 mod upgrade;
 mod world;
 
+pub use copies::DirectoryCopy;
 pub use invariants::Violation;
 pub use lost_majority::{RecoverySummary, simulate_recovery};
 pub use parameters::{ALL_FAULTS, FaultKind, Parameters};

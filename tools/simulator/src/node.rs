@@ -43,6 +43,10 @@ pub(crate) struct Node {
     pub(crate) names_all: bool,
     /// Its log is damaged or was lost, so the node cannot take part any more.
     pub(crate) lost: bool,
+    /// Its directory was replaced by an older copy.
+    pub(crate) is_copy: bool,
+    /// Each of its peers has durably seen a later state than that copy.
+    pub(crate) is_surpassed: bool,
 }
 
 /// A shard of a node: the running shard and its log, and its pending inputs and effects.
@@ -72,6 +76,8 @@ pub(crate) struct Slot {
     pub(crate) syncs_held: bool,
     /// The shard runs no turn before this time, although its node does.
     pub(crate) hung_until_us: u64,
+    /// True once this start has closed the connections of clients, because it is refused.
+    pub(crate) has_closed_clients: bool,
 }
 
 /// A turn that has taken its inputs and read one of its clocks, and is then stopped.
@@ -109,6 +115,7 @@ impl Node {
                 turn: None,
                 syncs_held: false,
                 hung_until_us: 0,
+                has_closed_clients: false,
             }
         };
         Self {
@@ -128,6 +135,8 @@ impl Node {
             had_shortened_history: false,
             names_all: false,
             lost: false,
+            is_copy: false,
+            is_surpassed: false,
         }
     }
 
@@ -160,6 +169,7 @@ impl Node {
             slot.turn_is_due = false;
             slot.stopped = None;
             slot.turn = None;
+            slot.has_closed_clients = false;
         }
     }
 
@@ -215,13 +225,17 @@ impl Node {
 impl Slot {
     /// Checks the tables that the shard has just started with.
     pub(crate) fn check_tables(&self) -> Result<(), Violation> {
-        let mut replayed = Replayed::default();
-        let visit = |record: Record<'_>| replayed.visit(record);
-        let log = SimulatedLog::recover(self.log_settings, self.crashed.clone(), visit);
-        log.expect("the shard has started with it");
+        let replayed = self.replay(self.crashed.clone()).expect("the shard has started with it");
         let tables = self.runtime.as_ref().expect("the shard has started").tables();
         let checked = StoredTables::check(replayed, |slot, part| tables.content(slot, part));
         named(StoredTables::NAME, checked.map_err(|detail| format!("{}: {detail}", self.at)))
+    }
+
+    /// Returns the records of a log of this shard, or `None` if it is damaged.
+    pub(crate) fn replay(&self, log: CrashedLog) -> Option<Replayed> {
+        let mut replayed = Replayed::default();
+        SimulatedLog::recover(self.log_settings, log, |record| replayed.visit(record)).ok()?;
+        Some(replayed)
     }
 
     /// Returns the shard, or `None` while the node is down.

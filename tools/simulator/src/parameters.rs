@@ -122,6 +122,8 @@ pub struct Parameters {
     pub joins: bool,
     /// The cluster begins with one node, and all others are added while it runs.
     pub begins_alone: bool,
+    /// The directory of a node is replaced by an older copy, once all peers can detect that.
+    pub restores_copy: bool,
 
     /// The shortest delay of a message.
     pub delay_us: u64,
@@ -270,6 +272,7 @@ impl Parameters {
                 && !faults.contains(&FaultKind::Wipe)
                 && !faults.contains(&FaultKind::BitFlip)
                 && stream(seed, "founder").u8(0..8) == 0,
+            restores_copy: faults.contains(&FaultKind::Wipe) && stream(seed, "copy").bool(),
             faults,
             compare_entries: draw_comparisons(seed),
             scrub_us: 1_000_000 << stream(seed, "scrub").u32(0..4),
@@ -354,6 +357,7 @@ impl Parameters {
             faults: Vec::new(),
             joins: false,
             begins_alone: false,
+            restores_copy: false,
             compare_entries: NEVER_COMPARE,
             scrub_us: u64::MAX,
             idle_us: IDLE_US,

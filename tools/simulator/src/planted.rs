@@ -42,6 +42,7 @@ impl PlantedFault {
         let mut parameters = Parameters::draw(seed);
         (parameters.compare_entries, parameters.history_us) = (NEVER_COMPARE, 0);
         parameters.first_version = ClusterVersion::NEWEST;
+        parameters.restores_copy = false;
         (self.plant)(&mut parameters);
         simulate(&parameters, Trace::Off).err()
     }
@@ -188,6 +189,11 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         plant(p, TestFault::TrustEmptyLog);
         p.nodes = 3;
         p.faults = vec![FaultKind::Wipe, FaultKind::Partition];
+    }),
+    fault("trust-older-log", "an older copy takes no part", 0, |p| {
+        plant(p, TestFault::TrustOlderLog);
+        (p.nodes, p.joins, p.begins_alone, p.restores_copy) = (3, false, false, true);
+        p.faults = Vec::new();
     }),
     fault("stale-reads", "", 0, |p| plant(p, TestFault::StaleReads)),
     fault("forget-on-restart", "", 1, |p| plant(p, TestFault::ForgetOnRestart { entries: 1 })),

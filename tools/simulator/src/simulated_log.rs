@@ -139,6 +139,14 @@ impl SimulatedLog {
         CrashedLog { remains, known_durable: self.log.known_durable(), file_bytes: self.file_bytes }
     }
 
+    /// Returns the least that a power loss leaves: the synced part.
+    pub(crate) fn synced_part(&self) -> CrashedLog {
+        let mut remains = self.log.remains().clone();
+        let durable = remains.offset(self.log.durable());
+        remains.bytes[durable..].fill(0);
+        CrashedLog { remains, known_durable: self.log.known_durable(), file_bytes: self.file_bytes }
+    }
+
     /// Makes the append after the next `appends` ones wait for a segment, for a number of tries.
     pub(crate) fn interrupt(&mut self, appends: usize, tries: u8) {
         self.not_ready = Some((appends, tries));

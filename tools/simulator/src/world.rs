@@ -2,6 +2,7 @@
 
 mod connections;
 mod nodes;
+mod refusals;
 mod tampering;
 mod versions;
 
@@ -297,7 +298,7 @@ impl World {
         let stop_us = self.stop_us();
         let paused_until_us = self.nodes[node].paused_until_us;
         let waking = paused_until_us > 0 && self.now_us < paused_until_us + WAKING_US;
-        let installation = self.nodes[node].installation;
+        let Node { installation, is_copy, .. } = self.nodes[node];
         let place = &mut self.nodes[node].shards[slot];
         let (mut inputs, now) = match place.stopped.take() {
             None => (std::mem::take(&mut place.arrived), now),
@@ -344,12 +345,13 @@ impl World {
         let at = place.at;
         self.record.mix(self.now_us);
         self.record.mix(effects.appends.len() as u64 ^ (effects.sends.len() as u64) << 20);
-        // Nothing is promised about the data of a cluster with a liar.
-        if !self.lies.are_told() {
+        // Nothing is promised about the data of a cluster with a liar, or about an older copy.
+        if !self.lies.are_told() && !is_copy {
             self.violation = self.invariants.after_turn(at, runtime.shard(), now).err();
         }
         place.turn = Some(effects);
         self.follow_versions(node, slot);
+        self.follow_refusal(node, slot);
         let turn_us = self.turn_us() + takes_us;
         self.schedule(self.now_us + turn_us, Event::EndOfTurn { node, slot, life });
     }

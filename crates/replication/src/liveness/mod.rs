@@ -422,7 +422,7 @@ impl Peers {
     }
 
     /// Returns true if a peer is part of the cluster.
-    pub(crate) fn knows(&self, peer: PeerAddress) -> bool {
+    pub fn knows(&self, peer: PeerAddress) -> bool {
         self.peers.contains_key(&peer)
     }
 

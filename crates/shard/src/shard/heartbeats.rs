@@ -29,20 +29,25 @@ impl Shard {
                 leaderships,
                 ranges_version,
                 heartbeat,
+                marks: self.admission.marks_for(to),
             };
             self.hellos.push((to, PeerBody::Hello(hello)));
         }
     }
 
-    /// Takes in a heartbeat of a registered peer.
+    /// Sends the range map to a peer whose heartbeat shows an older one.
+    pub(super) fn update_range_map_of(&mut self, peer: PeerAddress, hello: &Hello) {
+        if hello.ranges_version < self.ranges_version && self.peers.knows(peer) {
+            let updates = MapUpdate::to_bytes(&self.ranges.updates());
+            self.hellos.push((peer, PeerBody::Ranges(updates)));
+        }
+    }
+
+    /// Takes in a heartbeat of a linked peer.
     pub(super) fn receive_hello(&mut self, from: PeerAddress, hello: &Hello, now: Now) {
         let revocations = self.peers.receive(from, &hello.heartbeat, now.monotonic_us);
         let Hello { is_admitted, leaderships, .. } = *hello;
         self.loads.insert(from, PeerLoad { is_admitted, leaderships });
-        if hello.ranges_version < self.ranges_version {
-            let updates = MapUpdate::to_bytes(&self.ranges.updates());
-            self.hellos.push((from, PeerBody::Ranges(updates)));
-        }
         if !self.admission.is_admitted() {
             return;
         }

@@ -1,5 +1,6 @@
 //! The shard: passes requests and messages to replicas, and their writes to one log.
 
+mod admittance;
 mod backpressure;
 mod checkpoints;
 mod courier;
@@ -32,7 +33,7 @@ use bytes::BytesMut;
 use palisade_clock::{BoundSource, Hlc, Interval, Now, Timestamp};
 use palisade_control::{Balance, Decision, MapUpdate, RangeMap, Repairs};
 use palisade_replication::{Context, Effects, Peers};
-use palisade_wire::{Admission as Admitted, ExecutorStatus, PeerAddress, RangeId};
+use palisade_wire::{ExecutorStatus, PeerAddress, RangeId};
 
 use crate::{
     Recovered, TestFault,
@@ -261,6 +262,10 @@ impl Shard {
         let timing = config.peer_timing();
         let mut peers = Peers::new(timing, admission.session(), others, now.monotonic_us);
         peers.inherit_promises(admission.record_promise(timing.promise_us));
+        admission.await_peers(peers.addresses());
+        if config.planted.is(TestFault::TrustOlderLog) {
+            admission.lineage_mut().trust_log();
+        }
         let (mut replicas, mut state) = (BTreeMap::new(), StateSize::default());
         let mut tables = TableSlots::new(config.block_cache());
         let mut removals = Vec::new();
@@ -389,16 +394,6 @@ impl Shard {
         self.drain.is_done(self.durable_appends)
     }
 
-    /// Returns true if the shard's replicas take part in their groups.
-    pub fn is_admitted(&self) -> bool {
-        self.admission.is_admitted()
-    }
-
-    /// Returns true if the shard will never take part: a peer knows another log at this address.
-    pub fn is_refused(&self) -> bool {
-        self.admission.stage() == Admitted::Refused
-    }
-
     /// Returns the peer that most recently sent another shape of the cluster. Its heartbeats are
     /// dropped, so neither shard relies on the other.
     pub fn peer_of_other_shape(&self) -> Option<PeerAddress> {
@@ -480,6 +475,7 @@ impl Shard {
         if !self.admission.has_begun() {
             return;
         }
+        self.advance_admission(now);
         self.protections.expire(now);
         let earlier_slowness = self.peers.slowness();
         if self.inputs_wait {
@@ -536,14 +532,10 @@ impl Shard {
             self.advance_checkpoints(now);
         }
         let mut sends = mem::take(&mut self.sends);
-        self.admission.set_version(self.upgrade.own().cluster);
-        if let Some(record) = self.admission.record(self.appends) {
-            self.effects.appends.push((SHARD_RECORD, record));
-            self.appends += 1;
-            self.unsynced.push_back((self.appends, SHARD_RECORD));
-        }
+        self.write_record();
         self.write_removals();
         self.flush_all(now, &mut sends);
+        self.record_marks(now);
         self.remember_decisions();
         if ticked {
             self.drop_replicas();
@@ -577,6 +569,7 @@ impl Shard {
             out.wake_after_us = self.commit_wait.next_us(now);
         }
         sends.extend(self.forwarding.responses(&mut out.replies));
+        self.drop_unlinked(&mut sends);
         let responses = out.replies.iter().map(|(_, response)| response);
         out.storm = self.metrics.count_rejections(responses, now.monotonic_us);
         if !sends.is_empty() {
@@ -627,6 +620,9 @@ impl Shard {
             && written <= appends
         {
             self.unsynced.pop_front();
+            if range != SHARD_RECORD {
+                self.admission.lineage_mut().group_write_durable(written);
+            }
             self.with_replica(range, now, |replica, turn| {
                 replica.group.durable(appends, turn.context());
             });

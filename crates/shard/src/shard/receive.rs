@@ -31,13 +31,18 @@ impl Shard {
             self.other_shape = Some(from);
             return;
         }
-        if let PeerBody::Hello(hello) = &body
-            && !self.admission.receive(from, hello.incarnation, hello.registered)
-        {
-            // The sender has another log than the one that this shard registered for its address.
-            return;
-        }
-        let Some(restarted) = self.peers.observe(from, session) else { return };
+        let restarted = match &body {
+            PeerBody::Hello(hello) => {
+                self.update_range_map_of(from, hello);
+                let is_valid = self.meet(from, hello, versions, now);
+                is_valid.then(|| self.peers.observe(from, session)).flatten()
+            }
+            // The session of a sender that is not linked may be that of a copy.
+            PeerBody::Ranges(_) => self.peers.knows(from).then_some(false),
+            _ if self.admission.is_linked(from) => self.peers.observe(from, session),
+            _ => None,
+        };
+        let Some(restarted) = restarted else { return };
         if restarted {
             self.active.extend(self.replicas.keys());
         }

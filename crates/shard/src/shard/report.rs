@@ -4,8 +4,8 @@ use palisade_clock::{BoundSource, Now, Timestamp};
 use palisade_control::{Decision, RangeMap};
 use palisade_replication::InvalidMessage;
 use palisade_wire::{
-    DecisionStatus, ExecutorStatus, PeerAddress, PeerStatus, RangeId, Response, Role, ShardStatus,
-    StorageStatus,
+    DecisionStatus, ExecutorStatus, PeerAddress, PeerStatus, RangeId, RangeStatus, Response, Role,
+    ShardStatus, StorageStatus,
 };
 
 use super::{Shard, lent};
@@ -50,6 +50,9 @@ impl Shard {
         let (me, peers) = (self.config.at, &self.peers);
         let ranges = replicas.clone();
         let ranges = ranges.map(|replica| replica.group.status(&replica.descriptor, me, peers));
+        // The replicas of a refused shard keep the state in which they have stopped.
+        let is_refused = self.refusal().is_some();
+        let ranges = ranges.map(|range| RangeStatus { ready: range.ready && !is_refused, ..range });
         let oldest_us = replicas.clone().filter_map(|replica| replica.oldest_commit_us()).min();
         let prepared = replicas.clone().filter_map(|replica| replica.prepared()).flatten();
         let oldest_ts = prepared.clone().map(|prepared| prepared.floor_ts).min();
@@ -85,7 +88,7 @@ impl Shard {
             clock_rejections: self.clock_rejections,
             invalid_messages: self.metrics.invalid_messages,
             messages_sent: self.metrics.messages_sent,
-            lost_nodes: self.lost_nodes(true, now),
+            lost_nodes: self.lost_nodes(!is_refused, now),
             decisions: self.decisions.iter().map(decision_status).collect(),
             peers: self.peer_status(now_us),
             ranges: ranges.collect(),

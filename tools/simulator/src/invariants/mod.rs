@@ -1,5 +1,6 @@
 //! The invariants, checked after every turn of every shard: one per file.
 
+mod admission;
 mod chain_prefix;
 mod counters;
 mod durability;
@@ -30,6 +31,7 @@ use palisade_shard::{ReplicaView, Shard};
 use palisade_wire::{Mode, NodeId, PeerAddress, RangeId, Role};
 
 use crate::Parameters;
+pub(crate) use admission::Admission;
 use chain_prefix::ChainPrefix;
 pub(crate) use counters::Counter;
 use durability::Durability;

@@ -9,6 +9,7 @@ mod lies;
 mod lost_majority;
 mod modes;
 mod moves;
+mod older_copies;
 mod order_over_ranges;
 #[cfg(feature = "planted-faults")]
 mod planted;
