@@ -90,7 +90,13 @@ impl Lies {
             (0..self.random.u8(1..4)).for_each(|_| self.alter_number(&mut altered));
             decode_exact(altered.freeze()).ok()
         });
-        altered.unwrap_or(message)
+        let mut altered: PeerMessage = altered.unwrap_or_else(|| message.clone());
+        // A changed mark would make the receiver refuse itself, and ignore all later messages.
+        if let (PeerBody::Hello(altered), PeerBody::Hello(sent)) = (&mut altered.body, message.body)
+        {
+            altered.marks = sent.marks;
+        }
+        altered
     }
 
     /// Changes a number at a random place: a little, to a number from elsewhere in the message, or

@@ -71,7 +71,8 @@ fn draw_placement(world: &World, member: PeerAddress, random: &mut fastrand::Rng
         world.nodes.iter().map(|node| PeerAddress { node: node.id, ..member }).collect();
     random.shuffle(&mut all);
     let losses = [FaultKind::Wipe, FaultKind::BitFlip];
-    let may_lose_node = world.parameters.faults.iter().any(|fault| losses.contains(fault));
+    let may_lose_node = world.parameters.restores_copy
+        || world.parameters.faults.iter().any(|fault| losses.contains(fault));
     let fewest = if may_lose_node { all.len().min(3) } else { 1 };
     let replicas = all.drain(..random.usize(fewest..=all.len().min(5))).collect();
     all.truncate(random.usize(0..2));

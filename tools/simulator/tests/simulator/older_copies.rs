@@ -1,7 +1,8 @@
 //! A node whose directory went back in time is refused, and a node with its own never is.
 
+use palisade_clock::{Interval, Now};
 use palisade_shard::RefusalCause;
-use palisade_simulator::{DirectoryCopy, Parameters, Trace, World};
+use palisade_simulator::{DirectoryCopy, FaultKind, Parameters, Trace, World, simulate};
 use palisade_wire::{ClusterVersion, Mode, Operation, Outcome, RangeId};
 
 use crate::support::{RANGE, SECOND_US, ask, at, holds, value};
@@ -215,7 +216,7 @@ fn lost_unsynced_writes_and_heartbeats_of_earlier_starts_refuse_no_node() {
 #[test]
 fn idle_cluster_stops_recording_marks() {
     let mut world = started(idle(Mode::Raft));
-    let now = palisade_clock::Now { monotonic_us: 0, wall: palisade_clock::Interval::around(0, 0) };
+    let now = Now { monotonic_us: 0, wall: Interval::around(0, 0) };
     let writes = |world: &World| -> u64 {
         world.shards().map(|(_, shard)| shard.status(now).log_entries).sum()
     };
@@ -223,4 +224,37 @@ fn idle_cluster_stops_recording_marks() {
     let before = writes(&world);
     world.run_for(10 * SECOND_US);
     assert_eq!(writes(&world), before);
+}
+
+/// Returns a random run of three nodes that lose no directory but by an older copy.
+fn with_copies(seed: u64) -> Parameters {
+    let mut drawn = Parameters::draw(seed);
+    drawn.faults.retain(|fault| ![FaultKind::Wipe, FaultKind::BitFlip].contains(fault));
+    let first_version = ClusterVersion::NEWEST;
+    Parameters {
+        nodes: 3,
+        joins: false,
+        begins_alone: false,
+        restores_copy: true,
+        first_version,
+        ..drawn
+    }
+}
+
+#[test]
+fn random_run_holds_when_a_copy_is_put_back() {
+    let puts_back = |seed| {
+        let parameters = Parameters { faults: Vec::new(), ..with_copies(seed) };
+        let summary = simulate(&parameters, Trace::Off).unwrap_or_else(|failed| panic!("{failed}"));
+        summary.crashes > 0
+    };
+    assert!((0..10).any(puts_back));
+}
+
+#[test]
+#[ignore = "nightly"]
+fn random_runs_hold_when_copies_are_put_back_among_other_faults() {
+    for seed in 0..100 {
+        simulate(&with_copies(seed), Trace::Off).unwrap_or_else(|failed| panic!("{failed}"));
+    }
 }

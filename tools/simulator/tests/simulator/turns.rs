@@ -86,6 +86,9 @@ fn pipelined_scans_cause_no_election() {
 fn unlimited_turns_lose_leaderships() {
     let mut world = slow_cluster(u32::MAX);
     let elections = world.elections();
+    // All scans arrive before the next turn.
+    let leader = world.await_leader(RANGE);
+    world.hang_shard(usize::from(leader.node.0), 0, 50_000);
     flood(&mut world, ReadKind::Latest);
     assert!(world.elections() > elections);
     assert!(world.longest_turn_us() > SECOND_US, "{} us", world.longest_turn_us());
