@@ -340,7 +340,7 @@ impl Admission {
         self.lineage.await_peers(peers.filter(|peer| self.registry.contains_key(peer)));
     }
 
-    /// Ends the wait for peers `wait_us` after the first call. Returns true once after it has ended.
+    /// Ends the wait for peers `wait_us` after the first call. Returns true once, at its end.
     pub(crate) fn has_become_checked(&mut self, wait_us: u64, now_us: u64) -> bool {
         self.lineage.tick(wait_us, now_us);
         self.lineage.is_checked() && !std::mem::replace(&mut self.was_checked, true)
