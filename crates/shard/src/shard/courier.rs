@@ -1,8 +1,9 @@
 //! Delivers messages between ranges.
 //!
 //! The sender knows a range and not the replica that sequences its writes. It uses the shard that
-//! last sent a message of that range, and tries others if there is no answer: first the members of
-//! the range, then all nodes. A replica that follows passes the message on to its leader.
+//! last sent a message of that range. If that is suspected, and for every second try, it uses the
+//! live replicas of the range in turn. A replica that follows passes the message on to its leader.
+//! So the time of a search does not depend on the number of nodes.
 //!
 //! Two shards of different nodes have a connection only if they have the same number. So a message
 //! goes to the shard of that number on the receiver's node, which passes it on within the process.
@@ -10,7 +11,9 @@
 use std::mem;
 
 use palisade_clock::Now;
-use palisade_wire::{PeerAddress, RangeId};
+use palisade_control::RangeDescriptor;
+use palisade_replication::Peers;
+use palisade_wire::{NodeProblem, PeerAddress, RangeId};
 
 use super::Shard;
 use crate::{
@@ -21,6 +24,25 @@ use crate::{
 
 /// How often a message is passed on to another leader.
 const MAX_REDIRECTS: u8 = 2;
+
+/// How many shards were asked for the sequencer of a range. All messages for the range share the
+/// counts, so a transaction continues the search where the last one ended it.
+#[derive(Debug, Default)]
+pub(super) struct Search {
+    replicas: usize,
+    others: usize,
+}
+
+/// Returns true if heartbeats pass both ways, or the peer has only just started to send them.
+pub(super) fn is_reachable(peers: &Peers, peer: PeerAddress) -> bool {
+    peers.is_heard(peer) && peers.loss_of(peer) != Some(NodeProblem::Silent)
+}
+
+/// Returns the next of the candidates in turn, or `None` if there are none.
+fn next_of(candidates: &[PeerAddress], asked: &mut usize) -> Option<PeerAddress> {
+    *asked = asked.wrapping_add(1);
+    Some(candidates[asked.checked_rem(candidates.len())?])
+}
 
 impl Shard {
     /// Sends the messages that replicas have addressed to ranges.
@@ -37,7 +59,7 @@ impl Shard {
     /// Returns the shard that probably sequences the writes of a range, or after `tries` without an
     /// answer another one that may know it.
     fn sequencer_of(&mut self, range: RangeId, tries: u32) -> Option<PeerAddress> {
-        let members = &self.ranges.get(range)?.members;
+        let RangeDescriptor { members, placement, is_moving, .. } = self.ranges.get(range)?;
         let first = *members.first()?;
         // A replica here may have been removed, and know an earlier leader only. Only shard 0 has a
         // replica of the control plane's range.
@@ -49,16 +71,25 @@ impl Shard {
             None => None,
         };
         let known = self.sequencers.get(&range).copied().or_else(here).unwrap_or(first);
-        if tries.is_multiple_of(2) {
+        let (me, peers) = (self.config.at, &self.peers);
+        let is_live = |at: &PeerAddress| {
+            at.node == me.node || is_reachable(peers, PeerAddress { node: at.node, ..me })
+        };
+        if tries.is_multiple_of(2) && is_live(&known) {
             return Some(known);
         }
-        // The replicas of a range are shards with the same number.
-        let nodes = self.config.nodes.iter().map(|node| PeerAddress { node: node.node, ..first });
-        let all: Vec<_> = members.iter().copied().chain(nodes).collect();
-        // The next transaction continues the search where this one ends it.
-        let next = self.searches.entry(range).or_default();
-        *next = next.wrapping_add(1);
-        Some(all[*next % all.len()])
+        let search = self.searches.entry(range).or_default();
+        // A Raft group whose placement has changed twice may be on nodes that the map does not
+        // name. The replicas of a range are shards with the same number.
+        if *is_moving && tries % 4 == 3 {
+            let all = self.config.nodes.iter().map(|node| PeerAddress { node: node.node, ..first });
+            let live: Vec<_> = all.filter(is_live).collect();
+            return next_of(&live, &mut search.others).or(Some(known));
+        }
+        let new = placement.replicas.iter().filter(|replica| !members.contains(replica));
+        let live: Vec<_> = members.iter().chain(new).copied().filter(is_live).collect();
+        // A suspicion may be wrong.
+        next_of(&live, &mut search.replicas).or(Some(known))
     }
 
     /// Sends a message towards its shard.

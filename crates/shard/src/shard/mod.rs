@@ -185,8 +185,8 @@ pub struct Shard {
     forwarding: Forwarding,
     /// The shard that last sent a message of each range: it sequences the writes.
     sequencers: BTreeMap<RangeId, PeerAddress>,
-    /// How many other shards were asked for the sequencer of each range.
-    searches: BTreeMap<RangeId, usize>,
+    /// How far the search for the sequencer of each range has come.
+    searches: BTreeMap<RangeId, courier::Search>,
     /// Reports of replicas, if this shard leads the control plane's range.
     repairs: Repairs,
     /// What is known of nodes that are lost, if this shard leads the control plane's range.
@@ -253,7 +253,8 @@ impl Shard {
         config.add_nodes(&added);
         admission.set_added_nodes(added, config.at.node);
         let reuses_ids = config.planted.is(TestFault::ReuseForwardIds);
-        let forwarding = Forwarding::new(if reuses_ids { 0 } else { admission.session() });
+        let id_session = if reuses_ids { 0 } else { admission.session() };
+        let forwarding = Forwarding::new(id_session, config.round_trip_us);
         if let Some((configured, recorded)) = config.shape.as_ref().zip(admission.shape()) {
             configured.bootstrap.check_unchanged(&recorded.bootstrap)?;
         }
@@ -485,7 +486,7 @@ impl Shard {
         self.peers.watch_speed(self.disk_waits_since_us(), now.monotonic_us);
         let changed = self.peers.tick(now.monotonic_us);
         self.effects.reconnects.extend(self.peers.broken_connections(now.monotonic_us));
-        self.expire_forwarded(now);
+        self.tick_forwarded(now);
         self.ticked = true;
         if !self.admission.is_admitted() {
             return;

@@ -7,9 +7,10 @@ use palisade_wire::{
     Request, Response,
 };
 
-use super::{Shard, lent};
+use super::{Shard, courier::is_reachable, lent};
 use crate::{
     TestFault,
+    forwarding::Arrival,
     turn::{ConnectionId, RequestOrigin, Served},
 };
 
@@ -40,7 +41,8 @@ impl Shard {
         operation: Operation,
         now: Now,
     ) -> Result<Served, Rejection> {
-        let range = operation.range().filter(|_| to != self.config.at && self.peers.is_heard(to));
+        let is_possible = to != self.config.at && is_reachable(&self.peers, to);
+        let range = operation.range().filter(|_| is_possible);
         let Some(range) = range else { return Err(Rejection::NotServing { hint: Some(to) }) };
         let session = (to, self.peers.session_of(to));
         let (operation, now_us) = ((range, operation), now.monotonic_us);
@@ -60,8 +62,10 @@ impl Shard {
         if to_session != self.admission.session() {
             return;
         }
-        if let Some(origin) = self.forwarding.take(from, &request, now.monotonic_us) {
-            self.request(origin, request.operation, now);
+        match self.forwarding.take(from, &request, now.monotonic_us) {
+            Arrival::New(origin) => self.request(origin, request.operation, now),
+            Arrival::Serving => {}
+            Arrival::Late(origin) => self.answer(origin, Err(Rejection::Unknown), now),
         }
     }
 
@@ -77,10 +81,12 @@ impl Shard {
         lent!(self, now).reply(origin, outcome);
     }
 
-    /// Gives up the requests that were passed on and get no response.
-    pub(super) fn expire_forwarded(&mut self, now: Now) {
+    /// Gives up the forwarded requests that will get no response, and repeats the others.
+    pub(super) fn tick_forwarded(&mut self, now: Now) {
         let peers = &self.peers;
-        let expired = self.forwarding.expire(now.monotonic_us, |peer| peers.is_heard(peer));
+        let is_live = |(to, session)| is_reachable(peers, to) && peers.session_of(to) == session;
+        let expired = self.forwarding.expire(now.monotonic_us, is_live);
+        self.hellos.extend(self.forwarding.repeats(now.monotonic_us));
         let forgets = self.config.planted.is(TestFault::ForgetForwarded);
         let rejection = if forgets { Rejection::Overloaded } else { Rejection::Unknown };
         for origin in expired {
