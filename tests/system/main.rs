@@ -41,6 +41,7 @@ mod order;
 mod planned_stops;
 mod recover;
 mod repair;
+mod replaced_nodes;
 mod retention;
 mod serializability;
 mod shape;

@@ -13,8 +13,9 @@ use crate::{
 const MAX_CALLS: usize = 32 * 1024;
 
 impl Client {
-    /// Connects to a cluster. Tries the addresses in turn, each for up to one second, until one
-    /// answers. That node names the other nodes. The connections run on a thread of their own.
+    /// Connects to a cluster. Asks the addresses in their order, up to 50 ms apart, until one
+    /// answers. That node names the other nodes. The client follows changes of the nodes, and asks
+    /// the addresses again if it loses most of them. The connections run on a thread of their own.
     ///
     /// # Errors
     ///

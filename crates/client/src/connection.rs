@@ -101,16 +101,17 @@ impl Connection {
         self.closed.notify_one();
     }
 
-    /// Keeps a connection to the shard `at` open, and reports its events.
+    /// Keeps a connection to the shard `at` open, and reports its events. Each try dials the present
+    /// `address`. Returns once there is none: the node was removed.
     pub(crate) async fn keep_open(
         &self,
         at: PeerAddress,
-        address: SocketAddr,
+        address: impl Fn() -> Option<SocketAddr>,
         access: Access,
         report: impl Fn(ConnectionEvent),
     ) {
         let mut reported = None;
-        loop {
+        while let Some(address) = address() {
             let opened = timeout(CONNECT_TIMEOUT, open(address, access)).await;
             let opened = opened.unwrap_or(Err(ConnectError::NoAnswer));
             let opened = opened.map_err(|error| error.at(address));

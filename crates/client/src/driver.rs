@@ -20,19 +20,21 @@ use std::{
     time::{Duration, Instant, SystemTime, UNIX_EPOCH},
 };
 
+use futures_util::StreamExt;
 use palisade_clock::Timestamp;
 use palisade_control::Topology;
 use palisade_wire::{Outcome, PeerAddress, Request, SessionId};
 use tokio::{
     sync::{Notify, mpsc, oneshot},
     task::{JoinSet, LocalSet},
-    time::{MissedTickBehavior, interval, sleep, timeout},
+    time::{MissedTickBehavior, interval, sleep},
 };
 
 use crate::{
     ClientError, ClientState,
     calls::CallId,
-    connection::{Access, Connection, ConnectionEvent, fetch_topology},
+    connection::{Access, Connection, ConnectionEvent},
+    discovery::{ask_all, discover},
     entropy::fresh_session,
     in_process::Command,
     routing::{FIRST_WINDOW, Router, RouterConfig, RouterEffect, RouterInput},
@@ -40,6 +42,9 @@ use crate::{
 
 /// Interval of [`ClientState::renewals`].
 const KEEP: Duration = Duration::from_secs(1);
+
+/// Pause between two searches for a cluster of which most nodes are not connected.
+const SEARCH_PAUSE: Duration = Duration::from_secs(1);
 
 /// Calls or answers to take from a queue before the requests that they cause are sent.
 const BATCH: usize = 256;
@@ -83,7 +88,11 @@ impl Driver {
         let _ = self.ready.send(found.as_ref().map(|_| ()).map_err(Clone::clone));
         let Ok(topology) = found else { return };
         let access = Access { cluster_id: Some(topology.cluster_id), ..access };
-        run(Shared::new(topology, session, state), queued, &self.snapshot_opened, access).await;
+        let shared = Shared::new(topology, session, state);
+        // The search ends together with the client.
+        let mut search = JoinSet::new();
+        search.spawn_local(shared.clone().search(addresses, access));
+        run(shared, queued, &self.snapshot_opened, access).await;
     }
 
     /// Starts a thread that runs [`Driver::drive`].
@@ -97,45 +106,6 @@ impl Driver {
             .map(drop)
             .map_err(denied)
     }
-}
-
-/// Requests the cluster's topology from the addresses in turn, until one answers, or all refuse
-/// for good.
-async fn discover(
-    addresses: &[SocketAddr],
-    access: Access,
-    limit: Duration,
-) -> Result<Topology, ClientError> {
-    let refused = Cell::new(None::<ClientError>);
-    let search = async {
-        loop {
-            let mut all_refuse = !addresses.is_empty();
-            for address in addresses {
-                let fetched = timeout(Duration::from_secs(1), fetch_topology(*address, access));
-                let error = match fetched.await {
-                    Ok(Ok(topology)) => return Some(topology),
-                    Ok(Err(error)) => error.at(*address),
-                    Err(_elapsed) => None,
-                };
-                all_refuse &= error.as_ref().is_some_and(|error| !error.is_retryable());
-                // If one address may accept a later try, the error is retryable.
-                let causes = refused.take().into_iter().chain(error);
-                refused.set(causes.max_by_key(ClientError::is_retryable));
-            }
-            if all_refuse {
-                return None;
-            }
-            sleep(Duration::from_millis(50)).await;
-        }
-    };
-    if let Ok(Some(topology)) = timeout(limit, search).await {
-        return Ok(topology);
-    }
-    if let Some(error) = refused.take() {
-        return Err(error);
-    }
-    let addresses: Vec<_> = addresses.iter().map(ToString::to_string).collect();
-    Err(ClientError::Unreachable { addresses: addresses.join(", ") })
 }
 
 /// Starts calls and ticks the router, until all clones of the client are dropped.
@@ -197,7 +167,7 @@ struct Core {
 impl Shared {
     fn new(topology: Topology, session: SessionId, state: Arc<ClientState>) -> Rc<Self> {
         let own_time = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let router = Router::new(RouterConfig {
+        let mut router = Router::new(RouterConfig {
             topology,
             session,
             now_ts: Timestamp::ZERO.saturating_add_us(micros(own_time)),
@@ -206,6 +176,7 @@ impl Shared {
             random: fastrand::Rng::new(),
             fresh_session: Box::new(|| fresh_session().ok()),
         });
+        router.refresh_while_idle();
         let connections = router.shards().iter().map(|at| (*at, Rc::default()));
         Rc::new(Self {
             connections: RefCell::new(connections.collect()),
@@ -223,13 +194,30 @@ impl Shared {
         for at in self.unconnected.take() {
             let connection = self.connections.borrow().get(&at).cloned();
             let connection = connection.expect("it was added with its shard");
-            let address = self.core.borrow().router.topology().client_address(at);
-            let address = address.expect("the shards are those of the topology");
             let shared = self.clone();
             connections.spawn_local(async move {
+                let address = || shared.core.borrow().router.topology().client_address(at);
                 let report = |event| shared.handle(at, event);
                 connection.keep_open(at, address, access, report).await;
+                shared.connections.borrow_mut().remove(&at);
             });
+        }
+    }
+
+    /// Searches the cluster while the router reaches too few of the nodes that it knows. The client
+    /// was opened with the addresses `first`.
+    async fn search(self: Rc<Self>, first: Vec<SocketAddr>, access: Access) {
+        loop {
+            sleep(SEARCH_PAUSE).await;
+            let addresses = self.core.borrow().router.addresses_to_search(&first);
+            let mut answers = ask_all(&addresses, access);
+            while let Some(answer) = answers.next().await {
+                // The connections report refusals, and the calls that no node is connected.
+                if let Ok(topology) = answer {
+                    self.step(RouterInput::Found(Box::new(topology)));
+                    self.end_batch();
+                }
+            }
         }
     }
 

@@ -1,6 +1,7 @@
 //! The status and the range map in their internal types, for the program and the tools.
 
-use palisade_control::{Change, Topology};
+use futures_util::future::try_join_all;
+use palisade_control::{Change, NodeAddress, Topology};
 use palisade_wire::{NodeStatus, Outcome, PeerAddress, ShardId, ShardStatus};
 
 use crate::{Client, ClientError, calls::Call, error::unexpected};
@@ -59,22 +60,21 @@ impl InternalClient<'_> {
             Err(ClientError::Deadline { .. }) => self.topology().await?,
             fetched => fetched?,
         };
-        let mut nodes = Vec::new();
-        for node in &topology.nodes {
-            let mut shards = Vec::new();
-            for shard in 0..node.client.len() {
-                let shard = ShardId(u16::try_from(shard).expect("shards are numbered by u16"));
-                match self.shard_status(PeerAddress { node: node.node, shard }).await {
-                    Ok(status) => shards.push(status),
-                    Err(ClientError::NodeDown | ClientError::Deadline { .. }) => {}
-                    Err(error) => return Err(error),
-                }
-            }
-            if shards.len() == node.client.len() {
-                nodes.push(NodeStatus { node: node.node, shards });
-            }
+        // All at once, so that the waits for silent nodes do not add up.
+        let nodes = try_join_all(topology.nodes.iter().map(|node| self.node_status(node))).await?;
+        Ok((topology, nodes.into_iter().flatten().collect()))
+    }
+
+    /// Returns the status of a node, or `None` if one of its shards does not answer.
+    async fn node_status(self, address: &NodeAddress) -> Result<Option<NodeStatus>, ClientError> {
+        let node = address.node;
+        let count = u16::try_from(address.client.len()).expect("shards are numbered by u16");
+        let ask = |shard| self.shard_status(PeerAddress { node, shard: ShardId(shard) });
+        match try_join_all((0..count).map(ask)).await {
+            Ok(shards) => Ok(Some(NodeStatus { node, shards })),
+            Err(ClientError::NodeDown | ClientError::Deadline { .. }) => Ok(None),
+            Err(error) => Err(error),
         }
-        Ok((topology, nodes))
     }
 
     /// See [`Client::change_ranges`].

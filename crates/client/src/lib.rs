@@ -57,6 +57,8 @@ mod connect_error;
 #[cfg(feature = "remote")]
 mod connection;
 #[cfg(feature = "remote")]
+mod discovery;
+#[cfg(feature = "remote")]
 mod driver;
 mod entropy;
 mod error;

@@ -139,7 +139,7 @@ pub struct Snapshot {
 
 /// The timestamp that the first read requests.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum First {
+enum First {
     /// One that has not passed yet when the read is requested.
     Fresh,
     /// This timestamp.
@@ -153,7 +153,7 @@ pub(crate) enum First {
 }
 
 impl Snapshot {
-    pub(crate) fn new(client: Client, first: First) -> Self {
+    fn new(client: Client, first: First) -> Self {
         Self { client, first, open: Arc::default() }
     }
 

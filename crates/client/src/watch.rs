@@ -3,26 +3,18 @@
 //! A watch reads what was written between two timestamps, again and again. Each read is a snapshot
 //! over all ranges, so a transaction is seen as a whole or not at all, and nothing is left out
 //! between two reads. The next read waits at the shards until its timestamp has passed, so an idle
-//! watch costs about twelve requests per second and range.
+//! watch costs about twelve requests per second and range. [`WatchLoop`] chooses the reads.
 
 use std::time::Instant;
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
-use palisade_wire::{Basis, Outcome, Row, Span};
+use palisade_wire::{Basis, Outcome, Span};
 
 use crate::{
-    Client, ClientError, KeySpan,
-    calls::ScanSpan,
-    error::unexpected,
-    open_snapshots::OpenSnapshot,
-    snapshot::{First, Snapshot},
-    transport::block_on,
+    Client, ClientError, KeySpan, calls::ScanSpan, error::unexpected, open_snapshots::OpenSnapshot,
+    routing::WatchLoop, transport::block_on,
 };
-
-/// The time between two reads, in microseconds: while there are changes, and at most.
-const ACTIVE_US: u64 = 5_000;
-const IDLE_US: u64 = 80_000;
 
 /// A change that a [`Watch`] returns.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,15 +49,11 @@ pub enum DataChange {
 #[derive(Debug)]
 pub struct Watch {
     client: Client,
-    span: ScanSpan,
-    /// All changes up to here were returned.
-    seen_ts: Timestamp,
-    /// Makes the cluster keep the later ones. `None` once some of them are gone.
+    state: WatchLoop,
+    /// Makes the cluster keep the changes that were not returned. `None` once some are lost.
     protected: Option<OpenSnapshot>,
-    /// The timestamp of the last read, and when it had passed.
-    read: Option<(Timestamp, Instant)>,
-    /// How long after that timestamp the next one is, in microseconds, unless more time has passed.
-    interval_us: u64,
+    /// The zero of the state's time.
+    epoch: Instant,
 }
 
 impl Client {
@@ -92,8 +80,7 @@ impl Client {
         let any_row = ScanSpan { max_rows: 1, ..ScanSpan::new(span.begin.clone(), None) };
         match snapshot.page(&any_row).await? {
             Outcome::Page { basis: Basis::AsOf(now_ts), .. } => {
-                let read = Some((now_ts, Instant::now()));
-                Ok(Watch { read, ..self.watch_span(span, now_ts) })
+                Ok(self.watch_of(WatchLoop::from_present(span, now_ts, 0)))
             }
             other => Err(unexpected(&other)),
         }
@@ -136,12 +123,12 @@ impl Client {
     ) -> Result<Watch, ClientError> {
         let span = ScanSpan::over(span);
         span.check().map_err(ClientError::rejected)?;
-        Ok(self.watch_span(span, seen_ts))
+        Ok(self.watch_of(WatchLoop::after(span, seen_ts)))
     }
 
-    fn watch_span(&self, span: ScanSpan, seen_ts: Timestamp) -> Watch {
-        let (client, protected) = (self.clone(), Some(self.open_snapshot(seen_ts)));
-        Watch { client, span, seen_ts, protected, read: None, interval_us: ACTIVE_US }
+    fn watch_of(&self, state: WatchLoop) -> Watch {
+        let protected = Some(self.open_snapshot(state.seen_ts()));
+        Watch { client: self.clone(), state, protected, epoch: Instant::now() }
     }
 }
 
@@ -159,7 +146,7 @@ impl Watch {
     /// # Ok(()) }
     /// ```
     pub fn seen_ts(&self) -> Timestamp {
-        self.seen_ts
+        self.state.seen_ts()
     }
 
     /// Waits for the next changes, without a time limit. Returns those of one or more whole
@@ -196,69 +183,24 @@ impl Watch {
     /// # Ok(()) }
     /// ```
     pub async fn next_changes(&mut self) -> Result<Vec<WatchEvent>, ClientError> {
-        if self.span.is_empty() {
-            return std::future::pending().await;
-        }
-        loop {
-            let events = self.read().await?;
-            if !events.is_empty() {
-                self.interval_us = ACTIVE_US;
-                return Ok(events);
+        while let Some(call) = self.state.next_call(self.now_us()) {
+            let result = self.client.call(call).await;
+            let answered = self.state.answered(result, self.now_us());
+            if let Err(ClientError::WatchTooOld { .. }) = answered {
+                self.protected = None;
             }
-            self.interval_us = (2 * self.interval_us).min(IDLE_US);
+            if let Some(events) = answered? {
+                self.protected = Some(self.client.open_snapshot(self.seen_ts()));
+                if !events.is_empty() {
+                    return Ok(events);
+                }
+            }
         }
+        std::future::pending().await
     }
 
-    /// Reads the changes up to a new timestamp, or up to an earlier one if there are many.
-    async fn read(&mut self) -> Result<Vec<WatchEvent>, ClientError> {
-        let after_ts = self.seen_ts;
-        let first = match self.read {
-            None => First::Fresh,
-            // The last read has returned only the first of its changes, or was given up.
-            Some((read_ts, _)) if after_ts < read_ts => First::At(read_ts),
-            Some((read_ts, at)) => {
-                let passed_us = u64::try_from(at.elapsed().as_micros()).unwrap_or(u64::MAX);
-                First::At(read_ts.saturating_add_us(passed_us.max(self.interval_us)))
-            }
-        };
-        let snapshot = Snapshot::new(self.client.clone(), first);
-        let mut left = Some(ScanSpan { after_ts: Some(after_ts), ..self.span.clone() });
-        let (mut events, mut seen_ts) = (Vec::new(), Timestamp::MAX);
-        while let Some(span) = left.filter(|span| !span.is_empty()) {
-            let page = match snapshot.page(&span).await {
-                Ok(Outcome::Page { page, .. }) => page,
-                Ok(other) => return Err(unexpected(&other)),
-                Err(ClientError::SnapshotTooOld { .. }) => {
-                    self.protected = None;
-                    return Err(ClientError::WatchTooOld { after_ts });
-                }
-                Err(error) => return Err(error),
-            };
-            if let Some(read_ts) = snapshot.at_ts()
-                && self.read.is_none_or(|(before_ts, _)| before_ts < read_ts)
-            {
-                // It has just passed.
-                self.read = Some((read_ts, Instant::now()));
-            }
-            seen_ts = seen_ts.min(page.as_of_ts);
-            let spans = page.deleted_spans.into_iter();
-            let spans = spans.map(|(span, ts)| (DataChange::DeleteSpan(span), ts));
-            let writes = page.rows.into_iter();
-            let writes = writes
-                .map(|Row { key, value, version_ts }| (DataChange::Put { key, value }, version_ts));
-            let deletes = page.deletes.into_iter();
-            let deletes = deletes.map(|(key, ts)| (DataChange::Delete { key }, ts));
-            let event = |(change, commit_ts)| WatchEvent { change, commit_ts };
-            events.extend(spans.chain(writes).chain(deletes).map(event));
-            left = page.resume.map(|resume| span.split(resume).1);
-        }
-        // A range that has sent only the first of its changes limits all others.
-        events.retain(|event| event.commit_ts <= seen_ts);
-        events.sort_by_key(|event| event.commit_ts);
-        // The watch may begin in the future.
-        self.seen_ts = seen_ts.max(after_ts);
-        self.protected = Some(self.client.open_snapshot(self.seen_ts));
-        Ok(events)
+    fn now_us(&self) -> u64 {
+        u64::try_from(self.epoch.elapsed().as_micros()).unwrap_or(u64::MAX)
     }
 }
 

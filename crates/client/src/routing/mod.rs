@@ -27,14 +27,15 @@
 mod links;
 mod pending;
 mod redirects;
+mod refreshes;
 mod retries;
 mod routes;
 mod transactions;
+mod watch_loop;
 mod windows;
 
 use std::{mem, time::Duration};
 
-use bytes::Bytes;
 use palisade_clock::Timestamp;
 use palisade_control::Topology;
 use palisade_wire::{
@@ -44,10 +45,12 @@ use palisade_wire::{
 use crate::{ClientError, sessions::Sessions};
 use links::Due;
 use pending::{NewCall, Pending, PendingCommit, Requests};
-use retries::{REFRESH_PAUSE_US, RetryBudget, pause_us, reason};
+use refreshes::Refreshes;
+use retries::{RetryBudget, pause_us, reason};
 use routes::Routes;
 use windows::{WindowKey, Windows};
 
+pub use watch_loop::WatchLoop;
 pub use windows::FIRST_WINDOW;
 
 pub use crate::calls::{Call, CallId, Locks, ReadMode, ScanSpan};
@@ -124,6 +127,8 @@ pub enum RouterInput {
     /// The ranges must keep the locks of these claims for some more seconds. Claims without a token
     /// are ignored.
     KeepLocks(Vec<LockClaim>),
+    /// The driver has received a topology from one of [`Router::addresses_to_search`].
+    Found(Box<Topology>),
     /// Time has passed; see [`Router::next_due_us`].
     Tick,
 }
@@ -204,8 +209,7 @@ pub struct Router {
     /// Windows in which places have become free for requests that wait.
     freed: Vec<WindowKey>,
     next_request: u64,
-    /// When the range map was requested last.
-    refreshed_us: Option<u64>,
+    refreshes: Refreshes,
     retries: u64,
     retry_budget: RetryBudget,
     fresh_session: Box<dyn FnMut() -> Option<SessionId> + Send + Sync>,
@@ -231,7 +235,7 @@ impl Router {
             windows: Windows::new(first_window),
             freed: Vec::new(),
             next_request: 1,
-            refreshed_us: None,
+            refreshes: Refreshes::default(),
             retries: 0,
             retry_budget: RetryBudget::new(now_us),
             fresh_session,
@@ -264,6 +268,7 @@ impl Router {
             }
             RouterInput::KeepVersions(at_ts) => self.keep_versions(at_ts),
             RouterInput::KeepLocks(claims) => self.keep_locks(claims),
+            RouterInput::Found(topology) => self.learn(*topology),
             RouterInput::Tick => self.tick(),
         }
         while let Some(key) = self.freed.pop() {
@@ -277,7 +282,7 @@ impl Router {
     pub fn next_due_us(&self) -> Option<u64> {
         let retry_us = self.requests.next_retry_us().max(self.retry_budget.ready_us());
         let due_us = retry_us.min(self.requests.next_deadline_us());
-        let due_us = due_us.min(self.routes.links.next_due_us());
+        let due_us = due_us.min(self.routes.links.next_due_us()).min(self.refreshes.due_us());
         (due_us < u64::MAX).then_some(due_us)
     }
 
@@ -375,7 +380,11 @@ impl Router {
             pending.at = open.or(pending.at);
         }
         let Some(at) = open else {
-            return self.try_elsewhere(request_id, "the node does not answer");
+            let reason = match self.routes.links.shards().next() {
+                Some(_) => "the node does not answer",
+                None => "the client has no connection to any node of the cluster",
+            };
+            return self.try_elsewhere(request_id, reason);
         };
         if let Some(range) = range {
             let window = self.windows.get((at, range));
@@ -424,7 +433,9 @@ impl Router {
             self.windows.get(key).answered(is_overloaded, latency_us, self.now_us);
         }
         self.routes.links.heard(from, latency_us, self.now_us);
-        if let Outcome::RangeMap(topology) = &outcome {
+        if let Outcome::RangeMap(topology) = &outcome
+            && let Ok(topology) = Topology::from_bytes(topology)
+        {
             self.learn(topology);
         }
         match outcome {
@@ -433,21 +444,6 @@ impl Router {
                 self.retry_budget.served();
                 self.finish(request_id, Ok(outcome));
             }
-        }
-    }
-
-    /// Takes in the topology that a shard returned, however late.
-    fn learn(&mut self, topology: &Bytes) {
-        if let Ok(later) = Topology::from_bytes(topology) {
-            if let Some(now_ts) = later.now_ts {
-                self.sessions.learn(now_ts, self.now_us);
-            }
-            for update in later.ranges.updates() {
-                self.routes.topology.ranges.install(&update);
-            }
-            self.routes.forget_removed_hints();
-            let added = later.nodes.into_iter().flat_map(|node| self.routes.add(node));
-            self.effects.extend(added.map(RouterEffect::Connect));
         }
     }
 
@@ -499,8 +495,7 @@ impl Router {
     /// lifetime was too long. This client's estimate of the time is wrong, as after a suspend, so
     /// it requests the cluster's time first.
     fn name_new_expiry(&mut self, request_id: u64) {
-        self.refreshed_us = None;
-        self.refresh();
+        self.refresh_now();
         let pending = self.requests.get_mut(request_id);
         if let Some(commit) = pending.and_then(|pending| pending.commit.as_mut()) {
             if !commit.participants.is_empty() {
@@ -520,20 +515,6 @@ impl Router {
         pending.reason = reason;
         let retry_us = self.now_us + pause_us(pending.tries, &mut self.routes.random);
         self.requests.retry_at(request_id, retry_us);
-    }
-
-    /// Requests the range map from a random shard, at most once in [`REFRESH_PAUSE_US`].
-    fn refresh(&mut self) {
-        if self.refreshed_us.is_some_and(|last_us| self.now_us < last_us + REFRESH_PAUSE_US) {
-            return;
-        }
-        self.refreshed_us = Some(self.now_us);
-        // If that shard is not connected, the next refresh uses another random one.
-        let at = self.routes.random_shard();
-        if let Some(at) = at.filter(|at| self.routes.links.is_open(*at)) {
-            let request_id = self.next_request_id();
-            self.send(at, Request::new(request_id, Operation::RangeMap));
-        }
     }
 
     /// Sends a request that every shard answers in its next turn. It asks for versions so old that
@@ -559,6 +540,7 @@ impl Router {
     /// Retries all requests that were sent on a connection.
     fn disconnected(&mut self, at: PeerAddress) {
         self.routes.links.close(at);
+        self.refreshes.hasten(self.now_us);
         self.renew_session();
         for request_id in self.requests.lose(at) {
             self.retries += 1;
@@ -590,6 +572,9 @@ impl Router {
             && let Some(request_id) = self.requests.take_retry(self.now_us)
         {
             self.dispatch_again(request_id);
+        }
+        if self.refreshes.due_us() <= self.now_us {
+            self.refresh_now();
         }
         while let Some((at, due)) = self.routes.links.take_due(self.now_us) {
             match due {

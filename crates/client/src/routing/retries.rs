@@ -11,9 +11,6 @@ const LAST_PAUSE_US: u64 = 50_000;
 const RETRIES: u64 = 1024;
 const RETRIES_PER_S: u64 = 5_000;
 
-/// Shortest time between two requests for the range map, in microseconds.
-pub(super) const REFRESH_PAUSE_US: u64 = 200_000;
-
 /// Limits the rate of retries: while nothing is served, many calls would otherwise send each of
 /// their requests 20 times a second. Each answer allows a retry, so that calls that have waited for
 /// a new leader do not wait any longer.

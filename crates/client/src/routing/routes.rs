@@ -39,27 +39,36 @@ impl Routes {
         Self { topology, shards, links, serving, reading, random }
     }
 
-    /// Adds a node, if it is new, and returns its shards.
-    pub(super) fn add(&mut self, node: NodeAddress) -> Vec<PeerAddress> {
-        if self.topology.nodes.iter().any(|known| known.node == node.node) {
-            return Vec::new();
-        }
-        let shards: Vec<_> = shards_of(&node).collect();
-        self.topology.nodes.push(node);
-        self.shards.extend(&shards);
-        shards
-    }
-
-    /// Forgets the hints that name removed nodes: after a recovery, those may serve old data.
-    pub(super) fn forget_removed_hints(&mut self) {
-        let ranges = &self.topology.ranges;
+    /// Takes in the nodes that a shard lists, and forgets those that the range map has removed.
+    /// Returns the shards of the new nodes.
+    pub(super) fn learn_nodes(&mut self, listed: Vec<NodeAddress>) -> Vec<PeerAddress> {
+        let Topology { nodes, ranges, .. } = &mut self.topology;
+        let is_removed = |node| ranges.node(node).is_some_and(|known| known.is_removed);
+        nodes.retain(|known| !is_removed(known.node));
+        // After a recovery, removed nodes may serve old data.
         for hints in [&mut self.serving, &mut self.reading] {
-            hints.retain(|_, at| ranges.node(at.node).is_none_or(|known| !known.is_removed));
+            hints.retain(|_, at| !is_removed(at.node));
         }
+        let mut added = Vec::new();
+        for node in listed.into_iter().filter(|node| !is_removed(node.node)) {
+            let Some(known) = nodes.iter_mut().find(|known| known.node == node.node) else {
+                added.extend(shards_of(&node));
+                nodes.push(node);
+                continue;
+            };
+            // Nodes may list different addresses for a node. One that works is kept.
+            let is_connected = shards_of(known).any(|at| self.links.is_open(at));
+            if !is_connected && known.client.len() == node.client.len() {
+                *known = node;
+            }
+        }
+        self.shards = nodes.iter().flat_map(shards_of).collect();
+        added
     }
 
-    pub(super) fn random_shard(&mut self) -> Option<PeerAddress> {
-        self.random.choice(&self.shards).copied()
+    /// Returns a random shard that is connected.
+    pub(super) fn random_open_shard(&mut self) -> Option<PeerAddress> {
+        self.random.choice(self.links.shards().collect::<Vec<_>>())
     }
 
     /// Returns the range that serves a call. `None` for calls of one shard.
@@ -156,8 +165,7 @@ impl Routes {
             return Some(*at);
         }
         if let Call::FetchTopology = call {
-            let open: Vec<_> = self.links.shards().collect();
-            return self.random.choice(open);
+            return self.random_open_shard();
         }
         let range = range?;
         let anywhere = call.may_read_anywhere(descriptor(&self.topology, range).mode);

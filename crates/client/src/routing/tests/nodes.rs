@@ -1,4 +1,4 @@
-//! Tests of nodes that are added to the cluster.
+//! Tests of nodes that are added to the cluster, or that the client does not reach.
 
 use super::*;
 
@@ -28,4 +28,39 @@ fn client_follows_no_hint_to_a_removed_node() {
     let (to, request) = sent(cluster.start(get()));
     assert_eq!(to, node(0));
     assert_eq!(sent(cluster.reject(request.request_id, to_old)).0, node(0));
+}
+
+#[test]
+fn idle_client_refreshes_periodically_and_when_a_connection_closes() {
+    let mut cluster = Cluster::new(Mode::Raft);
+    cluster.router.refresh_while_idle();
+    let topology = Outcome::RangeMap(cluster.router.topology().to_bytes());
+    let refreshed_us = |cluster: &mut Cluster| match &cluster.wait()[..] {
+        [effect @ RouterEffect::Send { request, .. }] if is_refresh(effect) => {
+            cluster.answer(request.request_id, topology.clone());
+            cluster.now_us
+        }
+        other => panic!("{other:?}"),
+    };
+    assert_eq!(refreshed_us(&mut cluster), 10 * SECOND_US);
+    cluster.step(RouterInput::Disconnected(node(0)));
+    cluster.step(RouterInput::Disconnected(node(2)));
+    assert_eq!(refreshed_us(&mut cluster), 10 * SECOND_US + 200_000);
+    assert_eq!(refreshed_us(&mut cluster), 20 * SECOND_US + 200_000);
+}
+
+#[test]
+fn client_searches_and_changes_addresses_only_of_nodes_without_a_connection() {
+    let mut cluster = Cluster::new(Mode::Raft);
+    let address = |port| ([127, 0, 0, 1], port).into();
+    let first = [address(7001), address(9000)];
+    cluster.step(RouterInput::Disconnected(node(0)));
+    assert_eq!(cluster.router.addresses_to_search(&first), []);
+    cluster.step(RouterInput::Disconnected(node(2)));
+    assert_eq!(cluster.router.addresses_to_search(&first), [7000, 7002, 9000].map(address));
+    let mut later = cluster.router.topology().clone();
+    later.nodes.iter_mut().for_each(|known| known.client[0].set_port(8000 + known.node.0));
+    cluster.step(RouterInput::Found(Box::new(later)));
+    let known = [0, 1, 2].map(|at| cluster.router.topology().client_address(node(at)).unwrap());
+    assert_eq!(known, [8000, 7001, 8002].map(address));
 }

@@ -1,0 +1,187 @@
+//! The loop of a watch: a state machine without I/O, which chooses reads and joins their pages.
+//!
+//! A round reads the writes of all ranges of the span, after the last timestamp that was seen and
+//! up to one new timestamp. That is the present, but at least an interval after the last round. A
+//! read waits at the shard until its timestamp has passed, so the loop needs no timer.
+//!
+//! The present is estimated: a timestamp that had passed, plus the monotonic time since. If 100 ms
+//! had passed at the monotonic time 7 ms, the round that begins at 37 ms reads at 130 ms.
+//!
+//! Invariants:
+//! - `seen_ts` never decreases, and all changes up to it were returned exactly once.
+//! - The delay of one answer does not add to that of the next. An estimate that is wrong, after a
+//!   slow answer, a suspend or by drift, is used for [`ESTIMATE_US`] at most.
+
+use palisade_clock::Timestamp;
+use palisade_wire::{Basis, Outcome, Page, ReadKind, Row};
+
+use crate::{
+    ClientError, DataChange, Rejection, WatchEvent,
+    calls::{Call, ReadMode, ScanSpan},
+    error::unexpected,
+};
+
+/// The least time between two rounds, in microseconds: while there are changes, and while idle.
+const ACTIVE_US: u64 = 5_000;
+const IDLE_US: u64 = 80_000;
+
+/// How long the present is estimated before a shard chooses a timestamp again, in microseconds.
+/// Such a read waits for twice the error bound of the clock.
+const ESTIMATE_US: u64 = 10_000_000;
+
+/// The state of a watch. Its driver makes the [`WatchLoop::next_call`], and passes the result to
+/// [`WatchLoop::answered`]. A call may be abandoned. Times are microseconds of one monotonic clock.
+#[derive(Debug)]
+pub struct WatchLoop {
+    span: ScanSpan,
+    seen_ts: Timestamp,
+    /// `None` before the first answer.
+    pace: Option<Pace>,
+    interval_us: u64,
+    /// True if the shard chooses the timestamp of the last call.
+    is_fresh: bool,
+    /// The round in progress, from its first page on.
+    round: Option<Round>,
+}
+
+/// What the answers have shown of the cluster's time.
+#[derive(Clone, Copy, Debug)]
+struct Pace {
+    /// The timestamp of the last round.
+    read_ts: Timestamp,
+    /// A timestamp, and a monotonic time at which it had passed.
+    passed: (Timestamp, u64),
+    /// When a shard last chose the timestamp.
+    fresh_us: u64,
+}
+
+#[derive(Debug)]
+struct Round {
+    at_ts: Timestamp,
+    /// The part of the span that is still to be read.
+    left: ScanSpan,
+    /// All pages so far are complete up to here.
+    complete_ts: Timestamp,
+    events: Vec<WatchEvent>,
+}
+
+impl Pace {
+    fn fresh(read_ts: Timestamp, now_us: u64) -> Self {
+        Self { read_ts, passed: (read_ts, now_us), fresh_us: now_us }
+    }
+
+    fn present_ts(&self, now_us: u64) -> Timestamp {
+        let (passed_ts, at_us) = self.passed;
+        passed_ts.saturating_add_us(now_us.saturating_sub(at_us))
+    }
+}
+
+impl WatchLoop {
+    /// Begins a watch of the changes after `seen_ts`.
+    pub fn after(span: ScanSpan, seen_ts: Timestamp) -> Self {
+        Self { span, seen_ts, pace: None, interval_us: ACTIVE_US, is_fresh: true, round: None }
+    }
+
+    /// Begins a watch after the timestamp of a fresh snapshot, whose first answer came at `now_us`.
+    pub(crate) fn from_present(span: ScanSpan, now_ts: Timestamp, now_us: u64) -> Self {
+        Self { pace: Some(Pace::fresh(now_ts, now_us)), ..Self::after(span, now_ts) }
+    }
+
+    /// Returns the timestamp up to which all changes were returned.
+    pub fn seen_ts(&self) -> Timestamp {
+        self.seen_ts
+    }
+
+    /// Returns the next read, or `None` if the span can hold no key.
+    pub fn next_call(&mut self, now_us: u64) -> Option<Call> {
+        let (span, kind) = match &self.round {
+            Some(round) => (&round.left, ReadKind::AsOf(round.at_ts)),
+            None => (&self.span, self.next_ts(now_us).map_or(ReadKind::Snapshot, ReadKind::AsOf)),
+        };
+        self.is_fresh = kind == ReadKind::Snapshot;
+        // For a while, followers do not know everything up to a fresh timestamp.
+        let mode = ReadMode::AtTimestamp { kind, anywhere: !self.is_fresh };
+        let span = ScanSpan { after_ts: Some(self.seen_ts), ..span.clone() };
+        (!span.is_empty()).then_some(Call::Scan { span, mode })
+    }
+
+    /// Returns the timestamp of the next round, or `None` if a shard must choose it.
+    fn next_ts(&self, now_us: u64) -> Option<Timestamp> {
+        let pace = self.pace?;
+        // The last round has returned only the first of its changes.
+        if self.seen_ts < pace.read_ts {
+            return Some(pace.read_ts);
+        }
+        let earliest_ts = pace.read_ts.saturating_add_us(self.interval_us);
+        let present_ts = pace.present_ts(now_us);
+        if present_ts <= earliest_ts {
+            return Some(earliest_ts);
+        }
+        (now_us < pace.fresh_us + ESTIMATE_US).then_some(present_ts)
+    }
+
+    /// Takes in the result of the last call. Returns the changes if it ends a round, in the order
+    /// of their timestamps. There may be none.
+    ///
+    /// # Errors
+    ///
+    /// [`ClientError::WatchTooOld`] if the changes are not kept any more, [`ClientError::Protocol`]
+    /// for an answer that is no page, or the error of the call. No change is lost.
+    pub fn answered(
+        &mut self,
+        result: Result<Outcome, ClientError>,
+        now_us: u64,
+    ) -> Result<Option<Vec<WatchEvent>>, ClientError> {
+        let (at_ts, page) = match result {
+            Ok(Outcome::Page { basis: Basis::AsOf(at_ts), page }) => (at_ts, *page),
+            Ok(other) => return Err(unexpected(&other)),
+            Err(ClientError::Rejected(Rejection::Collected)) => {
+                return Err(ClientError::WatchTooOld { after_ts: self.seen_ts });
+            }
+            Err(error) => return Err(error),
+        };
+        let mut round = self.round.take().unwrap_or_else(|| self.begin_round(at_ts, now_us));
+        if round.add(page) {
+            self.round = Some(round);
+            return Ok(None);
+        }
+        let Round { complete_ts, mut events, .. } = round;
+        // A range that has sent only the first of its changes limits all others.
+        events.retain(|event| event.commit_ts <= complete_ts);
+        events.sort_by_key(|event| event.commit_ts);
+        // The watch may begin in the future.
+        self.seen_ts = self.seen_ts.max(complete_ts);
+        self.interval_us =
+            if events.is_empty() { (2 * self.interval_us).min(IDLE_US) } else { ACTIVE_US };
+        Ok(Some(events))
+    }
+
+    /// Begins a round, whose timestamp has passed.
+    fn begin_round(&mut self, at_ts: Timestamp, now_us: u64) -> Round {
+        match &mut self.pace {
+            Some(pace) if !self.is_fresh => {
+                pace.read_ts = at_ts;
+                pace.passed = (pace.present_ts(now_us).max(at_ts), now_us);
+            }
+            pace => *pace = Some(Pace::fresh(at_ts, now_us)),
+        }
+        Round { at_ts, left: self.span.clone(), complete_ts: at_ts, events: Vec::new() }
+    }
+}
+
+impl Round {
+    /// Adds the page of a range. Returns true if another range follows.
+    fn add(&mut self, page: Page) -> bool {
+        self.complete_ts = self.complete_ts.min(page.as_of_ts);
+        let spans = page.deleted_spans.into_iter();
+        let spans = spans.map(|(span, ts)| (DataChange::DeleteSpan(span), ts));
+        let put = |Row { key, value, version_ts }| (DataChange::Put { key, value }, version_ts);
+        let writes = page.rows.into_iter().map(put);
+        let deletes = page.deletes.into_iter().map(|(key, ts)| (DataChange::Delete { key }, ts));
+        let event = |(change, commit_ts)| WatchEvent { change, commit_ts };
+        self.events.extend(spans.chain(writes).chain(deletes).map(event));
+        let Some(resume) = page.resume else { return false };
+        self.left.begin = resume;
+        !self.left.is_empty()
+    }
+}
