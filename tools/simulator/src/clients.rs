@@ -117,8 +117,6 @@ pub(crate) struct Clients {
     counters: Vec<Counter>,
     transactions: Transactions,
     watches: Watches,
-    /// Up to where each range was watched.
-    watched: BTreeMap<usize, Timestamp>,
     /// The locks of aborted transactions, which their clients release next.
     released: Vec<(usize, Locks)>,
     transaction_percent: u32,
@@ -161,6 +159,7 @@ struct Caller {
     /// The transaction in progress, if the operation is one.
     transaction: Option<Interactive>,
     snapshot: Option<SnapshotReads>,
+    watcher: Option<watching::Watcher>,
 }
 
 #[derive(Debug)]
@@ -202,6 +201,7 @@ impl Clients {
             owners: (SessionId(random.u64(..)), 0),
             transaction: None,
             snapshot: None,
+            watcher: None,
         };
         Self {
             callers: (0..parameters.callers).map(caller).collect(),
@@ -234,7 +234,6 @@ impl Clients {
             counters: keyed.iter().map(|_| Counter::default()).collect(),
             transactions: Transactions::default(),
             watches: Watches::default(),
-            watched: BTreeMap::new(),
             released: Vec::new(),
             transaction_percent: parameters.transaction_percent,
             snapshot_percent: parameters.snapshot_percent,
@@ -296,7 +295,7 @@ impl Clients {
     }
 
     fn begin(&mut self, at: usize, now_us: u64) {
-        let mut task = self.draw_task();
+        let mut task = self.draw_task(at);
         let caller = &mut self.callers[at];
         if let Task::Snapshot { place } = &mut task {
             let earlier = draw::past_ts(&mut self.random, self.read_at, self.history_us);
@@ -344,11 +343,10 @@ impl Clients {
             Task::Register { key, .. } => self.keys[key].1,
             Task::Pair { place, .. }
             | Task::Counter { place, .. }
-            | Task::Watch { place, .. }
             | Task::Snapshot { place }
             | Task::Cells { place, .. } => place,
-            // It has several, and none of its own.
-            Task::Transaction => 0,
+            // They have several, and none of their own.
+            Task::Transaction | Task::Watch => 0,
         }
     }
 
@@ -362,7 +360,7 @@ impl Clients {
                 commit = commit.put(key, self.value(value?));
             }
             Task::Pair { action: PairAction::Read { .. } | PairAction::Scan { .. }, .. }
-            | Task::Watch { .. }
+            | Task::Watch
             | Task::Snapshot { .. }
             | Task::Cells { .. } => return None,
             Task::Counter { place, number, .. } => {
@@ -430,7 +428,7 @@ impl Clients {
                 let second = matches!(action, PairAction::Read { second: true });
                 Call::Get { key: self.pair_key(place, second), mode: ReadMode::Latest }
             }
-            (None, Task::Watch { after_ts, .. }) => self.watch_call(place, after_ts),
+            (None, Task::Watch) => self.watch_call(at, now_us),
             (None, Task::Counter { .. }) => {
                 Call::Get { key: self.counter_key(place), mode: ReadMode::Latest }
             }

@@ -223,8 +223,26 @@ pub struct Parameters {
 }
 
 impl Parameters {
-    /// Draws a run with faults from a seed.
+    /// Draws a run with faults from a seed. One run in 32 has 30 nodes.
     pub fn draw(seed: u64) -> Self {
+        let (small, mut random) = (Self::draw_small(seed), stream(seed, "size"));
+        if random.u8(0..32) > 0 {
+            return small;
+        }
+        // Heartbeats grow with the square of the nodes, so these runs are short and dense.
+        Self {
+            nodes: 30,
+            shards: 1,
+            ranges_per_mode: random.u16(4..=12),
+            begins_alone: false,
+            fault_us: random.u64(6..12) * 1_000_000,
+            fault_interval_us: random.u64(100..600) * 1_000,
+            ..small
+        }
+    }
+
+    /// Draws a run with faults and at most seven nodes.
+    pub(crate) fn draw_small(seed: u64) -> Self {
         let mut random = stream(seed, "parameters");
         let nodes = *random.choice(&[1, 2, 3, 3, 3, 3, 4, 5, 5, 7]).expect("there are some");
         // Each kind of fault is left out of some runs, so that other kinds occur without it.
@@ -398,7 +416,7 @@ impl Parameters {
             memory_bytes: u64::MAX,
             history_us: 0,
             slow_tables: false,
-            ..Self::draw(seed)
+            ..Self::draw_small(seed)
         }
     }
 }

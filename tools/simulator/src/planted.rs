@@ -39,7 +39,7 @@ impl PlantedFault {
 
     /// Runs a seed with the fault. Returns the failure, or `None` if the run passes all checks.
     pub fn run(&self, seed: u64) -> Option<Box<Failure>> {
-        let mut parameters = Parameters::draw(seed);
+        let mut parameters = Parameters::draw_small(seed);
         (parameters.compare_entries, parameters.history_us) = (NEVER_COMPARE, 0);
         parameters.first_version = ClusterVersion::NEWEST;
         parameters.restores_copy = false;

@@ -274,6 +274,17 @@ impl World {
         self.nodes[node].slow_disk_until_us = self.now_us + duration_us;
     }
 
+    /// Makes one caller watch all ranges from its next operation on, without a pause.
+    pub fn watch_steadily(&mut self) {
+        self.clients.watch_steadily();
+    }
+
+    /// Returns how far that watch is behind true time, or `None` if it has ended.
+    pub fn watch_lag_us(&self) -> Option<u64> {
+        let seen_us = self.clients.watched_ts()?.physical_us();
+        Some(timestamp(self.now_us).physical_us().saturating_sub(seen_us))
+    }
+
     /// Stops the clients, and checks their histories.
     ///
     /// # Errors

@@ -58,7 +58,7 @@ impl Client {
         let error_us = random.u64(0..2 * MAX_CLOCK_ERROR_US);
         let now_ts = timestamp(error_us).saturating_sub_us(MAX_CLOCK_ERROR_US);
         let mut sessions = random.fork();
-        let router = Router::new(RouterConfig {
+        let mut router = Router::new(RouterConfig {
             topology,
             session: SessionId(sessions.u64(..)),
             now_ts,
@@ -67,6 +67,7 @@ impl Client {
             random: random.fork(),
             fresh_session: Box::new(move || sessions.bool().then(|| SessionId(sessions.u64(..)))),
         });
+        router.refresh_while_idle();
         Self {
             router,
             connections: BTreeMap::new(),

@@ -15,13 +15,16 @@ const MAX_AGE_US: u64 = 30_000_000;
 
 impl Clients {
     /// Chooses what a caller does next.
-    pub(super) fn draw_task(&mut self) -> Task {
+    pub(super) fn draw_task(&mut self, at: usize) -> Task {
+        if self.watches_steadily(at) {
+            return Task::Watch;
+        }
         if self.random.u32(0..100) < self.transaction_percent {
             return Task::Transaction;
         }
         if self.random.u32(0..100) < self.snapshot_percent {
             if self.random.u8(0..4) == 0 {
-                return self.draw_watch();
+                return self.draw_watch(at);
             }
             if self.random.u8(0..3) > 0 {
                 return Task::Snapshot { place: 0 };

@@ -12,7 +12,7 @@ use crate::{
     Violation,
     clock::timestamp,
     interactive::cell_at,
-    invariants::{Counter, ExternalConsistency, Pairs, Transactions, Watches, named},
+    invariants::{Counter, ExternalConsistency, Pairs, Transactions, named},
 };
 
 /// The longest pause before an aborted transaction is tried again.
@@ -30,6 +30,13 @@ impl Clients {
         let Some(current) = &self.callers[at].current else { return Ok(()) };
         let task = current.task;
         match (result, task) {
+            (result, Task::Watch) => {
+                if let Ok(outcome) = &result {
+                    let checked = self.timestamps.check(outcome, current.known_ts);
+                    named(ExternalConsistency::NAME, checked)?;
+                }
+                self.watch_completed(at, now_us, result)
+            }
             (Ok(outcome), _) => self.answered(at, now_us, outcome),
             (Err(ClientError::Aborted), Task::Transaction) => {
                 named(Transactions::NAME, self.aborted(at, now_us))
@@ -43,11 +50,6 @@ impl Clients {
                 Ok(())
             }
             // The read was late or at an old timestamp, and its versions were collected.
-            (Err(ClientError::Rejected(Rejection::Collected)), Task::Watch { place, .. }) => {
-                self.watched.remove(&place);
-                self.end(at, now_us);
-                Ok(())
-            }
             (Err(ClientError::Rejected(Rejection::Collected)), Task::Snapshot { .. }) => {
                 self.end(at, now_us);
                 Ok(())
@@ -113,12 +115,6 @@ impl Clients {
                     _ => Err(format!("{outcome:?} answers {task:?}")),
                 };
                 named(Counter::NAME, checked)?;
-                self.end(at, now_us);
-                Ok(())
-            }
-            (outcome, Task::Watch { place, after_ts }) => {
-                let checked = self.watch_answered(place, after_ts, &outcome);
-                named(Watches::NAME, checked)?;
                 self.end(at, now_us);
                 Ok(())
             }

@@ -17,8 +17,8 @@ pub(super) enum Task {
     Pair { place: usize, known_ts: Timestamp, action: PairAction },
     /// The addition of a number to the counter of a range, or a read of it.
     Counter { place: usize, known_ts: Timestamp, number: Option<i64> },
-    /// A read of all changes of a range after a timestamp.
-    Watch { place: usize, after_ts: Timestamp },
+    /// A round of the watch in `Caller::watcher`.
+    Watch,
     /// A transaction, whose state is in `Caller::transaction`.
     Transaction,
     /// A read of the latest state of one cell, or of all cells of a range with one scan.

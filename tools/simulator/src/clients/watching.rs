@@ -1,66 +1,153 @@
-//! Callers that watch a range: they read all changes between two timestamps.
+//! Callers that watch ranges, with the watch loop of production. An operation is one round of it.
 
-use palisade_client::routing::{Call, ReadMode, ScanSpan};
+use std::ops::Range;
+
+use palisade_client::{
+    ClientError, DataChange, WatchEvent,
+    routing::{Call, ScanSpan, WatchLoop},
+};
 use palisade_clock::Timestamp;
-use palisade_wire::{Outcome, ReadKind};
+use palisade_wire::{MAX_PAGE_ROWS, Outcome};
 
 use super::{Clients, Task, draw::past_ts, timestamps, unique};
-use crate::interactive::{cell_at, cell_key};
+use crate::{
+    Violation,
+    interactive::{cell_at, cell_key},
+    invariants::{Watches, named},
+};
 
-/// The longest time from what was seen until the end of the next period, in microseconds.
-const MAX_PERIOD_US: u64 = 50_000;
+/// The watch of a caller. It stays open between the caller's operations.
+#[derive(Debug)]
+pub(super) struct Watcher {
+    state: WatchLoop,
+    /// The places of its ranges.
+    places: Range<usize>,
+    /// True if the caller does nothing else, and never pauses.
+    is_steady: bool,
+}
 
 impl Clients {
-    /// Chooses a range to watch. Goes on where the last watch of it has ended, if it can.
-    pub(super) fn draw_watch(&mut self) -> Task {
-        let place = self.random.usize(0..self.ranges.len());
-        let after_ts = self.watched.get(&place).copied().unwrap_or(self.timestamps.known_ts());
-        let past_ts = past_ts(&mut self.random, Some(after_ts), self.history_us);
-        Task::Watch { place, after_ts: past_ts.unwrap_or(after_ts) }
+    /// Continues the watch of a caller, or begins another one over some adjacent ranges.
+    pub(super) fn draw_watch(&mut self, at: usize) -> Task {
+        if self.callers[at].watcher.is_none() || self.random.u8(0..8) == 0 {
+            let first = self.random.usize(0..self.ranges.len());
+            let end = (first + self.random.usize(1..=3)).min(self.ranges.len());
+            let known_ts = self.timestamps.known_ts();
+            let after_ts = past_ts(&mut self.random, Some(known_ts), self.history_us);
+            let max_rows = self.random.u32(1..40);
+            let watcher = self.watcher(first..end, max_rows, after_ts.unwrap_or(known_ts));
+            self.callers[at].watcher = Some(watcher);
+        }
+        Task::Watch
     }
 
-    pub(super) fn watch_call(&mut self, place: usize, after_ts: Timestamp) -> Call {
-        let end = self.starts.get(place + 1).map(|start| start.clone().into());
-        let span = ScanSpan {
-            max_rows: self.random.u32(1..40),
-            after_ts: Some(after_ts),
-            ..ScanSpan::new(self.starts[place].clone().into(), end)
-        };
-        let kind = match self.random.bool() {
-            true => ReadKind::Snapshot,
-            false => ReadKind::AsOf(after_ts.saturating_add_us(self.random.u64(1..MAX_PERIOD_US))),
-        };
-        Call::Scan { span, mode: ReadMode::AtTimestamp { kind, anywhere: self.random.bool() } }
+    /// Makes the first caller watch all ranges, without a pause.
+    pub(crate) fn watch_steadily(&mut self) {
+        let watcher = self.watcher(0..self.ranges.len(), MAX_PAGE_ROWS, self.timestamps.known_ts());
+        self.callers[0].watcher = Some(Watcher { is_steady: true, ..watcher });
     }
 
-    /// Records the changes that a watch has returned.
-    pub(super) fn watch_answered(
+    /// Returns true if a caller does nothing but watch.
+    pub(super) fn watches_steadily(&self, at: usize) -> bool {
+        self.callers[at].watcher.as_ref().is_some_and(|watcher| watcher.is_steady)
+    }
+
+    /// Returns up to where the first caller has watched, or `None` if it has no watch.
+    pub(crate) fn watched_ts(&self) -> Option<Timestamp> {
+        Some(self.callers[0].watcher.as_ref()?.state.seen_ts())
+    }
+
+    fn watcher(&self, places: Range<usize>, max_rows: u32, after_ts: Timestamp) -> Watcher {
+        let end = self.starts.get(places.end).map(|start| start.clone().into());
+        let span = ScanSpan::new(self.starts[places.start].clone().into(), end);
+        let state = WatchLoop::after(ScanSpan { max_rows, ..span }, after_ts);
+        Watcher { state, places, is_steady: false }
+    }
+
+    pub(super) fn watch_call(&mut self, at: usize, now_us: u64) -> Call {
+        let caller = &mut self.callers[at];
+        let watcher = caller.watcher.as_mut().expect("it is the operation");
+        let call = watcher.state.next_call(self.clients[caller.client].now_us(now_us));
+        call.expect("ranges hold keys")
+    }
+
+    /// Passes the result of a call to the caller's watch, and records the changes of a round.
+    pub(super) fn watch_completed(
         &mut self,
-        place: usize,
-        after_ts: Timestamp,
-        outcome: &Outcome,
+        at: usize,
+        now_us: u64,
+        result: Result<Outcome, ClientError>,
+    ) -> Result<(), Violation> {
+        let caller = &mut self.callers[at];
+        let Watcher { state, places, is_steady } =
+            caller.watcher.as_mut().expect("it is the operation");
+        let (after_ts, places, is_steady) = (state.seen_ts(), places.clone(), *is_steady);
+        let answered = state.answered(result, self.clients[caller.client].now_us(now_us));
+        let period = (after_ts, state.seen_ts());
+        match answered {
+            Ok(None) => {
+                caller.due_us = now_us;
+                return Ok(());
+            }
+            Ok(Some(events)) => named(Watches::NAME, self.record_round(places, period, &events))?,
+            // The watch has paused for long, or began at an old timestamp.
+            Err(ClientError::WatchTooOld { .. }) => caller.watcher = None,
+            Err(error) if error.is_retryable() => {
+                self.drop_operation(at, now_us);
+                return Ok(());
+            }
+            Err(error) => return named(Watches::NAME, Err(format!("a watch failed: {error}"))),
+        }
+        self.end(at, now_us);
+        if is_steady {
+            self.callers[at].due_us = now_us;
+        }
+        Ok(())
+    }
+
+    fn record_round(
+        &mut self,
+        mut places: Range<usize>,
+        period: (Timestamp, Timestamp),
+        events: &[WatchEvent],
     ) -> Result<(), String> {
-        let Outcome::Page { page, .. } = outcome else {
-            return Err(format!("{outcome:?} answers a watch"));
-        };
-        let rows = page.rows.iter().map(|row| (&row.key, row.version_ts, Some(unique(&row.value))));
-        let deletes = page.deletes.iter().map(|(key, ts)| (key, *ts, None));
-        let changes = rows.chain(deletes);
-        let mut changes: Vec<_> = changes
-            .filter_map(|(key, ts, value)| Some((self.number_of(key)?, ts, value)))
-            .collect();
-        // Only cells are deleted as spans.
-        for (span, ts) in &page.deleted_spans {
-            let is_in = |cell: &usize| span.holds(&cell_key(&self.starts[place], *cell));
-            for cell in (0..self.cells).filter(is_in) {
-                let number = timestamps::cell_number(cell_at(place, cell));
-                if !changes.iter().any(|(key, at, _)| (*key, *at) == (number, *ts)) {
-                    changes.push((number, *ts, None));
+        if !events.is_sorted_by_key(|event| event.commit_ts) {
+            return Err(format!("changes are out of order: {events:?}"));
+        }
+        let mut changes = Vec::new();
+        // From the end: a transaction deletes spans before it writes keys.
+        for &WatchEvent { ref change, commit_ts: ts } in events.iter().rev() {
+            match change {
+                DataChange::Put { key, value } => {
+                    changes.extend(self.number_of(key).map(|key| (key, ts, Some(unique(value)))));
+                }
+                DataChange::Delete { key } => {
+                    changes.extend(self.number_of(key).map(|key| (key, ts, None)));
+                }
+                // Only cells are deleted as spans.
+                DataChange::DeleteSpan(span) => {
+                    let cells = |place| (0..self.cells).map(move |cell| (place, cell));
+                    for (place, cell) in places.clone().flat_map(cells) {
+                        let number = timestamps::cell_number(cell_at(place, cell));
+                        let is_written = changes.iter().any(|it| (it.0, it.1) == (number, ts));
+                        if span.holds(&cell_key(&self.starts[place], cell)) && !is_written {
+                            changes.push((number, ts, None));
+                        }
+                    }
                 }
             }
         }
-        self.watched.insert(place, page.as_of_ts);
-        self.watches.returned(place, (after_ts, page.as_of_ts), changes)
+        places.try_for_each(|place| {
+            let of_range = changes.iter().filter(|(key, ..)| self.place_of(*key) == place);
+            let of_range = of_range.copied().collect();
+            self.watches.returned(place, period, of_range)
+        })
+    }
+
+    /// Returns the place of the range that holds the key with a number.
+    fn place_of(&self, number: u32) -> usize {
+        let of_key = self.keys.get(number as usize).map(|(_, place)| *place);
+        of_key.unwrap_or_else(|| timestamps::place_of(number))
     }
 
     /// Returns the number of a key in histories, or `None` if it is in none.
@@ -77,10 +164,6 @@ impl Clients {
 
     /// Compares all watches with all operations.
     pub(super) fn check_watches(&self) -> Result<(), String> {
-        let place_of = |number| {
-            let of_key = self.keys.get(number as usize).map(|(_, place)| *place);
-            of_key.unwrap_or_else(|| timestamps::place_of(number))
-        };
-        self.watches.check(&self.timestamped, place_of)
+        self.watches.check(&self.timestamped, |number| self.place_of(number))
     }
 }

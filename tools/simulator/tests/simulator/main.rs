@@ -17,6 +17,7 @@ mod promises;
 mod recovery;
 mod repair;
 mod restore;
+mod stalls;
 mod storage;
 mod support;
 mod time_and_locks;
