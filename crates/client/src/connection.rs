@@ -101,8 +101,8 @@ impl Connection {
         self.closed.notify_one();
     }
 
-    /// Keeps a connection to the shard `at` open, and reports its events. Each try dials the present
-    /// `address`. Returns once there is none: the node was removed.
+    /// Keeps a connection to the shard `at` open, and reports its events. Each try dials the
+    /// present `address`. Returns once there is none: the node was removed.
     pub(crate) async fn keep_open(
         &self,
         at: PeerAddress,

@@ -85,6 +85,7 @@ mod transport;
 #[doc(hidden)]
 pub mod upgrade;
 mod watch;
+mod watch_event;
 
 pub use blocking::{BlockingClient, BlockingSnapshot};
 pub use blocking_transaction::{BlockingTransaction, BlockingTransactionScan};
@@ -116,4 +117,5 @@ pub use scan::Scan;
 pub use snapshot::Snapshot;
 pub use transaction::Transaction;
 pub use transaction_scan::TransactionScan;
-pub use watch::{BlockingWatch, DataChange, Watch, WatchEvent};
+pub use watch::{BlockingWatch, Watch};
+pub use watch_event::{DataChange, WatchEvent};

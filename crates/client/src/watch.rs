@@ -7,43 +7,13 @@
 
 use std::time::Instant;
 
-use bytes::Bytes;
 use palisade_clock::Timestamp;
-use palisade_wire::{Basis, Outcome, Span};
+use palisade_wire::{Basis, Outcome};
 
 use crate::{
-    Client, ClientError, KeySpan, calls::ScanSpan, error::unexpected, open_snapshots::OpenSnapshot,
-    routing::WatchLoop, transport::block_on,
+    Client, ClientError, KeySpan, WatchEvent, calls::ScanSpan, error::unexpected,
+    open_snapshots::OpenSnapshot, routing::WatchLoop, transport::block_on,
 };
-
-/// A change that a [`Watch`] returns.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct WatchEvent {
-    /// What has changed.
-    pub change: DataChange,
-    /// The timestamp of the commit. All changes of a transaction have the same one.
-    pub commit_ts: Timestamp,
-}
-
-/// What has changed.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum DataChange {
-    /// A key has a new value.
-    Put {
-        /// The key.
-        key: Bytes,
-        /// The value.
-        value: Bytes,
-    },
-    /// A key was deleted. It may have had no value before.
-    Delete {
-        /// The key.
-        key: Bytes,
-    },
-    /// All keys of a span were deleted at once. One delete is several changes if the span lies in
-    /// several ranges.
-    DeleteSpan(Span),
-}
 
 /// A watch of a span of keys; see [`Client::watch`].
 #[derive(Debug)]

@@ -44,6 +44,7 @@ mod replay;
 mod replica;
 mod runtime;
 mod scrubbing;
+mod sequencer_search;
 mod shard;
 mod snapshot_items;
 mod snapshot_state;

@@ -30,6 +30,7 @@ mod redirects;
 mod refreshes;
 mod retries;
 mod routes;
+mod topology;
 mod transactions;
 mod watch_loop;
 mod windows;

@@ -25,23 +25,9 @@ use crate::{
 /// How often a message is passed on to another leader.
 const MAX_REDIRECTS: u8 = 2;
 
-/// How many shards were asked for the sequencer of a range. All messages for the range share the
-/// counts, so a transaction continues the search where the last one ended it.
-#[derive(Debug, Default)]
-pub(super) struct Search {
-    replicas: usize,
-    others: usize,
-}
-
 /// Returns true if heartbeats pass both ways, or the peer has only just started to send them.
 pub(super) fn is_reachable(peers: &Peers, peer: PeerAddress) -> bool {
     peers.is_heard(peer) && peers.loss_of(peer) != Some(NodeProblem::Silent)
-}
-
-/// Returns the next of the candidates in turn, or `None` if there are none.
-fn next_of(candidates: &[PeerAddress], asked: &mut usize) -> Option<PeerAddress> {
-    *asked = asked.wrapping_add(1);
-    Some(candidates[asked.checked_rem(candidates.len())?])
 }
 
 impl Shard {
@@ -84,12 +70,12 @@ impl Shard {
         if *is_moving && tries % 4 == 3 {
             let all = self.config.nodes.iter().map(|node| PeerAddress { node: node.node, ..first });
             let live: Vec<_> = all.filter(is_live).collect();
-            return next_of(&live, &mut search.others).or(Some(known));
+            return search.next_node(&live).or(Some(known));
         }
         let new = placement.replicas.iter().filter(|replica| !members.contains(replica));
         let live: Vec<_> = members.iter().chain(new).copied().filter(is_live).collect();
         // A suspicion may be wrong.
-        next_of(&live, &mut search.replicas).or(Some(known))
+        search.next_replica(&live).or(Some(known))
     }
 
     /// Sends a message towards its shard.

@@ -53,6 +53,7 @@ use crate::{
     replay::SHARD_RECORD,
     replica::Replica,
     scrubbing::NextScrub,
+    sequencer_search::SequencerSearch,
     spreading::{PeerLoad, Spreading},
     state_machine::StateMachine,
     table_work::TableWork,
@@ -186,7 +187,7 @@ pub struct Shard {
     /// The shard that last sent a message of each range: it sequences the writes.
     sequencers: BTreeMap<RangeId, PeerAddress>,
     /// How far the search for the sequencer of each range has come.
-    searches: BTreeMap<RangeId, courier::Search>,
+    searches: BTreeMap<RangeId, SequencerSearch>,
     /// Reports of replicas, if this shard leads the control plane's range.
     repairs: Repairs,
     /// What is known of nodes that are lost, if this shard leads the control plane's range.
