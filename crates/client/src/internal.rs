@@ -21,7 +21,7 @@ impl Client {
     }
 }
 
-#[expect(clippy::missing_errors_doc, clippy::missing_panics_doc, reason = "as for `Client`")]
+#[expect(clippy::missing_errors_doc, reason = "as for `Client`")]
 impl InternalClient<'_> {
     /// See [`Client::topology`].
     pub async fn topology(self) -> Result<Topology, ClientError> {

@@ -84,7 +84,8 @@ fn chain_is_repaired_soon_after_range_0_fails_over_among_30_nodes() {
     let tail = world.latest_ranges().get(chain).unwrap().members[2];
     // The chain's members report for some time while range 0 has no leader.
     world.crash(0);
-    world.isolate(&[1]);
+    world.cut(1, 2);
+    world.cut(2, 1);
     world.crash(usize::from(tail.node.0));
     world.run_for(SECOND_US);
     world.mend();
