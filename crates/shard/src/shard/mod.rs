@@ -178,7 +178,7 @@ pub struct Shard {
     owes_reads: bool,
     /// Committed entries that are not applied, over all replicas.
     backlog: usize,
-    /// The last turn has left inputs in the inbox.
+    /// The last turn has left inputs in the inbox, or reads whose timestamps have passed.
     inputs_wait: bool,
     /// The replica that used up the work of the last turn. The next turn ends with it.
     last_flushed: RangeId,
@@ -595,6 +595,7 @@ impl Shard {
             unfinished_us,
             self.table_writes_due_us(),
         ];
+        self.inputs_wait |= self.early_reads.next_us(now) == Some(0);
         self.work.renew();
         let (mut drain, appends) = (self.drain, self.appends);
         drain.answered(|| !self.inputs_wait && self.is_idle(), appends, now);
