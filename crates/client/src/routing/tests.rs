@@ -9,6 +9,7 @@ use std::{
     time::Duration,
 };
 
+use bytes::Bytes;
 use palisade_control::{Bootstrap, Change, NodeAddress};
 use palisade_wire::{
     BytesLike, Commit, CommitProtocol, CommitRequest, Mode, NodeId, RangeId, ReadKind, ShardId,

@@ -86,10 +86,13 @@ fn chain_is_repaired_soon_after_range_0_fails_over_among_30_nodes() {
     world.crash(0);
     world.cut(1, 2);
     world.cut(2, 1);
-    world.crash(usize::from(tail.node.0));
     world.run_for(SECOND_US);
+    assert_eq!(world.leader(RangeId::CONTROL), None);
+    world.crash(usize::from(tail.node.0));
+    world.run_for(3 * SECOND_US / 2);
     world.mend();
     let is_repaired = |world: &World| world.latest_ranges().get(chain).unwrap().members.len() == 2;
+    assert!(!is_repaired(&world));
     assert!(world.wait_for(SECOND_US, is_repaired));
     holds(world);
 }
