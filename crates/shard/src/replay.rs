@@ -176,6 +176,11 @@ impl Replayed {
         Ok(recovered)
     }
 
+    /// Returns the shard's own last record.
+    pub(crate) fn shard_record(&self) -> Option<&ShardRecord> {
+        self.shard.as_ref()
+    }
+
     /// Returns each group up to its first gap, and the groups that have one.
     pub(crate) fn finish_with_gaps(self) -> (BTreeMap<RangeId, RecoveredGroup>, BTreeSet<RangeId>) {
         let (mut groups, mut gaps) = (BTreeMap::new(), BTreeSet::new());

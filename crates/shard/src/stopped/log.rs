@@ -2,13 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bytes::Bytes;
 use palisade_control::Shape;
 use palisade_replication::{Append, Departure, RecoveredGroup};
 use palisade_wal::{RecordKind, Salvaged};
 use palisade_wire::{PeerAddress, RangeId, WireError};
 
-use crate::{Recovered, Replayed, admission::Admission, replay::SHARD_RECORD};
+use crate::{
+    Recovered, Replayed,
+    admission::{self, Admission},
+    replay::SHARD_RECORD,
+};
 
 /// The log of a stopped shard. Each range has its last checkpoint, and the entries that follow it
 /// without a gap.
@@ -40,7 +43,7 @@ pub struct ShardRecord {
     pub has_added_nodes: bool,
     /// What the replicas that were dropped have left.
     pub departures: BTreeMap<RangeId, Departure>,
-    stored: (u64, Bytes),
+    stored: admission::ShardRecord,
 }
 
 impl StoppedLog {
@@ -65,8 +68,8 @@ impl StoppedLog {
                 hole = Some(cause);
             }
         })?;
-        let (mut groups, gaps) = replayed.finish_with_gaps();
-        let record = groups.remove(&SHARD_RECORD).and_then(|group| group.state);
+        let record = replayed.shard_record().cloned();
+        let (groups, gaps) = replayed.finish_with_gaps();
         let record = record.map(ShardRecord::decode).transpose()?;
         Ok(Self { groups, gaps, continued, hole, record })
     }
@@ -93,7 +96,7 @@ impl StoppedLog {
 }
 
 impl ShardRecord {
-    fn decode(stored: (u64, Bytes)) -> Result<Self, WireError> {
+    fn decode(stored: admission::ShardRecord) -> Result<Self, WireError> {
         let admission = Admission::new(Some(stored.clone()), None, 0, None, false)?;
         let (incarnation, peers, is_known) = admission.incarnations();
         Ok(Self {
@@ -101,7 +104,7 @@ impl ShardRecord {
             incarnation,
             peers,
             is_known,
-            has_added_nodes: !admission.added_nodes().is_empty(),
+            has_added_nodes: admission.added_nodes().iter().any(|node| !node.is_removed),
             departures: admission.departures().collect(),
             stored,
         })
@@ -109,7 +112,7 @@ impl ShardRecord {
 
     /// Returns the write that puts the record into another log.
     pub fn to_append(&self) -> (RangeId, Append) {
-        let (term, payload) = self.stored.clone();
+        let (term, payload) = (self.stored.session, self.stored.payload.clone());
         (SHARD_RECORD, Append::State { term, payload })
     }
 }
