@@ -1,11 +1,15 @@
 //! `palisade recover`, as the manual describes it.
 
-use std::time::{Duration, Instant};
+use std::{
+    io::Write,
+    net::TcpListener,
+    time::{Duration, Instant},
+};
 
 use palisade_client::{Client, ClientError, RangeDescriptor, Rejection, upgrade::recover_at};
 use palisade_cluster::{Cluster, ClusterOptions};
 use palisade_control::RecoveryRequest;
-use palisade_wire::{AccessRole, ClusterSecret};
+use palisade_wire::{AccessRole, ClusterSecret, Encode, FrameKind, Refusal, write_frame};
 
 use crate::support::{add, options, palisade, pause, run, text};
 
@@ -115,4 +119,29 @@ fn recovery_needs_the_key_of_an_administrator() {
         let answer = recover_at(cluster.addresses()[0], options, RecoveryRequest::Survey).await;
         assert!(matches!(answer, Err(ClientError::Rejected(Rejection::NotPermitted))));
     });
+}
+
+#[test]
+fn process_without_the_secret_stops_no_node_by_calling_it_removed() {
+    let secret = Some(ClusterSecret::from_bytes([7; ClusterSecret::BYTES]));
+    let mut cluster = Cluster::start(ClusterOptions { shards: 1, secret, ..options() }).unwrap();
+    run(cluster.wait_until_serving()).unwrap();
+    cluster.kill(2).unwrap();
+    // The kernel may still be closing the node's listener.
+    let listener = std::iter::repeat_with(|| TcpListener::bind(cluster.peer_address(2)));
+    let listener = listener.flatten().next().unwrap();
+    let mut refusal = bytes::BytesMut::new();
+    write_frame(&mut refusal, FrameKind::Refusal, |out| Refusal::Removed.encode(out));
+    listener.set_nonblocking(true).unwrap();
+    let mut refused = Vec::new();
+    while refused.len() < 20 {
+        cluster.check_running().unwrap();
+        match listener.accept() {
+            Ok((mut connection, _)) => {
+                connection.write_all(&refusal).unwrap();
+                refused.push(connection);
+            }
+            Err(_) => std::thread::sleep(Duration::from_millis(5)),
+        }
+    }
 }

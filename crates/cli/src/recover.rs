@@ -60,7 +60,10 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     if !yes && !is_confirmed().await? {
         return Err(failed("nothing was changed: confirm the plan at a terminal, or with --yes"));
     }
-    cluster.carry_out(Recovery::new(plan)).await.map_err(|cause| {
+    let mut recovery = Recovery::new(plan.clone());
+    let carried_out = cluster.carry_out(&mut recovery).await;
+    print_additions(recovery.plan(), &plan)?;
+    carried_out.map_err(|cause| {
         failed(format!(
             "the recovery is not complete: {cause}. Ranges may be halted until you repeat the \
              command"
@@ -95,7 +98,7 @@ impl Cluster {
         )
     }
 
-    async fn carry_out(&self, mut recovery: Recovery) -> Result<(), String> {
+    async fn carry_out(&self, recovery: &mut Recovery) -> Result<(), String> {
         let deadline = Instant::now() + TIMEOUT;
         loop {
             let surveys = self.ask(recovery.requests()).await?;
@@ -144,21 +147,40 @@ impl Cluster {
 fn print_plan(plan: &RecoveryPlan) -> Result<(), Failure> {
     let lost: Vec<_> = plan.lost().map(|known| known.node.to_string()).collect();
     print_line(format_args!("removed for good: {}", lost.join(", ")))?;
-    for range in plan.ranges().iter().filter(|it| it.is_affected || !it.in_doubt.is_empty()) {
-        print_line(format_args!("{}", describe(range)))?;
-        if range.is_damaged {
-            print_line(format_args!("  that replica has damaged rows"))?;
-        }
-        for part in &range.in_doubt {
-            let ((session, sequence), key) = (part.txn, part.key.escape_ascii());
-            print_line(format_args!(
-                "  transaction {session:x}/{sequence} is prepared here (key \"{key}\"), and {} may \
-                 have lost its decision: it may be aborted here and committed elsewhere",
-                part.coordinator
-            ))?;
-        }
+    for range in
+        plan.ranges().iter().filter(|it| it.is_affected || it.is_damaged || !it.in_doubt.is_empty())
+    {
+        print_range(range)?;
     }
     print_line(format_args!("all ranges pause for the recovery"))
+}
+
+/// Prints the ranges for which the halted replicas have shown more than the confirmed plan.
+fn print_additions(plan: &RecoveryPlan, confirmed: &RecoveryPlan) -> Result<(), Failure> {
+    for (range, confirmed) in plan.ranges().iter().zip(confirmed.ranges()) {
+        let is_new = |part| !confirmed.in_doubt.contains(part);
+        if range.in_doubt.iter().any(is_new) || range.is_damaged && !confirmed.is_damaged {
+            print_line(format_args!("found since the plan was printed:"))?;
+            print_range(range)?;
+        }
+    }
+    Ok(())
+}
+
+fn print_range(range: &RangePlan) -> Result<(), Failure> {
+    print_line(format_args!("{}", describe(range)))?;
+    if range.is_damaged {
+        print_line(format_args!("  that replica has damaged rows"))?;
+    }
+    for part in &range.in_doubt {
+        let ((session, sequence), key) = (part.txn, part.key.escape_ascii());
+        print_line(format_args!(
+            "  transaction {session:x}/{sequence} is prepared here (key \"{key}\"), and its \
+                 decision or another part may be lost: it may be aborted here, although it was \
+                 acknowledged"
+        ))?;
+    }
+    Ok(())
 }
 
 /// Returns the span of a range, the survivor from which it continues, and what it may lose.

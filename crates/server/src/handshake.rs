@@ -184,6 +184,20 @@ impl Handshake<'_> {
         opening.or(timeout(OPEN_TIMEOUT)).await
     }
 
+    /// Sends the proof of a connection that was opened. Returns the refusal that follows, if any.
+    pub(crate) async fn refusal_after(mut self, proof: Option<Proof>) -> Option<Refusal> {
+        let asking = async {
+            if let Some(proof) = proof {
+                self.send(FrameKind::Proof, &proof).await?;
+            }
+            self.receive_as_initiator().await
+        };
+        match asking.or(timeout(OPEN_TIMEOUT)).await {
+            Err(ConnectionError::Refused(refusal)) => Some(refusal),
+            _ => None,
+        }
+    }
+
     /// Returns the next frame, which must be of a kind, or the refusal to send.
     async fn receive_as_acceptor(&mut self, kind: FrameKind) -> Result<Frame, ConnectionError> {
         match self.receive().await {

@@ -35,9 +35,9 @@ pub(crate) async fn dial_peer(
     // A peer that is down is reported once. A refusal needs an operator, and is repeated.
     let mut is_reported = false;
     while !outbound.has_ended() {
-        match open(&gate, to, address, executor.versions.oldest_peer()).await {
+        match open(&gate, (to, address), Offer::NEWEST, executor.versions.oldest_peer()).await {
             Ok(_) if outbound.has_ended() => return,
-            Ok((mut connection, version, proof)) => {
+            Ok((mut connection, _, version, proof)) => {
                 is_reported = false;
                 outbound.reopen(version, |out| {
                     if let Some(proof) = proof {
@@ -48,7 +48,8 @@ pub(crate) async fn dial_peer(
                 outbound.drain_into(&mut connection.writer).or(outbound.wait_closed()).await;
             }
             Err(ConnectionError::Refused(Refusal::Removed))
-                if !executor.is_removed(gate.at.node) =>
+                if !executor.is_removed(gate.at.node)
+                    && proves_removal(&gate, to, address).await =>
             {
                 tracing::error!(
                     "{}: {to} says that this node was removed from the cluster, shutting down. \
@@ -68,13 +69,23 @@ pub(crate) async fn dial_peer(
     }
 }
 
-/// Returns a connection, its version, and the proof to send on it.
+/// Returns true if a peer repeats, after it has proved its key, that this node was removed. Any
+/// process that has taken the peer's address can refuse a connection before that.
+async fn proves_removal(gate: &Gate, to: PeerAddress, address: SocketAddr) -> bool {
+    let offer = Offer { asks_shape: true, ..Offer::NEWEST };
+    let opened = open(gate, (to, address), offer, ClusterVersion::OLDEST).await;
+    let Ok((mut connection, mut decoder, _, proof)) = opened else { return false };
+    let handshake = Handshake { connection: &mut connection, decoder: &mut decoder };
+    handshake.refusal_after(proof).await == Some(Refusal::Removed)
+}
+
+/// Returns a connection, what was received on it, its version, and the proof to send on it.
 async fn open(
     gate: &Gate,
-    to: PeerAddress,
-    address: SocketAddr,
+    (to, address): (PeerAddress, SocketAddr),
+    offer: Offer,
     oldest: ClusterVersion,
-) -> Result<(Connection, ClusterVersion, Option<Proof>), ConnectionError> {
+) -> Result<(Connection, FrameDecoder, ClusterVersion, Option<Proof>), ConnectionError> {
     let mut connection = connect(address, CONNECT_TIMEOUT).await?;
     prepare_for_peer(&connection)?;
     let key = gate.own_key;
@@ -83,12 +94,12 @@ async fn open(
         from: gate.at,
         to,
         key: key.as_ref().map(AccessKey::id),
-        nonce: nonce(Offer::NEWEST)?,
+        nonce: nonce(offer)?,
     };
     let mut decoder = FrameDecoder::for_handshake();
     let handshake = Handshake { connection: &mut connection, decoder: &mut decoder };
     let (version, proof) = handshake.open(gate, to, &Initiator::new(key, &hello), oldest).await?;
-    Ok((connection, version, proof))
+    Ok((connection, decoder, version, proof))
 }
 
 /// Receives a peer's messages, until it disconnects or sends an invalid frame. Refuses it if the
@@ -118,10 +129,10 @@ async fn receive(
         if hello.cluster_id != gate.cluster_id {
             return Err(Refusal::OtherCluster { cluster_id: gate.cluster_id });
         }
-        if executor.is_removed(hello.from.node) {
+        let offer = Offer::of(&hello.nonce);
+        if executor.is_removed(hello.from.node) && !offer.asks_shape {
             return Err(Refusal::Removed);
         }
-        let offer = Offer::of(&hello.nonce);
         // A node that joins asks for the shape before it is added.
         let is_known = offer.asks_shape || executor.peers.borrow().contains_key(&hello.from);
         if hello.to != gate.at || !is_known {
@@ -134,7 +145,11 @@ async fn receive(
     let (from, Offer { version, asks_shape }) = (hello.from, Offer::of(&hello.nonce));
     if asks_shape {
         let mut out = BytesMut::new();
-        write_frame(&mut out, FrameKind::Shape, |out| out.extend_from_slice(&gate.shape));
+        if executor.is_removed(from.node) {
+            write_frame(&mut out, FrameKind::Refusal, |out| Refusal::Removed.encode(out));
+        } else {
+            write_frame(&mut out, FrameKind::Shape, |out| out.extend_from_slice(&gate.shape));
+        }
         return Ok(connection.writer.write_all(out).await.0?);
     }
     decoder.end_handshake();

@@ -78,6 +78,8 @@ pub struct PreparedPart {
     pub txn: (u64, u64),
     /// The range that decides.
     pub coordinator: RangeId,
+    /// The other ranges, if this is the part of the coordinator.
+    pub participants: Vec<RangeId>,
     /// The beginning of the first key that the part writes. Empty if it writes none.
     pub key: Vec<u8>,
 }

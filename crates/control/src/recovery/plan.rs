@@ -75,7 +75,7 @@ pub struct RangePlan {
     pub last_ts: Timestamp,
     /// True if the chosen replica can't read all of its rows.
     pub is_damaged: bool,
-    /// Its prepared transactions whose decision may be lost.
+    /// Its prepared transactions whose decision, or another part, may be lost.
     pub in_doubt: Vec<PreparedPart>,
 }
 
@@ -174,7 +174,9 @@ impl RecoveryPlan {
         let is_in_doubt = |part: &&PreparedPart| {
             let coordinator = founders.get(&part.coordinator);
             let is_decided = coordinator.is_some_and(|it| it.decided.contains(&part.txn));
-            lossy.contains(&part.coordinator) && !is_decided
+            // A commit is acknowledged once all parts are prepared, so a lost part aborts it.
+            let mut deciding = part.participants.iter().chain([&part.coordinator]);
+            deciding.any(|range| lossy.contains(range)) && !is_decided
         };
         for range in &mut ranges {
             let founder = founders.get(&range.descriptor.range);

@@ -32,6 +32,12 @@ impl Recovery {
         self.has_halted
     }
 
+    /// Returns the plan that is carried out. It loses no more than the confirmed one, but may list
+    /// other transactions and damaged replicas.
+    pub fn plan(&self) -> &RecoveryPlan {
+        &self.plan
+    }
+
     /// Returns the requests of the next round: one for each surviving shard.
     pub fn requests(&self) -> Vec<(PeerAddress, RecoveryRequest)> {
         let request = |at: PeerAddress| {

@@ -101,5 +101,10 @@ fn numbers(txn: TxnId) -> (u64, u64) {
 fn part(prepare: &Prepare) -> PreparedPart {
     let key = prepare.writes.keys().next().into_iter().flatten();
     let key = key.take(SHOWN_KEY_BYTES).copied().collect();
-    PreparedPart { txn: numbers(prepare.txn), coordinator: prepare.coordinator, key }
+    PreparedPart {
+        txn: numbers(prepare.txn),
+        coordinator: prepare.coordinator,
+        participants: prepare.participants.clone(),
+        key,
+    }
 }

@@ -45,6 +45,7 @@ impl Shard {
         if !lost.iter().all(is_lost) {
             return Err(Rejection::InvalidChange);
         }
+        self.install_recorded_nodes();
         lost.into_iter().for_each(|node| self.install_node(node, now));
         Ok(())
     }
@@ -54,13 +55,18 @@ impl Shard {
         let mut removed = self.admission.added_nodes().to_vec();
         removed.retain(|known| known.is_removed && !self.config.planted.is(TestFault::ForgetFence));
         if !removed.is_empty() {
-            // The record is rewritten from the map, which must have all of its nodes first.
-            for node in self.admission.added_nodes() {
-                self.ranges.install(&MapUpdate::Node(node.clone()));
-            }
+            self.install_recorded_nodes();
             removed.into_iter().for_each(|node| self.install_node(node, now));
         }
         self
+    }
+
+    /// Adds the nodes in the record to the map, which lacks them until range 0 has sent them. The
+    /// record is rewritten from the map when a node changes.
+    fn install_recorded_nodes(&mut self) {
+        for node in self.admission.added_nodes() {
+            self.ranges.install(&MapUpdate::Node(node.clone()));
+        }
     }
 
     /// Installs a node here at once, and through the driver in all shards of this node.
