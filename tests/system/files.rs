@@ -126,6 +126,7 @@ impl Subject {
             }
             Err(ClusterError::Ended { last_words, .. }) => {
                 assert!(last_words.contains("error: "), "it has crashed: {last_words}");
+                assert!(!cluster.wait_until_ended(0).unwrap());
                 Err(last_words)
             }
             Err(error) => panic!("{error}"),
@@ -147,13 +148,14 @@ impl Subject {
     }
 }
 
+/// Leaves out unfinished files, which an open database may rename.
 fn read_files(root: &Path) -> Files {
     let (mut files, mut directories) = (Files::new(), vec![root.to_owned()]);
     while let Some(directory) = directories.pop() {
         for path in fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path()) {
             if path.is_dir() {
                 directories.push(path);
-            } else {
+            } else if path.extension().is_none_or(|extension| extension != "tmp") {
                 files.insert(path.strip_prefix(root).unwrap().to_owned(), fs::read(&path).unwrap());
             }
         }

@@ -1,4 +1,4 @@
-//! Writes never stop, whatever the shards, the limits of log and memory, and the sizes of values.
+//! Writes never stop, with any number of shards, limits of log and memory, and sizes of values.
 //!
 //! All constants are those of production. A case passes if every write succeeds, the last rows can
 //! be read, and the rows in memory stay near their limit.

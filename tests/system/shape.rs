@@ -87,7 +87,10 @@ fn cluster_shape_is_not_recorded_by_refused_startup() {
         let mut cluster = Cluster::start(alone).unwrap();
         cluster.wait_until_serving().await.unwrap();
         assert!(cluster.stop(0).unwrap());
-        std::fs::remove_dir_all(cluster.dir().join("node-0/shard-001")).unwrap();
+        // As after a crash in the first start, when one shard has written its log.
+        let dir = cluster.dir().join("node-0");
+        std::fs::remove_dir_all(dir.join("shard-001")).unwrap();
+        palisade_wal::DataDir::existing(&dir, &[]).unwrap().0.reset_manifest().unwrap();
         for _ in 0..3 {
             cluster.change_config(0, |config| config.ranges_per_mode = Some(4));
             cluster.start_node(0).unwrap();

@@ -224,8 +224,8 @@ pub enum ClientError {
     #[deprecated = "no call fails with it"]
     #[error("the keys lie in several ranges: make it several transactions")]
     SeveralRanges,
-    /// The client was inherited through `fork`, and only the parent can use it. Nothing was changed.
-    /// Not retryable with the same client.
+    /// The client was inherited through `fork`, and only the parent can use it. Nothing was
+    /// changed. Not retryable with the same client.
     #[error(
         "the client belongs to the process that this one was forked from: open it after the fork"
     )]

@@ -38,6 +38,8 @@ pub struct StoppedShard {
     pub tables: ReadTable,
     /// Number of whole slots in that file.
     pub(crate) slots: u32,
+    /// True if that file lacks the table that the manifest names.
+    pub(crate) is_outdated: bool,
     pub(crate) segment_bytes: Option<u64>,
 }
 
@@ -128,16 +130,15 @@ impl StoppedShard {
         }
         let layout = SlotLayout::new(TABLE_BYTES, shard, dir.cipher());
         let mut file = match lost_manifest {
-            Some(_) => TableFile::<()>::open(path.clone(), layout, u64::MAX, || {})?,
+            Some(_) => TableFile::<()>::open(path, layout, u64::MAX, || {})?,
             None => TableFile::open_in(dir, shard, layout, u64::MAX, || {})?,
         };
-        let outdated = || format!("{} is truncated, or an older copy", path.display());
         let flaw = match lost_manifest {
             Some(_) => refusal,
-            None => log.hole.clone().or(refusal).or_else(|| file.is_outdated().then(outdated)),
+            None => log.hole.clone().or(refusal),
         };
         let ((_, slots, _), reader) = (file.progress()?, file.blocking_reader());
         let tables: ReadTable = Arc::new(move |slot, part| reader.read(slot, part).ok());
-        Ok(Self { log, flaw, tables, slots, segment_bytes })
+        Ok(Self { log, flaw, tables, slots, is_outdated: file.is_outdated(), segment_bytes })
     }
 }

@@ -133,6 +133,8 @@ fn flaws(directory: &Directory, first: &RangeMap) -> Result<Vec<String>, Salvage
         let (count, path) = (damaged.count(), directory.lock.tables_path(number));
         if count > 0 {
             flaws.push(format!("{}: {count} tables are damaged or missing", path.display()));
+        } else if shard.is_outdated {
+            flaws.push(format!("{} lacks the table that the manifest names", path.display()));
         }
     }
     flaws.dedup();

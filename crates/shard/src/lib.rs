@@ -30,6 +30,7 @@ mod key_spans;
 mod limits;
 mod lineage;
 mod log_room;
+mod log_share;
 mod memory_use;
 mod messages;
 mod metrics;

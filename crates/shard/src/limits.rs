@@ -6,7 +6,7 @@ use palisade_wire::{PeerAddress, RangeId};
 use crate::{
     config::ShardConfig,
     log_room::{LOG_RESERVE_BYTES, LogReserve, StateSize},
-    replica::GROUP_OVERHEAD_BYTES,
+    log_share::GROUP_OVERHEAD_BYTES,
     state_machine::RANGE_BYTES,
 };
 

@@ -234,7 +234,7 @@ impl<L: ShardLog, T: ShardTables> Runtime<L, T> {
         let progress = tables.progress().map_err(ShardError::from)?;
         if tables.is_outdated() {
             // None of its tables can be trusted.
-            let what = "its file lacks what the manifest names: it is truncated, or an older copy";
+            let what = "its file is truncated, widely damaged, or an older copy";
             let checked = shard.check_tables(TableProgress::default(), now);
             checked.map_err(|table| ShardError::from(DamagedTable { what, ..table }))?;
         } else {

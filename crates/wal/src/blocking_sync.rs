@@ -8,11 +8,7 @@ use std::{
     sync::Arc,
 };
 
-use crate::{
-    log::{Log, SyncPlan},
-    options::Backend,
-    pages::Pages,
-};
+use crate::{log::Log, options::Backend, pages::Pages, sync_plan::SyncPlan};
 
 /// Carries out the [`SyncPlan`]s of a log, one at a time.
 ///

@@ -12,11 +12,11 @@ use std::{
     sync::{Arc, OnceLock, Weak},
 };
 
-use palisade_encryption::{Cipher, EncryptionKey, NoEntropy};
-use thiserror::Error;
+use palisade_encryption::{Cipher, EncryptionKey};
 
 use crate::{
     Backend, Position,
+    data_dir_error::{DataDirError, failed},
     directory::{create_durably, creating, mode_like, replace_file, sync, unfinished},
     error::REMEDY,
     file_system::copies_on_write,
@@ -53,79 +53,6 @@ pub struct DataDir {
     lock: Lock,
     /// Keeps other processes out if that file is removed. Not all file systems lock directories.
     directory_lock: Option<Lock>,
-}
-
-/// Why a data directory can't be used. The logs in it were not changed.
-#[derive(Debug, Error)]
-pub enum DataDirError {
-    /// A file operation failed. Retryable once the cause is fixed.
-    #[error("cannot {action} {path}: {source}", path = path.display())]
-    Io {
-        /// The operation that failed.
-        action: &'static str,
-        /// The file or directory.
-        path: PathBuf,
-        /// The error that the kernel returned.
-        source: io::Error,
-    },
-    /// Another process has locked the directory. Retryable once that process has ended.
-    #[error(
-        "the data directory {path} is in use by another process: stop that first, or use another \
-         directory",
-        path = path.display()
-    )]
-    InUse {
-        /// The data directory.
-        path: PathBuf,
-    },
-    /// The directory belongs to another node, cluster or program, or has another number of shards
-    /// or format version. Not retryable.
-    #[error(
-        "the data directory {path} holds {found}, but is opened for {expected}: correct that, or use \
-         another directory",
-        path = path.display()
-    )]
-    Foreign {
-        /// The data directory.
-        path: PathBuf,
-        /// The owner that the directory names.
-        found: String,
-        /// The owner that it was opened for.
-        expected: String,
-    },
-    /// The directory is encrypted, and none of the keys is its own. Not retryable.
-    #[error(
-        "the data directory {path} is encrypted, and its key is not among the {given} that were \
-         given",
-        path = path.display()
-    )]
-    WrongKey {
-        /// The data directory.
-        path: PathBuf,
-        /// Number of keys that were tried.
-        given: usize,
-    },
-    /// Keys were given for a directory that was created without one. Not retryable.
-    #[error(
-        "the data directory {path} is not encrypted, and can't be encrypted later: open it without \
-         a key, or move the data to a new directory",
-        path = path.display()
-    )]
-    NotEncrypted {
-        /// The data directory.
-        path: PathBuf,
-    },
-    /// No key can be created or encrypted without random numbers. Retryable.
-    #[error(transparent)]
-    NoEntropy(#[from] NoEntropy),
-    /// A file that describes the directory is damaged or lost. Not retryable.
-    #[error("{path} cannot be understood: {reason}", path = path.display())]
-    Damaged {
-        /// The file.
-        path: PathBuf,
-        /// What is wrong with it.
-        reason: String,
-    },
 }
 
 impl Drop for DataDir {
@@ -330,8 +257,8 @@ impl DataDir {
         flushed.map_err(failed("write", &self.path.join(MANIFEST)))
     }
 
-    /// Returns the backend that is safe here: `wanted`, or [`Backend::Direct`] on a file system that
-    /// copies on write. A store to a mapping would end the process there once the disk is full.
+    /// Returns the backend that is safe here: `wanted`, or [`Backend::Direct`] on a file system
+    /// that copies on write. There, a store to a mapping ends the process once the disk is full.
     pub fn safe_backend(&self, wanted: Backend) -> Backend {
         if copies_on_write(&self.path) { Backend::Direct } else { wanted }
     }
@@ -482,11 +409,6 @@ impl DataDir {
     fn shard_dir(&self, shard: u16) -> PathBuf {
         self.path.join(format!("shard-{shard:03}"))
     }
-}
-
-pub(crate) fn failed(action: &'static str, path: &Path) -> impl FnOnce(io::Error) -> DataDirError {
-    let path = path.to_owned();
-    move |source| DataDirError::Io { action, path, source }
 }
 
 #[cfg(test)]

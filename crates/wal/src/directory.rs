@@ -60,8 +60,9 @@ pub(crate) fn replace_file(path: &Path, content: &[u8], mode: u32) -> io::Result
     let unfinished = unfinished(path);
     let mut file = creating(&unfinished).mode(mode).truncate(true).open(&unfinished)?;
     file_system::overwrite_in_place(&file);
-    file.write_all(content)?;
-    file.sync_all()?;
+    // Frees space on a full disk. If this fails, the next write replaces the file.
+    let remove = |_: &_| drop(fs::remove_file(&unfinished));
+    file.write_all(content).and_then(|()| file.sync_all()).inspect_err(remove)?;
     fs::rename(&unfinished, path)?;
     path.parent().map_or(Ok(()), sync)
 }

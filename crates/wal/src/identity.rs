@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, fs, io, path::Path};
 use palisade_encryption::{Cipher, EncryptionKey};
 use serde::{Deserialize, Serialize};
 
-use crate::data_dir::{DataDirError, failed};
+use crate::data_dir_error::{DataDirError, failed};
 
 /// The newest format of a data directory that this build reads.
 pub const NEWEST_FORMAT: u32 = 10;

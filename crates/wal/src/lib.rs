@@ -33,6 +33,7 @@
 
 mod blocking_sync;
 mod data_dir;
+mod data_dir_error;
 mod directory;
 mod encrypted_records;
 mod error;
@@ -55,12 +56,14 @@ mod salvage;
 mod segment;
 mod slot_layout;
 mod spare;
+mod sync_plan;
 mod table_file;
 mod table_readers;
 mod tail;
 
 pub use blocking_sync::BlockingSync;
-pub use data_dir::{DataDir, DataDirError};
+pub use data_dir::DataDir;
+pub use data_dir_error::DataDirError;
 pub use encrypted_records::RecordDecryptor;
 pub use error::WalError;
 pub use identity::{NEWEST_FORMAT, Owner};
@@ -68,12 +71,13 @@ pub use inspect::{
     InspectedRecord, InspectedSegment, Inspection, SegmentRole, check_log_in, inspect,
 };
 pub use length::LengthRule;
-pub use log::{Log, Retained, SyncPlan};
+pub use log::{Log, Retained};
 pub use memory_log::{MemoryLog, MemoryLogDamage, Remains};
 pub use options::{Backend, LogOptions, OpenProgress};
 pub use record::{MAX_PAYLOAD_BYTES, RECORD_HEADER_BYTES, Record, RecordKind, record_bytes};
 pub use salvage::{Salvaged, salvage};
 pub use slot_layout::SlotLayout;
+pub use sync_plan::SyncPlan;
 pub use table_file::{TableFile, TableReader};
 
 /// A position in the log, in bytes from its beginning. Positions rise across segments.

@@ -2,15 +2,14 @@
 
 use std::{
     collections::VecDeque,
-    ops::Range,
     path::{Path, PathBuf},
-    sync::{Arc, Weak},
+    sync::Weak,
 };
 
 use palisade_encryption::{Cipher, TRAILER_BYTES};
 
 use crate::{
-    DataDir, LogOptions, OpenProgress, Position, Record, RecordKind, WalError,
+    DataDir, LogOptions, OpenProgress, Position, Record, RecordKind, SyncPlan, WalError,
     encrypted_records::{RecordDecryptor, RecordEncryptor},
     manifest::LogMark,
     monitor::ShardMonitor,
@@ -24,24 +23,6 @@ use crate::{
 
 /// Capacity that an empty queue of notes may keep.
 const MAX_IDLE_NOTES: usize = 4096;
-
-/// The next sync, which makes the log durable up to a position. Another plan may follow: a sealed
-/// segment is synced by itself, before its successor.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SyncPlan {
-    /// The file to sync.
-    pub path: Arc<Path>,
-    /// The changed range of the file in bytes, in whole pages of 4 KiB. With
-    /// [`Backend::Direct`](crate::Backend::Direct), these pages must be written before the sync;
-    /// [`Log::pages`] returns them.
-    pub pages: Range<u64>,
-    /// True if the segment is sealed: this is the segment's last sync.
-    pub seals: bool,
-    /// The durable position afterwards.
-    pub up_to: Position,
-    /// Number of records appended since the log was opened that are durable afterwards.
-    pub appends: u64,
-}
 
 /// The part of a log that a group needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

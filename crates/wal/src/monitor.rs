@@ -113,8 +113,8 @@ impl Monitor {
         self.marks_tables.store(marks_tables, Ordering::Relaxed);
     }
 
-    /// Creates the manifest with the permissions in `mode`, unless it exists, and opens it: its
-    /// path may name another file later.
+    /// Creates the manifest with the permissions in `mode`, unless it exists, and opens it:
+    /// its path may name another file later.
     pub(crate) fn create_manifest(&self, mode: u32) -> io::Result<()> {
         let mut recorded = self.recorded.lock();
         if recorded.manifest.is_none() {
@@ -138,7 +138,7 @@ impl Monitor {
             thread::Builder::new().name("palisade-monitor".to_owned()).spawn(move || {
                 while stopped.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout) {
                     monitor.check_files();
-                    // After a failure, the manifest is still a lower bound. The next round repeats it.
+                    // After a failure, the manifest is still a lower bound until the next round.
                     let _ = monitor.write_manifest(&mut monitor.recorded.lock());
                 }
             })?;

@@ -160,8 +160,8 @@ impl<I: Send + 'static> TableFile<I> {
         })
     }
 
-    /// Opens the file of a shard in a data directory, like [`TableFile::open`], and compares it with
-    /// the directory's manifest: see [`TableFile::is_outdated`].
+    /// Opens the file of a shard in a data directory, like [`TableFile::open`], and compares it
+    /// with the directory's manifest: see [`TableFile::is_outdated`].
     ///
     /// # Errors
     /// As for [`TableFile::open`].
@@ -185,8 +185,8 @@ impl<I: Send + 'static> TableFile<I> {
         Ok(tables)
     }
 
-    /// Returns true if the file lacked the last durable table when it was opened: it is an older
-    /// copy, or belongs to another directory.
+    /// Returns true if the file lacked the last durable table when it was opened: it is
+    /// truncated, widely damaged, an older copy, or of another directory.
     pub fn is_outdated(&self) -> bool {
         self.is_outdated
     }

@@ -97,7 +97,8 @@ fn directories_that_may_lack_a_write_or_do_not_match_are_refused() {
     lock.unlock().unwrap();
 
     drop(palisade::open_blocking(&format!("file:{}", dir.join("present").display())).unwrap());
-    assert_refuses(dir, "present", "use `palisade backup create`");
+    let mixed = extract(dir, "mixed node-0 node-1 present");
+    assert!(!mixed.status.success() && !dir.join("mixed").exists(), "{}", text(&mixed));
 
     damage_log(&dir.join("node-2"));
     assert_refuses(dir, "node-0 node-1 node-2", "the record at byte 4096 does not verify");

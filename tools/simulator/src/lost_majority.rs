@@ -65,6 +65,7 @@ pub fn simulate_recovery(
     let mut random = stream(seed, "recovery");
     let mut parameters = Parameters { planted, ..Parameters::draw(seed) };
     parameters.faults.retain(|kind| ![FaultKind::Wipe, FaultKind::BitFlip].contains(kind));
+    parameters.restores_copy = false;
     parameters.nodes = parameters.nodes.clamp(3, 5);
     (parameters.joins, parameters.begins_alone) = (random.bool(), false);
     parameters.first_version = ClusterVersion::NEWEST;

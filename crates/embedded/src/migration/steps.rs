@@ -102,7 +102,11 @@ impl Step {
                 // The space is returned, because the disk may be full. The next try repeats this.
                 copy(&new).inspect_err(|_| drop(remove(&work)))?;
                 sync_existing(&[&new, &work, directory])?;
-                lock.write_file(IDENTITY, MOVING)?;
+                lock.write_file(IDENTITY, MOVING).inspect_err(|_| {
+                    if palisade_legacy::is_embedded(directory) {
+                        drop(remove(&work));
+                    }
+                })?;
             }
             Self::SetAside if exists(&directory.join(OLD_SHARD))? => {
                 rename(&directory.join(OLD_SHARD), &old)?;

@@ -4,22 +4,10 @@
 //! are due. But only the part that stays in the log after a checkpoint can make a shard full.
 
 use super::{KeptChanges, Replica};
-use crate::tables::TableSlots;
-
-/// Bytes that the protocol's state and the first part of a checkpoint take, about.
-pub(crate) const GROUP_OVERHEAD_BYTES: u64 = 512;
-
-/// Parts of [`Replica::state_bytes`]. The rest goes away by itself: pending commits, prepared
-/// transactions, and the rows of the checkpoint in progress.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct LogShare {
-    /// What each checkpoint writes again: the names of tables, and rows that no table takes.
-    pub(crate) lasting_bytes: u64,
-    /// Changed rows that a checkpoint moves to tables, and deleted spans that compaction drops.
-    pub(crate) releasable_bytes: u64,
-    /// The outcomes of commits. Only later commits remove them.
-    pub(crate) outcome_bytes: u64,
-}
+use crate::{
+    log_share::{GROUP_OVERHEAD_BYTES, LogShare},
+    tables::TableSlots,
+};
 
 impl Replica {
     /// Returns at most how many bytes of log it takes to rewrite the state, including what the

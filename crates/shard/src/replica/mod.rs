@@ -64,7 +64,6 @@ use palisade_wire::{Outcome, PeerAddress, Rejection, Role};
 
 pub(crate) use apply::Applied;
 pub(crate) use checkpoint_schedule::{CheckpointSchedule, Urgency};
-pub(crate) use log_share::{GROUP_OVERHEAD_BYTES, LogShare};
 
 use crate::{
     config::{ReplicaConfig, UnreadableEntry},

@@ -8,8 +8,9 @@ use super::Shard;
 use crate::{
     config::LogCounters,
     log_room::{Growth, LogReserve, LogRoom, LogSpace, Rewrite, StateSize},
+    log_share::LogShare,
     replay::SHARD_RECORD,
-    replica::{LogShare, Urgency},
+    replica::Urgency,
 };
 
 /// Time between two tries to grow a file of tables that the disk had no room for, in microseconds.
