@@ -106,12 +106,10 @@ impl DataDir {
         let mut identity = found.clone().unwrap_or_else(|| Identity::of(owner));
         let data_key = match &found {
             Some(found) => found.check(&self.path, owner, keys)?,
-            // A new identity would hide that the key of the data is lost.
-            None if self.shard_dir(0).exists() || self.path.join(MANIFEST).exists() => {
-                let reason = "it is missing, although the directory has data".to_owned();
-                return Err(DataDirError::Damaged { path: self.path.join(IDENTITY), reason });
+            None => {
+                refuse_lost_identity(&self.path)?;
+                keys.first().map(|_| EncryptionKey::random()).transpose()?
             }
-            None => keys.first().map(|_| EncryptionKey::random()).transpose()?,
         };
         self.cipher = data_key.as_ref().map(Cipher::new);
         self.monitor_with(&identity)?;
@@ -328,7 +326,8 @@ impl DataDir {
     /// files that the caller writes before [`DataDir::claim`]. Hidden files are ignored.
     ///
     /// # Errors
-    /// [`DataDirError::Foreign`] (not retryable), or [`DataDirError::Io`].
+    /// [`DataDirError::Foreign`] or [`DataDirError::Damaged`] (not retryable), or
+    /// [`DataDirError::Io`].
     pub fn check_unused(path: &Path, own: &[&str]) -> Result<(), DataDirError> {
         let entries = match fs::read_dir(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
@@ -341,6 +340,7 @@ impl DataDir {
                 || known.any(|known| name == known || name == unfinished(known));
             // The owner is looked up last, because another process may be creating the database.
             if !is_known && !Self::is_claimed(path)? {
+                refuse_lost_identity(path)?;
                 return Err(DataDirError::Foreign {
                     path: path.to_owned(),
                     found: format!("other files, such as {name:?}"),
@@ -411,6 +411,16 @@ impl DataDir {
     }
 }
 
+/// Fails if a directory without an identity has data. A new identity would hide that the key of the
+/// data is lost.
+fn refuse_lost_identity(path: &Path) -> Result<(), DataDirError> {
+    if !path.join("shard-000").exists() && !path.join(MANIFEST).exists() {
+        return Ok(());
+    }
+    let reason = "it is missing, although the directory has data".to_owned();
+    Err(DataDirError::Damaged { path: path.join(IDENTITY), reason })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -441,6 +451,8 @@ mod tests {
         fs::create_dir_all(open().unwrap().log_dir(0)).unwrap();
         fs::remove_file(path.path().join(IDENTITY)).unwrap();
         assert!(matches!(open(), Err(DataDirError::Damaged { .. })));
+        let checked = DataDir::check_unused(path.path(), &[]);
+        assert!(matches!(checked, Err(DataDirError::Damaged { .. })));
         assert!(!DataDir::is_claimed(path.path()).unwrap());
     }
 
