@@ -10,12 +10,12 @@
 //! put b                                  in doubt: c
 //! ```
 
-use std::mem;
+use std::{collections::BTreeMap, mem};
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
 use palisade_txn::{Attempt, Command, CommitCommand, Verdict};
-use palisade_wire::{Commit, Outcome, Rejection, Span};
+use palisade_wire::{Commit, Outcome, Rejection, Span, TxnId};
 
 use crate::{
     key_spans::{KeySpans, written_by},
@@ -28,6 +28,8 @@ pub(crate) struct Doubts {
     /// True if the rows that the next entry still lacks can't be read.
     pub(crate) lacks_rows: bool,
     keys: KeySpans,
+    /// The commits in doubt until they expire. No outcome keeps their retries from running.
+    commits: BTreeMap<TxnId, Timestamp>,
     /// All keys that have been in doubt. Their versions below `changed_ts` may be wrong.
     earlier_keys: KeySpans,
     changed_ts: Timestamp,
@@ -36,8 +38,9 @@ pub(crate) struct Doubts {
 }
 
 impl Doubts {
+    /// Returns true if no key is in doubt, and no commit in doubt can be retried.
     pub(crate) fn is_empty(&self) -> bool {
-        self.keys.is_empty()
+        self.keys.is_empty() && self.commits.is_empty()
     }
 
     /// Returns true if a read of a span depends on a write in doubt. It reads the latest versions,
@@ -80,14 +83,19 @@ impl Doubts {
         let StateMachine::Keys { store, outcomes, distributed, .. } = state else {
             return apply(state);
         };
+        self.commits.retain(|_, expires_ts| *expires_ts >= store.last_ts());
         let mut resolved_ts = None;
         let writes = match Command::from_payload(payload.clone())? {
             Command::Commit(CommitCommand { proposed_ts, request }) => {
                 let commit_ts = proposed_ts.max(store.last_ts().next());
                 let runs = outcomes.look_up(&Attempt::new(&request), commit_ts) == Verdict::New;
-                if runs && (!missing.is_empty() || self.decide(&request.commit)) {
+                let is_retry = self.commits.contains_key(&request.txn);
+                if runs && (is_retry || !missing.is_empty() || self.decide(&request.commit)) {
                     store.begin(commit_ts);
-                    self.add(written_by(&request.commit), commit_ts);
+                    if !is_retry {
+                        self.commits.insert(request.txn, request.expires_ts);
+                        self.add(written_by(&request.commit), commit_ts);
+                    }
                     return Ok(Effect {
                         outcome: Outcome::Rejected(Rejection::Unknown),
                         ..Effect::done()

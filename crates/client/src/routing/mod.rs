@@ -470,6 +470,7 @@ impl Router {
             Rejection::InvalidChange
             | Rejection::LifetimeTooLong
             | Rejection::StateTooLarge
+            | Rejection::Damaged
             | Rejection::Restoring
                 if may_have_run && pending.call.is_change() =>
             {

@@ -1,6 +1,10 @@
 //! Commits that must read a damaged row, in a range without another replica.
 
-use palisade_wire::{Arithmetic, Commit, Expected, Outcome, Rejection};
+use palisade_clock::Timestamp;
+use palisade_wire::{
+    Arithmetic, Commit, CommitRequest, Expected, Operation, Outcome, RangeId, Rejection, SessionId,
+    TxnId,
+};
 
 use crate::support::{
     alone::{Alone, is_committed, retry},
@@ -67,4 +71,25 @@ fn logged_commit_that_reads_a_damaged_row_leaves_only_its_writes_in_doubt() {
     assert_eq!(alone.get(3).unwrap()[0], 3);
     alone.tables().unreadable = None;
     assert_eq!(alone.restart().get(1).unwrap(), "new");
+}
+
+#[test]
+fn retry_of_a_commit_in_doubt_does_not_run_again() {
+    let (mut alone, damaged, slot) = cold();
+    let expected = Expected::Value(alone.get(damaged).unwrap());
+    let request = CommitRequest {
+        txn: TxnId { session: SessionId(2), sequence: 1 },
+        settled_below: 0,
+        // The clock of the shard starts at 1,000 s, and has run for less than a minute.
+        expires_ts: Timestamp::from_physical_us(1_300_000_000),
+        commit: Commit::new().expect(key(damaged), expected).put(key(damaged), "first"),
+    };
+    let operation = Operation::Commit { range: RangeId(1), request, claim: None };
+    let old = alone.get(damaged).unwrap();
+    retry(|| alone.request(operation.clone()));
+    alone.tables().unreadable = Some(slot);
+    let mut alone = alone.restart();
+    retry(|| alone.commit(Commit::new().put(key(damaged), old.clone())));
+    assert_eq!(alone.request(operation), Outcome::Rejected(Rejection::Unknown));
+    assert_eq!(alone.get(damaged), Some(old));
 }
