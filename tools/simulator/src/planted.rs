@@ -145,15 +145,15 @@ const fn fault(
 
 /// All faults that the checks must catch.
 pub const PLANTED_FAULTS: &[PlantedFault] = &[
-    fault("count-learners", "", 11, |p| protocol(p, ProtocolFault::CountLearners)),
-    fault("unsynced-vote", "", 393, |p| protocol(p, ProtocolFault::UnsyncedVote)),
+    fault("count-learners", "", 20, |p| protocol(p, ProtocolFault::CountLearners)),
+    fault("unsynced-vote", "", 184, |p| protocol(p, ProtocolFault::UnsyncedVote)),
     fault("unsynced-confirmation", "", 0, |p| protocol(p, ProtocolFault::UnsyncedConfirmation)),
     fault("commit-by-counting", "", 1, |p| protocol(p, ProtocolFault::CommitByCounting)),
-    fault("endless-lease", "", 0, |p| protocol(p, ProtocolFault::EndlessLease)),
+    fault("endless-lease", "", 2, |p| protocol(p, ProtocolFault::EndlessLease)),
     fault("break-promises", "", 18, |p| protocol(p, ProtocolFault::BreakPromises)),
     fault("early-reads", "", 26, |p| protocol(p, ProtocolFault::EarlyReads)),
     // Only groups that grow or shrink replace several voters at once.
-    fault("no-joint-consensus", "", 28, |p| {
+    fault("no-joint-consensus", "", 54, |p| {
         protocol(p, ProtocolFault::NoJointConsensus);
         p.nodes = 5;
         p.only = Some(Mode::Raft);
@@ -163,10 +163,10 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("incomplete-leader", "", 7, |p| protocol(p, ProtocolFault::IncompleteLeader)),
     fault("eager-tail", "", 2, |p| protocol(p, ProtocolFault::EagerTail)),
     fault("hasty-epoch", "", 3, |p| removals(p, ProtocolFault::HastyEpoch)),
-    fault("any-epoch", "", 13, |p| removals(p, ProtocolFault::AnyEpoch)),
+    fault("any-epoch", "", 2, |p| removals(p, ProtocolFault::AnyEpoch)),
     fault("endless-lease-of-chain", "", 2, |p| removals(p, ProtocolFault::EndlessLease)),
-    fault("unfed-tail", "", 48, |p| removals(p, ProtocolFault::UnfedTail)),
-    fault("hasty-tail", "", 4, |p| removals(p, ProtocolFault::HastyTail)),
+    fault("unfed-tail", "", 163, |p| removals(p, ProtocolFault::UnfedTail)),
+    fault("hasty-tail", "", 2, |p| removals(p, ProtocolFault::HastyTail)),
     // Nodes are silenced for about as long as a promise lasts, with long delays and turns. In other
     // runs, a promise that is broken by a few milliseconds is rarely seen.
     fault("stand-unlooked", LEASES, 35, |p| {
@@ -183,7 +183,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         p.turn_us = 40_000;
     }),
     fault("forget-votes", "", 2, |p| plant(p, TestFault::ForgetVotes)),
-    fault("forget-outcomes", "", 29, |p| plant(p, TestFault::ForgetOutcomes)),
+    fault("forget-outcomes", "", 35, |p| plant(p, TestFault::ForgetOutcomes)),
     // The node that loses its logs must hold what another one missed.
     fault("trust-empty-log", "", 32, |p| {
         plant(p, TestFault::TrustEmptyLog);
@@ -207,12 +207,12 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         plant(p, TestFault::HalfCommitWait);
         p.snapshot_percent = 0;
     }),
-    fault("ignore-conditions", "commits of several keys", 1, |p| {
+    fault("ignore-conditions", "commits of several keys", 5, |p| {
         plant(p, TestFault::IgnoreConditions);
     }),
     fault("ignore-locks", TRANSACTIONS, 0, |p| plant(p, TestFault::IgnoreLocks)),
-    fault("unlocked-spans", TRANSACTIONS, 1, |p| plant(p, TestFault::UnlockedSpans)),
-    fault("trust-lost-locks", TRANSACTIONS, 0, |p| plant(p, TestFault::TrustLostLocks)),
+    fault("unlocked-spans", TRANSACTIONS, 5, |p| plant(p, TestFault::UnlockedSpans)),
+    fault("trust-lost-locks", TRANSACTIONS, 1, |p| plant(p, TestFault::TrustLostLocks)),
     fault("early-locked-reads", TRANSACTIONS, 2, |p| plant(p, TestFault::EarlyLockedReads)),
     fault("hasty-snapshots", TRANSACTIONS, 5, |p| plant(p, TestFault::HastySnapshots)),
     fault("eager-safe-time", TRANSACTIONS, 5, |p| plant(p, TestFault::EagerSafeTime)),
@@ -220,11 +220,11 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("ignore-prepared", TRANSACTIONS, 12, |p| plant(p, TestFault::IgnorePrepared)),
     fault("guess-aborts", TRANSACTIONS, 2, |p| plant(p, TestFault::GuessAborts)),
     fault("abort-prepared", TRANSACTIONS, 34, |p| plant(p, TestFault::AbortPrepared)),
-    fault("eager-votes", TRANSACTIONS, 107, |p| plant(p, TestFault::EagerVotes)),
+    fault("eager-votes", TRANSACTIONS, 62, |p| plant(p, TestFault::EagerVotes)),
     fault("skip-participant", "", 2, |p| plant(p, TestFault::SkipParticipant)),
     fault("forget-decisions", "", 5, |p| plant(p, TestFault::ForgetDecisions)),
     // Leaders change often while transactions are prepared.
-    fault("forget-read-locks", "", 417, |p| {
+    fault("forget-read-locks", "", 150, |p| {
         plant(p, TestFault::ForgetReadLocks);
         p.nodes = 3;
         p.only = Some(Mode::Raft);
@@ -233,7 +233,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     }),
     fault("low-releases", TRANSACTIONS, 792, |p| plant(p, TestFault::LowReleases)),
     fault("release-prepared", "", 5, |p| plant(p, TestFault::ReleasePrepared)),
-    fault("floors-without-clock", "", 0, |p| plant(p, TestFault::FloorsWithoutClock)),
+    fault("floors-without-clock", "", 2, |p| plant(p, TestFault::FloorsWithoutClock)),
     fault("low-decisions", "", 2, |p| plant(p, TestFault::LowDecisions)),
     fault("answer-floor", "", 1, |p| plant(p, TestFault::AnswerFloor)),
     fault("ignore-pending-writes-raft", "", 8, |p| {
@@ -245,7 +245,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         p.only = Some(Mode::Chain);
     }),
     fault("early-immediate-reads", "", 0, |p| plant(p, TestFault::EarlyImmediateReads)),
-    fault("ignore-dirty-keys", "", 195, |p| {
+    fault("ignore-dirty-keys", "", 40, |p| {
         plant(p, TestFault::IgnoreDirtyKeys);
         p.only = Some(Mode::Chain);
     }),
@@ -254,34 +254,34 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         p.only = Some(Mode::Chain);
         p.faults = vec![FaultKind::Crash, FaultKind::Operator];
     }),
-    fault("forget-departures", "", 17, |p| {
+    fault("forget-departures", "", 10, |p| {
         plant(p, TestFault::ForgetDepartures);
         p.only = Some(Mode::Raft);
         p.faults = vec![FaultKind::Pause, FaultKind::Partition, FaultKind::Operator];
         p.operator_interval_us = 300_000;
         p.max_message_bytes = 1;
     }),
-    fault("sealed-reads", "", 372, |p| {
+    fault("sealed-reads", "", 28, |p| {
         switches(p, TestFault::Protocol(ProtocolFault::SealedReads));
     }),
     fault("eager-founders", "", 0, |p| {
         switches(p, TestFault::Protocol(ProtocolFault::EagerFounders));
     }),
     fault("switch-without-prepared", "", 2, |p| switches(p, TestFault::SwitchWithoutPrepared)),
-    fault("switch-without-outcomes", "", 1, |p| switches(p, TestFault::SwitchWithoutOutcomes)),
+    fault("switch-without-outcomes", "", 0, |p| switches(p, TestFault::SwitchWithoutOutcomes)),
     fault("name-unsynced-tables", "", 3, |p| tables(p, TestFault::NameUnsyncedTables)),
     fault("reuse-named-slots", "", 2, |p| tables(p, TestFault::ReuseNamedSlots)),
-    fault("read-obsolete-rows", "", 107, |p| tables(p, TestFault::ReadObsoleteRows)),
+    fault("read-obsolete-rows", "", 2, |p| tables(p, TestFault::ReadObsoleteRows)),
     fault("ignore-deleted-rows", "", 2, |p| tables(p, TestFault::IgnoreDeletedRows)),
-    fault("ignore-deleted-spans", "", 704, |p| tables(p, TestFault::IgnoreDeletedSpans)),
-    fault("forget-changes", "", 3, |p| tables(p, TestFault::ForgetChanges)),
+    fault("ignore-deleted-spans", "", 2, |p| tables(p, TestFault::IgnoreDeletedSpans)),
+    fault("forget-changes", "", 25, |p| tables(p, TestFault::ForgetChanges)),
     fault("read-tables-early", "", 5, |p| cold_tables(p, TestFault::ReadTablesEarly)),
-    fault("use-replaced-tables", "", 26, |p| {
+    fault("use-replaced-tables", "", 1, |p| {
         cold_tables(p, TestFault::UseReplacedTables);
         p.slow_tables = true;
     }),
     fault("trust-damaged-tables", "", 810, |p| damaged_tables(p, TestFault::TrustDamagedTables)),
-    fault("install-older-state", "", 54, |p| damaged_tables(p, TestFault::InstallOlderState)),
+    fault("install-older-state", "", 2, |p| damaged_tables(p, TestFault::InstallOlderState)),
     // Reads go far back, at replicas that restart and receive snapshots.
     fault("forget-open-segment", "", 2, |p| {
         tables(p, TestFault::ForgetOpenSegment);
@@ -301,14 +301,14 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         (p.nodes, p.first_version) = (3, ClusterVersion::OLDEST);
     }),
     fault("run-expired", "", 3, |p| plant(p, TestFault::RunExpired)),
-    fault("forget-forwarded", "", 118, |p| plant(p, TestFault::ForgetForwarded)),
+    fault("forget-forwarded", "", 7, |p| plant(p, TestFault::ForgetForwarded)),
     // Shards crash while requests that they passed on wait for a response.
     fault("reuse-forward-ids", "", 133, |p| {
         plant(p, TestFault::ReuseForwardIds);
         p.faults = vec![FaultKind::Crash, FaultKind::CutClients];
     }),
     // Nodes pause often, and clients retry at another replica soon.
-    fault("unconfirmed-aborts", "", 57, |p| {
+    fault("unconfirmed-aborts", "", 13, |p| {
         plant(p, TestFault::UnconfirmedAborts);
         p.nodes = 3;
         p.only = Some(Mode::Raft);
