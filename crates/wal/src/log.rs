@@ -626,11 +626,12 @@ impl Log {
         }
     }
 
-    /// Orders a new file if fewer than those reserved are free, and the limit allows one.
+    /// Orders a new file if fewer than those reserved are free, and the limit allows one. After a
+    /// failure, it orders one in any case: only a success shows that the disk has room again.
     fn keep_reserve(&mut self) {
-        let free = self.free_files();
+        let is_wanted = self.free_files() < self.reserved_files || self.has_failed;
         let idle = self.preparing.is_none() && self.failure.is_none();
-        if idle && free < self.reserved_files && self.slots < self.options.max_segments() {
+        if idle && is_wanted && self.slots < self.options.max_segments() {
             self.spares.order(Order::Create(slot_path(&self.dir, self.slots), Filling::Written));
             self.slots += 1;
             self.preparing = Some(Preparing::Reserve);
