@@ -79,6 +79,11 @@ fn full_disk_refuses_writes_serves_reads_and_recovers() {
         };
         let read = read_all(&client).await;
         assert!(read.is_ok(), "{read:?}\n{}", last_words(&cluster));
+        // Each range needs a new leader, whose first entry no follower has room for.
+        kill_all(&mut cluster, 3);
+        start_all(&mut cluster, 3);
+        let read = read_all(&client.with_timeout(Duration::from_secs(60))).await;
+        assert!(read.is_ok(), "after a restart: {read:?}\n{}", last_words(&cluster));
 
         fs::remove_file(&ballast).unwrap();
         let deadline = Instant::now() + Duration::from_secs(60);

@@ -39,6 +39,9 @@ use crate::{
 /// How long the replies of a drained shard are sent at most, in microseconds.
 const SEND_REPLIES_US: u64 = 1_000_000;
 
+/// Time between two warnings of a disk that stays full, in microseconds.
+const REPEAT_FAILURE_US: u64 = 60_000_000;
+
 /// A message between the shards of one node, or from its main thread.
 #[derive(Debug)]
 pub(crate) enum ShardCommand {
@@ -92,7 +95,8 @@ pub(crate) struct Executor {
     shared_refusal: Cell<bool>,
     reported_removal: Cell<bool>,
     reported_other_shape: Cell<bool>,
-    reported_failure: Cell<bool>,
+    /// When a failure to prepare a segment is logged again, on the monotonic clock.
+    report_failure_us: Cell<u64>,
     /// When a slow request was last reported, and how many were not since.
     reported_slow: Cell<(u64, u64)>,
 }
@@ -134,7 +138,7 @@ impl Executor {
             shared_refusal: Cell::new(false),
             reported_removal: Cell::new(false),
             reported_other_shape: Cell::new(false),
-            reported_failure: Cell::new(false),
+            report_failure_us: Cell::new(0),
             reported_slow: Cell::new((0, 0)),
         });
         added.iter().for_each(|node| executor.add_peer(node));
@@ -235,12 +239,11 @@ impl Executor {
         let now_us = self.clock.now().monotonic_us;
         let Some(prepared) = self.runtime.borrow_mut().maintain(now_us) else { return };
         self.report_clock();
-        match prepared {
-            Ok(()) => self.reported_failure.set(false),
-            Err(error) if !self.reported_failure.replace(true) => {
-                tracing::warn!("{}: {error}; writes are refused before the log is full", self.at);
-            }
-            Err(_) => {}
+        if let Err(error) = prepared
+            && now_us >= self.report_failure_us.get()
+        {
+            self.report_failure_us.set(now_us + REPEAT_FAILURE_US);
+            tracing::warn!("{}: {error}; writes are refused before the log is full", self.at);
         }
     }
 

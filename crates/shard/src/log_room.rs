@@ -20,7 +20,7 @@
 //! ```
 //!
 //! The bytes that the runtime keeps free for one turn count neither as room nor as left. Reads and
-//! rollbacks are always served.
+//! rollbacks are always served, so the entries that a failover needs are accepted down to 4 MiB.
 //!
 //! A disk may become full while the log is far below its limit. If a rewrite of the whole state
 //! does not make enough room then, deletes are accepted without room: only they make the state
@@ -382,6 +382,11 @@ impl LogRoom {
     /// Returns true if writes that peers request are accepted.
     pub(crate) fn accepts_peers(self, reserve: LogReserve) -> bool {
         self.room_bytes >= reserve.peer_bytes()
+    }
+
+    /// Returns true if the entries of peers are accepted that a failover needs.
+    pub(crate) fn accepts_failover(self, reserve: LogReserve) -> bool {
+        self.room_bytes >= reserve.0 / 4 || self.is_stuck && self.left_bytes >= reserve.0 / 2
     }
 
     /// Returns true if a checkpoint may be written of which `bytes` are left.

@@ -2,7 +2,7 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 use palisade_clock::Timestamp;
-use palisade_replication::{EntryKind, Heartbeat, SnapshotPart, chain, raft};
+use palisade_replication::{Entry, EntryKind, Heartbeat, SnapshotPart, chain, raft};
 use palisade_txn::Command;
 use palisade_wire::{
     ClusterVersion, Decode, Encode, NodeVersions, RangeId, Reader, Request, Response, WireError,
@@ -133,6 +133,25 @@ impl PeerBody {
         let commits = entries.iter().filter(|entry| entry.kind != EntryKind::Members);
         let proposed = commits.map(|entry| Command::proposed_ts_of(&entry.payload));
         proposed.max().unwrap_or_default()
+    }
+
+    /// Returns true if a range may serve no reads until the entries of this message are written:
+    /// those that a new leader or head has taken over, and those of range 0, which repair chains.
+    pub(crate) fn is_part_of_failover(&self) -> bool {
+        match self {
+            Self::Raft { range, message } => {
+                *range == RangeId::CONTROL || message.precedes_own_term()
+            }
+            Self::Chain { message, .. } => message.has_inherited_entries(),
+            _ => false,
+        }
+    }
+
+    /// Returns true if the only entry is the empty one with which a Raft leader begins its term.
+    pub(crate) fn only_begins_term(&self) -> bool {
+        let Self::Raft { message, .. } = self else { return false };
+        let is_first = |entry: &Entry| entry.term == message.term && entry.payload.is_empty();
+        message.precedes_own_term() && matches!(message.body.entries(), [entry] if is_first(entry))
     }
 
     /// Removes the entries after the first one from a Raft message, as far as they take more than

@@ -207,7 +207,10 @@ impl ReadFile {
         let read = |part| self.read(&mut Pages::default(), mark.slot, &part);
         // A page that was never written is beyond the end, or can't be decrypted.
         let kinds = [ErrorKind::UnexpectedEof, ErrorKind::InvalidData];
-        let is_blank = |part| matches!(read(part), Err(WalError::Io { source, .. }) if kinds.contains(&source.kind()));
+        let is_blank = |part| match read(part) {
+            Err(WalError::Io { source, .. }) => kinds.contains(&source.kind()),
+            _ => false,
+        };
         match read(0..mark.bytes) {
             Ok(content) => mark.contradicts(&content),
             Err(_) => is_blank(0..1) && is_blank(mark.bytes - 1..mark.bytes),

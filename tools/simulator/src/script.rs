@@ -274,6 +274,17 @@ impl World {
         self.nodes[node].slow_disk_until_us = self.now_us + duration_us;
     }
 
+    /// Fills the disk of a node for good, so fast that each log has only `left_bytes` of files.
+    ///
+    /// # Panics
+    /// If the node is down.
+    pub fn fill_disk(&mut self, node: usize, left_bytes: u64) {
+        self.nodes[node].full_disk_until_us = u64::MAX;
+        for slot in &mut self.nodes[node].shards {
+            slot.runtime.as_mut().expect("the node runs").log_mut().limit_files(left_bytes);
+        }
+    }
+
     /// Makes one caller watch all ranges from its next operation on, without a pause.
     pub fn watch_steadily(&mut self) {
         self.clients.watch_steadily();

@@ -64,12 +64,13 @@ pub(crate) struct CrashedLog {
     /// Recovery must detect any damage below this position.
     known_durable: Position,
     file_bytes: u64,
+    is_full: bool,
 }
 
 impl CrashedLog {
     /// Returns a log without records.
     pub(crate) fn blank() -> Self {
-        Self { remains: Remains::blank(), known_durable: 0, file_bytes: 0 }
+        Self { remains: Remains::blank(), known_durable: 0, file_bytes: 0, is_full: false }
     }
 
     /// Flips a random bit in the part of the log that a durable record shows to be durable, so that
@@ -98,7 +99,7 @@ impl SimulatedLog {
     ) -> Result<Self, MemoryLogDamage> {
         let LogSettings { owner, segment_bytes, limit_bytes, .. } = settings;
         let LogSettings { ahead_bytes, trust_damage, cut_early, .. } = settings;
-        let CrashedLog { remains, file_bytes, .. } = crashed;
+        let CrashedLog { remains, file_bytes, is_full, .. } = crashed;
         let log = MemoryLog::recover(owner, segment_bytes, remains, trust_damage, &mut visit)?;
         let mut log = Self {
             log,
@@ -106,13 +107,15 @@ impl SimulatedLog {
             limit_bytes,
             file_bytes,
             reserved_bytes: ahead_bytes,
-            is_full: false,
+            is_full,
             cut_early,
             appends: 0,
             sealed: VecDeque::new(),
             not_ready: None,
         };
-        log.make_files();
+        if !is_full {
+            log.make_files();
+        }
         Ok(log)
     }
 
@@ -136,7 +139,7 @@ impl SimulatedLog {
                 }
             }
         }
-        CrashedLog { remains, known_durable: self.log.known_durable(), file_bytes: self.file_bytes }
+        self.with_remains(remains)
     }
 
     /// Returns the least that a power loss leaves: the synced part.
@@ -144,7 +147,12 @@ impl SimulatedLog {
         let mut remains = self.log.remains().clone();
         let durable = remains.offset(self.log.durable());
         remains.bytes[durable..].fill(0);
-        CrashedLog { remains, known_durable: self.log.known_durable(), file_bytes: self.file_bytes }
+        self.with_remains(remains)
+    }
+
+    fn with_remains(&self, remains: Remains) -> CrashedLog {
+        let Self { file_bytes, is_full, .. } = *self;
+        CrashedLog { remains, known_durable: self.log.known_durable(), file_bytes, is_full }
     }
 
     /// Makes the append after the next `appends` ones wait for a segment, for a number of tries.
@@ -160,6 +168,11 @@ impl SimulatedLog {
     /// had before, and reuses what it releases of them.
     pub(crate) fn set_disk_full(&mut self, is_full: bool) {
         self.is_full = is_full;
+    }
+
+    /// Takes files away, so that at most `left_bytes` can be appended while the disk is full.
+    pub(crate) fn limit_files(&mut self, left_bytes: u64) {
+        self.file_bytes = self.file_bytes.min(self.log.end() - self.log.first() + left_bytes);
     }
 
     fn make_files(&mut self) {

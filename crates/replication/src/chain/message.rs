@@ -140,6 +140,18 @@ impl Body {
     }
 }
 
+impl Message {
+    /// Returns true if the entries were ordered in an earlier epoch, or are fetched after a start.
+    /// A member serves no reads until it has them.
+    pub fn has_inherited_entries(&self) -> bool {
+        match &self.body {
+            Body::Fetched { .. } => true,
+            Body::Forward { entries, .. } => entries.first().is_some_and(|it| it.term < self.epoch),
+            _ => false,
+        }
+    }
+}
+
 impl Encode for Message {
     fn encode(&self, out: &mut BytesMut) {
         out.put_u64_le(self.epoch);

@@ -112,6 +112,14 @@ impl Body {
     }
 }
 
+impl Message {
+    /// Returns true if the message appends to a log that has no entry of the sender's term before
+    /// them. The leader serves no reads until such an entry is committed.
+    pub fn precedes_own_term(&self) -> bool {
+        matches!(self.body, Body::Append { previous_term, .. } if previous_term < self.term)
+    }
+}
+
 impl Encode for Message {
     fn encode(&self, out: &mut BytesMut) {
         out.put_u64_le(self.term);

@@ -117,7 +117,15 @@ impl Shard {
         }
         // A few entries at a time: they show which earlier ones are committed.
         body.keep_entries(FEW_ENTRIES_BYTES);
-        self.holds_back_log(body.range()) && room.accepts_checkpoint(u64::MAX, reserve)
+        if self.holds_back_log(body.range()) && room.accepts_checkpoint(u64::MAX, reserve) {
+            return true;
+        }
+        if body.is_part_of_failover() && room.accepts_failover(reserve) {
+            return true;
+        }
+        // That entry is as small and as rare as a vote, which is always written.
+        body.keep_entries(0);
+        body.only_begins_term()
     }
 
     /// Returns true if a range has a replica here that does not follow `leader`.

@@ -2,7 +2,7 @@
 
 use std::{
     env, fs,
-    path::Path,
+    path::{Path, PathBuf},
     process::Command,
     thread,
     time::{Duration, Instant},
@@ -23,6 +23,18 @@ fn options() -> LogOptions {
         waits_for_ahead: true,
         backend: Backend::Mapped,
     }
+}
+
+/// Returns a file system of 37 MiB, or `None` after this test has run again in a process that can
+/// mount one.
+fn small_disk() -> Option<PathBuf> {
+    let Some(dir) = env::var_os(INSIDE) else {
+        enter(tempfile::tempdir().unwrap().path());
+        return None;
+    };
+    let mount = ["-t", "tmpfs", "-o", "size=37m", "tmpfs"];
+    assert!(Command::new("mount").args(mount).arg(&dir).status().unwrap().success());
+    Some(dir.into())
 }
 
 /// Runs this test again in a mount namespace of its own.
@@ -60,13 +72,7 @@ fn append(log: &mut Log, index: u64) -> Result<u64, WalError> {
 /// there is space.
 #[test]
 fn full_disk_returns_error_and_loses_nothing() {
-    let Some(dir) = env::var_os(INSIDE) else {
-        let dir = tempfile::tempdir().unwrap();
-        return enter(dir.path());
-    };
-    let dir = Path::new(&dir);
-    let mount = ["-t", "tmpfs", "-o", "size=37m", "tmpfs"];
-    assert!(Command::new("mount").args(mount).arg(dir).status().unwrap().success());
+    let Some(dir) = small_disk() else { return };
     fs::write(dir.join("ballast"), vec![1; 12 << 20]).unwrap();
     let log_dir = dir.join("log");
     // 25 MiB are left: three segments of 8 MiB, and a part of the fourth.
@@ -100,17 +106,40 @@ fn full_disk_returns_error_and_loses_nothing() {
     assert_eq!(next, index + 2);
 }
 
+/// The file that failed was only to be kept, and the log wants it no longer.
+#[test]
+fn room_is_noticed_although_no_file_is_wanted() {
+    let Some(dir) = small_disk() else { return };
+    fs::write(dir.join("ballast"), vec![1; 12 << 20]).unwrap();
+    let mut log = Log::open(&dir.join("log"), options(), &|_| {}, |_| {}).unwrap();
+    let unlimited_bytes = log.left_bytes();
+    let deadline = Instant::now() + Duration::from_secs(60);
+    let pause = |awaited| {
+        assert!(Instant::now() < deadline, "{awaited} is not noticed");
+        thread::sleep(Duration::from_millis(10));
+    };
+    log.reserve(32 << 20);
+    while log.prepare().is_ok() {
+        pause("the full disk");
+    }
+    // The order that follows the first failure fails as well.
+    log.reserve(0);
+    while log.prepare().is_ok() {
+        pause("the full disk");
+    }
+    assert!(log.left_bytes() < unlimited_bytes);
+
+    fs::remove_file(dir.join("ballast")).unwrap();
+    while log.prepare().is_err() || log.left_bytes() < unlimited_bytes {
+        pause("the room");
+    }
+}
+
 /// The file of the tables takes what the disk has, and grows again once there is space.
 #[test]
 fn table_file_grows_in_what_the_disk_has() {
     const SLOT_BYTES: usize = 1 << 20;
-    let Some(dir) = env::var_os(INSIDE) else {
-        let dir = tempfile::tempdir().unwrap();
-        return enter(dir.path());
-    };
-    let dir = Path::new(&dir);
-    let mount = ["-t", "tmpfs", "-o", "size=37m", "tmpfs"];
-    assert!(Command::new("mount").args(mount).arg(dir).status().unwrap().success());
+    let Some(dir) = small_disk() else { return };
     fs::write(dir.join("ballast"), vec![1; 16 << 20]).unwrap();
     let layout = palisade_wal::SlotLayout::new(SLOT_BYTES, 0, None);
     let mut file = TableFile::<u8>::open(dir.join("tables"), layout, 1 << 30, || {}).unwrap();

@@ -4,6 +4,7 @@ mod atomicity;
 mod damage;
 mod distributed;
 mod faults;
+mod full_disks;
 mod gray_failures;
 mod lies;
 mod lost_majority;
