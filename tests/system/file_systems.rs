@@ -13,6 +13,7 @@ use std::{
 
 use palisade::{BlockingClient, Commit};
 use palisade_cluster::{Cluster, ClusterOptions};
+use palisade_wal::{SlotLayout, TableFile};
 use rustix::thread::{CapabilitySet, CapabilitySets, set_capabilities};
 use seccompiler::{
     BpfProgram, SeccompAction, SeccompCmpArgLen, SeccompCmpOp, SeccompCondition, SeccompFilter,
@@ -68,6 +69,33 @@ fn database_opens_in_a_parent_that_cannot_be_listed() {
     };
     thread::scope(|scope| scope.spawn(test).join().unwrap());
     set_mode(0o700);
+}
+
+/// On a full file system that copies on write, even a truncation needs space.
+#[test]
+fn tables_stay_usable_if_their_file_cannot_be_truncated() {
+    let dir = tempfile::tempdir().unwrap();
+    let (path, layout) = (dir.path().join("tables"), SlotLayout::new(4_096, 0, None));
+    File::create(&path).unwrap().set_len(40 * 4_096).unwrap();
+    let test = || {
+        let filter = SeccompFilter::new(
+            [(libc::SYS_ftruncate, Vec::new()), (libc::SYS_fallocate, Vec::new())].into(),
+            SeccompAction::Allow,
+            SeccompAction::Errno(libc::ENOSPC.cast_unsigned()),
+            env::consts::ARCH.try_into().unwrap(),
+        );
+        seccompiler::apply_filter(&BpfProgram::try_from(filter.unwrap()).unwrap()).unwrap();
+        let mut file = TableFile::<()>::open(path, layout, u64::MAX, || {}).unwrap();
+        file.shrink(10);
+        file.reserve(50);
+        file.write(0, vec![1].into());
+        file.sync();
+        while file.progress().unwrap().0 == 0 {
+            thread::sleep(Duration::from_millis(1));
+        }
+        assert_eq!(file.progress().unwrap(), (1, 40, 40), "the file has kept its slots");
+    };
+    thread::scope(|scope| scope.spawn(test).join().unwrap());
 }
 
 /// A new file system on a loop device.

@@ -399,8 +399,13 @@ fn carry_out(
             }
             Order::Shrink { slots } => {
                 unsynced.take_if(|(slot, _)| *slot >= slots);
-                monitor.map_or(Ok(()), |monitor| monitor.forget_tables(|slot| slot >= slots))?;
-                file.set_len(layout.slot_at(slots)).map_err(WalError::io("truncate", path))?;
+                match monitor.map_or(Ok(()), |it| it.forget_tables(|slot| slot >= slots)) {
+                    Ok(()) => try_to_truncate(&file, layout.slot_at(slots))
+                        .map_err(WalError::io("truncate", path))?,
+                    // The manifest may still name one of the slots, so the file keeps them.
+                    Err(WalError::Io { source, .. }) if lacks_space(&source) => {}
+                    Err(error) => return Err(error),
+                }
             }
         }
     }
@@ -416,7 +421,9 @@ fn grow(
     pages: &mut Pages,
 ) -> io::Result<u32> {
     let at = |slots: u32| u64::from(slots) * slot_bytes;
-    let mut slots = slots;
+    // A file that could not shrink has more slots. Their content must stay as it is.
+    let kept = u32::try_from(file.metadata()?.len() / slot_bytes).unwrap_or(u32::MAX);
+    let (before, mut slots) = (kept.clamp(before, slots), slots);
     while slots > before {
         // Only the new part: XFS and ZFS need free space for all that is requested.
         let (offset, bytes) = (at(before), at(slots) - at(before));
@@ -428,19 +435,26 @@ fn grow(
             }
             allocated => allocated,
         };
-        match grown.map_err(|error| (error.kind(), error)) {
+        match grown {
             Ok(()) => return Ok(slots),
-            Err((
-                ErrorKind::StorageFull | ErrorKind::QuotaExceeded | ErrorKind::FileTooLarge,
-                _,
-            )) => {}
-            Err((_, error)) => return Err(error),
+            Err(error) if lacks_space(&error) => {}
+            Err(error) => return Err(error),
         }
         // Part of the space may have been taken.
-        file.set_len(at(before))?;
+        try_to_truncate(file, at(before))?;
         slots = if slots > needed { needed } else { before + (slots - before) / 2 };
     }
     Ok(before)
+}
+
+/// Truncates a file, unless that needs space which a file system that copies on write lacks.
+fn try_to_truncate(file: &File, bytes: u64) -> io::Result<()> {
+    file.set_len(bytes).or_else(|error| if lacks_space(&error) { Ok(()) } else { Err(error) })
+}
+
+fn lacks_space(error: &io::Error) -> bool {
+    use ErrorKind::{FileTooLarge, QuotaExceeded, StorageFull};
+    matches!(error.kind(), StorageFull | QuotaExceeded | FileTooLarge)
 }
 
 fn write_zeros(file: &File, span: Range<u64>, pages: &mut Pages) -> io::Result<()> {
