@@ -30,7 +30,8 @@ pub struct StorageOptions {
     /// database has.
     pub split_keys: Vec<Bytes>,
     /// Limit on the size of the log in bytes: 1 GiB by default, and 80 MiB for each shard at least.
-    /// The data is not in the log, except for what was written last.
+    /// The data is not in the log, except for what was written last. The limit is raised if the
+    /// list of the SSTables needs more, which takes keys of kilobytes.
     pub log_limit_bytes: u64,
     /// Limit on the size of the file that holds the data, in bytes: 64 GiB by default. Once it is
     /// reached, the log takes what it can, and writes fail with `Rejection::StateTooLarge` after
@@ -218,6 +219,18 @@ impl ShardLog for EmbeddedLog {
     fn reserve(&mut self, bytes: u64) {
         if let Self::Directory { log, .. } = self {
             log.reserve(bytes);
+        }
+    }
+
+    fn raise_limit(&mut self, bytes: u64) {
+        if let Self::Directory { log, .. } = self {
+            log.raise_limit(bytes);
+        }
+    }
+
+    fn allow_appends(&mut self, bytes: u64) {
+        if let Self::Directory { log, .. } = self {
+            log.allow_appends(bytes);
         }
     }
 

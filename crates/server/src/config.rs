@@ -7,7 +7,7 @@ use std::{
 
 use palisade_clock::ClockSource;
 use palisade_control::{Bootstrap, MAX_RANGES, NodeAddress, Shape};
-use palisade_shard::{Compression, LOG_AHEAD_BYTES, MEMORY_RETENTION_US, least_log_bytes};
+use palisade_shard::{Compression, LOG_AHEAD_BYTES, MEMORY_RETENTION_US};
 use palisade_wal::{Backend, LogOptions};
 use palisade_wire::{ClusterVersion, MAX_SNAPSHOT_AGE_US, Mode, NodeId, PeerAddress, ShardId};
 use serde::{Deserialize, Serialize};
@@ -133,7 +133,8 @@ pub struct LogConfig {
     /// Size of a segment, in bytes.
     pub segment_bytes: u64,
     /// Limit on the log of one shard, in bytes. Writes are refused at this size. The log is
-    /// released from a quarter of it on, or earlier when little must stay in it.
+    /// released from a quarter of it on, or earlier when little must stay in it. A shard raises
+    /// a limit that is too low for its ranges, or for the list of its SSTables.
     pub limit_bytes: u64,
     /// Limit on the file that holds the data of one shard, in bytes. Once it is reached, the log
     /// takes what it can.
@@ -378,23 +379,7 @@ impl Config {
                 "clock.bound_us ({bound_us}) must not be above clock.max_offset_us ({max_offset_us})"
             ));
         }
-        self.log_options(ShardId(0)).check()?;
-        self.check_log_holds_ranges()
-    }
-
-    /// Checks that the log has room for values beside the state of the empty ranges.
-    fn check_log_holds_ranges(&self) -> Result<(), String> {
-        // Shard 0 has most replicas, and the range map.
-        let at = PeerAddress { node: self.node, shard: ShardId(0) };
-        let least_bytes = least_log_bytes(&self.shape(None).bootstrap.range_map(), at);
-        if self.log.limit_bytes < least_bytes {
-            return Err(format!(
-                "log.limit_bytes ({}) is too low for the ranges of a shard: raise it well above \
-                 {least_bytes}, or create the cluster with a lower ranges_per_mode",
-                self.log.limit_bytes
-            ));
-        }
-        Ok(())
+        self.log_options(ShardId(0)).check()
     }
 
     /// Returns this node's entry in `nodes`.
@@ -522,12 +507,6 @@ mod tests {
             ("client_port = 7000", "client_port = 65535", "leaves no ports"),
             ("shards = 2", "shards = 2\n        ranges_per_mode = 0", "ranges_per_mode"),
             ("shards = 2", "shards = 2\n        log = { segment_bytes = 100 }", "4 KiB"),
-            (
-                "shards = 2",
-                "shards = 2\nranges_per_mode = 16000\n\
-                 log = { segment_bytes = 8388608, limit_bytes = 67108864 }",
-                "too low for the ranges",
-            ),
             ("shards = 2", "shards = 2\n        mode = \"paxos\"", "paxos"),
             ("shards = 2", "shards = 2\n        clock = { bound_us = 900000 }", "max_offset_us"),
             ("127.0.0.1", "10.0.0.1", "secret_file"),

@@ -259,6 +259,8 @@ pub struct LogCounters {
     pub syncs: u64,
     /// Bytes appended since the start.
     pub bytes: u64,
+    /// The limit of the log before it was raised for the state, in bytes.
+    pub first_limit_bytes: u64,
     /// What can still be appended.
     pub room: LogRoom,
     /// Bytes that commits may write in a tick, while the log waits for new segments.

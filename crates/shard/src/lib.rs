@@ -69,7 +69,6 @@ pub use config::{
 pub use fault::TestFault;
 pub use inbox::Inbox;
 pub use inspection::{StoredRange, StoredTable, stored_ranges};
-pub use limits::least_log_bytes;
 pub use lineage::{Mark, Marks, RecordedMarks};
 pub use log_room::{LOG_RESERVE_BYTES, LogRoom, LogSpace, StateSize};
 pub use messages::{

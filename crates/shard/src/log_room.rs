@@ -64,6 +64,16 @@ impl LogReserve {
         limit_bytes.saturating_sub(self.0 + self.turn_bytes())
     }
 
+    /// Returns the limit of a log with these [usable bytes](Self::usable_bytes).
+    pub(crate) const fn limit_bytes(self, usable_bytes: u64) -> u64 {
+        usable_bytes + self.0 + self.turn_bytes()
+    }
+
+    /// Returns how much must be left of a log so that checkpoints can rewrite a state.
+    pub(crate) const fn rewrite_bytes(self, state: StateSize) -> u64 {
+        state.total_bytes + self.turn_bytes() + 2 * self.checkpoint_bytes()
+    }
+
     /// Bytes that commits may write in a tick as long as they are accepted at all.
     const fn least_allowance_bytes(self) -> u64 {
         self.0.div_ceil(4096)
@@ -155,6 +165,8 @@ pub struct LogRoom {
     rewrite_bytes: u64,
     /// How much more room there is after that than at once.
     gained_bytes: u64,
+    /// The most that a rewrite of some first segments releases beyond what it writes.
+    freed_bytes: u64,
     /// Bytes that the state may take, counted up to four times, and still grow.
     usable_bytes: u64,
     /// True if the state can't be rewritten, or leaves too little room for values after that, as on
@@ -178,7 +190,15 @@ impl Default for LogRoom {
     fn default() -> Self {
         let (left_bytes, room_bytes) = (u64::MAX, u64::MAX);
         let (usable_bytes, is_stuck) = (u64::MAX, false);
-        Self { left_bytes, room_bytes, rewrite_bytes: 0, gained_bytes: 0, usable_bytes, is_stuck }
+        Self {
+            left_bytes,
+            room_bytes,
+            rewrite_bytes: 0,
+            gained_bytes: 0,
+            freed_bytes: 0,
+            usable_bytes,
+            is_stuck,
+        }
     }
 }
 
@@ -193,6 +213,7 @@ impl LogRoom {
             room_bytes: left_bytes.saturating_sub(state.needed_bytes()),
             rewrite_bytes: 0,
             gained_bytes: 0,
+            freed_bytes: 0,
             usable_bytes,
             is_stuck: emptying_gain_bytes(space, left_bytes, state, reserve).is_none_or(|gain| {
                 left_bytes.saturating_add(gain) < state.needed_bytes() + reserve.0
@@ -224,6 +245,12 @@ impl LogRoom {
                 .saturating_sub(kept_bytes)
                 .saturating_sub(rewritten_bytes)
                 .saturating_sub(state.needed_bytes());
+            if before_bytes >= reserve.checkpoint_bytes() {
+                let released_bytes =
+                    (space.end - kept_bytes).min(space.active).saturating_sub(space.first);
+                best.freed_bytes =
+                    best.freed_bytes.max(released_bytes.saturating_sub(rewritten_bytes));
+            }
             let room_bytes = before_bytes.min(after_bytes);
             if room_bytes > best.room_bytes {
                 let gained_bytes = room_bytes - at_once.room_bytes;
@@ -247,9 +274,12 @@ impl LogRoom {
         self.left_bytes
     }
 
-    /// Returns true if rewriting what is kept at the beginning of the log makes much room.
+    /// Returns true if rewriting what is kept at the beginning of the log makes much room, or
+    /// some room for commits that have almost none.
     pub(crate) fn gains_by_rewrite(self, reserve: LogReserve) -> bool {
+        let little_bytes = reserve.0 / 16;
         self.gained_bytes > reserve.0 / 2
+            || self.room_bytes < reserve.0 + little_bytes && self.freed_bytes > little_bytes
     }
 
     /// Returns true if a checkpoint of `bytes` that releases nothing must wait. The room counts on
@@ -397,11 +427,6 @@ impl LogRoom {
     /// Returns true if a state may grow.
     pub(crate) fn has_room_for(self, state: StateSize) -> bool {
         state.grown_bytes() < self.usable_bytes
-    }
-
-    /// Returns true if a state takes seven eighths of what it may take.
-    pub(crate) fn is_almost_filled_by(self, state: StateSize) -> bool {
-        state.grown_bytes() >= self.usable_bytes / 8 * 7
     }
 }
 

@@ -28,7 +28,7 @@ use thiserror::Error;
 use crate::{
     config::{DamagedTable, LogCounters, ShardConfig, ShardError, StopError},
     inbox::Inbox,
-    limits::fit_to_limits,
+    limits::{fit_to_limits, log_bytes_for_ranges, log_bytes_for_state},
     log_room::{LOG_RESERVE_BYTES, LogReserve, LogRoom, LogSpace},
     replay::{ReplayError, Replayed, record_of},
     shard::Shard,
@@ -98,6 +98,12 @@ pub trait ShardLog {
     /// Keeps at least `bytes` beyond the end of the log free on the disk.
     fn reserve(&mut self, bytes: u64);
 
+    /// Raises the limit to at least `bytes`, if the log can grow.
+    fn raise_limit(&mut self, _bytes: u64) {}
+
+    /// Lets `bytes` be appended even if they exceed the limit, if the log can grow.
+    fn allow_appends(&mut self, _bytes: u64) {}
+
     /// Returns true if the groups that pin the oldest segment should rewrite their state.
     /// `state_bytes` is what rewriting the state of all groups takes.
     fn is_long(&self, state_bytes: u64) -> bool;
@@ -149,6 +155,14 @@ impl ShardLog for Log {
         self.reserve(bytes);
     }
 
+    fn raise_limit(&mut self, bytes: u64) {
+        self.raise_limit(bytes);
+    }
+
+    fn allow_appends(&mut self, bytes: u64) {
+        self.allow_appends(bytes);
+    }
+
     fn is_long(&self, state_bytes: u64) -> bool {
         self.is_long(state_bytes)
     }
@@ -184,6 +198,8 @@ pub struct Runtime<L, T> {
     failure: Option<StopError>,
     /// The end of the log at the start.
     log_start: Position,
+    /// See [`LogCounters::first_limit_bytes`].
+    first_limit_bytes: u64,
     syncs: u64,
     maintain_due_us: u64,
     /// Bytes beyond the end of the log that were last asked for.
@@ -226,10 +242,12 @@ impl<L: ShardLog, T: ShardTables> Runtime<L, T> {
         config: ShardConfig,
         ranges: RangeMap,
         replayed: Replayed,
-        (log, mut tables): (L, T),
+        (mut log, mut tables): (L, T),
         now: Now,
     ) -> Result<Self, RecoveryError<E>> {
-        let config = fit_to_limits(config, log.space().limit_bytes, &ranges);
+        log.raise_limit(log_bytes_for_ranges(&config, &ranges));
+        let first_limit_bytes = log.space().limit_bytes;
+        let config = fit_to_limits(config, first_limit_bytes, &ranges);
         let mut shard = Shard::new(config, ranges, replayed.finish()?, now)?;
         let progress = tables.progress().map_err(ShardError::from)?;
         if tables.is_outdated() {
@@ -241,12 +259,17 @@ impl<L: ShardLog, T: ShardTables> Runtime<L, T> {
             shard.check_tables(progress, now).map_err(ShardError::from)?;
         }
         shard.set_table_progress(progress);
+        let reserve = shard.log_reserve();
+        log.raise_limit(log_bytes_for_state(shard.resident_state(), reserve));
+        // A log whose limit was lowered must grow once more before checkpoints can release it.
+        log.allow_appends(reserve.rewrite_bytes(shard.state_size()));
         Ok(Self {
             shard,
             log_start: log.space().end,
             log,
             tables,
             failure: None,
+            first_limit_bytes,
             syncs: 0,
             maintain_due_us: 0,
             reserved_bytes: 0,
@@ -294,7 +317,13 @@ impl<L: ShardLog, T: ShardTables> Runtime<L, T> {
         let room = self.room(space, now);
         let bytes = space.end - self.log_start;
         let (syncs, allowance_bytes) = (self.syncs, self.allowance_bytes());
-        self.shard.set_log_counters(LogCounters { syncs, bytes, room, allowance_bytes });
+        self.shard.set_log_counters(LogCounters {
+            syncs,
+            bytes,
+            first_limit_bytes: self.first_limit_bytes,
+            room,
+            allowance_bytes,
+        });
         if let Err(error) = self.follow_tables(now) {
             self.failure = Some(error.into());
         }
@@ -441,6 +470,7 @@ impl<L: ShardLog, T: ShardTables> Runtime<L, T> {
         let is_slow = self.room.is_some();
         self.maintain_due_us = now_us + if is_slow { MAINTAIN_SLOW_US } else { MAINTAIN_US };
         self.shard.measure_largest();
+        self.log.raise_limit(log_bytes_for_state(self.shard.resident_state(), reserve));
         let state = self.shard.state_size();
         let prepared = self.prepare_log();
         self.tables.retry();

@@ -27,7 +27,7 @@ pub(crate) use effect::{Effect, NotApplied, Settling};
 use writes::{compute, write};
 
 /// Bytes that a range takes in a checkpoint of the range map, at most about.
-pub(crate) const RANGE_BYTES: u64 = 256;
+const RANGE_BYTES: u64 = 256;
 
 /// Writing a key takes about as long as reading this many.
 const WRITE_KEYS: usize = 4;

@@ -71,10 +71,11 @@ pub use inspect::{
     InspectedRecord, InspectedSegment, Inspection, SegmentRole, check_log_in, inspect,
 };
 pub use length::LengthRule;
-pub use log::{Log, Retained};
+pub use log::Log;
 pub use memory_log::{MemoryLog, MemoryLogDamage, Remains};
 pub use options::{Backend, LogOptions, OpenProgress};
 pub use record::{MAX_PAYLOAD_BYTES, RECORD_HEADER_BYTES, Record, RecordKind, record_bytes};
+pub use retention::Retained;
 pub use salvage::{Salvaged, salvage};
 pub use slot_layout::SlotLayout;
 pub use sync_plan::SyncPlan;

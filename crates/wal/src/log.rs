@@ -16,27 +16,13 @@ use crate::{
     open::{End, Live, Opened, open_directory, refuse_if_missing, slot_path},
     options::PAGE_BYTES,
     record::{MAX_PAYLOAD_BYTES, Place, RECORD_HEADER_BYTES, encode, record_bytes},
-    retention::{Note, Retention},
+    retention::{Note, Retained, Retention},
     segment::{Filling, SEGMENT_HEADER_BYTES, Segment, SegmentStart, segment_position},
     spare::{Order, SpareSegments},
 };
 
 /// Capacity that an empty queue of notes may keep.
 const MAX_IDLE_NOTES: usize = 4096;
-
-/// The part of a log that a group needs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Retained {
-    /// The group.
-    pub group: u32,
-    /// The log is kept from here on for the group.
-    pub from: Position,
-    /// Where the snapshot that is being written begins, if there is one. Once it is complete, the
-    /// log is kept from here on, or from the first entry that it does not cover.
-    pub unfinished: Option<Position>,
-    /// Where entries begin that are not applied. No checkpoint releases them.
-    pub unapplied: Option<Position>,
-}
 
 /// A complete segment that is not known to be durable yet.
 #[derive(Debug)]
@@ -103,6 +89,8 @@ pub struct Log {
     reserved_files: u64,
     /// Number of files that exist or are ordered; also the number of the next file.
     slots: u64,
+    /// No file is created beyond this number. A log whose limit was lowered may have more.
+    max_slots: u64,
     poisoned: bool,
     /// `None` for a log outside of a [`DataDir`].
     monitor: Option<ShardMonitor>,
@@ -239,6 +227,7 @@ impl Log {
             has_failed: false,
             reserved_files: 0,
             slots,
+            max_slots: options.max_segments(),
             poisoned: false,
             monitor,
         };
@@ -415,9 +404,24 @@ impl Log {
         segment_position(first, self.options.segment_bytes)
     }
 
-    /// Returns the limit on the bytes of all segments.
+    /// Returns the limit on the bytes of all segments, rounded down to whole ones.
     pub fn limit_bytes(&self) -> u64 {
-        self.options.limit_bytes
+        self.options.max_segments() * self.options.segment_bytes
+    }
+
+    /// Raises the limit to at least `bytes`, until the log is closed.
+    pub fn raise_limit(&mut self, bytes: u64) {
+        let bytes = bytes.next_multiple_of(self.options.segment_bytes);
+        self.options.limit_bytes = self.options.limit_bytes.max(bytes);
+        self.max_slots = self.max_slots.max(self.options.max_segments());
+    }
+
+    /// Allows as many files as it takes to append `bytes`, also beyond the limit.
+    pub fn allow_appends(&mut self, bytes: u64) {
+        let usable = self.options.segment_bytes - SEGMENT_HEADER_BYTES as u64;
+        let files = bytes.saturating_sub(self.bytes_with(0)).div_ceil(usable);
+        // The last spare file does not count as left.
+        self.max_slots = self.max_slots.max(self.live.len() as u64 + files + 1);
     }
 
     /// Returns true if the groups that pin the oldest segment should rewrite their state.
@@ -555,7 +559,7 @@ impl Log {
         if self.has_failed {
             return at_hand;
         }
-        let can_be_made = self.options.max_segments().saturating_sub(self.slots);
+        let can_be_made = self.max_slots.saturating_sub(self.slots);
         at_hand + u64::from(self.preparing.is_some()) + can_be_made
     }
 
@@ -619,7 +623,7 @@ impl Log {
         if let Some(path) = self.idle.pop() {
             self.spares.order(Order::Recycle(path.clone()));
             self.preparing = Some(Preparing::Old(path));
-        } else if self.failure.is_none() && self.slots < self.options.max_segments() {
+        } else if self.failure.is_none() && self.slots < self.max_slots {
             self.spares.order(Order::Create(slot_path(&self.dir, self.slots), Filling::Written));
             self.slots += 1;
             self.preparing = Some(Preparing::New);
@@ -631,7 +635,7 @@ impl Log {
     fn keep_reserve(&mut self) {
         let is_wanted = self.free_files() < self.reserved_files || self.has_failed;
         let idle = self.preparing.is_none() && self.failure.is_none();
-        if idle && is_wanted && self.slots < self.options.max_segments() {
+        if idle && is_wanted && self.slots < self.max_slots {
             self.spares.order(Order::Create(slot_path(&self.dir, self.slots), Filling::Written));
             self.slots += 1;
             self.preparing = Some(Preparing::Reserve);

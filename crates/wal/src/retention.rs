@@ -15,7 +15,21 @@
 
 use std::collections::BTreeMap;
 
-use crate::{Record, RecordKind};
+use crate::{Position, Record, RecordKind};
+
+/// The part of a log that a group needs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Retained {
+    /// The group.
+    pub group: u32,
+    /// The log is kept from here on for the group.
+    pub from: Position,
+    /// Where the snapshot that is being written begins, if there is one. Once it is complete, the
+    /// log is kept from here on, or from the first entry that it does not cover.
+    pub unfinished: Option<Position>,
+    /// Where entries begin that are not applied. No checkpoint releases them.
+    pub unapplied: Option<Position>,
+}
 
 /// The fields of a record that decide what is needed.
 #[derive(Clone, Copy, Debug)]

@@ -47,6 +47,26 @@ impl Replica {
         }
     }
 
+    /// Returns at most how many bytes stay in the log even if the file of the tables has room: the
+    /// names of tables, outcomes, the range map, and a few rows and deleted spans.
+    pub(crate) fn resident_bytes(&self) -> u64 {
+        let (state, inline_bytes) = (&self.applied.state, self.config.tables.inline_bytes);
+        let spans_beyond_bytes = self.tables.spans_bytes().saturating_sub(inline_bytes);
+        let own_bytes =
+            self.tables.record_bytes() - spans_beyond_bytes + self.history_record_bytes();
+        // The record of a snapshot must fit before it replaces the state.
+        let received = self.snapshots.checkpoint.as_ref().and_then(|it| it.received.as_ref());
+        let names_bytes = own_bytes.max(received.map_or(0, |it| {
+            it.tables.state.record_bytes() + it.tables.history.record_bytes(&self.config)
+        }));
+        let rows_bytes =
+            if self.has_rows_in_record() { state.rows_bytes() } else { state.changed_bytes() };
+        let other_bytes =
+            state.other_bytes() - state.distributed().map_or(0, |it| it.prepared.bytes());
+        with_headers(names_bytes + rows_bytes.min(inline_bytes) + other_bytes)
+            + GROUP_OVERHEAD_BYTES
+    }
+
     /// Requests a checkpoint that frees the larger part of [`LogShare::releasable_bytes`].
     pub(crate) fn release_log(&mut self) {
         let spans_bytes = self.tables.spans_bytes();

@@ -10,13 +10,14 @@ use crate::history::Cut;
 const LOOK_US: u64 = 1_000_000;
 
 impl Shard {
-    /// Returns true if the log is about to refuse values, and a shorter history would prevent that.
+    /// Returns true if the state almost fills the configured log, and one history is much of it.
     pub(super) fn history_fills_log(&self) -> bool {
         let largest = self.replicas.values().max_by_key(|replica| replica.history_tables());
         largest.filter(|replica| replica.has_earlier_tables()).is_some_and(|replica| {
             let state = self.lasting_state();
             let is_much = 4 * replica.history_record_bytes() > state.total_bytes;
-            is_much && self.log.room.is_almost_filled_by(state)
+            let usable_bytes = self.log_reserve.usable_bytes(self.log.first_limit_bytes);
+            is_much && state.grown_bytes() >= usable_bytes / 8 * 7
         })
     }
 

@@ -55,6 +55,11 @@ impl Shard {
         StateSize::of(self.log_shares().map(|(_, share)| share.lasting_bytes))
     }
 
+    /// Returns the state that stays in the log even if the file of the tables has room.
+    pub(crate) fn resident_state(&self) -> StateSize {
+        StateSize::of(self.replicas.values().map(|replica| replica.resident_bytes()))
+    }
+
     /// Returns the range whose checkpoint moves most of the state to tables, if commits would soon
     /// stop without it.
     fn range_to_flush(&self) -> Option<RangeId> {

@@ -7,6 +7,7 @@ mod damaged_rows;
 mod histories;
 mod log_room;
 mod memory;
+mod small_logs;
 mod support;
 mod table_faults;
 mod tables;

@@ -103,6 +103,22 @@ fn recovery_returns_records_in_order_across_segments() {
 }
 
 #[test]
+fn log_grows_beyond_its_limit_on_request() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut log, _) = open(dir.path()).unwrap();
+    log.raise_limit(4 * SEGMENT_BYTES + 1);
+    assert_eq!(log.limit_bytes(), 5 * SEGMENT_BYTES);
+    append_all(&mut log, 1..=28, 1024 * 1024);
+    sync(&mut log);
+    drop(log);
+    let (mut log, _) = open(dir.path()).unwrap();
+    assert!(matches!(append(&mut log, 29, 1024 * 1024), Err(WalError::Full { .. })));
+    log.allow_appends(SEGMENT_BYTES);
+    assert_eq!((log.left_bytes() / SEGMENT_BYTES, log.limit_bytes()), (1, 4 * SEGMENT_BYTES));
+    append_all(&mut log, 29..=35, 1024 * 1024);
+}
+
+#[test]
 fn append_at_limit_fails_before_writing() {
     let dir = tempfile::tempdir().unwrap();
     let (mut log, _) = open(dir.path()).unwrap();

@@ -6,101 +6,34 @@ use bytes::Bytes;
 use palisade_clock::{Interval, Now, Timestamp};
 use palisade_control::Bootstrap;
 use palisade_shard::{
-    ColdRow, ColdSpan, ConnectionId, Inbox, Input, LoadedRows, LogSpace, ReadNow, Runtime,
-    ShardEffects, ShardLog, TICK_US, TableFormat,
+    ColdRow, ColdSpan, ConnectionId, Inbox, Input, LoadedRows, ReadNow, Replayed, Runtime,
+    ShardConfig, ShardEffects, ShardLog, TICK_US, TableFormat,
 };
-use palisade_wal::{LengthRule, MemoryLog, Position, Record, Retained, WalError};
+use palisade_wal::{Position, WalError};
 use palisade_wire::{
     Commit, CommitRequest, Mode, Operation, Outcome, Page, RangeId, ReadKind, Rejection, Request,
     ScanRequest, SessionId, StorageStatus, TxnId,
 };
 
-use super::{bootstrap, config, memory_tables::MemoryTables};
+use super::{bootstrap, bounded_log::BoundedLog, config, memory_tables::MemoryTables};
 
 const SEGMENT_BYTES: u64 = 64 << 10;
+const CLOCK_BOUND_US: u64 = 10;
 const RESERVE_BYTES: u64 = 256 << 10;
 pub(crate) const LIMIT_BYTES: u64 = 16 << 20;
 /// Size of a slot for a table.
 pub(crate) const TABLE_BYTES: usize = 64 << 10;
 pub(crate) const VALUE_BYTES: usize = 4_000;
 
-/// A log in memory with a limit.
-pub(crate) struct BoundedLog {
-    log: MemoryLog,
-    appends: u64,
-    pub(crate) reserved_bytes: u64,
-    /// What the log can have: its limit, or what it had when the disk became full.
-    pub(crate) capacity_bytes: u64,
-    /// Where its files end, while the next one takes long to create.
-    pub(crate) files_end: Option<Position>,
-}
-
-impl BoundedLog {
-    fn new() -> Self {
-        let log = MemoryLog::new(1, SEGMENT_BYTES);
-        Self { log, appends: 0, reserved_bytes: 0, capacity_bytes: LIMIT_BYTES, files_end: None }
-    }
-}
-
-impl ShardLog for BoundedLog {
-    type Plan = (Position, u64);
-
-    fn append(&mut self, record: &Record<'_>) -> Result<(), WalError> {
-        if self.space().left_bytes < record.payload.len() as u64 + 64 {
-            return Err(WalError::Full { limit_bytes: LIMIT_BYTES });
-        }
-        self.log.append(record);
-        self.appends += 1;
-        Ok(())
-    }
-
-    fn space(&self) -> LogSpace {
-        let (first, end) = (self.log.first(), self.log.end());
-        let left_bytes = self.capacity_bytes.saturating_sub(end - first);
-        let limit_bytes = LIMIT_BYTES.max(self.capacity_bytes);
-        LogSpace { first, active: self.log.base(), end, left_bytes, limit_bytes }
-    }
-
-    fn allocated_bytes(&self) -> Option<u64> {
-        Some(self.files_end?.saturating_sub(self.log.end()))
-    }
-
-    fn sync_plan(&self) -> Option<(Position, u64)> {
-        (self.log.end() > self.log.durable()).then_some((self.log.end(), self.appends))
-    }
-
-    fn synced(&mut self, plan: &(Position, u64)) -> u64 {
-        self.log.synced(plan.0);
-        plan.1
-    }
-
-    fn prepare(&mut self) -> Result<(), WalError> {
-        Ok(())
-    }
-
-    fn reserve(&mut self, bytes: u64) {
-        self.reserved_bytes = bytes;
-    }
-
-    fn is_long(&self, state_bytes: u64) -> bool {
-        let capacity_segments = self.capacity_bytes / SEGMENT_BYTES;
-        let rule = LengthRule { segment_bytes: SEGMENT_BYTES, capacity_segments };
-        rule.is_long(self.log.live_segments(), state_bytes)
-    }
-
-    fn retained(&self, applied: impl Fn(u32) -> u64) -> impl Iterator<Item = Retained> {
-        self.log.retained(applied)
-    }
-}
-
 /// A shard alone with its log, driven in virtual time.
 pub(crate) struct Alone {
     pub(crate) runtime: Runtime<BoundedLog, Option<MemoryTables>>,
-    ranges: u16,
-    memory_bytes: u64,
+    config: ShardConfig,
     /// The retention of the next start, in microseconds. 0 for no history.
     pub(crate) history_us: u64,
     pub(crate) now_us: u64,
+    /// The error bound of the clock in the next turns.
+    pub(crate) clock_bound_us: u64,
     sequence: u64,
     answers: BTreeMap<u64, Outcome>,
 }
@@ -111,66 +44,60 @@ impl Alone {
     }
 
     pub(crate) fn with_ranges(ranges: u16) -> Self {
-        Self::start(ranges, 0, None, (u64::MAX, 0), |_| BoundedLog::new())
+        Self::create(scaled(ranges), None, LIMIT_BYTES)
     }
 
     /// Starts a shard whose rows go to tables, with memory for `memory_bytes` bytes of them.
     pub(crate) fn with_tables(tables: MemoryTables, memory_bytes: u64) -> Self {
-        Self::start(1, 0, Some(tables), (memory_bytes, 0), |_| BoundedLog::new())
+        Self::create(ShardConfig { memory_bytes, ..scaled(1) }, Some(tables), LIMIT_BYTES)
     }
 
     /// Starts a shard like [`Alone::with_tables`], whose log is never the limit.
     pub(crate) fn with_large_log(ranges: u16, memory_bytes: u64) -> Self {
-        let log = |_: &mut _| BoundedLog { capacity_bytes: 64 * LIMIT_BYTES, ..BoundedLog::new() };
-        Self::start(ranges, 0, Some(MemoryTables::new(100_000)), (memory_bytes, 0), log)
+        let config = ShardConfig { memory_bytes, ..scaled(ranges) };
+        Self::create(config, Some(MemoryTables::new(100_000)), 64 * LIMIT_BYTES)
     }
 
     /// Starts a shard that keeps a history.
     pub(crate) fn with_history(tables: MemoryTables, ranges: u16, history_us: u64) -> Self {
-        Self::start(ranges, 0, Some(tables), (u64::MAX, history_us), |_| BoundedLog::new())
+        Self::create(ShardConfig { history_us, ..scaled(ranges) }, Some(tables), LIMIT_BYTES)
+    }
+
+    /// Starts a shard with the least log that a node accepts: six segments of half a reserve.
+    pub(crate) fn with_least_log(config: ShardConfig) -> Self {
+        let mut log = BoundedLog::new(config.log_reserve_bytes / 2, 0);
+        log.set_limit(3 * config.log_reserve_bytes);
+        Self::start(config, 0, Some(MemoryTables::new(100_000)), |_| log)
+    }
+
+    fn create(config: ShardConfig, tables: Option<MemoryTables>, limit_bytes: u64) -> Self {
+        Self::start(config, 0, tables, |_| BoundedLog::new(SEGMENT_BYTES, limit_bytes))
     }
 
     fn start(
-        ranges: u16,
+        config: ShardConfig,
         now_us: u64,
         tables: Option<MemoryTables>,
-        (memory_bytes, history_us): (u64, u64),
-        open: impl FnOnce(&mut palisade_shard::Replayed) -> BoundedLog,
+        open: impl FnOnce(&mut Replayed) -> BoundedLog,
     ) -> Self {
-        let bootstrap = Bootstrap { ranges_per_mode: ranges, ..bootstrap(Mode::Raft) };
-        let config = palisade_shard::ShardConfig {
-            log_reserve_bytes: RESERVE_BYTES,
-            checkpoint_bytes: 1 << 20,
-            snapshot_part_bytes: 8 << 10,
-            memory_bytes,
-            history_us,
-            tables: TableFormat {
-                table_bytes: TABLE_BYTES,
-                inline_bytes: 16 << 10,
-                ..TableFormat::default()
-            },
-            ..config(&bootstrap)
-        };
+        let ranges = config.shape.as_ref().unwrap().bootstrap.range_map();
         let open = |replayed: &mut _| Ok::<_, WalError>((open(replayed), tables));
-        let runtime =
-            Runtime::recover(config, bootstrap.range_map(), || now(now_us), open).unwrap();
-        let (sequence, answers) = (now_us, BTreeMap::new());
+        let runtime = Runtime::recover(config.clone(), ranges, || now(now_us), open).unwrap();
+        let (history_us, sequence, answers) = (config.history_us, now_us, BTreeMap::new());
+        let clock_bound_us = CLOCK_BOUND_US;
         let mut alone =
-            Self { runtime, ranges, memory_bytes, history_us, now_us, sequence, answers };
+            Self { runtime, config, history_us, now_us, clock_bound_us, sequence, answers };
         alone.run_for(1_000_000);
         alone
     }
 
     /// Ends the process, and starts again from the log.
-    pub(crate) fn restart(mut self) -> Self {
-        let tables = self.runtime.tables_mut().as_ref().map(MemoryTables::restarted);
-        let remains = self.runtime.log().log.remains().clone();
-        let capacity_bytes = self.runtime.log().capacity_bytes;
-        let (now_us, memory_bytes) = (self.now_us + 1_000_000, self.memory_bytes);
-        Self::start(self.ranges, now_us, tables, (memory_bytes, self.history_us), |replayed| {
-            let visit = &mut |record: Record<'_>| replayed.visit(record);
-            let log = MemoryLog::recover(1, SEGMENT_BYTES, remains, false, visit).unwrap();
-            BoundedLog { log, appends: 0, reserved_bytes: 0, capacity_bytes, files_end: None }
+    pub(crate) fn restart(self) -> Self {
+        let Self { runtime, config, history_us, now_us, .. } = self;
+        let tables = runtime.tables().as_ref().map(MemoryTables::restarted);
+        let config = ShardConfig { history_us, ..config };
+        Self::start(config, now_us + 1_000_000, tables, |replayed| {
+            runtime.log().restarted(replayed)
         })
     }
 
@@ -227,7 +154,9 @@ impl Alone {
     pub(crate) fn turn(&mut self, inputs: Vec<Input>) {
         let mut inbox = Inbox::default();
         inputs.into_iter().for_each(|input| inbox.push(input));
-        let ShardEffects { appends, replies, .. } = self.runtime.turn(&mut inbox, now(self.now_us));
+        let mut now = now(self.now_us);
+        now.wall = Interval::around(now.wall.reading_us(), self.clock_bound_us);
+        let ShardEffects { appends, replies, .. } = self.runtime.turn(&mut inbox, now);
         self.runtime.write(appends).expect("the log is never full");
         self.answers
             .extend(replies.into_iter().map(|(_, reply)| (reply.request_id, reply.outcome)));
@@ -256,11 +185,35 @@ impl Alone {
     }
 
     pub(crate) fn commit_in(&mut self, range: RangeId, commit: Commit) -> Outcome {
+        let operation = self.operation(SessionId(1), range, commit);
+        self.request(operation)
+    }
+
+    /// Returns the next commit of a session whose earlier ones are all settled.
+    pub(crate) fn operation(
+        &mut self,
+        session: SessionId,
+        range: RangeId,
+        commit: Commit,
+    ) -> Operation {
         self.sequence += 1;
-        let txn = TxnId { session: SessionId(1), sequence: self.sequence };
+        let txn = TxnId { session, sequence: self.sequence };
         let expires_ts = Timestamp::from_physical_us(1_000_000_000 + self.now_us + 60_000_000);
         let request = CommitRequest { txn, settled_below: self.sequence, expires_ts, commit };
-        self.request(Operation::Commit { range, request, claim: None })
+        Operation::Commit { range, request, claim: None }
+    }
+
+    /// Starts a request without letting time pass, and returns its id.
+    pub(crate) fn send(&mut self, operation: Operation) -> u64 {
+        self.sequence += 1;
+        let request = Request::new(self.sequence, operation);
+        self.turn(vec![Input::Request { connection: ConnectionId(1), request }]);
+        self.sequence
+    }
+
+    /// Returns the answer to a request once, if it has arrived.
+    pub(crate) fn take_answer(&mut self, id: u64) -> Option<Outcome> {
+        self.answers.remove(&id)
     }
 
     pub(crate) fn request(&mut self, operation: Operation) -> Outcome {
@@ -298,7 +251,7 @@ impl Alone {
     }
 
     pub(crate) fn end(&self) -> Position {
-        self.runtime.log().log.end()
+        self.runtime.log().space().end
     }
 
     pub(crate) fn state_bytes(&self) -> u64 {
@@ -331,8 +284,27 @@ impl Alone {
     }
 }
 
+/// Returns the configuration of a shard with twice `ranges` ranges and the sizes of production.
+pub(crate) fn full_size(ranges: u16) -> ShardConfig {
+    config(&Bootstrap { ranges_per_mode: ranges, ..bootstrap(Mode::Raft) })
+}
+
+/// Returns a configuration like [`full_size`], whose log and tables fill up sooner.
+pub(crate) fn scaled(ranges: u16) -> ShardConfig {
+    ShardConfig {
+        log_reserve_bytes: RESERVE_BYTES,
+        snapshot_part_bytes: 8 << 10,
+        tables: TableFormat {
+            table_bytes: TABLE_BYTES,
+            inline_bytes: 16 << 10,
+            ..TableFormat::default()
+        },
+        ..full_size(ranges)
+    }
+}
+
 pub(crate) fn now(us: u64) -> Now {
-    Now { monotonic_us: us + 1, wall: Interval::around(1_000_000_000 + us, 10) }
+    Now { monotonic_us: us + 1, wall: Interval::around(1_000_000_000 + us, CLOCK_BOUND_US) }
 }
 
 pub(crate) fn is_committed(outcome: &Outcome) -> bool {

@@ -1,6 +1,7 @@
 //! Shared by the tests and benchmarks of a single shard.
 
 pub(crate) mod alone;
+pub(crate) mod bounded_log;
 pub(crate) mod memory_tables;
 
 use palisade_clock::Now;
