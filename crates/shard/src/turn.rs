@@ -4,11 +4,13 @@ use bytes::BytesMut;
 use palisade_clock::{Hlc, Now};
 use palisade_control::{Decision, MapUpdate};
 use palisade_replication::{Append, Context, InvalidMessage, Peers};
-use palisade_wire::{ClusterVersion, Outcome, PeerAddress, RangeId, Rejection, Request, Response};
+use palisade_wire::{
+    ClusterVersion, Commit, Outcome, PeerAddress, RangeId, Rejection, Request, Response,
+};
 
 use crate::{
     config::{DamagedTable, StopError, UnreadableEntry},
-    log_room::Growth,
+    log_room::{Growth, LogReserve, LogRoom},
     messages::PeerMessage,
     metrics::{Metrics, RejectionStorm, SlowRequest},
     range_messages::{RangeEnvelope, RangeMessage},
@@ -154,8 +156,9 @@ pub(crate) struct Turn<'a> {
     pub(crate) effects: &'a mut ShardEffects,
     /// Whether the state of the shard may grow, such that its log can hold it.
     pub(crate) growth: Growth,
-    /// The largest checkpoint that the log has room for, in bytes.
-    pub(crate) max_checkpoint_bytes: u64,
+    /// What could still be appended to the log when the turn began.
+    pub(crate) log_room: &'a LogRoom,
+    pub(crate) log_reserve: LogReserve,
     pub(crate) work: &'a mut Work,
     /// The slots for tables.
     pub(crate) tables: &'a mut TableSlots,
@@ -174,6 +177,12 @@ impl<'a> Turn<'a> {
     /// Returns what a replication protocol needs of the turn.
     pub(crate) fn context(&self) -> Context<'a> {
         Context { now_us: self.now.monotonic_us, peers: self.peers }
+    }
+
+    /// Checks that the log still has room for a commit, which may have waited for rows or locks
+    /// since it was admitted.
+    pub(crate) fn check_log_room(&self, commit: &Commit) -> Result<(), Rejection> {
+        self.log_room.accepts_part(commit, self.log_reserve).then_some(()).ok_or(Rejection::LogFull)
     }
 
     /// Sends a message to another range.

@@ -229,7 +229,8 @@ impl Replica {
             RowsPlan::AllToTables | RowsPlan::Tables { changed: ChangedRows::Tables, .. }
         );
         // On a full disk, a record that does not fit would take the rest of the log, and never end.
-        let fits = all_in_tables || self.state_bytes() <= turn.max_checkpoint_bytes;
+        let max_bytes = turn.log_room.max_checkpoint_bytes(turn.log_reserve);
+        let fits = all_in_tables || self.state_bytes() <= max_bytes;
         if plan == RowsPlan::Wait || !fits {
             return None;
         }

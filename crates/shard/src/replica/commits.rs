@@ -87,6 +87,7 @@ impl Replica {
             self.transactions.end(owner);
         }
         can_grow?;
+        turn.check_log_room(&request.commit)?;
         let proposed_ts = self.next_commit_ts(turn)?;
         let command = CommitCommand { proposed_ts, request };
         let payload = command.to_payload_through(turn.scratch);

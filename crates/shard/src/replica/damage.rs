@@ -98,7 +98,7 @@ impl Replica {
             }
             Waiter::Entry => self.applied.doubts.lacks_rows = true,
             Waiter::Commit(number) => {
-                if let Some(commit) = self.loads.commits.remove(number) {
+                if let Some(commit) = self.loads.commits.remove(*number) {
                     turn.reject(commit.origin, rejection);
                 }
             }

@@ -53,6 +53,36 @@ pub(super) struct CheckedCommit {
     pub(super) rows_left: usize,
 }
 
+/// The commits that wait for rows, by their numbers.
+#[derive(Debug, Default)]
+pub(super) struct CheckedCommits {
+    waiting: BTreeMap<u64, CheckedCommit>,
+    bytes: usize,
+}
+
+impl CheckedCommits {
+    /// Returns their size. The log keeps room for them, because all may continue in one turn.
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    pub(super) fn insert(&mut self, number: u64, commit: CheckedCommit) {
+        self.bytes += commit.request.commit.bytes();
+        self.waiting.insert(number, commit);
+    }
+
+    pub(super) fn remove(&mut self, number: u64) -> Option<CheckedCommit> {
+        self.waiting.remove(&number).inspect(|commit| self.bytes -= commit.request.commit.bytes())
+    }
+
+    /// Counts a row that was read for a commit. Removes and returns the commit after its last row.
+    pub(super) fn count_row(&mut self, number: u64) -> Option<CheckedCommit> {
+        let commit = self.waiting.get_mut(&number)?;
+        commit.rows_left -= 1;
+        if commit.rows_left == 0 { self.remove(number) } else { None }
+    }
+}
+
 /// The loads of a replica.
 #[derive(Debug, Default)]
 pub(super) struct Loads {
@@ -60,7 +90,7 @@ pub(super) struct Loads {
     in_progress: BTreeMap<u64, (Load, Waiter)>,
     /// The reads of the history, with their requests.
     pub(super) of_history: BTreeMap<u64, (Box<HistoryRead>, RequestOrigin)>,
-    pub(super) commits: BTreeMap<u64, CheckedCommit>,
+    pub(super) commits: CheckedCommits,
     /// Numbers of some of the loads in progress.
     requests: usize,
     pub(super) for_entry: usize,

@@ -13,7 +13,9 @@ impl Replica {
     /// Returns at most how many bytes of log it takes to rewrite the state, including what the
     /// commits add that were admitted and are not applied yet.
     pub(crate) fn state_bytes(&self) -> u64 {
-        let held_bytes = self.transactions.waiting_bytes() + self.coordinator.locked_bytes;
+        let held_bytes = self.transactions.waiting_bytes()
+            + self.coordinator.locked_bytes
+            + self.loads.commits.bytes();
         let bytes = self.record_bytes() + self.unapplied_bytes + held_bytes as u64;
         let bytes = with_headers(bytes) + GROUP_OVERHEAD_BYTES;
         // A checkpoint in progress holds what was deleted since it began.

@@ -207,6 +207,7 @@ impl Replica {
         if state.is_some_and(|state| state.prepared.len() >= MAX_PREPARED) {
             return Err(Rejection::Overloaded);
         }
+        turn.check_log_room(&request.commit)?;
         let CommitRequest { txn, settled_below, expires_ts, commit: writes } = request;
         let reads = self.read_spans(owner, &writes);
         let bytes = reads.iter().map(Span::bytes).sum::<usize>() + writes.bytes();

@@ -55,12 +55,7 @@ impl Replica {
 
     /// Counts a row that was read for a commit, and orders the commit after the last one.
     pub(super) fn row_was_checked(&mut self, number: u64, turn: &mut Turn<'_>) {
-        let Some(mut commit) = self.loads.commits.remove(&number) else { return };
-        commit.rows_left -= 1;
-        if commit.rows_left > 0 {
-            self.loads.commits.insert(number, commit);
-            return;
-        }
+        let Some(commit) = self.loads.commits.count_row(number) else { return };
         let CheckedCommit { origin, request, claim, .. } = commit;
         match self.commit_readable(origin, request, claim, turn) {
             Ok(Served::Pending) => {}

@@ -14,3 +14,4 @@ mod tables;
 mod transcripts;
 mod turns;
 mod unreadable_entries;
+mod waiting_commits;
