@@ -2,8 +2,13 @@
 //!
 //! All constants are those of production. A case passes if every write succeeds, the last rows can
 //! be read, and the rows in memory stay near their limit.
+#![allow(clippy::print_stdout, reason = "a sweep shows its cases")]
 
-use std::{thread, time::Duration};
+use std::{
+    fmt::Debug,
+    thread,
+    time::{Duration, Instant},
+};
 
 use palisade::{BlockingClient, Bytes, ClientError, ClientOptions, Commit, StorageOptions};
 use palisade_cluster::{Cluster, ClusterOptions, LogConfig};
@@ -248,6 +253,46 @@ fn many_small_ranges_do_not_fill_the_least_log() {
     check_nodes(Nodes { ranges: 64, log_mib: 48, ..ONE_NODE }, Writes::EachRange, 50_000, 12);
 }
 
+/// The log has few free files beyond its changed rows, and the lower limit allows no others.
+#[test]
+#[ignore = "nightly"]
+fn node_takes_writes_after_its_log_limit_was_lowered() {
+    let log = LogConfig { segment_bytes: 8 * MIB, data_limit_bytes: 0, ..LogConfig::default() };
+    let alone = ClusterOptions { nodes: 1, shards: 1, ranges_per_mode: 1, log, ..options() };
+    let mut cluster = Cluster::start(alone).unwrap();
+    let load =
+        Load { writes: Writes::OneRange, ranges: 2, value_bytes: MIB, total_bytes: 40 * MIB };
+    load.check(&run(cluster.wait_until_serving()).unwrap().into(), "a large log");
+    cluster.kill(0).unwrap();
+    let log = LogConfig { segment_bytes: 8 * MIB, limit_bytes: 48 * MIB, ..LogConfig::default() };
+    cluster.change_config(0, |config| config.log = log);
+    cluster.start_node(0).unwrap();
+    load.check(&run(cluster.wait_until_serving()).unwrap().into(), "a lowered limit");
+}
+
+#[test]
+#[ignore = "nightly"]
+fn two_thousand_busy_ranges_take_writes_with_the_least_log() {
+    check_nodes(Nodes { ranges: 2_000, log_mib: 48, ..ONE_NODE }, Writes::EachRange, 60_000, 300);
+}
+
+/// The names of the tables take more than a quarter of the log.
+#[test]
+#[ignore = "nightly"]
+fn longest_keys_do_not_fill_the_least_log() {
+    let dir = tempfile::tempdir().unwrap();
+    let storage = StorageOptions { log_limit_bytes: 0, ..split(1) };
+    for commits in [0..3_000, 3_000..3_100u32] {
+        let db = palisade::open_directory(dir.path(), storage.clone(), ClientOptions::default());
+        let db = BlockingClient::from(db.unwrap()).with_timeout(STOPPED);
+        for number in commits {
+            // Each row takes a table of its own.
+            db.put(number.to_be_bytes().repeat(1_024), vec![1; 600_000]).unwrap();
+        }
+        db.close().unwrap();
+    }
+}
+
 /// The kinds of writes with their sizes of values. A commit holds 1 MiB.
 const LOADS: [(Writes, u64); 7] = [
     (Writes::OneRange, MIB),
@@ -259,31 +304,47 @@ const LOADS: [(Writes, u64); 7] = [
     (Writes::DeletedSpans, 4_000),
 ];
 
-#[test]
-#[ignore = "nightly"]
-fn embedded_writes_never_stop_with_any_limits() {
-    for shards in [2, 32, 1, 7, 16] {
-        // The limits are shared by the shards. The log of each has 80 MiB at least.
-        for (log_mib, memory_mib) in [(0, 0), (1_024, 128), (0, 4_096), (1_024, 1_024)] {
-            let (log_limit_bytes, memory_limit_bytes) = (log_mib * MIB, memory_mib * MIB);
-            let storage = StorageOptions { log_limit_bytes, memory_limit_bytes, ..split(shards) };
+/// Runs each load with each shape and all limits. A case that fails does not end the sweep.
+fn sweep<S: Debug + Sync, L: Debug + Sync>(
+    shapes: &[S],
+    limits: &[L],
+    check: impl Fn(&S, &L, Writes, u64) + Sync,
+) {
+    let mut failed = Vec::new();
+    for shape in shapes {
+        for limits in limits {
             for (writes, value_bytes) in LOADS {
-                check_embedded(&storage, writes, value_bytes, 160);
+                let case = format!("{shape:?}, {limits:?}, {writes:?} of {value_bytes}");
+                let (start, run) = (Instant::now(), || check(shape, limits, writes, value_bytes));
+                let result = thread::scope(|scope| scope.spawn(run).join());
+                println!("{case}: {:.1?}", start.elapsed());
+                failed.extend(result.is_err().then_some(case));
             }
         }
     }
+    assert!(failed.is_empty(), "{failed:#?}");
+}
+
+#[test]
+#[ignore = "nightly"]
+fn embedded_writes_never_stop_with_any_limits() {
+    // The limits are shared by the shards. The log of each has 80 MiB at least.
+    let limits = [(0, 0), (1_024, 128), (0, 4_096), (1_024, 1_024)];
+    sweep(&[32, 1, 2, 7, 16], &limits, |shards, (log_mib, memory_mib), writes, value_bytes| {
+        let (log_limit_bytes, memory_limit_bytes) = (log_mib * MIB, memory_mib * MIB);
+        let storage = StorageOptions { log_limit_bytes, memory_limit_bytes, ..split(*shards) };
+        check_embedded(&storage, writes, value_bytes, 160);
+    });
 }
 
 #[test]
 #[ignore = "nightly"]
 fn writes_of_nodes_never_stop_with_any_limits() {
+    let shapes = [(1, 0), (3, 32), (3, 1_024), (1, 1_024)];
     // The first two are the least logs with their segments.
-    for (segment_mib, log_mib) in [(8, 48), (32, 128), (8, 100), (32, 8_192)] {
-        for (nodes, memory_mib) in [(3, 1_024), (1, 0), (3, 32), (1, 1_024)] {
-            for (writes, value_bytes) in LOADS {
-                let nodes = Nodes { nodes, segment_mib, log_mib, memory_mib, ..ONE_NODE };
-                check_nodes(nodes, writes, value_bytes, 160);
-            }
-        }
-    }
+    let logs = [(8, 48), (32, 128), (8, 100), (32, 8_192)];
+    sweep(&shapes, &logs, |&(nodes, memory_mib), &(segment_mib, log_mib), writes, value_bytes| {
+        let nodes = Nodes { nodes, segment_mib, log_mib, memory_mib, ..ONE_NODE };
+        check_nodes(nodes, writes, value_bytes, 160);
+    });
 }
