@@ -629,7 +629,9 @@ impl Clients {
 
 /// Returns the number that makes a value unique.
 fn unique(value: &Bytes) -> u64 {
-    u64::from_le_bytes(*value.first_chunk().expect("values have eight bytes"))
+    let (number, padding) = value.split_first_chunk().expect("values have eight bytes");
+    // No client writes the highest number, so the checks report a value with damaged padding.
+    if padding.iter().all(|byte| *byte == 0) { u64::from_le_bytes(*number) } else { u64::MAX }
 }
 
 impl Caller {
