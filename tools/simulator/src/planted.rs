@@ -89,6 +89,24 @@ fn plant(parameters: &mut Parameters, fault: TestFault) {
     parameters.tables.compression = Compression::None;
 }
 
+/// Plants a fault in three nodes that suffer only these faults, twice a second. A fault that needs
+/// a rare order of events begins with this: most drawn parameters make that order rarer.
+fn focused(
+    parameters: &mut Parameters,
+    fault: TestFault,
+    only: Option<Mode>,
+    faults: &[FaultKind],
+) {
+    *parameters = Parameters {
+        faults: faults.to_vec(),
+        fault_us: 20_000_000,
+        fault_interval_us: 500_000,
+        fault_length_us: 300_000,
+        ..Parameters::quiet(parameters.seed, 3, 1, 1, only)
+    };
+    plant(parameters, fault);
+}
+
 /// Plants a fault in chains whose members are removed while they run, and return.
 fn removals(parameters: &mut Parameters, fault: ProtocolFault) {
     protocol(parameters, fault);
@@ -167,20 +185,14 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("endless-lease-of-chain", "", 2, |p| removals(p, ProtocolFault::EndlessLease)),
     fault("unfed-tail", "", 163, |p| removals(p, ProtocolFault::UnfedTail)),
     fault("hasty-tail", "", 2, |p| removals(p, ProtocolFault::HastyTail)),
-    // Nodes are silenced for about as long as a promise lasts, with long delays and turns. In other
-    // runs, a promise that is broken by a few milliseconds is rarely seen.
-    fault("stand-unlooked", LEASES, 35, |p| {
-        protocol(p, ProtocolFault::StandUnlooked);
-        (p.nodes, p.shards, p.ranges_per_mode) = (3, 1, 12);
-        p.callers = 2;
-        p.only = Some(Mode::Raft);
-        p.faults = vec![FaultKind::Silence];
-        // A leader that transfers a leadership gives up its lease.
-        p.rebuild_after_us = u64::MAX;
-        p.fault_us = 180_000_000;
-        p.fault_interval_us = 700_000;
-        p.delay_us = 25_000;
-        p.turn_us = 40_000;
+    // A leader with a longer timing outlasts a silence in which its followers begin pre-votes. Lost
+    // heartbeats let one of them renew its promise before the other.
+    fault("stand-unlooked", LEASES, 1, |p| {
+        let fault = TestFault::Protocol(ProtocolFault::StandUnlooked);
+        focused(p, fault, Some(Mode::Raft), &[FaultKind::Silence]);
+        (p.ranges_per_mode, p.callers, p.think_us) = (6, 1, 3_000_000);
+        (p.fault_us, p.fault_interval_us) = (120_000_000, 1_000_000);
+        (p.has_uneven_timing, p.loss, p.delay_us) = (true, 2_000, 15_000);
     }),
     fault("forget-votes", "", 2, |p| plant(p, TestFault::ForgetVotes)),
     fault("forget-outcomes", "", 35, |p| plant(p, TestFault::ForgetOutcomes)),
@@ -219,19 +231,30 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("forget-prepared", "", 2, |p| plant(p, TestFault::ForgetPrepared)),
     fault("ignore-prepared", TRANSACTIONS, 12, |p| plant(p, TestFault::IgnorePrepared)),
     fault("guess-aborts", TRANSACTIONS, 2, |p| plant(p, TestFault::GuessAborts)),
-    fault("abort-prepared", TRANSACTIONS, 34, |p| plant(p, TestFault::AbortPrepared)),
+    // A coordinator crashes after it has acknowledged a commit, before its decision is durable.
+    fault("abort-prepared", TRANSACTIONS, 3, |p| {
+        focused(p, TestFault::AbortPrepared, Some(Mode::Raft), &[FaultKind::Crash]);
+        (p.ranges_per_mode, p.sync_us) = (2, 5_000);
+        (p.transaction_percent, p.callers, p.think_us) = (90, 8, 2_000);
+    }),
     fault("eager-votes", TRANSACTIONS, 62, |p| plant(p, TestFault::EagerVotes)),
     fault("skip-participant", "", 2, |p| plant(p, TestFault::SkipParticipant)),
     fault("forget-decisions", "", 5, |p| plant(p, TestFault::ForgetDecisions)),
-    // Leaders change often while transactions are prepared.
-    fault("forget-read-locks", "", 150, |p| {
-        plant(p, TestFault::ForgetReadLocks);
-        p.nodes = 3;
-        p.only = Some(Mode::Raft);
-        p.faults = vec![FaultKind::Crash, FaultKind::Pause];
-        p.transaction_percent = 80;
+    // A chain with a prepared part changes its epoch while another part is delayed.
+    fault("forget-read-locks", "", 0, |p| {
+        let faults = [FaultKind::OneWay, FaultKind::CutClients];
+        focused(p, TestFault::ForgetReadLocks, Some(Mode::Chain), &faults);
+        (p.nodes, p.ranges_per_mode, p.delay_us) = (5, 3, 10_000);
+        (p.fault_us, p.fault_length_us) = (40_000_000, 700_000);
+        (p.clients, p.callers, p.think_us, p.timeout_us) = (8, 24, 2_000, 8_000_000);
+        (p.transaction_percent, p.cells) = (100, 1);
     }),
-    fault("low-releases", TRANSACTIONS, 792, |p| plant(p, TestFault::LowReleases)),
+    // Clocks differ by more than a message takes, and by less than a promise reaches.
+    fault("low-releases", TRANSACTIONS, 0, |p| {
+        focused(p, TestFault::LowReleases, Some(Mode::Raft), &[]);
+        (p.fault_us, p.clock_bound_us) = (5_000_000, 4_000);
+        (p.transaction_percent, p.callers, p.think_us, p.cells) = (80, 8, 2_000, 2);
+    }),
     fault("release-prepared", "", 5, |p| plant(p, TestFault::ReleasePrepared)),
     fault("floors-without-clock", "", 2, |p| plant(p, TestFault::FloorsWithoutClock)),
     fault("low-decisions", "", 2, |p| plant(p, TestFault::LowDecisions)),
@@ -249,10 +272,12 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         plant(p, TestFault::IgnoreDirtyKeys);
         p.only = Some(Mode::Chain);
     }),
-    fault("revive-replicas", "", 2, |p| {
-        plant(p, TestFault::ReviveReplicas);
-        p.only = Some(Mode::Chain);
-        p.faults = vec![FaultKind::Crash, FaultKind::Operator];
+    // All nodes replay the changes of the range map, so no peer sends the latest one first.
+    fault("revive-replicas", "", 1, |p| {
+        let faults = [FaultKind::PowerLoss, FaultKind::Operator];
+        focused(p, TestFault::ReviveReplicas, Some(Mode::Chain), &faults);
+        (p.fault_us, p.fault_interval_us, p.operator_interval_us) = (40_000_000, 400_000, 100_000);
+        (p.max_message_bytes, p.delay_us, p.think_us) = (1, 5_000, 200_000);
     }),
     fault("forget-departures", "", 10, |p| {
         plant(p, TestFault::ForgetDepartures);
@@ -280,7 +305,15 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         cold_tables(p, TestFault::UseReplacedTables);
         p.slow_tables = true;
     }),
-    fault("trust-damaged-tables", "", 810, |p| damaged_tables(p, TestFault::TrustDamagedTables)),
+    // Rows are rarely overwritten, and no scrub finds the damage before a read does.
+    fault("trust-damaged-tables", "", 8, |p| {
+        focused(p, TestFault::TrustDamagedTables, None, &[]);
+        cold_tables(p, TestFault::TrustDamagedTables);
+        (p.faults, p.fault_interval_us) =
+            (vec![FaultKind::BitFlip, FaultKind::PowerLoss], 2_000_000);
+        (p.callers, p.keys, p.value_bytes, p.read_percent) = (4, 300, 300, 90);
+        (p.transaction_percent, p.snapshot_percent, p.pair_percent) = (0, 0, 0);
+    }),
     fault("install-older-state", "", 2, |p| damaged_tables(p, TestFault::InstallOlderState)),
     // Reads go far back, at replicas that restart and receive snapshots.
     fault("forget-open-segment", "", 2, |p| {
@@ -302,10 +335,14 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     }),
     fault("run-expired", "", 3, |p| plant(p, TestFault::RunExpired)),
     fault("forget-forwarded", "", 7, |p| plant(p, TestFault::ForgetForwarded)),
-    // Shards crash while requests that they passed on wait for a response.
-    fault("reuse-forward-ids", "", 133, |p| {
-        plant(p, TestFault::ReuseForwardIds);
-        p.faults = vec![FaultKind::Crash, FaultKind::CutClients];
+    // Stale responses reach a restarted shard while the commits that it has passed on wait long.
+    fault("reuse-forward-ids", "", 0, |p| {
+        focused(p, TestFault::ReuseForwardIds, Some(Mode::Raft), &[FaultKind::Crash]);
+        p.faults.extend([FaultKind::CutClients; 3]);
+        (p.fault_us, p.fault_interval_us, p.fault_length_us) = (60_000_000, 1_000_000, 1_500_000);
+        (p.stale, p.duplication, p.clock_bound_us) = (1_000_000, 5_000, 200_000);
+        (p.clients, p.callers, p.timeout_us) = (8, 32, 8_000_000);
+        (p.transaction_percent, p.read_percent) = (0, 20);
     }),
     // Nodes pause often, and clients retry at another replica soon.
     fault("unconfirmed-aborts", "", 13, |p| {
