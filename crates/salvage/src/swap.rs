@@ -12,17 +12,17 @@
 
 use std::{
     ffi::OsString,
-    fs::{self, File},
-    io::ErrorKind,
+    fs,
     path::{Path, PathBuf},
 };
 
-use palisade_wal::DataDir;
+use palisade_wal::{
+    DataDir,
+    files::{IDENTITY, MANIFEST, exists, is_shard_name, list, remove_directory, rename, sync},
+};
 
 use crate::error::SalvageError;
 
-const IDENTITY: &str = "identity.toml";
-const MANIFEST: &str = "manifest";
 const REPORT: &str = "report.txt";
 
 /// The identity while files are moved. It is no TOML, so each release refuses it and quotes it.
@@ -67,7 +67,7 @@ impl<'a> Swap<'a> {
             let why = format!("{} has original files: move them away", self.originals.display());
             return Err(SalvageError::Refused(why));
         }
-        self.remove_staged()?;
+        remove_directory(&self.staged)?;
         let stage = || {
             let lock = DataDir::create(&self.staged)?;
             fs::create_dir(&self.originals).map_err(SalvageError::io("create", &self.originals))?;
@@ -81,10 +81,10 @@ impl<'a> Swap<'a> {
             write(&self.staged)?;
             [&identity, &report_path, &self.originals, &self.staged]
                 .iter()
-                .try_for_each(|it| sync(it))
+                .try_for_each(|it| Ok(sync(it)?))
         };
         // The space is returned, because the disk may be full. The next try repeats this.
-        stage().inspect_err(|_| drop(self.remove_staged()))
+        stage().inspect_err(|_| drop(remove_directory(&self.staged)))
     }
 
     /// Keeps every program from opening the directory, until the swap is complete.
@@ -94,51 +94,29 @@ impl<'a> Swap<'a> {
 
     /// Moves the files that are not in place yet. Returns the directory of the originals.
     pub(crate) fn complete(&self) -> Result<PathBuf, SalvageError> {
-        for staged in data_in(&self.staged)? {
-            let name = staged.file_name().expect("it was listed");
-            let place = self.directory.join(name);
-            if place.symlink_metadata().is_ok() {
-                rename(&place, &self.originals.join(name))?;
+        for name in data_in(&self.staged)? {
+            let place = self.directory.join(&name);
+            if exists(&place)? {
+                rename(&place, &self.originals.join(&name))?;
             }
-            rename(&staged, &place)?;
+            rename(&self.staged.join(&name), &place)?;
         }
         let kept = |number: u32| self.directory.join(format!("before-repair-{number}"));
         let mut number = (1..).find(|number| !kept(*number).exists()).expect("there are few");
-        if self.originals.exists() {
+        if exists(&self.originals)? {
             rename(&self.originals, &kept(number))?;
         } else {
             number -= 1;
         }
         rename(&self.staged.join(IDENTITY), &self.directory.join(IDENTITY))?;
-        self.remove_staged()?;
+        remove_directory(&self.staged)?;
         Ok(kept(number))
     }
-
-    fn remove_staged(&self) -> Result<(), SalvageError> {
-        match fs::remove_dir_all(&self.staged) {
-            Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
-            removed => removed.map_err(SalvageError::io("remove", &self.staged)),
-        }
-    }
 }
 
-/// Returns the shards and the manifest in a directory.
-fn data_in(directory: &Path) -> Result<Vec<PathBuf>, SalvageError> {
-    let entries = match directory.read_dir() {
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
-        entries => entries.and_then(Iterator::collect::<Result<Vec<_>, _>>),
-    };
-    let entries = entries.map_err(SalvageError::io("list", directory))?.into_iter();
-    let is_data =
-        |name: OsString| name == MANIFEST || name.as_encoded_bytes().starts_with(b"shard-");
-    Ok(entries.filter(|it| is_data(it.file_name())).map(|entry| entry.path()).collect())
-}
-
-fn rename(from: &Path, to: &Path) -> Result<(), SalvageError> {
-    fs::rename(from, to).map_err(SalvageError::io("rename", from))?;
-    [to, from].into_iter().filter_map(Path::parent).try_for_each(sync)
-}
-
-fn sync(path: &Path) -> Result<(), SalvageError> {
-    File::open(path).and_then(|file| file.sync_all()).map_err(SalvageError::io("sync", path))
+/// Returns the names of the shards and of the manifest in a directory.
+fn data_in(directory: &Path) -> Result<Vec<OsString>, SalvageError> {
+    let mut names = list(directory)?;
+    names.retain(|name| name == MANIFEST || is_shard_name(name));
+    Ok(names)
 }

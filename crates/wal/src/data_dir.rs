@@ -17,17 +17,15 @@ use palisade_encryption::{Cipher, EncryptionKey};
 use crate::{
     Backend, Position,
     data_dir_error::{DataDirError, failed},
-    directory::{create_durably, creating, mode_like, replace_file, sync, unfinished},
+    directory::{create_durably, creating, mode_like, replace_file, unfinished},
     error::REMEDY,
     file_system::copies_on_write,
+    files::{LOCK, shard_name, sync},
     identity::{IDENTITY, Identity, MANIFEST_FORMAT, NEWEST_FORMAT, OLDEST_FORMAT, Owner},
     lock::Lock,
     manifest::{MANIFEST, Manifest, Marks},
     monitor::{Monitor, MonitorThread, ShardMonitor},
 };
-
-/// The file that a process locks.
-const LOCK: &str = "LOCK";
 
 /// What file systems, desktops and file servers leave in directories, besides hidden files.
 const LITTER: [&str; 8] = [
@@ -292,7 +290,7 @@ impl DataDir {
         let identity = self.identity()?;
         if identity.format_version == format_version {
             // An earlier call may have failed between its rename and this sync.
-            sync(&self.path).map_err(failed("sync", &self.path))?;
+            sync(&self.path)?;
         } else {
             self.write_identity(&Identity { format_version, ..identity })?;
         }
@@ -407,14 +405,14 @@ impl DataDir {
     }
 
     fn shard_dir(&self, shard: u16) -> PathBuf {
-        self.path.join(format!("shard-{shard:03}"))
+        self.path.join(shard_name(shard))
     }
 }
 
 /// Fails if a directory without an identity has data. A new identity would hide that the key of the
 /// data is lost.
 fn refuse_lost_identity(path: &Path) -> Result<(), DataDirError> {
-    if !path.join("shard-000").exists() && !path.join(MANIFEST).exists() {
+    if !path.join(shard_name(0)).exists() && !path.join(MANIFEST).exists() {
         return Ok(());
     }
     let reason = "it is missing, although the directory has data".to_owned();

@@ -17,7 +17,7 @@ const FIRST_FORMAT: u32 = 9;
 pub(crate) const OLDEST_FORMAT: u32 = 7;
 
 /// The file that names the owner.
-pub(crate) const IDENTITY: &str = "identity.toml";
+pub const IDENTITY: &str = "identity.toml";
 
 /// The first format whose programs all keep the manifest.
 pub(crate) const MANIFEST_FORMAT: u32 = 10;

@@ -38,6 +38,7 @@ mod directory;
 mod encrypted_records;
 mod error;
 mod file_system;
+pub mod files;
 mod identity;
 mod inspect;
 mod length;

@@ -28,7 +28,7 @@ use zerocopy::{
 use crate::{Position, directory, options::PAGE_BYTES};
 
 /// The name of the file in the data directory.
-pub(crate) const MANIFEST: &str = "manifest";
+pub const MANIFEST: &str = "manifest";
 
 const MAGIC: [u8; 8] = *b"PALISMAN";
 

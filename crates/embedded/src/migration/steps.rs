@@ -14,21 +14,16 @@
 //! Until `Copy` ends, the old release may use the directory again, so an unfinished copy is
 //! discarded. No release opens format 0: it would take the missing files for an empty database.
 
-use std::{
-    ffi::OsString,
-    fs::{self, File},
-    io::{self, ErrorKind},
-    path::Path,
-};
+use std::{ffi::OsString, fs, io, path::Path};
 
-use palisade_wal::{DataDir, DataDirError};
+use palisade_wal::{
+    DataDir, DataDirError,
+    files::{IDENTITY, LOCK, exists, list, remove_directory, rename, sync},
+};
 
 const WORK: &str = "format-2-migration";
 const NEW: &str = "format-2-migration/new";
 const OLD: &str = "format-2-migration/old";
-
-const IDENTITY: &str = "identity.toml";
-const LOCK: &str = "LOCK";
 
 /// The only shard of format 2.
 const OLD_SHARD: &str = "shard-000";
@@ -72,13 +67,8 @@ impl Step {
         } else if !exists(&old)? {
             return Ok(Some(Self::SetAside));
         }
-        for entry in fs::read_dir(&new).map_err(failed("list", &new))? {
-            let name = entry.map_err(failed("list", &new))?.file_name();
-            if name != IDENTITY && name != LOCK {
-                return Ok(Some(Self::MoveIn(name)));
-            }
-        }
-        Ok(Some(Self::Publish))
+        let unmoved = list(&new)?.into_iter().find(|name| name != IDENTITY && name != LOCK);
+        Ok(Some(unmoved.map_or(Self::Publish, Self::MoveIn)))
     }
 
     /// Carries the step out. `lock` is that of the directory, and `copy` creates the new database.
@@ -98,13 +88,13 @@ impl Step {
                 return Err(DataDirError::Damaged { path: old, reason: reason.to_owned() }.into());
             }
             Self::Copy => {
-                remove(&work)?;
+                remove_directory(&work)?;
                 // The space is returned, because the disk may be full. The next try repeats this.
-                copy(&new).inspect_err(|_| drop(remove(&work)))?;
+                copy(&new).inspect_err(|_| drop(remove_directory(&work)))?;
                 sync_existing(&[&new, &work, directory])?;
                 lock.write_file(IDENTITY, MOVING).inspect_err(|_| {
                     if palisade_legacy::is_embedded(directory) {
-                        drop(remove(&work));
+                        drop(remove_directory(&work));
                     }
                 })?;
             }
@@ -114,35 +104,14 @@ impl Step {
             Self::SetAside => fs::create_dir(&old).map_err(failed("create", &old))?,
             Self::MoveIn(name) => rename(&new.join(&name), &directory.join(&name))?,
             Self::Publish => rename(&new.join(IDENTITY), &directory.join(IDENTITY))?,
-            Self::Clean => remove(&work)?,
+            Self::Clean => remove_directory(&work)?,
         }
         Ok(())
     }
 }
 
-fn exists(path: &Path) -> Result<bool, DataDirError> {
-    match fs::symlink_metadata(path) {
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(false),
-        found => found.map(|_| true).map_err(failed("find", path)),
-    }
-}
-
 fn sync_existing(directories: &[&Path]) -> Result<(), DataDirError> {
-    directories.iter().try_for_each(|path| match File::open(path) {
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
-        opened => opened.and_then(|it| it.sync_all()).map_err(failed("sync", path)),
-    })
-}
-
-fn rename(from: &Path, to: &Path) -> Result<(), DataDirError> {
-    fs::rename(from, to).map_err(failed("rename", from))
-}
-
-fn remove(directory: &Path) -> Result<(), DataDirError> {
-    match fs::remove_dir_all(directory) {
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
-        removed => removed.map_err(failed("remove", directory)),
-    }
+    directories.iter().try_for_each(|path| if exists(path)? { sync(path) } else { Ok(()) })
 }
 
 fn failed(action: &'static str, path: &Path) -> impl Fn(io::Error) -> DataDirError {
