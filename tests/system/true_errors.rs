@@ -5,7 +5,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use palisade::{ClientError, Commit, Prefix, Rejection, Timestamp, open_blocking};
+use palisade::{
+    BlockingClient, ClientError, Commit, DatabaseBuilder, Expected, Prefix, Rejection,
+    StorageOptions, Timestamp, open_blocking,
+};
 use palisade_cluster::{Cluster, ClusterOptions};
 
 use crate::support::{options, run};
@@ -29,6 +32,30 @@ fn span_may_begin_or_end_at_the_zero_byte() {
     db.put([0], "value").unwrap();
     db.commit(Commit::new().delete_span(Prefix([0]))).unwrap();
     assert_eq!(count(db.scan(..).all()), 1);
+}
+
+#[test]
+fn span_may_cross_a_split_key_that_is_the_zero_byte() {
+    let dir = tempfile::tempdir().unwrap();
+    let split_keys = vec!["\0".into(), "m".into()];
+    let builder =
+        DatabaseBuilder::new().storage(StorageOptions { split_keys, ..Default::default() });
+    let db = BlockingClient::from(builder.clone().open_directory(dir.path()).unwrap());
+    let fill = || db.commit(Commit::new().put([0], "1").put("a", "1").put("z", "1")).unwrap();
+    for (end, left) in [("a", 2), ("n", 1)] {
+        fill();
+        let mut watch = db.watch(..).unwrap();
+        db.delete_span(..end).unwrap();
+        assert!(!watch.next_changes().unwrap().is_empty());
+        assert_eq!(db.scan(..).all().unwrap().len(), left);
+        fill();
+        db.commit(Commit::new().expect("z", Expected::Value("1".into())).delete_span("\0"..end))
+            .unwrap();
+        assert_eq!(db.run(|tx| tx.scan(..).all()).unwrap().len(), left);
+    }
+    db.close().unwrap();
+    let db = BlockingClient::from(builder.open_directory(dir.path()).unwrap());
+    assert_eq!(db.scan(..).all().unwrap().len(), 1);
 }
 
 #[test]

@@ -101,8 +101,10 @@ impl RangeDescriptor {
             (Some(end), Some(other)) => other[..] <= end[..],
             (end, _) => end.is_none(),
         };
+        // No key lies below `[0]`.
+        let holds_begin = |span: &Span| self.start[..] <= span.begin[..] || self.start[..] == [0];
         commit.keys().all(|key| self.holds(key))
-            && spans.all(|span| self.start[..] <= span.begin[..] && holds_end(span))
+            && spans.all(|span| holds_begin(span) && holds_end(span))
     }
 
     /// Returns the members that hold all committed entries. Any one of them can continue a chain.

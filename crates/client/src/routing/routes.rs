@@ -125,7 +125,9 @@ impl Routes {
     ) -> impl Iterator<Item = (RangeId, Span)> + 'a {
         self.topology.ranges.ranges().iter().filter_map(|descriptor| {
             let part = span.within(&descriptor.start, descriptor.end.as_deref())?;
-            Some((descriptor.range, part))
+            // A range may begin or end at `[0]`.
+            let part = part.without_zero_bounds();
+            (!part.is_empty()).then_some((descriptor.range, part))
         })
     }
 
