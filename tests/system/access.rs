@@ -6,7 +6,7 @@ use std::{
     net::{SocketAddr, TcpListener, TcpStream},
     os::unix::fs::PermissionsExt,
     process::Command,
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use bytes::BytesMut;
@@ -111,6 +111,36 @@ fn secret_is_replaced_node_by_node() {
         }
         let refused = connect(&cluster, Some((&old, AccessRole::Client))).await.unwrap_err();
         assert_eq!(refused, ClientError::Refused(Refused::UnknownKey));
+    });
+}
+
+#[test]
+fn calls_of_a_connected_client_name_a_later_refusal_while_it_lasts() {
+    run(async {
+        let mut cluster = Cluster::start(ClusterOptions { nodes: 1, ..with_secret() }).unwrap();
+        let client = cluster.wait_until_serving().await.unwrap();
+        let await_reason = async |expected| {
+            let (hasty, start) =
+                (client.clone().with_timeout(Duration::from_millis(50)), Instant::now());
+            loop {
+                let error = hasty.get("key").await.unwrap_err().to_string();
+                if error.contains(expected) {
+                    return;
+                }
+                assert!(start.elapsed() < Duration::from_secs(30), "{error}");
+            }
+        };
+        let path = cluster.dir().join("next-secret");
+        cluster.kill(0).unwrap();
+        cluster.change_config(0, |config| config.secret_file = Some(path.clone()));
+        fs::write(&path, secret(2).expose()).unwrap();
+        cluster.start_node(0).unwrap();
+        await_reason("refuses the client's key").await;
+        cluster.kill(0).unwrap();
+        await_reason("no connection to any node").await;
+        fs::write(&path, secret(1).expose()).unwrap();
+        cluster.start_node(0).unwrap();
+        client.with_timeout(Duration::from_secs(60)).put("key", "value").await.unwrap();
     });
 }
 

@@ -22,6 +22,35 @@ pub(crate) enum ConnectError {
 }
 
 impl ConnectError {
+    /// Returns the cause for a [`ClientError::Deadline`], or `None` if no cause is known.
+    pub(crate) fn reason(&self) -> Option<&'static str> {
+        Some(match self {
+            Self::NoAnswer | Self::Invalid(WireError::Checksum) => return None,
+            Self::Refused(Refusal::KeyNeeded) => "the node needs a key, and the client has none",
+            Self::Refused(Refusal::UnknownKey | Refusal::WrongProof) => {
+                "the node refuses the client's key"
+            }
+            Self::Refused(Refusal::NoProof) => "the client has a key, and the node has no secret",
+            Self::Refused(Refusal::TooManyConnections { .. }) => {
+                "the node has reached its limit of connections"
+            }
+            Self::Refused(Refusal::OtherCluster { .. }) => {
+                "a node of another cluster has the node's address"
+            }
+            Self::Refused(Refusal::OtherAddress) => "another shard has the shard's address",
+            Self::Refused(Refusal::Removed) => "the node was removed from the cluster",
+            Self::Refused(Refusal::OtherVersion { .. })
+            | Self::Invalid(WireError::Version { .. }) => {
+                "the node speaks another protocol version"
+            }
+            Self::Refused(Refusal::PeerPort) | Self::Invalid(_) => {
+                "the node's address is not a client port"
+            }
+            Self::NoSocket(_) => "this process has reached its limit of open files",
+            Self::NoEntropy(_) => "the operating system gives no randomness",
+        })
+    }
+
     /// Returns the error for a caller, or `None` if no cause is known.
     pub(crate) fn at(self, address: SocketAddr) -> Option<ClientError> {
         Some(match self {

@@ -67,6 +67,8 @@ pub(crate) enum ConnectionEvent {
     /// A part of an answer came, or a part of the requests was written.
     Progressed,
     Closed,
+    /// A try to connect has failed, with this cause if one is known.
+    NotOpened(Option<&'static str>),
 }
 
 /// The sending side of a connection. Requests collect in a buffer until it is flushed.
@@ -113,7 +115,13 @@ impl Connection {
         let mut reported = None;
         while let Some(address) = address() {
             let opened = timeout(CONNECT_TIMEOUT, open(address, access)).await;
-            let opened = opened.unwrap_or(Err(ConnectError::NoAnswer));
+            let opened = match opened.unwrap_or(Err(ConnectError::NoAnswer)) {
+                Ok(opened) if opened.welcome.at != at => Err(Refusal::OtherAddress.into()),
+                opened => opened,
+            };
+            if let Err(error) = &opened {
+                report(ConnectionEvent::NotOpened(error.reason()));
+            }
             let opened = opened.map_err(|error| error.at(address));
             if let Err(Some(error)) = &opened
                 && reported.as_ref() != Some(error)
@@ -121,9 +129,7 @@ impl Connection {
                 tracing::warn!("cannot connect to {at} at {address}: {error}");
                 reported = Some(error.clone());
             }
-            if let Ok(Opened { stream, mut decoder, welcome, round_trip_us }) = opened
-                && welcome.at == at
-            {
+            if let Ok(Opened { stream, mut decoder, round_trip_us, .. }) = opened {
                 reported = None;
                 let (mut reader, writer) = stream.into_split();
                 self.buffer.borrow_mut().clear();

@@ -243,6 +243,7 @@ impl Shared {
                 self.process(answers.map(|response| RouterInput::Answer { from: at, response }));
             }
             ConnectionEvent::Progressed => self.step(RouterInput::Progressed(at)),
+            ConnectionEvent::NotOpened(cause) => self.step(RouterInput::NotConnected { at, cause }),
             ConnectionEvent::Closed => self.step(RouterInput::Disconnected(at)),
         }
         self.end_batch();

@@ -180,8 +180,8 @@ pub enum ClientError {
     /// files. Only connecting fails with it. Nothing was changed. Retryable.
     #[error("this process gets no socket or thread for a client: {0}; check its limits (ulimit)")]
     NoResources(String),
-    /// The shard whose status was requested does not answer. Nothing was changed. Retryable.
-    #[error("the node does not answer")]
+    /// The shard whose status was requested is not connected. Nothing was changed. Retryable.
+    #[error("the node does not answer, or refuses the connection")]
     NodeDown,
     /// An answer is invalid, because the versions of client and cluster do not match. The outcome
     /// of a change is unknown. Not retryable.

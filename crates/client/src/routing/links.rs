@@ -40,6 +40,8 @@ pub(super) struct Links {
 #[derive(Debug, Default)]
 struct Link {
     is_open: bool,
+    /// Why the last try to connect has failed, if it has and the cause is known.
+    failure: Option<&'static str>,
     /// Number of requests without an answer.
     in_flight: u64,
     /// When the shard sent its last answer, or was sent a request while it owed none.
@@ -78,11 +80,32 @@ impl Links {
     pub(super) fn open(&mut self, at: PeerAddress, round_trip_us: u64) {
         let link = self.links.entry(at).or_default();
         (link.is_open, link.in_flight, link.stage) = (true, 0, Stage::Answers);
+        link.failure = None;
         link.round_trip_us = round_trip_us.min(MAX_ROUND_TRIP_US);
     }
 
     pub(super) fn close(&mut self, at: PeerAddress) {
         self.links.entry(at).or_default().is_open = false;
+    }
+
+    /// Records that a try to connect has failed.
+    pub(super) fn not_opened(&mut self, at: PeerAddress, cause: Option<&'static str>) {
+        self.links.entry(at).or_default().failure = cause;
+    }
+
+    /// Returns why a request can't be sent to `target`. Without any connection, the refusal by one
+    /// of `all` shards explains more than the silence of the target.
+    pub(super) fn why_closed(
+        &self,
+        target: Option<PeerAddress>,
+        all: &[PeerAddress],
+    ) -> &'static str {
+        let failure = |at: &PeerAddress| self.links.get(at)?.failure;
+        if self.shards().next().is_some() {
+            return target.iter().find_map(failure).unwrap_or("the node does not answer");
+        }
+        let known = target.iter().chain(all).find_map(failure);
+        known.unwrap_or("the client has no connection to any node of the cluster")
     }
 
     pub(super) fn is_open(&self, at: PeerAddress) -> bool {

@@ -113,6 +113,13 @@ pub enum RouterInput {
         /// How long its answer to the handshake took, in microseconds.
         round_trip_us: u64,
     },
+    /// A try to connect to a shard has failed.
+    NotConnected {
+        /// The shard.
+        at: PeerAddress,
+        /// The cause, such as a refusal. `None` if the shard does not answer.
+        cause: Option<&'static str>,
+    },
     /// The connection to a shard is closed. Requests that were sent on it may not have arrived.
     Disconnected(PeerAddress),
     /// The request of a [`RouterEffect::Send`] was not sent and will not be.
@@ -262,6 +269,7 @@ impl Router {
             RouterInput::Connected { at, round_trip_us } => {
                 self.routes.links.open(at, round_trip_us);
             }
+            RouterInput::NotConnected { at, cause } => self.routes.links.not_opened(at, cause),
             RouterInput::Disconnected(at) => self.disconnected(at),
             RouterInput::NotSent { to, request_id } => {
                 self.routes.links.not_sent(to);
@@ -381,10 +389,7 @@ impl Router {
             pending.at = open.or(pending.at);
         }
         let Some(at) = open else {
-            let reason = match self.routes.links.shards().next() {
-                Some(_) => "the node does not answer",
-                None => "the client has no connection to any node of the cluster",
-            };
+            let reason = self.routes.links.why_closed(pending.at, &self.routes.shards);
             return self.try_elsewhere(request_id, reason);
         };
         if let Some(range) = range {
