@@ -173,7 +173,7 @@ impl Writer {
             File::open(dir.unwrap_or(Path::new(".")))?.sync_all()?;
             Ok(records)
         };
-        finish().map_err(BackupError::io("write", &partial.0))
+        finish().map_err(BackupError::io("create", &path))
     }
 }
 
@@ -200,7 +200,10 @@ impl Reader {
         let damaged = |what| BackupError::Damaged { path: path.to_owned(), what };
         let mut file = File::open(path).map_err(&failed)?;
         let mut encoded = [0; HEADER_BYTES];
-        file.read_exact(&mut encoded).map_err(|_| damaged("it is too short"))?;
+        file.read_exact(&mut encoded).map_err(|error| match error.kind() {
+            ErrorKind::UnexpectedEof => damaged("it is too short"),
+            _ => BackupError::io("read", path)(error),
+        })?;
         let (header, is_encrypted) = Header::decode(&encoded).map_err(damaged)?;
         if !is_encrypted && !keys.is_empty() {
             return Err(BackupError::NotEncrypted { path: path.to_owned() });

@@ -94,6 +94,13 @@ fn each_backup_restores_the_data_of_its_time() {
     });
 }
 
+#[test]
+fn backup_that_cannot_be_read_is_not_called_damaged() {
+    let dir = tempfile::tempdir().unwrap();
+    let error = block_on(verify(&[dir.path().to_owned()], &[])).unwrap_err();
+    assert!(matches!(error, BackupError::Io { .. }), "{error}");
+}
+
 /// A few bits of zstd's header change nothing.
 #[test]
 fn damaged_backup_is_refused_before_anything_is_written() {
