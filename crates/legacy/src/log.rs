@@ -10,6 +10,7 @@
 
 use std::{
     collections::BTreeMap,
+    ffi::OsStr,
     fs::{self, File},
     io::Read,
     path::{Path, PathBuf},
@@ -144,13 +145,28 @@ pub(crate) fn read(
     }
 }
 
+/// Returns false for the files of other programs, and for those whose creation was interrupted.
+fn is_segment(path: &Path) -> bool {
+    let stem = path.file_stem().and_then(OsStr::to_str);
+    match path.extension().and_then(OsStr::to_str) {
+        Some("tmp") => false,
+        Some("seg") if stem.is_some_and(|stem| stem.parse::<u64>().is_ok()) => true,
+        // A renamed segment counts: this format has no manifest that would show its loss.
+        _ => {
+            let mut magic = [0; MAGIC_AND_VERSION.len()];
+            path.is_file()
+                && File::open(path).and_then(|mut file| file.read_exact(&mut magic)).is_ok()
+                && magic == MAGIC_AND_VERSION
+        }
+    }
+}
+
 impl Files {
     fn list(dir: &Path, owner: LogOwner) -> Result<Self, LegacyError> {
         let mut files = Self::default();
         for entry in fs::read_dir(dir).map_err(LegacyError::io(dir))? {
             let path = entry.map_err(LegacyError::io(dir))?.path();
-            // The creation of such a file was interrupted.
-            if path.extension().is_none_or(|extension| extension != "tmp") {
+            if is_segment(&path) {
                 files.add(path, owner)?;
             }
         }

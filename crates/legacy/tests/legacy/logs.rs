@@ -96,6 +96,18 @@ fn missing_truncated_and_foreign_segments_are_refused() {
 }
 
 #[test]
+fn files_of_other_programs_are_ignored_and_a_renamed_segment_is_read() {
+    let node = three_segments();
+    let last = node.segment_path(2);
+    for name in [".DS_Store", "._00000000.seg", "Thumbs.db"] {
+        fs::write(last.with_file_name(name), "litter").unwrap();
+    }
+    fs::create_dir(last.with_file_name("lost+found")).unwrap();
+    fs::rename(&last, last.with_extension("bak")).unwrap();
+    assert_eq!(rows(&node), "a=1 b=2 c=3");
+}
+
+#[test]
 fn entry_replaces_those_from_its_index_on() {
     let mut node = three_segments();
     node.entry(1, (2, 2), &put(4, "d", "4"));
