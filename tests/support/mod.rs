@@ -4,6 +4,7 @@
 pub(crate) mod operations;
 pub(crate) mod proxy;
 pub(crate) mod stopped;
+pub(crate) mod terminal;
 
 use std::{
     collections::BTreeMap,

@@ -11,7 +11,7 @@ use palisade_cluster::{Cluster, ClusterOptions};
 use palisade_control::RecoveryRequest;
 use palisade_wire::{AccessRole, ClusterSecret, Encode, FrameKind, Refusal, write_frame};
 
-use crate::support::{add, options, palisade, pause, run, text};
+use crate::support::{add, options, palisade, pause, run, terminal::answer_prompt, text};
 
 /// Runs the command until its output has `expected`, and returns its exit status. A survivor takes
 /// a moment to miss a node, or to take part after its start.
@@ -57,10 +57,18 @@ fn single_survivor_is_recovered_and_regains_its_replicas() {
         assert_eq!(recover(&cluster, &["1"], "n2 does not answer").await, Some(1));
         assert_eq!(recover(&cluster, &["1,9"], "there is no n9").await, Some(2));
         assert_eq!(recover(&cluster, &["1,2"], "continues on n0; writes after").await, Some(1));
+        let survivor = cluster.addresses()[0].to_string();
+        let answer =
+            |line| answer_prompt(&["recover", "--lost", "1,2", "--connect", &survivor], line);
+        let declined = answer("yes");
+        assert!(text(&declined).contains("Type `recover`"), "{}", text(&declined));
+        assert_eq!(declined.status.code(), Some(1));
         let topology = client.fetch_topology().await.unwrap();
         assert!(topology.ranges.nodes().iter().all(|known| !known.is_removed));
 
-        assert_eq!(recover(&cluster, &["1,2", "--yes"], "is recovered").await, Some(0));
+        let confirmed = answer("recover");
+        assert!(text(&confirmed).contains("is recovered"), "{}", text(&confirmed));
+        assert_eq!(confirmed.status.code(), Some(0));
         assert_eq!(recover(&cluster, &["1,2", "--yes"], "nothing to recover").await, Some(0));
         assert_rows(&client, "before").await;
         put_rows(&client, "after").await;

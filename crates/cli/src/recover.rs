@@ -60,9 +60,12 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     if !yes && !is_confirmed().await? {
         return Err(failed("nothing was changed: confirm the plan at a terminal, or with --yes"));
     }
-    let mut recovery = Recovery::new(plan.clone());
+    let mut recovery = Recovery::new(plan);
     let carried_out = cluster.carry_out(&mut recovery).await;
-    print_additions(recovery.plan(), &plan)?;
+    for range in recovery.additions() {
+        print_line(format_args!("found since the plan was printed:"))?;
+        print_range(range)?;
+    }
     carried_out.map_err(|cause| {
         failed(format!(
             "the recovery is not complete: {cause}. Ranges may be halted until you repeat the \
@@ -153,18 +156,6 @@ fn print_plan(plan: &RecoveryPlan) -> Result<(), Failure> {
         print_range(range)?;
     }
     print_line(format_args!("all ranges pause for the recovery"))
-}
-
-/// Prints the ranges for which the halted replicas have shown more than the confirmed plan.
-fn print_additions(plan: &RecoveryPlan, confirmed: &RecoveryPlan) -> Result<(), Failure> {
-    for (range, confirmed) in plan.ranges().iter().zip(confirmed.ranges()) {
-        let is_new = |part| !confirmed.in_doubt.contains(part);
-        if range.in_doubt.iter().any(is_new) || range.is_damaged && !confirmed.is_damaged {
-            print_line(format_args!("found since the plan was printed:"))?;
-            print_range(range)?;
-        }
-    }
-    Ok(())
 }
 
 fn print_range(range: &RangePlan) -> Result<(), Failure> {

@@ -8,6 +8,15 @@ use crate::{RangeDescriptor, RangeMap};
 /// which only the lost nodes and their clients know.
 const VERSION_SHIFT: u32 = 26;
 
+/// Generations after its first that a recovery may need. Modes alternate, so a range halts in the
+/// first or the next one, and resumes in one of the two that follow.
+const FURTHER_GENERATIONS: usize = 3;
+
+/// Returns true if all ranges can resume after a halt in the generation `first`.
+pub(super) fn leaves_generations(first: Generation) -> bool {
+    (0..FURTHER_GENERATIONS).try_fold(first, |generation, _| generation.next()).is_some()
+}
+
 /// Returns the version of the descriptors that a recovery writes, from its first generation.
 pub(super) fn version_of(first: Generation) -> u64 {
     (first.first_term() / Generation::default().next().map_or(1, Generation::first_term))

@@ -2,9 +2,10 @@
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
-use palisade_wire::{NodeId, PeerAddress, RangeId, WireError, decode_cold};
+use palisade_wire::{Generation, NodeId, PeerAddress, RangeId, WireError, decode_cold};
 use serde::{Deserialize, Serialize};
 
+use super::descriptors::{leaves_generations, version_of};
 use crate::{NodeDescriptor, RangeMap};
 
 /// A request of a recovery to one shard. Each may be repeated. From cluster version 20 on.
@@ -112,7 +113,14 @@ impl RecoveryRequest {
         let request = decode_cold(bytes)?;
         match &request {
             Self::Survey => {}
-            Self::Halt { lost, .. } => lost.iter().try_for_each(NodeDescriptor::check)?,
+            Self::Halt { first_term, lost, .. } => {
+                lost.iter().try_for_each(NodeDescriptor::check)?;
+                let first = Generation::of(*first_term);
+                let is_later = |node: &NodeDescriptor| node.version > version_of(first);
+                if !leaves_generations(first) || lost.iter().any(is_later) {
+                    return Err(WireError::Invalid("a halt has an impossible generation"));
+                }
+            }
             Self::Resume(map) => map.check()?,
         }
         Ok(request)

@@ -7,7 +7,7 @@ use palisade_wire::{ClusterVersion, Generation, Mode, NodeId, PeerAddress, Range
 use thiserror::Error;
 
 use super::{
-    descriptors::version_of,
+    descriptors::{leaves_generations, version_of},
     messages::{PreparedPart, ReplicaSurvey, Survey},
 };
 use crate::{MapUpdate, NodeDescriptor, RangeDescriptor, RangeMap};
@@ -144,6 +144,7 @@ impl RecoveryPlan {
             first = first.next().ok_or(RecoveryError::NoGenerations)?;
         }
         let first = (0..SKIPPED_GENERATIONS).try_fold(first, |generation, _| generation.next());
+        let first = first.filter(|first| leaves_generations(*first));
         Self::in_generation(first.ok_or(RecoveryError::NoGenerations)?, &all_lost, &survivors)
             .map(Some)
     }

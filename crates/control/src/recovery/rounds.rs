@@ -32,10 +32,13 @@ impl Recovery {
         self.has_halted
     }
 
-    /// Returns the plan that is carried out. It loses no more than the confirmed one, but may list
-    /// other transactions and damaged replicas.
-    pub fn plan(&self) -> &RecoveryPlan {
-        &self.plan
+    /// Returns the ranges whose halted replicas have shown transactions in doubt, or damage, that
+    /// the confirmed plan lacks.
+    pub fn additions(&self) -> impl Iterator<Item = &RangePlan> {
+        self.plan.ranges().iter().zip(self.confirmed.ranges()).filter_map(|(range, confirmed)| {
+            let has_new_part = range.in_doubt.iter().any(|it| !confirmed.in_doubt.contains(it));
+            (has_new_part || range.is_damaged && !confirmed.is_damaged).then_some(range)
+        })
     }
 
     /// Returns the requests of the next round: one for each surviving shard.

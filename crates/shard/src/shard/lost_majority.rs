@@ -28,6 +28,9 @@ impl Shard {
             }
             _ if !self.admission.is_admitted() => return Err(Rejection::NotServing { hint: None }),
             RecoveryRequest::Halt { first_term, lost, empty } => {
+                if empty.iter().any(|range| self.ranges.get(*range).is_none()) {
+                    return Err(Rejection::InvalidChange);
+                }
                 self.fence(lost, now)?;
                 self.halt(Generation::of(first_term), &empty, now)?;
             }

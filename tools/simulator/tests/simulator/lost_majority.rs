@@ -2,15 +2,18 @@
 
 use std::ops::Range;
 
-use palisade_control::{RecoveryError, RecoveryPlan, RecoveryRequest, Survey};
+use palisade_control::{
+    Loss, RECOVERY_PAUSE_US, Recovery, RecoveryError, RecoveryPlan, RecoveryRequest, Survey,
+};
 use palisade_replication::Planted;
 use palisade_simulator::{Parameters, RecoverySummary, Trace, World, simulate_recovery};
 use palisade_wire::{
-    ClusterVersion, CommitProtocol, NodeId, Operation, Outcome, PeerAddress, Rejection,
+    ClusterVersion, CommitProtocol, Mode, NodeId, Operation, Outcome, PeerAddress, RangeId,
+    Rejection,
 };
 
 use crate::support::{
-    SECOND_US, at, holds,
+    SECOND_US, add_node, at, holds,
     transactions::{COORDINATOR, commit_over, commit_ts, nodes_of, read, spread_cluster},
 };
 
@@ -61,8 +64,7 @@ fn coordinator_that_lost_its_decision_learns_it_from_a_participant() {
     world.mend();
     world.run_for(SECOND_US);
 
-    let shards: Vec<_> = world.shards().map(|(at, _)| at).collect();
-    let surveys: Vec<_> = shards.into_iter().map(|at| survey(&mut world, at)).collect();
+    let surveys = survey_all(&mut world);
     let nodes: Vec<_> = lost.iter().copied().map(NodeId).collect();
     let plan = RecoveryPlan::new(&nodes, 1, &surveys).unwrap().unwrap();
     assert_eq!(plan.ranges()[1].in_doubt.len(), 1);
@@ -72,8 +74,106 @@ fn coordinator_that_lost_its_decision_learns_it_from_a_participant() {
     holds(world);
 }
 
-fn survey(world: &mut World, at: PeerAddress) -> Survey {
-    match world.ask(at, Operation::Recover(RecoveryRequest::Survey.to_bytes()), SECOND_US) {
+/// Returns a cluster with a prepared transaction whose participant has lost the returned nodes.
+fn with_lost_participant() -> (World, Vec<NodeId>) {
+    let (mut world, participant) = spread_cluster();
+    let leader = world.await_leader(COORDINATOR);
+    let lost = nodes_of(&world, participant).split_off(1);
+    lost.iter().for_each(|node| world.hold_syncs(*node, true));
+    let commit = commit_over(&world, &[COORDINATOR, participant], 1, 7, CommitProtocol::Parallel);
+    world.send(leader, commit);
+    world.run_for(SECOND_US / 20);
+    lost.iter().for_each(|node| world.crash(*node));
+    world.run_for(SECOND_US);
+    (world, lost.into_iter().map(|node| NodeId(node as u16)).collect())
+}
+
+#[test]
+fn plan_lists_a_transaction_whose_participant_may_have_lost_its_part() {
+    let (mut world, lost) = with_lost_participant();
+    let plan = RecoveryPlan::new(&lost, 1, &survey_all(&mut world)).unwrap().unwrap();
+    let coordinator = &plan.ranges()[1];
+    assert_eq!((coordinator.loss, coordinator.in_doubt.len()), (Loss::Nothing, 1));
+}
+
+#[test]
+fn transaction_that_is_prepared_after_the_plan_is_reported() {
+    let (mut world, lost) = with_lost_participant();
+    let mut earlier = survey_all(&mut world);
+    earlier.iter_mut().flat_map(|it| &mut it.replicas).for_each(|it| it.prepared.clear());
+    let mut recovery = Recovery::new(RecoveryPlan::new(&lost, 1, &earlier).unwrap().unwrap());
+    assert_eq!(recovery.additions().count(), 0);
+    halt(&mut world, &mut recovery);
+    let added: Vec<_> = recovery.additions().map(|range| range.descriptor.range).collect();
+    assert_eq!(added, [COORDINATOR]);
+}
+
+#[test]
+fn halt_keeps_an_added_survivor_that_only_the_record_of_the_shard_names() {
+    let parameters = Parameters { joins: true, callers: 0, ..Parameters::quiet(7, 4, 1, 1, None) };
+    let mut world = World::new(parameters, Trace::Off);
+    world.run_for(2 * SECOND_US);
+    add_node(&mut world, 3);
+    world.run_for(2 * SECOND_US);
+    (0..4).for_each(|node| world.crash(node));
+    [0, 3].into_iter().for_each(|node| world.start(node));
+    world.run_for(SECOND_US);
+    assert!(world.shards().any(|(_, shard)| shard.range_map().node(NodeId(3)).is_none()));
+    let plan = RecoveryPlan::new(&[NodeId(1), NodeId(2)], 1, &survey_all(&mut world));
+    halt(&mut world, &mut Recovery::new(plan.unwrap().unwrap()));
+    for (at, shard) in world.shards() {
+        assert!(shard.added_nodes().iter().any(|added| added.node == NodeId(3)), "{at}");
+    }
+    holds(world.recover(&[1, 2]).unwrap());
+}
+
+#[test]
+fn invalid_halt_is_refused_and_changes_nothing() {
+    let parameters = Parameters { callers: 0, ..Parameters::quiet(7, 3, 1, 1, Some(Mode::Raft)) };
+    let mut world = World::new(parameters, Trace::Off);
+    world.run_for(2 * SECOND_US);
+    [1, 2].into_iter().for_each(|node| world.crash(node));
+    world.run_for(2 * SECOND_US);
+    let before = survey_all(&mut world);
+    let plan = RecoveryPlan::new(&[NodeId(1), NodeId(2)], 1, &before).unwrap().unwrap();
+    for (generation, empty) in [
+        (65_534, Vec::new()),
+        // No generation would be left in which the ranges resume.
+        (8_190, Vec::new()),
+        // The lost nodes have the versions of a later recovery.
+        (2, Vec::new()),
+        (8, vec![RangeId(99)]),
+    ] {
+        let lost = plan.lost().cloned().collect();
+        let halt = RecoveryRequest::Halt { first_term: generation << 48, lost, empty };
+        let answer = world.ask(at(0), Operation::Recover(halt.to_bytes()), SECOND_US);
+        assert!(answer == Some(Outcome::Rejected(Rejection::InvalidChange)), "{generation}");
+        assert_eq!(survey_all(&mut world), before);
+    }
+    holds(world.recover(&[1, 2]).unwrap());
+}
+
+/// Runs the rounds of a recovery until all replicas have halted.
+fn halt(world: &mut World, recovery: &mut Recovery) {
+    for _ in 0..10 {
+        let requests = recovery.requests();
+        let surveys: Vec<_> = requests.iter().map(|(at, it)| ask(world, *at, it)).collect();
+        recovery.advance(&surveys).unwrap();
+        if recovery.has_halted() {
+            return;
+        }
+        world.run_for(RECOVERY_PAUSE_US);
+    }
+    panic!("the replicas do not halt");
+}
+
+fn survey_all(world: &mut World) -> Vec<Survey> {
+    let shards: Vec<_> = world.shards().map(|(at, _)| at).collect();
+    shards.into_iter().map(|at| ask(world, at, &RecoveryRequest::Survey)).collect()
+}
+
+fn ask(world: &mut World, at: PeerAddress, request: &RecoveryRequest) -> Survey {
+    match world.ask(at, Operation::Recover(request.to_bytes()), SECOND_US) {
         Some(Outcome::Survey(bytes)) => Survey::from_bytes(&bytes).unwrap(),
         other => panic!("{other:?}"),
     }
@@ -87,7 +187,7 @@ fn cluster_of_version_19_refuses_a_recovery() {
     world.run_for(2 * SECOND_US);
     [1, 2].into_iter().for_each(|node| world.crash(node));
     world.run_for(SECOND_US);
-    let surveys = [survey(&mut world, at(0))];
+    let surveys = survey_all(&mut world);
     let plan = RecoveryPlan::new(&[NodeId(1), NodeId(2)], 1, &surveys);
     assert_eq!(plan.unwrap_err(), RecoveryError::OldVersion(NodeId(0)));
     let halt = RecoveryRequest::Halt { first_term: 8 << 48, lost: Vec::new(), empty: Vec::new() };

@@ -1,12 +1,12 @@
 //! Ranges that move between nodes, as scripts. `tests/FAULTS.md` lists them.
 
-use std::{collections::BTreeSet, net::Ipv4Addr};
+use std::collections::BTreeSet;
 
-use palisade_control::{Change, NodeLocation, RangeDescriptor};
+use palisade_control::{Change, RangeDescriptor};
 use palisade_simulator::{Parameters, Trace, World};
 use palisade_wire::{Mode, NodeId, Operation, Outcome, RangeId, Role};
 
-use crate::support::{RANGE, SECOND_US, ask, at, holds, move_range, place, value};
+use crate::support::{RANGE, SECOND_US, add_node, ask, at, holds, move_range, place, value};
 
 /// Returns a cluster of six nodes, with clients, in one mode.
 fn six_nodes(mode: Mode) -> World {
@@ -289,14 +289,6 @@ fn drained_node_stays_empty() {
     world.run_for(10 * SECOND_US);
     assert_eq!((counts(&world)[2], counts(&world)[3]), (0, 0));
     holds(world);
-}
-
-fn add_node(world: &mut World, node: u16) {
-    let location = NodeLocation { host: Ipv4Addr::LOCALHOST.into(), client_port: 1, peer_port: 1 };
-    let change = Change::AddNode { node: NodeId(node), location };
-    let control = world.await_leader(RangeId::CONTROL);
-    let answer = world.ask(control, Operation::Control(change.to_bytes()), SECOND_US);
-    assert_eq!(answer, Some(Outcome::ControlDone));
 }
 
 /// Returns a cluster of three nodes to which a fourth one was added.
