@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use palisade::{Bytes, Client, Commit, DatabaseBuilder, StorageOptions};
+use palisade::{Bytes, Client, Commit, DatabaseBuilder, EncryptionKey, StorageOptions};
 use palisade_cluster::{Cluster, ClusterOptions};
 use palisade_wal::RecordKind;
 use tempfile::TempDir;
@@ -16,6 +16,8 @@ use tempfile::TempDir;
 use crate::support::{
     options, pause, run,
     stopped::{Rows, checksums, extract, program, rows},
+    terminal::answer_prompt,
+    text,
 };
 
 const LOG: &str = "db/shard-000/log";
@@ -172,6 +174,110 @@ fn each_kind_of_damage_is_repaired_with_a_true_report() {
             written.check(&found, &report);
             client.commit(Commit::new().put("a", "1").put("z", "1")).await.unwrap();
         }
+    });
+}
+
+#[test]
+fn log_or_manifest_of_another_database_is_reported_as_a_loss() {
+    let (short, long) = (run(Written::new(2)), run(Written::new(4)));
+    let segment = format!("{LOG}/00000000.seg");
+    for (own, other, file) in [(&short, &long, &*segment), (&long, &short, "db/manifest")] {
+        let copy = own.copy();
+        let dir = copy.path();
+        fs::copy(other.dir.path().join(file), dir.join(file)).unwrap();
+        let extracted = run(extract(dir, "db", &[]));
+        let (succeeded, report) = program(dir, "storage repair db --yes");
+        let loss = "below \"m\": rows may be lost, or be those of another database";
+        assert!(succeeded && report.contains(loss), "{report}");
+        assert!(extracted.is_err_and(|error| error.contains(loss)));
+        assert_eq!(run(rows(&open(dir))).len(), long.rows().len());
+    }
+}
+
+#[test]
+fn foreign_segment_before_the_last_one_is_reported_as_a_loss() {
+    let (own, other) = (run(Written::new(90)), run(Written::new(90)));
+    let (dir, first) = (own.dir.path(), format!("{LOG}/00000000.seg"));
+    fs::copy(other.dir.path().join(&first), dir.join(&first)).unwrap();
+    let (_, plan) = program(dir, "storage repair db");
+    assert!(
+        plan.contains("of another database") && plan.contains("continues another log"),
+        "{plan}"
+    );
+}
+
+#[test]
+fn stray_files_in_a_log_are_not_read() {
+    let written = run(Written::new(1));
+    let (dir, log) = (written.dir.path(), written.dir.path().join(LOG));
+    fs::copy(log.join("00000000.seg"), log.join("00000000 copy.seg")).unwrap();
+    truncate(&log.join("00000000 copy.seg"), 8_192);
+    fs::create_dir(log.join("old.seg")).unwrap();
+    let (_, report) = program(dir, "storage repair db");
+    assert!(report.contains("no damage"), "{report}");
+}
+
+#[test]
+fn prompt_repairs_only_after_a_yes() {
+    let written = run(Written::new(2));
+    overwrite_last_entry(written.dir.path());
+    let db = written.dir.path().join("db");
+    let damaged = checksums(&db);
+    for (line, repairs) in [("", false), ("no", false), ("yes", true)] {
+        let output = answer_prompt(&["storage", "repair", db.to_str().unwrap()], line);
+        assert!(text(&output).contains("Type \"yes\""), "{}", text(&output));
+        assert_eq!((output.status.success(), checksums(&db) != damaged), (repairs, repairs));
+    }
+}
+
+#[test]
+fn encrypted_directory_is_repaired_with_its_key_and_stays_encrypted() {
+    run(async {
+        let (dir, key) = (tempfile::tempdir().unwrap(), EncryptionKey::from_bytes([1; 32]));
+        let (dir, db) = (dir.path(), dir.path().join("db"));
+        fs::write(dir.join("key"), key.expose()).unwrap();
+        let storage = StorageOptions { encryption_keys: vec![key], ..Default::default() };
+        let open = || DatabaseBuilder::new().storage(storage.clone()).open_directory(&db).unwrap();
+        let client = open();
+        client.put("user/42", "confidential".repeat(10_000)).await.unwrap();
+        let kept = rows(&client).await;
+        client.put("user/43", "confidential".repeat(10_000)).await.unwrap();
+        client.close().unwrap();
+        overwrite_last_entry(dir);
+        let (succeeded, refusal) = program(dir, "storage repair db --yes");
+        assert!(!succeeded && refusal.contains("is encrypted"), "{refusal}");
+        let (succeeded, report) = program(dir, "storage repair db --yes --encryption-key-file key");
+        assert!(succeeded && report.contains("commits after"), "{report}");
+        let found = Command::new("grep").args(["-rqaE", "confidential|user/4"]).arg(&db).status();
+        assert_eq!(found.unwrap().code(), Some(1), "a file shows the data");
+        assert!(rows(&open()).await == kept);
+    });
+}
+
+#[test]
+fn node_without_any_log_is_repaired_with_its_own_configuration() {
+    run(async {
+        let alone = ClusterOptions { nodes: 1, shards: 1, ranges_per_mode: 1, ..options() };
+        let mut cluster = Cluster::start(alone).unwrap();
+        cluster.wait_until_serving().await.unwrap().put("user/42", "1").await.unwrap();
+        cluster.stop(0).unwrap();
+        let dir = cluster.dir();
+        fs::remove_dir_all(dir.join("node-0/shard-000/log")).unwrap();
+        let config = fs::read_to_string(cluster.config_path(0)).unwrap();
+        fs::write(dir.join("other.toml"), config.replace("node = 0", "node = 1")).unwrap();
+        fs::write(dir.join("own.toml"), config).unwrap();
+        for (option, expected, repairs) in [
+            ("", "with `--config`", false),
+            (" --config other.toml", "of another node", false),
+            (" --config own.toml", "rows are lost", true),
+        ] {
+            let (succeeded, report) = program(dir, &format!("storage repair node-0 --yes{option}"));
+            assert!(succeeded == repairs && report.contains(expected), "{report}");
+        }
+        cluster.start_node(0).unwrap();
+        let client = cluster.wait_until_serving().await.unwrap();
+        client.put("user/43", "1").await.unwrap();
+        assert_eq!(rows(&client).await.len(), 1);
     });
 }
 

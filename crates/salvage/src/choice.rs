@@ -73,7 +73,7 @@ pub(crate) fn complete_replicas<'a>(
 fn objection(all: &[Directory], own: &Directory, descriptor: &RangeDescriptor) -> Option<String> {
     let log = &own.shard_of(descriptor).log;
     let at = PeerAddress { node: NodeId(own.owner.node), ..descriptor.members[0] };
-    let damage = log.hole.clone().or_else(|| log.cut(descriptor.range));
+    let damage = log.flaw().or_else(|| Some(log.cut(descriptor.range)?.cause));
     let Some(record) = log.record.as_ref().filter(|_| damage.is_none()) else {
         return damage.or(Some("its log is empty".to_owned()));
     };

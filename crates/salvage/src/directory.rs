@@ -10,9 +10,7 @@ use std::{
 use palisade_control::{RangeDescriptor, RangeMap};
 use palisade_encryption::EncryptionKey;
 use palisade_shard::{ReadTable, ShardRecord, StoppedLog, StoppedRange, TABLE_BYTES};
-use palisade_wal::{
-    DataDir, DataDirError, Owner, Position, SlotLayout, TableFile, check_log_in, salvage,
-};
+use palisade_wal::{DataDir, DataDirError, Owner, SlotLayout, TableFile, check_log_in, salvage};
 
 use crate::error::SalvageError;
 
@@ -108,17 +106,9 @@ impl StoppedShard {
         shard: u16,
         lost_manifest: Option<&str>,
     ) -> Result<Self, SalvageError> {
-        let (durable, refusal) = match lost_manifest {
-            // Records may have followed the end of the log.
-            Some(cause) => (Position::MAX, Some(cause.to_owned())),
-            None => {
-                let refusal = check_log_in(dir, shard).err().map(|error| error.to_string());
-                (dir.durable_position(shard), refusal)
-            }
-        };
         let mut segment_bytes = None;
         let log = StoppedLog::read(|visit| {
-            segment_bytes = salvage((dir, owner), shard, durable, visit)?;
+            segment_bytes = salvage((dir, owner), shard, visit)?;
             Ok::<_, SalvageError>(())
         })?;
         let path = dir.tables_path(shard);
@@ -134,8 +124,8 @@ impl StoppedShard {
             None => TableFile::open_in(dir, shard, layout, u64::MAX, || {})?,
         };
         let flaw = match lost_manifest {
-            Some(_) => refusal,
-            None => log.hole.clone().or(refusal),
+            Some(cause) => Some(cause.to_owned()),
+            None => log.flaw().or_else(|| Some(check_log_in(dir, shard).err()?.to_string())),
         };
         let ((_, slots, _), reader) = (file.progress()?, file.blocking_reader());
         let tables: ReadTable = Arc::new(move |slot, part| reader.read(slot, part).ok());

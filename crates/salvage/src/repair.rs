@@ -166,7 +166,8 @@ impl Survey {
         for row in range.rows() {
             match (row, self.losses.last_mut().filter(|_| is_open)) {
                 (Ok((key, ..)), _) if !range.descriptor().holds(&key) => {
-                    let why = "rows lie outside their range: correct `ranges_per_mode`";
+                    let why = "rows lie outside their range: correct `ranges_per_mode`, or remove \
+                               the files that are of another database";
                     return Err(SalvageError::Refused(why.to_owned()));
                 }
                 (Ok((key, ts, value)), last) => {

@@ -82,7 +82,7 @@ pub use runtime::{LOG_AHEAD_BYTES, RecoveryError, Runtime, ShardLog, TICK_US};
 pub use shard::Shard;
 pub use snapshot_state::SNAPSHOT_PART_BYTES;
 pub use stopped::{
-    Loss, LossKind, Rewriter, ShardRecord, StoppedError, StoppedLog, StoppedRange,
+    Cut, Loss, LossKind, Rewriter, ShardRecord, StoppedError, StoppedLog, StoppedRange,
     decide_transactions,
 };
 pub use tables::{

@@ -15,7 +15,7 @@ use std::{
 use palisade_encryption::{Cipher, EncryptionKey};
 
 use crate::{
-    Backend, Position,
+    Backend,
     data_dir_error::{DataDirError, failed},
     directory::{create_durably, creating, mode_like, replace_file, unfinished},
     error::REMEDY,
@@ -23,7 +23,7 @@ use crate::{
     files::{LOCK, shard_name, sync},
     identity::{IDENTITY, Identity, MANIFEST_FORMAT, NEWEST_FORMAT, OLDEST_FORMAT, Owner},
     lock::Lock,
-    manifest::{MANIFEST, Manifest, Marks},
+    manifest::{LogMark, MANIFEST, Manifest, Marks},
     monitor::{Monitor, MonitorThread, ShardMonitor},
 };
 
@@ -130,12 +130,9 @@ impl DataDir {
         self.monitor_with(&self.identity()?)
     }
 
-    /// Returns the position up to which the manifest knows a shard's log to have been durable.
-    ///
-    /// # Panics
-    /// Unless the manifest was read, and has the shard.
-    pub fn durable_position(&self, shard: u16) -> Position {
-        self.monitor(shard).log_mark().position
+    /// Returns how far a shard's log was durable, or `None` unless the manifest was read.
+    pub(crate) fn log_mark(&self, shard: u16) -> Option<LogMark> {
+        Some(self.monitor.as_ref()?.shard(shard).log_mark())
     }
 
     /// Writes a manifest that knows nothing of the shards, for a directory whose logs are new.

@@ -333,7 +333,7 @@ fn missing(dir: &Path) -> WalError {
     WalError::io("open the log", dir)(io::Error::new(ErrorKind::NotFound, cause))
 }
 
-fn list_if_present(dir: &Path) -> Result<Listed, WalError> {
+pub(crate) fn list_if_present(dir: &Path) -> Result<Listed, WalError> {
     match list_slots(dir) {
         Err(WalError::Io { source, .. }) if source.kind() == ErrorKind::NotFound => {
             Ok(Listed::default())

@@ -8,7 +8,6 @@
 use std::{
     collections::BTreeMap,
     fs::File,
-    io::ErrorKind,
     os::unix::fs::FileExt,
     path::{Path, PathBuf},
 };
@@ -17,6 +16,8 @@ use rustix::io::Errno;
 
 use crate::{
     DataDir, Owner, Position, Record, RecordDecryptor, RecordKind, WalError,
+    manifest::LogMark,
+    open::list_if_present,
     record::{Decoded, RECORD_HEADER_BYTES, decode},
     segment::{SEGMENT_HEADER_BYTES, read_owner, read_start, segment_position},
 };
@@ -28,6 +29,9 @@ pub enum Salvaged<'a> {
     Record(Record<'a>),
     /// Records may be lost here. The text names the place and the cause.
     Hole(String),
+    /// The segments and the manifest are not all of one data directory, so any record may be
+    /// foreign. The text names the contradiction.
+    Foreign(String),
 }
 
 /// The files of a log by their sequences, from the first needed one on.
@@ -44,10 +48,12 @@ enum Met<'a> {
     Break(String),
     /// The same at the end of the files, where the log certainly or possibly went on.
     LostEnd(String),
+    /// The next record verifies, but was written after another record than the last one.
+    OtherChain(String),
 }
 
-/// Passes the records and the holes of a shard's log to `visit`, in order. The log is known to have
-/// been durable up to `durable`. Returns the size of its segments, unless no header is left.
+/// Passes the records and the holes of a shard's log to `visit`, in order. Returns the size of its
+/// segments, unless no header is left. Unless the manifest was read, the log ends with a hole.
 ///
 /// # Errors
 ///
@@ -55,7 +61,6 @@ enum Met<'a> {
 pub fn salvage(
     (dir, owner): (&DataDir, Owner),
     shard: u16,
-    mut durable: Position,
     mut visit: impl FnMut(Salvaged<'_>),
 ) -> Result<Option<u64>, WalError> {
     let log_dir = dir.log_dir(shard);
@@ -63,41 +68,42 @@ pub fn salvage(
         visit(Salvaged::Hole(format!("{} has no segment of the log", log_dir.display())));
         return Ok(None);
     };
+    let mark = dir.log_mark(shard);
+    let mut durable = mark.map_or(Position::MAX, |mark| mark.position);
     segments.walk(|_, met| {
         if let Met::Record(decoded) = met {
             durable = durable.max(decoded.durable);
         }
     })?;
     let (mut decryptor, mut has_ended) = (RecordDecryptor::new(dir.cipher(), shard), false);
-    let hole = |position: Position, cause: &str| {
-        Salvaged::Hole(format!("{} at position {position}: {cause}", log_dir.display()))
+    let located = |position: Position, cause: &str| {
+        format!("{} at position {position}: {cause}", log_dir.display())
     };
     segments.walk(|position, met| match met {
         _ if has_ended => {}
-        Met::Record(decoded) if decoded.record.kind == RecordKind::Seal => {}
-        Met::Record(decoded) => visit(match decryptor.decrypt(decoded.record, position) {
-            Some(record) => Salvaged::Record(record),
-            None => hole(position, "a record can't be decrypted"),
-        }),
-        Met::Break(_) if position >= durable => has_ended = true,
-        Met::Break(cause) | Met::LostEnd(cause) => visit(hole(position, &cause)),
+        Met::Record(decoded) => {
+            if mark.is_some_and(|mark| segments.contradicts(mark, position, &decoded)) {
+                visit(Salvaged::Foreign(located(position, "the manifest names another record")));
+            }
+            if decoded.record.kind != RecordKind::Seal {
+                visit(match decryptor.decrypt(decoded.record, position) {
+                    Some(record) => Salvaged::Record(record),
+                    None => Salvaged::Hole(located(position, "a record can't be decrypted")),
+                });
+            }
+        }
+        Met::Break(_) | Met::OtherChain(_) if position >= durable => has_ended = true,
+        Met::Break(cause) | Met::LostEnd(cause) => visit(Salvaged::Hole(located(position, &cause))),
+        Met::OtherChain(cause) => visit(Salvaged::Foreign(located(position, &cause))),
     })?;
     Ok(Some(segments.segment_bytes))
 }
 
 impl Segments {
     fn find(dir: &Path, owner: Owner, shard: u16) -> Result<Option<Self>, WalError> {
-        let entries = match dir.read_dir() {
-            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
-            entries => entries.map_err(WalError::io("list", dir))?,
-        };
         let (mut paths, mut unplaced) = (BTreeMap::new(), Vec::new());
         let (mut first, mut segment_bytes) = (0, None);
-        for entry in entries {
-            let path = entry.map_err(WalError::io("list", dir))?.path();
-            if path.extension().is_none_or(|extension| extension != "seg") {
-                continue;
-            }
+        for (_, path) in list_if_present(dir)?.slots {
             let page = read(&path, SEGMENT_HEADER_BYTES as u64)?;
             match read_owner(&page).zip(read_start(&page)) {
                 Some((of, start))
@@ -131,6 +137,16 @@ impl Segments {
         Ok(Some(Self { paths, first, segment_bytes }))
     }
 
+    /// Returns true if a record lies where the marked one has ended, and is another one.
+    fn contradicts(&self, mark: LogMark, position: Position, decoded: &Decoded<'_>) -> bool {
+        let end = position + decoded.bytes as u64;
+        // No record follows a seal in its segment.
+        let is_seal = decoded.record.kind == RecordKind::Seal;
+        let reach = if is_seal { end.next_multiple_of(self.segment_bytes) } else { end };
+        (position + 1..=reach).contains(&mark.position)
+            && mark != LogMark { position: end, crc: decoded.crc }
+    }
+
     fn walk(&self, mut meet: impl FnMut(Position, Met<'_>)) -> Result<(), WalError> {
         let last = self.paths.last_key_value().map_or(self.first, |(last, _)| *last);
         let mut last_crc = None;
@@ -152,7 +168,9 @@ impl Segments {
                     let is_cut = (bytes.len() as u64) < self.segment_bytes && !is_blank;
                     meet(
                         position,
-                        if is_cut {
+                        if decoded.is_some() {
+                            Met::OtherChain(format!("{name} continues another log"))
+                        } else if is_cut {
                             Met::LostEnd(format!("{name} is truncated to {} bytes", bytes.len()))
                         } else {
                             Met::Break(format!("{name} has no valid record at byte {offset}"))

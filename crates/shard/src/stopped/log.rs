@@ -23,9 +23,20 @@ pub struct StoppedLog {
     /// The ranges that have an entry behind the last hole.
     continued: BTreeSet<RangeId>,
     /// The place and the cause of the last hole, or `None` if the log is complete.
-    pub hole: Option<String>,
+    hole: Option<String>,
+    /// Why records may be those of another database.
+    foreign: Option<String>,
     /// The shard's own record, unless it is lost.
     pub record: Option<ShardRecord>,
+}
+
+/// Why a log may lack entries of a range.
+#[derive(Clone, Debug)]
+pub struct Cut {
+    /// The damage, and its place.
+    pub cause: String,
+    /// True if the entries that it has may be those of another database.
+    pub is_foreign: bool,
 }
 
 /// What a shard has recorded about itself and its peers.
@@ -56,6 +67,7 @@ impl StoppedLog {
         read: impl FnOnce(&mut dyn FnMut(Salvaged<'_>)) -> Result<(), E>,
     ) -> Result<Self, E> {
         let (mut replayed, mut continued, mut hole) = (Replayed::default(), BTreeSet::new(), None);
+        let mut foreign = None;
         read(&mut |part| match part {
             Salvaged::Record(record) => {
                 if matches!(record.kind, RecordKind::Entry | RecordKind::Members) {
@@ -63,6 +75,7 @@ impl StoppedLog {
                 }
                 replayed.visit(record);
             }
+            Salvaged::Foreign(cause) => foreign = Some(cause),
             Salvaged::Hole(cause) => {
                 continued.clear();
                 hole = Some(cause);
@@ -71,7 +84,7 @@ impl StoppedLog {
         let record = replayed.shard_record().cloned();
         let (groups, gaps) = replayed.finish_with_gaps();
         let record = record.map(ShardRecord::decode).transpose()?;
-        Ok(Self { groups, gaps, continued, hole, record })
+        Ok(Self { groups, gaps, continued, hole, foreign, record })
     }
 
     /// Returns what the log holds of a range.
@@ -79,14 +92,21 @@ impl StoppedLog {
         self.groups.get(&range)
     }
 
+    /// Returns why the log is not whole, or `None` if it is.
+    pub fn flaw(&self) -> Option<String> {
+        self.foreign.as_ref().or(self.hole.as_ref()).cloned()
+    }
+
     /// Returns why a range with a single replica may lack its last entries, or `None` if it has
     /// all. Entries are numbered, so one behind the last hole shows that none is missing.
-    pub fn cut(&self, range: RangeId) -> Option<String> {
-        if self.gaps.contains(&range) {
-            Some(self.hole.clone().unwrap_or_else(|| format!("the log lacks entries of {range}")))
+    pub fn cut(&self, range: RangeId) -> Option<Cut> {
+        let is_foreign = self.foreign.is_some();
+        let cause = if self.gaps.contains(&range) {
+            self.flaw().unwrap_or_else(|| format!("the log lacks entries of {range}"))
         } else {
-            self.hole.clone().filter(|_| !self.continued.contains(&range))
-        }
+            self.flaw().filter(|_| is_foreign || !self.continued.contains(&range))?
+        };
+        Some(Cut { cause, is_foreign })
     }
 
     /// Returns the groups for [`stored_ranges`](crate::stored_ranges).

@@ -7,7 +7,7 @@ mod range;
 mod rewrite;
 mod transactions;
 
-pub use log::{ShardRecord, StoppedLog};
+pub use log::{Cut, ShardRecord, StoppedLog};
 pub use range::{Loss, LossKind, StoppedError, StoppedRange};
 pub use rewrite::Rewriter;
 pub use transactions::decide_transactions;

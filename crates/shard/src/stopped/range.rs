@@ -10,6 +10,7 @@ use palisade_storage::TableRow;
 use palisade_wire::{RangeId, Span};
 use thiserror::Error;
 
+use super::log::Cut;
 use crate::{
     ShardError, UnreadableEntry,
     key_spans::KeySpans,
@@ -53,6 +54,8 @@ pub enum LossKind {
     Rows,
     /// Commits after this timestamp may be missing, so rows may be stale.
     CommitsAfter(Timestamp),
+    /// Any row may be missing, or be that of another database.
+    Foreign,
 }
 
 /// Why this build can't read a range. Not retryable: use the program that wrote it.
@@ -76,7 +79,7 @@ impl StoppedRange {
     pub fn new(
         (descriptor, first): (&RangeDescriptor, &RangeMap),
         mut group: RecoveredGroup,
-        cut: Option<String>,
+        cut: Option<Cut>,
         read: ReadTable,
     ) -> Result<Self, StoppedError> {
         let (range, mut tables) = (descriptor.range, RangeTables::default());
@@ -95,8 +98,9 @@ impl StoppedRange {
         let (descriptor, tables, is_cut) = (descriptor.clone(), tables.into(), cut.is_some());
         let mut this = Self { descriptor, applied, tables, read, is_cut, losses: Vec::new() };
         group.entries.iter().try_for_each(|entry| this.apply(entry))?;
-        if let Some(cause) = cut.filter(|_| range != RangeId::CONTROL) {
+        if let Some(Cut { cause, is_foreign }) = cut.filter(|_| range != RangeId::CONTROL) {
             let kind = match this.last_ts() {
+                _ if is_foreign => LossKind::Foreign,
                 Timestamp::ZERO => LossKind::Rows,
                 last_ts => LossKind::CommitsAfter(last_ts),
             };
@@ -217,6 +221,9 @@ impl fmt::Display for Loss {
         }
         match self.kind {
             LossKind::Rows => f.write_str("rows are lost")?,
+            LossKind::Foreign => {
+                f.write_str("rows may be lost, or be those of another database")?
+            }
             LossKind::CommitsAfter(ts) => write!(
                 f,
                 "commits after {ts} (microseconds of Unix time) may be lost, so rows may be stale"
