@@ -7,7 +7,7 @@ use std::{
     ops::Range,
     os::unix::fs::{FileExt, MetadataExt},
     path::{Path, PathBuf},
-    thread,
+    slice, thread,
     time::{Duration, Instant},
 };
 
@@ -293,6 +293,25 @@ fn lost_log_or_last_record_is_refused_after_a_close() {
     }
 }
 
+#[test]
+fn emptied_log_or_lost_newest_segment_is_refused_and_the_tables_stay() {
+    let mut subject = Subject::embedded();
+    let (whole, root) = (subject.fill(0..1_000), subject.dir());
+    let log = root.join("shard-000/log");
+    let all = palisade_wal::inspect(&log, |_, _| {}).unwrap().segments;
+    let newest = all.iter().max_by_key(|segment| segment.sequence).unwrap();
+    assert!(newest.sequence > Some(0), "the log has a single segment");
+    for lost in [slice::from_ref(newest), &all] {
+        lost.iter().for_each(|segment| fs::remove_file(&segment.path).unwrap());
+        let before = read_files(&root.join("shard-000"));
+        let refusal = subject.with(|_| ()).unwrap_err();
+        assert!(refusal.contains("missing") && refusal.contains("put it back"), "{refusal}");
+        assert!(read_files(&root.join("shard-000")) == before, "a file has changed");
+        restore(&root, Path::new("shard-000/log"), &whole);
+    }
+    assert_eq!(subject.with(|db| check(db, 1_000)), Ok(Ok(())));
+}
+
 /// A copy of an open directory is like the directory after a crash.
 #[test]
 fn lost_last_record_is_refused_after_a_crash() {
@@ -348,6 +367,26 @@ fn file_that_is_removed_or_replaced_while_open_stops_writes() {
         fs::rename(&aside, &path).unwrap();
         assert!(open(dir.path()).unwrap().get("a").unwrap().is_some());
     }
+}
+
+#[test]
+fn node_whose_log_is_moved_ends_at_a_write_and_names_the_cause() {
+    let alone = ClusterOptions { nodes: 1, shards: 1, ranges_per_mode: 1, ..options() };
+    let mut cluster = Cluster::start(alone).unwrap();
+    let db =
+        BlockingClient::from(run(cluster.wait_until_serving()).unwrap()).with_timeout(PATIENCE);
+    db.put("a", "1").unwrap();
+    let (log, aside) = (cluster.dir().join("node-0/shard-000/log"), cluster.dir().join("aside"));
+    fs::rename(&log, &aside).unwrap();
+    let hasty = db.clone().with_timeout(Duration::from_millis(100));
+    wait_until(|| {
+        hasty.put("b", "2").is_err()
+            && cluster.last_words(0).contains("while the data directory was open")
+    });
+    assert!(!cluster.wait_until_ended(0).unwrap());
+    fs::rename(&aside, &log).unwrap();
+    cluster.start_node(0).unwrap();
+    assert!(db.get("a").unwrap().is_some());
 }
 
 #[test]
