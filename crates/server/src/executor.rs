@@ -57,6 +57,8 @@ pub(crate) enum ShardCommand {
     TakeRead,
     /// This other shard of the node is refused.
     FollowRefusal(ShardId),
+    /// This other shard of the node has checked its log.
+    SiblingChecked(ShardId),
     /// Answer the pending requests, and stop.
     Drain,
 }
@@ -93,6 +95,8 @@ pub(crate) struct Executor {
     reported_refusal: Cell<bool>,
     /// True once all other shards of the node have received the refusal of this one.
     shared_refusal: Cell<bool>,
+    /// True once they all know that this shard has checked its log.
+    shared_check: Cell<bool>,
     reported_removal: Cell<bool>,
     reported_other_shape: Cell<bool>,
     /// When a failure to prepare a segment is logged again, on the monotonic clock.
@@ -136,6 +140,7 @@ impl Executor {
             reported_clock: Cell::new(None),
             reported_refusal: Cell::new(false),
             shared_refusal: Cell::new(false),
+            shared_check: Cell::new(false),
             reported_removal: Cell::new(false),
             reported_other_shape: Cell::new(false),
             report_failure_us: Cell::new(0),
@@ -194,6 +199,8 @@ impl Executor {
         self.versions.take_from(shard);
         if let Some(cause) = shard.refusal() {
             self.spread_refusal(cause);
+        } else if !self.shared_check.get() && shard.is_log_checked() {
+            self.shared_check.set(self.notify_siblings(ShardCommand::SiblingChecked));
         }
         let is_first = self.at.shard.0 == 0;
         if is_first && shard.is_removed(self.at.node) && !self.reported_removal.replace(true) {
@@ -223,10 +230,19 @@ impl Executor {
             self.clients.borrow().values().for_each(|client| client.close());
         }
         if !self.shared_refusal.get() && !matches!(cause, RefusalCause::Sibling(_)) {
-            // The next turn repeats this if a mailbox is full.
-            let command = || ShardCommand::FollowRefusal(self.at.shard);
-            self.shared_refusal.set(self.siblings.iter().all(|to| to.try_send(command()).is_ok()));
+            self.shared_refusal.set(self.notify_siblings(ShardCommand::FollowRefusal));
         }
+    }
+
+    /// Sends a command about this shard to the others of the node. Returns false if a mailbox is
+    /// full, so that the next turn must repeat it.
+    fn notify_siblings(&self, command: fn(ShardId) -> ShardCommand) -> bool {
+        self.siblings.iter().all(|to| to.try_send(command(self.at.shard)).is_ok())
+    }
+
+    /// Records that another shard of the node has checked its log.
+    pub(crate) fn sibling_checked(&self, sibling: ShardId) {
+        self.runtime.borrow_mut().shard_mut().sibling_checked(sibling);
     }
 
     /// Stops taking part, because another shard of the node is refused.

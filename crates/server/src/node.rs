@@ -567,6 +567,7 @@ async fn run_shard(start: ShardThread) -> Result<(), StartError> {
                     ShardCommand::Report(reply) => drop(reply.send(obeying.report())),
                     ShardCommand::Ping(reply) => drop(reply.send(())),
                     ShardCommand::FollowRefusal(sibling) => obeying.follow_refusal(sibling),
+                    ShardCommand::SiblingChecked(sibling) => obeying.sibling_checked(sibling),
                     ShardCommand::TakeRead => {}
                 }
             }

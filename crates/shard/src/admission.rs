@@ -335,9 +335,12 @@ impl Admission {
         &mut self.lineage
     }
 
-    /// Makes this start wait for a heartbeat of each of `peers` that the log has met.
-    pub(crate) fn await_peers(&mut self, peers: impl Iterator<Item = PeerAddress>) {
-        self.lineage.await_peers(peers.filter(|peer| self.registry.contains_key(peer)));
+    /// Makes this start of the shard `own` wait for a heartbeat of each of `peers` that the log has
+    /// met, and for the other shards of its node.
+    pub(crate) fn await_peers(&mut self, own: ShardId, peers: impl Iterator<Item = PeerAddress>) {
+        let shards = self.shape.as_ref().map_or(0, |shape| shape.bootstrap.shards);
+        let siblings = (0..shards).map(ShardId).filter(|shard| *shard != own);
+        self.lineage.await_peers(peers.filter(|peer| self.registry.contains_key(peer)), siblings);
     }
 
     /// Ends the wait for peers `wait_us` after the first call. Returns true once, at its end.

@@ -11,6 +11,8 @@
 //! Invariants:
 //! - A mark leaves a shard only after it is durable. So the true log contains every mark.
 //! - A peer accepts a start only after that start has found the peer's mark in its log.
+//! - A start sends no mark until all shards of its node have checked their logs. Otherwise peers
+//!   would accept an idle shard of a refused copy, and then refuse the true log.
 //! - Two shards are *linked* once each has accepted the start of the other.
 //!
 //! Left out: a copy that no peer has seen surpassed. See `docs/design/admission.md`.
@@ -18,7 +20,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::{BufMut, BytesMut};
-use palisade_wire::{Decode, Encode, PeerAddress, Reader, WireError};
+use palisade_wire::{Decode, Encode, PeerAddress, Reader, ShardId, WireError};
 
 /// Starts that a log lists at most. A mark of an earlier one can't be checked, and passes.
 const MAX_STARTS: usize = 64;
@@ -54,8 +56,8 @@ impl Mark {
 /// The part of a heartbeat by which two shards check their logs, from cluster version 20 on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Marks {
-    /// The sender's last durable write of a group. `None` while the sender waits for the marks of
-    /// its peers, and once it is refused.
+    /// The sender's last durable write of a group. `None` while the sender or another shard of its
+    /// node waits for the marks of peers, and once it is refused.
     pub own: Option<Mark>,
     /// The latest mark of the receiver that the sender has accepted.
     pub seen: Option<Mark>,
@@ -87,6 +89,8 @@ pub(crate) struct Lineage {
     /// Peers whose first heartbeat this start waits for, and until when.
     awaited: BTreeSet<PeerAddress>,
     awaited_until_us: Option<u64>,
+    /// Other shards of the node that have not checked their logs yet.
+    unchecked_siblings: BTreeSet<ShardId>,
     /// Since when `marks.seen` is ahead of the last record, on the monotonic clock.
     unrecorded_since_us: Option<u64>,
     has_unrecorded_start: bool,
@@ -117,6 +121,7 @@ impl Lineage {
             linked: BTreeSet::new(),
             awaited: BTreeSet::new(),
             awaited_until_us: None,
+            unchecked_siblings: BTreeSet::new(),
             unrecorded_since_us: None,
             has_unrecorded_start: false,
             trusts_log: false,
@@ -128,9 +133,17 @@ impl Lineage {
         self.trusts_log = true;
     }
 
-    /// Makes the start wait for a heartbeat of each of these peers.
-    pub(crate) fn await_peers(&mut self, peers: impl Iterator<Item = PeerAddress>) {
+    /// Makes the start wait for a heartbeat of each of these peers. If there are any, it also waits
+    /// until the `siblings` have checked their logs.
+    pub(crate) fn await_peers(
+        &mut self,
+        peers: impl Iterator<Item = PeerAddress>,
+        siblings: impl Iterator<Item = ShardId>,
+    ) {
         self.awaited = peers.collect();
+        if !self.awaited.is_empty() {
+            self.unchecked_siblings = siblings.collect();
+        }
     }
 
     /// Ends the wait for peers `wait_us` after the first call.
@@ -141,8 +154,18 @@ impl Lineage {
     }
 
     /// Returns true if the wait for peers has ended, and the log contains all of their marks.
-    pub(crate) fn is_checked(&self) -> bool {
+    pub(crate) fn is_log_checked(&self) -> bool {
         self.awaited.is_empty() && self.marks.lacks.is_none()
+    }
+
+    /// Records that another shard of the node has checked its log.
+    pub(crate) fn sibling_checked(&mut self, sibling: ShardId) {
+        self.unchecked_siblings.remove(&sibling);
+    }
+
+    /// Returns true if all shards of the node have checked their logs.
+    pub(crate) fn is_checked(&self) -> bool {
+        self.is_log_checked() && self.unchecked_siblings.is_empty()
     }
 
     /// Returns a mark that the log lacks, and the peer that has seen it.

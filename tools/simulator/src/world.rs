@@ -352,6 +352,7 @@ impl World {
         place.turn = Some(effects);
         self.follow_versions(node, slot);
         self.follow_refusal(node, slot);
+        self.share_check(node, slot);
         let turn_us = self.turn_us() + takes_us;
         self.schedule(self.now_us + turn_us, Event::EndOfTurn { node, slot, life });
     }

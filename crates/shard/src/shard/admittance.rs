@@ -30,6 +30,17 @@ impl Shard {
         self.admission.follow_refusal(sibling);
     }
 
+    /// Returns true once this start has compared its log with the marks of its peers, and lacks
+    /// none. The driver must then call [`Shard::sibling_checked`] on the other shards of the node.
+    pub fn is_log_checked(&self) -> bool {
+        self.admission.lineage().is_log_checked()
+    }
+
+    /// Records that another shard of the node has checked its log. A restart waits for all of them.
+    pub fn sibling_checked(&mut self, sibling: ShardId) {
+        self.admission.lineage_mut().sibling_checked(sibling);
+    }
+
     /// Compares logs with the sender of a heartbeat. Returns true if the heartbeat counts.
     pub(super) fn meet(
         &mut self,

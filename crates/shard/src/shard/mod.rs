@@ -265,7 +265,7 @@ impl Shard {
         let timing = config.peer_timing();
         let mut peers = Peers::new(timing, admission.session(), others, now.monotonic_us);
         peers.inherit_promises(admission.record_promise(timing.promise_us));
-        admission.await_peers(peers.addresses());
+        admission.await_peers(config.at.shard, peers.addresses());
         if config.planted.is(TestFault::TrustOlderLog) {
             admission.lineage_mut().trust_log();
         }

@@ -1,9 +1,22 @@
 //! Checks which shards are refused, and does what the driver of a node does about a refusal.
 
+use palisade_shard::Shard;
+
 use super::World;
 use crate::invariants::{Admission, named};
 
 impl World {
+    /// Notifies the shards of a node if one of them has checked its log.
+    pub(super) fn share_check(&mut self, node: usize, slot: usize) {
+        let shards = &mut self.nodes[node].shards;
+        if shards[slot].shard().is_some_and(Shard::is_log_checked) {
+            let checked = shards[slot].at.shard;
+            for runtime in shards.iter_mut().filter_map(|sibling| sibling.runtime.as_mut()) {
+                runtime.shard_mut().sibling_checked(checked);
+            }
+        }
+    }
+
     /// Checks a shard whose turn has begun. If it is refused, closes the connections of clients and
     /// stops the other shards of its node.
     pub(super) fn follow_refusal(&mut self, node: usize, slot: usize) {

@@ -127,6 +127,28 @@ fn copy_of_one_shard_stops_its_node_until_the_latest_files_are_back() {
 }
 
 #[test]
+fn latest_directory_returns_after_a_copy_with_an_idle_shard_was_refused() {
+    let mut world = started(Parameters { shards: 2, ranges_per_mode: 2, ..idle(Mode::Raft) });
+    world.run_for(2 * SECOND_US);
+    let copy = world.copy_directory(1);
+    write(&mut world, 2);
+    world.run_for(SECOND_US);
+    world.crash(1);
+    let latest = world.copy_directory(1);
+    start_from(&mut world, 1, &copy);
+    // Shard 1 lacks no write, and meets its peers first.
+    world.hang_shard(1, 0, SECOND_US / 2);
+    await_refusal(&mut world, 1);
+    (0..3).for_each(|node| world.crash(node));
+    world.put_back_rightly(&[latest]);
+    (0..3).for_each(|node| world.start(node));
+    world.run_for(SECOND_US);
+    assert_eq!(world.shards().find_map(|(_, shard)| shard.refusal()), None);
+    assert!(world.shards().all(|(_, shard)| shard.is_admitted()));
+    assert_eq!(value(&mut world), Some(2));
+}
+
+#[test]
 fn refusal_by_one_peer_holds_for_all_and_outlives_restarts() {
     let mut world = started(idle(Mode::Raft));
     world.run_for(2 * SECOND_US);
