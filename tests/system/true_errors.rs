@@ -119,3 +119,8 @@ fn snapshot_beyond_the_retention_names_the_retention() {
     let error = db.snapshot_at(Timestamp::from_physical_us(1)).get("key").unwrap_err().to_string();
     assert!(error.contains("kept for `retention_s`") && !error.contains("60 s"), "{error}");
 }
+
+#[test]
+fn error_for_damaged_rows_names_the_repair() {
+    assert!(Rejection::Damaged.to_string().contains("`palisade storage repair`"));
+}

@@ -115,9 +115,12 @@ pub enum Rejection {
     /// The timestamp of the read lies too far in the future. Retryable later.
     #[error("the timestamp to read at lies in the future")]
     NotYet,
-    /// The disk has damaged the rows, and no other node has them. Not retryable: restore a backup.
-    /// Other rows can be read.
-    #[error("the disk has damaged the rows, and no other node has them: restore a backup")]
+    /// The disk has damaged the rows, and no other node has them. Not retryable: restore a backup,
+    /// or repair a single copy. Other rows can be read.
+    #[error(
+        "the disk has damaged the rows, and no other node has them: restore a backup, or run \
+         `palisade storage repair` on a single copy"
+    )]
     Damaged,
     /// The cluster began with this node alone, and its configuration names no other. If its log
     /// were lost, it would not know that there are others. Not retryable: add the new node to

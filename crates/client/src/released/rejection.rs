@@ -83,8 +83,8 @@ pub enum Rejection {
     Collected,
     /// The timestamp of the read lies too far in the future. Retryable later.
     NotYet,
-    /// The disk has damaged the rows, and no other node has them. Not retryable: restore a backup.
-    /// Other rows can be read.
+    /// The disk has damaged the rows, and no other node has them. Not retryable: restore a backup,
+    /// or repair a single copy. Other rows can be read.
     Damaged,
     /// The cluster began with this node alone, and its configuration names no other. If its log
     /// were lost, it would not know that there are others. Not retryable: add the new node to
