@@ -92,7 +92,7 @@ impl DataDir {
     pub fn create(path: &Path) -> Result<Self, DataDirError> {
         create_durably(path).map_err(failed("create", path))?;
         // The working directory of the process may change while the directory is in use.
-        Self::lock(&path::absolute(path).map_err(failed("find", path))?, true)
+        Self::lock(&path::absolute(path).map_err(failed("find", path))?)
     }
 
     /// Checks the owner and the keys, as [`DataDir::open`] does. A new directory gets them.
@@ -356,15 +356,19 @@ impl DataDir {
     /// - [`DataDirError::WrongKey`] or [`DataDirError::NotEncrypted`] if the keys do not match. Not
     ///   retryable.
     pub fn existing(path: &Path, keys: &[EncryptionKey]) -> Result<(Self, Owner), DataDirError> {
-        // A copy may lack the file of the lock.
-        let mut dir = Self::lock(path, Self::is_claimed(path)?)?;
+        if !Self::is_claimed(path)? {
+            refuse_lost_identity(path)?;
+            let cause = format!("it has no {IDENTITY}, so it is not a data directory");
+            return Err(failed("open", path)(io::Error::new(io::ErrorKind::NotFound, cause)));
+        }
+        let mut dir = Self::lock(path)?;
         let found = dir.identity()?;
         let owner = found.owner();
         dir.cipher = found.check(path, owner, keys)?.as_ref().map(Cipher::new);
         Ok((dir, owner))
     }
 
-    fn lock(path: &Path, creates: bool) -> Result<Self, DataDirError> {
+    fn lock(path: &Path) -> Result<Self, DataDirError> {
         let is_taken = |error: &io::Error| error.kind() == io::ErrorKind::WouldBlock;
         let in_use = || DataDirError::InUse { path: path.to_owned() };
         let directory_lock = match File::open(path).and_then(Lock::take) {
@@ -372,7 +376,7 @@ impl DataDir {
             taken => taken.ok(),
         };
         let lock_path = path.join(LOCK);
-        let file = creating(&lock_path).create(creates).open(&lock_path);
+        let file = creating(&lock_path).open(&lock_path);
         let lock = match Lock::take(file.map_err(failed("open", &lock_path))?) {
             Err(error) if is_taken(&error) => return Err(in_use()),
             taken => taken.map_err(failed("lock", &lock_path))?,
