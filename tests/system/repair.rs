@@ -2,7 +2,7 @@
 
 use std::{
     fs::{self, File},
-    os::unix::fs::FileExt,
+    os::unix::fs::{FileExt, MetadataExt},
     path::{Path, PathBuf},
     process::Command,
     time::Duration,
@@ -218,6 +218,16 @@ fn stray_files_in_a_log_are_not_read() {
 }
 
 #[test]
+fn path_without_a_database_is_named_as_the_cause() {
+    let dir = tempfile::tempdir().unwrap();
+    for command in ["storage repair .", "storage repair missing", "storage inspect ."] {
+        let (succeeded, error) = program(dir.path(), command);
+        assert!(!succeeded && error.contains("not a data directory"), "{error}");
+    }
+    assert!(checksums(dir.path()).is_empty());
+}
+
+#[test]
 fn prompt_repairs_only_after_a_yes() {
     let written = run(Written::new(2));
     overwrite_last_entry(written.dir.path());
@@ -236,7 +246,10 @@ fn encrypted_directory_is_repaired_with_its_key_and_stays_encrypted() {
         let (dir, key) = (tempfile::tempdir().unwrap(), EncryptionKey::from_bytes([1; 32]));
         let (dir, db) = (dir.path(), dir.path().join("db"));
         fs::write(dir.join("key"), key.expose()).unwrap();
-        let storage = StorageOptions { encryption_keys: vec![key], ..Default::default() };
+        // The printed report names this key as the end of a span.
+        let split_keys = vec!["user/44".into()];
+        let storage =
+            StorageOptions { encryption_keys: vec![key], split_keys, ..Default::default() };
         let open = || DatabaseBuilder::new().storage(storage.clone()).open_directory(&db).unwrap();
         let client = open();
         client.put("user/42", "confidential".repeat(10_000)).await.unwrap();
@@ -250,6 +263,7 @@ fn encrypted_directory_is_repaired_with_its_key_and_stays_encrypted() {
         assert!(succeeded && report.contains("commits after"), "{report}");
         let found = Command::new("grep").args(["-rqaE", "confidential|user/4"]).arg(&db).status();
         assert_eq!(found.unwrap().code(), Some(1), "a file shows the data");
+        assert_eq!(db.join("before-repair-1/report.txt").metadata().unwrap().mode() & 0o077, 0);
         assert!(rows(&open()).await == kept);
     });
 }

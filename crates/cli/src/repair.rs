@@ -46,7 +46,7 @@ pub(crate) fn run(arguments: &Arguments, keys: &[EncryptionKey]) -> Result<(), F
         }
     };
     print_line(format_args!(
-        "repaired. {} has the original files, and the losses in report.txt",
+        "repaired. {} has the original files and report.txt",
         originals.display()
     ))
 }

@@ -18,6 +18,9 @@ use crate::{
     swap::Swap,
 };
 
+/// The report in an encrypted directory, where no file may show the keys that bound a loss.
+const WITHHELD_REPORT: &str = "The losses were only printed: they name keys of encrypted rows.";
+
 /// What the configuration of a node says, for a directory whose logs have lost it.
 #[derive(Clone, Debug)]
 pub struct NodeSettings {
@@ -104,7 +107,11 @@ impl Repair {
     pub fn carry_out(self) -> Result<PathBuf, SalvageError> {
         let directory = &self.contents.directories[0];
         let swap = Swap::new(&directory.path);
-        swap.stage(&self.to_string(), |staged| {
+        let report = match directory.lock.cipher() {
+            Some(_) => WITHHELD_REPORT.to_owned(),
+            None => self.to_string(),
+        };
+        swap.stage(&report, |staged| {
             for shard in 0..directory.owner.shards {
                 write_shard(&self.contents, (staged, shard), self.segment_bytes)?;
             }

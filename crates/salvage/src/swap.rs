@@ -23,6 +23,7 @@ use palisade_wal::{
 
 use crate::error::SalvageError;
 
+const ORIGINALS: &str = "originals";
 const REPORT: &str = "report.txt";
 
 /// The identity while files are moved. It is no TOML, so each release refuses it and quotes it.
@@ -54,7 +55,7 @@ pub fn resume_repair(directory: &Path) -> Result<Option<PathBuf>, SalvageError> 
 impl<'a> Swap<'a> {
     pub(crate) fn new(directory: &'a Path) -> Self {
         let staged = directory.join("repair-unfinished");
-        Self { directory, originals: staged.join("originals"), staged }
+        Self { directory, originals: staged.join(ORIGINALS), staged }
     }
 
     /// Creates a data directory with the same identity, whose shards `write` adds.
@@ -71,17 +72,15 @@ impl<'a> Swap<'a> {
         let stage = || {
             let lock = DataDir::create(&self.staged)?;
             fs::create_dir(&self.originals).map_err(SalvageError::io("create", &self.originals))?;
-            let [identity, report_path] = [self.staged.join(IDENTITY), self.originals.join(REPORT)];
+            let identity = self.staged.join(IDENTITY);
             fs::copy(self.directory.join(IDENTITY), &identity)
                 .map_err(SalvageError::io("write", &identity))?;
-            fs::write(&report_path, format!("{report}\n"))
-                .map_err(SalvageError::io("write", &report_path))?;
+            lock.write_file(&format!("{ORIGINALS}/{REPORT}"), &format!("{report}\n"))?;
             lock.reset_manifest()?;
             drop(lock);
             write(&self.staged)?;
-            [&identity, &report_path, &self.originals, &self.staged]
-                .iter()
-                .try_for_each(|it| Ok(sync(it)?))
+            sync(&identity)?;
+            Ok(sync(&self.staged)?)
         };
         // The space is returned, because the disk may be full. The next try repeats this.
         stage().inspect_err(|_| drop(remove_directory(&self.staged)))
