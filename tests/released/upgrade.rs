@@ -15,7 +15,7 @@ use std::{
 use palisade_client::{
     Admission, Change, Client, Mode, NodeLocation, NodeStatus, PeerAddress, ShardId,
 };
-use palisade_cluster::{Cluster, ClusterOptions};
+use palisade_cluster::{ClockConfig, ClockSourceConfig, Cluster, ClusterOptions};
 use palisade_history::{Operation, check};
 use palisade_load::{Keys, LoadOptions, Workload};
 use palisade_server::NodeConfig;
@@ -146,7 +146,12 @@ async fn versions(cluster: &Cluster) -> Vec<(u8, u8)> {
 }
 
 fn start_released() -> Cluster {
-    Cluster::start(ClusterOptions { program: released_program(), ..options() }).unwrap()
+    Cluster::start(released_options()).unwrap()
+}
+
+/// The released program's default source takes half a second for each commit.
+fn released_options() -> ClusterOptions {
+    ClusterOptions { program: released_program(), clock: ClockConfig::fixed(50), ..options() }
 }
 
 #[test]
@@ -182,6 +187,14 @@ fn nodes_are_replaced_put_back_replaced_and_finalized_under_load() {
         assert!(cluster.last_words(0).contains("(format 10)"), "{}", cluster.last_words(0));
         replace(&mut cluster, 0, &present).await;
     });
+    for node in 0..3 {
+        load.during(&format!("node {node} gets the source \"cluster\""), async || {
+            cluster.change_config(node, |it| it.clock.source = Some(ClockSourceConfig::Cluster));
+            replace(&mut cluster, node, &present).await;
+        });
+    }
+    let status = text(&run(palisade(&cluster, &["status"])));
+    assert_eq!(status.matches("by the cluster's own time").count(), 3, "{status}");
     load.check();
     for status in run(async { cluster.wait_until_serving().await.unwrap().status().await }).unwrap()
     {
@@ -195,9 +208,8 @@ fn nodes_are_replaced_put_back_replaced_and_finalized_under_load() {
 #[ignore = "needs the released program"]
 fn replicas_of_both_programs_have_the_same_checksum() {
     run(async {
-        let one_range = ClusterOptions { shards: 1, ranges_per_mode: 1, ..options() };
-        let mut cluster =
-            Cluster::start(ClusterOptions { program: released_program(), ..one_range }).unwrap();
+        let one_range = ClusterOptions { shards: 1, ranges_per_mode: 1, ..released_options() };
+        let mut cluster = Cluster::start(one_range).unwrap();
         let client = cluster.wait_until_serving().await.unwrap();
         replace(&mut cluster, 0, &present_program()).await;
         let keys = Keys::new(&client.topology().await.unwrap(), Some(Mode::Raft), KEYS).unwrap();

@@ -3,6 +3,7 @@
 
 pub(crate) mod operations;
 pub(crate) mod proxy;
+pub(crate) mod skew;
 pub(crate) mod stopped;
 pub(crate) mod terminal;
 

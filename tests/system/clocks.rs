@@ -15,7 +15,7 @@ use crate::support::{LOG, keys, options, run};
 /// Returns the output of `palisade status`, as text and as JSON, for a cluster with this clock
 /// source.
 async fn status(source: ClockSourceConfig, bound_us: u64) -> (String, serde_json::Value) {
-    let clock = ClockConfig { source, bound_us, ..ClockConfig::default() };
+    let clock = ClockConfig { source: Some(source), bound_us, ..ClockConfig::default() };
     let mut cluster = Cluster::start(ClusterOptions { clock, ..options() }).unwrap();
     let client = cluster.wait_until_serving().await.unwrap();
     // Each shard reads its clock in its first turn.
@@ -47,10 +47,8 @@ fn clock_status_shows_bound_source_and_warns_if_unknown() {
         // Depends on whether this machine's kernel calls its clock synchronised.
         if KernelClock::new(ClockSource::Kernel, 300).estimate().by == BoundSource::Unknown {
             assert_eq!(source, "unknown");
-            assert!(
-                text.contains("WARNING: no clock source knows the error of the clock of node 1"),
-                "{text}"
-            );
+            assert!(text.contains("no clock source knows its error"), "{text}");
+            assert!(text.contains("WARNING: set clock.source = \"cluster\""), "{text}");
         } else {
             assert_eq!(source, "kernel");
             assert!(text.contains("as its kernel says"), "{text}");
@@ -99,7 +97,8 @@ fn write_ahead(cluster: &Cluster, ahead: Duration, key: &[u8]) {
 #[test]
 fn clock_far_behind_log_is_refused_at_startup() {
     run(async {
-        let alone = ClusterOptions { nodes: 1, shards: 1, ..options() };
+        let alone =
+            ClusterOptions { nodes: 1, shards: 1, clock: ClockConfig::fixed(50), ..options() };
         let mut cluster = Cluster::start(alone).unwrap();
         let client = cluster.wait_until_serving().await.unwrap();
         let key = keys(&client, Mode::Raft).await.key(0).to_vec();

@@ -12,6 +12,7 @@ mod bad_input;
 mod checks_say_no;
 mod clocks;
 mod closed_pipe;
+mod cluster_time;
 mod commits;
 mod damage;
 mod database;

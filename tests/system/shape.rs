@@ -90,7 +90,7 @@ fn cluster_shape_is_not_recorded_by_refused_startup() {
         // As after a crash in the first start, when one shard has written its log.
         let dir = cluster.dir().join("node-0");
         std::fs::remove_dir_all(dir.join("shard-001")).unwrap();
-        palisade_wal::DataDir::existing(&dir, &[]).unwrap().0.reset_manifest().unwrap();
+        palisade_wal::DataDir::existing(&dir, &[]).unwrap().0.reset_manifest(&dir).unwrap();
         for _ in 0..3 {
             cluster.change_config(0, |config| config.ranges_per_mode = Some(4));
             cluster.start_node(0).unwrap();

@@ -4,7 +4,9 @@ use std::{net::SocketAddr, path::PathBuf, time::Duration};
 
 use clap::{Args, ValueEnum};
 use palisade_client::{ClientOptions, CommitProtocol, Mode};
-use palisade_cluster::{ClusterOptions, ExecutorConfig, Floor, LogBackend, LogConfig, ModeConfig};
+use palisade_cluster::{
+    ClockConfig, ClusterOptions, ExecutorConfig, Floor, LogBackend, LogConfig, ModeConfig,
+};
 use palisade_compare::{
     Outage, Servers, StolenTime, Trial, check_histories,
     results::{Phase, Results, Settings},
@@ -174,6 +176,10 @@ pub(crate) struct Arguments {
     /// How the nodes' logs reach the disk: mapped from the page cache, or written past it
     #[arg(long, value_enum, default_value = "mapped", conflicts_with = "connect")]
     log_backend: BackendArgument,
+    /// Give the nodes' clocks this fixed error bound, such as 50us or 2ms, instead of the cluster's
+    /// own time
+    #[arg(long, value_name = "DURATION", value_parser = fixed_clock, conflicts_with = "connect")]
+    clock_bound: Option<ClockConfig>,
     /// What runs the tasks of the nodes' shards
     #[arg(long, value_enum, default_value = "auto", conflicts_with = "connect")]
     executor: ExecutorArgument,
@@ -189,6 +195,22 @@ pub(crate) struct Arguments {
     /// File for the history, as JSON lines, of every operation; it is also checked
     #[arg(long)]
     history: Option<PathBuf>,
+}
+
+/// Parses the argument of `--clock-bound`. A number without a unit is in microseconds.
+pub(crate) fn fixed_clock(text: &str) -> Result<ClockConfig, String> {
+    let number = text.trim_end_matches(char::is_alphabetic);
+    let unit_us = match &text[number.len()..] {
+        "" | "us" | "µs" => 1.0,
+        "ms" => 1e3,
+        "s" => 1e6,
+        unit => return Err(format!("the unit is us, ms or s, and not {unit:?}")),
+    };
+    let max_us = ClockConfig::default().max_offset_us;
+    match number.trim().parse::<f64>().map(|number| (number * unit_us).round()) {
+        Ok(us) if (0.0..=max_us as f64).contains(&us) => Ok(ClockConfig::fixed(us as u64)),
+        _ => Err(format!("must be a duration from 0 to {} ms", max_us / 1_000)),
+    }
 }
 
 pub(crate) fn value_bytes(text: &str) -> Result<usize, String> {
@@ -249,13 +271,13 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let program = std::env::current_exe().map_err(failed)?;
     let data_dir = arguments.data_dir.clone().unwrap_or_else(std::env::temp_dir);
     let mut machine = palisade_compare::machine(&data_dir);
-    let mut clock_bound_us = None;
+    let starts_nodes = arguments.connect.is_empty();
     let replicas = usize::from(arguments.nodes).min(REPLICAS);
-    let floor = match arguments.connect.is_empty() {
+    let floor = match starts_nodes {
         true => Some(Floor::measure(&data_dir, replicas).map_err(failed)?),
         false => None,
     };
-    let servers = if arguments.connect.is_empty() {
+    let servers = if starts_nodes {
         let cluster = ClusterOptions {
             nodes: arguments.nodes,
             shards: arguments.shards,
@@ -268,9 +290,9 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
             data_dir: arguments.data_dir,
             executor: arguments.executor.config(),
             log: arguments.log_backend.log(),
+            clock: arguments.clock_bound.unwrap_or_default(),
             ..ClusterOptions::new(program)
         };
-        clock_bound_us = Some(cluster.clock.bound_us);
         Servers::start(cluster).map_err(failed)?
     } else {
         let key = key::read(arguments.key_file.as_deref())?;
@@ -285,7 +307,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     if let Some(path) = &arguments.history {
         write_history_file(path, &finished.history).map_err(failed)?;
     }
-    print(&runs[0], clock_bound_us)?;
+    print(&runs[0])?;
     if let Some(floor) = floor {
         let Floor { sync_us, shared_sync_us, round_trip_us } = floor;
         print_line(format_args!(
@@ -311,8 +333,8 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
             value_bytes: run.value_bytes,
             keys: run.keys,
             read_percent: trial.workload.read_percent(),
-            clock_bound_us,
-            log_backend: clock_bound_us.map(|_| arguments.log_backend.log().backend),
+            clock_bound_us: run.clock.filter(|_| starts_nodes).map(|clock| clock.mean_bound_us),
+            log_backend: starts_nodes.then(|| arguments.log_backend.log().backend),
         };
         let results = Results {
             tool_version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -326,7 +348,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     failure.map_or(Ok(()), |message| Err(Failure::Failed(message)))
 }
 
-fn print(run: &palisade_compare::results::Run, clock_bound_us: Option<u64>) -> Result<(), Failure> {
+fn print(run: &palisade_compare::results::Run) -> Result<(), Failure> {
     let us = |us: u64| format!("{:.2} ms", us as f64 / 1_000.0);
     let latency = run.latency_us;
     print_line(format_args!(
@@ -381,11 +403,11 @@ fn print(run: &palisade_compare::results::Run, clock_bound_us: Option<u64>) -> R
         ),
     };
     print_line(format_args!("executor: {}{entries}", run.executor))?;
-    if let Some(bound_us) = clock_bound_us {
+    if let Some(clock) = run.clock {
         let wait = run.commit_wait_us;
+        print_line(format_args!("clocks: {clock}"))?;
         print_line(format_args!(
-            "clocks: one for all nodes, trusted to within {bound_us} µs; commits waited for it {} µs \
-             (p50), {} µs (p99) beyond their replication",
+            "commits waited for them {} µs (p50), {} µs (p99) beyond their replication",
             wait.p50, wait.p99
         ))?;
     }

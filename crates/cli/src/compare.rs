@@ -3,7 +3,7 @@
 use std::{path::PathBuf, time::Duration};
 
 use clap::Args;
-use palisade_cluster::ClusterOptions;
+use palisade_cluster::{ClockConfig, ClusterOptions};
 use palisade_compare::{
     CompareOptions, check_histories, results::Phase, table, write_all, write_results,
 };
@@ -14,7 +14,7 @@ use serde::{
 
 use crate::{
     Failure,
-    bench::{BackendArgument, ExecutorArgument, value_bytes},
+    bench::{BackendArgument, ExecutorArgument, fixed_clock, value_bytes},
     failed,
     output::{print_error, print_line},
 };
@@ -65,6 +65,10 @@ pub(crate) struct Arguments {
     /// How the nodes' logs reach the disk: mapped from the page cache, or written past it
     #[arg(long, value_enum, default_value = "mapped")]
     log_backend: BackendArgument,
+    /// Give the nodes' clocks this fixed error bound, such as 50us or 2ms, instead of the cluster's
+    /// own time
+    #[arg(long, value_name = "DURATION", value_parser = fixed_clock)]
+    clock_bound: Option<ClockConfig>,
     /// What runs the tasks of the nodes' shards
     #[arg(long, value_enum, default_value = "auto")]
     executor: ExecutorArgument,
@@ -99,6 +103,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
             data_dir: arguments.data_dir,
             executor: arguments.executor.config(),
             log: arguments.log_backend.log(),
+            clock: arguments.clock_bound.unwrap_or_default(),
             ..ClusterOptions::new(program)
         },
         clients: arguments.clients,
@@ -122,8 +127,8 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         write_results(path, &results).map_err(failed)?;
     }
     print_line(format_args!("{}", table::render(&results)))?;
-    if let Some(bound_us) = results.settings.clock_bound_us {
-        print_line(format_args!("clocks: one for all nodes, trusted to within {bound_us} µs"))?;
+    if let Some(clock) = results.clock() {
+        print_line(format_args!("clocks, in the run with the widest bound: {clock}"))?;
     }
     for warning in &results.machine.warnings {
         print_line(format_args!("warning: {warning}"))?;

@@ -9,8 +9,9 @@ use std::{
 
 use clap::Args;
 use comfy_table::{ContentArrangement, Table, presets::UTF8_FULL_CONDENSED};
-use palisade_clock::{BoundSource, ClockSource, Estimate, KernelClock};
-use palisade_server::{ExecutorConfig, ExecutorKind};
+use palisade_clock::Estimate;
+use palisade_control::ClockVerdict;
+use palisade_server::{ClockConfig, ExecutorConfig, ExecutorKind};
 use palisade_wire::ShardStatus;
 use rustix::{
     fs::{OFlags, statfs},
@@ -38,8 +39,8 @@ const LEAST_FILES: u64 = 8192;
 /// A sync that takes longer makes every commit slow. In microseconds.
 const SLOW_SYNC_US: u64 = 2_000;
 
-/// Default of `clock.bound_us`: the error bound of a clock that no source describes.
-const DEFAULT_BOUND_US: u64 = 250_000;
+/// The file that names the hardware behind the clocks.
+const CLOCKSOURCE: &str = "/sys/devices/system/clocksource/clocksource0/current_clocksource";
 
 /// Width of the printed table, in characters.
 const TABLE_COLUMNS: u16 = 160;
@@ -115,6 +116,7 @@ pub(crate) async fn run(arguments: &Arguments) -> Result<(), Failure> {
         room(dir),
         direct_writes(dir),
         syncs(dir),
+        kernel_clock(),
     ];
     let bad = findings.iter().filter(|finding| finding.verdict == Verdict::Unsafe);
     let bad: Vec<_> = bad.map(|finding| finding.check).collect();
@@ -167,6 +169,7 @@ async fn examine(
         }
         findings.push(finding);
     }
+    findings.extend(nodes.iter().filter_map(|node| node.shards.first()).map(node_clock));
     Ok(problems)
 }
 
@@ -193,17 +196,28 @@ fn ring() -> Finding {
     Finding::new("io_uring", found).unless(works.is_ok(), Verdict::Unsafe, advice)
 }
 
+/// Checks the oscillator, which is all that the cluster's own time needs.
 fn clock() -> Finding {
-    let clock = KernelClock::new(ClockSource::Kernel, DEFAULT_BOUND_US);
-    let Estimate { bound_us, by } = clock.estimate();
-    let by_kernel = by == BoundSource::Kernel;
-    let found = match by_kernel {
-        true => format!("synchronised, right to within {bound_us} µs"),
-        false => "the kernel calls it unsynchronised".to_owned(),
-    };
-    let advice = "run a time daemon (chrony); until then clock.bound_us is trusted, and every \
-                  commit waits for about twice that";
-    Finding::new("clock", found).unless(by_kernel, Verdict::Slow, advice)
+    let name = fs::read_to_string(CLOCKSOURCE).unwrap_or_else(|_| "unknown".to_owned());
+    let found = format!("the source \"cluster\" needs no daemon; clocksource {}", name.trim());
+    let advice = "this clocksource counts whole ticks: let the kernel use a precise one";
+    Finding::new("clock", found).unless(!name.contains("jiffies"), Verdict::Unsafe, advice)
+}
+
+/// Shows what the source `kernel` would cost. That matters only to a cluster which uses it.
+fn kernel_clock() -> Finding {
+    let Estimate { bound_us, by } = ClockConfig::default().utc_clock().estimate();
+    let ClockVerdict { found, advice } = ClockVerdict::of_bound(by, bound_us);
+    let found = format!("only with the source \"kernel\", the default of older clusters: {found}");
+    let finding = Finding::new("kernel clock", found);
+    finding.unless(advice.is_none(), Verdict::Assumed, advice.unwrap_or_default())
+}
+
+fn node_clock(shard: &ShardStatus) -> Finding {
+    let ClockVerdict { found, advice } = ClockVerdict::of(shard);
+    let verdict = if shard.clock_problem().is_some() { Verdict::Unsafe } else { Verdict::Slow };
+    let finding = Finding::new("node clock", format!("{}: {found}", shard.at.node));
+    finding.unless(advice.is_none(), verdict, advice.unwrap_or_default())
 }
 
 /// Checks whether the machine can be suspended together with its clocks.

@@ -11,7 +11,8 @@ use std::{
 use clap::{ArgGroup, Args};
 use palisade_replication::Planted;
 use palisade_simulator::{
-    Failure, Parameters, StorageSummary, Summary, Trace, explain, simulate, simulate_storage,
+    Failure, Parameters, StorageSummary, Summary, Trace, Violation, explain, simulate,
+    simulate_storage, simulate_time,
 };
 
 use crate::{
@@ -34,12 +35,15 @@ pub(crate) struct Arguments {
     /// Run one shard for each of the seeds instead, under two physical schedules
     #[arg(long)]
     storage: bool,
+    /// Run only the clocks of a cluster for each of the seeds instead
+    #[arg(long, conflicts_with = "storage")]
+    time: bool,
     /// First of the seeds that `--seeds` runs
     #[arg(long, value_name = "S", default_value_t = 0, requires = "seeds")]
     first: u64,
     /// Search the first seed that catches a planted fault, or each of them with `all`
     #[cfg(feature = "planted-faults")]
-    #[arg(long, value_name = "FAULT", group = "runs", conflicts_with = "storage")]
+    #[arg(long, value_name = "FAULT", group = "runs", conflicts_with_all = ["storage", "time"])]
     planted: Option<String>,
     /// Lines of the trace to print for a run that fails
     #[arg(long, value_name = "LINES", default_value_t = TRACE_LINES)]
@@ -53,8 +57,10 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), CommandFailure> {
     }
     match arguments.seed {
         Some(seed) if arguments.storage => run_storage(seed, 1),
+        Some(seed) if arguments.time => run_time(seed, 1),
         Some(seed) => run_one(seed, arguments.trace),
         None if arguments.storage => run_storage(arguments.first, arguments.seeds.unwrap_or(1)),
+        None if arguments.time => run_time(arguments.first, arguments.seeds.unwrap_or(1)),
         None => run_many(arguments.first, arguments.seeds.unwrap_or(1), arguments.trace),
     }
 }
@@ -118,13 +124,10 @@ fn run_seeds<T: Send, E: Send>(
 fn run_storage(first: u64, count: u64) -> Result<(), CommandFailure> {
     let start = Instant::now();
     let summaries = run_seeds(first, count, |seed| {
-        simulate_storage(seed, Planted::default()).map_err(|violation| {
-            let replay = format!("palisade sim --storage --seed {seed}");
-            format!("seed {seed}, commit {}: {violation}; replay with `{replay}`", commit())
-        })
+        simulate_storage(seed, Planted::default()).map_err(|it| failure_of("storage", seed, &it))
     });
     let mut total = StorageSummary::default();
-    summaries.map_err(CommandFailure::Failed)?.iter().for_each(|summary| total.add(summary));
+    summaries?.iter().for_each(|summary| total.add(summary));
     let StorageSummary { answers, past_answers, crashes, table_bytes } = total;
     print_line(format_args!(
         "{count} seeds from {first} on, twice each: {answers} answers, {past_answers} of them \
@@ -132,6 +135,23 @@ fn run_storage(first: u64, count: u64) -> Result<(), CommandFailure> {
         table_bytes >> 20
     ))?;
     print_line(format_args!("took {:.1?}; everything held", start.elapsed()))
+}
+
+fn run_time(first: u64, count: u64) -> Result<(), CommandFailure> {
+    let start = Instant::now();
+    let readings = run_seeds(first, count, |seed| {
+        simulate_time(seed, Planted::default()).map_err(|it| failure_of("time", seed, &it))
+    });
+    let readings: u64 = readings?.iter().sum();
+    print_line(format_args!("{count} seeds from {first} on: {readings} readings of clocks"))?;
+    print_line(format_args!("took {:.1?}; everything held", start.elapsed()))
+}
+
+/// Describes a failed run of the kind that `flag` selects.
+fn failure_of(flag: &str, seed: u64, violation: &Violation) -> CommandFailure {
+    let replay = format!("palisade sim --{flag} --seed {seed}");
+    let text = format!("seed {seed}, commit {}: {violation}; replay with `{replay}`", commit());
+    CommandFailure::Failed(text)
 }
 
 fn run_many(first: u64, count: u64, lines: usize) -> Result<(), CommandFailure> {

@@ -4,10 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use clap::Args;
 use comfy_table::{Table, presets::UTF8_FULL_CONDENSED};
-use palisade_clock::BoundSource;
+use palisade_control::ClockVerdict;
 use palisade_wire::{
-    Admission, Durations, Generation, NodeId, NodeProblem, NodeStatus, PeerStatus, ShardStatus,
-    Stage,
+    Admission, Durations, Generation, NodeProblem, NodeStatus, PeerStatus, ShardStatus, Stage,
 };
 
 use crate::{
@@ -92,7 +91,8 @@ fn print(
     }
     for node in nodes {
         if let Some(shard) = node.shards.first() {
-            print_line(format_args!("{}", of_clock(node.node, shard)))?;
+            let clock = ClockVerdict::of(shard);
+            print_line(format_args!("node {}: its clock is {clock}", node.node.0))?;
             print_line(format_args!("{}: its executor is {}", node.node, shard.executor))?;
         }
     }
@@ -237,23 +237,4 @@ fn of_link(shard: &ShardStatus, peer: &PeerStatus) -> String {
     };
     let (entries, kib) = (peer.lag_entries, peer.lag_bytes >> 10);
     format!("{}: {} {silent} and lacks {entries} entries, {kib} KiB", shard.at, peer.at)
-}
-
-/// Describes the state of a node's clock, with advice if it is not synchronised.
-fn of_clock(node: NodeId, shard: &ShardStatus) -> String {
-    let (node, bound_us) = (node.0, shard.clock_bound_us);
-    let by = match shard.clock_bound_source {
-        BoundSource::Config => "as its config says",
-        BoundSource::Kernel => "as its kernel says",
-        BoundSource::ClockBound => "as ClockBound says",
-        BoundSource::Unknown => {
-            return format!(
-                "WARNING: no clock source knows the error of the clock of node {node}, which is \
-                 assumed right to within {bound_us} µs: run a time daemon there (chrony). Until then every commit \
-                 waits for about twice that, or, where it is more than clock.max_offset_us, the node \
-                 serves nothing"
-            );
-        }
-    };
-    format!("node {node}: its clock is right to within {bound_us} µs, {by}")
 }

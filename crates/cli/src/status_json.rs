@@ -1,7 +1,7 @@
 //! The output of `palisade status --json`.
 
 use palisade_clock::BoundSource;
-use palisade_wire::{NodeId, NodeStatus, ShardStatus};
+use palisade_wire::{ClockStatus, NodeId, NodeStatus, ShardStatus};
 use serde::Serialize;
 
 use crate::upgrade::Versions;
@@ -17,6 +17,7 @@ struct Node<'a> {
 struct Shard<'a> {
     #[serde(flatten)]
     status: &'a ShardStatus,
+    clock: Option<&'a ClockStatus>,
     /// Deprecated: `clock_bound_source` in the words of the release `0650e8c`.
     #[serde(rename = "clock_voucher")] // a released name
     deprecated_source: &'static str,
@@ -35,11 +36,11 @@ pub(crate) fn to_json(nodes: &[NodeStatus], versions: &Versions) -> String {
 impl<'a> Shard<'a> {
     fn of(status: &'a ShardStatus) -> Self {
         let deprecated_source = match status.clock_bound_source {
-            BoundSource::Config => "config",
+            BoundSource::Config | BoundSource::Cluster => "config",
             BoundSource::Kernel => "kernel",
             BoundSource::ClockBound => "clockbound",
             BoundSource::Unknown => "nobody", // a released name
         };
-        Self { status, deprecated_source }
+        Self { status, clock: status.clock.as_ref(), deprecated_source }
     }
 }

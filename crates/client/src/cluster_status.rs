@@ -1,6 +1,9 @@
 //! The state of a whole cluster, in a type that can grow.
 
-use palisade_wire::NodeId;
+use std::collections::BTreeMap;
+
+use palisade_clock::BoundSource;
+use palisade_wire::{ClockProblem, NodeId};
 
 use crate::{BlockingClient, Client, ClientError, NodeStatus, Topology, transport::block_on};
 
@@ -13,6 +16,7 @@ use crate::{BlockingClient, Client, ClientError, NodeStatus, Topology, transport
 pub struct ClusterStatus {
     topology: Topology,
     nodes: Vec<NodeStatus>,
+    clocks: BTreeMap<NodeId, (BoundSource, Option<ClockProblem>)>,
 }
 
 impl ClusterStatus {
@@ -24,6 +28,20 @@ impl ClusterStatus {
     /// Returns the status of each node all of whose shards have answered.
     pub fn nodes(&self) -> &[NodeStatus] {
         &self.nodes
+    }
+
+    /// Returns the source of a node's clock: `cluster`, `kernel`, `fixed`, `clockbound`, or
+    /// `unknown` while its time daemon gives no bound. `None` if the node has not answered.
+    ///
+    /// [`ShardStatus::clock_bound_source`](crate::ShardStatus) shows `cluster` as `Config`.
+    pub fn clock_source(&self, node: NodeId) -> Option<&'static str> {
+        Some(self.clocks.get(&node)?.0.name())
+    }
+
+    /// Returns why a node serves nothing, if it has answered and its clock is the cause. The text
+    /// is for people, and may change.
+    pub fn clock_problem(&self, node: NodeId) -> Option<String> {
+        Some(self.clocks.get(&node)?.1?.to_string())
     }
 
     /// Returns the nodes with a shard that has not answered, except those that were removed from
@@ -57,8 +75,11 @@ impl Client {
     /// ```
     pub async fn cluster_status(&self) -> Result<ClusterStatus, ClientError> {
         let (topology, nodes) = self.internal().cluster_status().await?;
+        let shards = nodes.iter().filter_map(|node| node.shards.first());
+        let clocks = shards.map(|it| (it.at.node, (it.clock_source(), it.clock_problem())));
+        let clocks = clocks.collect();
         let nodes = nodes.into_iter().map(NodeStatus::of).collect();
-        Ok(ClusterStatus { topology: Topology::of(topology), nodes })
+        Ok(ClusterStatus { topology: Topology::of(topology), nodes, clocks })
     }
 }
 

@@ -16,7 +16,7 @@ use clock_bound_client::{
     CLOCKBOUND_SHM_DEFAULT_PATH, ClockBoundClient, ClockStatus, VMCLOCK_SHM_DEFAULT_PATH,
 };
 
-use crate::{BoundSource, Interval, source::read_wall_us};
+use crate::{BoundSource, Interval, machine::read_wall_us};
 
 /// Time between two attempts to connect to the daemon.
 const RETRY_US: u64 = 1_000_000;

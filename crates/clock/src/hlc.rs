@@ -101,7 +101,8 @@ impl Hlc {
         Ok(Timestamp::from_physical_us(wall.latest_us).max(issued_ts.next()))
     }
 
-    /// Adopts a timestamp from another node: later ticks are above it.
+    /// Adopts a timestamp from another node: later ticks are above it. While the time is
+    /// [unknown](Interval::UNKNOWN), no timestamp can be judged, and none is adopted.
     ///
     /// # Errors
     ///
@@ -112,7 +113,9 @@ impl Hlc {
             let max_offset_us = self.max_offset_us;
             return Err(HlcError::TooFarAhead { remote, ahead_us, max_offset_us });
         }
-        self.last = self.last.max(remote);
+        if wall != Interval::UNKNOWN {
+            self.last = self.last.max(remote);
+        }
         Ok(())
     }
 

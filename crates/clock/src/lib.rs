@@ -11,16 +11,18 @@
 //!   get higher timestamps.
 //! - Durations come only from the monotonic part of a [`Now`], never from the wall clock.
 //!
-//! Left out: a durable upper bound that is written ahead of issued timestamps. After a restart, a
-//! node knows only the timestamps in its log. That is enough, because no timestamp is revealed
-//! before it has passed. The feature `clockbound` adds the ClockBound daemon as a clock source.
+//! The feature `clockbound` adds the ClockBound daemon as a clock source.
+//!
+//! Left out: the time that a cluster keeps by itself, and its durable ceiling. See `timekeeping`.
 
 #[cfg(feature = "clockbound")]
 mod clockbound;
 mod hlc;
+mod machine;
 mod source;
 mod timestamp;
 
 pub use hlc::{Hlc, HlcError, MAX_COMMIT_LEAD_US};
-pub use source::{BoundSource, ClockSource, Estimate, KernelClock, MAX_READING_US};
+pub use machine::{MAX_READING_US, Oscillator, read_monotonic_us, read_wall_us};
+pub use source::{BoundSource, ClockSource, Estimate, KernelClock};
 pub use timestamp::{Interval, Now, Timestamp};

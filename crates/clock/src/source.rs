@@ -19,14 +19,12 @@
 
 use std::cell::Cell;
 
-use rustix::time::{ClockId, clock_gettime};
 use serde::{Deserialize, Serialize};
 
-use crate::{Interval, Now};
-
-/// Time between the readings of the wall clock and of the monotonic clock in a [`Now`], at most, in
-/// microseconds.
-pub const MAX_READING_US: u64 = 1_000;
+use crate::{
+    Interval, Now,
+    machine::{read_monotonic_us, read_wall_us, read_without_pause},
+};
 
 /// Lifetime of a cached kernel estimate.
 const ESTIMATE_US: u64 = 100_000;
@@ -51,7 +49,7 @@ const DAY_US: u64 = 86_400 * 1_000_000;
 pub enum ClockSource {
     /// The configured bound. Correct if all nodes read the same clock.
     Fixed,
-    /// The kernel (`adjtimex`) while it calls its clock synchronised, else the configured bound.
+    /// The kernel (`adjtimex`) while a daemon gives it a true bound, else the configured bound.
     Kernel,
     /// The ClockBound daemon. While it gives no valid estimate, the clock is not trusted at all.
     #[cfg(feature = "clockbound")]
@@ -71,6 +69,21 @@ pub enum BoundSource {
     ClockBound,
     /// No source: the kernel or the daemon has no valid estimate.
     Unknown,
+    /// Round trips to the cluster's timekeeper. From cluster version 20 on.
+    Cluster,
+}
+
+impl BoundSource {
+    /// Returns the value of `clock.source` that gives such a bound, or `unknown`.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Config => "fixed",
+            Self::Kernel => "kernel",
+            Self::ClockBound => "clockbound",
+            Self::Unknown => "unknown",
+            Self::Cluster => "cluster",
+        }
+    }
 }
 
 /// The present error bound of the wall clock.
@@ -115,10 +128,6 @@ impl KernelClock {
     }
 
     /// Reads the monotonic clock and the wall clock.
-    ///
-    /// # Panics
-    ///
-    /// If the wall clock shows a time before 1970.
     pub fn now(&self) -> Now {
         let (now, _) = self.read();
         now
@@ -130,17 +139,18 @@ impl KernelClock {
         Estimate { bound_us: now.wall.bound_us(), by }
     }
 
-    fn read(&self) -> (Now, BoundSource) {
-        read_without_pause(|| read_us(ClockId::Boottime), || self.read_once())
+    /// Reads both clocks, and returns where the error bound comes from.
+    pub fn read(&self) -> (Now, BoundSource) {
+        read_without_pause(read_monotonic_us, || self.read_once())
     }
 
     fn read_once(&self) -> (Now, BoundSource) {
         #[cfg(feature = "clockbound")]
         if self.source == ClockSource::ClockBound {
-            let (wall, by) = self.daemon.read(read_us(ClockId::Boottime));
-            return (Now { monotonic_us: read_us(ClockId::Boottime), wall }, by);
+            let (wall, by) = self.daemon.read(read_monotonic_us());
+            return (Now { monotonic_us: read_monotonic_us(), wall }, by);
         }
-        self.read_in_order(read_wall_us, || read_us(ClockId::Boottime), KernelTime::read)
+        self.read_in_order(read_wall_us, read_monotonic_us, KernelTime::read)
     }
 
     /// Reads the error bound, the wall clock and the monotonic clock, in this order, because the
@@ -175,6 +185,10 @@ impl KernelClock {
     /// Stores the kernel's estimate. `at_us` is a monotonic time before the kernel was read.
     fn set_estimate(&self, kernel: &KernelTime, at_us: u64) {
         let estimate = match kernel.max_error_us() {
+            Some(error_us) if kernel.counts_drift_only() => {
+                let bound_us = self.bound_us.max(error_us + DRIFT_PER_ESTIMATE_US);
+                Estimate { bound_us, by: BoundSource::Unknown }
+            }
             Some(error_us) => {
                 let bound_us = error_us + DRIFT_PER_ESTIMATE_US;
                 self.last_known.set(Some((bound_us, at_us)));
@@ -194,25 +208,6 @@ impl KernelClock {
     }
 }
 
-/// Reads the clocks again if the thread was paused meanwhile.
-fn read_without_pause<T>(
-    mut monotonic_us: impl FnMut() -> u64,
-    mut read: impl FnMut() -> (Now, T),
-) -> (Now, T) {
-    loop {
-        let before_us = monotonic_us();
-        let (now, by) = read();
-        if now.monotonic_us.saturating_sub(before_us) <= MAX_READING_US {
-            return (now, by);
-        }
-    }
-}
-
-/// Returns the wall clock's reading without an error bound, in microseconds since 1970.
-pub(crate) fn read_wall_us() -> u64 {
-    read_us(ClockId::Realtime)
-}
-
 /// The kernel's state of its wall clock (`adjtimex(2)`).
 #[derive(Clone, Copy, Debug, Default)]
 struct KernelTime {
@@ -220,6 +215,7 @@ struct KernelTime {
     state: i32,
     status: i32,
     max_error_us: i64,
+    estimated_error_us: i64,
     /// Correction that the kernel's loop still has to slew. `STA_NANO` in `status` means
     /// nanoseconds, else microseconds.
     offset: i64,
@@ -244,6 +240,7 @@ impl KernelTime {
             state,
             status: timex.status,
             max_error_us: timex.maxerror,
+            estimated_error_us: timex.esterror,
             offset: timex.offset,
             adjust_us: adjust.unwrap_or(0),
         }
@@ -260,6 +257,15 @@ impl KernelTime {
             self.offset.unsigned_abs().div_ceil(per_us) + self.adjust_us.unsigned_abs();
         let max_error_us = u64::try_from(self.max_error_us).ok().filter(|_| synchronized)?;
         Some(max_error_us + slewing_us)
+    }
+
+    /// Returns true if the daemon resets the maximum error to zero, so that the figure is only
+    /// the kernel's 500 µs for each second since. systemd-timesyncd does that: it uses the kernel's
+    /// loop, and zeroes the estimated error too. Others leave the estimate above the maximum.
+    fn counts_drift_only(&self) -> bool {
+        let is_like_timesyncd = self.estimated_error_us == 0 && self.status & libc::STA_PLL != 0;
+        self.max_error_us.unsigned_abs().is_multiple_of(drift_us(KERNEL_PERIOD_US))
+            && (is_like_timesyncd || self.estimated_error_us > self.max_error_us)
     }
 
     /// Returns true if a leap second is announced for the day's end, in progress, or just over.
@@ -282,16 +288,10 @@ fn leap_error_us(wall_us: u64) -> u64 {
     if far { 0 } else { LEAP_US }
 }
 
-fn read_us(clock: ClockId) -> u64 {
-    let time = clock_gettime(clock);
-    let seconds = u64::try_from(time.tv_sec).expect("the clock shows a time after 1970");
-    let nanoseconds = u64::try_from(time.tv_nsec).expect("nanoseconds are never negative");
-    seconds * 1_000_000 + nanoseconds / 1_000
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::MAX_READING_US;
 
     #[test]
     fn fixed_source_is_monotonic_with_constant_bound() {
@@ -310,7 +310,9 @@ mod tests {
         let clock = KernelClock::new(ClockSource::Kernel, 123_456);
         let now = clock.now();
         let estimate = clock.estimate();
-        match KernelTime::read().max_error_us() {
+        let kernel = KernelTime::read();
+        match kernel.max_error_us() {
+            Some(_) if kernel.counts_drift_only() => assert_eq!(estimate.by, BoundSource::Unknown),
             None => assert_eq!(estimate, Estimate { bound_us: 123_456, by: BoundSource::Unknown }),
             Some(_) => {
                 assert_eq!(estimate.by, BoundSource::Kernel);
@@ -331,6 +333,24 @@ mod tests {
         assert_eq!(bound_us(5, 7), first);
         assert_eq!(bound_us(5 + ESTIMATE_US - 1, 9), first);
         assert_eq!(bound_us(5 + ESTIMATE_US, 9), second);
+    }
+
+    #[test]
+    fn figure_that_a_daemon_resets_to_zero_is_no_bound() {
+        let estimate = |status, max_error_us, estimated_error_us| {
+            let clock = KernelClock::new(ClockSource::Kernel, 250_000);
+            let kernel =
+                KernelTime { status, max_error_us, estimated_error_us, ..KernelTime::default() };
+            let (now, by) = clock.read_in_order(|| 1 << 50, || 1, || kernel);
+            (now.wall.bound_us(), by)
+        };
+        let (pll, drift_us) = (libc::STA_PLL | libc::STA_NANO, DRIFT_PER_ESTIMATE_US);
+        assert_eq!(estimate(pll, 0, 0), (250_000, BoundSource::Unknown));
+        assert_eq!(estimate(pll, 900_000, 0), (900_000 + drift_us, BoundSource::Unknown));
+        assert_eq!(estimate(0, 500, 16_000_000), (250_000, BoundSource::Unknown));
+        // ntpd, and chrony with a reference clock.
+        assert_eq!(estimate(pll, 21_500, 340), (21_500 + drift_us, BoundSource::Kernel));
+        assert_eq!(estimate(0, 500, 0), (500 + drift_us, BoundSource::Kernel));
     }
 
     /// Losing synchronisation must not shrink the bound below the last one plus drift.

@@ -115,6 +115,10 @@ pub struct Interval {
 }
 
 impl Interval {
+    /// The reading of a clock that does not know the time: no commit's timestamp has passed, and
+    /// each is possible. It ends in the year 2109.
+    pub const UNKNOWN: Self = Self { earliest_us: 1, latest_us: 4_400_000_000_000_000 };
+
     /// Returns the interval around a reading, with the same error bound on both sides.
     pub fn around(reading_us: u64, bound_us: u64) -> Self {
         Self {

@@ -34,11 +34,17 @@ impl Health {
         for NodeAddress { node, client } in topology.members() {
             let problems = node_problems(*node, client.len(), &shards);
             health.problems.extend(problems.map(|problem| format!("{node}: {problem}")));
+            // A node that is not admitted has no time for that reason.
+            let own = shards.iter().filter(|shard| shard.at.node == *node);
+            let mut admitted = own.filter(|shard| shard.admission == Admission::Admitted);
+            let clock = admitted.find_map(|shard| shard.clock_problem());
+            health.problems.extend(clock.map(|it| format!("{node}: serves nothing: {it}")));
         }
         let mut replicas: BTreeMap<RangeId, Vec<Replica>> = BTreeMap::new();
         for shard in shards.iter().filter(|shard| shard.admission == Admission::Admitted) {
             for held in &shard.ranges {
-                let replica = Replica { at: shard.at, role: held.role, is_ready: held.ready };
+                let is_ready = held.ready && shard.clock_problem().is_none();
+                let replica = Replica { at: shard.at, role: held.role, is_ready };
                 replicas.entry(held.range).or_default().push(replica);
             }
         }

@@ -15,6 +15,7 @@
 mod balance;
 mod bootstrap;
 mod change;
+mod clock_verdict;
 mod command;
 mod decision;
 mod health;
@@ -33,6 +34,7 @@ mod zones;
 pub use balance::Balance;
 pub use bootstrap::{Bootstrap, MAX_RANGES, REPLICAS, ShapeChanged, range_map_of_one_node};
 pub use change::{Change, InvalidChange};
+pub use clock_verdict::ClockVerdict;
 pub use command::ControlCommand;
 pub use decision::{Decision, Reason};
 pub use health::Health;

@@ -24,8 +24,8 @@
 //! - No thread holds the locks of two shards.
 //!
 //! All shards have the same clock. It reads the machine's wall clock once, when the database opens,
-//! and then follows the monotonic clock. It starts above every timestamp in the logs. No other
-//! clock can differ from it, so commits do not wait for uncertainty.
+//! and then follows the monotonic clock. It starts above every timestamp that was handed out. No
+//! other clock can differ from it, so commits do not wait for uncertainty.
 //!
 //! Left out: replicas, and other split keys for an existing database.
 #![allow(
@@ -33,6 +33,7 @@
     reason = "drives a shard with the machine's clock and threads"
 )]
 
+mod ceiling;
 mod clock;
 mod database;
 mod error;

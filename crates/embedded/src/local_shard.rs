@@ -17,6 +17,7 @@ use palisade_wire::{
 };
 
 use crate::{
+    ceiling::Ceiling,
     clock::Clock,
     log::{EmbeddedLog, PendingSync},
     messages::{Message, Neighbours},
@@ -50,6 +51,8 @@ pub(crate) struct LocalShard {
     runtime: LocalRuntime,
     inbox: Inbox,
     clock: Clock,
+    /// `None` for a database in memory.
+    ceiling: Option<Arc<Ceiling>>,
     client: Arc<ClientState>,
     /// When the next tick is due. This and the times below are on the clock's monotonic scale.
     tick_due_us: u64,
@@ -72,7 +75,7 @@ impl LocalShard {
         neighbours: Neighbours,
         mut router: Router,
         runtime: LocalRuntime,
-        clock: Clock,
+        (clock, ceiling): (Clock, Option<Arc<Ceiling>>),
         client: Arc<ClientState>,
     ) -> Self {
         let (mut effects, now_us) = (Vec::new(), clock.now().monotonic_us);
@@ -90,6 +93,7 @@ impl LocalShard {
             runtime,
             inbox: Inbox::default(),
             clock,
+            ceiling,
             client,
             tick_due_us: 0,
             turn_due_us: 0,
@@ -118,6 +122,7 @@ impl LocalShard {
                 let now_us = self.clock.now().monotonic_us;
                 self.step(RouterInput::KeepVersions(at_ts), now_us, replies);
             }
+            Message::CeilingRaised => self.turn_due_us = 0,
             Message::Stopped(_) => unreachable!("the machine ends with it"),
         }
     }
@@ -134,7 +139,7 @@ impl LocalShard {
         let now = self.clock.now();
         let at_ts = match kind {
             ReadKind::Latest | ReadKind::LatestOfKey => None,
-            _ => Some(timestamp_of(kind, now)?),
+            _ => Some(self.timestamp_of(kind, now)?),
         };
         self.runtime.shard().get_now(self.range, key, at_ts, now)
     }
@@ -190,10 +195,28 @@ impl LocalShard {
             return None;
         }
         let now = self.clock.now();
-        let at_ts = timestamp_of(kind, now)?;
+        let at_ts = self.timestamp_of(kind, now)?;
         let ScanSpan { begin, end, backward, max_rows, after_ts } = span.clone();
         let scan = ScanRequest { range: self.range, begin, end, backward, max_rows, after_ts };
         self.runtime.shard().page_now(&scan, at_ts, rows, now)
+    }
+
+    /// Returns the timestamp of a snapshot read, or `None` if the shard must choose it.
+    fn timestamp_of(&self, kind: ReadKind, now: Now) -> Option<Timestamp> {
+        match kind {
+            ReadKind::AsOf(at_ts) => Some(at_ts),
+            ReadKind::Snapshot => {
+                // No acknowledged commit is later, because there is no other clock.
+                let at_ts = now.wall.last_passed();
+                self.want_ceiling(at_ts);
+                Some(at_ts)
+            }
+            _ => None,
+        }
+    }
+
+    fn want_ceiling(&self, ts: Timestamp) {
+        self.ceiling.iter().for_each(|ceiling| ceiling.want(ts));
     }
 
     /// Passes a call to the shard.
@@ -252,7 +275,11 @@ impl LocalShard {
     /// Runs a turn and carries out its effects.
     fn turn(&mut self, replies: &mut Replies) -> Result<(), StopError> {
         let now = self.clock.now();
+        if let Some(ceiling) = &self.ceiling {
+            self.runtime.shard_mut().set_ceiling(ceiling.durable_ts(), 0);
+        }
         let effects = self.runtime.turn(&mut self.inbox, now);
+        self.want_ceiling(self.runtime.shard().wanted_ts());
         if effects.has_storage_work {
             let duration_us = self.clock.now().monotonic_us - now.monotonic_us;
             self.runtime.shard_mut().record_storage_turn(duration_us);
@@ -374,14 +401,4 @@ impl LocalShard {
 /// Returns the connection of a shard's router to any shard.
 fn connection_of(router: ShardId) -> ConnectionId {
     ConnectionId(router.0.into())
-}
-
-/// Returns the timestamp of a snapshot read, or `None` if the shard must choose it.
-fn timestamp_of(kind: ReadKind, now: Now) -> Option<Timestamp> {
-    match kind {
-        ReadKind::AsOf(at_ts) => Some(at_ts),
-        // No acknowledged commit is later, because there is no other clock.
-        ReadKind::Snapshot => Some(now.wall.last_passed()),
-        _ => None,
-    }
 }

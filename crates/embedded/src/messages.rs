@@ -21,6 +21,8 @@ pub(crate) enum Message {
     Relayed(Box<RangeEnvelope>),
     /// The client reads at this timestamp: all shards must keep its versions. Shard 0 passes it on.
     KeepVersions(Timestamp),
+    /// Replies that wait for the ceiling of timestamps may leave.
+    CeilingRaised,
     /// A shard has stopped, and the whole database with it.
     Stopped(ClientError),
 }

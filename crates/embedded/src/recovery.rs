@@ -17,6 +17,7 @@ use palisade_wal::{DataDir, Owner, Record};
 use palisade_wire::{ClusterVersion, NodeId};
 
 use crate::{
+    ceiling::Ceiling,
     clock::Clock,
     error::OpenError,
     local_shard::{LocalRuntime, LocalShard},
@@ -92,11 +93,14 @@ pub(crate) fn recover_machines(
     // All shards use the same clock, so a snapshot includes what was acknowledged before, in each.
     runtimes.iter().for_each(|runtime| clock.move_beyond(runtime.shard().logged_ts()));
     let (neighbours, mut machines) = (Neighbours::new(shards), Vec::new());
+    let ceiling = lock.clone().map(|lock| Ceiling::start(lock, &mut clock, neighbours.clone()));
+    let ceiling = ceiling.transpose().map_err(OpenError::Thread)?.map(Arc::new);
     for (descriptor, runtime) in keyed.iter().zip(runtimes) {
         let router = router(&ranges, owner, clock)?;
         let place = (descriptor.members[0], descriptor.range);
         let (neighbours, client) = (neighbours.clone(), client.clone());
-        let shard = LocalShard::new(place, neighbours, router, runtime, clock, client);
+        let shard =
+            LocalShard::new(place, neighbours, router, runtime, (clock, ceiling.clone()), client);
         let mut machine = EmbeddedMachine::new(shard, backend);
         machine.start_up(descriptor.start.clone().into()).map_err(OpenError::Client)?;
         machines.push(machine);

@@ -76,7 +76,7 @@ impl<'a> Swap<'a> {
             fs::copy(self.directory.join(IDENTITY), &identity)
                 .map_err(SalvageError::io("write", &identity))?;
             lock.write_file(&format!("{ORIGINALS}/{REPORT}"), &format!("{report}\n"))?;
-            lock.reset_manifest()?;
+            lock.reset_manifest(self.directory)?;
             drop(lock);
             write(&self.staged)?;
             sync(&identity)?;

@@ -48,12 +48,13 @@ async fn serve(
         Offer::of(&hello.nonce).accept(executor.versions.oldest_client())?;
         room.map(|()| hello.key)
     };
-    let (_, accepted) =
+    let (hello, accepted) =
         handshake.accept((gate, &gate.clients), FrameKind::ClientHello, check).await?;
     decoder.end_handshake();
     let Connection { mut reader, mut writer, .. } = accepting;
     let (connection, outbound) =
         (executor.new_connection(), Outbound::new(executor.queued_bytes.clone()));
+    outbound.set_version(Offer::of(&hello.nonce).version);
     executor.clients.borrow_mut().insert(connection, outbound.clone());
 
     let requests = async {

@@ -5,7 +5,6 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use palisade_clock::ClockSource;
 use palisade_control::{Bootstrap, MAX_RANGES, NodeAddress, Shape};
 use palisade_shard::{Compression, LOG_AHEAD_BYTES, MEMORY_RETENTION_US};
 use palisade_wal::{Backend, LogOptions};
@@ -13,7 +12,7 @@ use palisade_wire::{ClusterVersion, MAX_SNAPSHOT_AGE_US, Mode, NodeId, PeerAddre
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use crate::{memory::available_bytes, reactor::ExecutorConfig};
+use crate::{clock_config::ClockConfig, memory::available_bytes, reactor::ExecutorConfig};
 
 /// The configuration of a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -187,52 +186,6 @@ impl From<LogBackend> for Backend {
     }
 }
 
-/// Settings of the clock.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct ClockConfig {
-    /// How the error bound of the wall clock is determined.
-    pub source: ClockSourceConfig,
-    /// Error bound of the wall clock where the source gives none, in microseconds. A commit is
-    /// acknowledged about twice the error bound after it was ordered, less the time that
-    /// replication takes.
-    pub bound_us: u64,
-    /// Messages from a clock further ahead than this are rejected, in microseconds. A node serves
-    /// nothing while the error bound of its own clock is larger.
-    pub max_offset_us: u64,
-}
-
-/// How the error bound of the wall clock is determined.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum ClockSourceConfig {
-    /// The kernel's estimate while it reports its clock as synchronised, else `bound_us`.
-    #[default]
-    Kernel,
-    /// Always `bound_us`. For nodes that read the same clock.
-    Fixed,
-    /// The ClockBound daemon's bound. While the daemon gives none, the node serves nothing.
-    #[cfg(feature = "clockbound")]
-    ClockBound,
-}
-
-impl From<ClockSourceConfig> for ClockSource {
-    fn from(source: ClockSourceConfig) -> Self {
-        match source {
-            ClockSourceConfig::Kernel => Self::Kernel,
-            ClockSourceConfig::Fixed => Self::Fixed,
-            #[cfg(feature = "clockbound")]
-            ClockSourceConfig::ClockBound => Self::ClockBound,
-        }
-    }
-}
-
-impl Default for ClockConfig {
-    fn default() -> Self {
-        Self { source: ClockSourceConfig::default(), bound_us: 250_000, max_offset_us: 500_000 }
-    }
-}
-
 /// Why a configuration cannot be used. Not retryable: the message names the value to change.
 #[derive(Debug, Error)]
 pub enum ConfigError {
@@ -373,12 +326,7 @@ impl Config {
                 node.host
             ));
         }
-        let ClockConfig { bound_us, max_offset_us, .. } = self.clock;
-        if bound_us > max_offset_us {
-            return Err(format!(
-                "clock.bound_us ({bound_us}) must not be above clock.max_offset_us ({max_offset_us})"
-            ));
-        }
+        self.clock.check(self.peer_round_trip_ms)?;
         self.log_options(ShardId(0)).check()
     }
 

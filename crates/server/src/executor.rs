@@ -11,7 +11,7 @@ use std::{
     time::Duration,
 };
 
-use palisade_clock::{BoundSource, Estimate, KernelClock};
+use palisade_clock::{read_monotonic_us, read_wall_us};
 use palisade_control::{Decision, MapUpdate, NodeDescriptor};
 use palisade_replication::{Append, InvalidMessage};
 use palisade_shard::{
@@ -31,8 +31,10 @@ use crate::{
     outbound::{Outbound, QueuedBytes},
     reactor::{kernel_entries, sleep, yield_now},
     refusals::{ConnectionError, Refusals, Side},
+    shard_command::ShardCommand,
     signal::Signal,
     tables::NodeTables,
+    time::ShardClock,
     versions::SharedVersions,
 };
 
@@ -42,31 +44,10 @@ const SEND_REPLIES_US: u64 = 1_000_000;
 /// Time between two warnings of a disk that stays full, in microseconds.
 const REPEAT_FAILURE_US: u64 = 60_000_000;
 
-/// A message between the shards of one node, or from its main thread.
-#[derive(Debug)]
-pub(crate) enum ShardCommand {
-    /// Send a report.
-    Report(tokio::sync::oneshot::Sender<ShardReport>),
-    /// Show that the shard works.
-    Ping(tokio::sync::oneshot::Sender<()>),
-    /// A range or a node has changed.
-    Install(MapUpdate),
-    /// A message from one range to another.
-    Relay(Box<RangeEnvelope>),
-    /// A part of a table was read.
-    TakeRead,
-    /// This other shard of the node is refused.
-    FollowRefusal(ShardId),
-    /// This other shard of the node has checked its log.
-    SiblingChecked(ShardId),
-    /// Answer the pending requests, and stop.
-    Drain,
-}
-
 /// State that the tasks of a shard's executor share. Nothing is borrowed across an await.
 pub(crate) struct Executor {
     pub(crate) at: PeerAddress,
-    pub(crate) clock: KernelClock,
+    pub(crate) clock: ShardClock,
     pub(crate) versions: Arc<SharedVersions>,
     pub(crate) inbox: Inbox,
     pub(crate) clients: RefCell<BTreeMap<ConnectionId, Rc<Outbound>>>,
@@ -90,8 +71,6 @@ pub(crate) struct Executor {
     started_us: u64,
     /// When the shard was first seen to have drained.
     drained_us: Cell<Option<u64>>,
-    /// The clock source that was last reported.
-    reported_clock: Cell<Option<BoundSource>>,
     reported_refusal: Cell<bool>,
     /// True once all other shards of the node have received the refusal of this one.
     shared_refusal: Cell<bool>,
@@ -108,7 +87,7 @@ pub(crate) struct Executor {
 impl Executor {
     pub(crate) fn new(
         at: PeerAddress,
-        clock: KernelClock,
+        clock: ShardClock,
         versions: Arc<SharedVersions>,
         runtime: Runtime<Log, NodeTables>,
         siblings: Vec<Sender<ShardCommand>>,
@@ -116,7 +95,7 @@ impl Executor {
     ) -> Rc<Self> {
         versions.take_from(runtime.shard());
         let added = runtime.shard().added_nodes().to_vec();
-        let started_us = clock.now().wall.reading_us();
+        let started_us = read_wall_us();
         let executor = Rc::new(Self {
             at,
             clock,
@@ -137,7 +116,6 @@ impl Executor {
             refusals: Refusals::new(at),
             started_us,
             drained_us: Cell::new(None),
-            reported_clock: Cell::new(None),
             reported_refusal: Cell::new(false),
             shared_refusal: Cell::new(false),
             shared_check: Cell::new(false),
@@ -188,15 +166,16 @@ impl Executor {
         let mut runtime = self.runtime.borrow_mut();
         runtime.shard_mut().set_kernel_entries(kernel_entries());
         self.versions.pass_to(runtime.shard_mut());
-        let now = self.clock.now();
+        let now = self.clock.read_for(runtime.shard_mut());
         let effects = runtime.turn(&mut self.inbox.inputs(), now);
         if effects.has_storage_work {
-            let duration_us = self.clock.now().monotonic_us - now.monotonic_us;
+            let duration_us = self.now_us() - now.monotonic_us;
             runtime.shard_mut().record_storage_turn(duration_us);
         }
         self.inbox.turn_ended();
         let shard = runtime.shard();
         self.versions.take_from(shard);
+        self.clock.take_from(shard, now);
         if let Some(cause) = shard.refusal() {
             self.spread_refusal(cause);
         } else if !self.shared_check.get() && shard.is_log_checked() {
@@ -250,49 +229,14 @@ impl Executor {
         self.runtime.borrow_mut().shard_mut().follow_refusal(sibling);
     }
 
-    /// Maintains the log, and reports the clock's source at the same interval.
     fn maintain_log(&self) {
-        let now_us = self.clock.now().monotonic_us;
+        let now_us = self.now_us();
         let Some(prepared) = self.runtime.borrow_mut().maintain(now_us) else { return };
-        self.report_clock();
         if let Err(error) = prepared
             && now_us >= self.report_failure_us.get()
         {
             self.report_failure_us.set(now_us + REPEAT_FAILURE_US);
             tracing::warn!("{}: {error}; writes are refused before the log is full", self.at);
-        }
-    }
-
-    /// Reports the clock's source and error bound when the source changes. Only the first shard
-    /// logs them.
-    fn report_clock(&self) {
-        let Estimate { bound_us, by } = self.clock.estimate();
-        if self.reported_clock.replace(Some(by)) == Some(by) {
-            return;
-        }
-        let mut runtime = self.runtime.borrow_mut();
-        runtime.shard_mut().set_bound_source(by);
-        if self.at.shard.0 != 0 {
-            return;
-        }
-        match by {
-            BoundSource::Kernel => {
-                tracing::info!("the kernel's clock is right to within {bound_us} us");
-            }
-            BoundSource::ClockBound => {
-                tracing::info!("ClockBound calls the clock right to within {bound_us} us");
-            }
-            BoundSource::Config => {
-                tracing::info!("the clock is taken to be right to within {bound_us} us");
-            }
-            BoundSource::Unknown if runtime.shard().is_fenced(self.clock.now()) => tracing::error!(
-                "no clock source knows the error of this node's clock: it serves nothing until one \
-                 does; check the machine's time daemon"
-            ),
-            BoundSource::Unknown => tracing::warn!(
-                "the kernel calls its clock unsynchronised: clock.bound_us is trusted instead, \
-                 {bound_us} us, and every commit waits for about twice that; synchronise the clock"
-            ),
         }
     }
 
@@ -461,7 +405,7 @@ impl Executor {
 
     /// Returns the time of the monotonic clock, in microseconds.
     pub(crate) fn now_us(&self) -> u64 {
-        self.clock.now().monotonic_us
+        read_monotonic_us()
     }
 
     /// Counts and logs a connection with `other` that has failed.
@@ -481,7 +425,9 @@ impl Executor {
         for (connection, response) in replies {
             let Some(client) = clients.get(connection) else { continue };
             let frame = |out: &mut _| {
-                write_frame(out, FrameKind::Response, |out| response.encode(out));
+                write_frame(out, FrameKind::Response, |out| {
+                    response.encode_for(client.version(), out);
+                });
             };
             if !client.push(frame) {
                 // The client does not read its answers.
@@ -535,7 +481,7 @@ impl Executor {
 
     /// Takes in that a sync has ended, which began at `began_us` on the monotonic clock.
     pub(crate) fn synced(&self, plan: &SyncPlan, began_us: u64) {
-        let now_us = self.clock.now().monotonic_us;
+        let now_us = self.now_us();
         let mut runtime = self.runtime.borrow_mut();
         runtime.shard_mut().record_sync(
             plan.pages.end - plan.pages.start,
@@ -555,7 +501,7 @@ impl Executor {
     fn report_slow(&self, slow: &[SlowRequest]) {
         let Some(request) = slow.first() else { return };
         let (reported_us, others) = self.reported_slow.get();
-        let now_us = self.clock.now().monotonic_us;
+        let now_us = self.now_us();
         if now_us < reported_us + SLOW_US {
             return self.reported_slow.set((reported_us, others + slow.len() as u64));
         }
@@ -582,14 +528,14 @@ impl Executor {
 
     /// Returns what an operator sees of the shard.
     pub(crate) fn report(&self) -> ShardReport {
-        let (runtime, now) = (self.runtime.borrow(), self.clock.now());
+        let mut runtime = self.runtime.borrow_mut();
+        let now = self.clock.read_for(runtime.shard_mut());
         let shard = runtime.shard();
         let peers = self.peers.borrow();
         let peers = peers.iter();
         ShardReport {
             status: shard.status(now),
             versions: shard.versions(),
-            is_fenced: shard.is_fenced(now),
             is_draining: shard.is_draining(),
             connections: self.clients.borrow().len(),
             failed_connections: self.refusals.counts(),
@@ -610,7 +556,7 @@ impl Executor {
         if !runtime.shard().is_drained() {
             return false;
         }
-        let now_us = self.clock.now().monotonic_us;
+        let now_us = self.now_us();
         let since_us = self.drained_us.get().unwrap_or(now_us);
         self.drained_us.set(Some(since_us));
         let sent = self.clients.borrow().values().all(|client| client.is_empty());

@@ -229,7 +229,7 @@ impl Handshake<'_> {
         read_frame(&mut self.connection.reader, self.decoder).await
     }
 
-    async fn send(&mut self, kind: FrameKind, message: &impl Encode) -> io::Result<()> {
+    pub(crate) async fn send(&mut self, kind: FrameKind, message: &impl Encode) -> io::Result<()> {
         let mut out = BytesMut::new();
         write_frame(&mut out, kind, |out| message.encode(out));
         self.connection.writer.write_all(out).await.0

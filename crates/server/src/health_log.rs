@@ -1,19 +1,22 @@
-//! Logs when a node begins or ceases to serve, and the refusals that need an operator.
+//! Logs when a node begins or ceases to serve, its clock, and the refusals that need an operator.
 //!
 //! A node serves while `/readyz` answers 200. A shorter interruption than [`GRACE`], such as an
 //! election, is not logged.
 
 use std::{
     collections::BTreeMap,
-    mem, thread,
+    mem::{self, Discriminant},
+    thread,
     time::{Duration, Instant},
 };
 
+use palisade_clock::BoundSource;
+use palisade_control::ClockVerdict;
 use palisade_sync::Sender;
-use palisade_wire::{NodeId, Rejection};
+use palisade_wire::{ClockProblem, NodeId, Rejection, ShardStatus};
 use tokio::sync::oneshot;
 
-use crate::{executor::ShardCommand, metrics::ShardReport};
+use crate::{metrics::ShardReport, shard_command::ShardCommand};
 
 /// Time between two looks at the shards: until the node serves for the first time, and later.
 const FIRST_INTERVAL: Duration = Duration::from_millis(100);
@@ -45,13 +48,14 @@ pub(crate) fn spawn(node: NodeId, shards: Vec<Sender<ShardCommand>>) {
 fn watch(node: NodeId, shards: &[Sender<ShardCommand>]) {
     let (mut has_served, mut logged_serving) = (false, None);
     let (mut served, mut refusals_due) = (Instant::now(), Instant::now());
-    let mut refused = BTreeMap::new();
+    let (mut refused, mut logged_clock) = (BTreeMap::new(), None);
     loop {
         thread::sleep(if has_served { INTERVAL } else { FIRST_INTERVAL });
         let Some(reports) = shards.iter().map(report).collect::<Option<Vec<_>>>() else { continue };
         if reports.iter().any(|report| report.is_draining) {
             return;
         }
+        log_clock(&reports[0].status, &mut logged_clock);
         let reasons: Vec<_> = reports.iter().filter_map(ShardReport::not_ready).collect();
         if reasons.is_empty() {
             (has_served, served) = (true, Instant::now());
@@ -65,6 +69,26 @@ fn watch(node: NodeId, shards: &[Sender<ShardCommand>]) {
         if Instant::now() >= refusals_due && log_refusals(&reports, &mut refused) {
             refusals_due = Instant::now() + REFUSALS_INTERVAL;
         }
+    }
+}
+
+/// The parts of a clock's state whose change is logged: its source, the advice, and its problem.
+type ClockSummary = (BoundSource, Option<&'static str>, Option<Discriminant<ClockProblem>>);
+
+/// Logs the verdict on the clock, if it differs from the `logged` one.
+fn log_clock(shard: &ShardStatus, logged: &mut Option<ClockSummary>) {
+    let (verdict, problem) = (ClockVerdict::of(shard), shard.clock_problem());
+    let summary = (shard.clock_source(), verdict.advice, problem.as_ref().map(mem::discriminant));
+    // Each start passes through these. They are logged if the node fails to serve for long.
+    let is_usual = matches!(problem, Some(ClockProblem::Starting | ClockProblem::BehindData));
+    if is_usual || logged.replace(summary) == Some(summary) {
+        return;
+    }
+    let ClockVerdict { found, advice } = verdict;
+    match advice {
+        _ if problem.is_some() => tracing::error!("the clock is {found}"),
+        Some(advice) => tracing::warn!("the clock is {found}: {advice}"),
+        None => tracing::info!("the clock is {found}"),
     }
 }
 

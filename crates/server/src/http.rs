@@ -25,8 +25,8 @@ use tokio::{
 };
 
 use crate::{
-    executor::ShardCommand,
     metrics::{ShardReport, text},
+    shard_command::ShardCommand,
     web::{OverviewCache, PAGE},
 };
 

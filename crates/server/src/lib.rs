@@ -12,6 +12,7 @@
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "drives the real machine")]
 
 mod client_connections;
+mod clock_config;
 mod config;
 mod discovery;
 mod executor;
@@ -32,16 +33,16 @@ mod planted;
 mod reactor;
 mod refusals;
 mod secrets;
+mod shard_command;
 mod signal;
 mod sockets;
 mod tables;
+mod time;
 mod versions;
 mod web;
 
-pub use config::{
-    ClockConfig, ClockSourceConfig, Config, ConfigError, LogBackend, LogConfig, ModeConfig,
-    NodeConfig,
-};
+pub use clock_config::{ClockConfig, ClockSourceConfig};
+pub use config::{Config, ConfigError, LogBackend, LogConfig, ModeConfig, NodeConfig};
 pub use node::{StartError, run};
 pub use palisade_shard::Compression;
 #[cfg(feature = "planted-faults")]

@@ -20,8 +20,6 @@ use crate::refusals::Cause;
 pub(crate) struct ShardReport {
     pub(crate) status: ShardStatus,
     pub(crate) versions: NodeVersions,
-    /// True if the error bound of the clock is too large to serve.
-    pub(crate) is_fenced: bool,
     pub(crate) is_draining: bool,
     pub(crate) connections: usize,
     pub(crate) failed_connections: Vec<(Cause, u64)>,
@@ -41,15 +39,14 @@ impl ShardReport {
         if self.status.admission != Admission::Admitted {
             return Some(format!("{at} is not admitted: {:?}", self.status.admission));
         }
-        if self.is_fenced {
-            return Some(format!("{at} does not trust its clock"));
-        }
         let waiting = self.status.ranges.iter();
         let waiting = waiting.filter(|range| !range.ready && range.role != Role::Removed);
-        match waiting.count() {
-            0 => None,
-            ranges => Some(format!("{at}: {ranges} ranges have no leader, or no whole chain")),
-        }
+        let ranges = Some(waiting.count()).filter(|ranges| *ranges > 0);
+        let ranges =
+            ranges.map(|it| format!("{at}: {it} ranges have no leader, or no whole chain"));
+        let clock = self.status.clock_problem();
+        let clock = clock.map(|problem| format!("{at} does not trust its clock: {problem}"));
+        ranges.into_iter().chain(clock).reduce(|ranges, clock| format!("{ranges}; {clock}"))
     }
 }
 
@@ -262,6 +259,14 @@ impl Scrape {
         self.gauge(out, ("clock_bound_microseconds", "Error bound of the clock"), |shard| {
             shard.status.clock_bound_us
         })?;
+        self.gauge(out, ("clock_trusted", "1 while the clock lets the shard serve"), |shard| {
+            shard.status.clock_problem().is_none().into()
+        })?;
+        self.counter(
+            out,
+            ("clock_contradictions", "Times that peers' clocks disagreed"),
+            |shard| shard.status.clock.as_ref().map_or(0, |clock| clock.state.contradictions),
+        )?;
         self.counter(out, ("clock_rejections", "Messages from clocks too far ahead"), |shard| {
             shard.status.clock_rejections
         })?;

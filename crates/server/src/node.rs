@@ -11,16 +11,18 @@ use std::{
     time::{Duration, Instant},
 };
 
-use palisade_clock::{Interval, KernelClock, MAX_COMMIT_LEAD_US, Timestamp};
+use palisade_clock::{Interval, MAX_COMMIT_LEAD_US, Timestamp};
 use palisade_control::Shape;
+use palisade_replication::Planted;
 use palisade_shard::{
     COMPARE_ENTRIES, IDLE_US, Input, LOG_RESERVE_BYTES, MEMORY_RETENTION_US, RecoveryError,
     Replayed, Runtime, SNAPSHOT_PART_BYTES, ShardConfig, ShardError, TICK_US, TURN_WORK,
     TableFormat, history_us_for,
 };
 use palisade_sync::{Receiver, Sender, Watermark, mailbox};
+use palisade_timekeeping::TimeConfig;
 use palisade_wal::{DataDir, DataDirError, Log, Owner, WalError};
-use palisade_wire::{AccessRole, ClusterSecret, PeerAddress, ShardId};
+use palisade_wire::{AccessRole, ClusterSecret, ClusterVersion, PeerAddress, ShardId};
 use rustix::process::{
     DumpableBehavior, Resource, Rlimit, getrlimit, set_dumpable_behavior, setrlimit,
 };
@@ -31,7 +33,7 @@ use crate::{
     Config, LogBackend,
     client_connections::serve_client,
     discovery::discover,
-    executor::{Executor, ShardCommand},
+    executor::Executor,
     handshake::Gate,
     health_log,
     http::{Shards, serve},
@@ -43,7 +45,9 @@ use crate::{
     reactor::{ExecutorChoice, ExecutorKind, ExecutorThread, TcpListener, sleep, spawn},
     refusals::Side,
     secrets::{SecretError, read_secrets},
+    shard_command::ShardCommand,
     tables::NodeTables,
+    time::{ClockHandle, ClockThread, ShardClock},
     versions::SharedVersions,
     web::{Access, OverviewCache},
 };
@@ -86,6 +90,9 @@ pub enum StartError {
         /// The last timestamp in the log.
         last_ts: Timestamp,
     },
+    /// The thread of the clock cannot start.
+    #[error("the thread of the clock cannot start: {0}")]
+    Clock(io::Error),
     /// The secret of the cluster or the encryption key cannot be read.
     #[error(transparent)]
     Secret(#[from] SecretError),
@@ -160,7 +167,7 @@ pub fn run(mut config: Config, started: impl FnOnce()) -> Result<(), StartError>
             .map_err(|source| StartError::Listen { address, source })?;
     }
     let (shapes, versions) = (Arc::new(Shapes::default()), Arc::new(SharedVersions::default()));
-    let mut shards = Vec::new();
+    let (times, mut shards) = (Arc::new(Times::default()), Vec::new());
     for (shard, receiver) in receivers.into_iter().enumerate() {
         let shard = ShardId(u16::try_from(shard).expect("the config allows fewer"));
         let mut siblings = senders.clone();
@@ -173,6 +180,7 @@ pub fn run(mut config: Config, started: impl FnOnce()) -> Result<(), StartError>
             secrets: secrets.clone(),
             data_dir: data_dir.clone(),
             shapes: shapes.clone(),
+            times: times.clone(),
             versions: versions.clone(),
             shard,
             own_mailbox,
@@ -192,7 +200,7 @@ pub fn run(mut config: Config, started: impl FnOnce()) -> Result<(), StartError>
             process::exit(0);
         }
     };
-    let mut serves = Ok(false);
+    let mut serves = Ok(None);
     if all_reach(&shards, LOG_READ, &mut check_stop) {
         let recorded = shapes.recorded.get();
         let shape = shapes.resolved.get_or_init(|| match recorded {
@@ -204,13 +212,14 @@ pub fn run(mut config: Config, started: impl FnOnce()) -> Result<(), StartError>
         });
         if all_reach(&shards, LISTENING, &mut check_stop) {
             let first_version = recorded.is_none().then_some(shape.first_version);
-            serves = data_dir
-                .begin_monitoring(&[])
-                .and_then(|()| versions.follow(data_dir.clone(), first_version))
-                .map(|()| true);
+            serves = times.start_clock(&config, shape, &data_dir, &senders).and_then(|clock| {
+                data_dir.begin_monitoring(&[])?;
+                versions.follow(data_dir.clone(), first_version)?;
+                Ok(Some(clock))
+            });
         }
     }
-    let all_opened = matches!(serves, Ok(true));
+    let all_opened = matches!(serves, Ok(Some(_)));
     verdict.advance(if all_opened { SERVE } else { GIVE_UP });
     if all_opened {
         started();
@@ -229,10 +238,11 @@ pub fn run(mut config: Config, started: impl FnOnce()) -> Result<(), StartError>
         let _ = sender.try_send(ShardCommand::Drain);
     }
     finish(shards)?;
+    serves?.into_iter().for_each(ClockThread::close);
     if let Err(error) = data_dir.record_progress() {
         tracing::warn!("{error}; the next start is as after a crash");
     }
-    Ok(serves.map(drop)?)
+    Ok(())
 }
 
 /// The stages of a shard's start: it has read its log, and then it has recovered and listens.
@@ -246,6 +256,44 @@ struct Shapes {
     recorded: OnceLock<Shape>,
     /// The configured shape with the keys that it omits, once all logs are read.
     resolved: OnceLock<Shape>,
+}
+
+/// The clock during a start.
+#[derive(Default)]
+struct Times {
+    /// The bits of the highest timestamp in the log of any shard.
+    logged: Watermark,
+    /// Set before the shards serve.
+    clock: OnceLock<ClockHandle>,
+}
+
+impl Times {
+    /// Starts the clock, once all shards have recovered.
+    fn start_clock(
+        &self,
+        config: &Config,
+        shape: &Shape,
+        data_dir: &Arc<DataDir>,
+        shards: &[Sender<ShardCommand>],
+    ) -> Result<ClockThread, StartError> {
+        let (settings, logged_ts) = (config.clock, Timestamp::from_bits(self.logged.get()));
+        let time = TimeConfig {
+            node: config.node,
+            nonce: getrandom::u64().map_err(|error| StartError::Clock(io::Error::other(error)))?,
+            wanted: settings.kind(shape.first_version, config.peer_round_trip_ms),
+            began_on_utc: shape.first_version == ClusterVersion::OLDEST && !config.own().joined,
+            max_offset_us: settings.max_offset_us,
+            round_trip_us: u64::from(config.peer_round_trip_ms) * 1_000,
+            planted: Planted::default(),
+        };
+        let clock =
+            ClockThread::start((time, settings), data_dir.clone(), logged_ts, shards.into())
+                .map_err(StartError::Clock)?;
+        if self.clock.get_or_init(|| clock.handle.clone()).view().is_on_utc() {
+            check_clock(settings.utc_clock().now().wall, logged_ts, settings.max_offset_us)?;
+        }
+        Ok(clock)
+    }
 }
 
 /// Waits until all shards have reached a stage. Returns false if one has ended before.
@@ -375,6 +423,7 @@ struct ShardThread {
     secrets: Vec<ClusterSecret>,
     data_dir: Arc<DataDir>,
     shapes: Arc<Shapes>,
+    times: Arc<Times>,
     versions: Arc<SharedVersions>,
     shard: ShardId,
     own_mailbox: Sender<ShardCommand>,
@@ -423,7 +472,7 @@ fn open_files(
     let progress = |done| progress.report(done);
     let log = Log::open_in(data_dir, options, &progress, |record| replayed.visit(record))?;
     // If the mailbox is full, its messages make a turn due.
-    let wake = move || drop(own_mailbox.try_send(ShardCommand::TakeRead));
+    let wake = move || drop(own_mailbox.try_send(ShardCommand::Wake));
     Ok((log, NodeTables::open(data_dir, at.shard.0, config.log.data_limit_bytes, wake)?))
 }
 
@@ -434,6 +483,7 @@ async fn run_shard(start: ShardThread) -> Result<(), StartError> {
         secrets,
         data_dir,
         shapes,
+        times,
         versions,
         shard,
         own_mailbox,
@@ -444,7 +494,7 @@ async fn run_shard(start: ShardThread) -> Result<(), StartError> {
         ..
     } = start;
     let at = PeerAddress { node: config.node, shard };
-    let clock = KernelClock::new(config.clock.source.into(), config.clock.bound_us);
+    let clock = config.clock.utc_clock();
 
     let mut replayed = Replayed::default();
     let opened_files = open_files(&config, &data_dir, at, own_mailbox, &mut replayed);
@@ -498,7 +548,7 @@ async fn run_shard(start: ShardThread) -> Result<(), StartError> {
     let ranges = shape.bootstrap.range_map();
     let mut runtime = Runtime::from_replayed(shard_config, ranges, replayed, files, clock.now())?;
     runtime.shard_mut().set_executor(choice.status());
-    check_clock(clock.now().wall, runtime.shard().logged_ts(), config.clock.max_offset_us)?;
+    times.logged.advance(runtime.shard().logged_ts().to_bits());
     let [client_address, peer_address] = listen_addresses(&config, shard);
     let listen = |address| {
         TcpListener::bind(address).map_err(|source| StartError::Listen { address, source })
@@ -513,6 +563,8 @@ async fn run_shard(start: ShardThread) -> Result<(), StartError> {
     if verdict.get() == GIVE_UP {
         return Ok(());
     }
+    let node_clock = times.clock.get().expect("it has started before the verdict").clone();
+    let clock = ShardClock::new(node_clock, clock, shard.0 == 0);
     let executor = Executor::new(at, clock, versions, runtime, siblings, peers.clone());
 
     let most = max_connections(config.shards);
@@ -568,7 +620,7 @@ async fn run_shard(start: ShardThread) -> Result<(), StartError> {
                     ShardCommand::Ping(reply) => drop(reply.send(())),
                     ShardCommand::FollowRefusal(sibling) => obeying.follow_refusal(sibling),
                     ShardCommand::SiblingChecked(sibling) => obeying.sibling_checked(sibling),
-                    ShardCommand::TakeRead => {}
+                    ShardCommand::Wake => {}
                 }
             }
             obeying.inbox.wake();

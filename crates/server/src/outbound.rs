@@ -131,7 +131,17 @@ impl Outbound {
         self.filled.raise();
     }
 
-    /// Returns the version of the connection to a peer. Without one, all frames are refused.
+    /// Returns true while there is no connection.
+    pub(crate) fn is_closed(&self) -> bool {
+        self.closed.get()
+    }
+
+    /// Sets the version of the connection of a client.
+    pub(crate) fn set_version(&self, version: ClusterVersion) {
+        self.version.set(Some(version));
+    }
+
+    /// Returns the version of the connection. Without one, all frames are refused.
     pub(crate) fn version(&self) -> ClusterVersion {
         self.version.get().unwrap_or(ClusterVersion::OLDEST)
     }

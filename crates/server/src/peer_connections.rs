@@ -6,21 +6,26 @@ use bytes::BytesMut;
 use futures_lite::FutureExt;
 use palisade_shard::{Input, PeerMessage};
 use palisade_wire::{
-    AccessKey, ClusterVersion, Encode, FrameDecoder, FrameKind, Initiator, Offer, PeerAddress,
-    PeerHello, Proof, Refusal, decode_exact, write_frame,
+    AccessKey, ClusterVersion, Encode, FrameDecoder, FrameKind, Initiator, NodeId, Offer,
+    PeerAddress, PeerHello, Proof, Refusal, decode_exact, write_frame,
 };
+use tokio::sync::oneshot;
 
 use crate::{
     executor::Executor,
     handshake::{Gate, Handshake, nonce},
     outbound::Outbound,
-    reactor::{Connection, connect, sleep},
+    reactor::{Connection, connect, sleep, spawn},
     refusals::{ConnectionError, Side},
-    sockets::{prepare_for_peer, remote_address},
+    sockets::{duplicate, prepare_for_peer, remote_address},
+    time::Link,
 };
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
+
+/// How long the clock keeps its connections to a node that was removed, at most.
+const REMOVAL_PAUSE: Duration = Duration::from_secs(1);
 
 /// Keeps a connection to a peer open, and sends the peer's buffered frames on it. Opens another
 /// once [`Outbound::close`] was called, whether or not the kernel still waits for the first.
@@ -32,6 +37,9 @@ pub(crate) async fn dial_peer(
     address: SocketAddr,
     outbound: Rc<Outbound>,
 ) {
+    if to.shard.0 == 0 {
+        spawn(dial_clock(executor.clone(), gate.clone(), (to, address), outbound.clone()));
+    }
     // A peer that is down is reported once. A refusal needs an operator, and is repeated.
     let mut is_reported = false;
     while !outbound.has_ended() {
@@ -67,6 +75,57 @@ pub(crate) async fn dial_peer(
         }
         sleep(RETRY_PAUSE).await;
     }
+}
+
+/// Keeps the connection of the node's clock to a peer open, once all peers know its protocol.
+/// Returns after [`Outbound::end`] of the shard's own connection.
+async fn dial_clock(
+    executor: Rc<Executor>,
+    gate: Rc<Gate>,
+    (to, address): (PeerAddress, SocketAddr),
+    outbound: Rc<Outbound>,
+) {
+    let dial = async |oldest| {
+        let offer = Offer { asks_time: true, ..Offer::NEWEST };
+        let (mut connection, mut decoder, _, proof) =
+            open(&gate, (to, address), offer, oldest).await?;
+        if let Some(proof) = proof {
+            let mut handshake = Handshake { connection: &mut connection, decoder: &mut decoder };
+            handshake.send(FrameKind::Proof, &proof).await?;
+        }
+        hand_to_clock(&executor, to.node, true, connection).await
+    };
+    while !outbound.has_ended() {
+        let oldest = executor.versions.oldest_peer();
+        // The shard's own connection reports a peer that is down, or that refuses this node.
+        if oldest > ClusterVersion::OLDEST
+            && !outbound.is_closed()
+            && let Err(error @ ConnectionError::Invalid(_)) = dial(oldest).await
+        {
+            executor.report_connection(Side::Outgoing, format!("{to} at {address}"), &error);
+        }
+        sleep(RETRY_PAUSE).await;
+    }
+}
+
+/// Passes a connection to the thread of the clock, and waits until it ends. A message that this
+/// executor has received meanwhile is lost, which the protocol expects.
+async fn hand_to_clock(
+    executor: &Executor,
+    peer: NodeId,
+    is_dialed: bool,
+    connection: Connection,
+) -> Result<(), ConnectionError> {
+    let (stream, (ended, end)) = (duplicate(&connection)?, oneshot::channel());
+    drop(connection);
+    executor.clock.node.add_link(Link { peer, is_dialed, stream, ended });
+    let removed = async {
+        while !executor.is_removed(peer) {
+            sleep(REMOVAL_PAUSE).await;
+        }
+        Ok(())
+    };
+    async { end.await.map_or(Ok(()), Err) }.or(removed).await
 }
 
 /// Returns true if a peer repeats, after it has proved its key, that this node was removed. Any
@@ -142,7 +201,7 @@ async fn receive(
         room.map(|()| hello.key)
     };
     let (hello, _) = handshake.accept((gate, &gate.peers), FrameKind::PeerHello, check).await?;
-    let (from, Offer { version, asks_shape }) = (hello.from, Offer::of(&hello.nonce));
+    let (from, Offer { version, asks_shape, asks_time }) = (hello.from, Offer::of(&hello.nonce));
     if asks_shape {
         let mut out = BytesMut::new();
         if executor.is_removed(from.node) {
@@ -151,6 +210,9 @@ async fn receive(
             write_frame(&mut out, FrameKind::Shape, |out| out.extend_from_slice(&gate.shape));
         }
         return Ok(connection.writer.write_all(out).await.0?);
+    }
+    if asks_time {
+        return hand_to_clock(executor, from.node, false, connection).await;
     }
     decoder.end_handshake();
     let partial = &executor.partial_of_peers;

@@ -30,10 +30,13 @@ pub(crate) fn remote_address(stream: &impl AsRawFd) -> String {
 /// Sets the options of a connection to a peer.
 pub(crate) fn prepare_for_peer(stream: &impl AsRawFd) -> io::Result<()> {
     prepare(stream)?;
-    // The sockets of glommio need an older version of the library, which lacks this option. Both
-    // descriptors share the socket.
-    let same: TcpStream = SockRef::from(stream).try_clone()?.into();
-    socket2_current::SockRef::from(&same).set_tcp_notsent_lowat(UNSENT_BYTES)
+    // The sockets of glommio need an older version of the library, which lacks this option.
+    socket2_current::SockRef::from(&duplicate(stream)?).set_tcp_notsent_lowat(UNSENT_BYTES)
+}
+
+/// Returns another descriptor of the same socket.
+pub(crate) fn duplicate(stream: &impl AsRawFd) -> io::Result<TcpStream> {
+    Ok(SockRef::from(stream).try_clone()?.into())
 }
 
 /// Sets the options of a connection: small frames leave at once, and a connection whose other side

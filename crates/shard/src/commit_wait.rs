@@ -12,13 +12,16 @@
 //! The wait overlaps with replication. What remains of it is twice the bound, less the time that
 //! replication took, or nothing.
 //!
+//! A reply also waits until its timestamp is at or below the durable *ceiling*, if the driver sets
+//! one. The time then begins above it after a restart, however wrong the wall clocks are.
+//!
 //! HAZARD: if a clock is wrong by more than its bound, timestamps of different keys may not follow
 //! real time. Each key alone stays linearizable.
 
-use std::{cmp::Reverse, collections::BinaryHeap};
+use std::{cmp::Reverse, collections::BinaryHeap, mem};
 
 use palisade_clock::{Now, Timestamp};
-use palisade_wire::{Durations, Outcome, Response};
+use palisade_wire::{Durations, Outcome, Rejection, Response};
 
 use crate::turn::ConnectionId;
 
@@ -31,6 +34,10 @@ pub(crate) struct CommitWait {
     waiting: BinaryHeap<Reverse<Waiting>>,
     /// Keeps replies with the same timestamp in order.
     next_number: u64,
+    ceiling_ts: Option<Timestamp>,
+    era: u128,
+    /// The highest timestamp that a reply has revealed, or is about to.
+    wanted_ts: Timestamp,
 }
 
 #[derive(Debug)]
@@ -51,10 +58,13 @@ impl CommitWait {
         durations: &mut Durations,
         now: Now,
     ) {
-        let must_wait = |response: &Response| {
-            response.outcome.visible_ts().filter(|ts| !now.wall.has_passed(*ts))
-        };
-        let waits = replies.extract_if(.., |(_, response)| must_wait(response).is_some());
+        let ceiling_ts = self.ceiling_ts();
+        let is_over = |ts| now.wall.has_passed(ts) && ts <= ceiling_ts;
+        let waits = replies.extract_if(.., |(_, response)| {
+            let Some(visible_ts) = response.outcome.visible_ts() else { return false };
+            self.wanted_ts = self.wanted_ts.max(visible_ts);
+            !is_over(visible_ts)
+        });
         for (connection, response) in waits {
             let visible_ts = response.outcome.visible_ts().expect("it was looked at just now");
             let (number, since_us) = (self.next_number, now.monotonic_us);
@@ -62,7 +72,7 @@ impl CommitWait {
             let waiting = Waiting { visible_ts, number, since_us, connection, response };
             self.waiting.push(Reverse(waiting));
         }
-        while self.waiting.peek().is_some_and(|Reverse(w)| now.wall.has_passed(w.visible_ts)) {
+        while self.waiting.peek().is_some_and(|Reverse(w)| is_over(w.visible_ts)) {
             let Some(Reverse(Waiting { since_us, connection, mut response, .. })) =
                 self.waiting.pop()
             else {
@@ -77,9 +87,51 @@ impl CommitWait {
         }
     }
 
-    /// Returns the microseconds until the next wait is over, at the earliest.
+    /// Returns the microseconds until the next wait is over, at the earliest. The driver runs a
+    /// turn when the ceiling rises.
     pub(crate) fn next_us(&self, now: Now) -> Option<u64> {
-        self.waiting.peek().map(|Reverse(waiting)| now.wall.until_passed_us(waiting.visible_ts))
+        let Reverse(Waiting { visible_ts, .. }) = *self.waiting.peek()?;
+        self.is_covered(visible_ts).then(|| now.wall.until_passed_us(visible_ts))
+    }
+
+    pub(crate) fn set_ceiling(&mut self, ceiling_ts: Timestamp, era: u128) {
+        if mem::replace(&mut self.era, era) != era {
+            self.doubt_uncovered_commits();
+        }
+        self.ceiling_ts = Some(ceiling_ts);
+    }
+
+    /// Makes clients ask again for commits above the ceiling. No log holds the timestamp of one
+    /// that has only read, so a new era may have written below it.
+    fn doubt_uncovered_commits(&mut self) {
+        let mut all = mem::take(&mut self.waiting).into_vec();
+        for Reverse(Waiting { visible_ts, response, .. }) in &mut all {
+            if !self.is_covered(*visible_ts)
+                && matches!(response.outcome, Outcome::Committed { .. })
+            {
+                *visible_ts = Timestamp::ZERO;
+                response.outcome = Outcome::Rejected(Rejection::Unknown);
+            }
+        }
+        self.waiting = all.into();
+    }
+
+    pub(crate) fn ceiling_ts(&self) -> Timestamp {
+        self.ceiling_ts.unwrap_or(Timestamp::MAX)
+    }
+
+    /// Returns true if the ceiling allows a reply to reveal a timestamp.
+    pub(crate) fn is_covered(&self, ts: Timestamp) -> bool {
+        ts <= self.ceiling_ts()
+    }
+
+    /// Asks for a ceiling ahead of the reply that will need it.
+    pub(crate) fn want(&mut self, ts: Timestamp) {
+        self.wanted_ts = self.wanted_ts.max(ts);
+    }
+
+    pub(crate) fn wanted_ts(&self) -> Timestamp {
+        self.wanted_ts
     }
 
     pub(crate) fn is_empty(&self) -> bool {

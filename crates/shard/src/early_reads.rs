@@ -1,6 +1,7 @@
 //! Reads at timestamps that may lie in the future.
 //!
 //! They wait until the timestamp has passed. Until then, a commit could still be ordered below it.
+//! They also wait until the ceiling covers it, because a cold start could begin below it.
 
 use std::collections::BTreeMap;
 
@@ -25,6 +26,7 @@ pub(crate) struct EarlyReads {
     /// How far ahead a timestamp may lie, in microseconds: by the error of the clocks, and by what
     /// a watch waits for.
     max_ahead_us: u64,
+    pub(crate) ceiling_ts: Timestamp,
 }
 
 impl EarlyReads {
@@ -32,7 +34,7 @@ impl EarlyReads {
         // Two clocks may be wrong by `max_offset_us` in opposite directions. The edges of their
         // intervals may be off by as much again.
         let max_ahead_us = 4 * max_offset_us + WATCH_US;
-        Self { waiting: BTreeMap::new(), next_number: 0, max_ahead_us }
+        Self { waiting: BTreeMap::new(), next_number: 0, max_ahead_us, ceiling_ts: Timestamp::MAX }
     }
 
     /// Returns the operation if it need not wait; queues it and returns `None` otherwise. A
@@ -48,7 +50,8 @@ impl EarlyReads {
         let (Operation::Get { kind, .. } | Operation::Scan { kind, .. }) = &mut operation else {
             return Ok(Some(operation));
         };
-        let certain_us = now.wall.latest_us - now.wall.earliest_us;
+        let certain_us =
+            now.wall.latest_us - now.wall.earliest_us.min(self.ceiling_ts.physical_us());
         match kind {
             ReadKind::Snapshot => *kind = of_now(now),
             // No timestamp that has certainly passed is this recent.
@@ -58,7 +61,7 @@ impl EarlyReads {
         let (ReadKind::AsOf(at_ts) | ReadKind::Stale { at_least: at_ts, .. }) = *kind else {
             return Ok(Some(operation));
         };
-        if now.wall.has_passed(at_ts) || hasty {
+        if at_ts <= settled_ts(now, self.ceiling_ts) || hasty {
             return Ok(Some(operation));
         }
         if now.wall.until_passed_us(at_ts) > self.max_ahead_us {
@@ -75,18 +78,32 @@ impl EarlyReads {
     /// Removes and returns a read whose timestamp has passed.
     pub(crate) fn next(&mut self, now: Now) -> Option<(RequestOrigin, Operation)> {
         let first = self.waiting.first_entry()?;
-        now.wall.has_passed(first.key().0).then(|| first.remove())
+        (first.key().0 <= settled_ts(now, self.ceiling_ts)).then(|| first.remove())
     }
 
     /// Returns the microseconds until the next timestamp has passed, at the earliest.
     pub(crate) fn next_us(&self, now: Now) -> Option<u64> {
         let ((at_ts, _), _) = self.waiting.first_key_value()?;
-        Some(now.wall.until_passed_us(*at_ts))
+        (*at_ts <= self.ceiling_ts).then(|| now.wall.until_passed_us(*at_ts))
+    }
+
+    /// Returns the timestamp that the ceiling must cover for the next read. A caller may ask for
+    /// one in the future, which must not move the time of a cold start.
+    pub(crate) fn wanted_ts(&self, now: Now) -> Timestamp {
+        let first_ts = self.waiting.first_key_value().map_or(Timestamp::ZERO, |(key, _)| key.0);
+        first_ts.min(Timestamp::from_physical_us(now.wall.earliest_us))
     }
 
     pub(crate) fn is_empty(&self) -> bool {
         self.waiting.is_empty()
     }
+}
+
+/// Returns the last timestamp below which no commit can be ordered any more: it has certainly
+/// passed, and the ceiling covers it.
+pub(crate) fn settled_ts(now: Now, ceiling_ts: Timestamp) -> Timestamp {
+    let first_ts = Timestamp::from_physical_us(now.wall.earliest_us);
+    Timestamp::from_bits(first_ts.to_bits().saturating_sub(1)).min(ceiling_ts)
 }
 
 fn of_now(now: Now) -> ReadKind {

@@ -443,6 +443,14 @@ impl Group {
         }
     }
 
+    /// Returns the index of the entry that began the term, under the same conditions.
+    pub(crate) fn term_begin_index(&self) -> Option<u64> {
+        match self {
+            Self::Raft(running) => running.protocol.term_begin_index(),
+            Self::Chain(_) => None,
+        }
+    }
+
     /// Returns how many entries each follower may lack, and about how many bytes they take: all
     /// followers of a Raft leader, or the next member of a chain.
     pub(crate) fn follower_lags(&self) -> Vec<(PeerAddress, u64, u64)> {

@@ -13,6 +13,7 @@
 
 mod admission;
 mod checkpoint;
+mod clock_health;
 mod cold_read;
 mod commit_wait;
 mod config;
@@ -61,6 +62,7 @@ mod upgrade;
 mod view;
 mod work;
 
+pub use clock_health::ClockReport;
 pub use cold_read::{ColdRow, ColdSpan, KEPT_READS, ReadNow};
 pub use config::{
     COMPARE_ENTRIES, DamagedTable, IDLE_US, LogCounters, MEMORY_RETENTION_US, ShardConfig,

@@ -1,7 +1,7 @@
 //! A turn of a shard: its inputs, what the shard lends to its replicas, and its effects.
 
 use bytes::BytesMut;
-use palisade_clock::{Hlc, Now};
+use palisade_clock::{Hlc, Now, Timestamp};
 use palisade_control::{Decision, MapUpdate};
 use palisade_replication::{Append, Context, InvalidMessage, Peers};
 use palisade_wire::{
@@ -149,6 +149,8 @@ pub(crate) enum Served {
 #[derive(Debug)]
 pub(crate) struct Turn<'a> {
     pub(crate) now: Now,
+    /// No read is served above this timestamp.
+    pub(crate) ceiling_ts: Timestamp,
     /// The cluster version. Nothing of a later one may be written or sent.
     pub(crate) version: ClusterVersion,
     pub(crate) hlc: &'a mut Hlc,

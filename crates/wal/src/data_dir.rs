@@ -23,7 +23,7 @@ use crate::{
     files::{LOCK, shard_name, sync},
     identity::{IDENTITY, Identity, MANIFEST_FORMAT, NEWEST_FORMAT, OLDEST_FORMAT, Owner},
     lock::Lock,
-    manifest::{LogMark, MANIFEST, Manifest, Marks},
+    manifest::{ClockMark, Content, LogMark, MANIFEST, Manifest},
     monitor::{Monitor, MonitorThread, ShardMonitor},
 };
 
@@ -136,11 +136,15 @@ impl DataDir {
     }
 
     /// Writes a manifest that knows nothing of the shards, for a directory whose logs are new.
+    /// It keeps the ceiling of timestamps of the directory `earlier`, if that can be read.
     ///
     /// # Errors
     /// [`DataDirError::Io`] or [`DataDirError::Damaged`] if a file can't be read or written.
-    pub fn reset_manifest(&self) -> Result<(), DataDirError> {
-        let marks = vec![Marks::default(); self.identity()?.shards.into()];
+    pub fn reset_manifest(&self, earlier: &Path) -> Result<(), DataDirError> {
+        let mut marks = Content::blank(self.identity()?.shards.into());
+        if let Ok(Some(earlier)) = Manifest::read(&earlier.join(MANIFEST), marks.shards.len()) {
+            marks.clock.ceiling_us = earlier.marks().clock.ceiling_us;
+        }
         let (path, mode) = (self.path.join(MANIFEST), mode_like(&self.path.join(IDENTITY)));
         Manifest::create(&path, &marks, mode).map(drop).map_err(failed("write", &path))
     }
@@ -248,6 +252,27 @@ impl DataDir {
         let monitor = self.monitor.as_ref().filter(|_| self.monitor_thread.get().is_some());
         let flushed = monitor.map_or(Ok(()), |monitor| monitor.flush());
         flushed.map_err(failed("write", &self.path.join(MANIFEST)))
+    }
+
+    /// Returns the state of the clock that was recorded last.
+    ///
+    /// # Panics
+    /// Unless the manifest was read.
+    pub fn clock(&self) -> ClockMark {
+        self.monitor.as_ref().expect("the directory was claimed").clock()
+    }
+
+    /// Records the state of the clock in the manifest. Blocks until the disk has synced. Call it
+    /// only after [`DataDir::begin_monitoring`].
+    ///
+    /// # Errors
+    /// [`DataDirError::Io`] if the write fails. Retryable.
+    ///
+    /// # Panics
+    /// Unless the manifest was read.
+    pub fn record_clock(&self, clock: ClockMark) -> Result<(), DataDirError> {
+        let monitor = self.monitor.as_ref().expect("the directory was claimed");
+        monitor.record_clock(clock).map_err(failed("write", &self.path.join(MANIFEST)))
     }
 
     /// Returns the backend that is safe here: `wanted`, or [`Backend::Direct`] on a file system

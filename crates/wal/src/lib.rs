@@ -73,6 +73,7 @@ pub use inspect::{
 };
 pub use length::LengthRule;
 pub use log::Log;
+pub use manifest::ClockMark;
 pub use memory_log::{MemoryLog, MemoryLogDamage, Remains};
 pub use options::{Backend, LogOptions, OpenProgress};
 pub use record::{MAX_PAYLOAD_BYTES, RECORD_HEADER_BYTES, Record, RecordKind, record_bytes};

@@ -7,7 +7,8 @@
 //!      0      4  crc32 of the rest of the copy
 //!      4      8  magic "PALISMAN"
 //!     12      8  generation: rises with each write
-//!     20     28  for each shard: log position (8), crc of the record that ends there (4),
+//!     20     40  the clock: its ceiling (8), its era (32)
+//!     60     28  for each shard: log position (8), crc of the record that ends there (4),
 //!                slot of the last table (4), its length (4, or zero), two crcs of it (4 each)
 //! ```
 //! Numbers are little-endian. The file has two copies, each in whole pages, which are overwritten
@@ -56,11 +57,29 @@ pub(crate) struct Marks {
     pub(crate) table: Option<TableMark>,
 }
 
+/// The state of the clock that a start needs. The default is that of a new directory.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ClockMark {
+    /// No timestamp above this was handed out, in microseconds since the Unix epoch.
+    pub ceiling_us: u64,
+    /// The era of a node's clock, as `timekeeping` encodes it.
+    pub era: [u8; 32],
+}
+
+/// The content of one copy.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Content {
+    pub(crate) clock: ClockMark,
+    pub(crate) shards: Vec<Marks>,
+}
+
 #[derive(FromBytes, IntoBytes, Immutable, KnownLayout)]
 #[repr(C)]
 struct Header {
     magic: [u8; 8],
     generation: U64,
+    ceiling_us: U64,
+    era: [u8; 32],
 }
 
 #[derive(FromBytes, IntoBytes, Immutable, KnownLayout)]
@@ -77,8 +96,15 @@ struct StoredMarks {
 #[derive(Debug)]
 pub(crate) struct Manifest {
     generation: u64,
-    /// The marks of all shards in each copy; `None` if a copy's content is unknown.
-    copies: [Option<Vec<Marks>>; 2],
+    /// `None` if a copy's content is unknown.
+    copies: [Option<Content>; 2],
+}
+
+impl Content {
+    /// Returns the content that knows nothing of this many shards.
+    pub(crate) fn blank(shards: usize) -> Self {
+        Self { clock: ClockMark::default(), shards: vec![Marks::default(); shards] }
+    }
 }
 
 impl TableMark {
@@ -119,30 +145,30 @@ impl Manifest {
     }
 
     /// Creates the file durably and at once, with the permissions in `mode`.
-    pub(crate) fn create(path: &Path, marks: &[Marks], mode: u32) -> io::Result<Self> {
+    pub(crate) fn create(path: &Path, marks: &Content, mode: u32) -> io::Result<Self> {
         directory::replace_file(path, &[encode(0, marks), encode(1, marks)].concat(), mode)?;
-        Ok(Self { generation: 1, copies: [Some(marks.to_vec()), Some(marks.to_vec())] })
+        Ok(Self { generation: 1, copies: [Some(marks.clone()), Some(marks.clone())] })
     }
 
     /// Returns the marks of the newest intact copy.
-    pub(crate) fn marks(&self) -> &[Marks] {
+    pub(crate) fn marks(&self) -> &Content {
         self.copies[self.newest()].as_ref().expect("a write changes only the other copy")
     }
 
     /// Returns true if the marks of both copies are known to fulfil a condition.
-    pub(crate) fn all_copies(&self, fulfils: impl Fn(&[Marks]) -> bool) -> bool {
-        self.copies.iter().all(|copy| copy.as_deref().is_some_and(&fulfils))
+    pub(crate) fn all_copies(&self, fulfils: impl Fn(&Content) -> bool) -> bool {
+        self.copies.iter().all(|copy| copy.as_ref().is_some_and(&fulfils))
     }
 
     /// Replaces the older copy durably.
-    pub(crate) fn write(&mut self, file: &File, marks: &[Marks]) -> io::Result<()> {
+    pub(crate) fn write(&mut self, file: &File, marks: &Content) -> io::Result<()> {
         let older = 1 - self.newest();
         self.copies[older] = None;
-        let offset = older * copy_bytes(marks.len());
+        let offset = older * copy_bytes(marks.shards.len());
         file.write_all_at(&encode(self.generation + 1, marks), offset as u64)?;
         file.sync_data()?;
         self.generation += 1;
-        self.copies[older] = Some(marks.to_vec());
+        self.copies[older] = Some(marks.clone());
         Ok(())
     }
 
@@ -156,9 +182,11 @@ fn copy_bytes(shards: usize) -> usize {
     bytes.next_multiple_of(PAGE_BYTES as usize)
 }
 
-fn encode(generation: u64, marks: &[Marks]) -> Vec<u8> {
-    let mut body = Header { magic: MAGIC, generation: generation.into() }.as_bytes().to_vec();
-    for Marks { log, table } in marks {
+fn encode(generation: u64, marks: &Content) -> Vec<u8> {
+    let (generation, ceiling_us) = (generation.into(), marks.clock.ceiling_us.into());
+    let header = Header { magic: MAGIC, generation, ceiling_us, era: marks.clock.era };
+    let mut body = header.as_bytes().to_vec();
+    for Marks { log, table } in &marks.shards {
         let table = table.unwrap_or(TableMark { slot: 0, bytes: 0, crcs: [0; 2] });
         let stored = StoredMarks {
             position: log.position.into(),
@@ -170,12 +198,12 @@ fn encode(generation: u64, marks: &[Marks]) -> Vec<u8> {
         body.extend_from_slice(stored.as_bytes());
     }
     let mut copy = [&crc32fast::hash(&body).to_le_bytes()[..], &body].concat();
-    copy.resize(copy_bytes(marks.len()), 0);
+    copy.resize(copy_bytes(marks.shards.len()), 0);
     copy
 }
 
 /// Returns the generation and the marks of the copy at the front of `bytes`, if it is intact.
-fn decode(bytes: &[u8], shards: usize) -> Option<(u64, Vec<Marks>)> {
+fn decode(bytes: &[u8], shards: usize) -> Option<(u64, Content)> {
     let (crc, body) = U32::read_from_prefix(bytes).ok()?;
     let (header, rest) = Header::ref_from_prefix(body).ok()?;
     let (stored, rest) = <[StoredMarks]>::ref_from_prefix_with_elems(rest, shards).ok()?;
@@ -193,23 +221,25 @@ fn decode(bytes: &[u8], shards: usize) -> Option<(u64, Vec<Marks>)> {
             }),
         }
     };
-    Some((header.generation.get(), stored.iter().map(marks).collect()))
+    let clock = ClockMark { ceiling_us: header.ceiling_us.get(), era: header.era };
+    Some((header.generation.get(), Content { clock, shards: stored.iter().map(marks).collect() }))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn marks(position: Position) -> Vec<Marks> {
+    fn marks(position: Position) -> Content {
         let table = Some(TableMark::of(7, b"some rows"));
-        vec![Marks::default(), Marks { log: LogMark { position, crc: 5 }, table }]
+        let shards = vec![Marks::default(), Marks { log: LogMark { position, crc: 5 }, table }];
+        Content { clock: ClockMark { ceiling_us: position, era: [3; 32] }, shards }
     }
 
     #[test]
     fn torn_write_leaves_the_copy_before() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join(MANIFEST);
-        let read = || Manifest::read(&path, 2).map(|read| read.unwrap().marks().to_vec());
+        let read = || Manifest::read(&path, 2).map(|read| read.unwrap().marks().clone());
         let mut manifest = Manifest::create(&path, &marks(1), 0o600).unwrap();
         let file = File::options().write(true).open(&path).unwrap();
         for position in 2..5 {

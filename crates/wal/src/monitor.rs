@@ -30,7 +30,7 @@ use parking_lot::Mutex;
 
 use crate::{
     WalError,
-    manifest::{LogMark, Manifest, Marks, TableMark},
+    manifest::{ClockMark, Content, LogMark, Manifest, Marks, TableMark},
 };
 
 /// Time between two rounds of the thread.
@@ -53,6 +53,7 @@ pub(crate) struct Monitor {
 
 #[derive(Debug)]
 struct Recorded {
+    clock: ClockMark,
     /// By shard.
     tables: Vec<Option<TableMark>>,
     manifest: Option<Manifest>,
@@ -86,14 +87,14 @@ pub(crate) struct MonitorThread {
 impl Monitor {
     /// Creates the monitor of a directory. `manifest` is the content of `path`, if that exists.
     pub(crate) fn new(path: PathBuf, shards: usize, manifest: Option<Manifest>) -> Self {
-        let none = vec![Marks::default(); shards];
-        let marks = manifest.as_ref().map_or(&none[..], Manifest::marks);
+        let Content { clock, shards: marks } =
+            manifest.as_ref().map_or_else(|| Content::blank(shards), |it| it.marks().clone());
         let logs = marks.iter().map(|marks| AtomicCell::new(marks.log)).collect();
         let tables = marks.iter().map(|marks| marks.table).collect();
         Self {
             path,
             logs,
-            recorded: Mutex::new(Recorded { tables, manifest, file: None }),
+            recorded: Mutex::new(Recorded { clock, tables, manifest, file: None }),
             marks_tables: AtomicBool::new(false),
             files: Mutex::default(),
             changed: OnceLock::new(),
@@ -145,6 +146,19 @@ impl Monitor {
         Ok(MonitorThread { stop, thread: Some(thread) })
     }
 
+    pub(crate) fn clock(&self) -> ClockMark {
+        self.recorded.lock().clock
+    }
+
+    /// Makes the state of the clock durable.
+    pub(crate) fn record_clock(&self, clock: ClockMark) -> io::Result<()> {
+        let mut recorded = self.recorded.lock();
+        // Only a disk that was full at the start leaves a directory without a manifest.
+        recorded.manifest.as_ref().ok_or(ErrorKind::StorageFull)?;
+        recorded.clock = clock;
+        self.write_manifest(&mut recorded)
+    }
+
     /// Writes the present marks to both copies of the manifest.
     pub(crate) fn flush(&self) -> io::Result<()> {
         self.flush_locked(&mut self.recorded.lock())
@@ -159,7 +173,7 @@ impl Monitor {
     fn write_manifest(&self, recorded: &mut Recorded) -> io::Result<()> {
         let marks = self.marks(recorded);
         let Recorded { manifest: Some(manifest), file, .. } = recorded else { return Ok(()) };
-        if manifest.all_copies(|copy| copy == marks) {
+        if manifest.all_copies(|copy| *copy == marks) {
             return Ok(());
         }
         manifest.write(self.manifest_file(file)?, &marks)
@@ -176,9 +190,10 @@ impl Monitor {
         })
     }
 
-    fn marks(&self, recorded: &Recorded) -> Vec<Marks> {
+    fn marks(&self, recorded: &Recorded) -> Content {
         let shards = self.logs.iter().zip(&recorded.tables);
-        shards.map(|(log, table)| Marks { log: log.load(), table: *table }).collect()
+        let shards = shards.map(|(log, table)| Marks { log: log.load(), table: *table });
+        Content { clock: recorded.clock, shards: shards.collect() }
     }
 
     fn check_files(&self) {
@@ -237,7 +252,8 @@ impl ShardMonitor {
         let Self { monitor, shard } = self;
         let mut recorded = monitor.recorded.lock();
         recorded.tables[*shard].take_if(|mark| changes(mark.slot));
-        let is_unaffected = |copy: &[Marks]| !copy[*shard].table.is_some_and(|it| changes(it.slot));
+        let is_unaffected =
+            |copy: &Content| !copy.shards[*shard].table.is_some_and(|it| changes(it.slot));
         if recorded.manifest.as_ref().is_none_or(|manifest| manifest.all_copies(is_unaffected)) {
             return Ok(());
         }

@@ -50,6 +50,7 @@ pub const VERSIONS: &[VersionInfo] = &[
             "the cluster version is recorded in range 0 and in each log",
             "replicas are compared by their content instead of its encoding",
             "`palisade recover` continues a cluster whose majority is lost",
+            "`clock.source = \"cluster\"` lets the cluster keep its own time",
         ],
     },
 ];

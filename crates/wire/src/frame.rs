@@ -65,6 +65,8 @@ pub enum FrameKind {
     /// The last frame to a peer whose [`Offer`](crate::Offer) asks for it: the shape of the
     /// cluster, encoded by the control plane. From version 20 on.
     Shape = 9,
+    /// A message between the clocks of two nodes. From version 20 on.
+    Time = 10,
 }
 
 impl FrameKind {
@@ -79,6 +81,7 @@ impl FrameKind {
             7 => Self::Proof,
             8 => Self::Refusal,
             9 => Self::Shape,
+            10 => Self::Time,
             tag => return Err(WireError::UnknownTag { what: "frame kind", tag }),
         })
     }

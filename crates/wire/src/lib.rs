@@ -11,6 +11,7 @@
 mod arithmetic;
 mod bytes_like;
 mod checks;
+mod clock_status;
 mod cluster_version;
 mod codec;
 mod commit;
@@ -37,6 +38,7 @@ mod storage_status;
 pub use arithmetic::Arithmetic;
 pub use bytes_like::BytesLike;
 pub use checks::{check_bounds, check_key, check_value};
+pub use clock_status::{ClockProblem, ClockState, ClockStatus, ControlLease};
 pub use cluster_version::{ClusterVersion, NodeVersions, VERSIONS, VersionInfo};
 pub use codec::{Decode, Encode, Reader, WireError, decode_cold, decode_exact};
 pub use commit::{Commit, CommitRequest, Condition, Expected, NewValue, Write, Writes};

@@ -4,7 +4,8 @@ use bytes::{BufMut, Bytes, BytesMut};
 use palisade_clock::Timestamp;
 
 use crate::{
-    Basis, Decode, Encode, NodeVersions, Page, Reader, Rejection, WireError, codec::put_bytes,
+    Basis, ClusterVersion, Decode, Encode, NodeVersions, Page, Reader, Rejection, ShardStatus,
+    WireError, codec::put_bytes,
 };
 
 /// The response to a [`Request`](crate::Request).
@@ -84,6 +85,19 @@ impl Outcome {
             Self::Page { page, .. } => Some(page.as_of_ts),
             _ => None,
         }
+    }
+}
+
+impl Response {
+    /// Appends the encoding for a client whose connection has this version.
+    pub fn encode_for(&self, version: ClusterVersion, out: &mut BytesMut) {
+        if let (ClusterVersion::OLDEST, Outcome::Status(status)) = (version, &self.outcome)
+            && let Ok(status) = ShardStatus::from_bytes(status)
+        {
+            let outcome = Outcome::Status(ShardStatus { clock: None, ..status }.to_bytes());
+            return Self { request_id: self.request_id, outcome }.encode(out);
+        }
+        self.encode(out);
     }
 }
 

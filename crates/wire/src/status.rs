@@ -7,8 +7,8 @@ use palisade_clock::BoundSource;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Durations, Mode, NodeId, NodeProblem, PeerAddress, RangeId, StorageStatus, WireError,
-    codec::decode_cold,
+    ClockProblem, ClockStatus, Durations, Mode, NodeId, NodeProblem, PeerAddress, RangeId,
+    StorageStatus, WireError, codec::decode_cold,
 };
 
 /// The status of a node: the reports of its shards.
@@ -74,7 +74,7 @@ pub struct ShardStatus {
     pub oldest_prepared_us: u64,
     /// Bound on the error of the wall clock, in microseconds.
     pub clock_bound_us: u64,
-    /// The source of `clock_bound_us`.
+    /// The source of `clock_bound_us` for released programs, which know `Cluster` as `Config`.
     pub clock_bound_source: BoundSource,
     /// Peer messages dropped because their timestamp was too far ahead of this node's clock.
     pub clock_rejections: u64,
@@ -95,6 +95,9 @@ pub struct ShardStatus {
     pub ranges: Vec<RangeStatus>,
     /// What runs the shard.
     pub executor: ExecutorStatus,
+    /// `None` from a program of version 19. It is encoded after the other fields.
+    #[serde(skip)]
+    pub clock: Option<ClockStatus>,
 }
 
 /// The executor of a shard's thread.
@@ -237,7 +240,21 @@ pub enum Role {
 impl ShardStatus {
     /// Returns the encoding of [`Outcome::Status`](crate::Outcome::Status).
     pub fn to_bytes(&self) -> Bytes {
-        postcard::to_stdvec(self).expect("a status always encodes").into()
+        let encoded = match &self.clock {
+            Some(clock) => postcard::to_stdvec(&(self, clock)),
+            None => postcard::to_stdvec(self),
+        };
+        encoded.expect("a status always encodes").into()
+    }
+
+    /// Returns the source of the clock's bound.
+    pub fn clock_source(&self) -> BoundSource {
+        self.clock.as_ref().map_or(self.clock_bound_source, |clock| clock.source)
+    }
+
+    /// Returns why the shard serves nothing, if its clock is the cause.
+    pub fn clock_problem(&self) -> Option<ClockProblem> {
+        self.clock.as_ref()?.state.problem
     }
 
     /// Decodes the result of [`ShardStatus::to_bytes`].
@@ -246,6 +263,8 @@ impl ShardStatus {
     ///
     /// [`WireError::Cold`] if `bytes` are not a valid status. Not retryable.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, WireError> {
-        decode_cold(bytes)
+        let (status, rest) = postcard::take_from_bytes(bytes)?;
+        let clock = (!rest.is_empty()).then(|| decode_cold(rest)).transpose()?;
+        Ok(Self { clock, ..status })
     }
 }

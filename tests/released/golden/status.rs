@@ -5,8 +5,9 @@ use std::array;
 use bytes::Bytes;
 use palisade_clock::BoundSource;
 use palisade_wire::{
-    Admission, DecisionStatus, Decode, Durations, ExecutorStatus, Mode, NodeId, PeerStatus,
-    RangeId, RangeStatus, Reader, Rejection, Role, ShardStatus, Stage, StorageStatus,
+    Admission, ClockStatus, ClusterVersion, DecisionStatus, Decode, Durations, ExecutorStatus,
+    Mode, NodeId, Outcome, PeerStatus, RangeId, RangeStatus, Reader, Rejection, Response, Role,
+    ShardStatus, Stage, StorageStatus, decode_exact,
 };
 use serde::Serialize;
 
@@ -107,6 +108,7 @@ fn status() -> ShardStatus {
         peers: vec![PeerStatus { at: at(34), silent_us: Some(35), lag_entries: 36, lag_bytes: 37 }],
         ranges: Vec::new(),
         executor: ExecutorStatus { name: "ring".into(), reason: "why".into(), kernel_entries: 38 },
+        clock: None,
     }
 }
 
@@ -165,4 +167,21 @@ fn rejections_keep_their_tags_and_names() {
         let mut reader = Reader::new(Bytes::from(vec![tag, 0, 0, 0, 0, 0, 0, 0, 0]));
         assert_eq!(Rejection::decode(&mut reader).map(Rejection::name), Ok(name), "{CHANGED}");
     }
+}
+
+#[test]
+fn client_of_version_19_gets_the_status_without_its_clock() {
+    let whole = ShardStatus { clock: Some(ClockStatus::default()), ..status() };
+    let response = |status: &ShardStatus| Response {
+        request_id: 1,
+        outcome: Outcome::Status(status.to_bytes()),
+    };
+    for (version, expected) in
+        [(ClusterVersion::OLDEST, &status()), (ClusterVersion::NEWEST, &whole)]
+    {
+        let mut sent = bytes::BytesMut::new();
+        response(&whole).encode_for(version, &mut sent);
+        assert_eq!(decode_exact(sent.freeze()), Ok(response(expected)));
+    }
+    assert_eq!(ShardStatus::from_bytes(&whole.to_bytes()), Ok(whole));
 }

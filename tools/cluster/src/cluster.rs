@@ -10,9 +10,7 @@ use std::{
 };
 
 use palisade_client::{Client, ClientError, ClientOptions, Mode, NodeId, RangeStatus, Role};
-use palisade_server::{
-    ClockConfig, ClockSourceConfig, Config, ExecutorConfig, LogConfig, ModeConfig, NodeConfig,
-};
+use palisade_server::{ClockConfig, Config, ExecutorConfig, LogConfig, ModeConfig, NodeConfig};
 use palisade_wire::{AccessRole, ClusterSecret};
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
@@ -25,10 +23,6 @@ const START_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// How long a node may take to drain and end.
 const STOP_TIMEOUT: Duration = Duration::from_secs(20);
-
-/// Error bound of the clock, in microseconds. All nodes read the clock of this machine, which its
-/// threads see alike to within about a microsecond.
-const SHARED_CLOCK_BOUND_US: u64 = 50;
 
 /// The parameters of a cluster.
 #[derive(Clone, Debug)]
@@ -58,7 +52,7 @@ pub struct ClusterOptions {
     pub log: LogConfig,
     /// A node whose disk becomes slow, and after how many syncs.
     pub slow_disk: Option<(u16, u64)>,
-    /// Settings of the clocks. All nodes read the same clock.
+    /// Settings of the clocks.
     pub clock: ClockConfig,
     /// IP addresses of the nodes; the loopback address for nodes that have none here.
     pub hosts: Vec<IpAddr>,
@@ -84,11 +78,7 @@ impl ClusterOptions {
             executor: ExecutorConfig::default(),
             log: LogConfig::default(),
             slow_disk: None,
-            clock: ClockConfig {
-                source: ClockSourceConfig::Fixed,
-                bound_us: SHARED_CLOCK_BOUND_US,
-                ..ClockConfig::default()
-            },
+            clock: ClockConfig::default(),
             hosts: Vec::new(),
             secret: None,
             encryption_key_file: None,
@@ -239,6 +229,23 @@ impl Cluster {
     ///
     /// If the node was started and has not been stopped, killed or waited for since.
     pub fn start_node(&mut self, node: u16) -> Result<(), ClusterError> {
+        self.start_node_with(node, Vec::new())
+    }
+
+    /// Starts a node with further variables in its environment.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Cluster::start_node`].
+    ///
+    /// # Panics
+    ///
+    /// If the node runs.
+    pub fn start_node_with(
+        &mut self,
+        node: u16,
+        environment: Vec<(&str, String)>,
+    ) -> Result<(), ClusterError> {
         let at = usize::from(node);
         assert!(self.processes[at].is_none(), "node {node} runs already");
         let config = toml::to_string(&self.configs[at]).expect("a config always encodes");
@@ -256,6 +263,7 @@ impl Cluster {
             .arg("--stop-with-parent")
             // The end of a node's log should be its error, not a backtrace of the executor.
             .env_remove("RUST_BACKTRACE")
+            .envs(environment)
             .stdin(Stdio::piped())
             .stdout(Stdio::null())
             .stderr(log)
@@ -296,7 +304,8 @@ impl Cluster {
 
     /// Returns what is missing until all replicas on running nodes serve, or `None` if they do.
     async fn missing(&self, client: &Client) -> Result<Option<String>, ClientError> {
-        let nodes = client.status().await?;
+        let status = client.cluster_status().await?;
+        let nodes = status.nodes();
         let running = self.processes.iter().flatten().count();
         if nodes.len() < running {
             return Ok(Some(format!("{} of {running} nodes answer", nodes.len())));
@@ -314,7 +323,10 @@ impl Cluster {
                 return Ok(Some(format!("range {} is not served", descriptor.range.0)));
             }
         }
-        Ok(None)
+        // A node that is yet to be added gets no time.
+        let mut holders =
+            nodes.iter().filter(|it| it.shards.iter().any(|it| !it.ranges.is_empty()));
+        Ok(holders.find_map(|it| Some(format!("{}: {}", it.node, status.clock_problem(it.node)?))))
     }
 
     /// Checks that no node has ended by itself.

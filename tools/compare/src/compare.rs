@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressStyle};
 use palisade_client::{CommitProtocol, Mode};
-use palisade_cluster::ClusterOptions;
+use palisade_cluster::{ClockConfig, ClusterOptions};
 use palisade_load::Workload;
 
 use crate::{
@@ -71,7 +71,7 @@ pub async fn compare(
         let mode = trial.mode_name();
         progress.set_message(format!("{}: {mode}", trial.name));
         let mut cluster = options.cluster.clone();
-        cluster.clock.bound_us = trial.phase.clock_bound_us().unwrap_or(cluster.clock.bound_us);
+        cluster.clock = trial.phase.clock_bound_us().map_or(cluster.clock, ClockConfig::fixed);
         if trial.phase == Phase::SlowDisk {
             cluster.slow_disk = Some((options.kill, SLOW_AFTER_SYNCS));
         }
@@ -95,16 +95,17 @@ pub async fn compare(
         value_bytes: options.value_bytes,
         keys: options.keys,
         read_percent: options.read_percent,
-        clock_bound_us: Some(options.cluster.clock.bound_us),
+        clock_bound_us: None,
         log_backend: Some(options.cluster.log.backend),
     };
-    let results = Results {
+    let mut results = Results {
         tool_version: env!("CARGO_PKG_VERSION").to_owned(),
         commit: None,
         machine,
         settings,
         runs,
     };
+    results.settings.clock_bound_us = results.clock().map(|clock| clock.mean_bound_us);
     Ok((results, finished))
 }
 

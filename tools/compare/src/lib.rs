@@ -4,6 +4,7 @@
 //! of another. The history of every run is checked, independent of its figures.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "measures real time")]
 
+mod clock;
 mod compare;
 mod machine;
 mod output;
@@ -13,6 +14,7 @@ mod stolen_time;
 pub mod table;
 mod trial;
 
+pub use clock::ClockSeen;
 pub use compare::{CompareOptions, compare};
 pub use machine::machine;
 pub use output::{OutputError, check_histories, write_all, write_history_file, write_results};

@@ -186,10 +186,8 @@ fn facts(results: &Results) -> Vec<(&'static str, String)> {
         ("Value size", format!("{} bytes", count(settings.value_bytes as f64))),
         ("Reads", format!("{} %", settings.read_percent)),
         (
-            "Clocks",
-            settings.clock_bound_us.map_or("unknown".to_owned(), |bound_us| {
-                format!("one for all nodes, trusted to within {bound_us} µs")
-            }),
+            "Clocks, in the run with the widest bound",
+            results.clock().map_or("unknown".to_owned(), |clock| clock.to_string()),
         ),
         (
             "Logs",

@@ -7,6 +7,8 @@
 use palisade_cluster::LogBackend;
 use serde::{Deserialize, Serialize};
 
+use crate::clock::ClockSeen;
+
 /// The results of one comparison.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Results {
@@ -54,8 +56,8 @@ pub struct Settings {
     pub keys: u32,
     /// Share of reads among the operations, in percent.
     pub read_percent: u32,
-    /// Error bound of the one clock that all nodes read, in microseconds; `None` if the servers
-    /// were not started for the run.
+    /// The mean error bound in [`Results::clock`], in microseconds; `None` if the servers were not
+    /// started for the run.
     pub clock_bound_us: Option<u64>,
     /// How the nodes' logs are written to disk; `None` if the servers were not started for the run.
     pub log_backend: Option<LogBackend>,
@@ -152,7 +154,7 @@ impl Phase {
         }
     }
 
-    /// Returns the error bound of the nodes' clocks, in microseconds. `None` for the cluster's own.
+    /// Returns the fixed error bound of this load, in microseconds. `None` for the usual source.
     pub fn clock_bound_us(self) -> Option<u64> {
         match self {
             Phase::Clocks1Ms => Some(1_000),
@@ -213,6 +215,8 @@ pub struct Run {
     pub put_latency_us: Latency,
     /// The part of the commit wait of puts that remained after replication, in microseconds.
     pub commit_wait_us: Latency,
+    /// The clocks of the nodes; `None` if no node has reported its own.
+    pub clock: Option<ClockSeen>,
     /// Latency of gets alone, in microseconds; `None` if no get succeeded.
     pub get_latency_us: Option<Latency>,
     /// Longest time without a successful put on any one range, in milliseconds; 0 if no put
@@ -355,6 +359,15 @@ pub struct Summary {
 }
 
 impl Results {
+    /// Returns the clocks of the run with the widest mean bound. Loads with a bound of their own
+    /// count only if there are no others.
+    pub fn clock(&self) -> Option<ClockSeen> {
+        let rank = |run: &&Run| {
+            (run.phase.clock_bound_us().is_none(), run.clock.map(|clock| clock.mean_bound_us))
+        };
+        self.runs.iter().max_by_key(rank)?.clock
+    }
+
     /// Returns the modes, in the order in which they first ran.
     pub fn modes(&self) -> Vec<&str> {
         let mut modes: Vec<&str> = Vec::new();
@@ -467,6 +480,7 @@ pub(crate) mod sample {
             latency_us: latency,
             put_latency_us: latency,
             commit_wait_us: Latency::default(),
+            clock: None,
             get_latency_us: Some(latency),
             unavailable_ms: 340.0,
             killed: matches!(phase, Phase::Kill | Phase::Pause).then_some(Kill {

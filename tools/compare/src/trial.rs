@@ -6,16 +6,18 @@ use std::{
     time::{Duration, Instant},
 };
 
-use palisade_client::{
-    Change, Client, ClientError, ClientOptions, CommitProtocol, Mode, NodeStatus, RangeMap,
-};
+use palisade_client::{Change, Client, ClientError, ClientOptions, CommitProtocol, Mode, RangeMap};
 use palisade_cluster::{Cluster, ClusterError, ClusterOptions};
 use palisade_history::History;
 use palisade_load::{Audit, Keys, LoadError, LoadOptions, Measured, Moment, Percentiles, Workload};
+use palisade_wire::{NodeStatus, ShardStatus};
 use thiserror::Error;
 use tokio::task::LocalSet;
 
-use crate::results::{Bucket, Check, Kill, Latency, Phase, Run};
+use crate::{
+    clock::ClockSeen,
+    results::{Bucket, Check, Kill, Latency, Phase, Run},
+};
 
 const WARM_UP: Duration = Duration::from_millis(500);
 
@@ -181,7 +183,7 @@ async fn run(servers: Servers, trial: &Trial) -> Result<Finished, TrialError> {
     let on = async |moment| {
         let begins = moment == Moment::MeasuringBegins;
         if begins {
-            *before.borrow_mut() = client.status().await.unwrap_or_default();
+            *before.borrow_mut() = client.internal().status().await.unwrap_or_default();
         }
         if let Some(meter) = &meter {
             servers_cpu_us.borrow_mut().push(meter.cpu_us());
@@ -189,7 +191,7 @@ async fn run(servers: Servers, trial: &Trial) -> Result<Finished, TrialError> {
         let [_, last_us] = own_cpu_us.get();
         own_cpu_us.set([last_us, palisade_cluster::own_cpu_us()]);
         if !begins {
-            *after.borrow_mut() = client.status().await.unwrap_or_default();
+            *after.borrow_mut() = client.internal().status().await.unwrap_or_default();
         }
     };
     let load = palisade_load::run(&client, &keys, options, start, preloaded, on);
@@ -257,6 +259,7 @@ async fn run(servers: Servers, trial: &Trial) -> Result<Finished, TrialError> {
         latency_us: latency(measured.latency_us),
         put_latency_us: latency(measured.put_latency_us),
         commit_wait_us: latency(measured.commit_wait_us),
+        clock: ClockSeen::between(in_both(&before, &after)),
         get_latency_us: measured.get_latency_us.map(latency),
         unavailable_ms: measured.longest_gap.map_or(0.0, |gap| gap.as_secs_f64() * 1_000.0),
         killed: killed.get(),
@@ -309,21 +312,27 @@ impl Totals {
     /// Returns the work done between two status reports, over the nodes that are in both.
     fn between(before: &[NodeStatus], after: &[NodeStatus]) -> Self {
         let mut totals = Self { syncs: 0, entries: 0, bytes: 0, messages: 0, kernel_entries: 0 };
-        for node in after {
-            let Some(earlier) = before.iter().find(|earlier| earlier.node == node.node) else {
-                continue;
-            };
-            for (now, then) in node.shards.iter().zip(&earlier.shards) {
-                totals.syncs += growth(then.log_syncs, now.log_syncs);
-                totals.entries += growth(then.log_entries, now.log_entries);
-                totals.bytes += growth(then.log_bytes, now.log_bytes);
-                totals.messages += growth(then.messages_sent, now.messages_sent);
-                totals.kernel_entries +=
-                    growth(then.executor.kernel_entries, now.executor.kernel_entries);
-            }
+        for (then, now) in in_both(before, after) {
+            totals.syncs += growth(then.log_syncs, now.log_syncs);
+            totals.entries += growth(then.log_entries, now.log_entries);
+            totals.bytes += growth(then.log_bytes, now.log_bytes);
+            totals.messages += growth(then.messages_sent, now.messages_sent);
+            totals.kernel_entries +=
+                growth(then.executor.kernel_entries, now.executor.kernel_entries);
         }
         totals
     }
+}
+
+/// Returns the earlier and the later report of each shard that has both.
+fn in_both<'a>(
+    before: &'a [NodeStatus],
+    after: &'a [NodeStatus],
+) -> impl Iterator<Item = (&'a ShardStatus, &'a ShardStatus)> {
+    after.iter().flat_map(|node| {
+        let earlier = before.iter().filter(|earlier| earlier.node == node.node);
+        earlier.flat_map(|earlier| &earlier.shards).zip(&node.shards)
+    })
 }
 
 /// Returns by how much a counter has grown at least. One that fell began again at zero, because its

@@ -1,6 +1,7 @@
 //! Copies of a node's directory, and the operator who wrongly puts one back.
 
 use palisade_shard::RecordedMarks;
+use palisade_timekeeping::TimeRecord;
 use palisade_wire::ClusterVersion;
 
 use crate::{
@@ -13,6 +14,7 @@ use crate::{
 pub struct DirectoryCopy {
     node: usize,
     version: ClusterVersion,
+    time: TimeRecord,
     shards: Vec<(CrashedLog, CrashedTables)>,
 }
 
@@ -26,7 +28,8 @@ impl World {
             None => (slot.crashed.clone(), slot.crashed_tables.clone()),
         };
         let shards = self.nodes[node].shards.iter().map(files).collect();
-        DirectoryCopy { node, version: self.nodes[node].installation.directory, shards }
+        let at = &self.nodes[node];
+        DirectoryCopy { node, version: at.installation.directory, time: at.time.on_disk, shards }
     }
 
     /// Replaces the directory of a node by an older copy, or only that of one shard. The node may
@@ -66,7 +69,7 @@ impl World {
             }
         }
         if only_shard.is_none() {
-            node.installation.directory = copy.version;
+            (node.installation.directory, node.time.on_disk) = (copy.version, copy.time);
         }
     }
 

@@ -55,6 +55,7 @@ impl Faults {
     /// Runs the world for `fault_us`, and injects faults meanwhile.
     pub(crate) fn inject(&mut self, world: &mut World) {
         let end_us = world.parameters.fault_us;
+        (0..world.nodes.len()).for_each(|node| world.disturb_time(node));
         while world.now_us < end_us && world.violation.is_none() {
             if world.now_us >= self.next_us {
                 self.next_us = world.now_us + self.random.u64(1..=2 * self.interval_us);
@@ -99,6 +100,7 @@ impl Faults {
                 if self.random.u8(0..4) == 0 {
                     for node in 0..world.nodes.len() {
                         world.crash(node);
+                        world.disturb_time(node);
                         world.start_in(node, self.random.u64(1_000..=self.length_us));
                     }
                 }
@@ -151,7 +153,10 @@ impl Faults {
             FaultKind::SlowDisk => world.nodes[node].slow_disk_until_us = until_us,
             FaultKind::FullDisk => world.nodes[node].full_disk_until_us = until_us,
             FaultKind::FailedSync => world.nodes[node].failing_disk = true,
-            FaultKind::ClockJump => world.nodes[node].clock.jump(&mut world.clock_random),
+            FaultKind::ClockJump => {
+                world.nodes[node].clock.jump(&mut world.clock_random);
+                world.disturb_time(node);
+            }
             FaultKind::UnsureClock => {
                 let times = self.random.u64(2..12);
                 world.nodes[node].clock.become_unsure(times, &mut world.clock_random);

@@ -12,6 +12,7 @@
 //! checked at the end.
 //!
 //! [`simulate_storage`] runs one shard with more rows, and compares each answer with a model.
+//! [`simulate_time`] runs the clocks of a cluster without its shards.
 //!
 //! Left out: the real log's files and the executor (they have tests of their own). Only
 //! [`simulate_recovery`] loses more than one node's disk in a run.
@@ -37,6 +38,7 @@ mod simulated_log;
 mod simulated_tables;
 mod snapshot_reads;
 mod storage;
+mod time;
 mod trace;
 mod turn_cost;
 mod upgrade;
@@ -50,5 +52,6 @@ pub use parameters::{ALL_FAULTS, FaultKind, Parameters};
 pub use planted::{MAX_SEEDS, PLANTED_FAULTS, PlantedFault};
 pub use run::{Failure, Summary, explain, simulate};
 pub use storage::{StorageSummary, simulate_storage};
+pub use time::simulate_time;
 pub use trace::Trace;
 pub use world::World;

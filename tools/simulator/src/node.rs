@@ -14,12 +14,16 @@ use crate::{
     parameters::{Parameters, stream},
     simulated_log::{CrashedLog, LogSettings, SimulatedLog, Sync},
     simulated_tables::{CrashedTables, SimulatedTables},
+    time::machine::ClockMachine,
 };
 
 #[derive(Debug)]
 pub(crate) struct Node {
     pub(crate) id: NodeId,
     pub(crate) clock: Clock,
+    /// Runs only in a cluster that keeps its own time.
+    pub(crate) time: ClockMachine,
+    pub(crate) standing_due_us: u64,
     pub(crate) installation: Installation,
     pub(crate) shards: Vec<Slot>,
     /// Number of crashes so far. Events for an earlier life are dropped.
@@ -121,6 +125,8 @@ impl Node {
         Self {
             id,
             clock: Clock::new(parameters, random),
+            time: ClockMachine::default(),
+            standing_due_us: 0,
             installation: Installation::new(parameters.first_version),
             shards: (0..parameters.shards).map(slot).collect(),
             life: 0,
@@ -141,7 +147,9 @@ impl Node {
     }
 
     pub(crate) fn now(&self, now_us: u64) -> Now {
-        self.clock.now(now_us)
+        let now = self.clock.now(now_us);
+        let kept = self.time.is_running().then(|| self.time.read(now_us).time).flatten();
+        Now { wall: kept.unwrap_or(now.wall), ..now }
     }
 
     /// Returns true if a history has ever reported that it lost versions within the retention.

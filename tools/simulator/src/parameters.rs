@@ -143,6 +143,8 @@ pub struct Parameters {
 
     /// Shortest duration of a sync. The longest is three times that.
     pub sync_us: u64,
+    /// True if the cluster keeps its own time: from its start, or after its upgrade.
+    pub keeps_time: bool,
     /// The error bound of the wall clocks.
     pub clock_bound_us: u64,
     /// A node whose wall clock reports a larger error bound serves nothing.
@@ -223,9 +225,13 @@ pub struct Parameters {
 }
 
 impl Parameters {
-    /// Draws a run with faults from a seed. One run in 32 has 30 nodes.
+    /// Draws a run with faults from a seed. One run in 32 has 30 nodes. Half of the clusters keep
+    /// their own time.
     pub fn draw(seed: u64) -> Self {
-        let (small, mut random) = (Self::draw_small(seed), stream(seed, "size"));
+        let (mut small, mut random) = (Self::draw_small(seed), stream(seed, "size"));
+        if stream(seed, "time").bool() {
+            (small.keeps_time, small.max_offset_us) = (true, 500_000);
+        }
         if random.u8(0..32) > 0 {
             return small;
         }
@@ -303,6 +309,7 @@ impl Parameters {
             duplication: if calm_network { 0 } else { random.u32(0..800) },
             stale: if calm_network { 0 } else { random.u32(0..2_000) },
             sync_us: random.u64(30..10_000),
+            keeps_time: false,
             clock_bound_us,
             max_offset_us: clock_bound_us * random.u64(2..8),
             clock_lie_us: 0,
@@ -512,8 +519,9 @@ impl fmt::Display for Parameters {
         )?;
         writeln!(
             f,
-            "machines: sync {} us, wall clock within {} us, drift {} ppm, checkpoint at {} bytes in parts of {}, segments of {}, up to {} bytes of them and {} in reserve, messages of {}, turns of up to {} us and {} units of work, {} times slower",
+            "machines: sync {} us, {}wall clock within {} us, drift {} ppm, checkpoint at {} bytes in parts of {}, segments of {}, up to {} bytes of them and {} in reserve, messages of {}, turns of up to {} us and {} units of work, {} times slower",
             self.sync_us,
+            if self.keeps_time { "its own time, " } else { "" },
             self.clock_bound_us,
             self.drift_ppm,
             self.checkpoint_bytes,

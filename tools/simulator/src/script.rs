@@ -2,7 +2,7 @@
 //! microseconds of virtual time.
 
 use bytes::Bytes;
-use palisade_clock::Timestamp;
+use palisade_clock::{Interval, Timestamp};
 use palisade_shard::{ConnectionId, ReplicaView};
 use palisade_wire::{
     Mode, NodeId, Operation, Outcome, PeerAddress, RangeId, ReadKind, Request, SessionId,
@@ -107,9 +107,11 @@ impl World {
         self.now_us
     }
 
-    /// Returns the timestamp a minute from now, in true time.
+    /// Returns the timestamp a minute from now: in the cluster's own time, or else in true time.
     pub fn in_a_minute(&self) -> Timestamp {
-        timestamp(self.now_us + 60_000_000)
+        let mut times = (0..self.nodes.len()).filter_map(|node| self.reading(node).time);
+        let kept_ts = times.find(|time| *time != Interval::UNKNOWN).map(Interval::last_passed);
+        kept_ts.unwrap_or(timestamp(self.now_us)).saturating_add_us(60_000_000)
     }
 
     /// Returns a get of the script's key of a range.

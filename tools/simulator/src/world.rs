@@ -4,6 +4,7 @@ mod connections;
 mod nodes;
 mod refusals;
 mod tampering;
+mod time;
 mod versions;
 
 use std::{
@@ -19,6 +20,7 @@ use palisade_replication::Append;
 use palisade_shard::{
     ConnectionId, Damage, Input, PeerBody, PeerMessage, Runtime, Shard, ShardEffects,
 };
+use palisade_timekeeping::TimeInput;
 use palisade_wire::{
     ClusterVersion, Decode, Encode, NodeId, PeerAddress, RangeId, Request, Response, decode_exact,
 };
@@ -74,6 +76,7 @@ pub struct World {
     pub(crate) next_question: u64,
     together_since_us: u64,
     have_met: bool,
+    has_broken_oscillator: bool,
     deliveries: Vec<u64>,
 }
 
@@ -100,6 +103,7 @@ enum Event {
     Crash { node: usize, life: u32 },
     Start { node: usize, life: u32 },
     Raised { node: usize, life: u32, to: ClusterVersion },
+    Time { node: usize, life: u32, input: Box<TimeInput> },
 }
 
 impl World {
@@ -134,6 +138,7 @@ impl World {
             next_question: 1 << 16,
             together_since_us: u64::MAX,
             have_met: false,
+            has_broken_oscillator: false,
             deliveries: Vec::new(),
             parameters,
         };
@@ -220,6 +225,7 @@ impl World {
                 }
             }
             Event::Raised { node, life, to } => self.directory_raised(node, life, to),
+            Event::Time { node, life, input } => self.step_clock(node, life, *input),
             Event::Start { node, life } => {
                 if self.nodes[node].life == life {
                     self.start(node);
@@ -293,6 +299,7 @@ impl World {
         if hung_until_us > self.now_us {
             return self.schedule(hung_until_us, Event::Turn { node, slot, life });
         }
+        self.pass_time(node, slot);
         let now = self.nodes[node].now(self.now_us);
         let is_full = self.now_us < self.nodes[node].full_disk_until_us;
         let stop_us = self.stop_us();
@@ -346,13 +353,14 @@ impl World {
         self.record.mix(self.now_us);
         self.record.mix(effects.appends.len() as u64 ^ (effects.sends.len() as u64) << 20);
         // Nothing is promised about the data of a cluster with a liar, or about an older copy.
-        if !self.lies.are_told() && !is_copy {
+        if !self.lies.are_told() && !is_copy && self.violation.is_none() {
             self.violation = self.invariants.after_turn(at, runtime.shard(), now).err();
         }
         place.turn = Some(effects);
         self.follow_versions(node, slot);
         self.follow_refusal(node, slot);
         self.share_check(node, slot);
+        self.follow_time(node, slot);
         let turn_us = self.turn_us() + takes_us;
         self.schedule(self.now_us + turn_us, Event::EndOfTurn { node, slot, life });
     }
@@ -522,13 +530,18 @@ impl World {
             return;
         }
         place.syncing_since_us = self.now_us;
+        let takes_us = self.sync_us(slow);
+        self.schedule(self.now_us + takes_us, Event::Synced { node, slot, life });
+    }
+
+    /// Returns how long the next sync takes.
+    fn sync_us(&mut self, is_slow: bool) -> u64 {
         let sync_us = self.parameters.sync_us;
-        let takes_us = if slow {
+        if is_slow {
             self.disk_random.u64(50_000..2_000_000)
         } else {
             self.disk_random.u64(sync_us..=3 * sync_us)
-        };
-        self.schedule(self.now_us + takes_us, Event::Synced { node, slot, life });
+        }
     }
 
     fn synced(&mut self, node: usize, slot: usize, life: u32) {

@@ -46,7 +46,7 @@ pub enum BoundSource {
 impl BoundSource {
     pub(super) fn of(source: clock::BoundSource) -> Self {
         match source {
-            clock::BoundSource::Config => Self::Config,
+            clock::BoundSource::Config | clock::BoundSource::Cluster => Self::Config,
             clock::BoundSource::Kernel => Self::Kernel,
             clock::BoundSource::ClockBound => Self::ClockBound,
             clock::BoundSource::Unknown => Self::Unknown,

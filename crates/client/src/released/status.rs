@@ -156,6 +156,7 @@ impl ShardStatus {
             peers,
             ranges,
             executor,
+            clock: _,
         } = status;
         Self {
             at,

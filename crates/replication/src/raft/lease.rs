@@ -7,7 +7,7 @@
 //! elected when the round began. In both cases it waits until an entry of its own term is
 //! committed, because before that its commit index may be too low.
 
-use palisade_wire::PeerAddress;
+use palisade_wire::{PeerAddress, RangeId};
 
 use super::{Leader, Message, Raft, ReadRound, RoleState};
 use crate::{Context, Effects, ProtocolFault};
@@ -97,12 +97,33 @@ impl Raft {
         }
     }
 
+    /// Leader of range 0: steps down if a failed transfer has cost it the lease of this term. The
+    /// cluster's time is kept under that lease.
+    pub(super) fn step_down_if_lease_is_needed(&mut self, effects: &mut Effects<Message>) {
+        if matches!(&self.role, RoleState::Leader(leader) if self.needs_lease(leader)) {
+            self.step_down(effects);
+        }
+    }
+
+    fn needs_lease(&self, leader: &Leader) -> bool {
+        self.name.range == RangeId::CONTROL && leader.gave_up_lease && leader.transfer.is_none()
+    }
+
+    /// Returns the index of the entry that began this leader's term, or `None` at other replicas.
+    pub fn term_begin_index(&self) -> Option<u64> {
+        match &self.role {
+            RoleState::Leader(leader) => Some(leader.first_index),
+            _ => None,
+        }
+    }
+
     /// Returns true if a leader has work that depends on time.
     pub(super) fn leader_wants_ticks(&self, leader: &Leader, cx: Context<'_>) -> bool {
         let (last_index, commit_index) = (self.log.last_index(), self.commit_index);
         let waits = !leader.rounds.is_empty()
             || !leader.new_reads.is_empty()
             || leader.transfer.is_some()
+            || self.needs_lease(leader)
             || cx.peers.slowness().is_some()
             || self.is_impaired
             || self.log.oldest_pending_us().is_some()

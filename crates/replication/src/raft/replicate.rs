@@ -194,6 +194,7 @@ impl Raft {
         self.step_down_if_lost(cx, effects);
         self.settle_members(cx, effects);
         self.advance_transfer(cx, effects);
+        self.step_down_if_lease_is_needed(effects);
         self.transfer_if_due(cx, effects);
         let RoleState::Leader(leader) = &mut self.role else { return };
         if cx.now_us >= leader.heartbeat_due_us {

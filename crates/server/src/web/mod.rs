@@ -12,7 +12,7 @@ use std::{
 
 use hyper::body::Bytes;
 use palisade_client::{Client, ClientError, ClientOptions};
-use palisade_control::{Health, RangeDescriptor, Topology};
+use palisade_control::{ClockVerdict, Health, RangeDescriptor, Topology};
 use palisade_wire::{AccessKey, Mode, NodeId, PeerAddress, RangeId, ShardId, ShardStatus};
 use serde::Serialize;
 use tokio::{
@@ -79,6 +79,8 @@ struct NodeOverview {
     is_drained: bool,
     /// Empty for none.
     zone: String,
+    /// `None` if no shard answers.
+    clock: Option<ClockVerdict>,
     /// `None` for a shard that does not answer.
     shards: Vec<Option<ShardStatus>>,
 }
@@ -173,6 +175,7 @@ impl OverviewCache {
                 node: known.node,
                 is_drained: descriptor.is_some_and(|known| known.is_drained),
                 zone: descriptor.map_or(String::new(), |known| known.zone.clone()),
+                clock: shards.iter().find_map(|(_, status)| status.as_ref()).map(ClockVerdict::of),
                 shards: shards.into_iter().map(|(_, status)| status).collect(),
             }
         });

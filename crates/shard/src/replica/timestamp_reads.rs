@@ -31,6 +31,7 @@ use super::{
 };
 use crate::{
     TestFault,
+    early_reads::settled_ts,
     messages::{PeerBody, SafeTimeMessage},
     tables::{Loaded, Wanted},
     turn::{RequestOrigin, Served, Turn},
@@ -54,7 +55,7 @@ impl Replica {
         turn: &mut Turn<'_>,
     ) -> Result<Served, Rejection> {
         let now = turn.now;
-        let at_ts = self.timestamp_of(kind, now);
+        let at_ts = self.timestamp_of(kind, turn);
         if at_ts <= self.safe_ts() {
             self.check_room()?;
             self.check_restored(origin, Some(at_ts), turn)?;
@@ -97,21 +98,22 @@ impl Replica {
     }
 
     /// Returns the timestamp that a read is served at.
-    fn timestamp_of(&self, kind: ReadKind, now: Now) -> Timestamp {
+    fn timestamp_of(&self, kind: ReadKind, turn: &Turn<'_>) -> Timestamp {
         match kind {
             ReadKind::AsOf(at_ts) => at_ts,
             ReadKind::Stale { max_us, at_least } => {
                 let at_least = at_least.max(self.applied.state.restored_ts().unwrap_or_default());
-                let latest_ts = Timestamp::from_physical_us(now.wall.latest_us);
+                let latest_ts = Timestamp::from_physical_us(turn.now.wall.latest_us);
+                let settled_ts = settled_ts(turn.now, turn.ceiling_ts);
                 // An applied commit's timestamp may not have passed yet.
-                let known_ts = self.safe_ts().min(passed_ts(now));
+                let known_ts = self.safe_ts().min(settled_ts);
                 if known_ts >= latest_ts.saturating_sub_us(max_us).max(at_least) {
                     return known_ts;
                 }
                 // The leader must be asked anyway. A later timestamp is more likely to be still
                 // readable in the other ranges of a snapshot.
                 let asked_ts = latest_ts.saturating_sub_us(max_us.min(ASKED_STALENESS_US));
-                asked_ts.min(passed_ts(now)).max(at_least)
+                asked_ts.min(settled_ts).max(at_least)
             }
             ReadKind::Latest
             | ReadKind::LatestOfKey
@@ -150,7 +152,8 @@ impl Replica {
                 if self.check_room().is_ok() && self.group.orders_writes() {
                     // The follower rejects a `closed_ts` above the hybrid timestamp of the answer.
                     // That clock ignores uncertain readings, so it may lag behind the wall clock.
-                    let closed_ts = passed_ts(turn.now).min(turn.hlc.tick(turn.now.wall));
+                    let closed_ts =
+                        settled_ts(turn.now, turn.ceiling_ts).min(turn.hlc.tick(turn.now.wall));
                     let index = self.group.last_index();
                     let _ = self.confirm(Confirmation::SafeTime { to: from, index, closed_ts });
                 }
@@ -222,10 +225,4 @@ impl Replica {
     pub(super) fn protect(&mut self, at_ts: Timestamp) {
         self.read_ts = Some(self.read_ts.map_or(at_ts, |lowest_ts| lowest_ts.min(at_ts)));
     }
-}
-
-/// Returns the last timestamp that has certainly passed.
-fn passed_ts(now: Now) -> Timestamp {
-    let first_ts = Timestamp::from_physical_us(now.wall.earliest_us);
-    Timestamp::from_bits(first_ts.to_bits().saturating_sub(1))
 }

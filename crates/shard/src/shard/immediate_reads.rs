@@ -22,7 +22,7 @@ impl Shard {
         at_ts: Option<Timestamp>,
         now: Now,
     ) -> Option<ReadNow<ColdRow>> {
-        let (replica, cx) = self.serving_now(range, now)?;
+        let (replica, cx) = self.serving_now(range, at_ts, now)?;
         replica.get_now(key, at_ts, cx, now)
     }
 
@@ -35,12 +35,20 @@ impl Shard {
         rows: &LoadedRows,
         now: Now,
     ) -> Option<ReadNow<ColdSpan>> {
-        let (replica, cx) = self.serving_now(scan.range, now)?;
+        let (replica, cx) = self.serving_now(scan.range, Some(at_ts), now)?;
         replica.page_now(scan, at_ts, rows, cx, now)
     }
 
-    fn serving_now(&self, range: RangeId, now: Now) -> Option<(&Replica, Context<'_>)> {
+    fn serving_now(
+        &self,
+        range: RangeId,
+        at_ts: Option<Timestamp>,
+        now: Now,
+    ) -> Option<(&Replica, Context<'_>)> {
         if !self.admission.is_admitted() || self.drain.rejects() || self.is_fenced(now) {
+            return None;
+        }
+        if at_ts.is_some_and(|at_ts| !self.commit_wait.is_covered(at_ts)) {
             return None;
         }
         let cx = Context { now_us: now.monotonic_us, peers: &self.peers };

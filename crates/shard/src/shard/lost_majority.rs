@@ -112,10 +112,11 @@ impl Shard {
         let mut updates = map.updates();
         updates.rotate_left(usize::from(next.was_recovered()));
         let missing = updates.into_iter().filter(|update| logged.supersede(update));
+        let proposed_us = self.clock.wall_us(now);
         self.with_replica(RangeId::CONTROL, now, |control, turn| {
             control.install(next, turn);
             for update in missing.take(MAX_CHANGES) {
-                let (change, proposed_us) = (Change::Recover(update.into()), now.wall.reading_us());
+                let change = Change::Recover(update.into());
                 let decision = Decision { change, reason: Reason::Requested, proposed_us };
                 if control.group.propose(decision.to_bytes(), turn.context()).is_err() {
                     break;

@@ -30,7 +30,7 @@ use std::{
 };
 
 use bytes::BytesMut;
-use palisade_clock::{BoundSource, Hlc, Interval, Now, Timestamp};
+use palisade_clock::{Hlc, Interval, Now, Timestamp};
 use palisade_control::{Balance, Decision, MapUpdate, RangeMap, Repairs};
 use palisade_replication::{Context, Effects, Peers};
 use palisade_wire::{ExecutorStatus, PeerAddress, RangeId};
@@ -38,6 +38,7 @@ use palisade_wire::{ExecutorStatus, PeerAddress, RangeId};
 use crate::{
     Recovered, TestFault,
     admission::Admission,
+    clock_health::ClockHealth,
     commit_wait::CommitWait,
     config::{LogCounters, ShardConfig, ShardError},
     drain::Drain,
@@ -71,6 +72,7 @@ macro_rules! lent {
     ($shard:expr, $now:expr) => {
         $crate::turn::Turn {
             now: $now,
+            ceiling_ts: $shard.commit_wait.ceiling_ts(),
             version: $shard.upgrade.own().cluster,
             hlc: &mut $shard.hlc,
             peers: &$shard.peers,
@@ -199,8 +201,7 @@ pub struct Shard {
     /// When the next reports are due, and how many were sent.
     next_report: (u64, u32),
     metrics: Metrics,
-    clock_rejections: u64,
-    bound_source: BoundSource,
+    clock: ClockHealth,
     executor: ExecutorStatus,
     effects: ShardEffects,
     /// The effects of the replica that is flushed, and the messages of a turn. Empty between turns;
@@ -306,6 +307,7 @@ impl Shard {
                 config.max_snapshot_age_us,
             ),
             hlc: Hlc::new(config.max_offset_us),
+            clock: ClockHealth::new(config.max_offset_us),
             config,
             ranges_version: ranges.version(),
             ranges,
@@ -365,8 +367,6 @@ impl Shard {
             decisions: VecDeque::new(),
             next_report: (0, 0),
             metrics: Metrics::default(),
-            clock_rejections: 0,
-            bound_source: BoundSource::default(),
             executor: ExecutorStatus::default(),
             effects: ShardEffects::default(),
             of_replica: Effects::default(),
@@ -480,6 +480,7 @@ impl Shard {
         }
         self.advance_admission(now);
         self.protections.expire(now);
+        self.clock.record_bound(now);
         let earlier_slowness = self.peers.slowness();
         if self.inputs_wait {
             self.peers.record_busy(now.monotonic_us);
@@ -527,6 +528,7 @@ impl Shard {
             self.work.input(0);
             self.request(origin, operation, now);
         }
+        self.commit_wait.want(self.early_reads.wanted_ts(now));
         self.admit_waiting(now);
         self.write_tables(now);
         let ticked = mem::take(&mut self.ticked);
@@ -573,6 +575,9 @@ impl Shard {
         }
         sends.extend(self.forwarding.responses(&mut out.replies));
         self.drop_unlinked(&mut sends);
+        if self.clock.is_broken() {
+            sends.clear();
+        }
         let responses = out.replies.iter().map(|(_, response)| response);
         out.storm = self.metrics.count_rejections(responses, now.monotonic_us);
         if !sends.is_empty() {

@@ -1,6 +1,6 @@
 //! Passes messages of peers to the replicas that they are for.
 
-use palisade_clock::Now;
+use palisade_clock::{Interval, Now};
 use palisade_control::{MapUpdate, RangeDescriptor};
 use palisade_replication::raft;
 use palisade_wire::{Generation, Mode, NodeVersions, PeerAddress, RangeId};
@@ -22,7 +22,7 @@ impl Shard {
         let is_possible = self.hlc.is_possible(body.proposed_ts(), now.wall);
         // A commit far in the future would delay all later ones of its range until then.
         if !is_possible || self.hlc.observe(sent_ts, now.wall).is_err() {
-            self.clock_rejections += 1;
+            self.clock.rejections += 1;
             return;
         }
         if let PeerBody::Hello(hello) = &body
@@ -99,6 +99,8 @@ impl Shard {
                     replica.receive_state_sum(from, sum, turn);
                 });
             }
+            // A safe time is checked against the clock.
+            PeerBody::SafeTime { .. } if now.wall == Interval::UNKNOWN => {}
             PeerBody::SafeTime { range, message } => {
                 self.with_replica(range, now, |replica, turn| {
                     replica.receive_safe_time(from, message, turn);

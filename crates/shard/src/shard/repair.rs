@@ -123,7 +123,7 @@ impl Shard {
         let mut changes = self.balance.next_changes(ranges, is_live, patience_us, now_us);
         changes.extend(self.repairs.next_changes(ranges, now_us));
         for (change, reason) in changes {
-            let decision = Decision { change, reason, proposed_us: now.wall.reading_us() };
+            let decision = Decision { change, reason, proposed_us: self.clock.wall_us(now) };
             // A change that is refused now is proposed again.
             self.with_replica(RangeId::CONTROL, now, |replica, turn| {
                 let _ = replica.group.propose(decision.to_bytes(), turn.context());

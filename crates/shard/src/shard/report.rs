@@ -1,15 +1,15 @@
 //! What operators see of a shard.
 
-use palisade_clock::{BoundSource, Now, Timestamp};
+use palisade_clock::{Interval, Now, Timestamp};
 use palisade_control::{Decision, RangeMap};
 use palisade_replication::InvalidMessage;
 use palisade_wire::{
-    DecisionStatus, ExecutorStatus, PeerAddress, PeerStatus, RangeId, RangeStatus, Response, Role,
-    ShardStatus, StorageStatus,
+    ControlLease, DecisionStatus, ExecutorStatus, PeerAddress, PeerStatus, RangeId, RangeStatus,
+    Response, Role, ShardStatus, StorageStatus,
 };
 
 use super::{Shard, lent};
-use crate::{drain::Drain, view::ReplicaView};
+use crate::{clock_health::ClockReport, drain::Drain, view::ReplicaView};
 
 /// Maximum number of decisions that a shard remembers.
 const MAX_DECISIONS: usize = 64;
@@ -20,6 +20,12 @@ fn decision_status(decision: &Decision) -> DecisionStatus {
         change: decision.change.to_string(),
         reason: decision.reason.to_string(),
     }
+}
+
+/// Returns the age of a timestamp, or 0 while the time is unknown.
+fn age_us(ts: Timestamp, now: Now) -> u64 {
+    let is_known = now.wall != Interval::UNKNOWN;
+    if is_known { now.wall.reading_us().saturating_sub(ts.physical_us()) } else { 0 }
 }
 
 impl Shard {
@@ -56,8 +62,6 @@ impl Shard {
         let oldest_us = replicas.clone().filter_map(|replica| replica.oldest_commit_us()).min();
         let prepared = replicas.clone().filter_map(|replica| replica.prepared()).flatten();
         let oldest_ts = prepared.clone().map(|prepared| prepared.floor_ts).min();
-        let oldest_prepared_us =
-            |ts: Timestamp| now.wall.reading_us().saturating_sub(ts.physical_us());
         let unapplied = |view: ReplicaView<'_>| view.commit_index() - view.applied_index();
         ShardStatus {
             at: self.config.at,
@@ -82,10 +86,10 @@ impl Shard {
             transactions_committed: self.metrics.transactions_committed,
             transactions_aborted: self.metrics.transactions_aborted,
             prepared_transactions: prepared.count() as u64,
-            oldest_prepared_us: oldest_ts.map_or(0, oldest_prepared_us),
+            oldest_prepared_us: oldest_ts.map_or(0, |ts| age_us(ts, now)),
             clock_bound_us: now.wall.bound_us(),
-            clock_bound_source: self.bound_source,
-            clock_rejections: self.clock_rejections,
+            clock_bound_source: self.clock.released_source(),
+            clock_rejections: self.clock.rejections,
             invalid_messages: self.metrics.invalid_messages,
             messages_sent: self.metrics.messages_sent,
             lost_nodes: self.lost_nodes(!is_refused, now),
@@ -93,6 +97,7 @@ impl Shard {
             peers: self.peer_status(now_us),
             ranges: ranges.collect(),
             executor: self.executor.clone(),
+            clock: Some(self.clock.status(now)),
         }
     }
 
@@ -103,10 +108,9 @@ impl Shard {
         let damaged = replicas.clone().filter(|replica| replica.is_damaged());
         let history_tables: usize = replicas.clone().map(|replica| replica.history_tables()).sum();
         let history_ts = replicas.clone().filter_map(|replica| replica.history_ts()).max();
-        let age_us = |ts: Timestamp| now.wall.reading_us().saturating_sub(ts.physical_us());
         StorageStatus {
             history_bytes: history_tables as u64 * slot_bytes,
-            history_us: history_ts.map_or(0, age_us).min(self.config.history_us),
+            history_us: history_ts.map_or(0, |ts| age_us(ts, now)).min(self.config.history_us),
             shortened_histories: metrics.shortened_histories,
             data_bytes: replicas.clone().map(|replica| replica.rows_bytes()).sum(),
             tables: u64::from(self.tables.used()),
@@ -193,9 +197,33 @@ impl Shard {
         self.metrics.count_rejection(response);
     }
 
-    /// Sets the clock source that [`Shard::status`] reports. It has no other effect.
-    pub fn set_bound_source(&mut self, bound_source: BoundSource) {
-        self.bound_source = bound_source;
+    /// Takes in the state of the clock, which belongs to the next reading.
+    pub fn set_clock(&mut self, report: ClockReport) {
+        self.clock.report = report;
+    }
+
+    /// Holds back the reads and the replies at later timestamps. A new shard has no ceiling. When
+    /// `era` changes, the time may have begun again from the last ceiling.
+    pub fn set_ceiling(&mut self, ceiling_ts: Timestamp, era: u128) {
+        self.early_reads.ceiling_ts = ceiling_ts;
+        self.commit_wait.set_ceiling(ceiling_ts, era);
+    }
+
+    /// Returns the highest timestamp that the ceiling must cover so far.
+    pub fn wanted_ts(&self) -> Timestamp {
+        self.commit_wait.wanted_ts()
+    }
+
+    /// Returns the lease of range 0, if this shard holds it and has applied all earlier terms.
+    pub fn control_lease(&self, now: Now) -> Option<ControlLease> {
+        let control = self.replicas.get(&RangeId::CONTROL)?;
+        let is_current = control.last_applied() >= control.group.term_begin_index()?;
+        let nodes = control.control_state()?.map.nodes().iter();
+        (is_current && self.is_leased(RangeId::CONTROL, now)).then(|| ControlLease {
+            term: control.group.term(),
+            members: nodes.filter(|known| !known.is_removed).map(|known| known.node).collect(),
+            voters: control.group.members().0.iter().map(|voter| voter.node).collect(),
+        })
     }
 
     /// Sets the executor that [`Shard::status`] reports. It has no other effect.
@@ -210,7 +238,7 @@ impl Shard {
 
     /// Returns true if the clock's error exceeds `max_offset_us`, so that requests are rejected.
     pub fn is_fenced(&self, now: Now) -> bool {
-        now.wall.bound_us() > self.config.max_offset_us
+        self.clock.problem(now).is_some()
     }
 
     /// Returns true once a planned stop has begun.

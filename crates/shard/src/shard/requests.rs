@@ -3,8 +3,8 @@
 use palisade_clock::{Now, Timestamp};
 use palisade_control::{Change, Decision, Reason, Topology};
 use palisade_wire::{
-    CommitProtocol, Mode, Operation, Outcome, Participant, PeerAddress, RangeId, Rejection,
-    Request, Response,
+    ClockProblem, CommitProtocol, Mode, Operation, Outcome, Participant, PeerAddress, RangeId,
+    Rejection, Request, Response,
 };
 
 use super::{Shard, courier::is_reachable, lent};
@@ -75,7 +75,7 @@ impl Shard {
         let mut outcome = response.outcome;
         // The reply would wait until then.
         if outcome.visible_ts().is_some_and(|ts| !self.hlc.is_possible(ts, now.wall)) {
-            self.clock_rejections += 1;
+            self.clock.rejections += 1;
             outcome = Outcome::Rejected(Rejection::Unknown);
         }
         lent!(self, now).reply(origin, outcome);
@@ -172,8 +172,17 @@ impl Shard {
         operation: Operation,
         now: Now,
     ) -> Result<Served, Rejection> {
-        if self.is_fenced(now) {
-            return Err(Rejection::ClockUncertain);
+        match self.clock.problem(now) {
+            // The cause is a lack of peers, and no fault of a clock.
+            Some(ClockProblem::Starting | ClockProblem::Isolated) => {
+                return Err(Rejection::NotServing { hint: None });
+            }
+            Some(_) => return Err(Rejection::ClockUncertain),
+            None => {}
+        }
+        if matches!(operation, Operation::Commit { .. } | Operation::CommitDistributed { .. }) {
+            // The ceiling then becomes durable beside the entry, and not after it.
+            self.commit_wait.want(Timestamp::from_physical_us(now.wall.latest_us));
         }
         if self.commit_wait.is_full() {
             return Err(Rejection::Overloaded);
@@ -228,7 +237,7 @@ impl Shard {
                 if matches!(change, Change::AddNode { .. }) && !self.may_add_nodes() {
                     return Err(Rejection::NotConfigured);
                 }
-                let proposed_us = now.wall.reading_us();
+                let proposed_us = self.clock.wall_us(now);
                 let decision = Decision { change, reason: Reason::Requested, proposed_us };
                 self.with_replica(RangeId::CONTROL, now, |r, turn| {
                     r.propose(origin, decision.to_bytes(), turn)

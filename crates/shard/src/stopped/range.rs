@@ -222,7 +222,7 @@ impl fmt::Display for Loss {
         match self.kind {
             LossKind::Rows => f.write_str("rows are lost")?,
             LossKind::Foreign => {
-                f.write_str("rows may be lost, or be those of another database")?
+                f.write_str("rows may be lost, or be those of another database")?;
             }
             LossKind::CommitsAfter(ts) => write!(
                 f,

@@ -7,7 +7,7 @@
 //! offset  bytes  field
 //!      0      8  "palisade"
 //!      8      1  the newest version of the sender
-//!      9      1  1 if the sender asks for the shape of the cluster, else 0
+//!      9      1  flags: 1 asks for the shape of the cluster, 2 for its time
 //!     10     22  random
 //! ```
 //!
@@ -19,7 +19,7 @@ use crate::ClusterVersion;
 
 const MARKER: [u8; 8] = *b"palisade";
 const VERSION_AT: usize = MARKER.len();
-const ASKS_SHAPE_AT: usize = VERSION_AT + 1;
+const FLAGS_AT: usize = VERSION_AT + 1;
 
 /// What one side of a connection states in its nonce.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,26 +28,30 @@ pub struct Offer {
     pub version: ClusterVersion,
     /// True for a node without data, which expects one [`Shape`](crate::FrameKind::Shape) frame.
     pub asks_shape: bool,
+    /// True for a connection that carries only [`Time`](crate::FrameKind::Time) frames.
+    pub asks_time: bool,
 }
 
 impl Offer {
     /// The offer of this build for an ordinary connection.
-    pub const NEWEST: Self = Self { version: ClusterVersion::NEWEST, asks_shape: false };
+    pub const NEWEST: Self =
+        Self { version: ClusterVersion::NEWEST, asks_shape: false, asks_time: false };
 
     /// Returns a nonce that holds this offer, and the last bytes of `random`.
     pub fn in_nonce(self, mut random: Nonce) -> Nonce {
         random[..VERSION_AT].copy_from_slice(&MARKER);
-        (random[VERSION_AT], random[ASKS_SHAPE_AT]) = (self.version.0, self.asks_shape.into());
+        random[VERSION_AT] = self.version.0;
+        random[FLAGS_AT] = u8::from(self.asks_shape) | u8::from(self.asks_time) << 1;
         random
     }
 
     /// Returns the offer in the other side's nonce.
     pub fn of(nonce: &Nonce) -> Self {
         if !nonce.starts_with(&MARKER) {
-            return Self { version: ClusterVersion::OLDEST, asks_shape: false };
+            return Self { version: ClusterVersion::OLDEST, ..Self::NEWEST };
         }
-        let (version, flags) = (ClusterVersion(nonce[VERSION_AT]), nonce[ASKS_SHAPE_AT]);
-        Self { version, asks_shape: flags & 1 != 0 }
+        let (version, flags) = (ClusterVersion(nonce[VERSION_AT]), nonce[FLAGS_AT]);
+        Self { version, asks_shape: flags & 1 != 0, asks_time: flags & 2 != 0 }
     }
 
     /// Returns the version of a connection to the side that made this offer.
@@ -70,7 +74,8 @@ mod tests {
     #[test]
     fn connection_has_the_older_version_of_both_sides() {
         let (oldest, newest) = (ClusterVersion::OLDEST, ClusterVersion::NEWEST);
-        let later = Offer { version: ClusterVersion(newest.0 + 5), asks_shape: true };
+        let later =
+            Offer { version: ClusterVersion(newest.0 + 5), asks_shape: true, asks_time: true };
         assert_eq!(Offer::of(&later.in_nonce([7; 32])), later);
         assert_eq!(later.accept(oldest), Ok(newest));
         let released = Offer::of(&[7; 32]);

@@ -196,7 +196,9 @@ impl Clients {
         let current = caller.current.as_mut().expect("it has an operation");
         let Task::Snapshot { place } = &mut current.task else { return Ok(()) };
         let snapshot = caller.snapshot.as_mut().expect("it is the operation");
-        let (start, began_ts) = (&self.ranges[*place].start, timestamp(current.start_us));
+        // The cluster's own time was at least the last timestamp that a client had seen.
+        let began_ts = if self.keeps_time { current.known_ts } else { timestamp(current.start_us) };
+        let start = &self.ranges[*place].start;
         let (at_ts, mut seen) =
             snapshot.answered(outcome, start, current.known_ts, began_ts, unique)?;
         seen.iter_mut().for_each(|seen| seen.cell = cell_at(*place, seen.cell));

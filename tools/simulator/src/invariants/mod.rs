@@ -2,6 +2,7 @@
 
 mod admission;
 mod chain_prefix;
+mod clock_order;
 mod counters;
 mod durability;
 mod election_safety;
@@ -33,6 +34,7 @@ use palisade_wire::{Mode, NodeId, PeerAddress, RangeId, Role};
 use crate::Parameters;
 pub(crate) use admission::Admission;
 use chain_prefix::ChainPrefix;
+pub(crate) use clock_order::ClockOrder;
 pub(crate) use counters::Counter;
 use durability::Durability;
 use election_safety::ElectionSafety;
@@ -87,6 +89,7 @@ pub(crate) struct Invariants {
     matching: LogMatching,
     state_machines: StateMachineSafety,
     pub(crate) versions: Versions,
+    pub(crate) clocks: ClockOrder,
 }
 
 impl Invariants {
@@ -103,6 +106,7 @@ impl Invariants {
             matching: LogMatching::default(),
             state_machines: StateMachineSafety::default(),
             versions: Versions::default(),
+            clocks: ClockOrder::default(),
         }
     }
 

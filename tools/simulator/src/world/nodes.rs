@@ -1,6 +1,7 @@
 //! Nodes that start, crash, stop as planned, and lose their logs.
 
 use palisade_shard::{Input, Shard};
+use palisade_timekeeping::TimeRecord;
 use palisade_wire::{Mode, NodeId, PeerAddress};
 
 use super::{Event, World};
@@ -69,6 +70,9 @@ impl World {
 
     fn end_process(&mut self, node: usize) {
         self.nodes[node].crash(&mut self.disk_random);
+        if self.parameters.keeps_time {
+            self.nodes[node].time.crash(self.now_us, &mut self.disk_random);
+        }
         let id = self.nodes[node].id;
         self.invariants.after_crash(id);
         for connection in self.clients.connections_to(id) {
@@ -102,6 +106,7 @@ impl World {
                     }
                 }
                 self.schedule(self.now_us + 1, Event::Tick { node, life });
+                self.start_clock(node);
             }
             Err(reason) => {
                 self.record.line(self.now_us, || format!("n{node} refuses to start: {reason}"));
@@ -144,7 +149,7 @@ impl World {
     pub fn wipe(&mut self, node: usize) {
         let at = &mut self.nodes[node];
         assert!(!at.running, "only a node that is down can lose its logs");
-        at.lost = true;
+        (at.lost, at.time.on_disk) = (true, TimeRecord::default());
         for slot in &mut at.shards {
             slot.crashed = CrashedLog::blank();
             slot.crashed_tables = CrashedTables::default();

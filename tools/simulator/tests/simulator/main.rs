@@ -1,6 +1,7 @@
 //! Simulated clusters under chosen faults.
 
 mod atomicity;
+mod cluster_time;
 mod damage;
 mod distributed;
 mod faults;

@@ -5,7 +5,8 @@ use std::{num::NonZero, thread};
 
 use palisade_replication::Planted;
 use palisade_shard::TestFault;
-use palisade_simulator::{PLANTED_FAULTS, PlantedFault, simulate_storage};
+use palisade_simulator::{PLANTED_FAULTS, PlantedFault, simulate_storage, simulate_time};
+use palisade_timekeeping::TimeFault;
 
 /// Returns why a fault is not caught, or `None` if it is.
 fn missed(fault: &PlantedFault) -> Option<String> {
@@ -59,6 +60,28 @@ fn planted_faults_of_the_storage_are_detected() {
         let mut found =
             (0..1_000).filter_map(|seed| simulate_storage(seed, Planted::new(*fault)).err());
         !found.any(|violation| violation.invariant.contains(invariant))
+    };
+    let missed: Vec<_> = faults.into_iter().filter(is_missed).collect();
+    assert!(missed.is_empty(), "missed: {missed:?}");
+}
+
+#[test]
+fn planted_faults_of_the_clocks_break_the_order_of_readings() {
+    let faults = [
+        TimeFault::IgnoreDrift,
+        TimeFault::JumpAtTakeover,
+        TimeFault::IgnoreRoundTrip,
+        TimeFault::IgnoreCeilings,
+        TimeFault::SingleCeiling,
+        TimeFault::IgnoreSuspension,
+        TimeFault::IgnoreWitnesses,
+        TimeFault::IgnoreHorizon,
+        TimeFault::LeaveUtcEarly,
+    ];
+    let is_missed = |fault: &TimeFault| {
+        let mut found =
+            (0..2_000).filter_map(|seed| simulate_time(seed, Planted::new(*fault)).err());
+        !found.any(|violation| violation.invariant == "readings of clocks are ordered")
     };
     let missed: Vec<_> = faults.into_iter().filter(is_missed).collect();
     assert!(missed.is_empty(), "missed: {missed:?}");

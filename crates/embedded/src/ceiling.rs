@@ -1,0 +1,122 @@
+//! The durable ceiling of the timestamps that a database in a directory hands out.
+//!
+//! The log holds the timestamps of commits, and not those of snapshots and watches. If the wall
+//! clock is set back over a restart, a commit could otherwise land below one of them. A thread
+//! keeps the ceiling up to a second ahead while timestamps are handed out. A close lowers it to
+//! the present. After a crash, the next open pauses until the wall clock has reached it.
+
+use std::{
+    io,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicU64, Ordering},
+    },
+    thread::{self, JoinHandle},
+    time::Duration,
+};
+
+use palisade_clock::Timestamp;
+use palisade_timekeeping::CEILING_LEAD_US;
+use palisade_wal::{ClockMark, DataDir};
+
+use crate::{
+    clock::Clock,
+    messages::{Message, Neighbours},
+};
+
+/// How far the first ceiling after an open is set ahead, in microseconds.
+const FIRST_LEAD_US: u64 = 50_000;
+
+/// The ceiling of all shards. Dropping it records the last one.
+pub(crate) struct Ceiling {
+    shared: Arc<Shared>,
+    clock: Clock,
+    opened_us: u64,
+    /// `None` only during drop.
+    thread: Option<JoinHandle<()>>,
+}
+
+struct Shared {
+    directory: Arc<DataDir>,
+    /// `durable_us <= wanted_us`, and neither decreases.
+    wanted_us: AtomicU64,
+    durable_us: AtomicU64,
+    is_closed: AtomicBool,
+}
+
+impl Ceiling {
+    /// Takes the clock beyond the recorded ceiling. Starts the thread, which wakes the `shards`
+    /// whenever the ceiling has risen.
+    pub(crate) fn start(
+        directory: Arc<DataDir>,
+        clock: &mut Clock,
+        shards: Neighbours,
+    ) -> io::Result<Self> {
+        let ceiling_us = directory.clock().ceiling_us;
+        let ahead_us = ceiling_us.saturating_sub(clock.now().wall.latest_us);
+        if ahead_us <= CEILING_LEAD_US {
+            // Otherwise each crash would move the time further ahead of the wall clock.
+            thread::sleep(Duration::from_micros(ahead_us));
+        }
+        clock.move_beyond(Timestamp::from_physical_us(ceiling_us));
+        let [wanted_us, durable_us] = [ceiling_us; 2].map(AtomicU64::new);
+        let shared = Arc::new(Shared { directory, wanted_us, durable_us, is_closed: false.into() });
+        let raising = shared.clone();
+        let thread = thread::Builder::new().name("palisade-clock".to_owned());
+        let thread = Some(thread.spawn(move || raising.raise_until_closed(&shards))?);
+        Ok(Self { shared, clock: *clock, opened_us: clock.now().wall.latest_us, thread })
+    }
+
+    /// Returns the highest timestamp that may be handed out.
+    pub(crate) fn durable_ts(&self) -> Timestamp {
+        Timestamp::from_physical_us(self.shared.durable_us.load(Ordering::Acquire))
+    }
+
+    /// Asks for a higher ceiling if `ts`, which is about to be handed out, comes near it.
+    pub(crate) fn want(&self, ts: Timestamp) {
+        // The lead grows with the time since the open, so a short run leaves a short pause.
+        let (wanted_us, us) = (&self.shared.wanted_us, ts.physical_us());
+        let lead_us = us.saturating_sub(self.opened_us).clamp(FIRST_LEAD_US, CEILING_LEAD_US);
+        if ts > Timestamp::ZERO && us + lead_us / 2 > wanted_us.load(Ordering::Relaxed) {
+            wanted_us.fetch_max(us + lead_us, Ordering::Relaxed);
+            self.thread.iter().for_each(|thread| thread.thread().unpark());
+        }
+    }
+}
+
+impl Shared {
+    fn raise_until_closed(&self, shards: &Neighbours) {
+        while !self.is_closed.load(Ordering::Relaxed) {
+            let wanted_us = self.wanted_us.load(Ordering::Relaxed);
+            if wanted_us == self.durable_us.load(Ordering::Relaxed) {
+                thread::park();
+                continue;
+            }
+            self.record(wanted_us);
+            self.durable_us.store(wanted_us, Ordering::Release);
+            shards.all().for_each(|shard| shards.send(shard, Message::CeilingRaised));
+        }
+    }
+
+    fn record(&self, ceiling_us: u64) {
+        // A full disk that refuses even this overwrite must still serve reads and deletes. The
+        // directory's monitor repeats the write, and the log reports a disk that has failed.
+        let _ = self.directory.record_clock(ClockMark { ceiling_us, ..ClockMark::default() });
+    }
+}
+
+impl Drop for Ceiling {
+    fn drop(&mut self) {
+        self.shared.is_closed.store(true, Ordering::Relaxed);
+        // The thread holds the shards while it wakes them, so it may be the one that drops them.
+        if let Some(thread) = self.thread.take_if(|it| it.thread().id() != thread::current().id()) {
+            thread.thread().unpark();
+            // Fails only after a panic of the thread, which has reported itself.
+            let _ = thread.join();
+        }
+        let now_us = self.clock.now().wall.latest_us;
+        if now_us < self.shared.durable_us.load(Ordering::Relaxed) {
+            self.shared.record(now_us);
+        }
+    }
+}

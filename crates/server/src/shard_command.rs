@@ -1,0 +1,28 @@
+//! The messages in a shard's mailbox.
+
+use palisade_control::MapUpdate;
+use palisade_shard::RangeEnvelope;
+use palisade_wire::ShardId;
+
+use crate::metrics::ShardReport;
+
+/// A message between the shards of one node, or from its other threads.
+#[derive(Debug)]
+pub(crate) enum ShardCommand {
+    /// Send a report.
+    Report(tokio::sync::oneshot::Sender<ShardReport>),
+    /// Show that the shard works.
+    Ping(tokio::sync::oneshot::Sender<()>),
+    /// A range or a node has changed.
+    Install(MapUpdate),
+    /// A message from one range to another.
+    Relay(Box<RangeEnvelope>),
+    /// Run a turn: a part of a table was read, or the ceiling of timestamps has risen.
+    Wake,
+    /// This other shard of the node is refused.
+    FollowRefusal(ShardId),
+    /// This other shard of the node has checked its log.
+    SiblingChecked(ShardId),
+    /// Answer the pending requests, and stop.
+    Drain,
+}

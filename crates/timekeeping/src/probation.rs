@@ -1,0 +1,42 @@
+//! A node whose clock has contradicted another one serves only after it has agreed for a while.
+
+use palisade_wire::NodeId;
+
+use crate::limits::SECOND_NS;
+
+/// How long a clock must agree after a contradiction.
+const AGREEMENT_NS: u64 = 2 * SECOND_NS;
+
+/// A probation beyond this length shows a broken clock, and no single accident.
+const LASTING_NS: u64 = 5 * SECOND_NS;
+
+/// The time in which a node follows the cluster's time, and neither serves nor offers it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Probation {
+    since_ns: u64,
+    until_ns: u64,
+    /// The peer with the contradicting answer. `None` if most peers contradict this timekeeper.
+    pub(crate) peer: Option<NodeId>,
+}
+
+impl Probation {
+    /// Returns the probation after an answer of `peer`, which may extend an `earlier` one.
+    pub(crate) fn after_answer(earlier: Option<Self>, peer: NodeId, now_ns: u64) -> Self {
+        let (since_ns, until_ns) = earlier.map_or((now_ns, 0), |it| (it.since_ns, it.until_ns));
+        Self { since_ns, until_ns: until_ns.max(now_ns + AGREEMENT_NS), peer: Some(peer) }
+    }
+
+    /// Returns the probation of a timekeeper that most peers contradict.
+    pub(crate) fn of_timekeeper(now_ns: u64) -> Self {
+        Self { since_ns: now_ns, until_ns: now_ns + 2 * LASTING_NS, peer: None }
+    }
+
+    pub(crate) fn has_ended(&self, now_ns: u64) -> bool {
+        now_ns >= self.until_ns
+    }
+
+    /// Returns true if the node should leave its ranges to others.
+    pub(crate) fn is_lasting(&self) -> bool {
+        self.until_ns - self.since_ns > LASTING_NS
+    }
+}

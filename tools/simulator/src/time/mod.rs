@@ -1,0 +1,29 @@
+//! The clocks of a cluster without its shards, which makes runs cheap enough for many seeds.
+//!
+//! The clocks are those of production, with its constants. The lease of range 0 is an adversary: it
+//! passes from one voter to any other at any moment, also across a partition. The runs of whole
+//! clusters have the same clocks under the real lease.
+
+mod clocks;
+mod faults;
+pub(crate) mod machine;
+
+use palisade_replication::Planted;
+use palisade_timekeeping::TimeFault;
+
+use crate::{Violation, parameters::stream, run::catch_panic};
+use clocks::Clocks;
+
+/// Runs the clocks of a cluster under faults, and then without. Returns the number of readings by
+/// which a node could have served.
+///
+/// # Errors
+/// The first violation. The same seed fails again.
+pub fn simulate_time(seed: u64, planted: Planted<TimeFault>) -> Result<u64, Violation> {
+    catch_panic(|| {
+        let mut clocks = Clocks::draw(seed, planted);
+        faults::inject(&mut clocks, &mut stream(seed, "faults"))?;
+        faults::heal(&mut clocks)?;
+        Ok(clocks.readings)
+    })
+}
