@@ -164,7 +164,7 @@ const fn fault(
 /// All faults that the checks must catch.
 pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("count-learners", "", 20, |p| protocol(p, ProtocolFault::CountLearners)),
-    fault("unsynced-vote", "", 184, |p| protocol(p, ProtocolFault::UnsyncedVote)),
+    fault("unsynced-vote", "", 107, |p| protocol(p, ProtocolFault::UnsyncedVote)),
     fault("unsynced-confirmation", "", 0, |p| protocol(p, ProtocolFault::UnsyncedConfirmation)),
     fault("commit-by-counting", "", 1, |p| protocol(p, ProtocolFault::CommitByCounting)),
     fault("endless-lease", "", 2, |p| protocol(p, ProtocolFault::EndlessLease)),
@@ -268,7 +268,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         p.only = Some(Mode::Chain);
     }),
     fault("early-immediate-reads", "", 0, |p| plant(p, TestFault::EarlyImmediateReads)),
-    fault("ignore-dirty-keys", "", 40, |p| {
+    fault("ignore-dirty-keys", "", 58, |p| {
         plant(p, TestFault::IgnoreDirtyKeys);
         p.only = Some(Mode::Chain);
     }),
