@@ -177,6 +177,9 @@ impl Run {
         (at.lost, at.life) = (true, at.life + 1);
         self.world.invariants.fence(node);
         self.lost.push(node);
+        if self.lost.len() > 1 {
+            self.world.invariants.clocks.forget_ceilings();
+        }
     }
 
     /// Runs the command once. Returns why it has not completed, or `None`.
@@ -220,10 +223,14 @@ impl Run {
         Ok(Some(format!("no progress: {:?}", recovery.requests())))
     }
 
-    /// Names a new node as lost that has not been admitted, as the error advises.
+    /// Waits for a new node that is not admitted, and then names it as lost, as the error advises.
     fn follow_advice(&mut self, error: RecoveryError) -> String {
+        let has_started = |world: &World, node| {
+            world.shards().all(|(at, shard)| at.node != node || shard.is_admitted())
+        };
         if let RecoveryError::NotAdmitted(node) = error
             && node.0 >= self.world.parameters.first_nodes()
+            && !self.world.wait_for(5 * SECOND_US, |world| has_started(world, node))
         {
             self.destroy(node);
         }
