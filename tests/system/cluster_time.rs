@@ -11,6 +11,7 @@ use palisade::{BlockingClient, Timestamp};
 use palisade_client::{Client, ClusterStatus, NodeId};
 use palisade_cluster::{ClockConfig, ClockSourceConfig, Cluster, ClusterOptions};
 use palisade_history::{TimestampedOperation, check_timestamps, timestamps::Order};
+use palisade_wal::DataDir;
 
 use crate::support::{
     add, kill_all, operations::record, options, palisade, pause, run, skew::Skew, text, this_test,
@@ -25,6 +26,15 @@ async fn wait_until(client: &Client, holds: impl Fn(&ClusterStatus) -> bool) {
         assert!(start.elapsed().as_secs() < 120, "{:?}", client.internal().status().await);
         pause(Duration::from_millis(50)).await;
     }
+}
+
+/// Waits until the nodes have applied some more commits.
+async fn wait_for_load(client: &Client) {
+    let applied = |status: &ClusterStatus| -> u64 {
+        status.nodes().iter().flat_map(|node| &node.shards).map(|it| it.applied_entries).sum()
+    };
+    let before = applied(&client.cluster_status().await.unwrap());
+    wait_until(client, |status| applied(status) > before + 300).await;
 }
 
 fn check(history: &[TimestampedOperation]) {
@@ -61,7 +71,7 @@ fn check_skewed_nodes(rounds: u8) {
                     nodes.clone().for_each(|node| cluster.kill(node).unwrap());
                     pause(Duration::from_millis(500)).await;
                     nodes.for_each(|node| start(cluster, node));
-                    cluster.wait_until_serving().await.unwrap();
+                    wait_for_load(&cluster.wait_until_serving().await.unwrap()).await;
                 }
             });
             check(&history.await);
@@ -104,6 +114,7 @@ fn cluster_changes_its_source_in_both_directions_while_it_serves() {
                     cluster.wait_until_serving().await.unwrap();
                 }
                 wait_until(&client, |status| (0..3).all(|node| is_changed(status, node))).await;
+                wait_for_load(&client).await;
             }
         });
         check(&history.await);
@@ -212,6 +223,8 @@ fn reopening_an_embedded_database_does_not_move_its_time_ahead() {
     let dir = tempfile::tempdir().unwrap();
     for _ in 0..5 {
         let read_us = snapshot_ts(&open(dir.path())).physical_us();
-        assert!(read_us < wall_us() + 100_000);
+        let (mut closed, _) = DataDir::existing(&dir.path().join("db"), &[]).unwrap();
+        closed.read_manifest().unwrap();
+        assert!((read_us..wall_us() + 1_000).contains(&closed.clock().ceiling_us));
     }
 }

@@ -78,7 +78,9 @@ impl Ceiling {
         let (wanted_us, us) = (&self.shared.wanted_us, ts.physical_us());
         let lead_us = us.saturating_sub(self.opened_us).clamp(FIRST_LEAD_US, CEILING_LEAD_US);
         if ts > Timestamp::ZERO && us + lead_us / 2 > wanted_us.load(Ordering::Relaxed) {
-            wanted_us.fetch_max(us + lead_us, Ordering::Relaxed);
+            // One write then covers all reads of the past.
+            wanted_us
+                .fetch_max(us.max(self.clock.now().wall.latest_us) + lead_us, Ordering::Relaxed);
             self.thread.iter().for_each(|thread| thread.thread().unpark());
         }
     }

@@ -136,6 +136,11 @@ impl Executor {
 
     /// Runs turns until the shard is drained.
     pub(crate) async fn run(&self) {
+        self.run_until(|| self.is_drained()).await;
+    }
+
+    /// Runs turns until a condition holds after one.
+    pub(crate) async fn run_until(&self, is_done: impl Fn() -> bool) {
         let mut wake_after_us = None;
         loop {
             match wake_after_us {
@@ -152,7 +157,7 @@ impl Executor {
             self.maintain_log();
             let backlog_us = self.runtime.borrow().backlog_due_us();
             wake_after_us = [wakes_us, backlog_us].into_iter().flatten().min();
-            if self.is_drained() {
+            if is_done() {
                 return;
             }
             if wake_after_us == Some(0) || self.inbox.is_due() {

@@ -6,7 +6,10 @@ use std::{
     net::{SocketAddr, TcpListener as Probe, TcpStream},
     panic, process,
     rc::Rc,
-    sync::{Arc, OnceLock},
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicU16, Ordering},
+    },
     thread,
     time::{Duration, Instant},
 };
@@ -258,13 +261,15 @@ struct Shapes {
     resolved: OnceLock<Shape>,
 }
 
-/// The clock during a start.
+/// The clock during a start and a stop.
 #[derive(Default)]
 struct Times {
     /// The bits of the highest timestamp in the log of any shard.
     logged: Watermark,
     /// Set before the shards serve.
     clock: OnceLock<ClockHandle>,
+    /// The number of shards that need the clock no more.
+    drained: AtomicU16,
 }
 
 impl Times {
@@ -627,5 +632,9 @@ async fn run_shard(start: ShardThread) -> Result<(), StartError> {
         }
     });
     executor.run().await;
+    if times.drained.fetch_add(1, Ordering::Relaxed) + 1 < config.shards && shard.0 == 0 {
+        // The clock needs the connections and the lease of this shard.
+        executor.run_until(|| times.drained.load(Ordering::Relaxed) == config.shards).await;
+    }
     Ok(())
 }

@@ -20,13 +20,16 @@
 
 use std::{cmp::Reverse, collections::BinaryHeap, mem};
 
-use palisade_clock::{Now, Timestamp};
+use palisade_clock::{Interval, Now, Timestamp};
 use palisade_wire::{Durations, Outcome, Rejection, Response};
 
 use crate::turn::ConnectionId;
 
 /// Waiting replies at which a shard rejects further requests.
 const MAX_WAITING: usize = 64 * 1024;
+
+/// How long a reply waits for a clock that does not know the time, in microseconds.
+const MAX_TIMELESS_US: u64 = 1_000_000;
 
 /// Replies that wait for a timestamp to pass.
 #[derive(Debug, Default)]
@@ -72,6 +75,11 @@ impl CommitWait {
             let waiting = Waiting { visible_ts, number, since_us, connection, response };
             self.waiting.push(Reverse(waiting));
         }
+        let is_late =
+            |Reverse(it): &Reverse<Waiting>| it.since_us + MAX_TIMELESS_US <= now.monotonic_us;
+        if now.wall == Interval::UNKNOWN && self.waiting.peek().is_some_and(is_late) {
+            self.give_up(|_| true);
+        }
         while self.waiting.peek().is_some_and(|Reverse(w)| is_over(w.visible_ts)) {
             let Some(Reverse(Waiting { since_us, connection, mut response, .. })) =
                 self.waiting.pop()
@@ -96,22 +104,22 @@ impl CommitWait {
 
     pub(crate) fn set_ceiling(&mut self, ceiling_ts: Timestamp, era: u128) {
         if mem::replace(&mut self.era, era) != era {
-            self.doubt_uncovered_commits();
+            // No log holds the timestamp of a commit that has only read. Above the ceiling, the new
+            // era may have written below it.
+            let covered_ts = self.ceiling_ts();
+            self.give_up(|Waiting { visible_ts, response, .. }| {
+                *visible_ts > covered_ts && matches!(response.outcome, Outcome::Committed { .. })
+            });
         }
         self.ceiling_ts = Some(ceiling_ts);
     }
 
-    /// Makes clients ask again for commits above the ceiling. No log holds the timestamp of one
-    /// that has only read, so a new era may have written below it.
-    fn doubt_uncovered_commits(&mut self) {
+    /// Replaces some of the waiting replies by a rejection, so that their clients ask again.
+    fn give_up(&mut self, is_affected: impl Fn(&Waiting) -> bool) {
         let mut all = mem::take(&mut self.waiting).into_vec();
-        for Reverse(Waiting { visible_ts, response, .. }) in &mut all {
-            if !self.is_covered(*visible_ts)
-                && matches!(response.outcome, Outcome::Committed { .. })
-            {
-                *visible_ts = Timestamp::ZERO;
-                response.outcome = Outcome::Rejected(Rejection::Unknown);
-            }
+        for Reverse(waiting) in all.iter_mut().filter(|Reverse(waiting)| is_affected(waiting)) {
+            waiting.visible_ts = Timestamp::ZERO;
+            waiting.response.outcome = Outcome::Rejected(Rejection::Unknown);
         }
         self.waiting = all.into();
     }

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use palisade_clock::{Now, Timestamp};
+use palisade_clock::{Interval, Now, Timestamp};
 use palisade_wire::{Operation, ReadKind, Rejection};
 
 use crate::turn::RequestOrigin;
@@ -50,16 +50,18 @@ impl EarlyReads {
         let (Operation::Get { kind, .. } | Operation::Scan { kind, .. }) = &mut operation else {
             return Ok(Some(operation));
         };
-        let certain_us =
-            now.wall.latest_us - now.wall.earliest_us.min(self.ceiling_ts.physical_us());
+        let certain_us = now.wall.latest_us - now.wall.earliest_us;
         match kind {
             ReadKind::Snapshot => *kind = of_now(now),
             // No timestamp that has certainly passed is this recent.
             ReadKind::Stale { max_us, .. } if *max_us <= certain_us => *kind = of_now(now),
             _ => {}
         }
-        let (ReadKind::AsOf(at_ts) | ReadKind::Stale { at_least: at_ts, .. }) = *kind else {
-            return Ok(Some(operation));
+        let at_ts = match *kind {
+            ReadKind::AsOf(at_ts) => at_ts,
+            // The replica may choose any timestamp that has passed.
+            ReadKind::Stale { at_least, .. } => at_least.max(settled_ts(now, Timestamp::MAX)),
+            _ => return Ok(Some(operation)),
         };
         if at_ts <= settled_ts(now, self.ceiling_ts) || hasty {
             return Ok(Some(operation));
@@ -75,10 +77,12 @@ impl EarlyReads {
         Ok(None)
     }
 
-    /// Removes and returns a read whose timestamp has passed.
+    /// Removes and returns a read whose timestamp has passed. While the time is unknown, returns
+    /// any read, so that it is rejected.
     pub(crate) fn next(&mut self, now: Now) -> Option<(RequestOrigin, Operation)> {
         let first = self.waiting.first_entry()?;
-        (first.key().0 <= settled_ts(now, self.ceiling_ts)).then(|| first.remove())
+        let is_due = first.key().0 <= settled_ts(now, self.ceiling_ts);
+        (is_due || now.wall == Interval::UNKNOWN).then(|| first.remove())
     }
 
     /// Returns the microseconds until the next timestamp has passed, at the earliest.

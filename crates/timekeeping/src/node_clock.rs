@@ -312,7 +312,9 @@ impl NodeClock {
 
     fn raise_ceiling(&mut self, ts: Timestamp) {
         if self.view().needs_ceiling_for(ts) {
-            let ceiling_us = ts.physical_us() + self.config.ceiling_lead_us();
+            // One write then covers all reads of the past.
+            let now_us = self.estimate.map_or(0, |it| it.at(self.now_ns()).interval().earliest_us);
+            let ceiling_us = ts.physical_us().max(now_us) + self.config.ceiling_lead_us();
             self.record.ceiling_us = ceiling_us.min(Interval::UNKNOWN.latest_us);
             self.ask(Audience::All);
         }
@@ -470,8 +472,10 @@ impl NodeClock {
                 self.estimate = self.estimate.or(Err(problem));
                 return;
             }
-            Some(Decision::Probe(ts)) => return self.raise_ceiling(ts),
-            None => return,
+            Some(Decision::Probe { ceiling_us }) if ceiling_us > self.record.ceiling_us => {
+                self.record.ceiling_us = ceiling_us;
+            }
+            Some(Decision::Probe { .. }) | None => return,
         }
         self.ask(Audience::All);
     }

@@ -10,7 +10,7 @@
 //! | more | until the horizon: they may be witnesses of each other |
 //! | any, to leave UTC | the proposal is given up: a node on UTC needs no witness |
 
-use palisade_clock::{MAX_COMMIT_LEAD_US, Timestamp};
+use palisade_clock::MAX_COMMIT_LEAD_US;
 use palisade_wire::{ClockProblem, ControlLease};
 
 use crate::{
@@ -30,8 +30,8 @@ const MAX_STEERED_BOUND_US: u64 = 10_000;
 const JUMP_DISTANCE_NS: u64 = 5 * SECOND_NS;
 const JUMP_DELAY_NS: u64 = 60 * SECOND_NS;
 
-/// A proposal to leave UTC is given up after this time.
-const LEAVE_UTC_NS: u64 = 3 * SECOND_NS;
+/// A probe is repeated after this time, and a change of the kind that has not begun is given up.
+const PATIENCE_NS: u64 = 3 * SECOND_NS;
 
 /// No era begins before the second day of 1970, so that timestamps have a past.
 const FIRST_TIME_US: u64 = 86_400 * 1_000_000;
@@ -39,8 +39,10 @@ const FIRST_TIME_US: u64 = 86_400 * 1_000_000;
 /// The next step of a timekeeper.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Decision {
-    /// Raise the ceiling for this timestamp, to see whose disks take a record.
-    Probe(Timestamp),
+    /// Raise the ceiling to this, to see whose disks take a record.
+    Probe {
+        ceiling_us: u64,
+    },
     Propose(Era),
     Begin(Offered),
     /// No era can begin yet, for a reason that an operator must see.
@@ -61,6 +63,8 @@ pub(crate) struct Tenure {
     steered_ns: u64,
     /// Since when most wall clocks are far ahead of the cluster's time.
     behind_since_ns: Option<u64>,
+    /// The ceiling of the last probe, and when it was requested.
+    probe: Option<(u64, u64)>,
     proposal: Option<Proposal>,
 }
 
@@ -85,6 +89,7 @@ impl Tenure {
             confirmed: None,
             steered_ns: leased_ns,
             behind_since_ns: None,
+            probe: None,
             proposal: None,
         }
     }
@@ -113,7 +118,7 @@ impl Tenure {
             (Some(time), _) => {
                 (self.steered_ns, self.proposal) = (now_ns, None);
                 let kind = self.kind_to_change_to(time, own, present, now_ns)?;
-                if let Some(probe) = probe(time, own, present) {
+                if let Some(probe) = self.probe(own, present, now_ns) {
                     return Some(probe);
                 }
                 kind
@@ -169,7 +174,21 @@ impl Tenure {
         (is_due && begins_quickly(present)).then_some(TimeKind::Cluster)
     }
 
-    /// Returns true if all members are configured for a kind, and their disks take records.
+    /// Returns a probe, unless enough disks have just taken a record. A proposal stops the running
+    /// time for good, so it must not wait for a disk that hangs.
+    fn probe(&mut self, own: &Report, present: &Attendance<'_>, now_ns: u64) -> Option<Decision> {
+        self.probe.take_if(|(_, probed_ns)| now_ns >= *probed_ns + PATIENCE_NS);
+        let (ceiling_us, _) = *self.probe.get_or_insert((own.ceiling_us + 1, now_ns));
+        let writes = |report: &Report| report.recorded_ceiling_us >= ceiling_us;
+        let able = present.with(writes);
+        let are_enough = match own.era.kind {
+            TimeKind::Cluster => begins_quickly(&able),
+            TimeKind::Utc => self.all_want(TimeKind::Cluster, &able),
+        };
+        (!are_enough || !writes(own)).then_some(Decision::Probe { ceiling_us })
+    }
+
+    /// Returns true if all members are configured for a kind, and have recorded their era.
     fn all_want(&self, kind: TimeKind, present: &Attendance<'_>) -> bool {
         let willing = present.with(|report| report.wanted == kind && report.is_recorded);
         willing.missing() <= usize::from(self.config.planted.is(TimeFault::LeaveUtcEarly))
@@ -183,7 +202,7 @@ impl Tenure {
         present: &Attendance<'_>,
         now_ns: u64,
     ) -> bool {
-        now_ns >= proposal.proposed_ns + LEAVE_UTC_NS
+        now_ns >= proposal.proposed_ns + PATIENCE_NS
             && match own.era.kind {
                 TimeKind::Cluster => leaves_utc(own) && proposal.stopped_ns.is_none(),
                 TimeKind::Utc => self.all_want(TimeKind::Cluster, present),
@@ -204,7 +223,11 @@ impl Tenure {
     /// Begins the proposed era, once no node serves by an earlier one.
     fn begin(&mut self, own: &Report, present: &Attendance<'_>, now_ns: u64) -> Option<Decision> {
         let stopped = present.with(|report| report.era == own.era && report.is_recorded);
-        if !own.is_recorded || !stopped.has_quorum() {
+        let is_late = now_ns >= self.proposal?.proposed_ns + WITNESS_NS;
+        if !own.is_recorded {
+            return is_late.then_some(Decision::Wait(ClockProblem::Unrecorded));
+        }
+        if !stopped.has_quorum() {
             return None;
         }
         let (planted, problem) = (self.config.planted, self.wait_for_missing(&stopped));
@@ -215,7 +238,6 @@ impl Tenure {
                 return None;
             }
             if let Some(problem) = problem {
-                let is_late = now_ns >= proposal.proposed_ns + WITNESS_NS;
                 return is_late.then_some(Decision::Wait(problem));
             }
             let expired_ns =
@@ -261,16 +283,6 @@ impl Tenure {
 /// Returns true if these nodes can begin an era without waiting for the horizon.
 fn begins_quickly(nodes: &Attendance<'_>) -> bool {
     nodes.missing() <= 1 && nodes.has_quorum()
-}
-
-/// Returns a probe, unless enough disks have just taken a record. A proposal stops the running
-/// time for good, so it must not wait for a disk that hangs.
-fn probe(time: Offered, own: &Report, present: &Attendance<'_>) -> Option<Decision> {
-    let Offered::Cluster(bounds) = time else { return None };
-    let now_us = bounds.interval().latest_us;
-    let writes = |report: &Report| report.recorded_ceiling_us > now_us;
-    let is_able = writes(own) && begins_quickly(&present.with(writes));
-    (!is_able).then(|| Decision::Probe(Timestamp::from_physical_us(now_us)))
 }
 
 /// Returns true if the proposed era is the cluster's own time, and the one before may be UTC.

@@ -86,7 +86,9 @@ impl View {
 
     /// Returns true if the ceiling should rise, because a shard is about to hand out `ts`.
     pub fn needs_ceiling_for(&self, ts: Timestamp) -> bool {
-        !self.is_on_utc() && ts.physical_us() >= self.covered_us + CEILING_STEP_US
+        // Between two eras, a higher ceiling would only delay the next one.
+        matches!(self.source, Source::Cluster(_))
+            && ts.physical_us() >= self.covered_us + CEILING_STEP_US
     }
 }
 

@@ -272,7 +272,10 @@ impl DataDir {
     /// Unless the manifest was read.
     pub fn record_clock(&self, clock: ClockMark) -> Result<(), DataDirError> {
         let monitor = self.monitor.as_ref().expect("the directory was claimed");
-        monitor.record_clock(clock).map_err(failed("write", &self.path.join(MANIFEST)))
+        // A disk that was full at the start may have left the directory without a manifest.
+        let created = monitor.create_manifest(mode_like(&self.path.join(IDENTITY)));
+        let recorded = created.and_then(|()| monitor.record_clock(clock));
+        recorded.map_err(failed("write", &self.path.join(MANIFEST)))
     }
 
     /// Returns the backend that is safe here: `wanted`, or [`Backend::Direct`] on a file system

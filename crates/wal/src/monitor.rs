@@ -153,8 +153,7 @@ impl Monitor {
     /// Makes the state of the clock durable.
     pub(crate) fn record_clock(&self, clock: ClockMark) -> io::Result<()> {
         let mut recorded = self.recorded.lock();
-        // Only a disk that was full at the start leaves a directory without a manifest.
-        recorded.manifest.as_ref().ok_or(ErrorKind::StorageFull)?;
+        assert!(recorded.manifest.is_some(), "the manifest was created");
         recorded.clock = clock;
         self.write_manifest(&mut recorded)
     }

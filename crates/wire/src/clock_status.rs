@@ -48,6 +48,8 @@ pub enum ClockProblem {
         /// The time until they have stopped for certain.
         left_s: u64,
     },
+    /// It is the timekeeper, and its disk has not taken the record of a new era.
+    Unrecorded,
     /// No peer has answered for a second.
     Isolated,
     /// Its bound has reached the limit without a timekeeper.
@@ -88,6 +90,7 @@ impl fmt::Display for ClockProblem {
                      all but one of them, or wait {left_s} s"
                 );
             }
+            Self::Unrecorded => "it can't write the file `manifest`: its disk is full or hangs",
             Self::Isolated => "it reaches no other node, so the time may have moved on without it",
             Self::Horizon => {
                 "the error bound of its clock has reached clock.max_offset_us, because no leader \

@@ -230,3 +230,28 @@ fn read_that_waits_for_its_ceiling_misses_no_commit_of_a_later_era() {
         other => assert!(matches!(other, Outcome::Rejected(it) if it.is_retryable()), "{other:?}"),
     }
 }
+
+#[test]
+fn node_that_loses_the_time_rejects_the_reads_that_wait_for_it() {
+    let mut world = cluster(3);
+    let kind = ReadKind::AsOf(time(&world, 0).last_passed().saturating_add_us(2 * SECOND_US));
+    let get = Operation::Get { range: RANGE, key: world.script_key(RANGE), kind };
+    world.isolate(&[0]);
+    let outcome = world.ask(at(0), get, 2 * SECOND_US);
+    assert_eq!(outcome, Some(Outcome::Rejected(Rejection::NotServing { hint: None })));
+}
+
+#[test]
+fn stale_reads_after_a_long_pause_are_recent_and_need_one_ceiling() {
+    let mut world = cluster(3);
+    snapshot(&mut world);
+    world.run_for(100 * SECOND_US);
+    let (writes, recent_us) = (world.clock_writes(), time(&world, 0).earliest_us - SECOND_US);
+    for _ in 0..20 {
+        let kind = ReadKind::Stale { max_us: 3_600 * SECOND_US, at_least: Timestamp::ZERO };
+        let (leader, key) = (world.await_leader(RANGE), world.script_key(RANGE));
+        let outcome = world.ask(leader, Operation::Get { range: RANGE, key, kind }, SECOND_US);
+        assert!(outcome.unwrap().visible_ts().unwrap().physical_us() > recent_us);
+    }
+    assert_eq!(world.clock_writes(), writes + 3);
+}
