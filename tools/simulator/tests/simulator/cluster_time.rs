@@ -206,7 +206,8 @@ fn time_is_kept_after_a_failed_transfer_of_range_0() {
     world.verdict().unwrap();
 }
 
-/// The reader is cut off before a second node has recorded its ceiling.
+/// The reader is cut off before a second node has recorded its ceiling. Its shard hangs until its
+/// clock has entered the next era.
 #[test]
 fn read_that_waits_for_its_ceiling_misses_no_commit_of_a_later_era() {
     let mut world = cluster(3);
@@ -216,6 +217,8 @@ fn read_that_waits_for_its_ceiling_misses_no_commit_of_a_later_era() {
     world.isolate(&[reader.node.0]);
     let asked_us = time(&world, 0).earliest_us;
     let read = world.send(reader, Operation::Get { range: RANGE, key, kind: ReadKind::Snapshot });
+    world.run_for(SECOND_US / 100);
+    world.hang_shard(reader.node.0.into(), 0, 9 * SECOND_US);
     for other in [1, 2].map(|other| usize::from(reader.node.0 + other) % 3) {
         world.crash(other);
         world.set_wall_error(other, -HOUR_US);
