@@ -85,10 +85,12 @@ impl EarlyReads {
         (is_due || now.wall == Interval::UNKNOWN).then(|| first.remove())
     }
 
-    /// Returns the microseconds until the next timestamp has passed, at the earliest.
+    /// Returns the microseconds until the next timestamp has passed, at the earliest. The driver
+    /// runs a turn when the ceiling rises.
     pub(crate) fn next_us(&self, now: Now) -> Option<u64> {
         let ((at_ts, _), _) = self.waiting.first_key_value()?;
-        (*at_ts <= self.ceiling_ts).then(|| now.wall.until_passed_us(*at_ts))
+        let waits_for_ceiling = *at_ts > self.ceiling_ts && now.wall.has_passed(*at_ts);
+        (!waits_for_ceiling).then(|| now.wall.until_passed_us(*at_ts))
     }
 
     /// Returns the timestamp that the ceiling must cover for the next read. A caller may ask for
@@ -125,5 +127,30 @@ fn detached(operation: Operation) -> Operation {
             Operation::Scan { scan, kind }
         }
         other => other,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use palisade_wire::RangeId;
+
+    use super::*;
+    use crate::turn::ConnectionId;
+
+    #[test]
+    fn read_ahead_of_the_ceiling_gets_a_turn_to_ask_for_a_higher_one() {
+        let at = |us| Now { monotonic_us: us, wall: Interval::around(us, 0) };
+        let (mut reads, at_ts) = (EarlyReads::new(1), Timestamp::from_physical_us(900));
+        reads.ceiling_ts = Timestamp::from_physical_us(500);
+        let connection = ConnectionId(0);
+        let origin = RequestOrigin { connection, request_id: 1, since_us: 0, is_restore: false };
+        let get =
+            Operation::Get { range: RangeId(1), key: "k".into(), kind: ReadKind::AsOf(at_ts) };
+        assert_eq!(reads.pass(origin, get, false, at(100)), Ok(None));
+        assert_eq!(reads.next_us(at(100)), Some(801));
+        assert_eq!((reads.next_us(at(901)), reads.wanted_ts(at(901))), (None, at_ts));
+        assert!(reads.next(at(901)).is_none());
+        reads.ceiling_ts = at_ts;
+        assert!(reads.next(at(901)).is_some());
     }
 }
