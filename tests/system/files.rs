@@ -378,7 +378,7 @@ fn node_whose_log_is_moved_ends_at_a_write_and_names_the_cause() {
     db.put("a", "1").unwrap();
     let (log, aside) = (cluster.dir().join("node-0/shard-000/log"), cluster.dir().join("aside"));
     fs::rename(&log, &aside).unwrap();
-    let hasty = db.clone().with_timeout(Duration::from_millis(100));
+    let hasty = db.with_timeout(Duration::from_millis(100));
     wait_until(|| {
         hasty.put("b", "2").is_err()
             && cluster.last_words(0).contains("while the data directory was open")

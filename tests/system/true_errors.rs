@@ -40,7 +40,7 @@ fn span_may_cross_a_split_key_that_is_the_zero_byte() {
     let split_keys = vec!["\0".into(), "m".into()];
     let builder =
         DatabaseBuilder::new().storage(StorageOptions { split_keys, ..Default::default() });
-    let db = BlockingClient::from(builder.clone().open_directory(dir.path()).unwrap());
+    let db = BlockingClient::from(builder.open_directory(dir.path()).unwrap());
     let fill = || db.commit(Commit::new().put([0], "1").put("a", "1").put("z", "1")).unwrap();
     for (end, left) in [("a", 2), ("n", 1)] {
         fill();

@@ -22,7 +22,7 @@ fn write(alone: &mut Alone, numbers: Range<u64>, commit: impl Fn(u64) -> (RangeI
     for first in numbers.clone().step_by(8) {
         let send = |alone: &mut Alone, number| {
             let (range, commit) = commit(number);
-            let operation = alone.operation(SessionId((1 + number % 8).into()), range, commit);
+            let operation = alone.operation(SessionId(1 + number % 8), range, commit);
             alone.send(operation)
         };
         let batch = first..numbers.end.min(first + 8);
