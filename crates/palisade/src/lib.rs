@@ -172,5 +172,5 @@ pub use deprecated::{
 pub use palisade_client::InProcess;
 
 #[cfg(all(doctest, feature = "embedded"))]
-#[doc = include_str!("../../../README.md")]
+#[doc = include_str!(concat!("../", env!("CARGO_PKG_README")))]
 struct Readme;
