@@ -1,0 +1,72 @@
+# Three nodes on one machine: see docs/operating/containers.md.
+name: palisade
+
+x-container: &container
+  image: palisade
+  # The service `init` builds the image. No registry has it.
+  pull_policy: never
+  read_only: true
+  cap_drop: [ALL]
+  security_opt: ["no-new-privileges:true"]
+
+x-node: &node
+  <<: *container
+  depends_on:
+    init:
+      condition: service_completed_successfully
+  restart: unless-stopped
+  # A node drains for at most 10 s.
+  stop_grace_period: 15s
+  # A node uses half of this limit for rows. Without one, each would use half of the machine.
+  mem_limit: 2g
+  ulimits:
+    nofile: 65536
+  environment:
+    # For `docker compose exec node-0 palisade ...`.
+    PALISADE_CONNECT: 127.0.0.1:7000
+    PALISADE_KEY_FILE: /etc/palisade/admin.key
+  # With /readyz, `docker compose up --wait` returns when the nodes serve.
+  healthcheck:
+    test: [CMD, curl, -fsS, --noproxy, "*", "http://127.0.0.1:9000/readyz"]
+    interval: 5s
+    timeout: 5s
+    start_period: 60s
+
+services:
+  # Writes the configurations, the secret and the keys at the first start.
+  init:
+    <<: *container
+    build:
+      context: ../..
+      dockerfile: tools/deploy/Dockerfile
+    command: >-
+      init --if-missing --hosts node-0,node-1,node-2 --shards 1 --listen 0.0.0.0
+      --data-dir /var/lib/palisade --out /etc/palisade
+    network_mode: none
+    healthcheck:
+      disable: true
+    volumes: ["config:/etc/palisade"]
+
+  node-0:
+    <<: *node
+    command: start --config /etc/palisade/node-0.toml
+    ports: ["127.0.0.1:7000:7000", "127.0.0.1:9000:9000"]
+    volumes: ["config:/etc/palisade:ro", "data-0:/var/lib/palisade"]
+
+  node-1:
+    <<: *node
+    command: start --config /etc/palisade/node-1.toml
+    ports: ["127.0.0.1:7001:7000", "127.0.0.1:9001:9000"]
+    volumes: ["config:/etc/palisade:ro", "data-1:/var/lib/palisade"]
+
+  node-2:
+    <<: *node
+    command: start --config /etc/palisade/node-2.toml
+    ports: ["127.0.0.1:7002:7000", "127.0.0.1:9002:9000"]
+    volumes: ["config:/etc/palisade:ro", "data-2:/var/lib/palisade"]
+
+volumes:
+  config:
+  data-0:
+  data-1:
+  data-2:
