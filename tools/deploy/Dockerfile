@@ -5,6 +5,8 @@
 FROM docker.io/library/rust:1.95-trixie AS build
 WORKDIR /src
 COPY . .
+# The commit that `palisade --version` prints.
+ARG PALISADE_COMMIT
 RUN --mount=type=cache,target=/usr/local/cargo/registry,sharing=locked \
     cargo install --locked --path crates/cli --root /out
 
