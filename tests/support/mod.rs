@@ -42,7 +42,8 @@ fn executor() -> ExecutorConfig {
         Err(_) => ExecutorConfig::Auto,
         Ok("ring") => ExecutorConfig::Ring,
         Ok("glommio") => ExecutorConfig::Glommio,
-        Ok(other) => panic!("PALISADE_EXECUTOR is ring or glommio, not {other}"),
+        Ok("epoll") => ExecutorConfig::Epoll,
+        Ok(other) => panic!("PALISADE_EXECUTOR is ring, glommio or epoll, not {other}"),
     }
 }
 

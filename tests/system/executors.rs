@@ -19,23 +19,38 @@ use crate::support::{load, options, palisade, run, terms, text, wait_until_all_s
 /// The operation of io_uring_register(2) that provides receive buffers, since Linux 5.19.
 const REGISTER_PBUF_RING: u64 = 22;
 
+/// The system calls of io_uring, which Docker's default profile refuses.
+const IO_URING: [i64; 3] =
+    [libc::SYS_io_uring_setup, libc::SYS_io_uring_enter, libc::SYS_io_uring_register];
+
 /// Makes the kernel answer this thread and its children as one before 5.19 would.
 fn imitate_old_kernel() {
     let is_new =
         SeccompCondition::new(1, SeccompCmpArgLen::Dword, SeccompCmpOp::Eq, REGISTER_PBUF_RING);
     let rule = SeccompRule::new(vec![is_new.unwrap()]).unwrap();
+    refuse([(libc::SYS_io_uring_register, vec![rule])], libc::EINVAL);
+}
+
+/// Makes system calls of this thread and its children fail. A call without rules always fails.
+fn refuse(calls: impl IntoIterator<Item = (i64, Vec<SeccompRule>)>, errno: i32) {
     let filter = SeccompFilter::new(
-        [(libc::SYS_io_uring_register, vec![rule])].into(),
+        calls.into_iter().collect(),
         SeccompAction::Allow,
-        SeccompAction::Errno(libc::EINVAL.cast_unsigned()),
+        SeccompAction::Errno(errno.cast_unsigned()),
         env::consts::ARCH.try_into().unwrap(),
     );
     seccompiler::apply_filter(&BpfProgram::try_from(filter.unwrap()).unwrap()).unwrap();
 }
 
+/// Returns the verdict of `palisade doctor` on io_uring, and its finding.
 fn doctor() -> String {
     let mut doctor = Command::new(env!("CARGO_BIN_EXE_palisade"));
-    text(&doctor.args(["doctor", "--data-dir", env!("CARGO_TARGET_TMPDIR")]).output().unwrap())
+    doctor.args(["doctor", "--json", "--data-dir", env!("CARGO_TARGET_TMPDIR")]);
+    let output = doctor.output().unwrap();
+    let findings: Vec<serde_json::Value> =
+        serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"));
+    let finding = findings.iter().find(|finding| finding["check"] == "io_uring").unwrap();
+    ["verdict", "found"].map(|field| finding[field].as_str().unwrap()).join(": ")
 }
 
 fn start(executor: ExecutorConfig) -> Cluster {
@@ -61,12 +76,55 @@ fn executor_falls_back_to_glommio_on_old_kernel() {
     thread::spawn(move || run(test())).join().unwrap();
 }
 
+#[test]
+fn executor_falls_back_to_epoll_without_io_uring() {
+    const CAUSE: &str = "a seccomp filter refuses io_uring";
+    let test = async || {
+        // Stricter profiles also refuse to read the state of the kernel's clock.
+        let calls = IO_URING.into_iter().chain([libc::SYS_adjtimex, libc::SYS_clock_adjtime]);
+        refuse(calls.map(|call| (call, Vec::new())), libc::EPERM);
+        let mut cluster = start(ExecutorConfig::Auto);
+        cluster.wait_until_serving().await.unwrap().put("key", "value").await.unwrap();
+        (0..3).for_each(|node| cluster.kill(node).unwrap());
+        (0..3).for_each(|node| cluster.start_node(node).unwrap());
+        let client = cluster.wait_until_serving().await.unwrap();
+        assert_eq!(client.get("key").await.unwrap().unwrap().value, "value");
+        let status = text(&palisade(&cluster, &["status"]).await);
+        assert!(status.contains("epoll, because") && status.contains(CAUSE), "{status}");
+
+        for named in [ExecutorConfig::Ring, ExecutorConfig::Glommio] {
+            let error = start(named).wait_until_serving().await.unwrap_err().to_string();
+            assert!(error.contains(CAUSE) && error.contains("\"auto\""), "{error}");
+            assert!(!error.contains("panicked"), "{error}");
+        }
+    };
+    thread::spawn(move || run(test())).join().unwrap();
+}
+
+#[test]
+fn doctor_names_why_io_uring_is_missing() {
+    let [setup, enter, _] = IO_URING;
+    for (call, errno, cause) in [
+        (setup, libc::EPERM, "a seccomp filter refuses io_uring"),
+        (enter, libc::EPERM, "a seccomp filter refuses io_uring"),
+        (setup, libc::ENOSYS, "a seccomp filter hides io_uring"),
+    ] {
+        let filtered = thread::spawn(move || {
+            refuse([(call, Vec::new())], errno);
+            doctor()
+        });
+        let found = filtered.join().unwrap();
+        assert!(found.starts_with("slow: executor epoll") && found.contains(cause), "{found}");
+    }
+}
+
 /// If the load kept heartbeats from being sent or read, ranges would elect leaders.
 #[test]
 #[ignore = "nightly"]
 fn executor_keeps_heartbeats_going_under_load() {
     let ring = doctor().contains("executor ring").then_some((ExecutorConfig::Ring, "ring"));
-    for (executor, name) in ring.into_iter().chain([(ExecutorConfig::Glommio, "glommio")]) {
+    let others = [(ExecutorConfig::Glommio, "glommio"), (ExecutorConfig::Epoll, "epoll")];
+    for (executor, name) in ring.into_iter().chain(others) {
         run(async {
             let mut cluster = start(executor);
             cluster.wait_until_serving().await.unwrap();

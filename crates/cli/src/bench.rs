@@ -103,11 +103,13 @@ impl BackendArgument {
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
 pub(crate) enum ExecutorArgument {
-    /// The ring if the kernel has what it needs, else glommio
+    /// The ring if it starts, glommio on an older kernel, epoll without io_uring
     Auto,
     /// One io_uring per shard
     Ring,
     Glommio,
+    /// Needs no io_uring
+    Epoll,
 }
 
 impl ExecutorArgument {
@@ -116,6 +118,7 @@ impl ExecutorArgument {
             Self::Auto => ExecutorConfig::Auto,
             Self::Ring => ExecutorConfig::Ring,
             Self::Glommio => ExecutorConfig::Glommio,
+            Self::Epoll => ExecutorConfig::Epoll,
         }
     }
 }

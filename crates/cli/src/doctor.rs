@@ -106,7 +106,7 @@ pub(crate) async fn run(arguments: &Arguments) -> Result<(), Failure> {
     }
     let mut findings = vec![
         kernel(),
-        ring(),
+        ring(arguments.shards),
         clock(),
         suspension(),
         cores(arguments.shards),
@@ -185,15 +185,26 @@ fn kernel() -> Finding {
     )
 }
 
-fn ring() -> Finding {
+fn ring(shards: Option<u16>) -> Finding {
     let limit = getrlimit(Resource::Memlock).current;
     let limit = limit.map_or("unlimited".to_owned(), |bytes| format!("{} KiB", bytes / 1024));
-    let choice = ExecutorConfig::Auto.choose(|| ExecutorKind::Ring.probe());
-    let works = choice.kind.probe();
-    let problem = works.as_ref().err().map(|error| format!("; it does not start: {error}"));
-    let found = format!("executor {choice}{}; {limit} may be locked", problem.unwrap_or_default());
-    let advice = "allow io_uring, and raise the limit of locked memory (ulimit -l)";
-    Finding::new("io_uring", found).unless(works.is_ok(), Verdict::Unsafe, advice)
+    // Each takes a thread. More shards than cores are a finding of their own.
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    let shards = shards.unwrap_or(u16::MAX).clamp(1, cores.try_into().unwrap_or(u16::MAX));
+    match ExecutorConfig::Auto.probe(shards) {
+        Ok(choice) => {
+            let found = format!("executor {choice}; {limit} may be locked");
+            let advice = "a node runs on epoll; remove that cause for more throughput";
+            let has_io_uring = choice.kind != ExecutorKind::Epoll;
+            Finding::new("io_uring", found).unless(has_io_uring, Verdict::Slow, advice)
+        }
+        Err(error) => Finding {
+            check: "io_uring",
+            verdict: Verdict::Unsafe,
+            found: format!("no executor starts: {error}"),
+            advice: "allow epoll and timerfd, and check the limits of files and threads",
+        },
+    }
 }
 
 /// Checks the oscillator, which is all that the cluster's own time needs.

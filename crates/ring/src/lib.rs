@@ -58,5 +58,7 @@ mod timers;
 pub use executor::{is_running, kernel_entries, run, spawn, yield_now};
 pub use file::File;
 pub use pages::{PAGE_BYTES, Pages};
+pub use ring::check_io_uring;
 pub use sleep::{Sleep, sleep};
 pub use tcp::{ReadHalf, TcpListener, WriteHalf, connect};
+pub use timers::Timers;

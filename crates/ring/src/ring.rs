@@ -13,7 +13,7 @@ use std::{
 
 use bytes::BytesMut;
 use io_uring::{
-    IoUring, cqueue, opcode, squeue,
+    IoUring, Probe, cqueue, opcode, squeue,
     types::{CancelBuilder, Fd, FsyncFlags, SubmitArgs, Timespec},
 };
 use slab::Slab;
@@ -180,6 +180,17 @@ pub(crate) fn new_file(result: i32) -> OwnedFd {
 /// Returns the result of an operation, as a system call would.
 pub(crate) fn check(result: i32) -> io::Result<usize> {
     usize::try_from(result).map_err(|_| io::Error::from_raw_os_error(-result))
+}
+
+/// Makes each of the three system calls of io_uring once, in a form that Linux 5.6 knows.
+///
+/// # Errors
+///
+/// The error of the first call that the kernel refuses.
+pub fn check_io_uring() -> io::Result<()> {
+    let io = IoUring::new(1)?;
+    io.submitter().register_probe(&mut Probe::new())?;
+    io.submit().map(drop)
 }
 
 impl Ring {

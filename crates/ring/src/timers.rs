@@ -4,33 +4,35 @@ use std::{collections::BTreeMap, task::Waker, time::Instant};
 
 /// The wakers of the tasks that sleep, by the time at which they are due.
 #[derive(Debug, Default)]
-pub(crate) struct Timers {
+pub struct Timers {
     waiting: BTreeMap<(Instant, u64), Waker>,
     next_id: u64,
 }
 
 impl Timers {
     /// Returns the number of a new timer.
-    pub(crate) fn add(&mut self) -> u64 {
+    pub fn add(&mut self) -> u64 {
         self.next_id += 1;
         self.next_id
     }
 
     /// Sets the waker of a timer. Replaces its earlier waker.
-    pub(crate) fn set(&mut self, (due, id): (Instant, u64), waker: &Waker) {
+    pub fn set(&mut self, (due, id): (Instant, u64), waker: &Waker) {
         self.waiting.insert((due, id), waker.clone());
     }
 
-    pub(crate) fn remove(&mut self, timer: (Instant, u64)) {
+    /// Removes a timer, if it is set.
+    pub fn remove(&mut self, timer: (Instant, u64)) {
         self.waiting.remove(&timer);
     }
 
     /// Returns when the next timer is due.
-    pub(crate) fn next(&self) -> Option<Instant> {
+    pub fn next(&self) -> Option<Instant> {
         self.waiting.first_key_value().map(|((due, _), _)| *due)
     }
 
-    pub(crate) fn wake_due(&mut self) {
+    /// Removes the timers that are due, and wakes their tasks.
+    pub fn wake_due(&mut self) {
         if self.waiting.is_empty() {
             return;
         }

@@ -5,8 +5,8 @@
 //!
 //! Invariants:
 //! - Only a shard's own thread touches its state. Shards communicate through bounded mailboxes.
-//! - Nothing on a shard's thread blocks on a disk: syncs go through the shard's ring, and another
-//!   thread prepares segments.
+//! - Nothing on a shard's thread blocks on a disk: syncs go through the shard's ring or another
+//!   thread, and a further thread prepares segments.
 //! - A failed sync ends the process, because the contents of the disk are unknown after it.
 //! - No borrow of a shard's state is held across an await.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "drives the real machine")]

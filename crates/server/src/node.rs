@@ -45,7 +45,7 @@ use crate::{
     log_sync::sync_log,
     outbound::Outbound,
     peer_connections::{dial_peer, serve_peer},
-    reactor::{ExecutorChoice, ExecutorKind, ExecutorThread, TcpListener, sleep, spawn},
+    reactor::{ExecutorChoice, ExecutorThread, IdleThread, TcpListener, sleep, spawn},
     refusals::Side,
     secrets::{SecretError, read_secrets},
     shard_command::ShardCommand,
@@ -108,10 +108,7 @@ pub enum StartError {
         source: io::Error,
     },
     /// The executor of a shard cannot start.
-    #[error(
-        "the executor of a shard cannot start: {0}. Allow io_uring, and raise `ulimit -l`. \
-         `executor = \"ring\"` needs Linux 6.1"
-    )]
+    #[error("the executor of a shard cannot start: {0}")]
     Executor(io::Error),
 }
 
@@ -147,9 +144,9 @@ pub fn run(mut config: Config, started: impl FnOnce()) -> Result<(), StartError>
             check_free(address).map_err(|source| StartError::Listen { address, source })?;
         }
     }
-    abort_on_panic();
     raise_file_limit();
-    let executor = config.executor.choose(|| ExecutorKind::Ring.probe());
+    let (executor, threads) = config.executor.start(shards).map_err(StartError::Executor)?;
+    abort_on_panic();
     tracing::info!("the executor is {executor}");
     let mut signals = Signals::new(TERM_SIGNALS).expect("signals can be caught");
 
@@ -171,7 +168,7 @@ pub fn run(mut config: Config, started: impl FnOnce()) -> Result<(), StartError>
     }
     let (shapes, versions) = (Arc::new(Shapes::default()), Arc::new(SharedVersions::default()));
     let (times, mut shards) = (Arc::new(Times::default()), Vec::new());
-    for (shard, receiver) in receivers.into_iter().enumerate() {
+    for (shard, (receiver, thread)) in receivers.into_iter().zip(threads).enumerate() {
         let shard = ShardId(u16::try_from(shard).expect("the config allows fewer"));
         let mut siblings = senders.clone();
         let own_mailbox = siblings.remove(usize::from(shard.0));
@@ -193,7 +190,7 @@ pub fn run(mut config: Config, started: impl FnOnce()) -> Result<(), StartError>
             verdict: verdict.clone(),
             drained: drained.clone(),
         };
-        let thread = spawn_shard(start)?;
+        let thread = spawn_shard(start, thread);
         shards.push(RunningShard { thread, opened, drained });
     }
     let mut check_stop = || {
@@ -341,7 +338,7 @@ fn finish(shards: Vec<RunningShard>) -> Result<(), StartError> {
         }
     }
     for shard in shards {
-        shard.thread.join().map_err(StartError::Executor)??;
+        shard.thread.join()?;
     }
     Ok(())
 }
@@ -440,29 +437,22 @@ struct ShardThread {
     drained: Arc<Watermark>,
 }
 
-/// Reports the end of a shard, also if its executor does not start.
-struct Ended(Arc<Watermark>);
-
-impl Drop for Ended {
-    fn drop(&mut self) {
-        self.0.advance(1);
-    }
-}
-
-fn spawn_shard(start: ShardThread) -> Result<ExecutorThread<Result<(), StartError>>, StartError> {
+fn spawn_shard(
+    start: ShardThread,
+    thread: IdleThread<Result<(), StartError>>,
+) -> ExecutorThread<Result<(), StartError>> {
     // Pin shards only if each has a core of its own. Where nodes share cores, the kernel schedules
     // better.
     let cores = thread::available_parallelism().map_or(1, usize::from);
     let has_own = usize::from(start.config.shards) == cores && start.config.nodes.len() == 1;
     let core = has_own.then_some(usize::from(start.shard.0));
-    let (name, kind) = (format!("palisade-{}", start.shard.0), start.choice.kind);
-    let ended = Ended(start.drained.clone());
+    let drained = start.drained.clone();
     let main = move || async move {
         let result = run_shard(start).await;
-        drop(ended);
+        drained.advance(1);
         result
     };
-    kind.start(name, core, main).map_err(StartError::Executor)
+    thread.run(core, main)
 }
 
 /// Opens the log of a shard, whose records go to `replayed`, and the file of its tables.

@@ -5,19 +5,21 @@ use std::{fmt, io};
 use palisade_wire::ExecutorStatus;
 use serde::{Deserialize, Serialize};
 
-use super::thread::ExecutorKind;
+use super::{kind::ExecutorKind, restrictions::Restrictions, thread::IdleThread};
 
 /// The setting that chooses the executor of a node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ExecutorConfig {
-    /// The ring if the kernel has what it needs, else glommio.
+    /// The ring if it starts, glommio if the kernel is too old for the ring, else epoll.
     #[default]
     Auto,
     /// One io_uring per shard. Needs Linux 6.1.
     Ring,
     /// The executor glommio, with three rings per shard.
     Glommio,
+    /// Tokio on epoll. Needs no io_uring.
+    Epoll,
 }
 
 /// The executor that a node uses, and why.
@@ -44,31 +46,114 @@ impl ExecutorChoice {
 }
 
 impl ExecutorConfig {
-    /// Chooses the executor. `probe` finds out whether the ring works on this machine.
-    pub fn choose(self, probe: impl FnOnce() -> io::Result<()>) -> ExecutorChoice {
-        let named = "the configuration names it".to_owned();
-        let (kind, reason) = match self {
-            Self::Ring => (ExecutorKind::Ring, named),
-            Self::Glommio => (ExecutorKind::Glommio, named),
-            Self::Auto => match probe() {
-                Ok(()) => (ExecutorKind::Ring, "the kernel has what it needs".to_owned()),
-                Err(error) => (ExecutorKind::Glommio, format!("the ring does not start: {error}")),
-            },
+    /// Returns the executor that a node with this many shards would use on this machine.
+    ///
+    /// ```
+    /// use palisade_server::{ExecutorConfig, ExecutorKind};
+    ///
+    /// assert_eq!(ExecutorConfig::Epoll.probe(2)?.kind, ExecutorKind::Epoll);
+    /// # Ok::<(), std::io::Error>(())
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// No executor starts that this setting allows. The text names the cause.
+    pub fn probe(self, shards: u16) -> io::Result<ExecutorChoice> {
+        self.start::<()>(shards).map(|(choice, _)| choice)
+    }
+
+    /// Chooses the executor, and starts it on one thread for each shard.
+    ///
+    /// A trial with one ring would not do: all rings of a user share the limit of locked memory.
+    ///
+    /// # Errors
+    ///
+    /// As [`ExecutorConfig::probe`].
+    pub(crate) fn start<T: Send + 'static>(
+        self,
+        shards: u16,
+    ) -> io::Result<(ExecutorChoice, Vec<IdleThread<T>>)> {
+        self.choose(|kind| {
+            let threads = || (0..shards).map(|shard| IdleThread::start(kind, shard)).collect();
+            if !kind.needs_io_uring() {
+                return threads();
+            }
+            // Glommio panics without io_uring.
+            let started = palisade_ring::check_io_uring().and_then(|()| threads());
+            started.map_err(|error| Restrictions::read().explain(error))
+        })
+    }
+
+    /// Returns the first executor that this setting allows and for which `start` succeeds.
+    fn choose<T>(
+        self,
+        start: impl Fn(ExecutorKind) -> io::Result<T>,
+    ) -> io::Result<(ExecutorChoice, T)> {
+        let take = |kind, reason: &str| {
+            start(kind).map(|started| (ExecutorChoice { kind, reason: reason.to_owned() }, started))
         };
-        ExecutorChoice { kind, reason }
+        let named = |kind: ExecutorKind| {
+            take(kind, "the configuration names it").map_err(|error| {
+                if !kind.needs_io_uring() {
+                    return error;
+                }
+                let advice = format!("Set `executor` to \"auto\" instead of \"{kind}\"");
+                io::Error::new(error.kind(), format!("{error}. {advice}"))
+            })
+        };
+        match self {
+            Self::Ring => named(ExecutorKind::Ring),
+            Self::Glommio => named(ExecutorKind::Glommio),
+            Self::Epoll => named(ExecutorKind::Epoll),
+            Self::Auto => {
+                take(ExecutorKind::Ring, "the kernel has what it needs").or_else(|error| {
+                    let reason = format!("the ring does not start: {error}");
+                    // Glommio helps only on an old kernel.
+                    if error.kind() != io::ErrorKind::InvalidInput {
+                        return take(ExecutorKind::Epoll, &reason);
+                    }
+                    take(ExecutorKind::Glommio, &reason).or_else(|error| {
+                        take(ExecutorKind::Epoll, &format!("{reason}; nor does glommio: {error}"))
+                    })
+                })
+            }
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use io::ErrorKind::{InvalidInput, OutOfMemory};
+
+    use super::{ExecutorKind::*, *};
+
+    fn choose(
+        config: ExecutorConfig,
+        failures: &[(ExecutorKind, io::ErrorKind)],
+    ) -> Option<ExecutorKind> {
+        let start = |kind| match failures.iter().find(|(failing, _)| *failing == kind) {
+            Some((_, error)) => Err(io::Error::from(*error)),
+            None => Ok(kind),
+        };
+        config.choose(start).ok().map(|(choice, _)| choice.kind)
+    }
 
     #[test]
-    fn auto_takes_glommio_if_the_ring_does_not_start() {
-        let old_kernel = || Err(io::ErrorKind::InvalidInput.into());
-        assert_eq!(ExecutorConfig::Auto.choose(old_kernel).kind, ExecutorKind::Glommio);
-        assert_eq!(ExecutorConfig::Auto.choose(|| Ok(())).kind, ExecutorKind::Ring);
-        assert_eq!(ExecutorConfig::Ring.choose(old_kernel).kind, ExecutorKind::Ring);
-        assert_eq!(ExecutorConfig::Glommio.choose(|| Ok(())).kind, ExecutorKind::Glommio);
+    fn auto_falls_back_by_the_cause() {
+        let auto = |failures| choose(ExecutorConfig::Auto, failures);
+        assert_eq!(auto(&[]), Some(Ring));
+        assert_eq!(auto(&[(Ring, InvalidInput)]), Some(Glommio));
+        assert_eq!(auto(&[(Ring, OutOfMemory)]), Some(Epoll));
+        assert_eq!(auto(&[(Ring, InvalidInput), (Glommio, OutOfMemory)]), Some(Epoll));
+        assert_eq!(auto(&[(Ring, OutOfMemory), (Epoll, OutOfMemory)]), None);
+    }
+
+    #[test]
+    fn named_executor_has_no_fallback() {
+        let configs = [ExecutorConfig::Ring, ExecutorConfig::Glommio, ExecutorConfig::Epoll];
+        for (config, kind) in configs.into_iter().zip([Ring, Glommio, Epoll]) {
+            assert_eq!(choose(config, &[]), Some(kind));
+            assert_eq!(choose(config, &[(kind, InvalidInput)]), None);
+        }
     }
 }

@@ -15,14 +15,16 @@ pub(crate) struct DirectFile {
 
 impl DirectFile {
     /// Returns true if the executor of this thread reads files. Glommio is not used for that: it
-    /// submits no reads while tasks are busy, and blocks its thread when it opens a file.
+    /// submits no reads while tasks are busy, and blocks its thread when it opens a file. Epoll
+    /// cannot wait for files.
     pub(crate) fn is_supported() -> bool {
         palisade_ring::is_running()
     }
 
     /// Opens a file. Panics unless [`DirectFile::is_supported`].
     pub(crate) async fn open(path: &Path) -> io::Result<Self> {
-        let file = open_on_ring(path, libc::O_RDONLY | libc::O_DIRECT).await?;
+        let flags = libc::O_RDONLY | libc::O_DIRECT;
+        let file = open_with_fallback(File::open, path, flags).await?;
         Ok(Self { file, buffers: RefCell::default() })
     }
 
@@ -46,11 +48,15 @@ impl DirectFile {
     }
 }
 
-/// Opens a file on the ring. Leaves out `O_DIRECT` on file systems that refuse it.
-pub(super) async fn open_on_ring(path: &Path, flags: i32) -> io::Result<File> {
-    match File::open(path, flags).await {
+/// Opens a file with `open`. Leaves out `O_DIRECT` on file systems that refuse it.
+pub(super) async fn open_with_fallback<F>(
+    open: impl AsyncFn(&Path, i32) -> io::Result<F>,
+    path: &Path,
+    flags: i32,
+) -> io::Result<F> {
+    match open(path, flags).await {
         Err(error) if error.kind() == io::ErrorKind::InvalidInput => {
-            File::open(path, flags & !libc::O_DIRECT).await
+            open(path, flags & !libc::O_DIRECT).await
         }
         opened => opened,
     }
@@ -63,11 +69,11 @@ mod tests {
     use palisade_wal::SlotLayout;
 
     use super::*;
-    use crate::reactor::ExecutorKind;
+    use crate::reactor::ExecutorConfig;
 
     #[test]
     fn read_returns_exact_bytes_or_fails() {
-        if ExecutorKind::Ring.probe().is_err() {
+        if ExecutorConfig::Ring.probe(1).is_err() {
             return;
         }
         let dir = tempfile::tempdir().unwrap();

@@ -1,4 +1,4 @@
-//! Carries out the sync plans of a log, through the ring of the current executor.
+//! Carries out the sync plans of a log, without blocking the thread of the executor.
 
 use std::{io, path::Path, sync::Arc};
 
@@ -6,7 +6,7 @@ use glommio::io::{BufferedFile, DmaFile, OpenOptions};
 use palisade_ring::{File, Pages};
 use palisade_wal::{Backend, SyncPlan};
 
-use super::direct_file::open_on_ring;
+use super::{direct_file::open_with_fallback, epoll, kind::ExecutorKind};
 
 /// Limit of one direct write, in bytes.
 const MAX_WRITE_BYTES: usize = 1024 * 1024;
@@ -21,13 +21,15 @@ pub struct LogFile {
 /// With [`Backend::Mapped`], a sync makes the page cache durable, which holds the appended bytes.
 ///
 /// With [`Backend::Direct`], pages are written past the page cache. `O_DSYNC` makes each write as
-/// durable as after a sync, so it takes one round through the ring instead of two.
+/// durable as after a sync, so it takes one operation instead of two.
 #[derive(Debug)]
 enum Opened {
     /// With the memory for direct writes.
     Ring(File, Pages),
     GlommioMapped(BufferedFile),
     GlommioDirect(DmaFile),
+    /// With the memory for direct writes.
+    Epoll(epoll::File, Pages),
 }
 
 impl LogFile {
@@ -83,13 +85,19 @@ impl Opened {
             // Not the flags of rustix 1.1: its `DSYNC` is `O_SYNC`, which also syncs times.
             Backend::Direct => (libc::O_DSYNC, libc::O_DIRECT),
         };
-        if palisade_ring::is_running() {
-            let file = open_on_ring(path, libc::O_RDWR | dsync | direct).await?;
-            return Ok(Self::Ring(file, Pages::default()));
-        }
-        match backend {
-            Backend::Mapped => Ok(Self::GlommioMapped(BufferedFile::open(path).await?)),
-            Backend::Direct => {
+        match (ExecutorKind::current(), backend) {
+            (ExecutorKind::Ring, _) => {
+                let flags = libc::O_RDWR | dsync | direct;
+                Ok(Self::Ring(open_with_fallback(File::open, path, flags).await?, Pages::default()))
+            }
+            (ExecutorKind::Epoll, _) => {
+                let file = open_with_fallback(epoll::File::open, path, dsync | direct).await?;
+                Ok(Self::Epoll(file, Pages::default()))
+            }
+            (ExecutorKind::Glommio, Backend::Mapped) => {
+                Ok(Self::GlommioMapped(BufferedFile::open(path).await?))
+            }
+            (ExecutorKind::Glommio, Backend::Direct) => {
                 let mut options = OpenOptions::new();
                 options.read(true).write(true).custom_flags(dsync);
                 Ok(Self::GlommioDirect(options.dma_open(path).await?))
@@ -100,6 +108,7 @@ impl Opened {
     async fn sync(&self) -> io::Result<()> {
         match self {
             Self::Ring(file, _) => file.sync_data().await,
+            Self::Epoll(file, _) => file.sync_data().await,
             Self::GlommioMapped(file) => Ok(file.fdatasync().await?),
             Self::GlommioDirect(_) => unreachable!("direct writes need no sync"),
         }
@@ -119,6 +128,11 @@ impl Opened {
                 (written, *pages) = file.write_at(std::mem::take(pages), position).await;
                 written
             }
+            Self::Epoll(file, pages) => {
+                fill(pages.resize(len));
+                *pages = file.write_at(std::mem::take(pages), position).await?;
+                Ok(())
+            }
             Self::GlommioDirect(file) => {
                 let mut bytes = file.alloc_dma_buffer(len);
                 fill(bytes.as_bytes_mut());
@@ -135,6 +149,7 @@ impl Opened {
     async fn close(self) -> io::Result<()> {
         match self {
             Self::Ring(file, _) => file.close().await,
+            Self::Epoll(file, _) => file.close().await,
             Self::GlommioMapped(file) => Ok(file.close().await?),
             Self::GlommioDirect(file) => Ok(file.close().await?),
         }
@@ -146,7 +161,7 @@ mod tests {
     use std::fs;
 
     use super::*;
-    use crate::reactor::ExecutorKind;
+    use crate::reactor::tests::on_each_executor;
 
     /// Returns the flags with which this process has opened a file.
     fn flags_of(path: &Path) -> i32 {
@@ -160,18 +175,14 @@ mod tests {
 
     #[test]
     fn direct_writes_sync_data_and_no_times() {
-        let ring = ExecutorKind::Ring.probe().is_ok().then_some(ExecutorKind::Ring);
-        for kind in ring.into_iter().chain([ExecutorKind::Glommio]) {
+        on_each_executor(|| async {
             let segment = tempfile::NamedTempFile::new().unwrap().into_temp_path();
             let path = segment.canonicalize().unwrap();
-            let test = move || async move {
-                let opened = Opened::open(&path, Backend::Direct).await.unwrap();
-                let flags = flags_of(&path);
-                opened.close().await.unwrap();
-                flags
-            };
-            let flags = kind.start("test".to_owned(), None, test).unwrap().join().unwrap();
-            assert_eq!(flags & libc::O_SYNC, libc::O_DSYNC, "{kind}");
-        }
+            let mut opened = Opened::open(&path, Backend::Direct).await.unwrap();
+            assert_eq!(flags_of(&path) & libc::O_SYNC, libc::O_DSYNC);
+            opened.write(4_096, |page| page.fill(7), 4_096).await.unwrap();
+            opened.close().await.unwrap();
+            assert!(fs::read(&path).unwrap() == [[0; 4_096], [7; 4_096]].concat());
+        });
     }
 }

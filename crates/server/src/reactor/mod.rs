@@ -1,24 +1,29 @@
 //! What a shard needs of its thread's executor: tasks, timers, sockets and files.
 //!
-//! The rest of this crate calls no executor directly. There are two: `palisade-ring`, with one
-//! io_uring per thread, and glommio, which also runs on kernels before Linux 6.1. Each function
-//! uses the one that runs on the current thread.
+//! The rest of this crate calls no executor directly. There are three: `palisade-ring`, with one
+//! io_uring per thread; glommio, for kernels before Linux 6.1; and tokio on epoll, for machines
+//! without io_uring. Each function uses the one that runs on the current thread.
 
 mod choice;
 mod direct_file;
+mod epoll;
+mod kind;
 mod log_file;
+mod restrictions;
 mod tasks;
 mod tcp;
+#[cfg(test)]
+mod tests;
 mod thread;
 
 pub use self::{
     choice::{ExecutorChoice, ExecutorConfig},
+    kind::ExecutorKind,
     log_file::LogFile,
-    thread::ExecutorKind,
 };
 pub(crate) use self::{
     direct_file::DirectFile,
     tasks::{kernel_entries, sleep, spawn, yield_now},
     tcp::{Connection, Reader, TcpListener, Writer, connect},
-    thread::ExecutorThread,
+    thread::{ExecutorThread, IdleThread},
 };

@@ -2,13 +2,15 @@
 
 use std::{future::Future, time::Duration};
 
+use super::{epoll, kind::ExecutorKind};
+
 /// Starts a task on the executor of this thread.
 pub(crate) fn spawn(task: impl Future<Output = ()> + 'static) {
-    if palisade_ring::is_running() {
-        palisade_ring::spawn(task);
-    } else {
+    match ExecutorKind::current() {
+        ExecutorKind::Ring => palisade_ring::spawn(task),
         // In the task queue of the current task.
-        glommio::spawn_local(task).detach();
+        ExecutorKind::Glommio => drop(glommio::spawn_local(task).detach()),
+        ExecutorKind::Epoll => drop(tokio::task::spawn_local(task)),
     }
 }
 
@@ -20,19 +22,19 @@ pub(crate) fn kernel_entries() -> u64 {
 
 /// Waits for a time.
 pub(crate) async fn sleep(time: Duration) {
-    if palisade_ring::is_running() {
-        palisade_ring::sleep(time).await;
-    } else {
-        glommio::timer::sleep(time).await;
+    match ExecutorKind::current() {
+        ExecutorKind::Ring => palisade_ring::sleep(time).await,
+        ExecutorKind::Glommio => glommio::timer::sleep(time).await,
+        ExecutorKind::Epoll => epoll::sleep(time).await,
     }
 }
 
 /// Lets the tasks run that wait for completions which have arrived. Glommio looks at those
 /// of files only once it is idle, or a socket has an event.
 pub(crate) async fn yield_now() {
-    if palisade_ring::is_running() {
-        palisade_ring::yield_now().await;
-    } else {
-        glommio::executor().yield_task_queue_now().await;
+    match ExecutorKind::current() {
+        ExecutorKind::Ring => palisade_ring::yield_now().await,
+        ExecutorKind::Glommio => glommio::executor().yield_task_queue_now().await,
+        ExecutorKind::Epoll => tokio::task::yield_now().await,
     }
 }

@@ -10,8 +10,9 @@ use std::{
 use bytes::BytesMut;
 use futures_lite::{AsyncReadExt, AsyncWriteExt, FutureExt, io as halves};
 use glommio::net::{TcpListener as GlommioListener, TcpStream};
+use tokio::{io::AsyncWriteExt as _, net::TcpStream as EpollStream};
 
-use super::tasks::sleep;
+use super::{epoll, kind::ExecutorKind, tasks::sleep};
 
 /// Bytes that the first read of a connection takes at most, and a later one. A connection takes
 /// little memory until it is accepted.
@@ -23,6 +24,7 @@ const READ_BYTES: usize = 64 * 1024;
 pub(crate) enum TcpListener {
     Ring(palisade_ring::TcpListener),
     Glommio(GlommioListener),
+    Epoll(tokio::net::TcpListener),
 }
 
 /// A connection.
@@ -39,6 +41,7 @@ pub(crate) enum Reader {
     Ring(palisade_ring::ReadHalf),
     /// With the memory for a read, which doubles with each read up to [`READ_BYTES`].
     Glommio(halves::ReadHalf<TcpStream>, Vec<u8>),
+    Epoll(tokio::io::ReadHalf<EpollStream>),
 }
 
 /// The sending side of a connection.
@@ -46,14 +49,15 @@ pub(crate) enum Reader {
 pub(crate) enum Writer {
     Ring(palisade_ring::WriteHalf),
     Glommio(halves::WriteHalf<TcpStream>),
+    Epoll(tokio::io::WriteHalf<EpollStream>),
 }
 
 impl TcpListener {
     pub(crate) fn bind(address: SocketAddr) -> io::Result<Self> {
-        if palisade_ring::is_running() {
-            palisade_ring::TcpListener::bind(address).map(Self::Ring)
-        } else {
-            Ok(Self::Glommio(GlommioListener::bind(address)?))
+        match ExecutorKind::current() {
+            ExecutorKind::Ring => palisade_ring::TcpListener::bind(address).map(Self::Ring),
+            ExecutorKind::Glommio => Ok(Self::Glommio(GlommioListener::bind(address)?)),
+            ExecutorKind::Epoll => epoll::listen(address).map(Self::Epoll),
         }
     }
 
@@ -61,20 +65,32 @@ impl TcpListener {
         match self {
             Self::Ring(listener) => listener.accept().await.map(Connection::of_ring),
             Self::Glommio(listener) => Ok(Connection::of_glommio(listener.accept().await?)),
+            Self::Epoll(listener) => Ok(Connection::of_epoll(listener.accept().await?.0)),
         }
     }
 }
 
 /// Connects to an address.
 pub(crate) async fn connect(address: SocketAddr, limit: Duration) -> io::Result<Connection> {
-    if !palisade_ring::is_running() {
-        return Ok(Connection::of_glommio(TcpStream::connect_timeout(address, limit).await?));
-    }
     let timeout = async {
         sleep(limit).await;
         Err(io::ErrorKind::TimedOut.into())
     };
-    palisade_ring::connect(address).or(timeout).await.map(Connection::of_ring)
+    match ExecutorKind::current() {
+        ExecutorKind::Ring => {
+            async { palisade_ring::connect(address).await.map(Connection::of_ring) }
+                .or(timeout)
+                .await
+        }
+        ExecutorKind::Glommio => {
+            Ok(Connection::of_glommio(TcpStream::connect_timeout(address, limit).await?))
+        }
+        ExecutorKind::Epoll => {
+            async { EpollStream::connect(address).await.map(Connection::of_epoll) }
+                .or(timeout)
+                .await
+        }
+    }
 }
 
 impl Connection {
@@ -88,6 +104,13 @@ impl Connection {
         let (reader, writer) = halves::split(stream);
         let reader = Reader::Glommio(reader, Vec::new());
         Self { reader, writer: Writer::Glommio(writer), descriptor }
+    }
+
+    fn of_epoll(stream: EpollStream) -> Self {
+        let descriptor = stream.as_raw_fd();
+        // Not `into_split`, whose writer ends the stream when it is dropped.
+        let (reader, writer) = tokio::io::split(stream);
+        Self { reader: Reader::Epoll(reader), writer: Writer::Epoll(writer), descriptor }
     }
 }
 
@@ -110,6 +133,7 @@ impl Reader {
                 into.extend_from_slice(&scratch[..read]);
                 Ok(read)
             }
+            Self::Epoll(half) => epoll::read(half, into).await,
         }
     }
 }
@@ -120,6 +144,7 @@ impl Writer {
         match self {
             Self::Ring(half) => half.write_all(bytes).await,
             Self::Glommio(half) => (half.write_all(&bytes).await, bytes),
+            Self::Epoll(half) => (half.write_all(&bytes).await, bytes),
         }
     }
 }

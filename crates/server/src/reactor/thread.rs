@@ -1,117 +1,95 @@
-//! Starts the threads of shards, each with an executor.
+//! The threads of shards, each with an executor.
+//!
+//! A thread starts its executor first, and receives its task later. So a node can still choose
+//! another executor if the last of its threads fails to start.
 
-use std::{fmt, future::Future, io, thread, time::Duration};
+use std::{
+    io, panic,
+    sync::mpsc,
+    thread::{self, JoinHandle},
+};
 
-use glommio::{ExecutorJoinHandle, Latency, LocalExecutorBuilder, Placement, Shares};
-use rustix::thread::{CpuSet, sched_setaffinity};
+use futures_lite::future::BoxedLocal;
+use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 
-/// Preempt timer of glommio. It is set so high that it never fires.
-///
-/// HAZARD: glommio 0.9.0 can sleep with runnable tasks. If an executor loses its core for longer
-/// than its preempt timer just before it runs its tasks, it runs none, concludes that none is
-/// runnable, and sleeps until an event wakes it. If no further event comes, it sleeps for ever.
-/// This was seen at a start, and under load on a machine with fewer cores than threads.
-///
-/// The timer is not needed here: completions of tasks of a latency class arrive in a ring that
-/// interrupts long runs, and no task here runs long.
-const PREEMPT_TIMER: Duration = Duration::from_secs(3600);
+use super::kind::ExecutorKind;
 
-/// Memory that glommio registers for its rings, in bytes. The log does not use it.
-const RING_MEMORY_BYTES: usize = 1 << 20;
+/// Creates the task of a thread, on that thread.
+type Main<T> = Box<dyn FnOnce() -> BoxedLocal<T> + Send>;
 
-/// An executor for the threads of shards.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ExecutorKind {
-    /// The crate `palisade-ring`. Needs Linux 6.1.
-    Ring,
-    /// The crate `glommio`.
-    Glommio,
-}
-
-/// A thread that runs an executor.
+/// A thread whose executor has started, and waits for a task. Dropping it ends the thread.
 #[derive(Debug)]
-pub(crate) enum ExecutorThread<T: Send + 'static> {
-    Ring(thread::JoinHandle<io::Result<T>>),
-    Glommio(ExecutorJoinHandle<T>),
+pub(crate) struct IdleThread<T> {
+    main: mpsc::Sender<Main<T>>,
+    thread: ExecutorThread<T>,
 }
 
-impl fmt::Display for ExecutorKind {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Ring => "ring",
-            Self::Glommio => "glommio",
-        })
-    }
-}
+/// A thread that runs a task.
+#[derive(Debug)]
+pub(crate) struct ExecutorThread<T>(JoinHandle<Option<T>>);
 
-impl ExecutorKind {
-    /// Starts a thread that runs the task which `main` returns, on the core `core` if there is one.
+impl<T: Send + 'static> IdleThread<T> {
+    /// Starts the thread of a shard, and waits until its executor runs.
     ///
     /// # Errors
     ///
-    /// An error of the kernel.
-    pub(crate) fn start<T: Send + 'static, F: Future<Output = T> + 'static>(
+    /// An error of the kernel when the thread or the executor is created.
+    pub(super) fn start(kind: ExecutorKind, shard: u16) -> io::Result<Self> {
+        let (main, next_main) = mpsc::channel::<Main<T>>();
+        let (started, outcome) = mpsc::channel();
+        let failed = started.clone();
+        let run = move || {
+            let output = kind.run(async move {
+                started.send(Ok(())).ok()?;
+                // Blocks the executor, which has no other work yet.
+                let main = next_main.recv().ok()?;
+                Some(main().await)
+            });
+            output.unwrap_or_else(|error| {
+                failed.send(Err(error)).expect("the starter waits for the outcome");
+                None
+            })
+        };
+        let thread = thread::Builder::new().name(format!("palisade-{shard}")).spawn(run)?;
+        outcome.recv().map_err(|_| io::Error::other(format!("{kind} has panicked")))??;
+        Ok(Self { main, thread: ExecutorThread(thread) })
+    }
+
+    /// Runs the task that `main` returns. `core` pins the thread: it is an index into the cores
+    /// that this process may use.
+    pub(crate) fn run<F: Future<Output = T> + 'static>(
         self,
-        name: String,
         core: Option<usize>,
         main: impl FnOnce() -> F + Send + 'static,
-    ) -> io::Result<ExecutorThread<T>> {
-        match self {
-            Self::Ring => {
-                let run = move || {
-                    if let Some(core) = core {
-                        let mut only = CpuSet::new();
-                        only.set(core);
-                        // Fails if this process may not use the core. Pinning only saves time.
-                        let _ = sched_setaffinity(None, &only);
-                    }
-                    palisade_ring::run(main())
-                };
-                thread::Builder::new().name(name).spawn(run).map(ExecutorThread::Ring)
+    ) -> ExecutorThread<T> {
+        let main: Main<T> = Box::new(move || {
+            if let Some(Err(error)) = core.map(pin) {
+                tracing::debug!("a shard is not pinned to a core: {error}");
             }
-            Self::Glommio => {
-                let started =
-                    LocalExecutorBuilder::new(core.map_or(Placement::Unbound, Placement::Fixed))
-                        .name(&name)
-                        .preempt_timer(PREEMPT_TIMER)
-                        .io_memory(RING_MEMORY_BYTES)
-                        .spawn(|| async {
-                            // In the default latency class, tasks run late when the executor is
-                            // busy.
-                            let latency = Latency::Matters(PREEMPT_TIMER);
-                            let tasks = glommio::executor().create_task_queue(
-                                Shares::Static(1000),
-                                latency,
-                                "shard",
-                            );
-                            let main = glommio::spawn_local_into(async { main().await }, tasks);
-                            main.expect("the task queue was made just now").await
-                        });
-                started.map(ExecutorThread::Glommio).map_err(Into::into)
-            }
-        }
-    }
-
-    /// Starts and stops an executor, to find out whether this machine allows it.
-    ///
-    /// # Errors
-    ///
-    /// An error of the kernel.
-    pub fn probe(self) -> io::Result<()> {
-        self.start("palisade-probe".to_owned(), None, || async {})?.join()
+            Box::pin(main())
+        });
+        self.main.send(main).expect("the thread waits for its task");
+        self.thread
     }
 }
 
-impl<T: Send> ExecutorThread<T> {
-    /// Waits for the task to end, and returns its output.
-    ///
-    /// # Errors
-    ///
-    /// The executor could not start.
-    pub(crate) fn join(self) -> io::Result<T> {
-        match self {
-            Self::Ring(thread) => thread.join().expect("a panic ends the process"),
-            Self::Glommio(thread) => thread.join().map_err(Into::into),
-        }
+impl<T> ExecutorThread<T> {
+    /// Waits for the task to end, and returns its output. Panics if the task did.
+    pub(crate) fn join(self) -> T {
+        let output = self.0.join().unwrap_or_else(|panic| panic::resume_unwind(panic));
+        output.expect("the thread has received a task")
     }
+}
+
+/// Pins the current thread to one of its allowed cores: in the cpuset 4-7, index 1 is core 5.
+fn pin(index: usize) -> io::Result<()> {
+    let allowed = sched_getaffinity(None)?;
+    // Containers with a quota share all cores of the machine, and would crowd on the first ones.
+    if thread::available_parallelism()?.get() < allowed.count() as usize {
+        return Err(io::Error::other("the process has a CPU quota"));
+    }
+    let core = (0..CpuSet::MAX_CPU).filter(|core| allowed.is_set(*core)).nth(index);
+    let mut only = CpuSet::new();
+    only.set(core.ok_or_else(|| io::Error::other("the process has too few cores"))?);
+    Ok(sched_setaffinity(None, &only)?)
 }

@@ -1,0 +1,98 @@
+//! The behaviour that all executors share.
+
+use std::{
+    io,
+    net::SocketAddr,
+    thread,
+    time::{Duration, Instant},
+};
+
+use bytes::BytesMut;
+use futures_lite::future::{poll_once, zip};
+use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
+use socket2_current::{Domain, Socket, Type};
+use tokio::sync::oneshot;
+
+use super::{Connection, ExecutorConfig, IdleThread, TcpListener, connect, sleep, spawn};
+
+const NEVER: Duration = Duration::from_hours(1);
+
+/// Starts a thread with each executor that this machine allows.
+fn threads<T: Send + 'static>() -> impl Iterator<Item = IdleThread<T>> {
+    let epoll = ExecutorConfig::Epoll.start(1).unwrap();
+    let others = [ExecutorConfig::Ring, ExecutorConfig::Glommio].map(|config| config.start(1));
+    others.into_iter().flatten().chain([epoll]).flat_map(|(_, threads)| threads)
+}
+
+pub(super) fn on_each_executor<F: Future<Output = ()> + 'static>(test: fn() -> F) {
+    threads().for_each(|thread| thread.run(None, test).join());
+}
+
+/// Reserves a port for as long as the socket lives, without listening on it.
+fn reserve_port() -> (Socket, SocketAddr) {
+    let socket = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
+    socket.set_reuse_port(true).unwrap();
+    socket.bind(&SocketAddr::from(([127, 0, 0, 1], 0)).into()).unwrap();
+    let address = socket.local_addr().unwrap().as_socket().unwrap();
+    (socket, address)
+}
+
+#[test]
+fn sleep_ends_beside_longer_and_dropped_sleeps() {
+    on_each_executor(|| async {
+        spawn(sleep(NEVER));
+        for time in [0, 1, 30, 2_000, 30].map(Duration::from_micros) {
+            poll_once(sleep(time / 2)).await;
+            let began = Instant::now();
+            sleep(time).await;
+            assert!(began.elapsed() >= time);
+        }
+    });
+}
+
+#[test]
+fn other_thread_wakes_a_task() {
+    on_each_executor(|| async {
+        let (sender, receiver) = oneshot::channel();
+        let (received, sending) = zip(receiver, async { thread::spawn(|| sender.send(7)) }).await;
+        sending.join().unwrap().unwrap();
+        assert_eq!(received, Ok(7));
+    });
+}
+
+#[test]
+fn connection_carries_more_than_its_buffers_hold() {
+    on_each_executor(|| async {
+        let (_reserved, address) = reserve_port();
+        let refused = connect(address, NEVER).await.unwrap_err();
+        assert_eq!(refused.kind(), io::ErrorKind::ConnectionRefused);
+
+        let listener = TcpListener::bind(address).unwrap();
+        let sent = BytesMut::from(&Vec::from_iter(0..251).repeat(40_000)[..]);
+        let send = async {
+            let mut connection = connect(address, NEVER).await.unwrap();
+            connection.writer.write_all(sent.clone()).await.0.unwrap();
+        };
+        let receive = async {
+            let Connection { mut reader, .. } = listener.accept().await.unwrap();
+            let mut received = BytesMut::new();
+            while reader.read(&mut received).await.unwrap() > 0 {}
+            received
+        };
+        assert!(zip(send, receive).await.1 == sent);
+    });
+}
+
+#[test]
+fn pinned_thread_stays_on_the_allowed_cores() {
+    let test = || {
+        let all = sched_getaffinity(None).unwrap();
+        let mut last = CpuSet::new();
+        last.set((0..CpuSet::MAX_CPU).rfind(|core| all.is_set(*core)).unwrap());
+        sched_setaffinity(None, &last).unwrap();
+        for thread in threads() {
+            assert_eq!(thread.run(Some(0), || async { sched_getaffinity(None) }).join(), Ok(last));
+        }
+    };
+    thread::spawn(test).join().unwrap();
+}
