@@ -33,6 +33,7 @@ mod full_disk;
 mod gray_failures;
 mod limits;
 mod log_room;
+mod metric_names;
 mod metrics;
 mod modes;
 mod moves;

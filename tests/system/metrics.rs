@@ -12,7 +12,7 @@ use palisade_cluster::{Cluster, ClusterOptions, ModeConfig};
 use crate::support::{keys, options, run};
 
 /// Returns the status code and the body of a GET.
-fn get(address: SocketAddr, path: &str) -> (u16, String) {
+pub(crate) fn get(address: SocketAddr, path: &str) -> (u16, String) {
     let mut stream = TcpStream::connect(address).unwrap();
     write!(stream, "GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n").unwrap();
     let mut response = String::new();
@@ -23,7 +23,7 @@ fn get(address: SocketAddr, path: &str) -> (u16, String) {
 }
 
 /// Returns the sum of a metric over its labels that contain `label`.
-fn sum(metrics: &str, name: &str, label: &str) -> f64 {
+pub(crate) fn sum(metrics: &str, name: &str, label: &str) -> f64 {
     let lines = metrics.lines().filter(|line| !line.starts_with('#') && line.contains(label));
     let values = lines.filter_map(|line| {
         let (series, value) = line.rsplit_once(' ')?;
@@ -150,7 +150,7 @@ async fn lead(client: &Client, range: RangeId, node: NodeId) {
 }
 
 /// Starts a cluster whose node 0 has the endpoint. Returns it with a client and the address.
-async fn start(mode: ModeConfig) -> (Cluster, Client, SocketAddr) {
+pub(crate) async fn start(mode: ModeConfig) -> (Cluster, Client, SocketAddr) {
     let mut cluster = Cluster::start(ClusterOptions { mode, ..options() }).unwrap();
     cluster.wait_until_serving().await.unwrap();
     let address = free_address();

@@ -30,6 +30,7 @@ mod node;
 mod outbound;
 mod peer_connections;
 mod planted;
+mod process_metrics;
 mod reactor;
 mod refusals;
 mod secrets;

@@ -1,4 +1,7 @@
 //! The metrics of a node, in the text format of Prometheus.
+//!
+//! Names use base units. A released name that does not stays beside its successor, with a help text
+//! that begins with "Deprecated". A test compares all names with `docs/reference/metrics.md`.
 
 use std::{collections::BTreeMap, fmt};
 
@@ -11,9 +14,8 @@ use prometheus_client::{
     metrics::{MetricType, exemplar::Exemplar},
     registry::Registry,
 };
-use rustix::param::{clock_ticks_per_second, page_size};
 
-use crate::refusals::Cause;
+use crate::{process_metrics::ProcessMetrics, refusals::Cause};
 
 /// What a shard reports for one scrape.
 #[derive(Debug)]
@@ -63,12 +65,11 @@ const STORAGE_GAUGES: &[StorageMetric] = &[
     ("table_runs", "Most sorted runs of a range", |it| it.runs),
     ("table_debt_bytes", "Bytes that will be written to tables", |it| it.debt_bytes),
     ("history_bytes", "Disk space that earlier versions need", |it| it.history_bytes),
-    ("history_microseconds", "How far earlier versions reach back", |it| it.history_us),
     ("row_memory_bytes", "Memory that rows, entries and caches take", |it| it.memory_bytes),
     ("index_memory_bytes", "Memory that the indexes of tables take", |it| it.index_bytes),
     ("block_cache_bytes", "Memory that cached blocks take", |it| it.block_cache_bytes),
     ("row_memory_limit_bytes", "Memory above which rows are evicted", |it| it.memory_limit_bytes),
-    ("longest_storage_turn_microseconds", "Longest turn that wrote", |it| it.longest_turn_us),
+    ("damaged_ranges", "Replicas with unreadable rows", |it| it.damaged_ranges.len() as u64),
 ];
 
 const STORAGE_COUNTERS: &[StorageMetric] = &[
@@ -85,12 +86,17 @@ const STORAGE_COUNTERS: &[StorageMetric] = &[
 
 /// Reports of all shards, encoded at once.
 #[derive(Debug)]
-struct Scrape(Vec<ShardReport>);
+struct Scrape {
+    shards: Vec<ShardReport>,
+    process: ProcessMetrics,
+}
 
 /// Returns the metrics of a node.
 pub(crate) fn text(shards: Vec<ShardReport>) -> Result<String, fmt::Error> {
-    let mut registry = Registry::with_prefix("palisade");
-    registry.register_collector(Box::new(Scrape(shards)));
+    let (mut registry, process) = (Registry::default(), ProcessMetrics::read());
+    let scrape = Scrape { shards, process };
+    registry.sub_registry_with_prefix("palisade").register_collector(Box::new(scrape));
+    registry.sub_registry_with_prefix("process").register_collector(Box::new(process));
     let mut out = String::new();
     encode(&mut out, &registry)?;
     Ok(out)
@@ -103,7 +109,7 @@ impl Scrape {
         (name, help): (&str, &str),
         value_of: impl Fn(&ShardReport) -> u64,
     ) -> fmt::Result {
-        let values = self.0.iter().map(|shard| (shard_labels(shard), value_of(shard)));
+        let values = self.shards.iter().map(|shard| (shard_labels(shard), value_of(shard)));
         values_of(out, (name, help), MetricType::Gauge, values)
     }
 
@@ -113,25 +119,42 @@ impl Scrape {
         (name, help): (&str, &str),
         value_of: impl Fn(&ShardReport) -> u64,
     ) -> fmt::Result {
-        let values = self.0.iter().map(|shard| (shard_labels(shard), value_of(shard)));
+        let values = self.shards.iter().map(|shard| (shard_labels(shard), value_of(shard)));
         values_of(out, (name, help), MetricType::Counter, values)
     }
 
-    /// Encodes a value of each link to a peer that has one.
+    fn duration(
+        &self,
+        out: &mut DescriptorEncoder<'_>,
+        (stem, help): (&str, &str),
+        us_of: impl Fn(&ShardReport) -> u64,
+    ) -> fmt::Result {
+        let values_us = self.shards.iter().map(|shard| (shard_labels(shard), us_of(shard)));
+        durations(out, (stem, help), values_us.collect())
+    }
+
+    /// Returns a value of each link to a peer that has one.
+    fn of_peers(
+        &self,
+        value_of: impl Fn(&ShardReport, &PeerStatus) -> Option<u64>,
+    ) -> Vec<(Labels, u64)> {
+        let value_of = &value_of;
+        let values = self.shards.iter().flat_map(|shard| {
+            shard.status.peers.iter().filter_map(move |peer| {
+                let value = value_of(shard, peer)?;
+                Some((labels(shard, "peer", peer.at.node.to_string()), value))
+            })
+        });
+        values.collect()
+    }
+
     fn peer_gauge(
         &self,
         out: &mut DescriptorEncoder<'_>,
         (name, help): (&str, &str),
         value_of: impl Fn(&ShardReport, &PeerStatus) -> Option<u64>,
     ) -> fmt::Result {
-        let value_of = &value_of;
-        let values = self.0.iter().flat_map(|shard| {
-            shard.status.peers.iter().filter_map(move |peer| {
-                let value = value_of(shard, peer)?;
-                Some((labels(shard, "peer", peer.at.node.to_string()), value))
-            })
-        });
-        values_of(out, (name, help), MetricType::Gauge, values)
+        values_of(out, (name, help), MetricType::Gauge, self.of_peers(value_of))
     }
 
     fn encode_log(&self, out: &mut DescriptorEncoder<'_>) -> fmt::Result {
@@ -159,7 +182,12 @@ impl Scrape {
         self.counter(out, ("compared_states", "Replicas compared with others"), |shard| {
             shard.status.compared_states
         })?;
-        let turns = self.0.iter().map(|shard| (shard_labels(shard), &shard.status.storage.turns));
+        let history = ("history", "How far earlier versions reach back");
+        self.duration(out, history, |shard| shard.status.storage.history_us)?;
+        let longest = ("longest_storage_turn", "Longest turn that wrote to tables");
+        self.duration(out, longest, |shard| shard.status.storage.longest_turn_us)?;
+        let turns =
+            self.shards.iter().map(|shard| (shard_labels(shard), &shard.status.storage.turns));
         histogram(out, ("storage_turn_seconds", "Turns that wrote to tables"), turns)
     }
 
@@ -167,13 +195,13 @@ impl Scrape {
         self.counter(out, ("requests", "Requests received from clients"), |shard| {
             shard.status.requests
         })?;
-        let rejections = self.0.iter().flat_map(|shard| {
+        let rejections = self.shards.iter().flat_map(|shard| {
             let counts = shard.status.rejections.iter();
             counts.map(move |(reason, count)| (labels(shard, "reason", reason.clone()), *count))
         });
         let name = ("rejections", "Requests rejected");
         values_of(out, name, MetricType::Counter, rejections)?;
-        let stages = self.0.iter().flat_map(|shard| {
+        let stages = self.shards.iter().flat_map(|shard| {
             let stages = shard.status.stages.iter();
             stages.map(|(stage, taken)| (labels(shard, "stage", stage.name().to_owned()), taken))
         });
@@ -215,9 +243,9 @@ impl Scrape {
             ("ranges_not_ready", "Ranges without a leader or a whole chain"),
             |shard| shard.status.ranges.iter().filter(|range| !range.ready).count() as u64,
         )?;
-        let oldest = ("oldest_commit_microseconds", "Age of the oldest commit that is not applied");
-        self.gauge(out, oldest, |shard| shard.status.oldest_commit_us)?;
-        let outcomes = self.0.iter().flat_map(|shard| {
+        let oldest = ("oldest_commit", "Age of the oldest commit that is not applied");
+        self.duration(out, oldest, |shard| shard.status.oldest_commit_us)?;
+        let outcomes = self.shards.iter().flat_map(|shard| {
             let ShardStatus { transactions_committed, transactions_aborted, .. } = shard.status;
             let of = |outcome: &str, count| (labels(shard, "outcome", outcome.to_owned()), count);
             [of("committed", transactions_committed), of("aborted", transactions_aborted)]
@@ -226,25 +254,28 @@ impl Scrape {
         values_of(out, name, MetricType::Counter, outcomes)?;
         let prepared = ("prepared_transactions", "Transactions without a decision");
         self.gauge(out, prepared, |shard| shard.status.prepared_transactions)?;
-        let oldest = ("oldest_prepared_microseconds", "Age of the oldest of these transactions");
-        self.gauge(out, oldest, |shard| shard.status.oldest_prepared_us)?;
+        let oldest = ("oldest_prepared", "Age of the oldest transaction without a decision");
+        self.duration(out, oldest, |shard| shard.status.oldest_prepared_us)?;
         let queued = ("peer_queued_bytes", "Bytes that wait to be sent");
         self.peer_gauge(out, queued, |shard, peer| {
             Some(*shard.peer_queued_bytes.get(&peer.at)? as u64)
         })?;
-        let silent = ("peer_silent_microseconds", "Age of the latest heartbeat with an echo");
-        self.peer_gauge(out, silent, |_, peer| peer.silent_us)?;
+        let silent = ("peer_silent", "Age of the latest heartbeat with an echo");
+        durations(out, silent, self.of_peers(|_, peer| peer.silent_us))?;
         let entries = ("peer_lag_entries", "Most entries of a range that a follower lacks");
         self.peer_gauge(out, entries, |_, peer| Some(peer.lag_entries))?;
-        let bytes = ("peer_lag_bytes", "The payload of these entries");
+        let bytes = ("peer_lag_bytes", "Payload of the entries that a follower lacks");
         self.peer_gauge(out, bytes, |_, peer| Some(peer.lag_bytes))
     }
 
     fn encode_node(&self, out: &mut DescriptorEncoder<'_>) -> fmt::Result {
+        self.gauge(out, ("ready", "1 while the shard serves all of its ranges"), |shard| {
+            shard.not_ready().is_none().into()
+        })?;
         self.gauge(out, ("connections", "Connections of clients"), |shard| {
             shard.connections as u64
         })?;
-        let failed = self.0.iter().flat_map(|shard| {
+        let failed = self.shards.iter().flat_map(|shard| {
             shard.failed_connections.iter().map(move |&((port, reason), count)| {
                 let mut labels = labels(shard, "port", port.to_owned());
                 labels.push(("reason", reason.to_owned()));
@@ -256,7 +287,7 @@ impl Scrape {
         self.gauge(out, ("client_queued_bytes", "Answers that clients have not read"), |shard| {
             shard.client_queued_bytes as u64
         })?;
-        self.gauge(out, ("clock_bound_microseconds", "Error bound of the clock"), |shard| {
+        self.duration(out, ("clock_bound", "Error bound of the clock"), |shard| {
             shard.status.clock_bound_us
         })?;
         self.gauge(out, ("clock_trusted", "1 while the clock lets the shard serve"), |shard| {
@@ -275,22 +306,24 @@ impl Scrape {
         })?;
         self.counter(out, ("messages_sent", "Messages to other nodes"), |shard| {
             shard.status.messages_sent
-        })?;
-        let (resident_bytes, cpu_seconds) = own_process();
-        let mut resident = out.encode_descriptor(
-            "resident_memory_bytes",
-            "Memory of the process",
-            None,
-            MetricType::Gauge,
-        )?;
-        resident.encode_gauge(&resident_bytes)?;
-        let mut cpu = out.encode_descriptor(
-            "cpu_seconds",
-            "CPU time of the process",
-            None,
-            MetricType::Counter,
-        )?;
-        cpu.encode_counter(&cpu_seconds, None::<&Exemplar<Labels, f64>>)
+        })
+    }
+
+    fn encode_process(&self, out: &mut DescriptorEncoder<'_>) -> fmt::Result {
+        // Gauges, because parsers of the older text format refuse the type `info`.
+        let build = [(vec![("version", env!("CARGO_PKG_VERSION").to_owned())], 1)];
+        values_of(out, ("build_info", "Version of the program"), MetricType::Gauge, build)?;
+        let node = self.shards.first().map(|ShardReport { status, .. }| {
+            let (node, executor) = (status.at.node.to_string(), status.executor.name.clone());
+            (vec![("node", node), ("executor", executor)], 1)
+        });
+        values_of(out, ("node_info", "Number and executor of the node"), MetricType::Gauge, node)?;
+        let help = "Deprecated: use process_resident_memory_bytes";
+        out.encode_descriptor("resident_memory_bytes", help, None, MetricType::Gauge)?
+            .encode_gauge(&self.process.resident_bytes)?;
+        let help = "Deprecated: use process_cpu_seconds_total";
+        out.encode_descriptor("cpu_seconds", help, None, MetricType::Counter)?
+            .encode_counter(&self.process.cpu_seconds, None::<&Exemplar<Labels, f64>>)
     }
 }
 
@@ -300,7 +333,8 @@ impl Collector for Scrape {
         self.encode_log(&mut out)?;
         self.encode_tables(&mut out)?;
         self.encode_replication(&mut out)?;
-        self.encode_node(&mut out)
+        self.encode_node(&mut out)?;
+        self.encode_process(&mut out)
     }
 }
 
@@ -316,7 +350,7 @@ fn values_of(
     out: &mut DescriptorEncoder<'_>,
     (name, help): (&str, &str),
     kind: MetricType,
-    values: impl Iterator<Item = (Labels, u64)>,
+    values: impl IntoIterator<Item = (Labels, u64)>,
 ) -> fmt::Result {
     let is_counter = matches!(kind, MetricType::Counter);
     let mut metric = out.encode_descriptor(name, help, None, kind)?;
@@ -329,6 +363,21 @@ fn values_of(
         }
     }
     Ok(())
+}
+
+/// Encodes the gauge `STEM_seconds`, and the deprecated `STEM_microseconds`.
+fn durations(
+    out: &mut DescriptorEncoder<'_>,
+    (stem, help): (&str, &str),
+    values_us: Vec<(Labels, u64)>,
+) -> fmt::Result {
+    let name = format!("{stem}_seconds");
+    let mut metric = out.encode_descriptor(&name, help, None, MetricType::Gauge)?;
+    for (labels, us) in &values_us {
+        metric.encode_family(labels)?.encode_gauge(&(*us as f64 / 1_000_000.0))?;
+    }
+    let help = format!("Deprecated: use palisade_{name}");
+    values_of(out, (&format!("{stem}_microseconds"), &help), MetricType::Gauge, values_us)
 }
 
 fn histogram<'a, L: EncodeLabelSet>(
@@ -350,19 +399,4 @@ fn histogram<'a, L: EncodeLabelSet>(
         )?;
     }
     Ok(())
-}
-
-/// Returns the resident memory of this process in bytes, and its CPU time in seconds. Both are 0
-/// if `/proc` cannot be read.
-fn own_process() -> (i64, f64) {
-    let read = |path| std::fs::read_to_string(path).unwrap_or_default();
-    let statm = read("/proc/self/statm");
-    let resident: i64 = statm.split(' ').nth(1).and_then(|p| p.parse().ok()).unwrap_or(0);
-    let stat = read("/proc/self/stat");
-    // The name of the program, in parentheses, may contain spaces.
-    let fields = stat.rsplit(')').next().unwrap_or_default();
-    let times = fields.split(' ').skip(12).take(2);
-    let ticks: u64 = times.filter_map(|field| field.parse::<u64>().ok()).sum();
-    let page = i64::try_from(page_size()).unwrap_or(4096);
-    (resident * page, ticks as f64 / clock_ticks_per_second() as f64)
 }

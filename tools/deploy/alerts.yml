@@ -1,0 +1,153 @@
+# Alert rules for Prometheus. They expect the scrape job "palisade".
+# See docs/operating/monitoring.md.
+groups:
+  - name: palisade
+    rules:
+      - alert: PalisadeNodeDown
+        expr: up{job="palisade"} == 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} serves no metrics"
+          description: "The node is down, is still opening its logs, or has a shard that hangs. Read its log."
+
+      - alert: PalisadeNodeNotReady
+        expr: min without (shard) (palisade_ready) == 0
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} does not serve all of its ranges"
+          description: "Its route /readyz and `palisade status` name the reasons."
+
+      - alert: PalisadeClockUntrusted
+        expr: min without (shard) (palisade_clock_trusted) == 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} does not trust its clock"
+          description: "The node serves no requests. Follow the advice of `palisade status`."
+
+      - alert: PalisadeCommitsStalled
+        expr: palisade_oldest_commit_seconds > 10
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Shard {{ $labels.shard }} of {{ $labels.instance }} cannot commit"
+          description: "A range has no majority, or a disk hangs. Run `palisade status`."
+
+      - alert: PalisadeTransactionInDoubt
+        expr: palisade_oldest_prepared_seconds > 30
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Shard {{ $labels.shard }} of {{ $labels.instance }} holds the locks of an undecided transaction"
+          description: "Restart the nodes of the ranges that `palisade status` shows as not ready."
+
+      - alert: PalisadeWritesRefused
+        expr: rate(palisade_rejections_total{reason=~"log_full|state_too_large"}[2m]) > 0
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Shard {{ $labels.shard }} of {{ $labels.instance }} refuses writes ({{ $labels.reason }})"
+          description: "Free disk space, delete data, or raise the limits of the log and the data."
+
+      - alert: PalisadeDataUnreadable
+        expr: palisade_damaged_ranges > 0
+        for: 10m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Shard {{ $labels.shard }} of {{ $labels.instance }} has damaged rows that no replica has replaced"
+          description: "Start the other replicas of the range, or repair a single copy."
+
+      - alert: PalisadeInvalidMessages
+        expr: increase(palisade_invalid_messages_total[1h]) > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "Shard {{ $labels.shard }} of {{ $labels.instance }} received messages that no correct node sends"
+          description: "Its log names the sender. Check the program and the data of that node."
+
+      - alert: PalisadeDiskDamage
+        expr: increase(palisade_damaged_tables_total[1h]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "Shard {{ $labels.shard }} of {{ $labels.instance }} found a damaged SSTable"
+          description: "Replace the disk if this happens again."
+
+      - alert: PalisadeNodeRestarting
+        expr: resets(process_cpu_seconds_total{job="palisade"}[30m]) > 2
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} restarts repeatedly"
+          description: "Read the end of its log before each start."
+
+      - alert: PalisadePeerSilent
+        expr: max without (shard) (palisade_peer_silent_seconds) > 10
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} receives no heartbeats from {{ $labels.peer }}"
+          description: "Check that node, and the network between the two."
+
+      - alert: PalisadeReplicaLagging
+        expr: max without (shard) (palisade_peer_lag_bytes) > 16 * 2^20
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.peer }} lags {{ $value | humanize1024 }}B behind {{ $labels.instance }}"
+          description: "Check the disk and the network of the node that lags."
+
+      - alert: PalisadeDataNearLimit
+        expr: palisade_table_bytes / palisade_table_limit_bytes > 0.8
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Shard {{ $labels.shard }} of {{ $labels.instance }} uses {{ $value | humanizePercentage }} of its space"
+          description: "Delete data, free disk space, or raise log.data_limit_bytes."
+
+      - alert: PalisadeRetentionShortened
+        expr: increase(palisade_shortened_histories_total[1h]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "Shard {{ $labels.shard }} of {{ $labels.instance }} dropped versions within the retention"
+          description: "Raise log.data_limit_bytes, or lower retention_s."
+
+      - alert: PalisadeSlowSyncs
+        expr: histogram_quantile(0.99, rate(palisade_stage_seconds_bucket{stage="log_sync"}[5m])) > 0.1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Shard {{ $labels.shard }} of {{ $labels.instance }} takes {{ $value | humanizeDuration }} for a sync (p99)"
+          description: "Check the disk with `palisade doctor`."
+
+      - alert: PalisadeOverloaded
+        expr: rate(palisade_rejections_total{reason="overloaded"}[5m]) > 1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Shard {{ $labels.shard }} of {{ $labels.instance }} sheds load"
+          description: "Reduce the load, or spread it over more ranges and nodes."
+
+      - alert: PalisadeUpgradeNotFinalized
+        expr: max by (job) (palisade_program_version - palisade_cluster_version) > 0
+        for: 1d
+        labels:
+          severity: info
+        annotations:
+          summary: "The upgrade of {{ $labels.job }} is not finalized"
+          description: "Upgrade the remaining nodes, and finalize the upgrade."
