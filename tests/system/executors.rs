@@ -44,7 +44,13 @@ fn refuse(calls: impl IntoIterator<Item = (i64, Vec<SeccompRule>)>, errno: i32) 
 
 /// Returns the verdict of `palisade doctor` on io_uring, and its finding.
 fn doctor() -> String {
-    let mut doctor = Command::new(env!("CARGO_BIN_EXE_palisade"));
+    doctor_after("true")
+}
+
+/// As [`doctor`], after a command of the shell that starts it.
+fn doctor_after(command: &str) -> String {
+    let mut doctor = Command::new("sh");
+    doctor.args(["-c", &format!("{command} && exec \"$@\""), "sh", env!("CARGO_BIN_EXE_palisade")]);
     doctor.args(["doctor", "--json", "--data-dir", env!("CARGO_TARGET_TMPDIR")]);
     let output = doctor.output().unwrap();
     let findings: Vec<serde_json::Value> =
@@ -63,6 +69,8 @@ fn executor_falls_back_to_glommio_on_old_kernel() {
     let test = async || {
         imitate_old_kernel();
         assert!(doctor().contains(CHOICE), "{}", doctor());
+        let found = doctor_after("ulimit -l 64");
+        assert!(found.contains("epoll") && found.contains("64 KiB of locked memory"), "{found}");
         let mut cluster = start(ExecutorConfig::Auto);
         cluster.wait_until_serving().await.unwrap().put("key", "value").await.unwrap();
         for command in [&["status"][..], &["bench", "--seconds", "1", "--keys", "10"]] {
@@ -108,10 +116,12 @@ fn doctor_names_why_io_uring_is_missing() {
         (setup, libc::EPERM, "a seccomp filter refuses io_uring"),
         (enter, libc::EPERM, "a seccomp filter refuses io_uring"),
         (setup, libc::ENOSYS, "a seccomp filter hides io_uring"),
+        // Not all kernels count rings as locked memory.
+        (setup, libc::ENOMEM, "64 KiB of locked memory"),
     ] {
         let filtered = thread::spawn(move || {
             refuse([(call, Vec::new())], errno);
-            doctor()
+            doctor_after("ulimit -l 64")
         });
         let found = filtered.join().unwrap();
         assert!(found.starts_with("slow: executor epoll") && found.contains(cause), "{found}");

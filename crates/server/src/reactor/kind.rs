@@ -3,6 +3,7 @@
 use std::{fmt, io, time::Duration};
 
 use glommio::{Latency, LocalExecutorBuilder, Shares};
+use rustix::process::{Resource, getrlimit};
 
 use super::epoll;
 
@@ -19,6 +20,9 @@ const PREEMPT_TIMER: Duration = Duration::from_secs(3600);
 
 /// Memory that glommio registers for its rings, in bytes. The log does not use it.
 const RING_MEMORY_BYTES: usize = 1 << 20;
+
+/// The lowest limit of locked memory that glommio accepts, in bytes.
+const MIN_LOCKED_BYTES: u64 = 512 * 1024;
 
 /// An executor for the threads of shards.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,6 +76,10 @@ impl ExecutorKind {
 }
 
 fn run_glommio<T: 'static>(main: impl Future<Output = T> + 'static) -> io::Result<T> {
+    // Glommio checks this too, but its error has neither a number nor a readable text.
+    if getrlimit(Resource::Memlock).current.is_some_and(|bytes| bytes < MIN_LOCKED_BYTES) {
+        return Err(io::Error::from_raw_os_error(libc::ENOMEM));
+    }
     let builder = LocalExecutorBuilder::default().preempt_timer(PREEMPT_TIMER);
     Ok(builder.io_memory(RING_MEMORY_BYTES).make()?.run(async {
         // In the default latency class, tasks run late when the executor is busy.
