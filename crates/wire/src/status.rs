@@ -103,12 +103,12 @@ pub struct ShardStatus {
 /// The executor of a shard's thread.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExecutorStatus {
-    /// `ring` or `glommio`. Empty in an embedded database, which needs none.
+    /// `ring`, `glommio` or `epoll`. Empty in an embedded database, which needs none.
     pub name: String,
     /// Why the node uses it, as part of a sentence.
     pub reason: String,
     /// How often it has entered the kernel to start operations or to wait for them. 0 for
-    /// `glommio`, which does not count them.
+    /// `glommio` and `epoll`, which do not count them.
     pub kernel_entries: u64,
 }
 
