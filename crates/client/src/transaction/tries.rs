@@ -54,15 +54,8 @@ impl Client {
     /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     ///
-    /// In a task that may move between threads, `body` must own what it uses:
-    ///
-    /// ```no_run
-    /// # use palisade_client::*; fn example(client: Client, key: Bytes) {
-    /// tokio::spawn(async move {
-    ///     client.run(async move |tx: &mut Transaction| tx.put(key.clone(), "value")).await
-    /// });
-    /// # }
-    /// ```
+    /// In a task that may move between threads, `body` must own what it uses. The body of
+    /// [`Client::transact`] may borrow there.
     pub async fn run<T, E: From<ClientError>>(
         &self,
         body: impl AsyncFnMut(&mut Transaction) -> Result<T, E>,
@@ -94,6 +87,65 @@ impl Client {
         loop {
             let mut transaction = tries.begin();
             let result = body(&mut transaction).await;
+            if let Some(result) = tries.end(transaction, result).await {
+                return result;
+            }
+        }
+    }
+
+    /// Runs a transaction as [`Client::run`] does, with a clone of `body` for each try. So `body`
+    /// may borrow and consume variables, but not change those outside of it.
+    ///
+    /// The future can be spawned on a multi-threaded executor even if `body` borrows. For
+    /// [`Client::run`], the compiler rejects that: "implementation of `Send` is not general
+    /// enough".
+    ///
+    /// # Errors
+    ///
+    /// As for [`Client::run`].
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
+    /// async fn rename(client: &Client, key: &str, name: &str) -> Result<(), ClientError> {
+    ///     client.transact(async |tx| tx.put(key, name)).await
+    /// }
+    /// smol::spawn(async move { rename(&client, "users/7", "ann").await }).await?;
+    /// # Ok::<(), Error>(()) }).unwrap();
+    /// ```
+    pub async fn transact<T, E: From<ClientError>>(
+        &self,
+        body: impl AsyncFnOnce(&mut Transaction) -> Result<T, E> + Clone,
+    ) -> Result<T, E> {
+        self.transact_committed(body).await.map(|(value, _)| value)
+    }
+
+    /// Runs a transaction as [`Client::transact`] does, and also returns its commit, as
+    /// [`Client::run_committed`] does.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Client::run`].
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
+    /// let ((), committed) = client.transact_committed(async |tx| tx.put("key", "value")).await?;
+    /// assert_eq!(client.get("key").await?.unwrap().version_ts, committed.unwrap().commit_ts);
+    /// # Ok::<(), Error>(()) }).unwrap();
+    /// ```
+    pub async fn transact_committed<T, E: From<ClientError>>(
+        &self,
+        body: impl AsyncFnOnce(&mut Transaction) -> Result<T, E> + Clone,
+    ) -> Result<(T, Option<Committed>), E> {
+        // This can't call `run_committed`. The future of an `AsyncFnMut` requires that the closure
+        // outlives the call, and the check for `Send` proves that only for `'static` closures.
+        let mut tries = Tries::new(self.clone());
+        loop {
+            let mut transaction = tries.begin();
+            let result = body.clone()(&mut transaction).await;
             if let Some(result) = tries.end(transaction, result).await {
                 return result;
             }
