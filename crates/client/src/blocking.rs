@@ -528,6 +528,12 @@ pub struct BlockingSnapshot {
 }
 
 impl BlockingSnapshot {
+    /// Returns the asynchronous snapshot. For typed tables; no part of the public API.
+    #[doc(hidden)]
+    pub fn as_async(&self) -> &Snapshot {
+        &self.snapshot
+    }
+
     /// Returns the timestamp of the snapshot, or `None` before the first read.
     ///
     /// # Examples

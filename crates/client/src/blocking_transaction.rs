@@ -14,6 +14,12 @@ pub struct BlockingTransaction {
 }
 
 impl BlockingTransaction {
+    /// Returns the asynchronous transaction. For typed tables; no part of the public API.
+    #[doc(hidden)]
+    pub fn as_async(&mut self) -> &mut Transaction {
+        &mut self.transaction
+    }
+
     /// Reads a key and locks it against writes, like [`Transaction::get`].
     ///
     /// # Errors

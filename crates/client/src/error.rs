@@ -230,6 +230,41 @@ pub enum ClientError {
         "the client belongs to the process that this one was forked from: open it after the fork"
     )]
     Forked,
+    /// A row of a typed table can't be encoded, decoded or indexed. The call has changed nothing,
+    /// and its transaction may continue. Not retryable.
+    #[error("the row {key} of the table {table:?} is invalid: {cause}")]
+    InvalidRow {
+        /// The name of the table.
+        table: String,
+        /// The key of the row, for people to read: `("ann", 7)`.
+        key: String,
+        /// The error of the encoding, such as that of serde.
+        #[source]
+        cause: Cause,
+    },
+    /// Another row of a typed table has the same key, or the same key in a unique index. The call
+    /// has changed nothing, and its transaction may continue. Not retryable.
+    #[error(
+        "another row of the table {table:?} has the key {key}{}",
+        index.as_ref().map_or(String::new(), |index| format!(" in the unique index {index:?}"))
+    )]
+    DuplicateKey {
+        /// The name of the table.
+        table: String,
+        /// The name of the index, or `None` for the table's own key.
+        index: Option<String>,
+        /// The key, for people to read: `("ann", 7)`.
+        key: String,
+    },
+    /// The types or indexes that a program declares for a table are invalid, or differ from the
+    /// recorded ones. The call has changed nothing. Not retryable.
+    #[error("the table {table:?} can't be used as declared: {reason}")]
+    SchemaMismatch {
+        /// The name of the table.
+        table: String,
+        /// The difference, and its remedy.
+        reason: String,
+    },
 }
 
 impl ClientError {
@@ -263,6 +298,9 @@ impl ClientError {
             | Self::Protocol(_)
             | Self::NoEntropy(_)
             | Self::WrongType { .. }
+            | Self::InvalidRow { .. }
+            | Self::DuplicateKey { .. }
+            | Self::SchemaMismatch { .. }
             | Self::Stopped { .. }
             | Self::Forked
             | Self::TransactionIdle { .. }
@@ -298,6 +336,9 @@ impl ClientError {
             | Self::SnapshotTooOld { .. }
             | Self::WatchTooOld { .. }
             | Self::WrongType { .. }
+            | Self::InvalidRow { .. }
+            | Self::DuplicateKey { .. }
+            | Self::SchemaMismatch { .. }
             | Self::Unreachable { .. }
             | Self::Refused(_)
             | Self::NoEntropy(_)
@@ -339,7 +380,7 @@ impl ClientError {
     }
 }
 
-/// The error that has stopped a database, shared by all calls that fail because of it. For a failed
+/// The error that has stopped a database or makes a row invalid, shared by its clones. For a failed
 /// disk, its sources lead to the [`std::io::Error`]. A cause equals only its clones.
 #[derive(Clone, Debug)]
 pub struct Cause(Arc<dyn error::Error + Send + Sync>);

@@ -117,5 +117,7 @@ pub use scan::Scan;
 pub use snapshot::Snapshot;
 pub use transaction::Transaction;
 pub use transaction_scan::TransactionScan;
+#[doc(hidden)]
+pub use transport::block_on;
 pub use watch::{BlockingWatch, Watch};
 pub use watch_event::{DataChange, WatchEvent};

@@ -137,6 +137,13 @@ impl Scan {
         self
     }
 
+    /// Returns true if the last page reached the end of the span. For typed tables; no part of the
+    /// public API.
+    #[doc(hidden)]
+    pub fn has_ended(&self) -> bool {
+        self.left.as_ref().is_none_or(ScanSpan::is_empty)
+    }
+
     /// Returns true if pages take long to read, so that the next one should be requested early.
     pub(crate) fn reads_ahead(&self) -> bool {
         self.left.is_some() && self.max_rows > 0 && !self.snapshot.is_in_process()

@@ -60,6 +60,8 @@ pub struct Transaction {
     deleted_spans: Vec<Span>,
     /// The keys on which it has exclusive locks, unless it has lost them.
     read_for_update: BTreeSet<Bytes>,
+    /// The stored values that `get_cached` has read. Their locks keep them current.
+    cached: BTreeMap<Bytes, Option<Bytes>>,
     /// True once a call has found that the locks are lost.
     is_aborted: bool,
     /// The last error of a call other than `Aborted`. `commit` returns it, because the body may
@@ -80,6 +82,7 @@ impl Transaction {
             writes: BTreeMap::new(),
             deleted_spans: Vec::new(),
             read_for_update: BTreeSet::new(),
+            cached: BTreeMap::new(),
             is_aborted: false,
             failed: None,
             usage: Usage::default(),
@@ -322,6 +325,24 @@ impl Transaction {
     /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub fn rollback(self) {}
+
+    /// Reads and locks a key, without a call if this function has done so before. For typed tables;
+    /// no part of the public API.
+    #[doc(hidden)]
+    pub async fn get_cached(
+        &mut self,
+        key: &Bytes,
+        exclusive: bool,
+    ) -> Result<Option<Bytes>, ClientError> {
+        let is_locked = !self.is_aborted && (!exclusive || self.read_for_update.contains(key));
+        let cached = self.cached.get(key).filter(|_| is_locked);
+        if let Some(known) = self.writes.get(key).or(cached) {
+            return Ok(known.clone());
+        }
+        let (_, value) = self.read_locked(key.clone(), exclusive).await?;
+        self.cached.insert(key.clone(), value.clone());
+        Ok(value)
+    }
 
     fn write(&mut self, key: Bytes, value: Option<Bytes>) -> Result<(), ClientError> {
         check_key(&key).map_err(ClientError::rejected)?;

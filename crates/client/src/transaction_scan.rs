@@ -230,6 +230,13 @@ impl<'a> TransactionScan<'a> {
         Ok(page)
     }
 
+    /// Returns true if the last page reached the end of the span. For typed tables; no part of the
+    /// public API.
+    #[doc(hidden)]
+    pub fn has_ended(&self) -> bool {
+        self.left.as_ref().is_none_or(ScanSpan::is_empty)
+    }
+
     async fn next_rows(&mut self) -> Result<Option<Vec<(Bytes, Bytes)>>, ClientError> {
         while let Some(span) = self.left.clone().filter(|span| !span.is_empty()) {
             let mode = ReadMode::Locked(self.transaction.locks(span.clone(), self.exclusive));

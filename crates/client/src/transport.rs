@@ -160,7 +160,7 @@ thread_local! {
 
 /// Runs a future of this crate on this thread. Calls of an embedded database then run on the thread
 /// too, and may sync the log there.
-pub(crate) fn block_on<T>(future: impl Future<Output = T>) -> T {
+pub fn block_on<T>(future: impl Future<Output = T>) -> T {
     let _restored = Blocking::allow();
     futures_lite::future::block_on(future)
 }
