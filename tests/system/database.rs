@@ -11,8 +11,8 @@ use std::{
 
 use palisade::{
     Arithmetic, BlockingClient, BlockingTransaction, Bytes, Client, ClientError, Commit,
-    DataChange, Error, Expected, Prefix, Rejection, Rows, StorageOptions, Table, Transaction,
-    WatchEvent,
+    DataChange, Error, Expected, Index, Prefix, Rejection, Rows, StorageOptions, Table,
+    Transaction, WatchEvent,
 };
 use palisade_cluster::Cluster;
 
@@ -45,8 +45,39 @@ async fn suite(db: &Client) {
     counters(db).await;
     integers(db).await;
     watches(db).await;
+    indexes(db).await;
     let db = BlockingClient::from(db.clone());
     tokio::task::spawn_blocking(move || blocking_calls(&db)).await.unwrap();
+}
+
+/// Adds a unique index to more rows than one commit holds. Then tasks race for one of its keys.
+async fn indexes(db: &Client) {
+    const GUEST: Index<u32, u32, u32> = Index::unique("guest", |_, guest| *guest);
+    let earlier: Table<u32, u32> = Table::open(db, "seats").await.unwrap();
+    for first in [0, 600] {
+        let fill = db.transact(async |tx| -> Result<()> {
+            for seat in first..first + 600 {
+                earlier.put_in(tx, seat, &seat).await?;
+            }
+            Ok(())
+        });
+        fill.await.unwrap();
+    }
+    let seats = Table::open_with(db, "seats", &[&GUEST]).await.unwrap();
+    assert!(matches!(earlier.delete(0).await, Err(ClientError::SchemaMismatch { .. })));
+
+    let mut tasks = tokio::task::JoinSet::new();
+    for seat in 0..8 {
+        let seats = seats.clone();
+        tasks.spawn(async move { seats.put(seat, &5_000).await });
+    }
+    let errors: Vec<_> = tasks.join_all().await.into_iter().filter_map(Result::err).collect();
+    let (table, index) = ("seats".into(), Some("guest".into()));
+    assert_eq!(errors, vec![ClientError::DuplicateKey { table, index, key: "5000".into() }; 7]);
+    let mut rows = seats.all().await.unwrap();
+    rows.sort_by_key(|(_, guest)| *guest);
+    assert_eq!(seats.rows(GUEST.range(..)).all().await.unwrap(), rows);
+    seats.drop_table().await.unwrap();
 }
 
 /// Takes jobs from a typed table, in transactions that the caller ends.

@@ -18,20 +18,18 @@
 //! futures for any executor. A write is durable when it returns, and on a cluster it is replicated.
 //! Clones share the database.
 //!
-//! # Transactions
+//! # Tables and transactions
 //!
 //! ```
 //! # let db = palisade::open_blocking("mem:")?;
-//! # db.put("account/ann", "70")?;
-//! let number = |value: Option<palisade::Bytes>| {
-//!     value.and_then(|value| String::from_utf8_lossy(&value).parse::<i64>().ok()).unwrap_or(0)
-//! };
+//! let balance: palisade::Table<String, u64, _> = palisade::Table::open(&db, "balance")?;
+//! balance.put("ann", &70)?;
 //! let moved = db.run(|tx| {
-//!     let ann = number(tx.get_for_update("account/ann")?);
-//!     let bob = number(tx.get_for_update("account/bob")?);
+//!     let ann = balance.get_for_update(tx, "ann")?.unwrap_or(0);
+//!     let bob = balance.get_for_update(tx, "bob")?.unwrap_or(0);
 //!     let moved = ann.min(25);
-//!     tx.put("account/ann", (ann - moved).to_string())?;
-//!     tx.put("account/bob", (bob + moved).to_string())?;
+//!     balance.put_in(tx, "ann", &(ann - moved))?;
+//!     balance.put_in(tx, "bob", &(bob + moved))?;
 //!     Ok::<_, palisade::ClientError>(moved)
 //! })?;
 //! assert_eq!(moved, 25);
@@ -40,7 +38,9 @@
 //!
 //! Both writes are committed, or none. If the transaction loses its locks to an older one, `run`
 //! runs the closure again, so the closure should have no other effects. [`Client::commit`] writes
-//! several keys without a transaction, also under conditions.
+//! several keys without a transaction, also under conditions. In a spawned task, a closure that
+//! borrows needs [`Client::transact`]. A [`Table`] has typed keys and values, and may have
+//! [indexes](Index).
 //!
 //! # Scans and snapshots
 //!
@@ -57,7 +57,7 @@
 //! # Ok::<(), palisade::Error>(())
 //! ```
 //!
-//! A snapshot stays readable for 60 seconds. [`Table`] has typed keys and values.
+//! A snapshot stays readable for 60 seconds. [`Table::rows`] is the typed scan.
 //!
 //! # Watches and statistics
 //!
@@ -106,8 +106,8 @@
 //! # Features
 //!
 //! `embedded` builds databases in the process, without network code. `remote` builds clients of a
-//! cluster, without a log and replication. Both are on by default. `backup` adds the module
-//! `backup`: backups of any database.
+//! cluster, without a log and replication. `serde` adds `SerdeValue`, for structs in tables. These
+//! are on by default. `backup` adds the module `backup`: backups of any database.
 #![warn(clippy::missing_errors_doc, clippy::missing_panics_doc)]
 
 #[cfg(not(any(feature = "embedded", feature = "remote")))]
@@ -129,7 +129,12 @@ pub use builder::DatabaseBuilder;
 pub use embedded::{open_directory, open_memory};
 pub use error::Error;
 pub use open::{open, open_blocking, open_blocking_with, open_with};
-pub use table::{Key, KeyFor, PrefixFor, Table, Value, ValueFor};
+pub use table::{
+    AnyIndex, Index, Key, KeyFor, KeyLike, KeyRange, MAX_INDEXES, PrefixFor, Selection, StableName,
+    Table, TableClient, TableScan, UntypedRow, Value, ValueFor,
+};
+#[cfg(feature = "serde")]
+pub use table::{SerdeFormat, SerdeValue};
 
 #[cfg(feature = "backup")]
 pub use palisade_backup as backup;
@@ -174,3 +179,7 @@ pub use palisade_client::InProcess;
 #[cfg(all(doctest, feature = "embedded"))]
 #[doc = include_str!(concat!("../", env!("CARGO_PKG_README")))]
 struct Readme;
+
+#[cfg(all(doctest, feature = "embedded", feature = "serde"))]
+#[doc = include_str!("../../../docs/programming/tables.md")]
+struct TablesPage;

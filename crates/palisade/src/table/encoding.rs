@@ -1,5 +1,7 @@
 //! The encoding of typed keys. The order of the bytes is the order of the values.
 
+use std::cmp::Reverse;
+
 use palisade_client::Bytes;
 
 /// A type whose values can be keys of a [`Table`](crate::Table).
@@ -11,13 +13,20 @@ use palisade_client::Bytes;
 /// | `i8` to `i128` | the same, with the first bit flipped |
 /// | `f32`, `f64` | IEEE 754, big-endian, with the first bit flipped, or all bits if it was set |
 /// | `[u8; N]` | the bytes |
-/// | `String`, `Bytes` | the bytes, with `00` written as `00 ff`, then `00 01` |
+/// | `String`, `Bytes`, `Vec<u8>` | the bytes, with `00` written as `00 ff`, then `00 01` |
+/// | `char`, `Ipv4Addr`, `Ipv6Addr` | as `u32`, `u32` and `u128` |
+/// | `IpAddr` | `00` for version 4 or `01` for version 6, then as `u128` |
+/// | `Duration` | the seconds as `u64`, then the nanoseconds as `u32` |
+/// | `SystemTime` | the nanoseconds since 1970 as `i128` |
+/// | `Reverse<T>` | those of `T` with all bits flipped, for a descending order |
 /// | `Option<T>` | `00`, or `01` and the value |
 /// | tuples of 2 to 6 | one part after the other |
 ///
 /// ```text
 /// ("ann", 7_u16, None::<u8>)    61 6e 6e 00 01   00 07   00
 /// ```
+///
+/// `Vec<u8>` can only be a whole key. Within another type use `Bytes`, which takes vectors too.
 ///
 /// To use a type of your own, implement `Key` and `KeyFor<Self>`. The encoded bytes must sort as
 /// the values do, and no encoding may be a prefix of another one.
@@ -36,6 +45,25 @@ pub trait Key: Sized {
     /// Reads a value from the front of `bytes`, and removes it there. Returns `None` if the bytes
     /// are no value of this type.
     fn decode(bytes: &mut &[u8]) -> Option<Self>;
+
+    /// Returns the key as errors show it. With `None`, the default, they show its bytes.
+    fn key_text(&self) -> Option<String> {
+        None
+    }
+}
+
+/// Decodes a key that no other bytes follow.
+pub(super) fn decode_whole<K: Key>(mut bytes: &[u8]) -> Option<K> {
+    K::decode(&mut bytes).filter(|_| bytes.is_empty())
+}
+
+/// Returns an encoded key as errors show it.
+pub(super) fn key_text<K: Key>(bytes: &[u8]) -> String {
+    decode_whole::<K>(bytes).and_then(|key| key.key_text()).unwrap_or_else(|| bytes_text(bytes))
+}
+
+fn bytes_text(bytes: &[u8]) -> String {
+    format!("b\"{}\"", bytes.escape_ascii())
 }
 
 /// An owned or borrowed form of a key of type `K`, such as `&str` for `String`.
@@ -63,6 +91,10 @@ macro_rules! unsigned {
             fn decode(bytes: &mut &[u8]) -> Option<Self> {
                 take(bytes).map(Self::from_be_bytes)
             }
+
+            fn key_text(&self) -> Option<String> {
+                Some(format!("{self:?}"))
+            }
         }
 
         impl KeyFor<$number> for $number {
@@ -78,6 +110,10 @@ macro_rules! signed {
         impl Key for $number {
             fn decode(bytes: &mut &[u8]) -> Option<Self> {
                 take(bytes).map(|bytes| Self::from_be_bytes(bytes) ^ Self::MIN)
+            }
+
+            fn key_text(&self) -> Option<String> {
+                Some(format!("{self:?}"))
             }
         }
 
@@ -96,6 +132,10 @@ macro_rules! float {
                 const FIRST: $bits = 1 << (<$bits>::BITS - 1);
                 let bits = take(bytes).map(<$bits>::from_be_bytes)?;
                 Some(Self::from_bits(if bits & FIRST == 0 { !bits } else { bits ^ FIRST }))
+            }
+
+            fn key_text(&self) -> Option<String> {
+                Some(format!("{self:?}"))
             }
         }
 
@@ -121,6 +161,10 @@ impl Key for bool {
             [1] => Some(true),
             _ => None,
         }
+    }
+
+    fn key_text(&self) -> Option<String> {
+        Some(format!("{self:?}"))
     }
 }
 
@@ -159,11 +203,29 @@ impl Key for String {
     fn decode(bytes: &mut &[u8]) -> Option<Self> {
         Self::from_utf8(decode_bytes(bytes)?).ok()
     }
+
+    fn key_text(&self) -> Option<String> {
+        Some(format!("{self:?}"))
+    }
 }
 
 impl Key for Bytes {
     fn decode(bytes: &mut &[u8]) -> Option<Self> {
         decode_bytes(bytes).map(Self::from)
+    }
+
+    fn key_text(&self) -> Option<String> {
+        Some(bytes_text(self))
+    }
+}
+
+impl Key for Vec<u8> {
+    fn decode(bytes: &mut &[u8]) -> Option<Self> {
+        decode_bytes(bytes)
+    }
+
+    fn key_text(&self) -> Option<String> {
+        Some(bytes_text(self))
     }
 }
 
@@ -192,6 +254,10 @@ impl<const N: usize> Key for [u8; N] {
     fn decode(bytes: &mut &[u8]) -> Option<Self> {
         take(bytes)
     }
+
+    fn key_text(&self) -> Option<String> {
+        Some(bytes_text(self))
+    }
 }
 
 impl<const N: usize> KeyFor<[u8; N]> for [u8; N] {
@@ -204,6 +270,13 @@ impl<K: Key> Key for Option<K> {
     fn decode(bytes: &mut &[u8]) -> Option<Self> {
         if bool::decode(bytes)? { K::decode(bytes).map(Some) } else { Some(None) }
     }
+
+    fn key_text(&self) -> Option<String> {
+        match self {
+            Some(key) => Some(format!("Some({})", key.key_text()?)),
+            None => Some("None".into()),
+        }
+    }
 }
 
 impl<K, V: KeyFor<K>> KeyFor<Option<K>> for Option<V> {
@@ -215,11 +288,38 @@ impl<K, V: KeyFor<K>> KeyFor<Option<K>> for Option<V> {
     }
 }
 
+impl<K: Key> Key for Reverse<K> {
+    fn decode(bytes: &mut &[u8]) -> Option<Self> {
+        let flipped: Vec<u8> = bytes.iter().map(|byte| !byte).collect();
+        let mut rest = &flipped[..];
+        let key = K::decode(&mut rest)?;
+        *bytes = &bytes[bytes.len() - rest.len()..];
+        Some(Self(key))
+    }
+
+    fn key_text(&self) -> Option<String> {
+        Some(format!("Reverse({})", self.0.key_text()?))
+    }
+}
+
+impl<K, V: KeyFor<K>> KeyFor<Reverse<K>> for Reverse<V> {
+    fn encode(&self, bytes: &mut Vec<u8>) {
+        let begin = bytes.len();
+        self.0.encode(bytes);
+        // No encoding is a prefix of another, so two keys differ in a byte, whose order flips.
+        bytes[begin..].iter_mut().for_each(|byte| *byte = !*byte);
+    }
+}
+
 macro_rules! tuple {
     ($($key:ident $value:ident $at:tt),*) => {
         impl<$($key: Key),*> Key for ($($key,)*) {
             fn decode(bytes: &mut &[u8]) -> Option<Self> {
                 Some(($($key::decode(bytes)?,)*))
+            }
+
+            fn key_text(&self) -> Option<String> {
+                Some(format!("({})", [$(self.$at.key_text()?),*].join(", ")))
             }
         }
 
@@ -267,6 +367,11 @@ prefix!(A X 0, B Y 1, C Z 2, D W 3, E V 4; F);
 
 #[cfg(test)]
 mod tests {
+    use std::{
+        net::{IpAddr, Ipv4Addr, Ipv6Addr},
+        time::{Duration, SystemTime},
+    };
+
     use proptest::prelude::*;
 
     use super::*;
@@ -300,7 +405,43 @@ mod tests {
         (-2_i64..2, (text, prop::option::of(0_u16..3)), last)
     }
 
+    type Standard = (char, Duration, SystemTime, IpAddr, Ipv4Addr, Ipv6Addr);
+
+    /// Checks that bytes are no key, or the only encoding of their key.
+    fn check_canonical<K: Key + KeyFor<K>>(bytes: &[u8]) {
+        if let Some(key) = K::decode(&mut &bytes[..]) {
+            assert!(bytes.starts_with(&encoded::<K, K>(&key)));
+        }
+    }
+
     proptest! {
+        #[test]
+        fn bytes_have_order_of_reversed_parts(one in mixed(), other in mixed()) {
+            let reversed = |(first, second, third): Mixed| (first, Reverse(second), third);
+            check(&reversed(one), &reversed(other))?;
+        }
+
+        #[test]
+        fn bytes_have_order_of_standard_types(one: Standard, other: Standard) {
+            check(&one.0, &other.0)?;
+            check(&one.1, &other.1)?;
+            check(&one.2, &other.2)?;
+            check(&one.3, &other.3)?;
+            check(&one.4, &other.4)?;
+            check(&one.5, &other.5)?;
+        }
+
+        #[test]
+        fn any_bytes_are_a_standard_key_or_none(
+            bytes in prop::collection::vec(prop::sample::select(vec![0, 0, 1, 128, 255]), 0..24),
+        ) {
+            check_canonical::<char>(&bytes);
+            check_canonical::<Duration>(&bytes);
+            check_canonical::<SystemTime>(&bytes);
+            check_canonical::<IpAddr>(&bytes);
+            check_canonical::<Reverse<Option<Bytes>>>(&bytes);
+        }
+
         #[test]
         fn bytes_have_order_of_tuples(one in mixed(), other in mixed()) {
             check(&one, &other)?;

@@ -1,54 +1,111 @@
 //! Typed tables.
 
+mod async_calls;
+mod blocking_calls;
 mod encoding;
+mod index;
+mod index_entries;
+mod key_like;
+mod key_range;
+mod layout;
+mod lifecycle;
+mod pager;
+mod scan;
+mod schema;
+mod schema_change;
+mod selection;
+#[cfg(feature = "serde")]
+mod serde_value;
+mod source;
+mod stable_name;
+mod std_types;
+mod table_client;
+#[cfg(all(test, feature = "embedded", feature = "serde"))]
+mod tests;
 mod value;
+mod writer;
 
 use std::{
     fmt,
-    marker::PhantomData,
     ops::{Bound, RangeBounds},
+    sync::Arc,
 };
 
-use palisade_client::{
-    BlockingClient, Bytes, Client, ClientError, Committed, KeySpan, Prefix, Row,
-};
+use palisade_client::{Bytes, Client, ClientError, KeySpan, Prefix, Row};
+
+use layout::Layout;
+use writer::Writer;
 
 pub use encoding::{Key, KeyFor, PrefixFor};
+pub use index::{AnyIndex, Index};
+pub use key_like::KeyLike;
+pub use key_range::KeyRange;
+pub use scan::TableScan;
+pub use schema_change::MAX_INDEXES;
+pub use selection::Selection;
+#[cfg(feature = "serde")]
+pub use serde_value::{SerdeFormat, SerdeValue};
+pub use stable_name::StableName;
+pub use table_client::TableClient;
 pub use value::{Value, ValueFor};
 
 /// A table of a database: rows with keys of type `K` and values of type `V`.
 ///
-/// A table needs no creation. It is the part of the key space whose keys begin with the table's
-/// encoded name: `visits 00 01`. The rows are in the order of their keys, part by part.
+/// Its rows are the keys that begin with the table's encoded name: `visits 00 01`. They are in the
+/// order of their keys, part by part. [`Table::open`] records and checks the types, and
+/// [`Table::open_with`] adds [indexes](Index). Clones are cheap.
 ///
-/// `D` is the database: a [`Client`], whose calls are futures, or a [`BlockingClient`]. Snapshots
-/// and transactions read and write a table through its [`key`](Table::key), [`span`](Table::span)
-/// and [`row`](Table::row).
+/// `D` is the database: a [`Client`], whose calls are futures, or a
+/// [`BlockingClient`](crate::BlockingClient).
+///
+/// | by itself | in a transaction | in a snapshot |
+/// | --- | --- | --- |
+/// | `get` | `get_in`, `get_for_update` | `get_at` |
+/// | `put`, `insert`, `delete` | `put_in`, `insert_in`, `delete_in` | |
+/// | `rows` | `rows_in`, `rows_for_update`, `rows_skip_locked` | `rows_at` |
+///
+/// # Errors
+///
+/// A typed write has these errors beside those of an untyped one. It has then changed nothing, and
+/// its transaction may continue. None is retryable.
+///
+/// - [`ClientError::DuplicateKey`]: another row has the same key in a unique index.
+/// - [`ClientError::InvalidRow`]: the value can't be encoded, or an index key is too long.
+/// - [`ClientError::SchemaMismatch`]: the recorded schema has changed since the table was opened.
 ///
 /// # Examples
 ///
 /// ```
-/// use palisade::Table;
+/// use palisade::{Prefix, Table};
 ///
 /// let db = palisade::open_blocking("mem:")?;
-/// let visits: Table<(String, u32), u64, _> = Table::new(&db, "visits");
-/// visits.put(("ann", 1), &70)?;
-/// visits.put(("ann", 2), &45)?;
+/// let visits: Table<(String, u32), u64, _> = Table::open(&db, "visits")?;
 /// visits.put(("bob", 1), &30)?;
-/// assert_eq!(visits.get(("ann", 2))?, Some(45));
-/// assert_eq!(visits.scan(("ann",))?, [(("ann".into(), 1), 70), (("ann".into(), 2), 45)]);
+/// db.run(|tx| visits.put_in(tx, ("ann", 1), &70))?;
+/// assert_eq!(visits.get(("bob", 1))?, Some(30));
+/// assert_eq!(visits.rows(Prefix(("ann",))).all()?, [(("ann".into(), 1), 70)]);
+/// # Ok::<(), palisade::Error>(())
+/// ```
+///
+/// A value of another type does not compile:
+///
+/// ```compile_fail,E0277
+/// # let db = palisade::open_blocking("mem:")?;
+/// let visits: palisade::Table<(String, u32), u64, _> = palisade::Table::open(&db, "visits")?;
+/// db.run(|tx| visits.put_in(tx, ("ann", 1), &70_i32))?;
 /// # Ok::<(), palisade::Error>(())
 /// ```
 pub struct Table<K, V, D = Client> {
     database: D,
-    name: String,
-    /// The beginning of all keys of the table.
-    prefix: Vec<u8>,
-    types: PhantomData<fn() -> (K, V)>,
+    layout: Arc<Layout>,
+    writer: Arc<Writer<K, V>>,
 }
 
 impl<K: Key, V: Value, D: Clone> Table<K, V, D> {
-    /// Returns a table. The same name always stands for the same table.
+    /// Returns a table without a call. The same name always stands for the same table.
+    ///
+    /// Unlike [`Table::open`], it records and checks no types, and its writes maintain no index. Do
+    /// not write a table that has indexes through it.
     ///
     /// # Examples
     ///
@@ -58,38 +115,42 @@ impl<K: Key, V: Value, D: Clone> Table<K, V, D> {
     /// # Ok::<(), palisade::Error>(())
     /// ```
     pub fn new(database: &D, name: &str) -> Self {
-        let mut prefix = Vec::new();
-        KeyFor::<String>::encode(name, &mut prefix);
-        Self { database: database.clone(), name: name.to_owned(), prefix, types: PhantomData }
+        let layout = Arc::new(Layout::new(name));
+        let writer = Arc::new(Writer::unchecked(layout.clone()));
+        Self { database: database.clone(), layout, writer }
     }
 }
 
 impl<K: Key, V: Value, D> Table<K, V, D> {
-    /// Returns the bytes of a key, for calls that take keys.
+    /// Returns the bytes of a key, for untyped calls. Their writes maintain no index.
     ///
     /// # Examples
     ///
     /// ```
-    /// use palisade::{ClientError, Table, Value};
-    ///
-    /// let db = palisade::open_blocking("mem:")?;
-    /// let stock: Table<String, u32, _> = Table::new(&db, "stock");
-    /// stock.put("nails", &100)?;
-    /// db.run(|tx| {
-    ///     let key = stock.key("nails");
-    ///     let left = stock.value(tx.get_for_update(&key)?)?.unwrap_or(0);
-    ///     tx.put(key, (left - 30).to_bytes())
-    /// })?;
-    /// assert_eq!(stock.get("nails")?, Some(70));
-    /// # Ok::<(), palisade::Error>(())
+    /// # use palisade::*; let db = open_blocking("mem:")?;
+    /// let visits: Table<String, i64, _> = Table::open(&db, "visits")?;
+    /// db.add(visits.key("home"), 1)?;
+    /// assert_eq!(visits.get("home")?, Some(1));
+    /// # Ok::<(), Error>(())
     /// ```
-    pub fn key(&self, key: impl KeyFor<K>) -> Bytes {
-        let mut bytes = self.prefix.clone();
-        key.encode(&mut bytes);
-        bytes.into()
+    #[expect(clippy::needless_pass_by_value, reason = "callers write keys in place")]
+    pub fn key(&self, key: impl KeyLike<K>) -> Bytes {
+        self.layout.row_key(&key)
     }
 
-    /// Returns a range of keys as a span of the database, for scans.
+    fn encode_row(
+        &self,
+        key: impl KeyLike<K>,
+        value: &(impl ValueFor<V> + ?Sized),
+    ) -> Result<(Bytes, Bytes), ClientError> {
+        let key = self.key(key);
+        let value =
+            value.try_stored().map_err(|cause| self.layout.invalid_row::<K>(&key, cause))?;
+        Ok((key, value))
+    }
+
+    /// Returns a range of keys as a span of the database, for untyped calls. [`Table::rows`] is the
+    /// typed scan, and also takes `..`.
     ///
     /// # Examples
     ///
@@ -102,10 +163,10 @@ impl<K: Key, V: Value, D> Table<K, V, D> {
     /// }
     /// # Ok::<(), palisade::Error>(())
     /// ```
-    pub fn span<Q: KeyFor<K>>(&self, range: impl RangeBounds<Q>) -> (Bound<Bytes>, Bound<Bytes>) {
-        let bound = |bound: Bound<&Q>| bound.map(|key| self.key(key));
+    pub fn span<Q: KeyLike<K>>(&self, range: impl RangeBounds<Q>) -> (Bound<Bytes>, Bound<Bytes>) {
+        let bound = |bound: Bound<&Q>| bound.map(|key| self.layout.row_key(key));
         let (begin, end) = (bound(range.start_bound()), bound(range.end_bound()));
-        let (first, after_last) = Prefix(&self.prefix).into_bounds();
+        let (first, after_last) = Prefix(self.layout.row_prefix()).into_bounds();
         let begin = if begin == Bound::Unbounded { Bound::Included(first) } else { begin };
         let last = after_last.map_or(Bound::Unbounded, Bound::Excluded);
         (begin, if end == Bound::Unbounded { last } else { end })
@@ -125,17 +186,19 @@ impl<K: Key, V: Value, D> Table<K, V, D> {
     /// ```
     #[expect(clippy::needless_pass_by_value, reason = "callers write the parts in place")]
     pub fn starting_with(&self, first: impl PrefixFor<K>) -> Prefix<Vec<u8>> {
-        let mut prefix = self.prefix.clone();
+        let mut prefix = self.layout.row_prefix().to_vec();
         first.encode_prefix(&mut prefix);
         Prefix(prefix)
     }
 
-    /// Decodes a row of the table that a scan has returned.
+    /// Decodes a row of the table that an untyped scan has returned.
     ///
     /// # Errors
     ///
-    /// [`ClientError::WrongType`]: the row is not of the table, or another type wrote it. Not
-    /// retryable.
+    /// - [`ClientError::WrongType`]: the row is not of the table, or another type wrote it. Not
+    ///   retryable.
+    /// - [`ClientError::InvalidRow`]: the same, if the value's type names a cause, as serde does.
+    ///   Not retryable.
     ///
     /// # Examples
     ///
@@ -147,13 +210,9 @@ impl<K: Key, V: Value, D> Table<K, V, D> {
     /// assert_eq!(names.row(newest.unwrap()?)?.0, 7);
     /// # Ok::<(), palisade::Error>(())
     /// ```
-    pub fn row(&self, row: Row) -> Result<(K, V), ClientError> {
-        let key = row.key.strip_prefix(&self.prefix[..]).and_then(|mut bytes| {
-            let key = K::decode(&mut bytes);
-            key.filter(|_| bytes.is_empty())
-        });
-        let wrong_type = || ClientError::WrongType { table: self.name.clone(), key: Some(row.key) };
-        key.zip(V::from_bytes(row.value)).ok_or_else(wrong_type)
+    pub fn row(&self, row: impl UntypedRow) -> Result<(K, V), ClientError> {
+        let (key, value) = row.into_key_and_value();
+        self.layout.decode_row(&key, value)
     }
 
     /// Decodes a value that a call has returned for one of the table's keys.
@@ -171,211 +230,26 @@ impl<K: Key, V: Value, D> Table<K, V, D> {
     /// # Ok::<(), palisade::Error>(())
     /// ```
     pub fn value(&self, found: Option<Bytes>) -> Result<Option<V>, ClientError> {
-        let wrong_type = || ClientError::WrongType { table: self.name.clone(), key: None };
+        let wrong_type = || self.layout.wrong_type(None);
         found.map(|bytes| V::from_bytes(bytes).ok_or_else(wrong_type)).transpose()
     }
 }
 
-impl<K: Key, V: Value> Table<K, V, Client> {
-    /// Reads the latest value of a key, like [`Client::get`].
-    ///
-    /// # Errors
-    ///
-    /// As for [`Client::get`] and [`Table::value`].
-    ///
-    /// # Examples
-    ///
-    /// ```
-    /// # futures_lite::future::block_on(async {
-    /// let db = palisade::open("mem:").await?;
-    /// let names: palisade::Table<u64, String> = palisade::Table::new(&db, "names");
-    /// assert_eq!(names.get(7).await?, None);
-    /// # Ok::<(), palisade::Error>(()) }).unwrap();
-    /// ```
-    pub async fn get(&self, key: impl KeyFor<K>) -> Result<Option<V>, ClientError> {
-        self.value(self.database.get(self.key(key)).await?.map(|found| found.value))
-    }
+/// A row that an untyped scan returns: a [`Row`], or the key and the value in a transaction.
+pub trait UntypedRow {
+    /// Returns the key and the value.
+    fn into_key_and_value(self) -> (Bytes, Bytes);
+}
 
-    /// Writes a row, like [`Client::put`].
-    ///
-    /// # Errors
-    ///
-    /// As for [`Client::put`].
-    ///
-    /// # Examples
-    ///
-    /// ```
-    /// # futures_lite::future::block_on(async {
-    /// let db = palisade::open("mem:").await?;
-    /// let names: palisade::Table<u64, String> = palisade::Table::new(&db, "names");
-    /// names.put(7, "ann").await?;
-    /// # Ok::<(), palisade::Error>(()) }).unwrap();
-    /// ```
-    pub async fn put(
-        &self,
-        key: impl KeyFor<K>,
-        value: &(impl ValueFor<V> + ?Sized),
-    ) -> Result<Committed, ClientError> {
-        self.database.put(self.key(key), value.stored()).await
-    }
-
-    /// Deletes a row, like [`Client::delete`].
-    ///
-    /// # Errors
-    ///
-    /// As for [`Client::delete`].
-    ///
-    /// # Examples
-    ///
-    /// ```
-    /// # futures_lite::future::block_on(async {
-    /// let db = palisade::open("mem:").await?;
-    /// let names: palisade::Table<u64, String> = palisade::Table::new(&db, "names");
-    /// names.delete(7).await?;
-    /// # Ok::<(), palisade::Error>(()) }).unwrap();
-    /// ```
-    pub async fn delete(&self, key: impl KeyFor<K>) -> Result<Committed, ClientError> {
-        self.database.delete(self.key(key)).await
-    }
-
-    /// Reads the rows whose keys begin with the given parts into memory, at one timestamp.
-    ///
-    /// # Errors
-    ///
-    /// As for [`Scan::all`](crate::Scan::all) and [`Table::row`].
-    ///
-    /// # Examples
-    ///
-    /// ```
-    /// # futures_lite::future::block_on(async {
-    /// let db = palisade::open("mem:").await?;
-    /// let visits: palisade::Table<(String, u32), u64> = palisade::Table::new(&db, "visits");
-    /// visits.put(("ann", 1), &70).await?;
-    /// assert_eq!(visits.scan(("ann",)).await?.len(), 1);
-    /// # Ok::<(), palisade::Error>(()) }).unwrap();
-    /// ```
-    pub async fn scan(&self, first: impl PrefixFor<K>) -> Result<Vec<(K, V)>, ClientError> {
-        let rows = self.database.scan(self.starting_with(first)).all().await?;
-        rows.into_iter().map(|row| self.row(row)).collect()
-    }
-
-    /// Reads all rows into memory, at one timestamp.
-    ///
-    /// # Errors
-    ///
-    /// As for [`Scan::all`](crate::Scan::all) and [`Table::row`].
-    ///
-    /// # Examples
-    ///
-    /// ```
-    /// # futures_lite::future::block_on(async {
-    /// let db = palisade::open("mem:").await?;
-    /// let names: palisade::Table<u64, String> = palisade::Table::new(&db, "names");
-    /// assert_eq!(names.all().await?, []);
-    /// # Ok::<(), palisade::Error>(()) }).unwrap();
-    /// ```
-    pub async fn all(&self) -> Result<Vec<(K, V)>, ClientError> {
-        let rows = self.database.scan(Prefix(&self.prefix)).all().await?;
-        rows.into_iter().map(|row| self.row(row)).collect()
+impl UntypedRow for Row {
+    fn into_key_and_value(self) -> (Bytes, Bytes) {
+        (self.key, self.value)
     }
 }
 
-impl<K: Key, V: Value> Table<K, V, BlockingClient> {
-    /// Reads the latest value of a key, like [`BlockingClient::get`].
-    ///
-    /// # Errors
-    ///
-    /// As for [`Client::get`] and [`Table::value`].
-    ///
-    /// # Examples
-    ///
-    /// ```
-    /// let db = palisade::open_blocking("mem:")?;
-    /// let names: palisade::Table<u64, String, _> = palisade::Table::new(&db, "names");
-    /// assert_eq!(names.get(7)?, None);
-    /// # Ok::<(), palisade::Error>(())
-    /// ```
-    pub fn get(&self, key: impl KeyFor<K>) -> Result<Option<V>, ClientError> {
-        self.value(self.database.get(self.key(key))?.map(|found| found.value))
-    }
-
-    /// Writes a row, like [`BlockingClient::put`].
-    ///
-    /// # Errors
-    ///
-    /// As for [`Client::put`].
-    ///
-    /// # Examples
-    ///
-    /// ```
-    /// let db = palisade::open_blocking("mem:")?;
-    /// let names: palisade::Table<u64, String, _> = palisade::Table::new(&db, "names");
-    /// names.put(7, "ann")?;
-    /// # Ok::<(), palisade::Error>(())
-    /// ```
-    pub fn put(
-        &self,
-        key: impl KeyFor<K>,
-        value: &(impl ValueFor<V> + ?Sized),
-    ) -> Result<Committed, ClientError> {
-        self.database.put(self.key(key), value.stored())
-    }
-
-    /// Deletes a row, like [`BlockingClient::delete`].
-    ///
-    /// # Errors
-    ///
-    /// As for [`Client::delete`].
-    ///
-    /// # Examples
-    ///
-    /// ```
-    /// let db = palisade::open_blocking("mem:")?;
-    /// let names: palisade::Table<u64, String, _> = palisade::Table::new(&db, "names");
-    /// names.delete(7)?;
-    /// # Ok::<(), palisade::Error>(())
-    /// ```
-    pub fn delete(&self, key: impl KeyFor<K>) -> Result<Committed, ClientError> {
-        self.database.delete(self.key(key))
-    }
-
-    /// Reads the rows whose keys begin with the given parts into memory, at one timestamp.
-    ///
-    /// # Errors
-    ///
-    /// As for [`Scan::all`](crate::Scan::all) and [`Table::row`].
-    ///
-    /// # Examples
-    ///
-    /// ```
-    /// let db = palisade::open_blocking("mem:")?;
-    /// let visits: palisade::Table<(String, u32), u64, _> = palisade::Table::new(&db, "visits");
-    /// visits.put(("ann", 1), &70)?;
-    /// assert_eq!(visits.scan(("ann",))?.len(), 1);
-    /// # Ok::<(), palisade::Error>(())
-    /// ```
-    pub fn scan(&self, first: impl PrefixFor<K>) -> Result<Vec<(K, V)>, ClientError> {
-        let rows = self.database.scan(self.starting_with(first)).all()?;
-        rows.into_iter().map(|row| self.row(row)).collect()
-    }
-
-    /// Reads all rows into memory, at one timestamp.
-    ///
-    /// # Errors
-    ///
-    /// As for [`Scan::all`](crate::Scan::all) and [`Table::row`].
-    ///
-    /// # Examples
-    ///
-    /// ```
-    /// let db = palisade::open_blocking("mem:")?;
-    /// let names: palisade::Table<u64, String, _> = palisade::Table::new(&db, "names");
-    /// assert_eq!(names.all()?, []);
-    /// # Ok::<(), palisade::Error>(())
-    /// ```
-    pub fn all(&self) -> Result<Vec<(K, V)>, ClientError> {
-        let rows = self.database.scan(Prefix(&self.prefix)).all()?;
-        rows.into_iter().map(|row| self.row(row)).collect()
+impl UntypedRow for (Bytes, Bytes) {
+    fn into_key_and_value(self) -> (Bytes, Bytes) {
+        self
     }
 }
 
@@ -383,15 +257,14 @@ impl<K, V, D: Clone> Clone for Table<K, V, D> {
     fn clone(&self) -> Self {
         Self {
             database: self.database.clone(),
-            name: self.name.clone(),
-            prefix: self.prefix.clone(),
-            types: PhantomData,
+            layout: self.layout.clone(),
+            writer: self.writer.clone(),
         }
     }
 }
 
 impl<K, V, D> fmt::Debug for Table<K, V, D> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Table").field("name", &self.name).finish_non_exhaustive()
+        f.debug_struct("Table").field("name", &self.layout.name()).finish_non_exhaustive()
     }
 }

@@ -1,0 +1,155 @@
+//! The place of a table in the key space, and the conversion of its rows.
+//!
+//! ```text
+//! key                                       value
+//! NAME 00 01 KEY                            the row's value
+//! NAME 00 02                                the schema
+//! NAME 00 03 INDEX 00 01 INDEX_KEY          KEY, in a unique index
+//! NAME 00 03 INDEX 00 01 INDEX_KEY KEY      KEY, in any other index
+//! ```
+//!
+//! Within a name, `00` is written as `00 ff`. So no key of one table is a key of another, and the
+//! three parts of a table are adjacent: they share a range unless a split key divides the table.
+
+use palisade_client::{Bytes, Cause, ClientError};
+
+use super::{
+    encoding::{Key, KeyFor, decode_whole, key_text},
+    key_like::KeyLike,
+    value::Value,
+};
+
+const ROWS: u8 = 1;
+const SCHEMA: u8 = 2;
+const INDEXES: u8 = 3;
+
+/// The keys of one table.
+#[derive(Debug)]
+pub(super) struct Layout {
+    name: String,
+    row_prefix: Vec<u8>,
+    schema_key: Bytes,
+}
+
+/// Returns the beginning of the keys of one part of a table.
+fn part_prefix(name: &str, part: u8) -> Vec<u8> {
+    let mut prefix = Vec::new();
+    KeyFor::<String>::encode(name, &mut prefix);
+    // An encoded string ends with `00 01`.
+    prefix.pop();
+    prefix.push(part);
+    prefix
+}
+
+impl Layout {
+    pub(super) fn new(name: &str) -> Self {
+        let (row_prefix, schema_key) = (part_prefix(name, ROWS), part_prefix(name, SCHEMA).into());
+        Self { name: name.to_owned(), row_prefix, schema_key }
+    }
+
+    pub(super) fn name(&self) -> &str {
+        &self.name
+    }
+
+    pub(super) fn row_prefix(&self) -> &[u8] {
+        &self.row_prefix
+    }
+
+    pub(super) fn schema_key(&self) -> &Bytes {
+        &self.schema_key
+    }
+
+    /// Returns the beginning of the entries of all indexes.
+    pub(super) fn indexes_prefix(&self) -> Vec<u8> {
+        part_prefix(&self.name, INDEXES)
+    }
+
+    /// Returns the beginning of the entries of one index.
+    pub(super) fn index_prefix(&self, index: &str) -> Vec<u8> {
+        let mut prefix = self.indexes_prefix();
+        KeyFor::<String>::encode(index, &mut prefix);
+        prefix
+    }
+
+    pub(super) fn row_key<K>(&self, key: &impl KeyLike<K>) -> Bytes {
+        let mut bytes = self.row_prefix.clone();
+        key.append_key(&mut bytes);
+        bytes.into()
+    }
+
+    /// Returns a row's key without the table's prefix. It is the value of the row's index entries.
+    pub(super) fn primary_key<'a>(&self, row_key: &'a [u8]) -> &'a [u8] {
+        &row_key[self.row_prefix.len()..]
+    }
+
+    /// Reverses [`Layout::primary_key`].
+    pub(super) fn row_key_of(&self, primary_key: &[u8]) -> Bytes {
+        [&self.row_prefix, primary_key].concat().into()
+    }
+
+    /// Decodes any key and value of the database as a row of this table.
+    pub(super) fn decode_row<K: Key, V: Value>(
+        &self,
+        row_key: &Bytes,
+        value: Bytes,
+    ) -> Result<(K, V), ClientError> {
+        let key = row_key.strip_prefix(self.row_prefix()).and_then(decode_whole);
+        let key = key.ok_or_else(|| self.wrong_type(Some(row_key)))?;
+        let value =
+            V::decode_stored(value).map_err(|cause| self.undecodable::<K>(row_key, cause))?;
+        Ok((key, value))
+    }
+
+    /// Decodes the result of a read of one of this table's keys.
+    pub(super) fn decode_found<K: Key, V: Value>(
+        &self,
+        row_key: &Bytes,
+        found: Option<Bytes>,
+    ) -> Result<Option<V>, ClientError> {
+        let value = found.map(V::decode_stored).transpose();
+        value.map_err(|cause| self.undecodable::<K>(row_key, cause))
+    }
+
+    fn undecodable<K: Key>(&self, row_key: &Bytes, cause: Option<Cause>) -> ClientError {
+        match cause {
+            Some(cause) => self.invalid_row::<K>(row_key, cause),
+            None => self.wrong_type(Some(row_key)),
+        }
+    }
+
+    pub(super) fn wrong_type(&self, row_key: Option<&Bytes>) -> ClientError {
+        ClientError::WrongType { table: self.name.clone(), key: row_key.cloned() }
+    }
+
+    pub(super) fn invalid_row<K: Key>(&self, row_key: &[u8], cause: Cause) -> ClientError {
+        let key = key_text::<K>(self.primary_key(row_key));
+        ClientError::InvalidRow { table: self.name.clone(), key, cause }
+    }
+
+    pub(super) fn duplicate_row<K: Key>(&self, row_key: &[u8]) -> ClientError {
+        let key = key_text::<K>(self.primary_key(row_key));
+        ClientError::DuplicateKey { table: self.name.clone(), index: None, key }
+    }
+
+    pub(super) fn mismatch(&self, reason: impl Into<String>) -> ClientError {
+        ClientError::SchemaMismatch { table: self.name.clone(), reason: reason.into() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn parts_of_tables_never_overlap(
+            one in ("[\0-\u{3}]{0,3}", ROWS..=INDEXES),
+            other in ("[\0-\u{3}]{0,3}", ROWS..=INDEXES),
+        ) {
+            let overlaps = part_prefix(&one.0, one.1).starts_with(&part_prefix(&other.0, other.1));
+            prop_assert_eq!(overlaps, one == other);
+        }
+    }
+}

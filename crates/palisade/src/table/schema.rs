@@ -1,0 +1,200 @@
+//! The record of a table's types and indexes.
+//!
+//! It is stored in the encoding of keys. Equal schemas have equal bytes, so a commit can expect
+//! them:
+//!
+//! ```text
+//! FORMAT  key_type  value_type  build_from  (name  key_type  is_unique  is_built)*
+//! ```
+
+use std::{collections::BTreeMap, fmt};
+
+use palisade_client::{Bytes, ClientError};
+
+use super::{
+    encoding::{Key, KeyFor},
+    layout::Layout,
+};
+
+const FORMAT: u8 = 1;
+
+type Header = (u8, String, String, Bytes);
+type StoredIndex = (String, String, bool, bool);
+
+/// The types and indexes of a table, as a program declares them or as they are recorded.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Schema {
+    key_type: String,
+    value_type: String,
+    indexes: BTreeMap<String, IndexState>,
+    /// Rows below this primary key have their entries in the unfinished indexes. Empty if all
+    /// indexes are built.
+    build_from: Bytes,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct IndexState {
+    kind: IndexKind,
+    is_built: bool,
+}
+
+/// The properties of an index that can be recorded. Its function can't.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct IndexKind {
+    pub(super) key_type: String,
+    pub(super) is_unique: bool,
+}
+
+impl fmt::Display for IndexKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let kind = if self.is_unique { "unique" } else { "non-unique" };
+        write!(f, "{kind} keys of type {}", self.key_type.escape_debug())
+    }
+}
+
+impl Schema {
+    /// Returns a schema whose indexes are all built.
+    pub(super) fn new<'a>(
+        key_type: String,
+        value_type: String,
+        indexes: impl Iterator<Item = (&'a str, IndexKind)>,
+    ) -> Self {
+        let built = |(name, kind): (&str, _)| (name.into(), IndexState { kind, is_built: true });
+        let indexes = indexes.map(built).collect();
+        Self { key_type, value_type, indexes, build_from: Bytes::new() }
+    }
+
+    pub(super) fn to_bytes(&self) -> Bytes {
+        let mut bytes = Vec::new();
+        let header = (FORMAT, &self.key_type, &self.value_type, &self.build_from);
+        KeyFor::<Header>::encode(&header, &mut bytes);
+        for (name, IndexState { kind, is_built }) in &self.indexes {
+            let index = (name, &kind.key_type, kind.is_unique, is_built);
+            KeyFor::<StoredIndex>::encode(&index, &mut bytes);
+        }
+        bytes.into()
+    }
+
+    pub(super) fn from_bytes(layout: &Layout, bytes: &[u8]) -> Result<Self, ClientError> {
+        Self::decode(bytes).ok_or_else(|| {
+            layout.mismatch(format!(
+                "the key {:?} holds no schema that this release can read: a later release or an \
+                 untyped call has written it",
+                layout.schema_key()
+            ))
+        })
+    }
+
+    fn decode(mut bytes: &[u8]) -> Option<Self> {
+        let (FORMAT, key_type, value_type, build_from) = Header::decode(&mut bytes)? else {
+            return None;
+        };
+        let mut indexes = BTreeMap::new();
+        while !bytes.is_empty() {
+            let (name, key_type, is_unique, is_built) = StoredIndex::decode(&mut bytes)?;
+            indexes.insert(name, IndexState { kind: IndexKind { key_type, is_unique }, is_built });
+        }
+        Some(Self { key_type, value_type, indexes, build_from })
+    }
+
+    /// Checks that a program declares the types and all indexes of this recorded schema.
+    pub(super) fn check(&self, layout: &Layout, declared: &Self) -> Result<(), ClientError> {
+        let keys = ("keys", &self.key_type, &declared.key_type);
+        let values = ("values", &self.value_type, &declared.value_type);
+        for (part, recorded, declared) in [keys, values] {
+            if recorded != declared {
+                return Err(layout.mismatch(format!(
+                    "its {part} have the type {}, not {}: declare that type, or remove the record \
+                     with `drop_schema`",
+                    recorded.escape_debug(),
+                    declared.escape_debug()
+                )));
+            }
+        }
+        self.indexes.iter().try_for_each(|(name, index)| match declared.indexes.get(name) {
+            Some(declared) => check_kind(layout, name, &index.kind, &declared.kind),
+            None => Err(layout.mismatch(format!(
+                "it has the index {name:?}, which this program would not maintain: pass it to \
+                 `Table::open_with`, or remove it with `drop_index`"
+            ))),
+        })
+    }
+
+    /// Checks that an index is complete, according to the stored schema.
+    pub(super) fn check_readable(
+        layout: &Layout,
+        stored: Option<&[u8]>,
+        name: &str,
+        kind: &IndexKind,
+    ) -> Result<(), ClientError> {
+        let schema = stored.map(|bytes| Self::from_bytes(layout, bytes)).transpose()?;
+        match schema.as_ref().and_then(|schema| schema.indexes.get(name)) {
+            Some(index) if index.is_built => check_kind(layout, name, &index.kind, kind),
+            _ => Err(layout.mismatch(format!(
+                "it has no complete index {name:?} at the time of this read: pass the index to \
+                 `Table::open_with` first"
+            ))),
+        }
+    }
+
+    pub(super) fn without_indexes(&self) -> Self {
+        Self::new(self.key_type.clone(), self.value_type.clone(), [].into_iter())
+    }
+
+    /// Adds the declared indexes that are missing, as unfinished. Returns true if there are any.
+    pub(super) fn add_indexes(&mut self, declared: &Self) -> bool {
+        let before = self.indexes.len();
+        for (name, index) in &declared.indexes {
+            let unfinished = || IndexState { kind: index.kind.clone(), is_built: false };
+            self.indexes.entry(name.clone()).or_insert_with(unfinished);
+        }
+        let has_grown = self.indexes.len() > before;
+        if has_grown {
+            self.build_from.clear();
+        }
+        has_grown
+    }
+
+    /// Removes an index. Returns true if it existed.
+    pub(super) fn remove_index(&mut self, name: &str) -> bool {
+        let existed = self.indexes.remove(name).is_some();
+        if self.indexes.values().all(|index| index.is_built) {
+            self.build_from.clear();
+        }
+        existed
+    }
+
+    pub(super) fn is_unfinished(&self, name: &str) -> bool {
+        self.indexes.get(name).is_some_and(|index| !index.is_built)
+    }
+
+    /// Returns the lowest primary key that the unfinished indexes may lack.
+    pub(super) fn build_from(&self) -> &[u8] {
+        &self.build_from
+    }
+
+    /// Records that the unfinished indexes have the rows up to and including this one.
+    pub(super) fn advance_build(&mut self, primary_key: &[u8]) {
+        self.build_from = [primary_key, b"\0"].concat().into();
+    }
+
+    pub(super) fn finish_build(&mut self) {
+        self.indexes.values_mut().for_each(|index| index.is_built = true);
+        self.build_from.clear();
+    }
+}
+
+fn check_kind(
+    layout: &Layout,
+    name: &str,
+    recorded: &IndexKind,
+    declared: &IndexKind,
+) -> Result<(), ClientError> {
+    if recorded == declared {
+        return Ok(());
+    }
+    Err(layout.mismatch(format!(
+        "its index {name:?} has {recorded}, not {declared}: declare it so, or remove it with \
+         `drop_index`"
+    )))
+}

@@ -1,0 +1,103 @@
+//! The untyped reads of a typed scan, from a snapshot or a transaction.
+
+use std::ops::Range;
+
+use palisade_client::{Bytes, ClientError, Rejection, Snapshot, Transaction};
+
+/// The locks that a scan of a transaction takes.
+#[derive(Clone, Copy)]
+pub(super) enum Locking {
+    Shared,
+    Exclusive,
+    /// Exclusive locks on the rows that no other transaction has locked.
+    SkipLocked,
+}
+
+/// The state that a scan reads.
+pub(super) enum Source<'a> {
+    Snapshot(Snapshot),
+    Transaction(&'a mut Transaction, Locking),
+}
+
+/// The first keys of a span, with their values.
+pub(super) struct Page {
+    pub(super) pairs: Vec<(Bytes, Bytes)>,
+    /// True if the span has no other keys. Only the last page may be empty.
+    pub(super) is_last: bool,
+}
+
+impl Source<'_> {
+    /// Reads at most `max_rows` keys, which must be at least 1.
+    pub(super) async fn page(
+        &mut self,
+        span: Range<Bytes>,
+        is_backward: bool,
+        max_rows: u32,
+    ) -> Result<Page, ClientError> {
+        match self {
+            Self::Snapshot(snapshot) => {
+                let scan = snapshot.scan(span).page_rows(max_rows);
+                let mut scan = if is_backward { scan.backward() } else { scan };
+                let rows = scan.next_page().await?.unwrap_or_default();
+                let pairs = rows.into_iter().map(|row| (row.key, row.value)).collect();
+                Ok(Page { pairs, is_last: scan.has_ended() })
+            }
+            Self::Transaction(tx, locking) => {
+                let scan = tx.scan(span).page_rows(max_rows);
+                let scan = if is_backward { scan.backward() } else { scan };
+                let mut scan = match locking {
+                    Locking::Shared => scan,
+                    Locking::Exclusive => scan.for_update(),
+                    Locking::SkipLocked => scan.skip_locked(),
+                };
+                // The transaction's own writes come on top of `max_rows`.
+                let mut pairs = scan.next_page().await?.unwrap_or_default();
+                let is_last = scan.has_ended() && pairs.len() <= max_rows as usize;
+                pairs.truncate(max_rows as usize);
+                Ok(Page { pairs, is_last })
+            }
+        }
+    }
+
+    /// Reads a table's schema. A transaction takes a shared lock, with any `Locking`.
+    pub(super) async fn schema(&mut self, key: &Bytes) -> Result<Option<Bytes>, ClientError> {
+        match self {
+            Self::Snapshot(snapshot) => Ok(snapshot.get(key).await?.map(|found| found.value)),
+            Self::Transaction(tx, _) => tx.get_cached(key, false).await,
+        }
+    }
+
+    /// Reads the values of rows, in the order of the keys. A row that is skipped has none.
+    pub(super) async fn values(
+        &mut self,
+        keys: &[Bytes],
+    ) -> Result<Vec<Option<Bytes>>, ClientError> {
+        match self {
+            Self::Snapshot(snapshot) => {
+                let found = snapshot.get_many(keys).await?;
+                Ok(found.into_iter().map(|found| found.map(|found| found.value)).collect())
+            }
+            Self::Transaction(tx, locking) => {
+                let mut values = Vec::with_capacity(keys.len());
+                for key in keys {
+                    values.push(locking.read(tx, key).await?);
+                }
+                Ok(values)
+            }
+        }
+    }
+}
+
+impl Locking {
+    async fn read(self, tx: &mut Transaction, key: &Bytes) -> Result<Option<Bytes>, ClientError> {
+        match self {
+            Self::Shared => tx.get(key).await,
+            // The row's write needs the value again, for its index entries.
+            Self::Exclusive => tx.get_cached(key, true).await,
+            Self::SkipLocked => match tx.try_get_for_update(key).await {
+                Err(ClientError::Rejected(Rejection::LockHeld)) => Ok(None),
+                result => result,
+            },
+        }
+    }
+}

@@ -1,0 +1,178 @@
+//! Recorded types, and indexes that are added and dropped.
+
+use std::thread;
+
+use super::*;
+use crate::{AnyIndex, MAX_INDEXES, MAX_KEY_BYTES};
+
+/// More rows than two commits can index.
+const ROWS: u16 = 2_100;
+
+fn filled_users(db: &BlockingClient) -> Result<Users, ClientError> {
+    let users = Users::open(db, "users")?;
+    for first in (0..ROWS).step_by(700) {
+        db.run(|tx| {
+            (first..first + 700).try_for_each(|id| users.put_in(tx, id, &user(&id.to_string(), 1)))
+        })?;
+    }
+    Ok(users)
+}
+
+#[test]
+fn types_and_indexes_are_checked_after_restart() -> Outcome {
+    let directory = tempfile::tempdir().unwrap();
+    let open = || crate::open_blocking(&format!("file:{}", directory.path().display())).unwrap();
+    indexed_users(&open())?.put(1, &user("ann", 1))?;
+    let db = open();
+    let before = db.scan(..).all()?;
+    assert_refused(Blocking::<i16, User>::open(&db, "users"), "keys have the type u16, not i16");
+    assert_refused(Blocking::<u16, String>::open(&db, "users"), "type Json<User>, not String");
+    assert_refused(Users::open_with(&db, "users", &[&AGE]), r#"it has the index "email""#);
+    let unique_age = Index::unique("age", |_, user: &User| user.age);
+    let differs = "has non-unique keys of type u8, not unique keys";
+    assert_refused(Users::open_with(&db, "users", &[&EMAIL, &unique_age]), differs);
+    let users = Users::open_with(&db, "users", &[&AGE, &EMAIL])?;
+    assert_refused(users.rows(unique_age.range(..)).all(), differs);
+    assert_eq!(ids(users.rows(EMAIL.equal_to("ann"))), [1]);
+    assert_eq!(db.scan(..).all()?, before, "opening a recorded table writes nothing");
+    Ok(())
+}
+
+#[test]
+fn types_are_not_recorded_against_existing_rows() -> Outcome {
+    let db = database();
+    Blocking::<u8, u64>::new(&db, "t").put(1, &7)?;
+    assert_refused(Blocking::<u8, u32>::open(&db, "t"), "a row of another type");
+    assert_eq!(Blocking::<u8, u64>::open(&db, "t")?.all()?, [(1, 7)]);
+    Ok(())
+}
+
+#[test]
+fn invalid_declarations_record_nothing() -> Outcome {
+    let db = database();
+    assert_refused(Users::open_with(&db, "users", &[&AGE, &AGE]), "two indexes have the name");
+    let many = [&AGE as &dyn AnyIndex<_, _>; MAX_INDEXES + 1];
+    assert_refused(Users::open_with(&db, "users", &many), "exceed the limit of 32");
+    let long = Index::new("x".repeat(MAX_KEY_BYTES).leak(), |id, _| *id);
+    assert_refused(Users::open_with(&db, "users", &[&long]), "too long");
+    assert_eq!(db.scan(..).all()?, []);
+    Ok(())
+}
+
+#[test]
+fn unreadable_schema_is_refused_and_kept() -> Outcome {
+    let db = database();
+    for stored in ["", "text", "\x02u16\0\x01Json<User>\0\x01\0\x01"] {
+        db.put("users\0\x02", stored)?;
+        assert_refused(Users::open(&db, "users"), "no schema that this release can read");
+        assert_eq!(db.get("users\0\x02")?.unwrap().value, stored);
+    }
+    Ok(())
+}
+
+#[test]
+fn concurrent_builds_index_every_row_of_running_writer() -> Outcome {
+    let db = split_database();
+    let earlier = filled_users(&db)?;
+    let before = db.snapshot();
+    earlier.get_at(&before, 0)?;
+    let undeclared = "which this program would not maintain";
+    thread::scope(|scope| {
+        let builds = [(); 2].map(|()| scope.spawn(|| indexed_users(&db).unwrap()));
+        for (round, id) in (0..8).cycle().enumerate() {
+            let is_built = builds.iter().any(|build| build.is_finished());
+            let result = earlier.put(id, &user(&format!("round {round}"), 2));
+            if is_built || result.is_err() {
+                return assert_refused(result, undeclared);
+            }
+        }
+    });
+    assert_refused(db.run(|tx| earlier.delete_in(tx, 1)), undeclared);
+    assert_eq!(ids(earlier.rows(EMAIL.range(..))).len(), usize::from(ROWS));
+    assert_eq!(entries(&db), 2 * usize::from(ROWS));
+    assert_refused(earlier.rows_at(&before, EMAIL.range(..)).all(), "no complete index");
+    Ok(())
+}
+
+#[test]
+fn open_transaction_keeps_schema_from_changing() -> Outcome {
+    let db = database();
+    let users = Users::open(&db, "users")?;
+    let mut tx = db.begin();
+    users.put_in(&mut tx, 1, &user("ann", 1))?;
+    let change = db.begin().try_get_for_update("users\0\x02");
+    assert_eq!(change, Err(ClientError::Rejected(crate::Rejection::LockHeld)));
+    Ok(())
+}
+
+#[test]
+fn interrupted_build_is_continued() -> Outcome {
+    const CRASHING: Index<String, u16, User> = Index::unique("email", |id, user| {
+        assert!(*id < ROWS - 1, "the program crashes");
+        user.email.clone()
+    });
+    // With one more index, the build starts over.
+    for indexes in [&[&EMAIL as &dyn AnyIndex<_, _>][..], &[&EMAIL, &AGE]] {
+        let db = database();
+        let earlier = filled_users(&db)?;
+        let crash = || Users::open_with(&db, "users", &[&CRASHING]);
+        assert!(thread::scope(|scope| scope.spawn(crash).join()).is_err());
+        assert!((1..usize::from(ROWS)).contains(&entries(&db)));
+        assert_refused(earlier.rows(EMAIL.range(..)).all(), "no complete index");
+        assert_refused(earlier.delete(1), r#"it has the index "email""#);
+        Users::open_with(&db, "users", indexes)?.delete(1)?;
+        assert_eq!(entries(&db), indexes.len() * usize::from(ROWS - 1));
+    }
+    Ok(())
+}
+
+#[test]
+fn failed_build_leaves_table_as_it_was() -> Outcome {
+    let db = split_database();
+    let earlier = filled_users(&db)?;
+    // A duplicate in an earlier commit, one in the same commit, and a row that is no user.
+    for (row, message) in [
+        (r#"{"email":"0","age":1}"#, r#"the key "0" in the unique index"#),
+        (r#"{"email":"2099","age":1}"#, r#"the key "2099" in the unique index"#),
+        ("{}", "the row 2100 of"),
+    ] {
+        db.put(earlier.key(ROWS), row)?;
+        assert_refused(indexed_users(&db), message);
+        assert_eq!(entries(&db), 0);
+        earlier.delete(ROWS)?;
+    }
+    Ok(())
+}
+
+#[test]
+fn build_keeps_large_entries_within_commit_size() -> Outcome {
+    const WIDE: Index<[u8; 4_000], u16, ()> = Index::new("wide", |_, ()| [7; 4_000]);
+    let db = database();
+    let table = Blocking::<u16, ()>::new(&db, "users");
+    db.run(|tx| (0..300).try_for_each(|id| table.put_in(tx, id, &())))?;
+    Table::open_with(&db, "users", &[&WIDE])?;
+    assert_eq!(entries(&db), 300);
+    Ok(())
+}
+
+#[test]
+fn drops_remove_their_keys_and_stop_writers() -> Outcome {
+    let db = split_database();
+    Users::open_with(&db, "users\0", &[&AGE])?.put(1, &user("neighbor", 1))?;
+    let neighbor = db.scan(..).all()?;
+    let users = indexed_users(&db)?;
+    users.put(1, &user("ann", 1))?;
+
+    assert!(users.clone().drop_index("email")? && !users.clone().drop_index("email")?);
+    assert_refused(users.delete(1), "open it again");
+    assert_refused(users.rows(EMAIL.range(..)).all(), "no complete index");
+    assert_eq!((ids(users.rows(AGE.range(..))), entries(&db)), (vec![1], 1));
+
+    users.clone().drop_schema()?;
+    assert_refused(users.delete(1), "open it again");
+    assert_eq!((users.all()?.len(), entries(&db)), (1, 0));
+
+    indexed_users(&db)?.drop_table()?;
+    assert_eq!(db.scan(..).all()?, neighbor);
+    Ok(())
+}

@@ -1,0 +1,225 @@
+//! Writes rows together with their index entries.
+//!
+//! Invariants:
+//! - A write of an opened table commits only while the recorded schema is the declared one. So a
+//!   program that was started before an index was added can't leave rows out of it.
+//! - A write buffers its row and all of its entries, or nothing: every read and check comes first.
+//!   So a transaction may continue after an error, or after the future was dropped.
+//! - A write locks the entry of a unique index before it takes it, even if the entry is absent. Of
+//!   two concurrent writes of one index key, the second waits or runs again, and sees the first.
+
+use std::sync::Arc;
+
+use palisade_client::{Bytes, Client, ClientError, Commit, Committed, Expected, Transaction};
+
+use super::{
+    encoding::Key,
+    index_entries::{Indexer, entry_keys},
+    layout::Layout,
+    schema::Schema,
+    value::Value,
+};
+
+/// A change of one row, with its encoded value.
+pub(super) enum RowChange {
+    Put(Bytes),
+    /// A put that requires the row to be absent.
+    Insert(Bytes),
+    Delete,
+}
+
+impl RowChange {
+    fn value(&self) -> Option<&Bytes> {
+        match self {
+            Self::Put(value) | Self::Insert(value) => Some(value),
+            Self::Delete => None,
+        }
+    }
+}
+
+/// The writes of one table.
+pub(super) struct Writer<K, V> {
+    layout: Arc<Layout>,
+    /// The bytes of the declared schema. `None` for `Table::new`, which checks nothing.
+    schema: Option<Bytes>,
+    indexes: Vec<Indexer<K, V>>,
+}
+
+impl<K: Key, V: Value> Writer<K, V> {
+    pub(super) fn unchecked(layout: Arc<Layout>) -> Self {
+        Self { layout, schema: None, indexes: Vec::new() }
+    }
+
+    pub(super) fn new(layout: Arc<Layout>, schema: &Schema, indexes: Vec<Indexer<K, V>>) -> Self {
+        Self { layout, schema: Some(schema.to_bytes()), indexes }
+    }
+
+    /// Commits one change: with one call if the table has no index, else as a transaction.
+    pub(super) async fn commit(
+        &self,
+        client: &Client,
+        row_key: Bytes,
+        change: RowChange,
+    ) -> Result<Committed, ClientError> {
+        if self.indexes.is_empty() {
+            match self.commit_row(client, &row_key, &change).await {
+                // The transaction below names the cause.
+                Err(ClientError::ConditionFailed { .. }) => {}
+                result => return result,
+            }
+        }
+        let write = async |tx: &mut Transaction| self.write(tx, &row_key, &change).await;
+        // Boxed, so that the future of a write without indexes stays small.
+        let ((), committed) = Box::pin(client.transact_committed(write)).await?;
+        Ok(committed.expect("the transaction has written a row"))
+    }
+
+    async fn commit_row(
+        &self,
+        client: &Client,
+        row_key: &Bytes,
+        change: &RowChange,
+    ) -> Result<Committed, ClientError> {
+        let Some(schema) = &self.schema else {
+            return match change {
+                RowChange::Put(value) => client.put(row_key, value).await,
+                RowChange::Insert(value) => client.insert(row_key, value).await,
+                RowChange::Delete => client.delete(row_key).await,
+            };
+        };
+        let commit =
+            Commit::new().expect(self.layout.schema_key(), Expected::Value(schema.clone()));
+        let commit = match change {
+            RowChange::Put(value) => commit.put(row_key, value),
+            RowChange::Insert(value) => {
+                commit.expect(row_key, Expected::Absent).put(row_key, value)
+            }
+            RowChange::Delete => commit.delete(row_key),
+        };
+        client.commit(commit).await
+    }
+
+    /// Reads a row that will be written. With indexes, the transaction keeps the value for that
+    /// write.
+    pub(super) async fn lock_row(
+        &self,
+        tx: &mut Transaction,
+        row_key: &Bytes,
+    ) -> Result<Option<Bytes>, ClientError> {
+        // The schema comes first, so that its read does not prolong the lock of a popular row.
+        self.lock_schema(tx).await?;
+        if self.indexes.is_empty() {
+            tx.get_for_update(row_key).await
+        } else {
+            tx.get_cached(row_key, true).await
+        }
+    }
+
+    /// Buffers a change and its index entries in a transaction.
+    pub(super) async fn write(
+        &self,
+        tx: &mut Transaction,
+        row_key: &Bytes,
+        change: &RowChange,
+    ) -> Result<(), ClientError> {
+        self.lock_schema(tx).await?;
+        if matches!(change, RowChange::Insert(_)) && self.lock_row(tx, row_key).await?.is_some() {
+            return Err(self.layout.duplicate_row::<K>(row_key));
+        }
+        let entries = self.changed_entries(tx, row_key, change.value()).await?;
+        // The row comes first: its size may be refused, and that of the entries is checked.
+        match change.value() {
+            Some(value) => tx.put(row_key, value)?,
+            None => tx.delete(row_key)?,
+        }
+        entries.removed.into_iter().try_for_each(|entry_key| tx.delete(entry_key))?;
+        let primary_key = self.layout.primary_key(row_key);
+        entries.added.into_iter().try_for_each(|entry_key| tx.put(entry_key, primary_key))
+    }
+
+    /// Checks the recorded schema, and keeps it from changing until the transaction ends.
+    async fn lock_schema(&self, tx: &mut Transaction) -> Result<(), ClientError> {
+        let Some(declared) = &self.schema else { return Ok(()) };
+        let layout = &*self.layout;
+        if let Some(recorded) = tx.get_cached(layout.schema_key(), false).await? {
+            if recorded == declared {
+                return Ok(());
+            }
+            let declared = Schema::from_bytes(layout, declared)?;
+            Schema::from_bytes(layout, &recorded)?.check(layout, &declared)?;
+        }
+        Err(layout
+            .mismatch("its schema or an index was dropped after it was opened: open it again"))
+    }
+
+    /// Returns the entries that change if a row gets this value. Locks the new unique ones.
+    async fn changed_entries(
+        &self,
+        tx: &mut Transaction,
+        row_key: &Bytes,
+        value: Option<&Bytes>,
+    ) -> Result<ChangedEntries, ClientError> {
+        let mut changed = ChangedEntries::default();
+        if self.indexes.is_empty() {
+            return Ok(changed);
+        }
+        let new = self.entry_keys(row_key, value)?;
+        let stored = self.lock_row(tx, row_key).await?;
+        // An invalid row can be replaced or deleted. Its entries become stale.
+        let old = self.entry_keys(row_key, stored.as_ref()).unwrap_or_else(|_| self.no_entries());
+        for ((index, old), new) in self.indexes.iter().zip(old).zip(new) {
+            if old == new {
+                continue;
+            }
+            if index.kind.is_unique
+                && let Some(entry_key) = &new
+            {
+                self.claim(tx, index, entry_key, row_key).await?;
+            }
+            changed.removed.extend(old);
+            changed.added.extend(new);
+        }
+        Ok(changed)
+    }
+
+    fn entry_keys(
+        &self,
+        row_key: &Bytes,
+        value: Option<&Bytes>,
+    ) -> Result<Vec<Option<Bytes>>, ClientError> {
+        match value {
+            Some(value) => entry_keys(&self.layout, &self.indexes, row_key, value),
+            None => Ok(self.no_entries()),
+        }
+    }
+
+    fn no_entries(&self) -> Vec<Option<Bytes>> {
+        vec![None; self.indexes.len()]
+    }
+
+    /// Locks an entry of a unique index for a row, and checks that no other row has it.
+    async fn claim(
+        &self,
+        tx: &mut Transaction,
+        index: &Indexer<K, V>,
+        entry_key: &Bytes,
+        row_key: &Bytes,
+    ) -> Result<(), ClientError> {
+        let Some(primary_key) = tx.get_for_update(entry_key).await? else { return Ok(()) };
+        let holder_key = self.layout.row_key_of(&primary_key);
+        if holder_key != row_key
+            && let Some(value) = tx.get(&holder_key).await?
+            && !index.is_stale(&self.layout, entry_key, &holder_key, &value)
+        {
+            return Err(index.duplicate(&self.layout, entry_key));
+        }
+        Ok(())
+    }
+}
+
+/// The keys of the index entries that one write changes.
+#[derive(Default)]
+struct ChangedEntries {
+    removed: Vec<Bytes>,
+    added: Vec<Bytes>,
+}
