@@ -51,7 +51,7 @@ fn web_service_loses_no_visit_when_a_node_is_killed() {
         let db = palisade::open(&format!("palisade://{}", nodes.join(","))).await.unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let at = listener.local_addr().unwrap();
-        let service = example::service(&db);
+        let service = example::service(&db).await.unwrap();
         let serving = tokio::spawn(async { axum::serve(listener, service).await });
 
         let end = Instant::now() + Duration::from_secs(4);

@@ -5,13 +5,13 @@
 
 use std::thread;
 
-use palisade::{BlockingClient, ClientError, Error, Table, Value};
+use palisade::{BlockingClient, ClientError, Error, Table};
 
 type Accounts = Table<String, u64, BlockingClient>;
 
 pub(crate) fn main() -> Result<(), Error> {
     let db = &palisade::open_blocking("mem:")?;
-    let accounts = &Accounts::new(db, "accounts");
+    let accounts = &Accounts::open(db, "accounts")?;
     for name in ["ann", "bob", "eve"] {
         accounts.put(name, &100)?;
     }
@@ -34,13 +34,12 @@ fn transfer(
     accounts: &Accounts,
     (from, to, amount): (&str, &str, u64),
 ) -> Result<(), ClientError> {
-    let (from, to) = (accounts.key(from), accounts.key(to));
     // Transfers may lock their accounts in any order: one that loses its locks runs again.
     db.run(|tx| {
-        let source = accounts.value(tx.get_for_update(&from)?)?.unwrap_or(0);
-        let target = accounts.value(tx.get_for_update(&to)?)?.unwrap_or(0);
+        let source = accounts.get_for_update(tx, from)?.unwrap_or(0);
+        let target = accounts.get_for_update(tx, to)?.unwrap_or(0);
         let moved = amount.min(source);
-        tx.put(&from, (source - moved).to_bytes())?;
-        tx.put(&to, (target + moved).to_bytes())
+        accounts.put_in(tx, from, &(source - moved))?;
+        accounts.put_in(tx, to, &(target + moved))
     })
 }

@@ -1,10 +1,10 @@
 //! A cluster: the same calls, over the network.
 //!
 //! `cargo run -p palisade --example cluster -- HOST:PORT,HOST:PORT`, with the client addresses of a
-//! running cluster (see `palisade start` in docs/operations.md)
+//! running cluster (`palisade dev` serves the default one)
 #![allow(clippy::print_stdout, reason = "it shows what it does")]
 
-use palisade::{ClientError, Error, Transaction};
+use palisade::{ClientError, Error, Table};
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Error> {
@@ -14,20 +14,19 @@ async fn main() -> Result<(), Error> {
 
 pub(crate) async fn visit(nodes: &str) -> Result<(), Error> {
     let db = palisade::open(&format!("palisade://{nodes}")).await?;
-    let visits = db
-        .run(async |tx: &mut Transaction| {
-            let before = tx.get_for_update("visits").await?;
-            let before = before.and_then(|value| String::from_utf8_lossy(&value).parse().ok());
-            let visits = before.unwrap_or(0_u64) + 1;
-            tx.put("visits", visits.to_string())?;
-            Ok::<_, ClientError>(visits)
+    let visits: Table<String, u64> = Table::open(&db, "visits").await?;
+    let count = db
+        .transact(async |tx| {
+            let count = visits.get_for_update(tx, "home").await?.unwrap_or(0) + 1;
+            visits.put_in(tx, "home", &count).await?;
+            Ok::<_, ClientError>(count)
         })
         .await?;
-    println!("visit {visits}");
+    println!("visit {count}");
 
     // A snapshot: all ranges at one timestamp. It does not block writers.
     let snapshot = db.snapshot();
-    let rows = snapshot.scan(..).all().await?;
-    println!("{} keys at {}", rows.len(), snapshot.at_ts().expect("something was read"));
+    let rows = visits.rows_at(&snapshot, ..).all().await?;
+    println!("{} pages at {}", rows.len(), snapshot.at_ts().expect("something was read"));
     Ok(())
 }

@@ -9,7 +9,7 @@ use palisade::{Error, Table};
 
 pub(crate) fn main() -> Result<(), Error> {
     let db = palisade::open_blocking("mem:")?;
-    let visits: Table<String, i64, _> = Table::new(&db, "visits");
+    let visits: Table<String, i64, _> = Table::open(&db, "visits")?;
     thread::scope(|scope| {
         let count = || (0..250).try_for_each(|_| db.add(visits.key("home"), 1).map(drop));
         let threads = [(); 4].map(|()| scope.spawn(count));

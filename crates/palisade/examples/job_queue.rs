@@ -7,14 +7,20 @@
 
 use std::thread;
 
-use palisade::{BlockingClient, BlockingTransaction, ClientError, Error};
+use palisade::{BlockingClient, ClientError, Error, Table};
 
-const JOBS: usize = 40;
+const JOBS: u32 = 40;
+
+/// The letters to write, by the number of their job.
+type Jobs = Table<u32, String, BlockingClient>;
+/// The letters that were written, each with its worker.
+type Results = Table<u32, (String, u32), BlockingClient>;
 
 pub(crate) fn main() -> Result<(), Error> {
     let db = palisade::open_blocking("mem:")?;
+    let jobs = Jobs::open(&db, "jobs")?;
     for job in 0..JOBS {
-        db.put(format!("jobs/{job:02}"), format!("a letter to customer {job}"))?;
+        jobs.put(job, &format!("a letter to customer {job}"))?;
     }
     thread::scope(|scope| {
         let start = |worker| {
@@ -29,23 +35,21 @@ pub(crate) fn main() -> Result<(), Error> {
         }
         Ok::<_, ClientError>(())
     })?;
-    assert_eq!(db.scan_prefix("done/").all()?.len(), JOBS);
+    assert_eq!(Results::open(&db, "results")?.all()?.len(), JOBS as usize);
     Ok(())
 }
 
 /// Does jobs until none is left. Returns their number.
 fn work(db: &BlockingClient, worker: u32) -> Result<u32, ClientError> {
+    let (jobs, results) = (Jobs::open(db, "jobs")?, Results::open(db, "results")?);
     let mut done = 0;
     loop {
-        let was_there = db.run(|tx: &mut BlockingTransaction| {
-            let job = tx.scan_prefix("jobs/").skip_locked().limit(1).all()?;
-            let Some((key, letter)) = job.into_iter().next() else { return Ok(false) };
-            let name = String::from_utf8_lossy(&key["jobs/".len()..]).into_owned();
-            tx.put(
-                format!("done/{name}"),
-                [&letter[..], b", by ", &[b'0' + worker as u8]].concat(),
-            )?;
-            tx.delete(key)?;
+        let was_there = db.run(|tx| {
+            let Some((job, letter)) = jobs.rows_skip_locked(tx, ..).first()? else {
+                return Ok(false);
+            };
+            results.insert_in(tx, job, &(letter, worker))?;
+            jobs.delete_in(tx, job)?;
             Ok::<_, ClientError>(true)
         })?;
         if !was_there {

@@ -3,7 +3,7 @@
 //! `cargo run -p palisade --example on_disk -- DIRECTORY`, several times
 #![allow(clippy::print_stdout, reason = "it shows what it does")]
 
-use palisade::{BlockingTransaction, ClientError, Error};
+use palisade::{Error, Table};
 
 fn main() -> Result<(), Error> {
     let directory = std::env::args().nth(1).unwrap_or_else(|| "palisade-example".to_owned());
@@ -14,12 +14,10 @@ fn main() -> Result<(), Error> {
 /// Counts a visit, and returns the number of all visits.
 pub(crate) fn visit(directory: &str) -> Result<u64, Error> {
     let db = palisade::open_blocking(&format!("file:{directory}"))?;
-    let visits = db.run(|tx: &mut BlockingTransaction| {
-        let before = tx.get_for_update("visits")?;
-        let before = before.and_then(|value| String::from_utf8_lossy(&value).parse().ok());
-        let visits = before.unwrap_or(0_u64) + 1;
-        tx.put("visits", visits.to_string())?;
-        Ok::<_, ClientError>(visits)
-    })?;
-    Ok(visits)
+    let visits: Table<String, u64, _> = Table::open(&db, "visits")?;
+    db.run(|tx| {
+        let count = visits.get_for_update(tx, "home")?.unwrap_or(0) + 1;
+        visits.put_in(tx, "home", &count)?;
+        Ok(count)
+    })
 }

@@ -4,12 +4,12 @@
 //! `cargo run -p palisade --example time_series`
 #![allow(clippy::print_stdout, reason = "it shows what it does")]
 
-use palisade::{Error, Table};
+use palisade::{Error, Prefix, Table};
 
 pub(crate) fn main() -> Result<(), Error> {
     let db = palisade::open_blocking("mem:")?;
     // The key: a sensor, and seconds since 1970. The value: degrees.
-    let measured: Table<(String, i64), f64, _> = Table::new(&db, "measured");
+    let measured: Table<(String, i64), f64, _> = Table::open(&db, "measured")?;
     for minute in 0..60 {
         measured.put(("cellar", 1_700_000_000 + 60 * minute), &(12.0 + minute as f64 / 60.0))?;
         measured.put(("roof", 1_700_000_000 + 60 * minute), &(31.0 - minute as f64 / 10.0))?;
@@ -21,8 +21,8 @@ pub(crate) fn main() -> Result<(), Error> {
     assert_eq!(cellar.len(), 60);
 
     // Any span of the keys can be read: here the last three rows of the roof.
-    for row in db.scan(measured.starting_with(("roof",))).backward().limit(3) {
-        let ((_, second), degrees) = measured.row(row?)?;
+    for row in measured.rows(Prefix(("roof",))).backward().limit(3) {
+        let ((_, second), degrees) = row?;
         println!("{degrees:.1} degrees on the roof at {second}");
     }
     Ok(())

@@ -12,7 +12,7 @@ use axum::{
     response::{IntoResponse, Response},
     routing::get,
 };
-use palisade::{Client, ClientError, Table, Transaction, Value};
+use palisade::{Client, ClientError, Table};
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -20,15 +20,16 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let db = palisade::open(&address).await?;
     let listener = tokio::net::TcpListener::bind("127.0.0.1:8080").await?;
     println!("listening on {}", listener.local_addr()?);
-    Ok(axum::serve(listener, service(&db)).await?)
+    Ok(axum::serve(listener, service(&db).await?).await?)
 }
 
 type Visits = Table<String, u64>;
 
 /// Returns the routes of the service.
-pub(crate) fn service(db: &Client) -> Router {
-    let visits: Visits = Table::new(db, "visits");
-    Router::new().route("/visits/{page}", get(read).post(visit)).with_state((db.clone(), visits))
+pub(crate) async fn service(db: &Client) -> Result<Router, ClientError> {
+    let visits = Visits::open(db, "visits").await?;
+    let routes = Router::new().route("/visits/{page}", get(read).post(visit));
+    Ok(routes.with_state((db.clone(), visits)))
 }
 
 async fn read(
@@ -43,10 +44,9 @@ async fn visit(
     State((db, visits)): State<(Client, Visits)>,
     Path(page): Path<String>,
 ) -> Result<String, Failure> {
-    let count = db.run(async move |tx: &mut Transaction| {
-        let key = visits.key(&page);
-        let count = visits.value(tx.get_for_update(&key).await?)?.unwrap_or(0) + 1;
-        tx.put(key, count.to_bytes())?;
+    let count = db.transact(async |tx| {
+        let count = visits.get_for_update(tx, &page).await?.unwrap_or(0) + 1;
+        visits.put_in(tx, &page, &count).await?;
         Ok::<_, ClientError>(count)
     });
     Ok(count.await?.to_string())
