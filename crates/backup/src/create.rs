@@ -1,11 +1,12 @@
 //! Creates a backup.
 
 use std::{
+    fs::File,
     io::ErrorKind,
     path::{Path, PathBuf},
 };
 
-use palisade_client::{Bytes, Client, ClientError, Timestamp};
+use palisade_client::{Bytes, Client, ClientError, Snapshot, Timestamp};
 use palisade_encryption::EncryptionKey;
 
 use crate::{
@@ -13,7 +14,7 @@ use crate::{
     change::Change,
     changes::{Changes, Source},
     database::DatabaseRows,
-    file::{Header, Reader, Writer},
+    file::{Header, Reader, Stream, Writer},
     state::State,
 };
 
@@ -45,23 +46,74 @@ pub async fn create(
     if path.exists() {
         return Err(BackupError::io("create", path)(ErrorKind::AlreadyExists.into()));
     }
-    let mut earlier = State::open(before, keys)?;
-    let snapshot = client.snapshot();
-    // The first read sets the timestamp.
-    snapshot.get([0]).await?;
-    let at_ts = snapshot.at_ts().expect("a read has set it");
-    let id = random_number()?;
-    let header = Header { id, before: earlier.header().map_or(0, |last| last.id), at_ts };
-    let mut file = Writer::create(path, header, keys.first())?;
-    let rows = DatabaseRows::at(client, snapshot);
-    let (from, to) = (Source::Backup(&mut earlier), Source::Database(Box::new(rows)));
-    let mut changes = Changes::new(from, to).await?;
-    while let Some(change) = changes.next().await? {
-        file.write(&change)?;
-    }
-    let rows = changes.rows;
-    earlier.finish().await?;
+    let content = Content::open(client, before, keys).await?;
+    let at_ts = content.header.at_ts;
+    let mut file = Writer::create(path, content.header, keys.first())?;
+    let rows = content.write(|change| file.write(change)).await?;
     Ok(Summary { at_ts, rows, changes: file.finish(rows)? })
+}
+
+/// Writes a backup like [`create`], to an open file or a pipe. After an error, the output lacks its
+/// end, so [`verify`](crate::verify) refuses it.
+///
+/// This serves `palisade backup create -`, and is no part of the stable interface.
+///
+/// # Errors
+///
+/// As for [`create`].
+#[doc(hidden)]
+pub async fn create_stream(
+    client: &Client,
+    before: &[PathBuf],
+    out: File,
+    keys: &[EncryptionKey],
+) -> Result<Summary, BackupError> {
+    let content = Content::open(client, before, keys).await?;
+    let at_ts = content.header.at_ts;
+    let mut stream = Stream::begin(out, Path::new("the output"), content.header, keys.first())?;
+    let rows = content.write(|change| stream.write(change)).await?;
+    Ok(Summary { at_ts, rows, changes: stream.finish(rows)? })
+}
+
+/// The content of a new backup: the changes from the earlier backups to a snapshot.
+struct Content<'a> {
+    client: &'a Client,
+    header: Header,
+    earlier: State,
+    snapshot: Snapshot,
+}
+
+impl<'a> Content<'a> {
+    async fn open(
+        client: &'a Client,
+        before: &[PathBuf],
+        keys: &[EncryptionKey],
+    ) -> Result<Self, BackupError> {
+        let earlier = State::open(before, keys)?;
+        let snapshot = client.snapshot();
+        // The first read sets the timestamp.
+        snapshot.get([0]).await?;
+        let at_ts = snapshot.at_ts().expect("a read has set it");
+        let id = random_number()?;
+        let header = Header { id, before: earlier.header().map_or(0, |last| last.id), at_ts };
+        Ok(Self { client, header, earlier, snapshot })
+    }
+
+    /// Passes each change to `write`. Returns the number of rows of the snapshot.
+    async fn write(
+        mut self,
+        mut write: impl FnMut(&Change) -> Result<(), BackupError>,
+    ) -> Result<u64, BackupError> {
+        let rows = DatabaseRows::at(self.client, self.snapshot);
+        let (from, to) = (Source::Backup(&mut self.earlier), Source::Database(Box::new(rows)));
+        let mut changes = Changes::new(from, to).await?;
+        while let Some(change) = changes.next().await? {
+            write(&change)?;
+        }
+        let rows = changes.rows;
+        self.earlier.finish().await?;
+        Ok(rows)
+    }
 }
 
 /// Writes a backup of `rows`, whose keys ascend, as the data at `at_ts`. The file gets its name

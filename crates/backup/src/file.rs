@@ -88,12 +88,66 @@ impl Header {
     }
 }
 
+/// Writes the bytes of a backup from first to last, so it can write to a pipe.
+pub(crate) struct Stream {
+    /// The destination, as errors name it.
+    name: PathBuf,
+    out: Encoder<'static, PartWriter<File>>,
+    records: u64,
+}
+
+impl Stream {
+    pub(crate) fn begin(
+        mut file: File,
+        name: &Path,
+        header: Header,
+        key: Option<&EncryptionKey>,
+    ) -> Result<Self, BackupError> {
+        let begin = || {
+            let header = header.encode(key.map_or(PLAIN_VERSION, |_| ENCRYPTED_VERSION));
+            file.write_all(&header)?;
+            let mut out = Encoder::new(PartWriter::new(file, &header, key)?, LEVEL)?;
+            out.include_checksum(true)?;
+            Ok(out)
+        };
+        let out = begin().map_err(BackupError::io("write", name))?;
+        Ok(Self { name: name.to_owned(), out, records: 0 })
+    }
+
+    pub(crate) fn write(&mut self, change: &Change) -> Result<(), BackupError> {
+        self.records += 1;
+        let out = &mut self.out;
+        let written = match change {
+            Change::Put { key, value } => {
+                out.write_all(&[ROW]).and_then(|()| put(out, key)).and_then(|()| put(out, value))
+            }
+            Change::Delete { key } => out.write_all(&[DELETED]).and_then(|()| put(out, key)),
+        };
+        written.map_err(BackupError::io("write", &self.name))
+    }
+
+    /// Writes the end, syncs a regular file, and returns the number of records.
+    pub(crate) fn finish(self, rows: u64) -> Result<u64, BackupError> {
+        let Self { name, mut out, records } = self;
+        let end = || {
+            out.write_all(&[END])?;
+            out.write_all(&rows.to_le_bytes())?;
+            out.write_all(&records.to_le_bytes())?;
+            let file = out.finish()?.finish()?;
+            if file.metadata()?.is_file() {
+                file.sync_all()?;
+            }
+            Ok(records)
+        };
+        end().map_err(BackupError::io("write", &name))
+    }
+}
+
 /// Writes a backup under a temporary name, until it is complete.
 pub(crate) struct Writer {
     path: PathBuf,
     partial: Partial,
-    out: Encoder<'static, PartWriter<File>>,
-    records: u64,
+    stream: Stream,
 }
 
 /// The temporary name of a file, which is removed at the end.
@@ -115,30 +169,15 @@ impl Writer {
         let mut partial = path.as_os_str().to_owned();
         partial.push(format!(".{:016x}.partial", header.id));
         let (path, partial) = (path.to_owned(), Partial(partial.into()));
-        let create = || {
-            // The file has all data of the database.
-            let mut file =
-                File::options().write(true).create_new(true).mode(0o600).open(&partial.0)?;
-            let header = header.encode(key.map_or(PLAIN_VERSION, |_| ENCRYPTED_VERSION));
-            file.write_all(&header)?;
-            let mut out = Encoder::new(PartWriter::new(file, &header, key)?, LEVEL)?;
-            out.include_checksum(true)?;
-            Ok(out)
-        };
-        let out = create().map_err(BackupError::io("create", &partial.0))?;
-        Ok(Self { path, partial, out, records: 0 })
+        // The file has all data of the database.
+        let file = File::options().write(true).create_new(true).mode(0o600).open(&partial.0);
+        let file = file.map_err(BackupError::io("create", &partial.0))?;
+        let stream = Stream::begin(file, &partial.0, header, key)?;
+        Ok(Self { path, partial, stream })
     }
 
     pub(crate) fn write(&mut self, change: &Change) -> Result<(), BackupError> {
-        self.records += 1;
-        let out = &mut self.out;
-        let written = match change {
-            Change::Put { key, value } => {
-                out.write_all(&[ROW]).and_then(|()| put(out, key)).and_then(|()| put(out, value))
-            }
-            Change::Delete { key } => out.write_all(&[DELETED]).and_then(|()| put(out, key)),
-        };
-        written.map_err(BackupError::io("write", &self.partial.0))
+        self.stream.write(change)
     }
 
     /// Completes the file, durably, and returns the number of its records.
@@ -152,14 +191,8 @@ impl Writer {
         rows: u64,
         check: impl FnOnce(&Path) -> Result<(), BackupError>,
     ) -> Result<u64, BackupError> {
-        let Self { path, partial, mut out, records } = self;
-        let end = || {
-            out.write_all(&[END])?;
-            out.write_all(&rows.to_le_bytes())?;
-            out.write_all(&records.to_le_bytes())?;
-            out.finish()?.finish()?.sync_all()
-        };
-        end().map_err(BackupError::io("write", &partial.0))?;
+        let Self { path, partial, stream } = self;
+        let records = stream.finish(rows)?;
         check(&partial.0)?;
         let finish = || {
             // Unlike a rename, this replaces no other file. Some file systems have no such links.

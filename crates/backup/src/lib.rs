@@ -58,7 +58,7 @@ use std::{io, path::PathBuf};
 use palisade_client::{Bytes, ClientError, Timestamp};
 use thiserror::Error;
 
-pub use create::{create, create_from_rows};
+pub use create::{create, create_from_rows, create_stream};
 pub use palisade_encryption::EncryptionKey;
 pub use restore::{restore, verify};
 
