@@ -47,6 +47,7 @@ mod replaced_nodes;
 mod retention;
 mod serializability;
 mod shape;
+mod shell;
 mod silence;
 mod soak;
 #[path = "../support/mod.rs"]

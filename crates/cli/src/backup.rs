@@ -1,27 +1,38 @@
 //! `palisade backup`.
 
 use std::{
-    io,
+    io::{self, IsTerminal},
     path::{Path, PathBuf},
     time::Instant,
 };
 
 use clap::{Args, Subcommand};
 use palisade_backup::{
-    BackupError, EncryptionKey, Summary, create, create_from_rows, restore, verify,
+    BackupError, EncryptionKey, Summary, create, create_from_rows, create_stream, restore, verify,
 };
 use palisade_client::{Client, Timestamp};
 use palisade_legacy::LegacyError;
 use palisade_salvage::Contents;
+use serde_json::{Value, json};
 
 use crate::{
-    Failure, connection::Connection, failed, interruptible, key::EncryptionKeys, output::print_line,
+    Failure,
+    backup_files::BackupFiles,
+    connection::await_connections,
+    database::{Access, Database},
+    failed,
+    file_argument::{duplicate, is_stream, no_stream},
+    interruptible,
+    key::EncryptionKeys,
+    output::Output,
 };
 
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
     #[command(subcommand)]
     command: Command,
+    #[command(flatten)]
+    output: Output,
     #[command(flatten)]
     keys: EncryptionKeys,
 }
@@ -30,7 +41,7 @@ pub(crate) struct Arguments {
 enum Command {
     /// Write all data at one timestamp to a new file, while the cluster serves
     Create {
-        /// The file to create
+        /// The file to create, or - for standard output
         file: PathBuf,
         /// Write only what has changed since this backup. Repeat it for all backups before it, the
         /// first one first
@@ -40,22 +51,23 @@ enum Command {
         #[arg(long, conflicts_with = "encryption_key_file")]
         unencrypted: bool,
         #[command(flatten)]
-        connection: Connection,
+        database: Database,
     },
-    /// Make a cluster equal to a backup. It refuses other clients until that has ended
+    /// Make a database equal to a backup. It refuses other clients until that has ended
     Restore {
-        /// The backup and those before it, the first one first
+        /// The backup and those before it, the first one first; - is standard input
         #[arg(required = true)]
         files: Vec<PathBuf>,
         /// Replace or delete what the cluster has and the backup has not
         #[arg(long)]
         replace: bool,
         #[command(flatten)]
-        connection: Connection,
+        database: Database,
     },
     /// Write a backup from the directories of a stopped cluster, or of an embedded database
     Extract {
         /// The file to create
+        #[arg(value_parser = no_stream())]
         file: PathBuf,
         /// The data directories of all nodes, or of enough to hold every acknowledged commit
         #[arg(required = true, value_name = "DIR")]
@@ -63,7 +75,7 @@ enum Command {
     },
     /// Read a backup, and check that it is complete
     Verify {
-        /// The backup and those before it, the first one first
+        /// The backup and those before it, the first one first; - is standard input
         #[arg(required = true)]
         files: Vec<PathBuf>,
     },
@@ -71,36 +83,61 @@ enum Command {
 
 pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
     let (start, keys) = (Instant::now(), arguments.keys.read()?);
+    let output = arguments.output;
     match arguments.command {
-        Command::Create { file, after, unencrypted, connection } => interruptible(async {
-            let client = connection.open().await?;
-            if keys.is_empty() && !unencrypted {
-                refuse_if_encrypted(&client).await?;
+        Command::Create { file, after, unencrypted, database } => {
+            if is_stream(&file) && io::stdout().is_terminal() {
+                let advice = "a backup is binary: redirect standard output, or name a file";
+                return Err(Failure::Usage(advice.to_owned()));
             }
-            print_created(
-                &file,
-                create(&client, &after, &file, &keys).await.map_err(failed)?,
-                start,
-            )
-        }),
+            let after = BackupFiles::open(&after)?;
+            interruptible(database.with(Access::Read, async |client| {
+                if keys.is_empty() && !unencrypted {
+                    refuse_if_encrypted(client).await?;
+                }
+                print_created(&file, write(client, &after, &file, &keys).await?, start, output)
+            }))
+        }
         // It never yields, so a handler of Ctrl-C would not run.
         Command::Extract { file, directories } => {
-            print_created(&file, extract(&directories, &file, &keys)?, start)
+            print_created(&file, extract(&directories, &file, &keys)?, start, output)
         }
-        Command::Restore { files, replace, connection } => interruptible(async {
-            let client = connection.open().await?;
-            let Summary { at_ts, rows, changes } =
-                restore(&client, &files, &keys, replace).await.map_err(failed)?;
-            print_line(format_args!(
-                "restored {rows} rows of {at_ts}, {changes} changes, in {:.1} s",
-                start.elapsed().as_secs_f64()
-            ))
-        }),
-        Command::Verify { files } => interruptible(async {
-            let Summary { at_ts, rows, .. } = verify(&files, &keys).await.map_err(failed)?;
-            print_line(format_args!("complete: {rows} rows at {at_ts}"))
-        }),
+        Command::Restore { files, replace, database } => {
+            let files = BackupFiles::open(&files)?;
+            interruptible(database.with(Access::Write, async |client| {
+                let restored = restore(client, files.paths(), &keys, replace).await;
+                let summary = restored.map_err(|error| files.explain(error))?;
+                let Summary { at_ts, rows, changes } = summary;
+                let took_s = start.elapsed().as_secs_f64();
+                output.result(
+                    format!("restored {rows} rows of {at_ts}, {changes} changes, in {took_s:.1} s"),
+                    &to_json(summary),
+                )
+            }))
+        }
+        Command::Verify { files } => {
+            let files = BackupFiles::open(&files)?;
+            interruptible(async {
+                let summary = verify(files.paths(), &keys).await.map_err(|it| files.explain(it))?;
+                let Summary { at_ts, rows, .. } = summary;
+                output.result(format_args!("complete: {rows} rows at {at_ts}"), &to_json(summary))
+            })
+        }
     }
+}
+
+async fn write(
+    client: &Client,
+    after: &BackupFiles,
+    file: &Path,
+    keys: &[EncryptionKey],
+) -> Result<Summary, Failure> {
+    let created = if is_stream(file) {
+        create_stream(client, after.paths(), duplicate(io::stdout()).map_err(failed)?, keys).await
+    } else {
+        create(client, after.paths(), file, keys).await
+    };
+    created.map_err(|error| after.explain(error))
 }
 
 fn extract(
@@ -128,19 +165,32 @@ fn extract(
     created.map_err(failed)
 }
 
-fn print_created(file: &Path, summary: Summary, start: Instant) -> Result<(), Failure> {
+fn print_created(
+    file: &Path,
+    summary: Summary,
+    start: Instant,
+    output: Output,
+) -> Result<(), Failure> {
     let Summary { at_ts, rows, changes } = summary;
+    let content = format!("{rows} rows at {at_ts}, {changes} of them in the file");
+    let (mut json, took_s) = (to_json(summary), start.elapsed().as_secs_f64());
+    if is_stream(file) {
+        output.result_beside_data(format_args!("{content}, in {took_s:.1} s"), &json);
+        return Ok(());
+    }
     let bytes = file.metadata().map_err(failed)?.len();
-    print_line(format_args!(
-        "{}: {rows} rows at {at_ts}, {changes} of them in the file, {} KiB, in {:.1} s",
-        file.display(),
-        bytes >> 10,
-        start.elapsed().as_secs_f64()
-    ))
+    json["file_bytes"] = bytes.into();
+    let text = format!("{}: {content}, {} KiB, in {took_s:.1} s", file.display(), bytes >> 10);
+    output.result(text, &json)
+}
+
+fn to_json(Summary { at_ts, rows, changes }: Summary) -> Value {
+    json!({ "at_ts": at_ts.to_string(), "rows": rows, "changes": changes })
 }
 
 /// Fails if a node encrypts its data, or if none answers: a backup without a key would reveal it.
 async fn refuse_if_encrypted(client: &Client) -> Result<(), Failure> {
+    await_connections().await;
     let nodes = client.status().await.map_err(failed)?;
     let mut shards = nodes.iter().flat_map(|node| &node.shards);
     let reason = if nodes.is_empty() {

@@ -1,6 +1,6 @@
 //! `palisade bench`.
 
-use std::{net::SocketAddr, path::PathBuf, time::Duration};
+use std::{path::PathBuf, time::Duration};
 
 use clap::{Args, ValueEnum};
 use palisade_client::{ClientOptions, CommitProtocol, Mode};
@@ -15,7 +15,9 @@ use palisade_compare::{
 use palisade_control::REPLICAS;
 use palisade_load::{Workload, Ycsb};
 
-use crate::{Failure, failed, key, output::print_line};
+use crate::{
+    Failure, connection::Connection, failed, file_argument::no_stream, ids, output::print_line,
+};
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
 pub(crate) enum ModeArgument {
@@ -159,8 +161,8 @@ pub(crate) struct Arguments {
     #[arg(long, default_value_t = 1)]
     seed: u64,
     /// Client addresses of a running cluster to use, comma-separated
-    #[arg(long, value_delimiter = ',', conflicts_with_all = ["nodes", "shards", "data_dir"])]
-    connect: Vec<SocketAddr>,
+    #[arg(long, value_name = "ADDRESS", conflicts_with_all = ["nodes", "shards", "data_dir"])]
+    connect: Vec<String>,
     /// File with a key from `palisade key derive`, for a running cluster that has a secret
     #[arg(long, requires = "connect")]
     key_file: Option<PathBuf>,
@@ -187,23 +189,23 @@ pub(crate) struct Arguments {
     #[arg(long, value_enum, default_value = "auto", conflicts_with = "connect")]
     executor: ExecutorArgument,
     /// Kill this node of the new cluster after 40% of the time
-    #[arg(long, value_name = "NODE", conflicts_with_all = ["connect", "suspend"])]
+    #[arg(long, value_name = "NODE", value_parser = ids::node, conflicts_with_all = ["connect", "suspend"])]
     kill: Option<u16>,
     /// Suspend this node of the new cluster after 40% of the time: its connections stay open
-    #[arg(long, value_name = "NODE", conflicts_with = "connect")]
+    #[arg(long, value_name = "NODE", value_parser = ids::node, conflicts_with = "connect")]
     suspend: Option<u16>,
     /// File for the results, as JSON
-    #[arg(long)]
+    #[arg(long, value_name = "FILE", value_parser = no_stream())]
     json: Option<PathBuf>,
     /// File for the history, as JSON lines, of every operation; it is also checked
-    #[arg(long)]
+    #[arg(long, value_name = "FILE", value_parser = no_stream())]
     history: Option<PathBuf>,
 }
 
 /// Parses the argument of `--clock-bound`. A number without a unit is in microseconds.
 pub(crate) fn fixed_clock(text: &str) -> Result<ClockConfig, String> {
     let number = text.trim_end_matches(char::is_alphabetic);
-    let unit_us = match &text[number.len()..] {
+    let unit_us = match text[number.len()..].to_lowercase().as_str() {
         "" | "us" | "µs" => 1.0,
         "ms" => 1e3,
         "s" => 1e6,
@@ -298,9 +300,9 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         };
         Servers::start(cluster).map_err(failed)?
     } else {
-        let key = key::read(arguments.key_file.as_deref())?;
-        let options = ClientOptions { key, ..ClientOptions::default() };
-        Servers::Running(arguments.connect, options)
+        let connection = Connection::new(arguments.connect, arguments.key_file);
+        let options = ClientOptions { key: connection.options()?.key, ..ClientOptions::default() };
+        Servers::Running(connection.resolve()?, options)
     };
     let stolen_time = StolenTime::start();
     let finished = run_trial(servers, &trial).await.map_err(failed)?;

@@ -16,6 +16,8 @@ use crate::{
     Failure,
     bench::{BackendArgument, ExecutorArgument, fixed_clock, value_bytes},
     failed,
+    file_argument::no_stream,
+    ids,
     output::{print_error, print_line},
 };
 
@@ -50,7 +52,7 @@ pub(crate) struct Arguments {
     #[arg(long, default_value_t = 1)]
     seed: u64,
     /// Number of the node that is killed, suspended or gets a slow disk
-    #[arg(long, default_value_t = 0)]
+    #[arg(long, default_value_t = 0, value_parser = ids::node)]
     kill: u16,
     /// Run each load three times, and also with other shares of gets, with clock error bounds of 1
     /// and 5 ms, with a suspended node and with a slow disk: 90 runs instead of 14
@@ -76,12 +78,12 @@ pub(crate) struct Arguments {
     #[arg(long, default_value = "palisade-compare")]
     out: PathBuf,
     /// Additional file for the results, as JSON
-    #[arg(long)]
+    #[arg(long, value_name = "FILE", value_parser = no_stream())]
     json: Option<PathBuf>,
 }
 
 fn phase(name: &str) -> Result<Phase, value::Error> {
-    Phase::deserialize(name.into_deserializer())
+    Phase::deserialize(name.to_lowercase().into_deserializer())
 }
 
 pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {

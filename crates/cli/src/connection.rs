@@ -1,39 +1,115 @@
 //! How a command reaches a running cluster.
 
-use std::{net::SocketAddr, path::PathBuf, time::Duration};
+use std::{
+    env,
+    net::{SocketAddr, ToSocketAddrs},
+    path::PathBuf,
+    time::Duration,
+};
 
 use clap::Args;
-use palisade_client::{Client, ClientOptions};
+use palisade::{DatabaseBuilder, Error};
+use palisade_client::{Client, ClientError, ClientOptions};
 
-use crate::{Failure, failed, key};
+use crate::{Failure, address::Address, failed, key};
 
-/// Time limit of a call.
+/// The port on 127.0.0.1 at which `palisade dev` serves, and which commands use without an address.
+pub(crate) const DEFAULT_PORT: u16 = 7000;
+
+const ADDRESS_VARIABLE: &str = "PALISADE_CONNECT";
+const KEY_VARIABLE: &str = "PALISADE_KEY_FILE";
+
+/// Time limit of connecting, and of a call that operates the cluster.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Debug, Args)]
 pub(crate) struct Connection {
-    /// Client addresses of the cluster, comma-separated; at least one must answer
-    #[arg(long, value_delimiter = ',', required = true)]
-    connect: Vec<SocketAddr>,
-    /// File with a key from `palisade key derive`, for a cluster that has a secret
-    #[arg(long)]
+    #[arg(long, value_name = "ADDRESS", display_order = 100, help = format!(
+        "HOST:PORT of nodes, comma-separated, or a palisade:// address; for data and backups also \
+         file:DIRECTORY or mem: [default: ${ADDRESS_VARIABLE}, then 127.0.0.1:{DEFAULT_PORT}]"
+    ))]
+    connect: Vec<String>,
+    #[arg(long, value_name = "FILE", display_order = 101, help = format!(
+        "File with a key from `palisade key derive`, for a cluster that has a secret \
+         [default: ${KEY_VARIABLE}]"
+    ))]
     key_file: Option<PathBuf>,
 }
 
 impl Connection {
-    pub(crate) fn new(connect: Vec<SocketAddr>, key_file: Option<PathBuf>) -> Self {
+    pub(crate) fn new(connect: Vec<String>, key_file: Option<PathBuf>) -> Self {
         Self { connect, key_file }
     }
 
     pub(crate) fn options(&self) -> Result<ClientOptions, Failure> {
-        let key = key::read(self.key_file.as_deref())?;
+        let from_variable = || env::var_os(KEY_VARIABLE).filter(|path| !path.is_empty());
+        let file = self.key_file.clone().or_else(|| from_variable().map(PathBuf::from));
+        let key = key::read(file.as_deref())?;
         Ok(ClientOptions { timeout: TIMEOUT, key, ..ClientOptions::default() })
     }
 
+    /// Returns the address in the flags or in the environment, or `None` if the default applies.
+    pub(crate) fn given_address(&self) -> Result<Option<Address>, Failure> {
+        let (source, parsed) = match env::var(ADDRESS_VARIABLE) {
+            _ if !self.connect.is_empty() => ("--connect", Address::parse(&self.connect)),
+            Ok(value) if !value.is_empty() => (ADDRESS_VARIABLE, Address::parse(&[value])),
+            Ok(_) | Err(env::VarError::NotPresent) => return Ok(None),
+            Err(error) => (ADDRESS_VARIABLE, Err(error.to_string())),
+        };
+        parsed.map(Some).map_err(|cause| Failure::Usage(format!("{source}: {cause}")))
+    }
+
+    fn nodes(&self) -> Result<Vec<String>, Failure> {
+        match self.given_address()? {
+            None => Ok(vec![format!("127.0.0.1:{DEFAULT_PORT}")]),
+            Some(Address::Cluster(nodes)) => Ok(nodes),
+            Some(other) => Err(Failure::Usage(format!(
+                "this command needs a cluster, and {other} is a database of a single process: use \
+                 --connect HOST:PORT"
+            ))),
+        }
+    }
+
+    /// Resolves the names of the nodes. One name that resolves is enough.
+    pub(crate) fn resolve(&self) -> Result<Vec<SocketAddr>, Failure> {
+        let (mut found, mut unresolved) = (Vec::new(), None);
+        for name in self.nodes()? {
+            match name.to_socket_addrs() {
+                Ok(addresses) => found.extend(addresses),
+                Err(source) => unresolved = Some(Error::Name { name, source }),
+            }
+        }
+        match unresolved {
+            Some(error) if found.is_empty() => Err(failed(error)),
+            _ => Ok(found),
+        }
+    }
+
+    /// Connects for reads and writes, which wait for the connections that they need.
+    pub(crate) async fn open_for_data(&self) -> Result<Client, Failure> {
+        let address = Address::Cluster(self.nodes()?).to_string();
+        match DatabaseBuilder::from(self.options()?).open(&address).await {
+            Err(error @ Error::Client(ClientError::Unreachable { .. }))
+                if self.given_address()?.is_none() =>
+            {
+                Err(failed(format!(
+                    "{error}. Start a local cluster with `palisade dev`, or name a database with \
+                     --connect or {ADDRESS_VARIABLE}"
+                )))
+            }
+            opened => opened.map_err(failed),
+        }
+    }
+
+    /// Connects for requests of the status, which count an unconnected node as dead.
     pub(crate) async fn open(&self) -> Result<Client, Failure> {
-        let client = Client::connect(&self.connect, self.options()?).await.map_err(failed)?;
-        // Connections open in the background. This is enough time to reach a live node.
-        tokio::time::sleep(Duration::from_millis(200)).await;
+        let client = self.open_for_data().await?;
+        await_connections().await;
         Ok(client)
     }
+}
+
+/// Connections open in the background. This is enough time to reach a live node.
+pub(crate) async fn await_connections() {
+    tokio::time::sleep(Duration::from_millis(200)).await;
 }

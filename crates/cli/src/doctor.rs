@@ -2,7 +2,6 @@
 
 use std::{
     fs::{self, OpenOptions},
-    net::SocketAddr,
     os::unix::fs::OpenOptionsExt,
     path::{Path, PathBuf},
 };
@@ -54,8 +53,8 @@ pub(crate) struct Arguments {
     #[arg(long)]
     shards: Option<u16>,
     /// Also check a running cluster and its storage: its client addresses, comma-separated
-    #[arg(long, value_delimiter = ',')]
-    connect: Vec<SocketAddr>,
+    #[arg(long, value_name = "ADDRESS")]
+    connect: Vec<String>,
     /// File with a key from `palisade key derive`, for a cluster that has a secret
     #[arg(long, requires = "connect")]
     key_file: Option<PathBuf>,

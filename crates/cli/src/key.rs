@@ -9,22 +9,29 @@ use std::{
 
 use clap::{Args, Subcommand, ValueEnum};
 use palisade_encryption::EncryptionKey;
-use palisade_server::read_secrets;
+use palisade_server::{SecretError, read_secrets};
 use palisade_wire::{AccessKey, AccessRole, ClusterSecret};
+use serde_json::json;
 
-use crate::{Failure, failed, output::print_error};
+use crate::{
+    Failure, failed,
+    file_argument::is_stream,
+    output::{Output, print_error},
+};
 
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
     #[command(subcommand)]
     command: Command,
+    #[command(flatten)]
+    output: Output,
 }
 
 #[derive(Debug, Subcommand)]
 enum Command {
     /// Create a file with a new secret, for `secret_file` in the config of all nodes
     Create {
-        /// The file to create
+        /// The file to create, or - for standard output
         file: PathBuf,
         /// Create a key for data at rest instead: for `encryption_key_file`, or for backups
         #[arg(long)]
@@ -40,7 +47,7 @@ enum Command {
         secret: Option<usize>,
         /// The file with the secret
         secret_file: PathBuf,
-        /// The file to create
+        /// The file to create, or - for standard output
         key_file: PathBuf,
     },
 }
@@ -64,20 +71,24 @@ pub(crate) struct EncryptionKeys {
 impl EncryptionKeys {
     /// Returns the keys in the file, or none without a file.
     pub(crate) fn read(&self) -> Result<Vec<EncryptionKey>, Failure> {
-        let keys = self.encryption_key_file.as_deref().map_or(Ok(Vec::new()), read_secrets);
-        keys.map_err(|error| Failure::Usage(error.to_string()))
+        read_encryption_keys(self.encryption_key_file.as_deref())
     }
 }
 
+/// Returns the keys in a file, or none without a file.
+pub(crate) fn read_encryption_keys(file: Option<&Path>) -> Result<Vec<EncryptionKey>, Failure> {
+    file.map_or(Ok(Vec::new()), read_secrets).map_err(|error| Failure::Usage(error.to_string()))
+}
+
 pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
-    match &arguments.command {
+    let (file, key) = match &arguments.command {
         Command::Create { file, encryption: true } => {
-            create(file, &EncryptionKey::random().map_err(failed)?.expose())
+            (file, EncryptionKey::random().map_err(failed)?.expose())
         }
         Command::Create { file, encryption: false } => {
             let mut bytes = [0; ClusterSecret::BYTES];
             getrandom::fill(&mut bytes).map_err(failed)?;
-            create(file, &ClusterSecret::from_bytes(bytes).expose())
+            (file, ClusterSecret::from_bytes(bytes).expose())
         }
         Command::Derive { role, secret, secret_file, key_file } => {
             let role = match role {
@@ -92,9 +103,14 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
             let chosen = number.checked_sub(1).and_then(|at| secrets.get(at)).ok_or_else(|| {
                 Failure::Usage(format!("the file holds {count} secrets, and not {number}"))
             })?;
-            create(key_file, &chosen.key(role).expose())
+            (key_file, chosen.key(role).expose())
         }
+    };
+    if is_stream(file) {
+        return arguments.output.result(&key, &json!({ "key": key }));
     }
+    create(file, &key)?;
+    arguments.output.json_result(&json!({ "file": file.to_string_lossy() }))
 }
 
 /// Creates a file that only its owner may read.
@@ -114,8 +130,12 @@ pub(crate) fn read(file: Option<&Path>) -> Result<Option<AccessKey>, Failure> {
     let usage = |error: &dyn std::fmt::Display| {
         Failure::Usage(format!("cannot use the key file {}: {error}", path.display()))
     };
-    let text = fs::read_to_string(path).map_err(|error| usage(&error))?;
-    let key = text.parse().map_err(|error| usage(&error))?;
+    let keys = read_secrets::<AccessKey>(path).map_err(|error| match error {
+        SecretError::Unreadable { source, .. } => usage(&source),
+        SecretError::Invalid { line, source, .. } => usage(&format!("line {line}: {source}")),
+        SecretError::Empty { .. } => usage(&"it is empty"),
+    })?;
+    let [key] = keys[..] else { return Err(usage(&"it holds several keys; keep one")) };
     let mode = fs::metadata(path).map_err(|error| usage(&error))?.permissions().mode();
     if mode & 0o077 != 0 {
         let path = path.display();

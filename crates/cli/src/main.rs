@@ -1,15 +1,24 @@
 //! The program `palisade`.
 //!
-//! Exit status: 0 success, 1 a check failed or the command could not finish, 2 wrong usage, 130
-//! Ctrl-C.
+//! Exit status: 0 success, 1 a check failed, a key is absent or the command could not finish, 2
+//! wrong usage, 130 Ctrl-C.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "drives the real machine")]
 
+mod address;
 mod backup;
+mod backup_files;
 mod bench;
 mod check;
 mod compare;
+mod completion;
 mod connection;
+mod data;
+mod database;
+mod decoding;
 mod doctor;
+mod escape;
+mod file_argument;
+mod ids;
 mod key;
 mod mode_switch;
 mod moves;
@@ -17,20 +26,24 @@ mod node;
 mod output;
 mod range;
 mod recover;
+#[cfg(test)]
+mod reference;
 mod repair;
 mod sim;
 mod start;
 mod status;
 mod status_json;
+mod status_summary;
 mod storage;
 mod survey;
 mod transfer;
 mod upgrade;
+mod version;
 mod wal;
 
 use std::process::ExitCode;
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use tikv_jemallocator::Jemalloc;
 
 /// Under glibc's allocator, a thread's heap grows by one page and one system call at a time, and
@@ -39,9 +52,16 @@ use tikv_jemallocator::Jemalloc;
 #[global_allocator]
 static ALLOCATOR: Jemalloc = Jemalloc;
 
-/// A sharded, replicated, strictly serializable store.
+const FIRST_STEPS: &str = "\
+First steps:
+  palisade dev                  run a local cluster; then, in another terminal:
+  palisade put greeting hello
+  palisade get greeting";
+
+/// Palisade: a sharded, replicated, strictly serializable key-value store
 #[derive(Debug, Parser)]
-#[command(version, about, arg_required_else_help = true)]
+#[command(name = "palisade", version, long_version = version::TEXT.as_str())]
+#[command(arg_required_else_help = true, after_help = FIRST_STEPS)]
 struct Arguments {
     #[command(subcommand)]
     command: Command,
@@ -49,36 +69,53 @@ struct Arguments {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Compare the two replication modes on this machine, also with a node killed (two minutes)
-    Compare(compare::Arguments),
-    /// Run one workload against a new cluster, or a running one
-    Bench(bench::Arguments),
-    /// Check a recorded history
-    Check(check::Arguments),
-    /// Run one node from a config file until SIGTERM or Ctrl-C
-    Start(start::Arguments),
-    /// Simulate whole clusters under faults in virtual time
-    Sim(sim::Arguments),
+    /// Store a value under a key
+    Put(data::put::Arguments),
+    /// Print the value of a key; exit status 1 if it is absent
+    Get(data::get::Arguments),
+    /// Delete a key, or all keys with a prefix or within bounds
+    #[command(alias = "del")]
+    Delete(data::delete::Arguments),
+    /// Print keys and values in the order of the keys, from one snapshot
+    Scan(data::scan::Arguments),
+    /// Print the changes of keys in a cluster as they happen
+    Watch(data::watch::Arguments),
+    /// Store the rows of a file of JSON lines or CSV
+    Import(data::import::Arguments),
+    /// Write the rows of one snapshot as JSON lines or CSV
+    Export(data::export::Arguments),
     /// Show the state of a running cluster; exit status 1 if it is not healthy
     Status(status::Arguments),
-    /// List, move and transfer ranges
-    Range(range::Arguments),
-    /// List and drain nodes
-    Node(node::Arguments),
-    /// Continue a cluster whose majority is lost for good; may lose data
-    Recover(recover::Arguments),
-    /// Complete a rolling upgrade
-    Upgrade(upgrade::Arguments),
-    /// Back up a running cluster, and restore or verify backups
-    Backup(backup::Arguments),
+    /// Run one node from a config file until SIGTERM or Ctrl-C
+    Start(start::Arguments),
     /// Check what on this machine would make a node slow or unsafe
     Doctor(doctor::Arguments),
+    /// Create the secret of a cluster, or derive keys for its clients
+    Key(key::Arguments),
+    /// Back up a database, and restore or verify backups
+    Backup(backup::Arguments),
+    /// List, add, drain and remove nodes
+    Node(node::Arguments),
+    /// List, move and transfer ranges
+    Range(range::Arguments),
+    /// Complete a rolling upgrade
+    Upgrade(upgrade::Arguments),
+    /// Continue a cluster whose majority is lost for good; may lose data
+    Recover(recover::Arguments),
     /// Inspect or repair the data of a stopped node
     Storage(storage::Arguments),
     /// Inspect a log on disk
     Wal(wal::Arguments),
-    /// Create the secret of a cluster, or derive keys for its clients
-    Key(key::Arguments),
+    /// Run one workload against a new cluster, or a running one
+    Bench(bench::Arguments),
+    /// Compare the two replication modes on this machine, also with a node killed (two minutes)
+    Compare(compare::Arguments),
+    /// Check a recorded history
+    Check(check::Arguments),
+    /// Simulate whole clusters under faults in virtual time
+    Sim(sim::Arguments),
+    /// Print the script with which a shell completes these commands
+    Completion(completion::Arguments),
 }
 
 /// Why a command failed.
@@ -93,7 +130,15 @@ enum Failure {
 }
 
 fn main() -> ExitCode {
-    let result = match Arguments::parse().command {
+    let arguments = Arguments::from_arg_matches(&command_line().get_matches());
+    let result = match arguments.unwrap_or_else(|error| error.exit()).command {
+        Command::Put(arguments) => data::put::run(arguments),
+        Command::Get(arguments) => interruptible(data::get::run(arguments)),
+        Command::Delete(arguments) => interruptible(data::delete::run(arguments)),
+        Command::Scan(arguments) => interruptible(data::scan::run(arguments)),
+        Command::Watch(arguments) => interruptible(data::watch::run(arguments)),
+        Command::Import(arguments) => data::import::run(arguments),
+        Command::Export(arguments) => interruptible(data::export::run(arguments)),
         Command::Compare(arguments) => interruptible(compare::run(arguments)),
         Command::Bench(arguments) => interruptible(bench::run(arguments)),
         Command::Check(arguments) => check::run(&arguments),
@@ -109,6 +154,7 @@ fn main() -> ExitCode {
         Command::Storage(arguments) => storage::run(&arguments),
         Command::Wal(arguments) => wal::run(&arguments),
         Command::Key(arguments) => key::run(&arguments),
+        Command::Completion(arguments) => completion::run(&arguments),
     };
     match result {
         Ok(()) => ExitCode::SUCCESS,
@@ -125,6 +171,17 @@ fn main() -> ExitCode {
             ExitCode::from(130)
         }
     }
+}
+
+/// Returns the definition of all arguments. A value from a list of choices has any letter case.
+fn command_line() -> clap::Command {
+    fn ignore_case(command: clap::Command) -> clap::Command {
+        command.mut_subcommands(ignore_case).mut_args(|argument| {
+            let takes_values = argument.get_action().takes_values();
+            argument.ignore_case(takes_values)
+        })
+    }
+    ignore_case(Arguments::command())
 }
 
 /// Runs a command until it ends, or drops it on Ctrl-C. Dropping it stops the processes that it

@@ -4,8 +4,9 @@ use std::time::{Duration, Instant};
 
 use palisade_client::{Client, Mode, RangeId};
 use palisade_control::Change;
+use serde_json::json;
 
-use crate::{Failure, failed, moves::change_range, output::print_line};
+use crate::{Failure, failed, moves::change_range, output::Output};
 
 /// Interval between two looks at the range map.
 const LOOK: Duration = Duration::from_millis(10);
@@ -14,7 +15,12 @@ const LOOK: Duration = Duration::from_millis(10);
 const MAX_WAIT: Duration = Duration::from_secs(10);
 
 /// Changes the replication mode of a range.
-pub(crate) async fn set_mode(client: &Client, range: RangeId, mode: Mode) -> Result<(), Failure> {
+pub(crate) async fn set_mode(
+    client: &Client,
+    range: RangeId,
+    mode: Mode,
+    output: Output,
+) -> Result<(), Failure> {
     if range == RangeId::CONTROL {
         return Err(Failure::Usage(format!("{range} holds the range map, and stays in Raft mode")));
     }
@@ -30,8 +36,11 @@ pub(crate) async fn set_mode(client: &Client, range: RangeId, mode: Mode) -> Res
         let topology = client.internal().fetch_topology().await.map_err(failed)?;
         let known = topology.ranges.get(range).expect("ranges are never removed");
         if known.version >= version && !known.is_switching {
-            let took_ms = start.elapsed().as_millis();
-            return print_line(format_args!("{range}: {} mode after {took_ms} ms", known.mode));
+            let took = start.elapsed();
+            return output.result(
+                format_args!("{range}: {} mode after {} ms", known.mode, took.as_millis()),
+                &json!({ "range": range, "mode": known.mode, "seconds": took.as_secs_f64() }),
+            );
         }
         if start.elapsed() > MAX_WAIT {
             return Err(Failure::Failed(format!(

@@ -4,8 +4,9 @@ use std::time::{Duration, Instant};
 
 use palisade_client::{Client, ClientError, NodeId, RangeId, Rejection};
 use palisade_control::{Change, InvalidChange, RangeDescriptor};
+use serde_json::json;
 
-use crate::{Failure, failed, output::print_line};
+use crate::{Failure, failed, output::Output};
 
 /// Interval between two looks at the range map.
 pub(crate) const LOOK: Duration = Duration::from_millis(100);
@@ -22,6 +23,7 @@ pub(crate) async fn move_replica(
     range: RangeId,
     from: NodeId,
     to: NodeId,
+    output: Output,
 ) -> Result<(), Failure> {
     if !nodes_that_answer(client).await?.contains(&to) {
         return Err(Failure::Failed(format!("{to} does not answer")));
@@ -39,7 +41,10 @@ pub(crate) async fn move_replica(
         }
         if has_arrived(known, from, to) {
             let took_s = start.elapsed().as_secs_f64();
-            return print_line(format_args!("{range}: moved from {from} to {to} in {took_s:.1} s"));
+            return output.result(
+                format_args!("{range}: moved from {from} to {to} in {took_s:.1} s"),
+                &json!({ "range": range, "from": from, "to": to, "seconds": took_s }),
+            );
         }
         if known.placement.nodes().all(|node| node != to) {
             return Err(Failure::Failed(format!("{range} was placed elsewhere meanwhile")));

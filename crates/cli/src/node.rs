@@ -7,19 +7,23 @@ use comfy_table::{Table, presets::UTF8_FULL_CONDENSED};
 use palisade_client::{Client, ClientError, NodeId, Rejection};
 use palisade_control::{Change, NodeDescriptor, NodeLocation, RangeDescriptor, Topology};
 use palisade_wire::{Admission, ShardStatus};
+use serde_json::json;
 
 use crate::{
     Failure,
     connection::Connection,
-    failed,
+    escape::escape,
+    failed, ids,
     moves::{LOOK, MAX_SILENCE, explain, nodes_that_answer, silent_node, waits_for},
-    output::print_line,
+    output::Output,
 };
 
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
     #[command(subcommand)]
     command: Command,
+    #[command(flatten)]
+    output: Output,
 }
 
 #[derive(Debug, Subcommand)]
@@ -32,6 +36,7 @@ enum Command {
     /// Add a new node to the running cluster
     Add {
         /// Number of the node. No node may have had it before
+        #[arg(value_parser = ids::node)]
         node: u16,
         /// IP address of the node
         #[arg(long)]
@@ -51,6 +56,7 @@ enum Command {
     /// Move all replicas of a node to the others, and keep it free of them
     Drain {
         /// Number of the node
+        #[arg(value_parser = ids::node)]
         node: u16,
         #[command(flatten)]
         connection: Connection,
@@ -58,6 +64,7 @@ enum Command {
     /// Remove a drained node from the cluster permanently
     Remove {
         /// Number of the node
+        #[arg(value_parser = ids::node)]
         node: u16,
         #[command(flatten)]
         connection: Connection,
@@ -65,6 +72,7 @@ enum Command {
     /// Name the zone of a node; the replicas of each range spread over the zones
     Zone {
         /// Number of the node
+        #[arg(value_parser = ids::node)]
         node: u16,
         /// Name of the zone, at most 64 bytes. Nodes without a name count as one zone
         #[arg(default_value = "")]
@@ -75,6 +83,7 @@ enum Command {
     /// Let a drained node hold replicas again
     Undrain {
         /// Number of the node
+        #[arg(value_parser = ids::node)]
         node: u16,
         #[command(flatten)]
         connection: Connection,
@@ -82,8 +91,9 @@ enum Command {
 }
 
 pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
+    let output = arguments.output;
     match arguments.command {
-        Command::List { connection } => list(&connection.open().await?).await,
+        Command::List { connection } => list(&connection.open().await?, output).await,
         Command::Add { node, host, client_port, peer_port, zone, connection } => {
             let (node, client) = (NodeId(node), connection.open().await?);
             let location = NodeLocation { host, client_port, peer_port };
@@ -91,17 +101,21 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
             if let Some(zone) = zone {
                 set_zone(&client, node, zone).await?;
             }
-            wait_until_admitted(&client, node).await
+            wait_until_admitted(&client, node, output).await
         }
-        Command::Drain { node, connection } => drain(&connection.open().await?, NodeId(node)).await,
+        Command::Drain { node, connection } => {
+            drain(&connection.open().await?, NodeId(node), output).await
+        }
         Command::Remove { node, connection } => {
-            remove(&connection.open().await?, NodeId(node)).await
+            remove(&connection.open().await?, NodeId(node), output).await
         }
         Command::Zone { node, zone, connection } => {
-            set_zone(&connection.open().await?, NodeId(node), zone).await
+            set_zone(&connection.open().await?, NodeId(node), zone.clone()).await?;
+            output.json_result(&json!({ "node": node, "zone": zone }))
         }
         Command::Undrain { node, connection } => {
-            mark(&connection.open().await?, NodeId(node), false).await
+            mark(&connection.open().await?, NodeId(node), false).await?;
+            output.json_result(&json!({ "node": node, "drained": false }))
         }
     }
 }
@@ -134,7 +148,7 @@ async fn change_node(client: &Client, change: &Change) -> Result<(), Failure> {
 }
 
 /// Waits until a node that was added takes part.
-async fn wait_until_admitted(client: &Client, node: NodeId) -> Result<(), Failure> {
+async fn wait_until_admitted(client: &Client, node: NodeId, output: Output) -> Result<(), Failure> {
     let start = Instant::now();
     while start.elapsed() < MAX_SILENCE {
         let status = client.internal().status().await.map_err(failed)?;
@@ -142,7 +156,8 @@ async fn wait_until_admitted(client: &Client, node: NodeId) -> Result<(), Failur
         let takes_part = |shard: &ShardStatus| shard.admission == Admission::Admitted;
         // A node that does not answer has no shards here.
         if shards.next().is_some_and(takes_part) && shards.all(takes_part) {
-            return print_line(format_args!("{node} is part of the cluster"));
+            let json = json!({ "node": node, "admitted": true });
+            return output.result(format_args!("{node} is part of the cluster"), &json);
         }
         tokio::time::sleep(LOOK).await;
     }
@@ -152,12 +167,13 @@ async fn wait_until_admitted(client: &Client, node: NodeId) -> Result<(), Failur
     )))
 }
 
-async fn list(client: &Client) -> Result<(), Failure> {
+async fn list(client: &Client, output: Output) -> Result<(), Failure> {
     let topology = client.internal().fetch_topology().await.map_err(failed)?;
     let alive = nodes_that_answer(client).await?;
     let mut table = Table::new();
     table.load_style(UTF8_FULL_CONDENSED);
     table.set_header(["node", "zone", "shards", "replicas", "state"]);
+    let mut json = Vec::new();
     for node in topology.members() {
         let ranges = topology.ranges.ranges().iter();
         let replicas = ranges.filter(|range| range.is_on(node.node)).count();
@@ -167,11 +183,19 @@ async fn list(client: &Client) -> Result<(), Failure> {
             state += ", drained";
         }
         let zone = topology.ranges.node(node.node).map_or("", |known| &known.zone);
+        json.push(json!({
+            "node": node.node,
+            "zone": zone,
+            "shards": node.client.len(),
+            "replicas": replicas,
+            "answers": alive.contains(&node.node),
+            "drained": is_drained(&topology, node.node),
+        }));
         let shards = node.client.len().to_string();
         let replicas = replicas.to_string();
-        table.add_row([&node.node.to_string(), zone, &shards, &replicas, &state]);
+        table.add_row([node.node.to_string(), escape(zone.as_bytes()), shards, replicas, state]);
     }
-    print_line(format_args!("{table}"))
+    output.result(table, &json)
 }
 
 fn is_drained(topology: &Topology, node: NodeId) -> bool {
@@ -199,13 +223,14 @@ fn find(topology: &Topology, node: NodeId) -> Result<&NodeDescriptor, Failure> {
 }
 
 /// Removes a drained node, which then stops.
-async fn remove(client: &Client, node: NodeId) -> Result<(), Failure> {
+async fn remove(client: &Client, node: NodeId, output: Output) -> Result<(), Failure> {
     let start = Instant::now();
     loop {
         let topology = client.internal().fetch_topology().await.map_err(failed)?;
         let known = find(&topology, node)?;
         if known.is_removed {
-            return print_line(format_args!("{node} is removed. Its process stops if it runs"));
+            let text = format!("{node} is removed. Its process stops if it runs");
+            return output.result(text, &json!({ "node": node, "removed": true }));
         }
         if !known.is_drained || topology.ranges.ranges().iter().any(|range| range.is_on(node)) {
             return Err(Failure::Failed(format!(
@@ -225,7 +250,7 @@ async fn remove(client: &Client, node: NodeId) -> Result<(), Failure> {
 }
 
 /// Marks a node as drained, and waits until the cluster has moved its replicas.
-async fn drain(client: &Client, node: NodeId) -> Result<(), Failure> {
+async fn drain(client: &Client, node: NodeId, output: Output) -> Result<(), Failure> {
     let topology = client.internal().fetch_topology().await.map_err(failed)?;
     let alive = nodes_that_answer(client).await?;
     let mut held = topology.ranges.ranges().iter().filter(|range| range.is_on(node));
@@ -243,11 +268,12 @@ async fn drain(client: &Client, node: NodeId) -> Result<(), Failure> {
         let ranges = topology.ranges.ranges().iter();
         let held: Vec<_> = ranges.filter(|range| range.is_on(node)).collect();
         if held.is_empty() {
-            return print_line(format_args!("{node} is drained"));
+            let json = json!({ "node": node, "drained": true });
+            return output.result(format_args!("{node} is drained"), &json);
         }
         if held.len() != left {
             left = held.len();
-            print_line(format_args!("{node} has replicas of {left} ranges"))?;
+            output.step(format_args!("{node} has replicas of {left} ranges"))?;
         }
         let alive = nodes_that_answer(client).await?;
         match held.iter().find_map(|range| obstacle(range, node, &topology, &alive)) {

@@ -6,14 +6,21 @@ use palisade_client::{Generation, Mode, NodeId, PeerAddress, RangeId};
 use palisade_control::RangeDescriptor;
 
 use crate::{
-    Failure, connection::Connection, failed, mode_switch::set_mode, moves::move_replica,
-    output::print_line, transfer::transfer,
+    Failure,
+    connection::Connection,
+    failed, ids,
+    mode_switch::set_mode,
+    moves::move_replica,
+    output::{Output, print_line},
+    transfer::transfer,
 };
 
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
     #[command(subcommand)]
     command: Command,
+    #[command(flatten)]
+    output: Output,
 }
 
 #[derive(Debug, Subcommand)]
@@ -22,19 +29,17 @@ enum Command {
     List {
         #[command(flatten)]
         connection: Connection,
-        /// Print JSON
-        #[arg(long)]
-        json: bool,
     },
     /// Move a replica to another node, while the range serves
     Move {
         /// Number of the range
+        #[arg(value_parser = ids::range)]
         range: u32,
         /// Node that holds the replica
-        #[arg(long)]
+        #[arg(long, value_name = "NODE", value_parser = ids::node_of_replica)]
         from: u16,
         /// Node that shall hold it
-        #[arg(long)]
+        #[arg(long, value_name = "NODE", value_parser = ids::node_of_replica)]
         to: u16,
         #[command(flatten)]
         connection: Connection,
@@ -42,6 +47,7 @@ enum Command {
     /// Change the replication mode of a range. It stops for some milliseconds
     SetMode {
         /// Number of the range
+        #[arg(value_parser = ids::range)]
         range: u32,
         /// The new mode
         mode: ModeArgument,
@@ -51,9 +57,10 @@ enum Command {
     /// Make another replica of a Raft range its leader
     Transfer {
         /// Number of the range
+        #[arg(value_parser = ids::range)]
         range: u32,
         /// Node of the next leader
-        #[arg(long)]
+        #[arg(long, value_name = "NODE", value_parser = ids::node_of_replica)]
         to: u16,
         #[command(flatten)]
         connection: Connection,
@@ -67,21 +74,22 @@ enum ModeArgument {
 }
 
 pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
+    let output = arguments.output;
     match arguments.command {
-        Command::List { connection, json } => list(&connection, json).await,
+        Command::List { connection } => list(&connection, output.json).await,
         Command::Move { range, from, to, connection } => {
             let client = connection.open().await?;
-            move_replica(&client, RangeId(range), NodeId(from), NodeId(to)).await
+            move_replica(&client, RangeId(range), NodeId(from), NodeId(to), output).await
         }
         Command::SetMode { range, mode, connection } => {
             let mode = match mode {
                 ModeArgument::Raft => Mode::Raft,
                 ModeArgument::Chain => Mode::Chain,
             };
-            set_mode(&connection.open().await?, RangeId(range), mode).await
+            set_mode(&connection.open().await?, RangeId(range), mode, output).await
         }
         Command::Transfer { range, to, connection } => {
-            transfer(&connection.open().await?, RangeId(range), NodeId(to)).await
+            transfer(&connection.open().await?, RangeId(range), NodeId(to), output).await
         }
     }
 }

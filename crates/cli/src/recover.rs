@@ -12,12 +12,14 @@ use palisade_control::{
     Survey, Topology,
 };
 use palisade_wire::{NodeId, PeerAddress, RangeId, ShardId};
+use serde_json::json;
 
 use crate::{
     Failure,
     connection::Connection,
-    failed,
-    output::{print_error, print_line},
+    escape::escape,
+    failed, ids,
+    output::{Output, print_error},
 };
 
 /// How long the survivors may take to halt and resume.
@@ -26,7 +28,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
     /// Numbers of the nodes that are lost for good, comma-separated. All others must run
-    #[arg(long, value_delimiter = ',', required = true)]
+    #[arg(long, value_delimiter = ',', value_parser = ids::node, required = true)]
     lost: Vec<u16>,
     /// Carry out the plan without a prompt
     #[arg(long)]
@@ -36,18 +38,21 @@ pub(crate) struct Arguments {
     accept_empty: bool,
     #[command(flatten)]
     connection: Connection,
+    #[command(flatten)]
+    output: Output,
 }
 
 pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
-    let Arguments { lost, yes, accept_empty, connection } = arguments;
+    let Arguments { lost, yes, accept_empty, connection, output } = arguments;
     let lost: Vec<_> = lost.into_iter().map(NodeId).collect();
     let topology = connection.open().await?.internal().topology().await.map_err(failed)?;
     let options = ClientOptions { cluster_id: Some(topology.cluster_id), ..connection.options()? };
     let cluster = Cluster { topology, options, lost };
     let Some(plan) = cluster.plan().await? else {
-        return print_line(format_args!("nothing to recover: these nodes are removed already"));
+        let text = "nothing to recover: these nodes are removed already";
+        return output.result(text, &json!({ "type": "result", "changed": false }));
     };
-    print_plan(&plan)?;
+    print_plan(&plan, output)?;
     let is_emptied = |range: &RangePlan| {
         range.loss == Loss::Everything && range.descriptor.range != RangeId::CONTROL
     };
@@ -63,8 +68,8 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let mut recovery = Recovery::new(plan);
     let carried_out = cluster.carry_out(&mut recovery).await;
     for range in recovery.additions() {
-        print_line(format_args!("found since the plan was printed:"))?;
-        print_range(range)?;
+        output.step(format_args!("found since the plan was printed:"))?;
+        print_range(range, output)?;
     }
     carried_out.map_err(|cause| {
         failed(format!(
@@ -72,9 +77,10 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
              command"
         ))
     })?;
-    print_line(format_args!(
-        "the cluster is recovered. Erase the lost nodes, and replace them with `palisade node add`"
-    ))
+    output.result(
+        "the cluster is recovered. Erase the lost nodes, and replace them with `palisade node add`",
+        &json!({ "type": "result", "changed": true }),
+    )
 }
 
 /// The nodes to ask.
@@ -147,31 +153,51 @@ impl Cluster {
     }
 }
 
-fn print_plan(plan: &RecoveryPlan) -> Result<(), Failure> {
+fn print_plan(plan: &RecoveryPlan, output: Output) -> Result<(), Failure> {
     let lost: Vec<_> = plan.lost().map(|known| known.node.to_string()).collect();
-    print_line(format_args!("removed for good: {}", lost.join(", ")))?;
+    output.step(format_args!("removed for good: {}", lost.join(", ")))?;
     for range in
         plan.ranges().iter().filter(|it| it.is_affected || it.is_damaged || !it.in_doubt.is_empty())
     {
-        print_range(range)?;
+        print_range(range, output)?;
     }
-    print_line(format_args!("all ranges pause for the recovery"))
+    output.step(format_args!("all ranges pause for the recovery"))
 }
 
-fn print_range(range: &RangePlan) -> Result<(), Failure> {
-    print_line(format_args!("{}", describe(range)))?;
+fn print_range(range: &RangePlan, output: Output) -> Result<(), Failure> {
+    output.json_result(&to_json(range))?;
+    output.step(describe(range))?;
     if range.is_damaged {
-        print_line(format_args!("  that replica has damaged rows"))?;
+        output.step(format_args!("  that replica has damaged rows"))?;
     }
     for part in &range.in_doubt {
         let ((session, sequence), key) = (part.txn, part.key.escape_ascii());
-        print_line(format_args!(
+        output.step(format_args!(
             "  transaction {session:x}/{sequence} is prepared here (key \"{key}\"), and its \
                  decision or another part may be lost: it may be aborted here, although it was \
                  acknowledged"
         ))?;
     }
     Ok(())
+}
+
+fn to_json(range: &RangePlan) -> serde_json::Value {
+    let RangePlan { descriptor, loss, last_ts, is_damaged, in_doubt, .. } = range;
+    json!({
+        "type": "range",
+        "range": descriptor.range,
+        "from": escape(&descriptor.start),
+        "to": descriptor.end.as_deref().map(escape),
+        "continues_on": descriptor.members[0].node,
+        "loss": match loss {
+            Loss::Nothing => "nothing",
+            Loss::LastWrites => "last-writes",
+            Loss::Everything => "everything",
+        },
+        "last_ts": last_ts.to_string(),
+        "damaged": is_damaged,
+        "keys_in_doubt": in_doubt.iter().map(|part| escape(&part.key)).collect::<Vec<_>>(),
+    })
 }
 
 /// Returns the span of a range, the survivor from which it continues, and what it may lose.

@@ -10,10 +10,11 @@ use palisade_encryption::EncryptionKey;
 use palisade_salvage::{NodeSettings, Repair, resume_repair};
 use palisade_server::Config;
 use palisade_wal::Owner;
+use serde_json::json;
 
 use crate::{
     Failure, failed,
-    output::{print_error, print_line},
+    output::{Output, print_error},
 };
 
 #[derive(Debug, Args)]
@@ -28,27 +29,35 @@ pub(crate) struct Arguments {
     config: Option<PathBuf>,
 }
 
-pub(crate) fn run(arguments: &Arguments, keys: &[EncryptionKey]) -> Result<(), Failure> {
+pub(crate) fn run(
+    arguments: &Arguments,
+    keys: &[EncryptionKey],
+    output: Output,
+) -> Result<(), Failure> {
     let Arguments { dir, yes, config } = arguments;
     let settings = config.as_deref().map(read_settings).transpose()?;
+    let mut json = json!({ "damaged": true, "repaired": false });
     let originals = match resume_repair(dir).map_err(failed)? {
         Some(originals) => originals,
         None => {
             let Some(repair) = Repair::plan(dir, keys, settings.as_ref()).map_err(failed)? else {
-                return print_line(format_args!("no damage was found; nothing was changed"));
+                json["damaged"] = false.into();
+                return output.result("no damage was found; nothing was changed", &json);
             };
-            print_line(format_args!("{repair}"))?;
+            output.step(&repair)?;
+            json["report"] = repair.to_string().lines().collect();
             if !yes && !is_confirmed()? {
+                output.json_result(&json)?;
                 let advice = "nothing was changed: confirm the repair, or use `--yes`";
                 return Err(Failure::Failed(advice.to_owned()));
             }
             repair.carry_out().map_err(failed)?
         }
     };
-    print_line(format_args!(
-        "repaired. {} has the original files and report.txt",
-        originals.display()
-    ))
+    json["repaired"] = true.into();
+    json["originals"] = originals.to_string_lossy().into();
+    let text = format!("repaired. {} has the original files and report.txt", originals.display());
+    output.result(text, &json)
 }
 
 fn read_settings(path: &Path) -> Result<NodeSettings, Failure> {

@@ -14,10 +14,11 @@ use palisade_simulator::{
     Failure, Parameters, StorageSummary, Summary, Trace, Violation, explain, simulate,
     simulate_storage, simulate_time,
 };
+use serde_json::{Value, json};
 
 use crate::{
     Failure as CommandFailure,
-    output::{print_error, print_line},
+    output::{Output, print_error},
 };
 
 /// Lines of the trace of a failed run that are printed by default.
@@ -48,26 +49,31 @@ pub(crate) struct Arguments {
     /// Lines of the trace to print for a run that fails
     #[arg(long, value_name = "LINES", default_value_t = TRACE_LINES)]
     trace: usize,
+    #[command(flatten)]
+    output: Output,
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Result<(), CommandFailure> {
     #[cfg(feature = "planted-faults")]
     if let Some(name) = &arguments.planted {
-        return search_planted(name);
+        return search_planted(name, arguments.output);
     }
-    match arguments.seed {
-        Some(seed) if arguments.storage => run_storage(seed, 1),
-        Some(seed) if arguments.time => run_time(seed, 1),
-        Some(seed) => run_one(seed, arguments.trace),
-        None if arguments.storage => run_storage(arguments.first, arguments.seeds.unwrap_or(1)),
-        None if arguments.time => run_time(arguments.first, arguments.seeds.unwrap_or(1)),
-        None => run_many(arguments.first, arguments.seeds.unwrap_or(1), arguments.trace),
-    }
+    let Arguments { seed, seeds, first, trace, output, .. } = *arguments;
+    let (first, count, start) = (seed.unwrap_or(first), seeds.unwrap_or(1), Instant::now());
+    let mut json = match seed {
+        _ if arguments.storage => run_storage(first, count, output),
+        _ if arguments.time => run_time(first, count, output),
+        Some(seed) => run_one(seed, trace, output),
+        None => run_many(first, count, trace, output),
+    }?;
+    json["first_seed"] = first.into();
+    json["seeds"] = count.into();
+    output.result(format_args!("took {:.1?}; everything held", start.elapsed()), &json)
 }
 
 /// Prints the first seed that catches each planted fault of this name.
 #[cfg(feature = "planted-faults")]
-fn search_planted(name: &str) -> Result<(), CommandFailure> {
+fn search_planted(name: &str, output: Output) -> Result<(), CommandFailure> {
     let mut missed = Vec::new();
     for fault in palisade_simulator::PLANTED_FAULTS {
         if name != "all" && name != fault.name {
@@ -75,7 +81,9 @@ fn search_planted(name: &str) -> Result<(), CommandFailure> {
         }
         match fault.search() {
             Some((seed, failure)) => {
-                print_line(format_args!("{}: seed {seed}: {}", fault.name, failure.violation))?;
+                let (name, violation) = (fault.name, failure.violation.to_string());
+                let json = json!({ "fault": name, "seed": seed, "violation": violation });
+                output.result(format_args!("{name}: seed {seed}: {violation}"), &json)?;
             }
             None => missed.push(fault.name),
         }
@@ -87,18 +95,14 @@ fn search_planted(name: &str) -> Result<(), CommandFailure> {
     Err(CommandFailure::Failed(format!("not caught within {seeds} seeds: {}", missed.join(", "))))
 }
 
-fn run_one(seed: u64, lines: usize) -> Result<(), CommandFailure> {
+fn run_one(seed: u64, lines: usize, output: Output) -> Result<Value, CommandFailure> {
     let parameters = Parameters::draw(seed);
-    print_line(format_args!("{parameters}"))?;
-    let start = Instant::now();
-    match simulate(&parameters, Trace::Off) {
-        Ok(summary) => {
-            print_line(format_args!("{}", describe(&summary)))?;
-            print_line(format_args!("took {:.2?}; everything held", start.elapsed()))?;
-            Ok(())
-        }
-        Err(failure) => Err(explain_failure(&failure, lines)),
-    }
+    output.step(&parameters)?;
+    let summary = simulate(&parameters, Trace::Off).map_err(|it| explain_failure(&it, lines))?;
+    output.step(describe(&summary))?;
+    let mut total = Total::default();
+    total.add(&summary);
+    Ok(total.to_json())
 }
 
 /// Runs seeds on all cores until one fails. Returns the results of the others, in any order.
@@ -121,30 +125,33 @@ fn run_seeds<T: Send, E: Send>(
     Ok(results?.into_iter().flatten().collect())
 }
 
-fn run_storage(first: u64, count: u64) -> Result<(), CommandFailure> {
-    let start = Instant::now();
+fn run_storage(first: u64, count: u64, output: Output) -> Result<Value, CommandFailure> {
     let summaries = run_seeds(first, count, |seed| {
         simulate_storage(seed, Planted::default()).map_err(|it| failure_of("storage", seed, &it))
     });
     let mut total = StorageSummary::default();
     summaries?.iter().for_each(|summary| total.add(summary));
     let StorageSummary { answers, past_answers, crashes, table_bytes } = total;
-    print_line(format_args!(
+    output.step(format_args!(
         "{count} seeds from {first} on, twice each: {answers} answers, {past_answers} of them \
          about the past, {crashes} crashes, {} MiB of tables",
         table_bytes >> 20
     ))?;
-    print_line(format_args!("took {:.1?}; everything held", start.elapsed()))
+    Ok(json!({
+        "answers": answers,
+        "past_answers": past_answers,
+        "crashes": crashes,
+        "table_bytes": table_bytes,
+    }))
 }
 
-fn run_time(first: u64, count: u64) -> Result<(), CommandFailure> {
-    let start = Instant::now();
+fn run_time(first: u64, count: u64, output: Output) -> Result<Value, CommandFailure> {
     let readings = run_seeds(first, count, |seed| {
         simulate_time(seed, Planted::default()).map_err(|it| failure_of("time", seed, &it))
     });
     let readings: u64 = readings?.iter().sum();
-    print_line(format_args!("{count} seeds from {first} on: {readings} readings of clocks"))?;
-    print_line(format_args!("took {:.1?}; everything held", start.elapsed()))
+    output.step(format_args!("{count} seeds from {first} on: {readings} readings of clocks"))?;
+    Ok(json!({ "readings": readings }))
 }
 
 /// Describes a failed run of the kind that `flag` selects.
@@ -154,12 +161,12 @@ fn failure_of(flag: &str, seed: u64, violation: &Violation) -> CommandFailure {
     CommandFailure::Failed(text)
 }
 
-fn run_many(first: u64, count: u64, lines: usize) -> Result<(), CommandFailure> {
-    let (start, mut total) = (Instant::now(), Total::default());
+fn run_many(first: u64, count: u64, lines: usize, output: Output) -> Result<Value, CommandFailure> {
+    let mut total = Total::default();
     let summaries = run_seeds(first, count, |seed| simulate(&Parameters::draw(seed), Trace::Off));
     let summaries = summaries.map_err(|failure| explain_failure(&failure, lines))?;
     summaries.iter().for_each(|summary| total.add(summary));
-    print_line(format_args!(
+    output.step(format_args!(
         "{} seeds from {first} on: {} simulated hours, {} operations, {} crashes, {} elections, \
          hash {:016x}",
         total.runs,
@@ -169,8 +176,7 @@ fn run_many(first: u64, count: u64, lines: usize) -> Result<(), CommandFailure> 
         total.elections,
         total.hash
     ))?;
-    print_line(format_args!("took {:.1?}; everything held", start.elapsed()))?;
-    Ok(())
+    Ok(total.to_json())
 }
 
 #[derive(Default)]
@@ -185,6 +191,16 @@ struct Total {
 }
 
 impl Total {
+    fn to_json(&self) -> Value {
+        json!({
+            "simulated_us": self.simulated_us,
+            "operations": self.operations,
+            "crashes": self.crashes,
+            "elections": self.elections,
+            "hash": format!("{:016x}", self.hash),
+        })
+    }
+
     fn add(&mut self, summary: &Summary) {
         self.runs += 1;
         self.simulated_us += summary.simulated_us;

@@ -14,6 +14,7 @@ use crate::{
     connection::Connection,
     output::print_line,
     status_json::to_json,
+    status_summary::summary,
     survey::{Survey, check_health},
     upgrade::Versions,
 };
@@ -37,6 +38,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     if arguments.json {
         print_line(format_args!("{}", to_json(&survey.nodes, &versions)))?;
     } else {
+        print_line(format_args!("{}\n", summary(&survey, &versions)))?;
         print(&survey, &versions)?;
     }
     check_health(&survey.problems)

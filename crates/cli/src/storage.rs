@@ -6,13 +6,23 @@ use clap::{Args, Subcommand};
 use comfy_table::{Table, presets::UTF8_FULL_CONDENSED};
 use palisade_salvage::{Directory, StoppedShard};
 use palisade_shard::{StoredRange, StoredTable, stored_ranges};
+use serde_json::{Value, json};
 
-use crate::{Failure, failed, key::EncryptionKeys, output::print_line, repair};
+use crate::{
+    Failure,
+    escape::escape,
+    failed,
+    key::EncryptionKeys,
+    output::{Output, print_line},
+    repair,
+};
 
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
     #[command(subcommand)]
     command: Command,
+    #[command(flatten)]
+    output: Output,
     #[command(flatten)]
     keys: EncryptionKeys,
 }
@@ -37,29 +47,47 @@ enum Command {
 pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
     let keys = arguments.keys.read()?;
     match &arguments.command {
-        Command::Inspect { dir, verify, tables } => {
-            inspect(&Directory::read(dir, &keys).map_err(failed)?, *verify, *tables)
-        }
-        Command::Repair(arguments) => repair::run(arguments, &keys),
+        Command::Inspect { dir, verify, tables } => inspect(
+            &Directory::read(dir, &keys).map_err(failed)?,
+            *verify,
+            *tables,
+            arguments.output,
+        ),
+        Command::Repair(repair) => repair::run(repair, &keys, arguments.output),
     }
 }
 
-fn inspect(directory: &Directory, verify: bool, tables: bool) -> Result<(), Failure> {
-    let (owner, mut damaged) = (directory.owner, 0);
+fn inspect(
+    directory: &Directory,
+    verify: bool,
+    tables: bool,
+    output: Output,
+) -> Result<(), Failure> {
+    let (owner, mut damaged, mut json) = (directory.owner, 0, Vec::new());
     for (stopped, shard) in directory.shards.iter().zip(0..) {
         let (path, ranges) = (directory.lock.tables_path(shard), read_ranges(directory, stopped)?);
-        print_line(format_args!("node {}, shard {shard}: {}", owner.node, path.display()))?;
-        print_line(format_args!("{}", overview(&ranges)))?;
+        if !output.json {
+            print_line(format_args!("node {}, shard {shard}: {}", owner.node, path.display()))?;
+            print_line(format_args!("{}", overview(&ranges)))?;
+        }
         for range in &ranges {
+            let mut listed = Vec::new();
             for table in range.tables.iter().chain(&range.history_tables) {
-                let found = if verify { table.verify(&*stopped.tables) } else { Ok(()) };
-                damaged += usize::from(found.is_err());
-                if tables || found.is_err() {
-                    print_table(range, table, found.err())?;
+                let damage = if verify { table.verify(&*stopped.tables).err() } else { None };
+                damaged += usize::from(damage.is_some());
+                if tables || damage.is_some() {
+                    listed.push((table, damage));
                 }
+            }
+            if output.json {
+                json.push(to_json(shard, range, &listed));
+            } else {
+                listed.iter().try_for_each(|(table, damage)| print_table(range, table, *damage))?;
             }
         }
     }
+    output
+        .json_result(&json!({ "node": owner.node, "ranges": json, "damaged_tables": damaged }))?;
     match damaged {
         0 => Ok(()),
         _ => Err(Failure::Failed(format!(
@@ -83,6 +111,36 @@ fn read_ranges(directory: &Directory, shard: &StoppedShard) -> Result<Vec<Stored
         }
     }
     Ok(ranges)
+}
+
+/// Describes a range, and some of its tables with their damage.
+fn to_json(shard: u16, range: &StoredRange, listed: &[(&StoredTable, Option<&str>)]) -> Value {
+    let bytes = |tables: &[StoredTable]| tables.iter().map(StoredTable::bytes).sum::<u64>();
+    let listed = listed.iter().map(|(table, damage)| {
+        let [first, last] = table.keys();
+        json!({
+            "slot": table.slot(),
+            "bytes": table.bytes(),
+            "index_bytes": table.index_bytes(),
+            "first_key": escape(first),
+            "last_key": escape(last),
+            "damage": damage,
+        })
+    });
+    json!({
+        "shard": shard,
+        "range": range.range,
+        "data_bytes": range.data_bytes,
+        "tables": range.tables.len(),
+        "runs": range.runs,
+        "table_bytes": bytes(&range.tables),
+        "changed_bytes": range.changed_bytes,
+        "history_bytes": bytes(&range.history_tables),
+        "checkpoint_bytes": range.record_bytes,
+        "checkpoint_index": range.checkpoint_index,
+        "entries": range.entries,
+        "listed_tables": listed.collect::<Value>(),
+    })
 }
 
 fn overview(ranges: &[StoredRange]) -> Table {

@@ -3,13 +3,19 @@
 use std::time::{Duration, Instant};
 
 use palisade_client::{Client, ClientError, Mode, NodeId, PeerAddress, RangeId, Role};
+use serde_json::json;
 
-use crate::{Failure, failed, moves::MAX_SILENCE, output::print_line};
+use crate::{Failure, failed, moves::MAX_SILENCE, output::Output};
 
 /// Interval between two looks at the next leader.
 const LOOK: Duration = Duration::from_millis(10);
 
-pub(crate) async fn transfer(client: &Client, range: RangeId, node: NodeId) -> Result<(), Failure> {
+pub(crate) async fn transfer(
+    client: &Client,
+    range: RangeId,
+    node: NodeId,
+    output: Output,
+) -> Result<(), Failure> {
     let topology = client.internal().fetch_topology().await.map_err(failed)?;
     let known = topology.ranges.get(range);
     let known = known.ok_or_else(|| Failure::Usage(format!("there is no {range}")))?;
@@ -18,8 +24,9 @@ pub(crate) async fn transfer(client: &Client, range: RangeId, node: NodeId) -> R
     }
     let to = known.members.iter().find(|member| member.node == node);
     let to = *to.ok_or_else(|| Failure::Usage(format!("{range} has no replica on {node}")))?;
+    let json = json!({ "range": range, "leader": node });
     if leads(client, range, to).await? {
-        return print_line(format_args!("{node} leads {range} already"));
+        return output.result(format_args!("{node} leads {range} already"), &json);
     }
     client.transfer_leadership(range, to).await.map_err(failed)?;
     let start = Instant::now();
@@ -29,7 +36,7 @@ pub(crate) async fn transfer(client: &Client, range: RangeId, node: NodeId) -> R
         }
         tokio::time::sleep(LOOK).await;
     }
-    print_line(format_args!("{node} leads {range}"))
+    output.result(format_args!("{node} leads {range}"), &json)
 }
 
 async fn leads(client: &Client, range: RangeId, at: PeerAddress) -> Result<bool, Failure> {

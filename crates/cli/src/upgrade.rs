@@ -13,7 +13,7 @@ use palisade_client::{
 use palisade_control::{NodeAddress, Topology};
 use palisade_wire::{ClusterVersion, NodeVersions};
 
-use crate::{Failure, connection::Connection, failed, moves::LOOK, output::print_line};
+use crate::{Failure, connection::Connection, failed, moves::LOOK, output::Output};
 
 /// How long `finalize` waits until all nodes use the new version.
 const FINALIZE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -22,6 +22,8 @@ const FINALIZE_TIMEOUT: Duration = Duration::from_secs(30);
 pub(crate) struct Arguments {
     #[command(subcommand)]
     command: Command,
+    #[command(flatten)]
+    output: Output,
 }
 
 #[derive(Debug, Subcommand)]
@@ -39,8 +41,9 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let options = connection.options()?;
     let mut versions = Versions::ask(&topology, options).await;
     let target = versions.newest_program();
+    let (output, json) = (arguments.output, serde_json::json!({ "cluster_version": target.0 }));
     if versions.cluster() == Some(target) {
-        return print_line(format_args!("the cluster version is {target} already"));
+        return output.result(format_args!("the cluster version is {target} already"), &json);
     }
     let obstacles = versions.obstacles();
     if !obstacles.is_empty() {
@@ -67,7 +70,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         tokio::time::sleep(LOOK).await;
         versions = Versions::ask(&topology, options).await;
     }
-    print_line(format_args!("the cluster version is {target}"))
+    output.result(format_args!("the cluster version is {target}"), &json)
 }
 
 /// The versions of all nodes. `None` for a node with a shard that does not answer.
@@ -101,6 +104,15 @@ impl Versions {
             "cluster": cluster.0,
             "awaiting_finalization": cluster.later_changes().collect::<Vec<_>>(),
         })
+    }
+
+    /// Describes the version of the cluster in one line.
+    pub(crate) fn summary(&self) -> String {
+        match (self.cluster(), self.newest_program()) {
+            (None, _) => "unknown".to_owned(),
+            (Some(used), newest) if used < newest => format!("{used}; {newest} is not finalized"),
+            (Some(used), _) => format!("{used}; no upgrade is pending"),
+        }
     }
 
     /// Returns the lines of `status`: each node's versions, and what waits for the finalization.

@@ -8,13 +8,16 @@ use std::{
 
 use clap::{Args, Subcommand};
 use palisade_wal::{InspectedRecord, Inspection, RecordKind, inspect};
+use serde_json::{Value, json};
 
-use crate::{Failure, failed};
+use crate::{Failure, failed, output::Output};
 
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
     #[command(subcommand)]
     command: Command,
+    #[command(flatten)]
+    output: Output,
 }
 
 #[derive(Debug, Subcommand)]
@@ -32,6 +35,7 @@ enum Command {
 pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
     let Command::Inspect { dir, segments_only } = &arguments.command;
     let mut out = BufWriter::new(io::stdout().lock());
+    let print = if arguments.output.json { print_json } else { print };
     match print(dir, *segments_only, &mut out).and_then(|end| out.flush().map(|()| end)) {
         Ok(end) => end,
         // The reader has closed the pipe, so it needs no more output.
@@ -74,6 +78,81 @@ fn print(dir: &Path, segments_only: bool, out: &mut impl Write) -> io::Result<Re
         }
         Err(error) => Ok(Err(failed(error))),
     }
+}
+
+/// Prints the log like [`print()`], as JSON lines: one for each record, and a last one for the log.
+fn print_json(
+    dir: &Path,
+    segments_only: bool,
+    out: &mut impl Write,
+) -> io::Result<Result<(), Failure>> {
+    let mut printed = Ok(());
+    let inspected = inspect(dir, |path, found| {
+        if !segments_only && printed.is_ok() {
+            printed = writeln!(out, "{}", record_json(path, &found));
+        }
+    });
+    printed?;
+    if let Ok(inspection) = &inspected {
+        writeln!(out, "{}", log_json(inspection))?;
+    }
+    Ok(inspected.and_then(|inspection| inspection.end).map(drop).map_err(failed))
+}
+
+fn record_json(path: &Path, found: &InspectedRecord<'_>) -> Value {
+    let InspectedRecord { record, position, offset, durable } = found;
+    json!({
+        "type": "record",
+        "file": path.to_string_lossy(),
+        "offset": offset,
+        "position": position,
+        "durable": durable,
+        "kind": match record.kind {
+            RecordKind::Entry => "entry",
+            RecordKind::Members => "members",
+            RecordKind::GroupSeal => "group-seal",
+            RecordKind::State => "state",
+            RecordKind::Snapshot => "snapshot",
+            RecordKind::SnapshotEnd => "snapshot-end",
+            RecordKind::Replacement => "replacement",
+            RecordKind::Removal => "removal",
+            RecordKind::Seal => "seal",
+        },
+        "group": record.group,
+        "term": record.term,
+        "index": record.index,
+        "part": record.part,
+        "payload_bytes": record.payload.len(),
+    })
+}
+
+fn log_json(inspection: &Inspection) -> Value {
+    let segments = inspection.segments.iter().map(|segment| {
+        json!({
+            "file": segment.path.to_string_lossy(),
+            "role": format!("{:?}", segment.role).to_lowercase(),
+            "sequence": segment.sequence,
+            "records": segment.records,
+            "end": segment.end,
+            "sealed": segment.sealed,
+            "first_needed": segment.first_needed,
+        })
+    });
+    let owner = inspection.owner.as_ref().map(|owner| {
+        json!({
+            "cluster_id": owner.cluster_id,
+            "node": owner.node,
+            "shard": owner.shard,
+            "segment_bytes": owner.segment_bytes,
+        })
+    });
+    json!({
+        "type": "log",
+        "owner": owner,
+        "segments": segments.collect::<Value>(),
+        "end": inspection.end.as_ref().ok(),
+        "damage": inspection.end.as_ref().err().map(ToString::to_string),
+    })
 }
 
 fn record(found: &InspectedRecord<'_>, out: &mut impl Write) -> io::Result<()> {

@@ -39,7 +39,8 @@ pub enum SecretError {
     },
 }
 
-/// Returns the secrets of a file, one on each line that is neither empty nor a comment.
+/// Returns the secrets of a file, one on each line that is neither empty nor a comment. The
+/// file is UTF-8, or UTF-16 with a byte order mark.
 ///
 /// # Errors
 ///
@@ -49,12 +50,15 @@ where
     S: FromStr<Err: Error + Send + Sync + 'static>,
 {
     let unreadable = |source| SecretError::Unreadable { path: path.to_owned(), source };
-    let text = fs::read_to_string(path).map_err(unreadable)?;
+    let bytes = fs::read(path).map_err(unreadable)?;
+    // Invalid bytes become a character that no secret has.
+    let (text, ..) = encoding_rs::UTF_8.decode(&bytes);
     let mode = fs::metadata(path).map_err(unreadable)?.permissions().mode();
     if mode & 0o077 != 0 {
         tracing::warn!("other users may read {}: set its mode to 600", path.display());
     }
-    let lines = (1..).zip(text.lines()).map(|(line, text)| (line, text.trim()));
+    // Files that were joined have a byte order mark each.
+    let lines = (1..).zip(text.lines().map(|line| line.trim_start_matches('\u{feff}').trim()));
     let secrets: Vec<_> = lines
         .filter(|(_, text)| !text.is_empty() && !text.starts_with('#'))
         .map(|(line, text)| {
@@ -89,5 +93,17 @@ mod tests {
         assert!(matches!(read_secrets(&path), Err(SecretError::Empty { .. })));
         fs::remove_file(&path).unwrap();
         assert!(matches!(read_secrets(&path), Err(SecretError::Unreadable { .. })));
+    }
+
+    #[test]
+    fn secrets_are_read_as_windows_saves_them() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let secrets = [1, 2].map(|byte| ClusterSecret::from_bytes([byte; 32]));
+        let text = secrets.each_ref().map(|it| format!("\u{feff}{}\r\n", it.expose())).concat();
+        let utf_16 = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for bytes in [text.into_bytes(), utf_16] {
+            fs::write(&file, bytes).unwrap();
+            assert_eq!(read_secrets::<ClusterSecret>(file.path()).unwrap(), secrets);
+        }
     }
 }

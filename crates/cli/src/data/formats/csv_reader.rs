@@ -1,0 +1,84 @@
+//! Reads the rows of a CSV file whose layout is known.
+
+use std::collections::BTreeSet;
+
+use super::{
+    csv_cells::width,
+    csv_layout::Layout,
+    csv_writer::TEXT_MARK,
+    lines::Lines,
+    record::{InputError, Record, Warn, excerpt},
+};
+
+pub(crate) struct CsvReader {
+    lines: Lines,
+    layout: Layout,
+    warn: Warn,
+    /// The unused columns that a warning has named.
+    reported_columns: BTreeSet<usize>,
+}
+
+impl CsvReader {
+    pub(super) fn new(lines: Lines, layout: Layout, warn: Warn) -> Self {
+        Self { lines, layout, warn, reported_columns: BTreeSet::new() }
+    }
+
+    pub(super) fn next(&mut self) -> Result<Option<Record>, InputError> {
+        while let Some(first) = self.lines.next()? {
+            let line = first.number;
+            let cells = self.layout.dialect.split(first, || self.lines.next())?;
+            if cells == self.layout.header {
+                self.repeated_header(line)?;
+            } else if width(&cells) > 0 {
+                let (key, value, is_escaped) =
+                    self.row(&cells).map_err(|cause| InputError::new(line, cause))?;
+                self.report_unused(line, &cells);
+                return Record::new(line, key, value, is_escaped).map(Some);
+            }
+        }
+        Ok(None)
+    }
+
+    /// Accepts the header of a second export in the input. Any other header is also a valid row.
+    fn repeated_header(&self, line: u64) -> Result<(), InputError> {
+        if self.layout.escaped_column.is_none() {
+            let cause = "the header is repeated: remove this line, or import it as a row with \
+                         --no-header and --skip-lines";
+            return Err(InputError::new(line, cause));
+        }
+        (self.warn)(&format!("line {line}: the repeated header is skipped"));
+        Ok(())
+    }
+
+    /// Returns the key, the value, and whether they are escaped.
+    fn row<'a>(&self, cells: &'a [String]) -> Result<(&'a str, &'a str, bool), String> {
+        let Layout { dialect, header, key_column, value_column, escaped_column } = &self.layout;
+        let (delimiter, columns) = (dialect.delimiter, width(header).max(2));
+        if width(cells) > columns {
+            return Err(format!(
+                "the row has {} cells instead of {columns}: quote a cell that holds {delimiter:?}",
+                width(cells)
+            ));
+        }
+        let (Some(key), Some(value)) = (cells.get(*key_column), cells.get(*value_column)) else {
+            let first = excerpt(&cells[0]);
+            return Err(format!("the row {first} has too few cells: {delimiter:?} separates them"));
+        };
+        let unmarked = |cell: &'a str| cell.strip_prefix(TEXT_MARK).unwrap_or(cell);
+        let escaped = escaped_column.and_then(|at| cells.get(at)).map_or("", |cell| cell.trim());
+        match escaped.to_ascii_lowercase().as_str() {
+            "" | "no" | "false" => Ok((key, value, false)),
+            "yes" | "true" => Ok((unmarked(key), unmarked(value), true)),
+            _ => Err(format!("the column \"escaped\" is yes or empty, not {}", excerpt(escaped))),
+        }
+    }
+
+    fn report_unused(&mut self, line: u64, cells: &[String]) {
+        for (at, (name, cell)) in self.layout.header.iter().zip(cells).enumerate() {
+            if !cell.is_empty() && !self.layout.uses(at) && self.reported_columns.insert(at) {
+                let (number, name) = (at + 1, excerpt(name));
+                (self.warn)(&format!("line {line}: column {number}, {name}, is not imported"));
+            }
+        }
+    }
+}

@@ -1,0 +1,58 @@
+//! The flags that describe the input of an import.
+
+use clap::Args;
+use encoding_rs::Encoding;
+
+use super::format::Format;
+
+#[derive(Debug, Args)]
+pub(crate) struct InputOptions {
+    /// Format of the rows [default: by the file's extension, then by its content]
+    #[arg(long)]
+    pub(super) format: Option<Format>,
+    /// Encoding of a file without a byte order mark, such as windows-1252 [default: UTF-8]
+    #[arg(long, value_parser = encoding)]
+    pub(super) encoding: Option<&'static Encoding>,
+    /// Name of the column or JSON field with the keys [default: key]
+    #[arg(long, value_name = "NAME")]
+    pub(super) key_column: Option<String>,
+    /// Name of the column or JSON field with the values [default: value]
+    #[arg(long, value_name = "NAME")]
+    pub(super) value_column: Option<String>,
+    /// The CSV has two columns and no header
+    #[arg(long, conflicts_with_all = ["key_column", "value_column"])]
+    pub(super) no_header: bool,
+    /// Delimiter of the CSV: a character, or `tab` [default: detected]
+    #[arg(long, value_parser = delimiter)]
+    pub(super) delimiter: Option<char>,
+    /// Ignore this many lines at the beginning
+    #[arg(long, value_name = "N", default_value_t = 0)]
+    pub(super) skip_lines: u64,
+}
+
+impl InputOptions {
+    /// Returns the names of the columns with the key, the value, and the mark of an escaped row.
+    pub(super) fn names(&self) -> [&str; 3] {
+        let (key, value) = (self.key_column.as_deref(), self.value_column.as_deref());
+        [key.unwrap_or("key"), value.unwrap_or("value"), "escaped"]
+    }
+}
+
+/// Compares the name of a column, without regard to letter case and surrounding spaces.
+pub(super) fn is_name(found: &str, wanted: &str) -> bool {
+    let [found, wanted] = [found, wanted].map(|it| it.trim().chars().flat_map(char::to_lowercase));
+    found.eq(wanted)
+}
+
+fn encoding(label: &str) -> Result<&'static Encoding, &'static str> {
+    Encoding::for_label_no_replacement(label.as_bytes())
+        .ok_or("use a name such as utf-8, utf-16le, windows-1252, macintosh or shift_jis")
+}
+
+fn delimiter(text: &str) -> Result<char, &'static str> {
+    if text.eq_ignore_ascii_case("tab") || text == r"\t" {
+        return Ok('\t');
+    }
+    let character = text.parse().ok().filter(|it| !matches!(it, '"' | '\r' | '\n'));
+    character.ok_or("use `tab`, or one character other than a quote or a line break")
+}

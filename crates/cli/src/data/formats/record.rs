@@ -1,0 +1,70 @@
+//! The results of a reader: rows, warnings and errors.
+
+use std::fmt;
+
+use palisade::Bytes;
+
+use crate::{
+    data::keys::{check_key, check_value},
+    escape::unescape,
+};
+
+/// Receives the warnings of a reader.
+pub(crate) type Warn = Box<dyn Fn(&str) + Send>;
+
+/// A row whose key and value are within the limits of the database.
+#[derive(Debug)]
+pub(crate) struct Record {
+    /// The line on which it begins, from 1.
+    pub(crate) line: u64,
+    pub(crate) key: Bytes,
+    pub(crate) value: Bytes,
+}
+
+impl Record {
+    pub(super) fn new(
+        line: u64,
+        key: &str,
+        value: &str,
+        is_escaped: bool,
+    ) -> Result<Self, InputError> {
+        let bytes = |name, text: &str| match is_escaped {
+            true => unescape(text.as_bytes())
+                .map_err(|cause| InputError::new(line, format!("in the {name}, {cause}"))),
+            false => Ok(text.into()),
+        };
+        let (key, value) = (bytes("key", key)?, bytes("value", value)?);
+        check_key(&key).and(check_value(&value)).map_err(|cause| InputError::new(line, cause))?;
+        Ok(Self { line, key: key.into(), value: value.into() })
+    }
+
+    pub(crate) fn bytes(&self) -> usize {
+        self.key.len() + self.value.len()
+    }
+}
+
+/// Why the input can't be read any further.
+#[derive(Debug)]
+pub(crate) struct InputError {
+    line: u64,
+    cause: String,
+}
+
+impl InputError {
+    pub(super) fn new(line: u64, cause: impl Into<String>) -> Self {
+        Self { line, cause: cause.into() }
+    }
+}
+
+impl fmt::Display for InputError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "line {}: {}", self.line, self.cause)
+    }
+}
+
+/// Quotes the beginning of some input for a message, with its control characters escaped.
+pub(super) fn excerpt(text: &str) -> String {
+    const MAX_BYTES: usize = 60;
+    let (shown, rest) = text.split_at(text.floor_char_boundary(MAX_BYTES));
+    format!("{shown:?}{}", if rest.is_empty() { "" } else { "..." })
+}

@@ -1,0 +1,13 @@
+//! The commands that read and write keys. `docs/operating/data.md` describes them.
+
+pub(crate) mod delete;
+pub(crate) mod export;
+mod formats;
+pub(crate) mod get;
+pub(crate) mod import;
+mod keys;
+mod progress;
+pub(crate) mod put;
+mod read_ahead;
+pub(crate) mod scan;
+pub(crate) mod watch;

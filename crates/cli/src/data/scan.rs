@@ -1,0 +1,81 @@
+//! `palisade scan`.
+
+use std::ffi::OsString;
+
+use clap::Args;
+use palisade::{Client, Row};
+use serde_json::json;
+
+use super::{
+    formats::{json::JsonRow, text},
+    keys::{Selection, Spelling},
+};
+use crate::{
+    Failure,
+    database::{Access, Database},
+    escape::escape,
+    failed,
+    output::{Output, json_line, print_bytes},
+};
+
+#[derive(Debug, Args)]
+pub(crate) struct Arguments {
+    /// Short for --prefix
+    #[arg(value_name = "PREFIX", conflicts_with = "prefix")]
+    bare_prefix: Option<OsString>,
+    #[command(flatten)]
+    selection: Selection,
+    /// Stop after this many keys
+    #[arg(long, value_name = "N")]
+    limit: Option<usize>,
+    /// Begin with the last key
+    #[arg(long)]
+    reverse: bool,
+    /// Print no values
+    #[arg(long)]
+    keys_only: bool,
+    /// Print only the number of keys
+    #[arg(long, conflicts_with = "keys_only")]
+    count: bool,
+    #[command(flatten)]
+    spelling: Spelling,
+    #[command(flatten)]
+    database: Database,
+    #[command(flatten)]
+    output: Output,
+}
+
+pub(crate) async fn run(mut arguments: Arguments) -> Result<(), Failure> {
+    arguments.selection.prefix = arguments.bare_prefix.take().or(arguments.selection.prefix);
+    let span = arguments.selection.span(arguments.spelling)?;
+    let print = async |client: &Client| {
+        let scan = client.scan(span.bounds()).limit(arguments.limit.unwrap_or(usize::MAX));
+        let mut scan = if arguments.reverse { scan.backward() } else { scan };
+        if arguments.count {
+            let mut count = 0;
+            while let Some(page) = scan.next_page().await.map_err(failed)? {
+                count += page.len();
+            }
+            return arguments.output.result(count, &json!({ "count": count }));
+        }
+        while let Some(page) = scan.next_page().await.map_err(failed)? {
+            let lines: String = page.iter().map(|row| arguments.line(row) + "\n").collect();
+            if print_bytes(lines.as_bytes())?.is_break() {
+                break;
+            }
+        }
+        Ok(())
+    };
+    arguments.database.with(Access::Read, print).await
+}
+
+impl Arguments {
+    fn line(&self, Row { key, value, version_ts }: &Row) -> String {
+        match (self.output.json, self.keys_only) {
+            (true, true) => json_line(&JsonRow::of_key(key)),
+            (true, false) => json_line(&JsonRow::new(key, value, Some(*version_ts))),
+            (false, true) => escape(key),
+            (false, false) => text::line(key, value),
+        }
+    }
+}

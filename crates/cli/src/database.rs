@@ -1,0 +1,77 @@
+//! How a command reaches data: in a cluster, in a directory, or in memory.
+
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+use palisade::{Client, ClientOptions, DatabaseBuilder, StorageOptions};
+use palisade_wal::files::IDENTITY;
+
+use crate::{Failure, address::Address, connection::Connection, failed, key};
+
+/// Longer than any command runs, and than any program keeps replaced versions: ten years.
+const UNLIMITED_S: u64 = 10 * 365 * 24 * 60 * 60;
+
+/// What a command does to a database.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Access {
+    Read,
+    Delete,
+    /// Adds rows. Only this creates a database.
+    Write,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Database {
+    #[command(flatten)]
+    connection: Connection,
+    /// For file:DIRECTORY, the file with its encryption key
+    #[arg(long, value_name = "FILE", display_order = 102)]
+    storage_key_file: Option<PathBuf>,
+    /// For file:DIRECTORY, how long replaced versions are kept [default: 1; a read drops none]
+    #[arg(long, value_name = "SECONDS", display_order = 103)]
+    retention_s: Option<u64>,
+}
+
+impl Database {
+    /// Opens the database, runs `work`, and closes it, which reports errors of the disk.
+    pub(crate) async fn with<T>(
+        &self,
+        access: Access,
+        work: impl AsyncFnOnce(&Client) -> Result<T, Failure>,
+    ) -> Result<T, Failure> {
+        let client = match self.connection.given_address()? {
+            Some(Address::Directory(path)) => self.open_directory(&path, access)?,
+            _ if self.storage_key_file.is_some() || self.retention_s.is_some() => {
+                let cause = "--storage-key-file and --retention-s need --connect file:DIRECTORY";
+                return Err(Failure::Usage(cause.to_owned()));
+            }
+            Some(Address::Memory) => DatabaseBuilder::new().open_memory().map_err(failed)?,
+            Some(Address::Cluster(_)) | None => {
+                let client = self.connection.open_for_data().await?;
+                client.with_timeout(ClientOptions::default().timeout)
+            }
+        };
+        let result = work(&client).await?;
+        client.close().map_err(failed)?;
+        Ok(result)
+    }
+
+    fn open_directory(&self, path: &Path, access: Access) -> Result<Client, Failure> {
+        // Exit status 2, so that a script does not take a mistyped path for an absent key.
+        if access != Access::Write && matches!(path.join(IDENTITY).try_exists(), Ok(false)) {
+            let cause =
+                if path.exists() { &format!("has no {IDENTITY}") } else { "does not exist" };
+            return Err(Failure::Usage(format!("{} is no database: it {cause}", path.display())));
+        }
+        let defaults = StorageOptions::default();
+        // A directory does not record the retention with which its program opens it.
+        let retention_s = if access == Access::Read { UNLIMITED_S } else { defaults.retention_s };
+        let storage = StorageOptions {
+            encryption_keys: key::read_encryption_keys(self.storage_key_file.as_deref())?,
+            retention_s: self.retention_s.unwrap_or(retention_s),
+            max_snapshot_age_s: UNLIMITED_S,
+            ..defaults
+        };
+        DatabaseBuilder::new().storage(storage).open_directory(path).map_err(failed)
+    }
+}

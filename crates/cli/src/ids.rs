@@ -1,0 +1,60 @@
+//! Parses ids in arguments as the output spells them, or as plain numbers.
+
+use std::str::FromStr;
+
+use palisade_client::Timestamp;
+
+/// Parses `2`, `n2`, or `node 2`.
+pub(crate) fn node(text: &str) -> Result<u16, String> {
+    number(text, "node", 'n').ok_or_else(|| "a node is written as 2 or n2, up to 65535".to_owned())
+}
+
+/// Parses a node, or a replica such as `n2.0`. A node holds at most one replica of a range, so the
+/// shard adds nothing.
+pub(crate) fn node_of_replica(text: &str) -> Result<u16, String> {
+    let replica = text.split_once('.').filter(|(_, shard)| shard.parse::<u16>().is_ok());
+    node(replica.map_or(text, |(node, _)| node))
+}
+
+/// Parses `2`, `r2`, or `range 2`.
+pub(crate) fn range(text: &str) -> Result<u32, String> {
+    number(text, "range", 'r').ok_or_else(|| "a range is written as 2 or r2".to_owned())
+}
+
+fn number<N: FromStr>(text: &str, word: &str, letter: char) -> Option<N> {
+    let text = text.trim().to_ascii_lowercase();
+    let after_word = text.strip_prefix(word).map(|rest| rest.trim_start_matches([' ', '-']));
+    after_word.or_else(|| text.strip_prefix(letter)).unwrap_or(&text).parse().ok()
+}
+
+/// Parses microseconds since the Unix epoch, a dot, and the logical counter.
+pub(crate) fn timestamp(text: &str) -> Result<Timestamp, String> {
+    let parse = || {
+        let (physical_us, logical) = text.split_once('.')?;
+        let (physical_us, logical) = (physical_us.parse().ok()?, logical.parse::<u64>().ok()?);
+        let is_valid = physical_us < Timestamp::MAX_COMMIT.physical_us()
+            && logical <= Timestamp::MAX.logical();
+        is_valid.then(|| Timestamp::from_physical_us(physical_us).to_bits() + logical)
+    };
+    let expected = || "a timestamp is written as 1790000000000000.0000".to_owned();
+    parse().map(Timestamp::from_bits).ok_or_else(expected)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ids_are_read_as_they_are_printed() {
+        for text in ["2", "n2", "N2", " n2", "node 2", "node-2"] {
+            assert_eq!(node(text), Ok(2));
+        }
+        for text in ["r2", "n", "-2", "n2.0", "65536"] {
+            assert!(node(text).is_err(), "{text}");
+        }
+        assert_eq!((node_of_replica("n2.1"), range("r7")), (Ok(2), Ok(7)));
+        let ts = Timestamp::from_physical_us(17).next();
+        assert_eq!(timestamp(&ts.to_string()), Ok(ts));
+        assert!(timestamp("17.4096").is_err() && timestamp("9999999999999999.0").is_err());
+    }
+}

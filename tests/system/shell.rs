@@ -1,0 +1,219 @@
+//! The program in a shell: data commands, addresses, pipes and JSON.
+
+use std::{
+    fs,
+    io::{BufRead, BufReader, Read, Seek, Write},
+    process::{Child, Command, Output, Stdio},
+};
+
+use palisade::{Client, MAX_VALUE_BYTES, Prefix};
+use palisade_cluster::{Cluster, ClusterOptions};
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use crate::support::{options, run, text, wait_until_all_serve};
+
+/// A working directory and a value of `PALISADE_CONNECT`. Single spaces separate arguments.
+struct Shell {
+    dir: TempDir,
+    address: String,
+}
+
+impl Shell {
+    fn new(address: &str) -> Self {
+        let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+        Self { dir, address: address.to_owned() }
+    }
+
+    fn command(&self, line: &str) -> Command {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_palisade"));
+        command.args(line.split(' ')).current_dir(&self.dir).env("HOME", self.dir.path());
+        command.env("PALISADE_CONNECT", &self.address).env_remove("PALISADE_KEY_FILE");
+        command
+    }
+
+    fn spawn(&self, line: &str) -> Child {
+        let mut command = self.command(line);
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
+    }
+
+    #[track_caller]
+    fn feed(&self, line: &str, input: &[u8], status: i32) -> Output {
+        let mut file = tempfile::tempfile().unwrap();
+        file.write_all(input).and_then(|()| file.rewind()).unwrap();
+        let output = self.command(line).stdin(file).output().unwrap();
+        assert_eq!(output.status.code(), Some(status), "{line}: {}", text(&output));
+        output
+    }
+
+    #[track_caller]
+    fn ok(&self, line: &str) -> String {
+        String::from_utf8(self.feed(line, b"", 0).stdout).unwrap()
+    }
+
+    #[track_caller]
+    fn json(&self, line: &str) -> Value {
+        serde_json::from_str(&self.ok(&format!("{line} --json"))).unwrap()
+    }
+
+    #[track_caller]
+    fn fails(&self, line: &str, status: i32, cause: &str) {
+        let words = text(&self.feed(line, b"", status));
+        assert!(words.contains(cause), "{line}: {words}");
+    }
+}
+
+async fn start(options: ClusterOptions) -> (Cluster, Client, Shell) {
+    let mut cluster = Cluster::start(options).unwrap();
+    let client = cluster.wait_until_serving().await.unwrap();
+    let shell = Shell::new(&format!("palisade://localhost:{}", cluster.addresses()[0].port()));
+    (cluster, client, shell)
+}
+
+#[test]
+fn keys_are_written_scanned_watched_and_deleted() {
+    run(async {
+        let (_cluster, _, shell) = start(ClusterOptions { nodes: 1, ..options() }).await;
+        let mut watch = shell.spawn("watch --prefix a/ --limit 5");
+        // Its first line states that the watch has begun.
+        BufReader::new(watch.stderr.as_mut().unwrap()).read_line(&mut String::new()).unwrap();
+        shell.ok("put a/1 -5");
+        shell.ok(r"put a/2 C:\new");
+        shell.feed(r"put -e a/\xff", b"\\x1b\n", 0);
+        shell.feed("put b", b"\xfe\n", 0);
+        shell.fails("put b", 2, "standard input is empty");
+        assert_eq!(shell.ok("get a/2"), "C:\\new\n");
+        assert_eq!(shell.feed("get b --raw", b"", 0).stdout, b"\xfe\n");
+        assert_eq!(shell.json("get a/1")["value"], "-5");
+        assert_eq!(shell.ok("scan a/ --reverse --limit 1"), "a/\\xff\t\\x1b\n");
+        assert_eq!(shell.ok("scan --from a/2 --to b --keys-only"), "a/2\na/\\xff\n");
+        shell.fails("scan --from b --to a", 2, "no key can lie");
+        shell.fails("delete --prefix=", 2, "--all");
+        shell.ok("delete a/1");
+        shell.fails("get a/1", 1, "absent");
+        shell.ok("delete --prefix a/");
+        assert_eq!(shell.json("scan --count"), json!({ "count": 1 }));
+        assert_eq!(
+            text(&watch.wait_with_output().unwrap()),
+            "put\ta/1\t-5\nput\ta/2\tC:\\\\new\nput\ta/\\xff\t\\x1b\ndelete\ta/1\ndelete-span\ta/\ta0\n"
+        );
+    });
+}
+
+#[test]
+fn import_streams_and_export_reads_one_snapshot() {
+    run(async {
+        let (_cluster, client, shell) = start(ClusterOptions { nodes: 1, ..options() }).await;
+        // Each key occurs twice, and the rows take several commits over several ranges.
+        let row = |n: u32| format!("{}{},v{n:0200}\n", ['0', 'k'][n as usize % 2], n / 4);
+        let rows = (0..6_000).map(row).collect::<String>() + "z," + &"x".repeat(MAX_VALUE_BYTES);
+        shell.feed("import", rows.as_bytes(), 0);
+        assert_eq!(shell.ok("get k7"), format!("v{:0200}\n", 31));
+
+        // The first page fills the pipe, so the last key is read after its deletion.
+        let mut export = shell.spawn("export");
+        export.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
+        client.delete("z").await.unwrap();
+        assert_eq!(export.wait_with_output().unwrap().stdout.lines().count(), 3_001);
+
+        let mut watch = client.watch(Prefix("slow")).await.unwrap();
+        let mut import = shell.spawn("import --json");
+        let mut pipe = import.stdin.take().unwrap();
+        pipe.write_all(b"key,value\nslow,1\n").unwrap();
+        watch.next_changes().await.unwrap();
+        kill_process(Pid::from_child(&import), Signal::INT).unwrap();
+        let output = import.wait_with_output().unwrap();
+        assert_eq!(output.status.code(), Some(130));
+        assert!(text(&output).contains("up to line 2"), "{}", text(&output));
+    });
+}
+
+#[test]
+fn failed_import_reports_the_line_and_the_imported_rows() {
+    let (shell, input) = (Shell::new("file:~/db"), b"key,value\na,1\nb,2\nc\nd,4\n");
+    shell.feed("import --dry-run", input, 1);
+    assert!(!shell.dir.path().join("db").exists());
+    let words = text(&shell.feed("import", input, 1));
+    for part in ["standard input, line 4", "imported 2 rows", "up to line 3"] {
+        assert!(words.contains(part), "{words}");
+    }
+    assert_eq!(shell.ok("scan --connect file:db"), "a\t1\nb\t2\n");
+}
+
+#[test]
+fn exports_and_piped_backups_copy_a_directory() {
+    let (shell, rows) = (Shell::new("file:db"), "007\t=1+1\nk\\xff\t\\x00\\n\n");
+    shell.feed("import --format TEXT", rows.as_bytes(), 0);
+    assert_eq!(shell.json("export rows.csv")["rows"], 2);
+    shell.fails("export rows.csv", 1, "it exists");
+    shell.ok("import rows.csv --connect file:imported");
+    assert_eq!(shell.ok("scan --connect file:imported"), rows);
+
+    let backup = shell.feed("backup create -", b"", 0).stdout;
+    assert!(!shell.dir.path().join("-").exists());
+    let cut = shell.feed("backup verify -", &backup[..backup.len() - 1], 1);
+    assert!(text(&cut).contains("standard input is no complete backup"), "{}", text(&cut));
+    shell.feed("backup restore - --connect file:restored", &backup, 0);
+    assert_eq!(shell.ok("scan --connect file:restored"), rows);
+
+    assert_eq!(shell.json("backup extract backup db")["rows"], 2);
+    assert_eq!(shell.json("storage inspect db --verify")["damaged_tables"], 0);
+    assert_eq!(shell.json("storage repair db")["damaged"], false);
+    assert_eq!(shell.json("wal inspect db/shard-000/log --segments-only")["type"], "log");
+}
+
+#[test]
+fn mistyped_directory_is_not_created() {
+    let shell = Shell::new("file:typo");
+    for line in ["get k", "scan", "delete k", "export out", "backup create out"] {
+        shell.fails(line, 2, "typo is no database");
+    }
+    shell.fails("get k --connect file:.", 2, "is no database");
+    for line in ["status", "watch", "node drain n2", "bench --connect mem:"] {
+        shell.fails(line, 2, "needs a cluster");
+    }
+    assert_eq!(fs::read_dir(&shell.dir).unwrap().count(), 0);
+    // Without the flag, `doctor` examines only the machine.
+    let doctor = text(&shell.command("doctor --json").output().unwrap());
+    assert!(doctor.contains("\"kernel\"") && !doctor.contains("needs a cluster"), "{doctor}");
+}
+
+#[test]
+fn operators_use_printed_ids_and_get_json() {
+    run(async {
+        let (cluster, client, shell) = start(options()).await;
+        wait_until_all_serve(&client).await;
+        let status = shell.ok("status");
+        assert!(status.starts_with("cluster  healthy\nnodes    3 of 3 answer\n"), "{status}");
+        assert_eq!(status.lines().position(str::is_empty), Some(5));
+        assert_eq!(shell.json("node zone n2 east"), json!({ "node": 2, "zone": "east" }));
+        assert_eq!(shell.json("range set-mode r1 Raft")["mode"], "raft");
+        let at = cluster.addresses();
+        let nodes =
+            shell.json(&format!("node list --connect {},{} --connect {}", at[0], at[1], at[2]));
+        assert_eq!(nodes[2]["node"], 2);
+        let keyed = shell.command("get k").env("PALISADE_KEY_FILE", "missing").output().unwrap();
+        assert!(text(&keyed).contains("cannot use the key file missing"), "{}", text(&keyed));
+    });
+}
+
+#[test]
+fn history_with_a_byte_order_mark_is_checked() {
+    let line = r#"{"process":3,"start_ns":10,"end_ns":25,"type":"ok","ops":[["w","k1",6]]}"#;
+    let history = format!("\u{feff}{line}\r\n");
+    let utf_16 = history.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    for bytes in [history.into_bytes(), utf_16] {
+        let output = Shell::new("mem:").feed("check - --json", &bytes, 0);
+        assert_eq!(serde_json::from_slice::<Value>(&output.stdout).unwrap()["operations"], 1);
+    }
+}
+
+#[test]
+fn program_describes_itself() {
+    let shell = Shell::new("mem:");
+    assert!(shell.ok("--help").starts_with("Palisade: a sharded"));
+    let version = shell.ok("--version");
+    assert!(version.contains("\ncommit: ") && version.contains("\ndata format: "), "{version}");
+    assert!(shell.ok("completion Bash").contains("--keys-only"));
+}
