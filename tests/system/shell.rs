@@ -164,6 +164,25 @@ fn exports_and_piped_backups_copy_a_directory() {
 }
 
 #[test]
+#[ignore = "nightly"]
+fn commands_neither_drop_nor_begin_the_history_of_a_directory() {
+    let shell = Shell::new("file:db");
+    let rows = format!("k,{}\n", "v".repeat(MAX_VALUE_BYTES)).repeat(40);
+    shell.feed("import --no-header --retention-s 9999", rows.as_bytes(), 0);
+    let history_bytes = || shell.json("storage inspect db")["ranges"][1]["history_bytes"].as_u64();
+    let before = history_bytes();
+    assert!(before > Some(0));
+    shell.ok("scan --count");
+    assert!(text(&shell.feed("put k v", b"", 0)).contains("keeps all of them"));
+    assert!(history_bytes() >= before);
+
+    let plain = Shell::new("file:db");
+    plain.feed("import --no-header", rows.as_bytes(), 0);
+    plain.ok("scan --count");
+    assert_eq!(text(&plain.feed("put k v", b"", 0)), "OK\n");
+}
+
+#[test]
 fn mistyped_directory_is_not_created() {
     let shell = Shell::new("file:typo");
     for line in ["get k", "scan", "delete k", "export out", "backup create out"] {

@@ -3,10 +3,12 @@
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use palisade::{Client, ClientOptions, DatabaseBuilder, StorageOptions};
+use palisade::{Client, ClientOptions, DatabaseBuilder, EncryptionKey, StorageOptions};
+use palisade_salvage::Directory;
+use palisade_shard::stored_ranges;
 use palisade_wal::files::IDENTITY;
 
-use crate::{Failure, address::Address, connection::Connection, failed, key};
+use crate::{Failure, address::Address, connection::Connection, failed, key, output::print_error};
 
 /// Longer than any command runs, and than any program keeps replaced versions: ten years.
 const UNLIMITED_S: u64 = 10 * 365 * 24 * 60 * 60;
@@ -27,7 +29,7 @@ pub(crate) struct Database {
     /// For file:DIRECTORY, the file with its encryption key
     #[arg(long, value_name = "FILE", display_order = 102)]
     storage_key_file: Option<PathBuf>,
-    /// For file:DIRECTORY, how long replaced versions are kept [default: 1; a read drops none]
+    /// For file:DIRECTORY, how long replaced versions are kept [default: 1, or all if it has some]
     #[arg(long, value_name = "SECONDS", display_order = 103)]
     retention_s: Option<u64>,
 }
@@ -57,21 +59,41 @@ impl Database {
     }
 
     fn open_directory(&self, path: &Path, access: Access) -> Result<Client, Failure> {
+        let is_new = matches!(path.join(IDENTITY).try_exists(), Ok(false));
         // Exit status 2, so that a script does not take a mistyped path for an absent key.
-        if access != Access::Write && matches!(path.join(IDENTITY).try_exists(), Ok(false)) {
+        if is_new && access != Access::Write {
             let cause =
                 if path.exists() { &format!("has no {IDENTITY}") } else { "does not exist" };
             return Err(Failure::Usage(format!("{} is no database: it {cause}", path.display())));
         }
-        let defaults = StorageOptions::default();
-        // A directory does not record the retention with which its program opens it.
-        let retention_s = if access == Access::Read { UNLIMITED_S } else { defaults.retention_s };
-        let storage = StorageOptions {
+        let mut storage = StorageOptions {
             encryption_keys: key::read_encryption_keys(self.storage_key_file.as_deref())?,
-            retention_s: self.retention_s.unwrap_or(retention_s),
             max_snapshot_age_s: UNLIMITED_S,
-            ..defaults
+            ..StorageOptions::default()
         };
+        if let Some(retention_s) = self.retention_s {
+            storage.retention_s = retention_s;
+        } else if !is_new && has_history(path, &storage.encryption_keys) {
+            // A directory does not record the retention with which its program opens it. The
+            // default would drop the history of that program.
+            storage.retention_s = UNLIMITED_S;
+            if access != Access::Read {
+                print_error(format_args!(
+                    "warning: {} has replaced versions, and keeps all of them without --retention-s",
+                    path.display()
+                ));
+            }
+        }
         DatabaseBuilder::new().storage(storage).open_directory(path).map_err(failed)
     }
+}
+
+/// Returns true if checkpoints have written replaced versions. Returns false if the directory can't
+/// be read: opening it then reports the cause, or migrates a format that has no history.
+fn has_history(path: &Path, keys: &[EncryptionKey]) -> bool {
+    Directory::read(path, keys).is_ok_and(|directory| {
+        let shards =
+            directory.shards.iter().filter_map(|it| stored_ranges(it.log.recovered()).ok());
+        shards.flatten().any(|range| !range.history_tables.is_empty())
+    })
 }
