@@ -256,7 +256,7 @@ fn released_spare_node_neither_delays_a_finalization_nor_joins_after_it() {
         let finalized = palisade(&cluster, &["upgrade", "finalize"]).await;
         assert!(finalized.status.success(), "{}", text(&finalized));
         let NodeConfig { node, host, client_port, peer_port, .. } = spare;
-        let location = NodeLocation { host, client_port, peer_port };
+        let location = NodeLocation { host: host.ip().unwrap(), client_port, peer_port };
         client.change_ranges(&Change::AddNode { node, location }).await.unwrap();
         let deadline = Instant::now() + Duration::from_secs(60);
         while !cluster.last_words(3).contains("protocol version 20, and this is version 19") {

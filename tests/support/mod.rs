@@ -2,8 +2,8 @@
 #![allow(dead_code, reason = "each test program uses a part of this")]
 
 pub(crate) mod operations;
+pub(crate) mod preload;
 pub(crate) mod proxy;
-pub(crate) mod skew;
 pub(crate) mod stopped;
 pub(crate) mod terminal;
 

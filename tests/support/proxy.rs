@@ -1,4 +1,5 @@
-//! TCP proxies: one that can stop forwarding on the connections that are open, and one that delays.
+//! TCP proxies: one that can stop forwarding on its open connections, one that delays, and a load
+//! balancer.
 #![allow(clippy::disallowed_methods, reason = "tests run on the real machine")]
 
 use std::{
@@ -76,10 +77,17 @@ fn forward(mut from: TcpStream, mut to: TcpStream, is_current: impl Fn() -> bool
 /// Starts a proxy that delivers everything after `delay_ms` milliseconds, in both directions.
 /// Returns its port.
 pub(crate) fn start_delaying_proxy(target: SocketAddr, delay_ms: Arc<AtomicU64>) -> u16 {
+    start_balancer(vec![target], delay_ms)
+}
+
+/// Starts a delaying proxy that passes each connection to the next of the `targets`. Returns its
+/// port.
+pub(crate) fn start_balancer(targets: Vec<SocketAddr>, delay_ms: Arc<AtomicU64>) -> u16 {
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
     let port = listener.local_addr().unwrap().port();
     thread::spawn(move || {
-        for from in listener.incoming().map_while(Result::ok) {
+        for (from, target) in listener.incoming().map_while(Result::ok).zip(targets.iter().cycle())
+        {
             let Ok(to) = TcpStream::connect(target) else { continue };
             let (back, forth) = (to.try_clone().unwrap(), from.try_clone().unwrap());
             for (from, to) in [(from, to), (back, forth)] {

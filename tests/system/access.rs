@@ -16,8 +16,8 @@ use palisade_client::{
 use palisade_cluster::{Cluster, ClusterOptions};
 use palisade_wire::{
     AccessRole, ClientHello, ClusterSecret, Decode, Encode, Frame, FrameDecoder, FrameKind,
-    Initiator, NodeId, Offer, Operation, PROOF_BYTES, PROTOCOL_VERSION, PeerAddress, PeerHello,
-    Refusal, Request, Welcome, decode_exact, write_frame,
+    Initiator, NodeId, Offer, Operation, Outcome, PROOF_BYTES, PROTOCOL_VERSION, PeerAddress,
+    PeerHello, Refusal, Request, Response, Welcome, decode_exact, write_frame,
 };
 
 use crate::support::{options, run, wait_until_all_serve};
@@ -315,7 +315,7 @@ fn frames_that_never_end_take_bounded_memory() {
         cluster.wait_until_serving().await.unwrap();
         let metrics = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
         cluster.stop(0).unwrap();
-        cluster.change_config(0, |config| config.metrics_address = Some(metrics));
+        cluster.change_config(0, |config| config.metrics_address = Some(metrics.into()));
         cluster.start_node(0).unwrap();
         let client = cluster.wait_until_serving().await.unwrap();
         let before = resident_bytes(metrics);
@@ -393,5 +393,58 @@ fn commands_create_and_use_keys() {
         let status = palisade(&["status", "--connect", &address, "--key-file", "secret"]);
         let error = String::from_utf8_lossy(&status.stderr).into_owned();
         assert!(!status.status.success() && error.contains("derive a key"), "{error}");
+    });
+}
+
+/// Returns the hello of a client without a key.
+fn hello_without_key(nonce: palisade_wire::Nonce) -> BytesMut {
+    frame(FrameKind::ClientHello, &ClientHello { cluster_id: None, key: None, nonce })
+}
+
+#[test]
+fn tunnel_carries_only_a_hello_to_an_address_that_is_no_shard_and_old_clients_see_no_name() {
+    run(async {
+        let options = ClusterOptions { nodes: 1, shards: 1, ..options() };
+        let mut cluster = Cluster::prepare(options).unwrap();
+        let (address, other) = (cluster.addresses()[0], TcpListener::bind("127.0.0.1:0").unwrap());
+        cluster.change_config(0, |config| {
+            config.nodes.push(palisade_server::NodeConfig {
+                node: NodeId(1),
+                host: "localhost".parse().unwrap(),
+                client_port: other.local_addr().unwrap().port(),
+                peer_port: palisade_cluster::free_ports(1).unwrap(),
+                joined: false,
+            });
+        });
+        cluster.start_node(0).unwrap();
+        while TcpStream::connect(address).is_err() {
+            cluster.check_running().unwrap();
+            crate::support::pause(Duration::from_millis(10)).await;
+        }
+        let hello = hello_without_key(Offer::NEWEST.in_nonce([0; _]));
+        let tunnel = |node, shard| {
+            let to = PeerAddress { node: NodeId(node), shard: ShardId(shard) };
+            let bytes = [&frame(FrameKind::Tunnel, &to), &hello, &b"GET / HTTP/1.1"[..]].concat();
+            second_answer::<Welcome>(address, &hello, &bytes, FrameKind::Welcome)
+        };
+        assert!(tunnel(0, 0).is_some());
+        assert_eq!([tunnel(2, 0), tunnel(0, 1), tunnel(0, u16::MAX)], [None; 3]);
+        let service = std::thread::spawn(move || {
+            let (mut stream, mut received) = (other.accept().unwrap().0, Vec::new());
+            stream.write_all(b"HTTP/1.1 400 Bad Request").unwrap();
+            stream.read_to_end(&mut received).unwrap();
+            received
+        });
+        assert_eq!(tunnel(1, 0), None);
+        assert_eq!(service.join().unwrap(), hello);
+
+        let request = frame(FrameKind::Request, &Request::new(0, Operation::RangeMap));
+        let answer =
+            second_answer(address, &hello_without_key([0; _]), &request, FrameKind::Response);
+        let Some(Response { outcome: Outcome::RangeMap(bytes), .. }) = answer else {
+            panic!("{answer:?}");
+        };
+        let released = palisade_client::Topology::from_bytes(&bytes).unwrap();
+        assert!(released.nodes[1].client[0].ip().is_loopback());
     });
 }

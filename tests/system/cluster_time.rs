@@ -14,7 +14,8 @@ use palisade_history::{TimestampedOperation, check_timestamps, timestamps::Order
 use palisade_wal::DataDir;
 
 use crate::support::{
-    add, kill_all, operations::record, options, palisade, pause, run, skew::Skew, text, this_test,
+    add, kill_all, operations::record, options, palisade, pause, preload::Skew, run, text,
+    this_test,
 };
 
 const HOUR_S: i64 = 3_600;

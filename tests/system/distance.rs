@@ -29,7 +29,7 @@ fn distant_nodes_keep_their_leaders_and_chains() {
             cluster.change_config(node, |config| {
                 config.peer_round_trip_ms = 250;
                 for peer in config.nodes.iter_mut().filter(|peer| peer.node.0 != node) {
-                    let target = SocketAddr::new(peer.host, peer.peer_port);
+                    let target = SocketAddr::new(peer.host.ip().unwrap(), peer.peer_port);
                     peer.peer_port = start_delaying_proxy(target, delay_ms.clone());
                 }
             });

@@ -65,7 +65,7 @@ fn node_with_slow_network_leaves_its_chains_and_leads_nothing() {
         cluster.stop(2).unwrap();
         cluster.change_config(2, |config| {
             for peer in config.nodes.iter_mut().filter(|peer| peer.node.0 != 2) {
-                let target = SocketAddr::new(peer.host, peer.peer_port);
+                let target = SocketAddr::new(peer.host.ip().unwrap(), peer.peer_port);
                 peer.peer_port = start_delaying_proxy(target, delay_ms.clone());
             }
         });

@@ -6,6 +6,7 @@
 )]
 
 mod access;
+mod addresses;
 mod backup;
 mod bad_input;
 #[cfg(feature = "planted-faults")]
@@ -27,6 +28,7 @@ mod extract;
 mod failover;
 mod file_systems;
 mod files;
+mod first_start;
 mod forks;
 mod forwarding;
 mod full_disk;

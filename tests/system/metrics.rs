@@ -155,7 +155,7 @@ pub(crate) async fn start(mode: ModeConfig) -> (Cluster, Client, SocketAddr) {
     cluster.wait_until_serving().await.unwrap();
     let address = free_address();
     cluster.stop(0).unwrap();
-    cluster.change_config(0, |config| config.metrics_address = Some(address));
+    cluster.change_config(0, |config| config.metrics_address = Some(address.into()));
     cluster.start_node(0).unwrap();
     let client = cluster.wait_until_serving().await.unwrap();
     wait_for(address, "/readyz", 200).await;

@@ -9,7 +9,10 @@ use std::{
 use palisade_client::{Client, ClientError, RangeDescriptor, Rejection, upgrade::recover_at};
 use palisade_cluster::{Cluster, ClusterOptions};
 use palisade_control::RecoveryRequest;
-use palisade_wire::{AccessRole, ClusterSecret, Encode, FrameKind, Refusal, write_frame};
+use palisade_wire::{
+    AccessRole, ClusterSecret, Encode, FrameKind, NodeId, PeerAddress, Refusal, ShardId,
+    write_frame,
+};
 
 use crate::support::{add, options, palisade, pause, run, terminal::answer_prompt, text};
 
@@ -124,7 +127,9 @@ fn recovery_needs_the_key_of_an_administrator() {
         let mut cluster = Cluster::start(one).unwrap();
         cluster.wait_until_serving().await.unwrap();
         let options = palisade_client::ClientOptions { key, ..cluster.client_options() };
-        let answer = recover_at(cluster.addresses()[0], options, RecoveryRequest::Survey).await;
+        let client = Client::connect(&cluster.addresses(), options).await.unwrap();
+        let at = PeerAddress { node: NodeId(0), shard: ShardId(0) };
+        let answer = recover_at(&client, at, RecoveryRequest::Survey).await;
         assert!(matches!(answer, Err(ClientError::Rejected(Rejection::NotPermitted))));
     });
 }

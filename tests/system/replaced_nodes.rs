@@ -38,7 +38,10 @@ fn clients_outlive_all_nodes_that_they_knew() {
 
         // This client runs only while its set is polled. One of its addresses is of a later node.
         cluster.kill(3).unwrap();
-        let addresses = [cluster.addresses()[0], SocketAddr::new(new[0].host, new[0].client_port)];
+        let addresses = [
+            cluster.addresses()[0],
+            SocketAddr::new(new[0].host.ip().unwrap(), new[0].client_port),
+        ];
         let set = LocalSet::new();
         let connect = Client::connect_local(&addresses, cluster.client_options());
         let suspended = set.run_until(connect).await.unwrap();

@@ -130,7 +130,7 @@ fn omitted_keys_mean_the_recorded_shape_which_a_new_node_learns_from_its_peers()
         assert_eq!(client.get("user/42").await.unwrap().unwrap().value, "Ann");
         cluster.start_node(3).unwrap();
         let NodeConfig { node, host, client_port, peer_port, .. } = new;
-        let location = NodeLocation { host, client_port, peer_port };
+        let location = NodeLocation { host: host.ip().unwrap(), client_port, peer_port };
         client.change_ranges(&MapChange::AddNode { node, location }).await.unwrap();
         let takes_part = |status: &NodeStatus| {
             let mut shards = status.shards.iter();

@@ -22,7 +22,7 @@ fn small(nodes: u16) -> ClusterOptions {
 async fn add_endpoint(cluster: &mut Cluster) -> SocketAddr {
     let address = SocketAddr::from(([127, 0, 0, 1], free_ports(1).unwrap()));
     cluster.stop(0).unwrap();
-    cluster.change_config(0, |config| config.metrics_address = Some(address));
+    cluster.change_config(0, |config| config.metrics_address = Some(address.into()));
     cluster.start_node(0).unwrap();
     cluster.wait_until_serving().await.unwrap();
     address

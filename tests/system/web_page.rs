@@ -47,7 +47,7 @@ fn page_shows_nodes_ranges_and_decisions() {
         let mut cluster = Cluster::start(options).unwrap();
         cluster.wait_until_serving().await.unwrap();
         cluster.stop(0).unwrap();
-        cluster.change_config(0, |config| config.metrics_address = Some(address));
+        cluster.change_config(0, |config| config.metrics_address = Some(address.into()));
         cluster.start_node(0).unwrap();
         let client = cluster.wait_until_serving().await.unwrap();
         let keys = keys(&client, Mode::Chain).await;

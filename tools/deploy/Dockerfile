@@ -27,9 +27,9 @@ COPY --from=build /out/bin/palisade /usr/local/bin/
 USER 10001:10001
 VOLUME /var/lib/palisade
 # Clients and peers of the first shard, and HTTP.
-EXPOSE 7000 8000 9000
+EXPOSE 7000 7300 7600
 # Not /readyz: an orchestrator must not restart a node that waits for its peers.
 HEALTHCHECK --interval=10s --timeout=5s --start-period=30s \
-    CMD ["curl", "-fsS", "--noproxy", "*", "http://127.0.0.1:9000/healthz"]
+    CMD ["curl", "-fsS", "--noproxy", "*", "http://127.0.0.1:7600/healthz"]
 ENTRYPOINT ["palisade"]
 CMD ["start", "--config", "/etc/palisade/node.toml"]

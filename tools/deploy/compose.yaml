@@ -27,7 +27,7 @@ x-node: &node
     PALISADE_KEY_FILE: /etc/palisade/admin.key
   # With /readyz, `docker compose up --wait` returns when the nodes serve.
   healthcheck:
-    test: [CMD, curl, -fsS, --noproxy, "*", "http://127.0.0.1:9000/readyz"]
+    test: [CMD, curl, -fsS, --noproxy, "*", "http://127.0.0.1:7600/readyz"]
     interval: 5s
     timeout: 5s
     start_period: 60s
@@ -50,19 +50,19 @@ services:
   node-0:
     <<: *node
     command: start --config /etc/palisade/node-0.toml
-    ports: ["127.0.0.1:7000:7000", "127.0.0.1:9000:9000"]
+    ports: ["127.0.0.1:7000:7000", "127.0.0.1:7600:7600"]
     volumes: ["config:/etc/palisade:ro", "data-0:/var/lib/palisade"]
 
   node-1:
     <<: *node
     command: start --config /etc/palisade/node-1.toml
-    ports: ["127.0.0.1:7001:7000", "127.0.0.1:9001:9000"]
+    ports: ["127.0.0.1:7001:7000", "127.0.0.1:7601:7600"]
     volumes: ["config:/etc/palisade:ro", "data-1:/var/lib/palisade"]
 
   node-2:
     <<: *node
     command: start --config /etc/palisade/node-2.toml
-    ports: ["127.0.0.1:7002:7000", "127.0.0.1:9002:9000"]
+    ports: ["127.0.0.1:7002:7000", "127.0.0.1:7602:7600"]
     volumes: ["config:/etc/palisade:ro", "data-2:/var/lib/palisade"]
 
 volumes:

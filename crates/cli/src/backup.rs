@@ -18,7 +18,6 @@ use serde_json::{Value, json};
 use crate::{
     Failure,
     backup_files::BackupFiles,
-    connection::await_connections,
     database::{Access, Database},
     failed,
     file_argument::{duplicate, is_stream, no_stream},
@@ -190,7 +189,7 @@ fn to_json(Summary { at_ts, rows, changes }: Summary) -> Value {
 
 /// Fails if a node encrypts its data, or if none answers: a backup without a key would reveal it.
 async fn refuse_if_encrypted(client: &Client) -> Result<(), Failure> {
-    await_connections().await;
+    client.internal().wait_until_dialed().await;
     let nodes = client.status().await.map_err(failed)?;
     let mut shards = nodes.iter().flat_map(|node| &node.shards);
     let reason = if nodes.is_empty() {

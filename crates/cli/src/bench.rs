@@ -26,6 +26,16 @@ pub(crate) enum ModeArgument {
     Mixed,
 }
 
+impl From<ModeArgument> for ModeConfig {
+    fn from(mode: ModeArgument) -> Self {
+        match mode {
+            ModeArgument::Raft => Self::Raft,
+            ModeArgument::Chain => Self::Chain,
+            ModeArgument::Mixed => Self::Mixed,
+        }
+    }
+}
+
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum WorkloadArgument {
     Put,
@@ -287,11 +297,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
             nodes: arguments.nodes,
             shards: arguments.shards,
             ranges_per_mode: arguments.ranges,
-            mode: match arguments.mode {
-                ModeArgument::Raft => ModeConfig::Raft,
-                ModeArgument::Chain => ModeConfig::Chain,
-                ModeArgument::Mixed => ModeConfig::Mixed,
-            },
+            mode: arguments.mode.into(),
             data_dir: arguments.data_dir,
             executor: arguments.executor.config(),
             log: arguments.log_backend.log(),
@@ -302,7 +308,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     } else {
         let connection = Connection::new(arguments.connect, arguments.key_file);
         let options = ClientOptions { key: connection.options()?.key, ..ClientOptions::default() };
-        Servers::Running(connection.resolve()?, options)
+        Servers::Running(connection.endpoints()?, options)
     };
     let stolen_time = StolenTime::start();
     let finished = run_trial(servers, &trial).await.map_err(failed)?;

@@ -1,20 +1,14 @@
 //! How a command reaches a running cluster.
 
-use std::{
-    env,
-    net::{SocketAddr, ToSocketAddrs},
-    path::PathBuf,
-    time::Duration,
-};
+use std::{env, path::PathBuf, time::Duration};
 
 use clap::Args;
 use palisade::{DatabaseBuilder, Error};
-use palisade_client::{Client, ClientError, ClientOptions};
+use palisade_client::{Client, ClientError, ClientOptions, resolver::look_up};
+use palisade_control::Endpoint;
+use palisade_server::DEFAULT_CLIENT_PORT;
 
 use crate::{Failure, address::Address, failed, key};
-
-/// The port on 127.0.0.1 at which `palisade dev` serves, and which commands use without an address.
-pub(crate) const DEFAULT_PORT: u16 = 7000;
 
 const ADDRESS_VARIABLE: &str = "PALISADE_CONNECT";
 const KEY_VARIABLE: &str = "PALISADE_KEY_FILE";
@@ -26,7 +20,8 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 pub(crate) struct Connection {
     #[arg(long, value_name = "ADDRESS", display_order = 100, help = format!(
         "HOST:PORT of nodes, comma-separated, or a palisade:// address; for data and backups also \
-         file:DIRECTORY or mem: [default: ${ADDRESS_VARIABLE}, then 127.0.0.1:{DEFAULT_PORT}]"
+         file:DIRECTORY or mem: [default: ${ADDRESS_VARIABLE}, then \
+         127.0.0.1:{DEFAULT_CLIENT_PORT}]"
     ))]
     connect: Vec<String>,
     #[arg(long, value_name = "FILE", display_order = 101, help = format!(
@@ -61,7 +56,7 @@ impl Connection {
 
     fn nodes(&self) -> Result<Vec<String>, Failure> {
         match self.given_address()? {
-            None => Ok(vec![format!("127.0.0.1:{DEFAULT_PORT}")]),
+            None => Ok(vec![format!("127.0.0.1:{DEFAULT_CLIENT_PORT}")]),
             Some(Address::Cluster(nodes)) => Ok(nodes),
             Some(other) => Err(Failure::Usage(format!(
                 "this command needs a cluster, and {other} is a database of a single process: use \
@@ -70,18 +65,16 @@ impl Connection {
         }
     }
 
-    /// Resolves the names of the nodes. One name that resolves is enough.
-    pub(crate) fn resolve(&self) -> Result<Vec<SocketAddr>, Failure> {
-        let (mut found, mut unresolved) = (Vec::new(), None);
-        for name in self.nodes()? {
-            match name.to_socket_addrs() {
-                Ok(addresses) => found.extend(addresses),
-                Err(source) => unresolved = Some(Error::Name { name, source }),
+    /// Returns the endpoints of the nodes, of which one at least can be resolved.
+    pub(crate) fn endpoints(&self) -> Result<Vec<Endpoint>, Failure> {
+        let endpoints: Result<Vec<Endpoint>, _> =
+            self.nodes()?.iter().map(|it| it.parse()).collect();
+        let endpoints = endpoints.map_err(|error| Failure::Usage(error.to_string()))?;
+        match look_up(&endpoints[0]) {
+            Err(source) if endpoints[1..].iter().all(|other| look_up(other).is_err()) => {
+                Err(failed(Error::Name { name: endpoints[0].to_string(), source }))
             }
-        }
-        match unresolved {
-            Some(error) if found.is_empty() => Err(failed(error)),
-            _ => Ok(found),
+            _ => Ok(endpoints),
         }
     }
 
@@ -104,12 +97,7 @@ impl Connection {
     /// Connects for requests of the status, which count an unconnected node as dead.
     pub(crate) async fn open(&self) -> Result<Client, Failure> {
         let client = self.open_for_data().await?;
-        await_connections().await;
+        client.internal().wait_until_dialed().await;
         Ok(client)
     }
-}
-
-/// Connections open in the background. This is enough time to reach a live node.
-pub(crate) async fn await_connections() {
-    tokio::time::sleep(Duration::from_millis(200)).await;
 }

@@ -15,14 +15,17 @@ mod connection;
 mod data;
 mod database;
 mod decoding;
+mod dev;
 mod doctor;
 mod escape;
 mod file_argument;
 mod ids;
+mod init;
 mod key;
 mod mode_switch;
 mod moves;
 mod node;
+mod node_file;
 mod output;
 mod range;
 mod recover;
@@ -69,6 +72,8 @@ struct Arguments {
 
 #[derive(Debug, Subcommand)]
 enum Command {
+    /// Run a local cluster until Ctrl-C
+    Dev(dev::Arguments),
     /// Store a value under a key
     Put(data::put::Arguments),
     /// Print the value of a key; exit status 1 if it is absent
@@ -86,6 +91,8 @@ enum Command {
     Export(data::export::Arguments),
     /// Show the state of a running cluster; exit status 1 if it is not healthy
     Status(status::Arguments),
+    /// Write the config files and the secret of a new cluster
+    Init(init::Arguments),
     /// Run one node from a config file until SIGTERM or Ctrl-C
     Start(start::Arguments),
     /// Check what on this machine would make a node slow or unsafe
@@ -139,6 +146,8 @@ fn main() -> ExitCode {
         Command::Watch(arguments) => interruptible(data::watch::run(arguments)),
         Command::Import(arguments) => data::import::run(arguments),
         Command::Export(arguments) => interruptible(data::export::run(arguments)),
+        Command::Dev(arguments) => dev::run(&arguments),
+        Command::Init(arguments) => init::run(&arguments),
         Command::Compare(arguments) => interruptible(compare::run(arguments)),
         Command::Bench(arguments) => interruptible(bench::run(arguments)),
         Command::Check(arguments) => check::run(&arguments),

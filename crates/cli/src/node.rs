@@ -1,12 +1,12 @@
 //! `palisade node`.
 
-use std::{net::IpAddr, time::Instant};
+use std::time::Instant;
 
 use clap::{Args, Subcommand};
 use comfy_table::{Table, presets::UTF8_FULL_CONDENSED};
 use palisade_client::{Client, ClientError, NodeId, Rejection};
-use palisade_control::{Change, NodeDescriptor, NodeLocation, RangeDescriptor, Topology};
-use palisade_wire::{Admission, ShardStatus};
+use palisade_control::{Change, Host, NodeDescriptor, NodeLocation, RangeDescriptor, Topology};
+use palisade_wire::{Admission, ClusterVersion, ShardStatus};
 use serde_json::json;
 
 use crate::{
@@ -16,6 +16,7 @@ use crate::{
     failed, ids,
     moves::{LOOK, MAX_SILENCE, explain, nodes_that_answer, silent_node, waits_for},
     output::Output,
+    upgrade::Versions,
 };
 
 #[derive(Debug, Args)]
@@ -38,9 +39,9 @@ enum Command {
         /// Number of the node. No node may have had it before
         #[arg(value_parser = ids::node)]
         node: u16,
-        /// IP address of the node
+        /// Host name or IP address of the node
         #[arg(long)]
-        host: IpAddr,
+        host: Host,
         /// Its `client_port`
         #[arg(long)]
         client_port: u16,
@@ -127,12 +128,21 @@ async fn record_location(
     location: NodeLocation,
 ) -> Result<(), Failure> {
     let topology = client.internal().fetch_topology().await.map_err(failed)?;
+    let needed = location.oldest_version();
+    if needed > ClusterVersion::OLDEST
+        && Versions::ask(&topology, client).await.cluster().is_some_and(|used| used < needed)
+    {
+        return Err(failed(format!(
+            "a host name needs cluster version {needed}: run `palisade upgrade finalize` first, or \
+             give an IP address"
+        )));
+    }
     match topology.ranges.node(node) {
         Some(known) if known.is_removed => {
             Err(Failure::Usage(format!("{node} was removed: a new node needs a new number")))
         }
         // An earlier try has added it.
-        Some(known) if known.location == Some(location) => Ok(()),
+        Some(known) if known.location.as_ref() == Some(&location) => Ok(()),
         Some(known) if known.location.is_none() => {
             Err(Failure::Usage(format!("there has been a {node} from the start")))
         }

@@ -6,7 +6,7 @@ use std::{
 };
 
 use clap::Args;
-use palisade_client::{ClientError, ClientOptions, Refusal, Rejection, upgrade::recover_at};
+use palisade_client::{Client, ClientError, Refusal, Rejection, upgrade::recover_at};
 use palisade_control::{
     Loss, RECOVERY_PAUSE_US, RangePlan, Recovery, RecoveryError, RecoveryPlan, RecoveryRequest,
     Survey, Topology,
@@ -45,9 +45,9 @@ pub(crate) struct Arguments {
 pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let Arguments { lost, yes, accept_empty, connection, output } = arguments;
     let lost: Vec<_> = lost.into_iter().map(NodeId).collect();
-    let topology = connection.open().await?.internal().topology().await.map_err(failed)?;
-    let options = ClientOptions { cluster_id: Some(topology.cluster_id), ..connection.options()? };
-    let cluster = Cluster { topology, options, lost };
+    let client = connection.open().await?;
+    let topology = client.internal().topology().await.map_err(failed)?;
+    let cluster = Cluster { topology, client, lost };
     let Some(plan) = cluster.plan().await? else {
         let text = "nothing to recover: these nodes are removed already";
         return output.result(text, &json!({ "type": "result", "changed": false }));
@@ -86,7 +86,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
 /// The nodes to ask.
 struct Cluster {
     topology: Topology,
-    options: ClientOptions,
+    client: Client,
     lost: Vec<NodeId>,
 }
 
@@ -128,19 +128,19 @@ impl Cluster {
         &self,
         requests: Vec<(PeerAddress, RecoveryRequest)>,
     ) -> Result<Vec<Survey>, String> {
-        let asking = requests.into_iter().filter_map(|(at, request)| {
-            let address = self.topology.client_address(at)?;
-            Some((at, tokio::spawn(recover_at(address, self.options, request))))
+        let asking = requests.into_iter().map(|(at, request)| {
+            let client = self.client.clone();
+            (at, tokio::spawn(async move { recover_at(&client, at, request).await }))
         });
         let mut surveys = Vec::new();
         for (at, answer) in asking.collect::<Vec<_>>() {
             match answer.await.map_err(|error| error.to_string())? {
-                // A new node may have the address of a lost one.
-                Ok(Some(survey)) => surveys.extend((survey.at == at).then_some(survey)),
+                Ok(Some(survey)) => surveys.push(survey),
                 Ok(None) => return Err(RecoveryError::OldVersion(at.node).to_string()),
+                // A new node may have the address of a lost one.
                 Err(
                     ClientError::NodeDown
-                    | ClientError::Refused(Refusal::OtherCluster { .. })
+                    | ClientError::Refused(Refusal::OtherCluster { .. } | Refusal::OtherAddress)
                     | ClientError::Rejected(Rejection::NotServing { .. } | Rejection::Overloaded),
                 ) => {}
                 Err(ClientError::Rejected(Rejection::InvalidChange)) => {

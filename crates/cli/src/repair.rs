@@ -8,7 +8,7 @@ use std::{
 use clap::Args;
 use palisade_encryption::EncryptionKey;
 use palisade_salvage::{NodeSettings, Repair, resume_repair};
-use palisade_server::Config;
+use palisade_server::ConfigFile;
 use palisade_wal::Owner;
 use serde_json::json;
 
@@ -61,10 +61,10 @@ pub(crate) fn run(
 }
 
 fn read_settings(path: &Path) -> Result<NodeSettings, Failure> {
-    let config = Config::read(path).map_err(|error| Failure::Usage(error.to_string()))?;
+    let config = ConfigFile::read(path).map_err(|error| Failure::Usage(error.to_string()))?.config;
     Ok(NodeSettings {
         owner: Owner { cluster_id: config.cluster_id, node: config.node.0, shards: config.shards },
-        shape: config.shape(None),
+        shape: config.mode.map(|_| config.shape(None)),
         has_others: config.nodes.len() > 1,
         segment_bytes: config.log.segment_bytes,
     })

@@ -3,10 +3,10 @@
 use std::{io::Read, path::PathBuf, process, thread};
 
 use clap::Args;
-use palisade_server::Config;
+use palisade_server::ConfigFile;
 use tracing_subscriber::EnvFilter;
 
-use crate::Failure;
+use crate::{Failure, version};
 
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
@@ -16,6 +16,9 @@ pub(crate) struct Arguments {
     /// Stop as soon as standard input ends, for nodes that must not outlive their parent process
     #[arg(long)]
     stop_with_parent: bool,
+    /// Write the log as JSON lines
+    #[arg(long)]
+    json: bool,
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
@@ -26,11 +29,19 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
     // If an event can't be written, because the disk is full, the subscriber would report that to
     // the same file, and panic.
     let events = tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr);
-    events.log_internal_errors(false).init();
+    let events = events.log_internal_errors(false);
+    if arguments.json {
+        events.json().flatten_event(true).init();
+    } else {
+        events.init();
+    }
     if let Some(error) = invalid {
         tracing::warn!("PALISADE_LOG is ignored: {error}");
     }
-    let config = Config::read(&arguments.config).map_err(|e| Failure::Usage(e.to_string()))?;
+    tracing::info!("palisade {}", version::TEXT.replace('\n', ", "));
+    let ConfigFile { config, warnings } =
+        ConfigFile::read(&arguments.config).map_err(|e| Failure::Usage(e.to_string()))?;
+    warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
     if arguments.stop_with_parent {
         thread::spawn(|| {
             let mut ignored = [0; 64];

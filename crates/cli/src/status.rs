@@ -34,7 +34,7 @@ pub(crate) struct Arguments {
 pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let client = arguments.connection.open().await?;
     let survey = Survey::take(&client).await?;
-    let versions = Versions::ask(&survey.topology, arguments.connection.options()?).await;
+    let versions = Versions::ask(&survey.topology, &client).await;
     if arguments.json {
         print_line(format_args!("{}", to_json(&survey.nodes, &versions)))?;
     } else {

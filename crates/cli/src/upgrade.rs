@@ -7,11 +7,11 @@ use std::{
 
 use clap::{Args, Subcommand};
 use palisade_client::{
-    ClientError, ClientOptions, NodeId, Rejection,
+    Client, ClientError, NodeId, Rejection,
     upgrade::{finalize_at, versions_at},
 };
-use palisade_control::{NodeAddress, Topology};
-use palisade_wire::{ClusterVersion, NodeVersions};
+use palisade_control::Topology;
+use palisade_wire::{ClusterVersion, NodeVersions, PeerAddress, ShardId};
 
 use crate::{Failure, connection::Connection, failed, moves::LOOK, output::Output};
 
@@ -37,9 +37,9 @@ enum Command {
 
 pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let Command::Finalize { connection } = arguments.command;
-    let topology = connection.open().await?.internal().fetch_topology().await.map_err(failed)?;
-    let options = connection.options()?;
-    let mut versions = Versions::ask(&topology, options).await;
+    let client = connection.open().await?;
+    let topology = client.internal().fetch_topology().await.map_err(failed)?;
+    let mut versions = Versions::ask(&topology, &client).await;
     let target = versions.newest_program();
     let (output, json) = (arguments.output, serde_json::json!({ "cluster_version": target.0 }));
     if versions.cluster() == Some(target) {
@@ -60,15 +60,15 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
             )));
         }
         // Only the leader of range 0 accepts it, and that range is on the first shards.
-        for address in topology.nodes.iter().filter_map(|node| node.client.first()) {
+        for node in topology.nodes.iter().map(|known| known.node) {
             if let Err(error @ ClientError::Rejected(Rejection::NotPermitted)) =
-                finalize_at(*address, options).await
+                finalize_at(&client, PeerAddress { node, shard: ShardId(0) }).await
             {
                 return Err(failed(error));
             }
         }
         tokio::time::sleep(LOOK).await;
-        versions = Versions::ask(&topology, options).await;
+        versions = Versions::ask(&topology, &client).await;
     }
     output.result(format_args!("the cluster version is {target}"), &json)
 }
@@ -80,12 +80,12 @@ pub(crate) struct Versions(BTreeMap<NodeId, Option<NodeVersions>>);
 impl Versions {
     /// Asks all nodes of the range map at once. A configuration may list others, which were not
     /// added yet.
-    pub(crate) async fn ask(topology: &Topology, options: ClientOptions) -> Self {
-        let members = topology.members();
-        let asking = members.cloned().map(|NodeAddress { node, client }| async move {
+    pub(crate) async fn ask(topology: &Topology, client: &Client) -> Self {
+        let members = topology.members().map(|it| (it.node, it.client.len(), client.clone()));
+        let asking = members.map(|(node, count, client)| async move {
             let mut shards = Vec::new();
-            for address in client {
-                let Ok(versions) = versions_at(address, options).await else { return (node, None) };
+            for at in (0..).take(count).map(|shard| PeerAddress { node, shard: ShardId(shard) }) {
+                let Ok(versions) = versions_at(&client, at).await else { return (node, None) };
                 shards.push(versions);
             }
             (node, shards.into_iter().min_by_key(|versions| versions.cluster))
@@ -137,7 +137,7 @@ impl Versions {
     }
 
     /// Returns the newest version that a node uses. The others learn it from their peers.
-    fn cluster(&self) -> Option<ClusterVersion> {
+    pub(crate) fn cluster(&self) -> Option<ClusterVersion> {
         self.known().map(|(_, known)| known.cluster).max()
     }
 

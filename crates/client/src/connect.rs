@@ -2,11 +2,13 @@
 
 use std::{net::SocketAddr, sync::Arc};
 
-use tokio::sync::{Notify, mpsc, oneshot};
+use palisade_control::Endpoint;
+use tokio::sync::{Notify, mpsc, oneshot, watch};
 
 use crate::{
-    Client, ClientBuilder, ClientError, ClientOptions, ClientState, connection::Access,
-    driver::Driver, entropy::fresh_session, remote::Remote, transport::Target,
+    Client, ClientBuilder, ClientError, ClientOptions, ClientState, dialer::Dialer, driver::Driver,
+    entropy::fresh_session, handshake::Access, remote::Remote, resolver::Resolver,
+    transport::Target,
 };
 
 /// Capacity of the queue of calls to the driver. Further callers wait until it has room.
@@ -16,6 +18,9 @@ impl Client {
     /// Connects to a cluster. Asks the addresses in their order, up to 50 ms apart, until one
     /// answers. That node names the other nodes. The client follows changes of the nodes, and asks
     /// the addresses again if it loses most of them. The connections run on a thread of their own.
+    ///
+    /// A shard that the client can't reach is reached through these addresses, so one forwarded
+    /// port or a load balancer is enough. `palisade::open` also takes host names.
     ///
     /// # Errors
     ///
@@ -82,7 +87,7 @@ impl Client {
     }
 
     async fn start(
-        addresses: &[SocketAddr],
+        seeds: Vec<Endpoint>,
         builder: &ClientBuilder,
         start: impl FnOnce(Driver) -> Result<(), ClientError>,
     ) -> Result<Self, ClientError> {
@@ -90,18 +95,20 @@ impl Client {
         let (ready, is_ready) = oneshot::channel();
         let (state, snapshot_opened) = (Arc::new(ClientState::default()), Arc::new(Notify::new()));
         let ClientOptions { cluster_id, timeout, key, .. } = builder.options;
+        let (access, (dialing, dialed)) = (Access { cluster_id, key }, watch::channel(()));
         start(Driver {
-            addresses: addresses.to_vec(),
-            access: Access { cluster_id, key },
+            dialer: Dialer { seeds, access, resolver: Resolver::default() },
             timeout,
             session: fresh_session()?,
             queued,
             state: state.clone(),
             snapshot_opened: snapshot_opened.clone(),
             ready,
+            dialing,
         })?;
-        is_ready.await.map_err(|_| ClientError::Closed)??;
-        Self::new(Target::Remote(Remote { calls, snapshot_opened }), state, builder)
+        let dialer = is_ready.await.map_err(|_| ClientError::Closed)??;
+        let remote = Remote { calls, snapshot_opened, dialer, dialed };
+        Self::new(Target::Remote(remote), state, builder)
     }
 }
 
@@ -112,7 +119,13 @@ impl ClientBuilder {
     ///
     /// As for [`Client::connect`].
     pub async fn connect(&self, addresses: &[SocketAddr]) -> Result<Client, ClientError> {
-        Client::start(addresses, self, Driver::spawn).await
+        self.connect_to(endpoints(addresses)).await
+    }
+
+    /// Connects like [`ClientBuilder::connect`], also to host names. No part of the public API.
+    #[doc(hidden)]
+    pub async fn connect_to(&self, seeds: Vec<Endpoint>) -> Result<Client, ClientError> {
+        Client::start(seeds, self, Driver::spawn).await
     }
 
     /// Connects to a cluster, like [`Client::connect_local`].
@@ -125,10 +138,21 @@ impl ClientBuilder {
     ///
     /// Outside a `LocalSet`.
     pub async fn connect_local(&self, addresses: &[SocketAddr]) -> Result<Client, ClientError> {
-        Client::start(addresses, self, |driver| {
+        self.connect_local_to(endpoints(addresses)).await
+    }
+
+    /// Connects like [`ClientBuilder::connect_local`], also to host names. No part of the public
+    /// API.
+    #[doc(hidden)]
+    pub async fn connect_local_to(&self, seeds: Vec<Endpoint>) -> Result<Client, ClientError> {
+        Client::start(seeds, self, |driver| {
             tokio::task::spawn_local(driver.drive());
             Ok(())
         })
         .await
     }
+}
+
+fn endpoints(addresses: &[SocketAddr]) -> Vec<Endpoint> {
+    addresses.iter().copied().map(Endpoint::from).collect()
 }

@@ -14,6 +14,8 @@ const NO_FILES: [i32; 2] = [23, 24];
 pub(crate) enum ConnectError {
     /// Nothing listens, or the connection has ended.
     NoAnswer,
+    /// The host name can't be resolved.
+    NoName,
     Refused(Refusal),
     Invalid(WireError),
     /// This process can't open a socket.
@@ -21,11 +23,44 @@ pub(crate) enum ConnectError {
     NoEntropy(getrandom::Error),
 }
 
+/// A [`ConnectError`] at an address.
+#[derive(Debug)]
+pub(crate) struct DialError {
+    pub(crate) address: SocketAddr,
+    pub(crate) cause: ConnectError,
+}
+
+impl DialError {
+    /// Returns the failure that explains more, or this one if both explain as much.
+    pub(crate) fn or(self, other: Self) -> Self {
+        let rank = |cause: &ConnectError| (!cause.is_of_address(), cause.reason().is_some());
+        if rank(&other.cause) > rank(&self.cause) { other } else { self }
+    }
+
+    /// Returns the error for a caller, or `None` if nothing has answered.
+    pub(crate) fn for_caller(self) -> Option<ClientError> {
+        self.cause.at(self.address)
+    }
+}
+
 impl ConnectError {
+    /// Returns true if the address does not lead to the shard, so that another way may.
+    pub(crate) fn is_of_address(&self) -> bool {
+        use Refusal::{OtherAddress, OtherCluster, PeerPort};
+        matches!(
+            self,
+            Self::NoAnswer
+                | Self::NoName
+                | Self::Invalid(_)
+                | Self::Refused(OtherAddress | OtherCluster { .. } | PeerPort)
+        )
+    }
+
     /// Returns the cause for a [`ClientError::Deadline`], or `None` if no cause is known.
     pub(crate) fn reason(&self) -> Option<&'static str> {
         Some(match self {
             Self::NoAnswer | Self::Invalid(WireError::Checksum) => return None,
+            Self::NoName => "the node's host name cannot be resolved",
             Self::Refused(Refusal::KeyNeeded) => "the node needs a key, and the client has none",
             Self::Refused(Refusal::UnknownKey | Refusal::WrongProof) => {
                 "the node refuses the client's key"
@@ -54,7 +89,7 @@ impl ConnectError {
     /// Returns the error for a caller, or `None` if no cause is known.
     pub(crate) fn at(self, address: SocketAddr) -> Option<ClientError> {
         Some(match self {
-            Self::NoAnswer => return None,
+            Self::NoAnswer | Self::NoName => return None,
             Self::Refused(refusal) => ClientError::refused(address, refusal),
             Self::Invalid(WireError::OtherProtocol) => {
                 let found = "it speaks another protocol, as a node's `metrics_address` does";

@@ -11,49 +11,32 @@
 use std::{
     cell::{Cell, RefCell},
     convert::Infallible,
-    io, mem,
-    net::SocketAddr,
+    mem,
     time::Duration,
 };
 
 use bytes::BytesMut;
-use palisade_control::Topology;
+use palisade_control::Endpoint;
 use palisade_wire::{
-    AccessKey, ClientHello, ClusterVersion, Encode, Frame, FrameDecoder, FrameKind, Initiator,
-    NONCE_BYTES, Offer, Operation, Outcome, PeerAddress, Refusal, Request, Response, Welcome,
-    WireError, decode_exact, write_frame,
+    Encode, FrameDecoder, FrameKind, PeerAddress, Request, Response, decode_exact, write_frame,
 };
-use socket2::{SockRef, TcpKeepalive};
 use tokio::{
-    io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt},
-    net::TcpStream,
+    io::{AsyncRead, AsyncWrite, AsyncWriteExt},
     sync::Notify,
-    time::{Instant, sleep, timeout},
+    time::{Instant, sleep},
 };
 
-use crate::connect_error::ConnectError;
+use crate::{
+    connect_error::ConnectError,
+    dialer::Dialer,
+    handshake::{Opened, read},
+};
 
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
-const READ_BYTES: usize = 64 * 1024;
 
-/// How long a connection may be idle before the kernel probes the shard, the interval of the
-/// probes, and how many of them stay unanswered before the connection ends.
-const KEEPALIVE_IDLE: Duration = Duration::from_secs(10);
-const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
-const KEEPALIVE_PROBES: u32 = 3;
-
-/// How long sent bytes may stay unacknowledged before the connection ends. The router gives it up
-/// earlier if an answer is due.
-const USER_TIMEOUT: Duration = Duration::from_secs(20);
-
-/// The cluster that a client expects, and the key with which it proves itself.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Access {
-    /// `None` accepts any cluster.
-    pub(crate) cluster_id: Option<u64>,
-    pub(crate) key: Option<AccessKey>,
-}
+/// Longest pause between two tries through a gateway. They cost a live node a handshake, and most
+/// are for a node that is down.
+const MAX_GATEWAY_PAUSE: Duration = Duration::from_secs(1);
 
 /// An event of a connection.
 #[derive(Debug)]
@@ -108,50 +91,73 @@ impl Connection {
     pub(crate) async fn keep_open(
         &self,
         at: PeerAddress,
-        address: impl Fn() -> Option<SocketAddr>,
-        access: Access,
+        address: impl Fn() -> Option<Endpoint>,
+        dialer: &Dialer,
         report: impl Fn(ConnectionEvent),
     ) {
-        let mut reported = None;
-        while let Some(address) = address() {
-            let opened = timeout(CONNECT_TIMEOUT, open(address, access)).await;
-            let opened = match opened.unwrap_or(Err(ConnectError::NoAnswer)) {
-                Ok(opened) if opened.welcome.at != at => Err(Refusal::OtherAddress.into()),
-                opened => opened,
+        let mut logged = None;
+        let (mut gateway_due, mut gateway_pause) = (Instant::now(), RETRY_PAUSE);
+        while let Some(endpoint) = address() {
+            let opened = if Instant::now() >= gateway_due {
+                gateway_due = Instant::now() + gateway_pause;
+                gateway_pause = (2 * gateway_pause).min(MAX_GATEWAY_PAUSE);
+                dialer.open(at, &endpoint).await
+            } else {
+                dialer.open_direct(at, &endpoint).await
             };
-            if let Err(error) = &opened {
-                report(ConnectionEvent::NotOpened(error.reason()));
-            }
-            let opened = opened.map_err(|error| error.at(address));
-            if let Err(Some(error)) = &opened
-                && reported.as_ref() != Some(error)
-            {
-                tracing::warn!("cannot connect to {at} at {address}: {error}");
-                reported = Some(error.clone());
-            }
-            if let Ok(Opened { stream, mut decoder, round_trip_us, .. }) = opened {
-                reported = None;
-                let (mut reader, writer) = stream.into_split();
-                self.buffer.borrow_mut().clear();
-                self.is_open.set(true);
-                report(ConnectionEvent::Opened { round_trip_us });
-                tokio::select! {
-                    // No answer is reported after the connection was closed.
-                    biased;
-                    () = self.wait_until_closed() => {}
-                    Err(error) = read_answers(&mut reader, &mut decoder, &report) => {
-                        if let ConnectError::Invalid(error) = error {
-                            tracing::warn!("the connection to {at} is closed: {error}");
-                        }
+            match opened {
+                Ok(opened) => {
+                    (logged, gateway_pause) = (None, RETRY_PAUSE);
+                    let mut next = Some(opened);
+                    while let Some(opened) = next {
+                        let direct = dialer.wait_for_direct(at, &address);
+                        next = self.serve(at, opened, direct, &report).await;
                     }
-                    () = self.write_out(writer, &report) => {}
                 }
-                if self.is_open.replace(false) {
-                    report(ConnectionEvent::Closed);
+                Err(failure) => {
+                    report(ConnectionEvent::NotOpened(failure.cause.reason()));
+                    if let Some(error) = failure.for_caller()
+                        && logged.as_ref() != Some(&error)
+                    {
+                        tracing::warn!("cannot connect to {at} at {endpoint}: {error}");
+                        logged = Some(error);
+                    }
                 }
             }
             sleep(RETRY_PAUSE).await;
         }
+    }
+
+    /// Exchanges requests and answers until the connection ends. A tunnel also ends once `direct`
+    /// has opened, which is returned.
+    async fn serve(
+        &self,
+        at: PeerAddress,
+        Opened { stream, mut decoder, round_trip_us, is_tunnel, .. }: Opened,
+        direct: impl Future<Output = Opened>,
+        report: impl Fn(ConnectionEvent),
+    ) -> Option<Opened> {
+        let (mut reader, writer) = stream.into_split();
+        self.buffer.borrow_mut().clear();
+        self.is_open.set(true);
+        report(ConnectionEvent::Opened { round_trip_us });
+        let next = tokio::select! {
+            // No answer is reported after the connection was closed.
+            biased;
+            () = self.wait_until_closed() => None,
+            Err(error) = read_answers(&mut reader, &mut decoder, &report) => {
+                if let ConnectError::Invalid(error) = error {
+                    tracing::warn!("the connection to {at} is closed: {error}");
+                }
+                None
+            }
+            () = self.write_out(writer, &report) => None,
+            direct = direct, if is_tunnel => Some(direct),
+        };
+        if self.is_open.replace(false) {
+            report(ConnectionEvent::Closed);
+        }
+        next
     }
 
     async fn wait_until_closed(&self) {
@@ -181,98 +187,6 @@ impl Connection {
     }
 }
 
-/// Requests the topology of its cluster from one address.
-///
-/// # Errors
-///
-/// [`ConnectError`], also if the node is shutting down.
-pub(crate) async fn fetch_topology(
-    address: SocketAddr,
-    access: Access,
-) -> Result<Topology, ConnectError> {
-    match open(address, access).await?.ask(Operation::RangeMap).await? {
-        Outcome::RangeMap(bytes) => Ok(Topology::from_bytes(&bytes)?),
-        _ => Err(ConnectError::NoAnswer),
-    }
-}
-
-/// A connection after the handshake.
-pub(crate) struct Opened {
-    stream: TcpStream,
-    decoder: FrameDecoder,
-    welcome: Welcome,
-    round_trip_us: u64,
-}
-
-impl Opened {
-    /// Returns the newest version that the node's program knows.
-    pub(crate) fn node_version(&self) -> ClusterVersion {
-        Offer::of(&self.welcome.nonce).version
-    }
-
-    /// Sends one request, and returns its outcome.
-    ///
-    /// # Errors
-    ///
-    /// As for [`fetch_topology`].
-    pub(crate) async fn ask(mut self, operation: Operation) -> Result<Outcome, ConnectError> {
-        let request = Request::new(0, operation);
-        let mut out = BytesMut::new();
-        write_frame(&mut out, FrameKind::Request, |out| request.encode(out));
-        self.stream.write_all(&out).await?;
-        let frame = read_frame(&mut self.stream, &mut self.decoder).await?;
-        Ok(decode_exact::<Response>(frame.payload)?.outcome)
-    }
-}
-
-/// Opens a connection, which may still be refused in its first answer.
-pub(crate) async fn open(address: SocketAddr, access: Access) -> Result<Opened, ConnectError> {
-    let mut stream = TcpStream::connect(address).await?;
-    prepare(&stream)?;
-    let Access { cluster_id, key } = access;
-    let mut nonce = [0; NONCE_BYTES];
-    getrandom::fill(&mut nonce).map_err(ConnectError::NoEntropy)?;
-    let nonce = Offer::NEWEST.in_nonce(nonce);
-    let hello = ClientHello { cluster_id, key: key.as_ref().map(AccessKey::id), nonce };
-    let initiator = Initiator::new(key, &hello);
-    let mut out = BytesMut::new();
-    write_frame(&mut out, FrameKind::ClientHello, |out| {
-        out.extend_from_slice(&initiator.hello());
-    });
-    let sent = Instant::now();
-    stream.write_all(&out).await?;
-    let mut decoder = FrameDecoder::for_handshake();
-    let frame = read_frame(&mut stream, &mut decoder).await?;
-    let round_trip_us = u64::try_from(sent.elapsed().as_micros()).unwrap_or(u64::MAX);
-    let welcome = decode_exact::<Welcome>(frame.payload)?;
-    if frame.kind != FrameKind::Welcome {
-        return Err(WireError::Invalid("the first frame is no welcome").into());
-    }
-    if cluster_id.is_some_and(|expected| expected != welcome.cluster_id) {
-        return Err(Refusal::OtherCluster { cluster_id: welcome.cluster_id }.into());
-    }
-    if let Some(proof) = initiator.check(&welcome)? {
-        out.clear();
-        write_frame(&mut out, FrameKind::Proof, |out| proof.encode(out));
-        stream.write_all(&out).await?;
-    }
-    decoder.end_handshake();
-    Ok(Opened { stream, decoder, welcome, round_trip_us })
-}
-
-/// Sets the options of a connection: small frames leave at once, and a connection whose other side
-/// has vanished ends.
-fn prepare(stream: &TcpStream) -> io::Result<()> {
-    stream.set_nodelay(true)?;
-    let socket = SockRef::from(stream);
-    let keepalive = TcpKeepalive::new()
-        .with_time(KEEPALIVE_IDLE)
-        .with_interval(KEEPALIVE_INTERVAL)
-        .with_retries(KEEPALIVE_PROBES);
-    socket.set_tcp_keepalive(&keepalive)?;
-    socket.set_tcp_user_timeout(Some(USER_TIMEOUT))
-}
-
 /// Reports the answers of a stream, until it ends or is invalid.
 async fn read_answers(
     stream: &mut (impl AsyncRead + Unpin),
@@ -291,29 +205,4 @@ async fn read_answers(
         }
         read(stream, decoder).await?;
     }
-}
-
-/// Returns the next frame of a stream, unless it is a refusal.
-async fn read_frame(
-    stream: &mut (impl AsyncRead + Unpin),
-    decoder: &mut FrameDecoder,
-) -> Result<Frame, ConnectError> {
-    loop {
-        match decoder.next_frame()? {
-            Some(Frame { kind: FrameKind::Refusal, payload }) => {
-                return Err(ConnectError::Refused(decode_exact(payload)?));
-            }
-            Some(frame) => return Ok(frame),
-            None => read(stream, decoder).await?,
-        }
-    }
-}
-
-/// Reads the bytes that a stream has, or waits for the first. Fails at its end.
-async fn read(
-    stream: &mut (impl AsyncRead + Unpin),
-    decoder: &mut FrameDecoder,
-) -> Result<(), ConnectError> {
-    decoder.buffer().reserve(READ_BYTES);
-    if stream.read_buf(decoder.buffer()).await? > 0 { Ok(()) } else { Err(ConnectError::NoAnswer) }
 }

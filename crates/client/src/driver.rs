@@ -12,7 +12,6 @@
 use std::{
     cell::{Cell, RefCell},
     collections::BTreeMap,
-    net::SocketAddr,
     pin::pin,
     rc::Rc,
     sync::Arc,
@@ -25,7 +24,7 @@ use palisade_clock::Timestamp;
 use palisade_control::Topology;
 use palisade_wire::{Outcome, PeerAddress, Request, SessionId};
 use tokio::{
-    sync::{Notify, mpsc, oneshot},
+    sync::{Notify, mpsc, oneshot, watch},
     task::{JoinSet, LocalSet},
     time::{MissedTickBehavior, interval, sleep},
 };
@@ -33,7 +32,8 @@ use tokio::{
 use crate::{
     ClientError, ClientState,
     calls::CallId,
-    connection::{Access, Connection, ConnectionEvent},
+    connection::{Connection, ConnectionEvent},
+    dialer::Dialer,
     discovery::{ask_all, discover},
     entropy::fresh_session,
     in_process::Command,
@@ -64,9 +64,7 @@ pub(crate) struct Queued {
 /// Drives the calls of a client, until the last clone of the client is dropped.
 #[derive(Debug)]
 pub(crate) struct Driver {
-    /// Some nodes of the cluster.
-    pub(crate) addresses: Vec<SocketAddr>,
-    pub(crate) access: Access,
+    pub(crate) dialer: Dialer,
     /// Time limit of the search for a node that answers.
     pub(crate) timeout: Duration,
     /// The session of the first commits.
@@ -75,24 +73,29 @@ pub(crate) struct Driver {
     pub(crate) state: Arc<ClientState>,
     /// Notified when a snapshot is opened, so that it is reported to the shards at once.
     pub(crate) snapshot_opened: Arc<Notify>,
-    /// Receives `Ok` once the cluster is found, or the error.
-    pub(crate) ready: oneshot::Sender<Result<(), ClientError>>,
+    /// Receives the dialer for the cluster once it is found, or the error.
+    pub(crate) ready: oneshot::Sender<Result<Arc<Dialer>, ClientError>>,
+    /// Dropped with all its clones once each of the first shards was dialed.
+    pub(crate) dialing: watch::Sender<()>,
 }
 
 impl Driver {
     /// Runs the driver. Must be polled within a [`LocalSet`].
     pub(crate) async fn drive(self) {
-        let Self { addresses, access, timeout, session, queued, state, .. } = self;
-        let found = discover(&addresses, access, timeout).await;
-        // The caller may have dropped its future meanwhile.
-        let _ = self.ready.send(found.as_ref().map(|_| ()).map_err(Clone::clone));
-        let Ok(topology) = found else { return };
-        let access = Access { cluster_id: Some(topology.cluster_id), ..access };
-        let shared = Shared::new(topology, session, state);
+        let Self { mut dialer, timeout, session, queued, state, ready, .. } = self;
+        // The caller may drop its future meanwhile, so that `ready` has no receiver.
+        let topology = match discover(&dialer, timeout).await {
+            Ok(topology) => topology,
+            Err(error) => return drop(ready.send(Err(error))),
+        };
+        dialer.access.cluster_id = Some(topology.cluster_id);
+        let dialer = Arc::new(dialer);
+        let _ = ready.send(Ok(dialer.clone()));
+        let shared = Shared::new(dialer, topology, session, state);
         // The search ends together with the client.
         let mut search = JoinSet::new();
-        search.spawn_local(shared.clone().search(addresses, access));
-        run(shared, queued, &self.snapshot_opened, access).await;
+        search.spawn_local(shared.clone().search());
+        run(shared, queued, &self.snapshot_opened, self.dialing).await;
     }
 
     /// Starts a thread that runs [`Driver::drive`].
@@ -113,11 +116,12 @@ async fn run(
     shared: Rc<Shared>,
     mut queued: mpsc::Receiver<Queued>,
     snapshot_opened: &Notify,
-    access: Access,
+    dialing: watch::Sender<()>,
 ) {
     // The connections end together with the client.
     let mut connections = JoinSet::new();
-    shared.clone().connect(&mut connections, access);
+    shared.connect(&mut connections, Some(&dialing));
+    drop(dialing);
     let mut renewals = interval(KEEP);
     renewals.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let mut batch = Vec::with_capacity(BATCH);
@@ -134,7 +138,7 @@ async fn run(
                 shared.process(batch.drain(..).map(|queued| shared.start(queued)));
             }
             () = &mut tick => shared.tick(),
-            () = shared.earlier.notified() => shared.clone().connect(&mut connections, access),
+            () = shared.earlier.notified() => shared.connect(&mut connections, None),
             () = snapshot_opened.notified() => shared.process(shared.state.versions()),
             _ = renewals.tick() => shared.process(shared.state.renewals()),
         }
@@ -144,6 +148,7 @@ async fn run(
 
 /// The state that the tasks of a driver share.
 struct Shared {
+    dialer: Arc<Dialer>,
     core: RefCell<Core>,
     connections: RefCell<BTreeMap<PeerAddress, Rc<Connection>>>,
     /// The shards to which no connection was opened yet.
@@ -165,7 +170,12 @@ struct Core {
 }
 
 impl Shared {
-    fn new(topology: Topology, session: SessionId, state: Arc<ClientState>) -> Rc<Self> {
+    fn new(
+        dialer: Arc<Dialer>,
+        topology: Topology,
+        session: SessionId,
+        state: Arc<ClientState>,
+    ) -> Rc<Self> {
         let own_time = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let mut router = Router::new(RouterConfig {
             topology,
@@ -179,6 +189,7 @@ impl Shared {
         router.refresh_while_idle();
         let connections = router.shards().iter().map(|at| (*at, Rc::default()));
         Rc::new(Self {
+            dialer,
             connections: RefCell::new(connections.collect()),
             unconnected: RefCell::new(router.shards().to_vec()),
             core: RefCell::new(Core { router, effects: Vec::new(), replies: Replies::default() }),
@@ -189,28 +200,35 @@ impl Shared {
         })
     }
 
-    /// Connects to the shards that have no connection yet.
-    fn connect(self: Rc<Self>, connections: &mut JoinSet<()>, access: Access) {
+    /// Connects to the shards that have no connection yet. Each holds a clone of `dialing` during
+    /// its first try.
+    fn connect(
+        self: &Rc<Self>,
+        connections: &mut JoinSet<()>,
+        dialing: Option<&watch::Sender<()>>,
+    ) {
         for at in self.unconnected.take() {
             let connection = self.connections.borrow().get(&at).cloned();
             let connection = connection.expect("it was added with its shard");
-            let shared = self.clone();
+            let (shared, dialing) = (self.clone(), Cell::new(dialing.cloned()));
             connections.spawn_local(async move {
                 let address = || shared.core.borrow().router.topology().client_address(at);
-                let report = |event| shared.handle(at, event);
-                connection.keep_open(at, address, access, report).await;
+                let report = |event| {
+                    shared.handle(at, event);
+                    dialing.set(None);
+                };
+                connection.keep_open(at, address, &shared.dialer, report).await;
                 shared.connections.borrow_mut().remove(&at);
             });
         }
     }
 
-    /// Searches the cluster while the router reaches too few of the nodes that it knows. The client
-    /// was opened with the addresses `first`.
-    async fn search(self: Rc<Self>, first: Vec<SocketAddr>, access: Access) {
+    /// Searches the cluster while the router reaches too few of the nodes that it knows.
+    async fn search(self: Rc<Self>) {
         loop {
             sleep(SEARCH_PAUSE).await;
-            let addresses = self.core.borrow().router.addresses_to_search(&first);
-            let mut answers = ask_all(&addresses, access);
+            let addresses = self.core.borrow().router.addresses_to_search(&self.dialer.seeds);
+            let mut answers = ask_all(&self.dialer, &addresses);
             while let Some(answer) = answers.next().await {
                 // The connections report refusals, and the calls that no node is connected.
                 if let Ok(topology) = answer {

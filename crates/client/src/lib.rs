@@ -57,12 +57,16 @@ mod connect_error;
 #[cfg(feature = "remote")]
 mod connection;
 #[cfg(feature = "remote")]
+mod dialer;
+#[cfg(feature = "remote")]
 mod discovery;
 #[cfg(feature = "remote")]
 mod driver;
 mod entropy;
 mod error;
 mod fork;
+#[cfg(feature = "remote")]
+mod handshake;
 mod in_process;
 mod internal;
 mod open_snapshots;
@@ -70,6 +74,9 @@ mod open_transactions;
 mod released;
 #[cfg(feature = "remote")]
 mod remote;
+#[cfg(feature = "remote")]
+#[doc(hidden)]
+pub mod resolver;
 mod restore;
 mod results;
 #[doc(hidden)]

@@ -7,9 +7,9 @@ use std::{
 };
 
 use palisade_wire::Outcome;
-use tokio::sync::{Notify, mpsc, oneshot};
+use tokio::sync::{Notify, mpsc, oneshot, watch};
 
-use crate::{ClientError, driver::Queued, in_process::Command};
+use crate::{ClientError, dialer::Dialer, driver::Queued, in_process::Command};
 
 /// The handle of the driver: the queue of its calls.
 #[derive(Clone, Debug)]
@@ -17,6 +17,9 @@ pub(crate) struct Remote {
     pub(crate) calls: mpsc::Sender<Queued>,
     /// Notified when a snapshot is opened.
     pub(crate) snapshot_opened: Arc<Notify>,
+    pub(crate) dialer: Arc<Dialer>,
+    /// Closes once each of the first shards was dialed.
+    pub(crate) dialed: watch::Receiver<()>,
 }
 
 type CallResult = Result<Outcome, ClientError>;
@@ -80,7 +83,9 @@ mod tests {
     #[allow(clippy::disallowed_methods, reason = "the deadline is not used")]
     fn call_waits_for_room_in_order_and_ends_with_driver() {
         let (calls, mut driver) = mpsc::channel(1);
-        let remote = Remote { calls, snapshot_opened: Arc::default() };
+        let (_, dialed) = watch::channel(());
+        let remote =
+            Remote { calls, snapshot_opened: Arc::default(), dialer: Arc::default(), dialed };
         let start = || {
             let deadline = Instant::now();
             let mut call = remote.start(Command {

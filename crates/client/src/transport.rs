@@ -59,6 +59,15 @@ impl Transport {
         Self { target, creator: Creator::this_process() }
     }
 
+    /// Returns the handle of the driver, or `None` for a database in this process.
+    #[cfg(feature = "remote")]
+    pub(crate) fn remote(&self) -> Option<&Remote> {
+        match self.target()? {
+            Target::Remote(remote) => Some(remote),
+            Target::InProcess(_) => None,
+        }
+    }
+
     pub(crate) fn is_in_process(&self) -> bool {
         matches!(self.target, Target::InProcess(_))
     }

@@ -194,8 +194,8 @@ impl RangeMap {
                 let mode = descriptor.mode;
                 self.in_epoch(range, mode, epoch)?.begin_generation(origin)?
             }
-            Change::AddNode { node, location } => {
-                return self.add(node, location).map(MapUpdate::Node);
+            Change::AddNode { node, ref location } => {
+                return self.add(node, location.clone()).map(MapUpdate::Node);
             }
             Change::Recover(ref update) => {
                 return self

@@ -36,7 +36,8 @@ impl RangeMap {
         let registrars = usable.map(|known| known.node).collect();
         match self.node_mut(node) {
             Some(known)
-                if known.location.is_none_or(|known| known == location) || known.is_removed =>
+                if known.location.as_ref().is_none_or(|known| *known == location)
+                    || known.is_removed =>
             {
                 Err(InvalidChange::Done)
             }

@@ -1,11 +1,9 @@
 //! The nodes of a cluster, as its range map knows them.
 
-use std::net::{IpAddr, SocketAddr};
-
-use palisade_wire::{NodeId, ShardId, WireError};
+use palisade_wire::{ClusterVersion, NodeId, ShardId, WireError};
 use serde::{Deserialize, Serialize};
 
-use crate::version::VERSIONS;
+use crate::{Endpoint, Host, version::VERSIONS};
 
 /// Maximum length of the name of a zone, in bytes.
 pub(crate) const MAX_ZONE_BYTES: usize = 64;
@@ -33,10 +31,10 @@ pub struct NodeDescriptor {
 }
 
 /// The addresses of a node. Shard `s` listens on both ports plus `s`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeLocation {
-    /// IP address of the node.
-    pub host: IpAddr,
+    /// The host of the node. A name needs cluster version 20.
+    pub host: Host,
     /// Port of the first shard for clients.
     pub client_port: u16,
     /// Port of the first shard for its peers.
@@ -44,9 +42,17 @@ pub struct NodeLocation {
 }
 
 impl NodeLocation {
+    /// Returns the oldest cluster version that can record this location.
+    pub fn oldest_version(&self) -> ClusterVersion {
+        match self.host {
+            Host::Ip(_) => ClusterVersion::OLDEST,
+            Host::Name(_) => ClusterVersion::RECORDED_VERSIONS,
+        }
+    }
+
     /// Returns the address for the peers of a shard.
-    pub fn peer_address(&self, shard: ShardId) -> SocketAddr {
-        SocketAddr::new(self.host, self.peer_port.saturating_add(shard.0))
+    pub fn peer_address(&self, shard: ShardId) -> Endpoint {
+        self.host.with_port(self.peer_port.saturating_add(shard.0))
     }
 }
 

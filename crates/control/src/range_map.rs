@@ -10,7 +10,7 @@ use palisade_wire::{
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    NodeDescriptor, Placement,
+    NodeDescriptor, NodeLocation, Placement,
     version::{FIRST_EPOCH, VERSIONS},
 };
 
@@ -201,6 +201,10 @@ impl RangeMap {
 
     pub(crate) fn add_node(&mut self, node: NodeDescriptor) {
         self.nodes.push(node);
+    }
+
+    pub(crate) fn locations_mut(&mut self) -> impl Iterator<Item = &mut NodeLocation> {
+        self.nodes.iter_mut().filter_map(|known| known.location.as_mut())
     }
 
     pub(crate) fn node_mut(&mut self, node: NodeId) -> Option<&mut NodeDescriptor> {

@@ -1,13 +1,13 @@
 //! The information by which a client routes requests: the nodes' addresses and the range map.
 
-use std::net::SocketAddr;
+use std::net::IpAddr;
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
 use palisade_wire::{NodeId, PeerAddress, WireError, decode_cold};
 use serde::{Deserialize, Serialize};
 
-use crate::{NodeLocation, RangeMap};
+use crate::{Endpoint, Host, NodeLocation, RangeMap};
 
 /// The addresses for clients of a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -15,14 +15,14 @@ pub struct NodeAddress {
     /// The id of the node.
     pub node: NodeId,
     /// One address per shard, in the order of the shards.
-    pub client: Vec<SocketAddr>,
+    pub client: Vec<Endpoint>,
 }
 
 impl NodeLocation {
     /// Returns the addresses for clients of a node's first `shards` shards.
     pub fn client_addresses(&self, node: NodeId, shards: u16) -> NodeAddress {
         let port = |shard| self.client_port.saturating_add(shard);
-        let client = (0..shards).map(|shard| SocketAddr::new(self.host, port(shard))).collect();
+        let client = (0..shards).map(|shard| self.host.with_port(port(shard))).collect();
         NodeAddress { node, client }
     }
 }
@@ -43,9 +43,18 @@ pub struct Topology {
 
 impl Topology {
     /// Returns the address for clients of a shard, or `None` if the shard is unknown.
-    pub fn client_address(&self, at: PeerAddress) -> Option<SocketAddr> {
+    pub fn client_address(&self, at: PeerAddress) -> Option<Endpoint> {
         let node = self.nodes.iter().find(|node| node.node == at.node)?;
-        node.client.get(usize::from(at.shard.0)).copied()
+        node.client.get(usize::from(at.shard.0)).cloned()
+    }
+
+    /// Replaces each host by an IP address, for readers that know no names.
+    pub fn replace_names(&mut self, mut ip_of: impl FnMut(&Host) -> IpAddr) {
+        let endpoints = self.nodes.iter_mut().flat_map(|node| &mut node.client);
+        let located = self.ranges.locations_mut().map(|location| &mut location.host);
+        for host in endpoints.map(|endpoint| &mut endpoint.host).chain(located) {
+            *host = Host::Ip(ip_of(host));
+        }
     }
 
     /// Encodes the topology for a response.

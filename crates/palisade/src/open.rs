@@ -13,7 +13,8 @@ use crate::{DatabaseBuilder, Error};
 /// - `file:DIRECTORY` is stored in a directory, which is created if it does not exist. One process
 ///   at a time can open it. The log is read in the calling thread.
 /// - `palisade://HOST:PORT,HOST:PORT` is a cluster. At least one of the nodes must answer within 10
-///   seconds. Names are resolved in the calling thread.
+///   seconds. One forwarded port or a load balancer is enough. Names are resolved first in the
+///   calling thread, and again in the background for each reconnection.
 ///
 /// A database in this process:
 ///

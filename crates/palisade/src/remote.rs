@@ -1,11 +1,9 @@
 //! Clusters.
 
-use std::{
-    io::ErrorKind,
-    net::{SocketAddr, ToSocketAddrs},
+use palisade_client::{
+    Client, ClientBuilder,
+    resolver::{Endpoint, look_up},
 };
-
-use palisade_client::{Client, ClientBuilder};
 
 use crate::Error;
 
@@ -15,25 +13,23 @@ pub(crate) async fn connect(
     address: &str,
     builder: &ClientBuilder,
 ) -> Result<Client, Error> {
-    Ok(builder.connect(&resolve(nodes, address)?).await?)
+    Ok(builder.connect_to(seeds(nodes, address)?).await?)
 }
 
-/// Returns the addresses of the nodes. One is enough, so names that can't be resolved are skipped:
-/// the name of a node that is down may have been removed.
-fn resolve(nodes: &str, address: &str) -> Result<Vec<SocketAddr>, Error> {
+/// Returns the endpoints of the nodes, if one of them can be resolved. The name of a node that is
+/// down may have been removed.
+fn seeds(nodes: &str, address: &str) -> Result<Vec<Endpoint>, Error> {
     let invalid = || Error::Address { address: address.to_owned() };
-    let (mut found, mut unresolved) = (Vec::new(), None);
-    for name in nodes.split(',').filter(|name| !name.is_empty()) {
-        match name.to_socket_addrs() {
-            Ok(resolved) => found.extend(resolved),
-            Err(error) if error.kind() == ErrorKind::InvalidInput => return Err(invalid()),
-            Err(source) => unresolved = Some(Error::Name { name: name.to_owned(), source }),
+    let seeds = nodes.split(',').filter(|node| !node.is_empty()).map(str::parse);
+    let seeds: Vec<Endpoint> = seeds.collect::<Result<_, _>>().map_err(|_| invalid())?;
+    let mut error = invalid();
+    for seed in &seeds {
+        match look_up(seed) {
+            Ok(_) => return Ok(seeds),
+            Err(source) => error = Error::Name { name: seed.to_string(), source },
         }
     }
-    if found.is_empty() {
-        return Err(unresolved.unwrap_or_else(invalid));
-    }
-    Ok(found)
+    Err(error)
 }
 
 #[cfg(test)]
@@ -43,8 +39,8 @@ mod tests {
     #[test]
     fn one_resolved_name_is_enough() {
         // A name with an empty label fails without a query.
-        assert_eq!(resolve("a..invalid:1,127.0.0.1:2", "").unwrap(), [([127, 0, 0, 1], 2).into()]);
-        assert!(matches!(resolve("a..invalid:1", ""), Err(Error::Name { .. })));
-        assert!(matches!(resolve("no-port,127.0.0.1:2", ""), Err(Error::Address { .. })));
+        assert_eq!(seeds("a..invalid:1,127.0.0.1:2", "").unwrap().len(), 2);
+        assert!(matches!(seeds("a..invalid:1", ""), Err(Error::Name { .. })));
+        assert!(matches!(seeds("no-port,127.0.0.1:2", ""), Err(Error::Address { .. })));
     }
 }

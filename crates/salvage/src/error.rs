@@ -47,7 +47,8 @@ pub enum SalvageError {
     /// No log is left that records the nodes and the ranges.
     #[error(
         "no log in {path} records the node's cluster any more. For a single node, run `palisade \
-         storage repair` with `--config`",
+         storage repair` with `--config`. The file must state the `mode` with which the node was \
+         created: its default is \"raft\", and was \"mixed\" in the release 0dc50e9",
         path = .0.display()
     )]
     NoShape(PathBuf),

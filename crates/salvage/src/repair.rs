@@ -26,8 +26,8 @@ const WITHHELD_REPORT: &str = "The losses were only printed: they name keys of e
 pub struct NodeSettings {
     /// The node.
     pub owner: Owner,
-    /// The shape of its cluster.
-    pub shape: Shape,
+    /// The shape of its cluster. `None` without `mode`, whose default differs between releases.
+    pub shape: Option<Shape>,
     /// True if it names other nodes.
     pub has_others: bool,
     /// Size of a segment of the log, in bytes.
@@ -81,7 +81,7 @@ impl Repair {
         }
         let recorded = directory.first_map()?;
         let is_guessed = recorded.is_none();
-        let first = recorded.or_else(|| Some(settings?.shape.bootstrap.range_map()));
+        let first = recorded.or_else(|| Some(settings?.shape.as_ref()?.bootstrap.range_map()));
         let first = first.ok_or_else(|| SalvageError::NoShape(path.to_owned()))?;
         let has_others = is_guessed && settings.is_some_and(|settings| settings.has_others);
         if has_others || !is_only_copy(&directory, &first)? {

@@ -1,6 +1,6 @@
 //! Connections of clients.
 
-use std::rc::Rc;
+use std::{mem, rc::Rc};
 
 use futures_lite::FutureExt;
 use palisade_shard::Input;
@@ -16,6 +16,7 @@ use crate::{
     reactor::Connection,
     refusals::{ConnectionError, Side},
     sockets::{prepare, remote_address},
+    tunnel,
 };
 
 /// Serves one client until it disconnects or sends an invalid frame. Refuses it if the port has no
@@ -51,7 +52,7 @@ async fn serve(
     let (hello, accepted) =
         handshake.accept((gate, &gate.clients), FrameKind::ClientHello, check).await?;
     decoder.end_handshake();
-    let Connection { mut reader, mut writer, .. } = accepting;
+    let Connection { reader, writer, .. } = &mut accepting;
     let (connection, outbound) =
         (executor.new_connection(), Outbound::new(executor.queued_bytes.clone()));
     outbound.set_version(Offer::of(&hello.nonce).version);
@@ -59,8 +60,12 @@ async fn serve(
 
     let requests = async {
         let partial = &executor.partial_of_clients;
+        let mut is_first = true;
         loop {
-            let frame = partial.read_frame(&mut reader, &mut decoder).await?;
+            let frame = partial.read_frame(reader, &mut decoder).await?;
+            if mem::take(&mut is_first) && frame.kind == FrameKind::Tunnel {
+                return Ok(Some(decode_exact(frame.payload)?));
+            }
             if frame.kind != FrameKind::Request {
                 return Err(ConnectionError::UNEXPECTED);
             }
@@ -77,12 +82,14 @@ async fn serve(
         }
     };
     let answers = async {
-        outbound.drain_into(&mut writer).or(outbound.wait_closed()).await;
-        if outbound.is_overfull() { Err(ConnectionError::Unread) } else { Ok(()) }
+        outbound.drain_into(writer).or(outbound.wait_closed()).await;
+        if outbound.is_overfull() { Err(ConnectionError::Unread) } else { Ok(None) }
     };
     // Both end together, so that no queue or socket outlives its place among the connections.
-    let ended = requests.or(answers).await;
+    let tunnel_to = requests.or(answers).await;
     executor.clients.borrow_mut().remove(&connection);
     outbound.close();
-    ended
+    let Some(to) = tunnel_to? else { return Ok(()) };
+    let client = Handshake { connection: &mut accepting, decoder: &mut decoder };
+    tunnel::relay(executor, gate, client, to).await.map(drop)
 }

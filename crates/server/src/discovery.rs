@@ -15,6 +15,7 @@ use std::{
 };
 
 use bytes::BytesMut;
+use palisade_client::resolver::look_up;
 use palisade_control::Shape;
 use palisade_wire::{
     AccessKey, ClusterVersion, Encode, Frame, FrameDecoder, FrameKind, Initiator, Offer,
@@ -115,7 +116,10 @@ fn ask_all(config: &Config, key: Option<AccessKey>) -> Vec<(&NodeConfig, Answer)
 
 fn ask(config: &Config, key: Option<AccessKey>, other: &NodeConfig) -> Answer {
     let to = PeerAddress { node: other.node, shard: ShardId(0) };
-    let stream = TcpStream::connect_timeout(&(other.host, other.peer_port).into(), TIMEOUT)?;
+    let addresses = look_up(&other.location().peer_address(to.shard))?;
+    let dial = |address| TcpStream::connect_timeout(address, TIMEOUT);
+    let stream = dial(&addresses[0])
+        .or_else(|error| addresses[1..].iter().find_map(|next| dial(next).ok()).ok_or(error))?;
     stream.set_read_timeout(Some(TIMEOUT))?;
     stream.set_write_timeout(Some(TIMEOUT))?;
     let mut peer =

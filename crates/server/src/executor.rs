@@ -3,16 +3,14 @@
 use std::{
     cell::{Cell, RefCell},
     collections::BTreeMap,
-    mem,
-    net::SocketAddr,
-    process,
+    mem, process,
     rc::Rc,
     sync::Arc,
     time::Duration,
 };
 
 use palisade_clock::{read_monotonic_us, read_wall_us};
-use palisade_control::{Decision, MapUpdate, NodeDescriptor};
+use palisade_control::{Decision, Endpoint, MapUpdate, NodeDescriptor};
 use palisade_replication::{Append, InvalidMessage};
 use palisade_shard::{
     ConnectionId, Damage, Input, PeerBody, PeerMessage, RangeEnvelope, RefusalCause,
@@ -21,13 +19,15 @@ use palisade_shard::{
 use palisade_sync::Sender;
 use palisade_wal::{Log, SyncPlan};
 use palisade_wire::{
-    Encode, FrameKind, NodeId, PeerAddress, RangeId, Response, ShardId, write_frame,
+    ClusterVersion, Encode, FrameKind, NodeId, Outcome, PeerAddress, RangeId, Response, ShardId,
+    write_frame,
 };
 
 use crate::{
     framing::PartialFrames,
     inbox::Inbox,
     metrics::ShardReport,
+    network::Network,
     outbound::{Outbound, QueuedBytes},
     reactor::{kernel_entries, sleep, yield_now},
     refusals::{ConnectionError, Refusals, Side},
@@ -49,11 +49,12 @@ pub(crate) struct Executor {
     pub(crate) at: PeerAddress,
     pub(crate) clock: ShardClock,
     pub(crate) versions: Arc<SharedVersions>,
+    pub(crate) network: Network,
     pub(crate) inbox: Inbox,
     pub(crate) clients: RefCell<BTreeMap<ConnectionId, Rc<Outbound>>>,
     pub(crate) peers: RefCell<BTreeMap<PeerAddress, Rc<Outbound>>>,
     /// Peers that were added while the node runs, and are to be dialed.
-    added_peers: RefCell<Vec<(PeerAddress, SocketAddr, Rc<Outbound>)>>,
+    added_peers: RefCell<Vec<(PeerAddress, Endpoint, Rc<Outbound>)>>,
     was_added: Signal,
     /// Bytes of answers that wait for clients to read.
     pub(crate) queued_bytes: QueuedBytes,
@@ -89,6 +90,7 @@ impl Executor {
         at: PeerAddress,
         clock: ShardClock,
         versions: Arc<SharedVersions>,
+        network: Network,
         runtime: Runtime<Log, NodeTables>,
         siblings: Vec<Sender<ShardCommand>>,
         peers: BTreeMap<PeerAddress, Rc<Outbound>>,
@@ -100,6 +102,7 @@ impl Executor {
             at,
             clock,
             versions,
+            network,
             inbox: Inbox::default(),
             clients: RefCell::default(),
             peers: RefCell::new(peers),
@@ -336,6 +339,15 @@ impl Executor {
         self.runtime.borrow().shard().is_removed(node)
     }
 
+    /// Returns where this node reaches the client port of a shard, or `None` if it is unknown.
+    pub(crate) fn client_address(&self, at: PeerAddress) -> Option<Endpoint> {
+        let runtime = self.runtime.borrow();
+        let node = runtime.shard().client_addresses().iter().find(|it| it.node == at.node)?;
+        let advertised = node.client.get(usize::from(at.shard.0))?;
+        let is_own = at.node == self.at.node;
+        Some(if is_own { self.network.own_client_address(at.shard) } else { advertised.clone() })
+    }
+
     /// Takes in a change of the range map. Dials a node that was added.
     pub(crate) fn install(&self, update: MapUpdate) {
         match &update {
@@ -354,7 +366,7 @@ impl Executor {
     fn add_peer(&self, added: &NodeDescriptor) {
         let peer = PeerAddress { node: added.node, ..self.at };
         let mut peers = self.peers.borrow_mut();
-        if let Some(location) = added.location
+        if let Some(location) = &added.location
             && !added.is_removed
             && peer != self.at
             && !peers.contains_key(&peer)
@@ -368,7 +380,7 @@ impl Executor {
     }
 
     /// Waits for peers that were added, and returns them with their addresses.
-    pub(crate) async fn next_peers(&self) -> Vec<(PeerAddress, SocketAddr, Rc<Outbound>)> {
+    pub(crate) async fn next_peers(&self) -> Vec<(PeerAddress, Endpoint, Rc<Outbound>)> {
         self.was_added.wait().await;
         self.added_peers.take()
     }
@@ -430,8 +442,12 @@ impl Executor {
         for (connection, response) in replies {
             let Some(client) = clients.get(connection) else { continue };
             let frame = |out: &mut _| {
-                write_frame(out, FrameKind::Response, |out| {
-                    response.encode_for(client.version(), out);
+                write_frame(out, FrameKind::Response, |out| match &response.outcome {
+                    Outcome::RangeMap(topology) if client.version() == ClusterVersion::OLDEST => {
+                        let outcome = Outcome::RangeMap(self.network.without_names(topology));
+                        Response { outcome, ..*response }.encode(out);
+                    }
+                    _ => response.encode_for(client.version(), out),
                 });
             };
             if !client.push(frame) {

@@ -199,7 +199,10 @@ impl Handshake<'_> {
     }
 
     /// Returns the next frame, which must be of a kind, or the refusal to send.
-    async fn receive_as_acceptor(&mut self, kind: FrameKind) -> Result<Frame, ConnectionError> {
+    pub(crate) async fn receive_as_acceptor(
+        &mut self,
+        kind: FrameKind,
+    ) -> Result<Frame, ConnectionError> {
         match self.receive().await {
             Ok(frame) if frame.kind == kind => Ok(frame),
             Ok(frame) => Err(match (kind, frame.kind) {
@@ -216,7 +219,7 @@ impl Handshake<'_> {
     }
 
     /// Returns a welcome, or the refusal that came instead.
-    async fn receive_as_initiator(&mut self) -> Result<Frame, ConnectionError> {
+    pub(crate) async fn receive_as_initiator(&mut self) -> Result<Frame, ConnectionError> {
         let frame = self.receive().await?;
         match frame.kind {
             FrameKind::Welcome => Ok(frame),
@@ -236,7 +239,7 @@ impl Handshake<'_> {
     }
 }
 
-async fn timeout<T>(limit: Duration) -> Result<T, ConnectionError> {
+pub(crate) async fn timeout<T>(limit: Duration) -> Result<T, ConnectionError> {
     sleep(limit).await;
     Err(ConnectionError::TimedOut)
 }

@@ -12,7 +12,6 @@
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "drives the real machine")]
 
 mod client_connections;
-mod clock_config;
 mod config;
 mod discovery;
 mod executor;
@@ -26,6 +25,7 @@ mod log_progress;
 mod log_sync;
 mod memory;
 mod metrics;
+mod network;
 mod node;
 mod outbound;
 mod peer_connections;
@@ -37,16 +37,23 @@ mod secrets;
 mod shard_command;
 mod signal;
 mod sockets;
+mod stop_signals;
 mod tables;
 mod time;
+mod tunnel;
 mod versions;
 mod web;
 
-pub use clock_config::{ClockConfig, ClockSourceConfig};
-pub use config::{Config, ConfigError, LogBackend, LogConfig, ModeConfig, NodeConfig};
+pub use config::{
+    ClockConfig, ClockSourceConfig, Config, ConfigError, ConfigFile, DEFAULT_CLIENT_PORT,
+    ListenConfig, LogBackend, LogConfig, MAX_SHARDS, ModeConfig, NodeConfig, PORT_DISTANCE,
+    new_cluster_id,
+};
+pub use network::ListenError;
 pub use node::{StartError, run};
 pub use palisade_shard::Compression;
 #[cfg(feature = "planted-faults")]
 pub use planted::FaultConfig;
 pub use reactor::{ExecutorChoice, ExecutorConfig, ExecutorKind, LogFile};
 pub use secrets::{SecretError, read_secrets};
+pub use stop_signals::stop_signals;

@@ -2,9 +2,7 @@
 
 use std::{
     collections::BTreeMap,
-    io,
-    net::{SocketAddr, TcpListener as Probe, TcpStream},
-    panic, process,
+    io, net, panic, process,
     rc::Rc,
     sync::{
         Arc, OnceLock,
@@ -29,7 +27,7 @@ use palisade_wire::{AccessRole, ClusterSecret, ClusterVersion, PeerAddress, Shar
 use rustix::process::{
     DumpableBehavior, Resource, Rlimit, getrlimit, set_dumpable_behavior, setrlimit,
 };
-use signal_hook::{consts::TERM_SIGNALS, iterator::Signals, low_level::signal_name};
+use signal_hook::{consts::SIGHUP, iterator::Signals, low_level::signal_name};
 use thiserror::Error;
 
 use crate::{
@@ -43,12 +41,14 @@ use crate::{
     listener::accept,
     log_progress::LogProgress,
     log_sync::sync_log,
+    network::{ListenError, Network, own_address},
     outbound::Outbound,
     peer_connections::{dial_peer, serve_peer},
     reactor::{ExecutorChoice, ExecutorThread, IdleThread, TcpListener, sleep, spawn},
     refusals::Side,
     secrets::{SecretError, read_secrets},
     shard_command::ShardCommand,
+    stop_signals::stop_signals,
     tables::NodeTables,
     time::{ClockHandle, ClockThread, ShardClock},
     versions::SharedVersions,
@@ -63,9 +63,6 @@ const QUIET_TICK: Duration = Duration::from_millis(50);
 
 /// Time limit of a drain, for all shards together. Past it, the node stops without having drained.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// How long to wait for a port that is in use.
-const PORT_TIMEOUT: Duration = Duration::from_secs(3);
 
 const MAILBOX_CAPACITY: usize = 1024;
 
@@ -100,19 +97,14 @@ pub enum StartError {
     #[error(transparent)]
     Secret(#[from] SecretError),
     /// The node cannot listen on an address. Retryable once the port is free.
-    #[error("cannot listen on {address}: {source}; stop what uses the port, or configure another")]
-    Listen {
-        /// The address.
-        address: SocketAddr,
-        /// The kernel's error.
-        source: io::Error,
-    },
+    #[error(transparent)]
+    Listen(#[from] ListenError),
     /// The executor of a shard cannot start.
     #[error("the executor of a shard cannot start: {0}")]
     Executor(io::Error),
 }
 
-/// Runs a node until it receives SIGTERM, SIGQUIT or SIGINT, and then drains it. Calls `started`
+/// Runs a node until it receives one of the [`stop_signals`], and then drains it. Calls `started`
 /// once every shard listens. The node logs when it serves, which needs its peers.
 ///
 /// # Errors
@@ -133,38 +125,46 @@ pub fn run(mut config: Config, started: impl FnOnce()) -> Result<(), StartError>
     {
         tracing::warn!("a core dump would show the keys and the data: {error}");
     }
+    let age =
+        if matches!(DataDir::is_claimed(&config.data_dir), Ok(true)) { "existing" } else { "new" };
     let data_dir = Arc::new(DataDir::open(&config.data_dir, owner, &keys)?);
+    let path = &config.data_dir;
+    tracing::info!(
+        "node {} of cluster {cluster_id} uses the {age} data directory {path:?}",
+        node.0
+    );
     if data_dir.safe_backend(config.log.backend.into()) != config.log.backend.into() {
         tracing::info!("the file system copies on write, so the log uses the backend \"direct\"");
         config.log.backend = LogBackend::Direct;
     }
     let config = Arc::new(config);
-    for shard in 0..config.shards {
-        for address in listen_addresses(&config, ShardId(shard)) {
-            check_free(address).map_err(|source| StartError::Listen { address, source })?;
-        }
-    }
+    let network = Network::new(&config)?;
+    log_ports(&network, shards);
     raise_file_limit();
     let (executor, threads) = config.executor.start(shards).map_err(StartError::Executor)?;
     abort_on_panic();
     tracing::info!("the executor is {executor}");
-    let mut signals = Signals::new(TERM_SIGNALS).expect("signals can be caught");
+    let mut signals = Signals::new(stop_signals()).expect("signals can be caught");
 
     let (senders, receivers): (Vec<_>, Vec<_>) =
         (0..config.shards).map(|_| mailbox::<ShardCommand>(MAILBOX_CAPACITY)).unzip();
     let verdict = Arc::new(Watermark::default());
-    if let Some(address) = config.metrics_address {
-        let addresses = config.client_addresses().into_iter();
+    if let Some(address) = &config.metrics_address {
+        let advertised = config.client_addresses().into_iter().map(|it| it.client[0].clone());
         let overviews = OverviewCache::new(Access {
             cluster_id,
             node,
-            addresses: addresses.filter_map(|node| node.client.first().copied()).collect(),
+            addresses: [network.own_client_address(ShardId(0))]
+                .into_iter()
+                .chain(advertised)
+                .collect(),
             key: secrets.first().map(|secret| secret.key(AccessRole::Client)),
         });
         let shards = Shards { overviews, senders: senders.clone(), opened: verdict.clone() };
-        Probe::bind(address)
+        net::TcpListener::bind(own_address(address)?)
             .and_then(|listener| serve(listener, shards))
-            .map_err(|source| StartError::Listen { address, source })?;
+            .map_err(|source| ListenError { address: address.clone(), source })?;
+        tracing::info!("the web page and the metrics are at http://{address}/");
     }
     let (shapes, versions) = (Arc::new(Shapes::default()), Arc::new(SharedVersions::default()));
     let (times, mut shards) = (Arc::new(Times::default()), Vec::new());
@@ -176,6 +176,7 @@ pub fn run(mut config: Config, started: impl FnOnce()) -> Result<(), StartError>
         let drained = Arc::new(Watermark::default());
         let start = ShardThread {
             config: config.clone(),
+            network: network.clone(),
             choice: executor.clone(),
             secrets: secrets.clone(),
             data_dir: data_dir.clone(),
@@ -227,7 +228,8 @@ pub fn run(mut config: Config, started: impl FnOnce()) -> Result<(), StartError>
         let signal = signals.forever().next().and_then(signal_name).unwrap_or("a signal");
         tracing::info!("{signal}: draining; another one ends the node at once");
         thread::spawn(move || {
-            if signals.forever().next().is_some() {
+            // A terminal that closes sends two hangups.
+            if signals.forever().any(|signal| signal != SIGHUP) {
                 tracing::warn!("stopping without having drained");
                 process::exit(1);
             }
@@ -243,6 +245,14 @@ pub fn run(mut config: Config, started: impl FnOnce()) -> Result<(), StartError>
         tracing::warn!("{error}; the next start is as after a crash");
     }
     Ok(())
+}
+
+fn log_ports(network: &Network, shards: u16) {
+    let [clients, peers] = network.listen_addresses(ShardId(0)).map(|first| match shards {
+        1 => first.to_string(),
+        _ => format!("{first}-{}", first.port() + (shards - 1)),
+    });
+    tracing::info!("the ports are {clients} for clients, and {peers} for peers");
 }
 
 /// The stages of a shard's start: it has read its log, and then it has recovered and listens.
@@ -343,38 +353,6 @@ fn finish(shards: Vec<RunningShard>) -> Result<(), StartError> {
     Ok(())
 }
 
-/// Fails if another process listens on an address. The executor's listeners share their port
-/// (`SO_REUSEPORT`), so connections would go to both processes.
-///
-/// Waits up to [`PORT_TIMEOUT`] for a port in use: when a process ends, the kernel closes the
-/// listeners of its rings in the background.
-fn check_free(address: SocketAddr) -> io::Result<()> {
-    let deadline = Instant::now() + PORT_TIMEOUT;
-    loop {
-        match find_listener(address) {
-            Err(error) if error.kind() == io::ErrorKind::AddrInUse && Instant::now() < deadline => {
-                thread::sleep(Duration::from_millis(10));
-            }
-            result => return result,
-        }
-    }
-}
-
-fn find_listener(address: SocketAddr) -> io::Result<()> {
-    match Probe::bind(address) {
-        Ok(_) => Ok(()),
-        // Closed connections of an earlier process keep the port busy for a minute. Only a process
-        // that accepts connections is a conflict.
-        Err(error) if error.kind() == io::ErrorKind::AddrInUse => {
-            match TcpStream::connect_timeout(&address, PORT_TIMEOUT) {
-                Ok(_) => Err(error),
-                Err(_) => Ok(()),
-            }
-        }
-        Err(error) => Err(error),
-    }
-}
-
 /// Fails if the log holds a timestamp further ahead of this clock than a new leader's commits are
 /// and `max_offset_us`, the limit for messages of peers. This clock is then wrong now, or was wrong
 /// before. New timestamps would still be above those in the log, but each commit would wait as long
@@ -413,14 +391,9 @@ fn abort_on_panic() {
     }));
 }
 
-fn listen_addresses(config: &Config, shard: ShardId) -> [SocketAddr; 2] {
-    let own = config.own();
-    let address = |port: u16| SocketAddr::new(own.host, port + shard.0);
-    [address(own.client_port), address(own.peer_port)]
-}
-
 struct ShardThread {
     config: Arc<Config>,
+    network: Network,
     choice: ExecutorChoice,
     secrets: Vec<ClusterSecret>,
     data_dir: Arc<DataDir>,
@@ -474,6 +447,7 @@ fn open_files(
 async fn run_shard(start: ShardThread) -> Result<(), StartError> {
     let ShardThread {
         config,
+        network,
         choice,
         secrets,
         data_dir,
@@ -544,9 +518,9 @@ async fn run_shard(start: ShardThread) -> Result<(), StartError> {
     let mut runtime = Runtime::from_replayed(shard_config, ranges, replayed, files, clock.now())?;
     runtime.shard_mut().set_executor(choice.status());
     times.logged.advance(runtime.shard().logged_ts().to_bits());
-    let [client_address, peer_address] = listen_addresses(&config, shard);
+    let [client_address, peer_address] = network.listen_addresses(shard);
     let listen = |address| {
-        TcpListener::bind(address).map_err(|source| StartError::Listen { address, source })
+        TcpListener::bind(address).map_err(|source| ListenError { address: address.into(), source })
     };
     let (client_listener, peer_listener) = (listen(client_address)?, listen(peer_address)?);
     // Write nothing before all shards accept the configuration. A shard with a new log would record
@@ -560,7 +534,7 @@ async fn run_shard(start: ShardThread) -> Result<(), StartError> {
     }
     let node_clock = times.clock.get().expect("it has started before the verdict").clone();
     let clock = ShardClock::new(node_clock, clock, shard.0 == 0);
-    let executor = Executor::new(at, clock, versions, runtime, siblings, peers.clone());
+    let executor = Executor::new(at, clock, versions, network, runtime, siblings, peers.clone());
 
     let most = max_connections(config.shards);
     let gate = Rc::new(Gate::new(config.cluster_id, at, shape, &secrets));

@@ -1,9 +1,10 @@
 //! Connections between shards of different nodes. Each shard dials a connection to send on.
 
-use std::{net::SocketAddr, rc::Rc, time::Duration};
+use std::{rc::Rc, time::Duration};
 
 use bytes::BytesMut;
 use futures_lite::FutureExt;
+use palisade_control::Endpoint;
 use palisade_shard::{Input, PeerMessage};
 use palisade_wire::{
     AccessKey, ClusterVersion, Encode, FrameDecoder, FrameKind, Initiator, NodeId, Offer,
@@ -15,13 +16,12 @@ use crate::{
     executor::Executor,
     handshake::{Gate, Handshake, nonce},
     outbound::Outbound,
-    reactor::{Connection, connect, sleep, spawn},
+    reactor::{Connection, sleep, spawn},
     refusals::{ConnectionError, Side},
     sockets::{duplicate, prepare_for_peer, remote_address},
     time::Link,
 };
 
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 /// How long the clock keeps its connections to a node that was removed, at most.
@@ -34,16 +34,18 @@ pub(crate) async fn dial_peer(
     executor: Rc<Executor>,
     gate: Rc<Gate>,
     to: PeerAddress,
-    address: SocketAddr,
+    address: Endpoint,
     outbound: Rc<Outbound>,
 ) {
     if to.shard.0 == 0 {
-        spawn(dial_clock(executor.clone(), gate.clone(), (to, address), outbound.clone()));
+        spawn(dial_clock(executor.clone(), gate.clone(), (to, address.clone()), outbound.clone()));
     }
     // A peer that is down is reported once. A refusal needs an operator, and is repeated.
     let mut is_reported = false;
     while !outbound.has_ended() {
-        match open(&gate, (to, address), Offer::NEWEST, executor.versions.oldest_peer()).await {
+        match open(&executor, &gate, (to, &address), Offer::NEWEST, executor.versions.oldest_peer())
+            .await
+        {
             Ok(_) if outbound.has_ended() => return,
             Ok((mut connection, _, version, proof)) => {
                 is_reported = false;
@@ -57,7 +59,7 @@ pub(crate) async fn dial_peer(
             }
             Err(ConnectionError::Refused(Refusal::Removed))
                 if !executor.is_removed(gate.at.node)
-                    && proves_removal(&gate, to, address).await =>
+                    && proves_removal(&executor, &gate, (to, &address)).await =>
             {
                 tracing::error!(
                     "{}: {to} says that this node was removed from the cluster, shutting down. \
@@ -82,13 +84,13 @@ pub(crate) async fn dial_peer(
 async fn dial_clock(
     executor: Rc<Executor>,
     gate: Rc<Gate>,
-    (to, address): (PeerAddress, SocketAddr),
+    (to, address): (PeerAddress, Endpoint),
     outbound: Rc<Outbound>,
 ) {
     let dial = async |oldest| {
         let offer = Offer { asks_time: true, ..Offer::NEWEST };
         let (mut connection, mut decoder, _, proof) =
-            open(&gate, (to, address), offer, oldest).await?;
+            open(&executor, &gate, (to, &address), offer, oldest).await?;
         if let Some(proof) = proof {
             let mut handshake = Handshake { connection: &mut connection, decoder: &mut decoder };
             handshake.send(FrameKind::Proof, &proof).await?;
@@ -130,9 +132,9 @@ async fn hand_to_clock(
 
 /// Returns true if a peer repeats, after it has proved its key, that this node was removed. Any
 /// process that has taken the peer's address can refuse a connection before that.
-async fn proves_removal(gate: &Gate, to: PeerAddress, address: SocketAddr) -> bool {
+async fn proves_removal(executor: &Executor, gate: &Gate, peer: (PeerAddress, &Endpoint)) -> bool {
     let offer = Offer { asks_shape: true, ..Offer::NEWEST };
-    let opened = open(gate, (to, address), offer, ClusterVersion::OLDEST).await;
+    let opened = open(executor, gate, peer, offer, ClusterVersion::OLDEST).await;
     let Ok((mut connection, mut decoder, _, proof)) = opened else { return false };
     let handshake = Handshake { connection: &mut connection, decoder: &mut decoder };
     handshake.refusal_after(proof).await == Some(Refusal::Removed)
@@ -140,12 +142,13 @@ async fn proves_removal(gate: &Gate, to: PeerAddress, address: SocketAddr) -> bo
 
 /// Returns a connection, what was received on it, its version, and the proof to send on it.
 async fn open(
+    executor: &Executor,
     gate: &Gate,
-    (to, address): (PeerAddress, SocketAddr),
+    (to, address): (PeerAddress, &Endpoint),
     offer: Offer,
     oldest: ClusterVersion,
 ) -> Result<(Connection, FrameDecoder, ClusterVersion, Option<Proof>), ConnectionError> {
-    let mut connection = connect(address, CONNECT_TIMEOUT).await?;
+    let mut connection = executor.network.connect(address).await?;
     prepare_for_peer(&connection)?;
     let key = gate.own_key;
     let hello = PeerHello {

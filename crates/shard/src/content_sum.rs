@@ -8,7 +8,7 @@ use std::{mem, net::IpAddr, sync::Arc};
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
-use palisade_control::{NodeDescriptor, NodeLocation, Placement, RangeDescriptor};
+use palisade_control::{Host, NodeDescriptor, NodeLocation, Placement, RangeDescriptor};
 use palisade_storage::ReadError;
 use palisade_txn::{CommitCommand, Fingerprint, OutcomePieces, Prepare, Prepared};
 use palisade_wire::{Mode, Origin, PeerAddress, RangeId, RestoreMark, Span, TxnId};
@@ -188,8 +188,9 @@ fn add_node(sum: &mut Fingerprint, descriptor: &NodeDescriptor) {
     add_list(sum, registrars.iter().map(|node| [node.0.into()]));
     if let Some(NodeLocation { host, client_port, peer_port }) = location {
         match host {
-            IpAddr::V4(host) => sum.add(FIELD, &host.octets()),
-            IpAddr::V6(host) => sum.add(FIELD, &host.octets()),
+            Host::Ip(IpAddr::V4(host)) => sum.add(FIELD, &host.octets()),
+            Host::Ip(IpAddr::V6(host)) => sum.add(FIELD, &host.octets()),
+            Host::Name(name) => sum.add(FIELD, name.as_bytes()),
         }
         sum.add_numbers(FIELD, [*client_port, *peer_port].map(u64::from));
     }

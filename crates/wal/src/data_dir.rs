@@ -345,6 +345,18 @@ impl DataDir {
         path.join(IDENTITY).try_exists().map_err(failed("read", path))
     }
 
+    /// Returns the owner and the format of a directory, or `None` if it has no data. Takes no lock.
+    ///
+    /// # Errors
+    /// [`DataDirError::Damaged`] if its identity is damaged or lost (not retryable), or
+    /// [`DataDirError::Io`].
+    pub fn peek(path: &Path) -> Result<Option<(Owner, u32)>, DataDirError> {
+        match Identity::read(&path.join(IDENTITY))? {
+            Some(identity) => Ok(Some((identity.owner(), identity.format_version))),
+            None => refuse_lost_identity(path).map(|()| None),
+        }
+    }
+
     /// Checks that a directory without an owner holds no files of other programs. `own` are the
     /// files that the caller writes before [`DataDir::claim`]. Hidden files are ignored.
     ///

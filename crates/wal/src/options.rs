@@ -63,7 +63,8 @@ impl LogOptions {
                 Self::MIN_SEGMENT_BYTES
             ));
         }
-        let least = (3 + self.segments_ahead() as u64) * self.segment_bytes;
+        let least = (3 + self.segments_ahead() as u64).checked_mul(self.segment_bytes);
+        let least = least.ok_or("the log segments are too large for any limit")?;
         if self.limit_bytes < least {
             return Err(format!(
                 "a log limit of {} bytes is too low for segments of {} bytes: it must be at least \

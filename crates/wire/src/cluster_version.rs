@@ -51,6 +51,7 @@ pub const VERSIONS: &[VersionInfo] = &[
             "replicas are compared by their content instead of its encoding",
             "`palisade recover` continues a cluster whose majority is lost",
             "`clock.source = \"cluster\"` lets the cluster keep its own time",
+            "`palisade node add` takes host names",
         ],
     },
 ];

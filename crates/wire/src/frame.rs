@@ -67,6 +67,9 @@ pub enum FrameKind {
     Shape = 9,
     /// A message between the clocks of two nodes. From version 20 on.
     Time = 10,
+    /// A client's first frame after its handshake: the [`PeerAddress`](crate::PeerAddress) of
+    /// another shard, to which all further bytes are relayed. From version 20 on.
+    Tunnel = 11,
 }
 
 impl FrameKind {
@@ -82,6 +85,7 @@ impl FrameKind {
             8 => Self::Refusal,
             9 => Self::Shape,
             10 => Self::Time,
+            11 => Self::Tunnel,
             tag => return Err(WireError::UnknownTag { what: "frame kind", tag }),
         })
     }
@@ -138,6 +142,11 @@ impl FrameDecoder {
     /// Returns a decoder for the frames of a handshake, whose payload is short.
     pub fn for_handshake() -> Self {
         Self { buffer: BytesMut::new(), max_bytes: MAX_HANDSHAKE_BYTES }
+    }
+
+    /// Accepts only the frames of a handshake again.
+    pub fn begin_handshake(&mut self) {
+        self.max_bytes = MAX_HANDSHAKE_BYTES;
     }
 
     /// Accepts frames of any allowed length, after a handshake.

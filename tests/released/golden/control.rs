@@ -1,6 +1,6 @@
 //! The shape of a cluster, its range map, and the messages that change the map.
 
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{Ipv4Addr, Ipv6Addr};
 
 use palisade_clock::Timestamp;
 use palisade_control::{
@@ -99,7 +99,7 @@ fn updates_of_the_range_map_keep_their_bytes() {
         is_drained: true,
         is_removed: false,
         zone: "east".to_owned(),
-        location: Some(locations()[0]),
+        location: Some(locations()[0].clone()),
         registrars: vec![NodeId(1), NodeId(2)],
     };
     let removed = NodeDescriptor { is_removed: true, location: None, ..node.clone() };
@@ -148,7 +148,7 @@ fn reports_for_repairs_keep_their_bytes() {
 
 #[test]
 fn topology_keeps_its_bytes() {
-    let client: Vec<_> = locations().map(|it| SocketAddr::new(it.host, it.client_port)).into();
+    let client: Vec<_> = locations().map(|it| it.host.with_port(it.client_port)).into();
     let topologies = [None, Some(Timestamp::from_bits(1 << 60))].map(|now_ts| Topology {
         cluster_id: 1 << 47,
         nodes: vec![NodeAddress { node: NODE, client: client.clone() }],

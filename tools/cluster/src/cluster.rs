@@ -135,6 +135,19 @@ impl Cluster {
     /// Returns [`ClusterError::NoPorts`], or [`ClusterError::Io`] if a file or a process cannot be
     /// created.
     pub fn start(options: ClusterOptions) -> Result<Self, ClusterError> {
+        let mut cluster = Self::prepare(options)?;
+        for number in 0..cluster.options.nodes {
+            cluster.start_node(number)?;
+        }
+        Ok(cluster)
+    }
+
+    /// Returns a cluster whose nodes are configured, and not started yet.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Cluster::start`].
+    pub fn prepare(options: ClusterOptions) -> Result<Self, ClusterError> {
         let parent = options.data_dir.clone().unwrap_or_else(std::env::temp_dir);
         fs::create_dir_all(&parent).map_err(failed("create the data directory"))?;
         let dir = tempfile::Builder::new()
@@ -144,7 +157,8 @@ impl Cluster {
         let ports = free_ports(2 * options.nodes * options.shards).ok_or(ClusterError::NoPorts)?;
         let node = |number: u16| NodeConfig {
             node: NodeId(number),
-            host: *options.hosts.get(usize::from(number)).unwrap_or(&Ipv4Addr::LOCALHOST.into()),
+            host: (*options.hosts.get(usize::from(number)).unwrap_or(&Ipv4Addr::LOCALHOST.into()))
+                .into(),
             client_port: ports + 2 * number * options.shards,
             peer_port: ports + (2 * number + 1) * options.shards,
             joined: false,
@@ -164,31 +178,21 @@ impl Cluster {
             data_dir: dir.path().join(format!("node-{number}")),
             shards: options.shards,
             ranges_per_mode: Some(options.ranges_per_mode),
-            peer_round_trip_ms: 0,
             rebuild_after_s: options.rebuild_after_s,
             scrub_s: options.scrub_s,
-            max_snapshot_age_s: 60,
             retention_s: options.retention_s,
             mode: Some(options.mode),
-            memory_limit_bytes: None,
             executor: options.executor,
             log: LogConfig { slow_after_syncs: slow_after_syncs(number), ..options.log },
             clock: options.clock,
             secret_file: secret_file.clone(),
             encryption_key_file: options.encryption_key_file.clone(),
-            allow_unauthenticated: false,
-            metrics_address: None,
-            #[cfg(feature = "planted-faults")]
-            planted_fault: None,
             nodes: nodes.clone(),
+            ..Config::default()
         };
         let configs = (0..options.nodes).map(config).collect();
         let processes = (0..options.nodes).map(|_| None).collect();
-        let mut cluster = Self { options, dir, configs, processes };
-        for number in 0..cluster.options.nodes {
-            cluster.start_node(number)?;
-        }
-        Ok(cluster)
+        Ok(Self { options, dir, configs, processes })
     }
 
     /// Starts a node that is not part of the cluster yet, and returns its addresses. `palisade node
@@ -354,13 +358,13 @@ impl Cluster {
     /// Returns the client addresses of all shards of all nodes.
     pub fn addresses(&self) -> Vec<SocketAddr> {
         let nodes = self.configs[0].client_addresses();
-        nodes.into_iter().flat_map(|node| node.client).collect()
+        nodes.into_iter().flat_map(|node| node.client).map(|it| it.socket_address()).collect()
     }
 
     /// Returns the address at which peers connect to a node's first shard.
     pub fn peer_address(&self, node: u16) -> SocketAddr {
         let own = &self.configs[usize::from(node)].nodes[usize::from(node)];
-        SocketAddr::new(own.host, own.peer_port)
+        own.host.with_port(own.peer_port).socket_address()
     }
 
     /// Returns options for a client that connects to no other cluster.

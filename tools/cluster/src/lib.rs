@@ -19,4 +19,4 @@ pub use palisade_server::FaultConfig;
 pub use palisade_server::{
     ClockConfig, ClockSourceConfig, Compression, ExecutorConfig, LogBackend, LogConfig, ModeConfig,
 };
-pub use ports::free_ports;
+pub use ports::{free_ports, free_ports_at};

@@ -1,6 +1,7 @@
 //! Free ports on the loopback address.
 
 use std::{
+    collections::BTreeSet,
     mem,
     net::{Ipv4Addr, TcpListener},
     ops::Range,
@@ -22,11 +23,17 @@ const BLOCK_PORTS: u16 = 16;
 /// No other call returns these ports until this process ends, in any process. So a node finds its
 /// ports free when it starts again. Other programs may still take them.
 pub fn free_ports(ports: u16) -> Option<u16> {
+    free_ports_at(&[0], ports)
+}
+
+/// Returns a port, like [`free_ports`], above which `ports` are free at each of the `distances`.
+pub fn free_ports_at(distances: &[u16], ports: u16) -> Option<u16> {
     let blocks = CANDIDATES.start / BLOCK_PORTS..CANDIDATES.end / BLOCK_PORTS;
     (0..1_000).find_map(|_| {
         let first = fastrand::u16(blocks.clone()) * BLOCK_PORTS;
-        let wanted = first..first + ports;
-        let locks: Option<Vec<_>> = wanted.clone().step_by(BLOCK_PORTS.into()).map(lock).collect();
+        let wanted = distances.iter().flat_map(|it| first + it..first + it + ports);
+        let needed: BTreeSet<_> = wanted.clone().map(|port| port - port % BLOCK_PORTS).collect();
+        let locks: Option<Vec<_>> = needed.into_iter().map(lock).collect();
         let is_free = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok();
         let locks = locks.filter(|_| wanted.into_iter().all(is_free))?;
         mem::forget(locks);
@@ -42,8 +49,6 @@ fn lock(first: u16) -> Option<UnixDatagram> {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
     use super::*;
 
     /// Without the locks, 200 random blocks of 1,250 would repeat one almost certainly.

@@ -2,11 +2,13 @@
 
 use std::{
     cell::{Cell, RefCell},
-    net::SocketAddr,
     time::{Duration, Instant},
 };
 
-use palisade_client::{Change, Client, ClientError, ClientOptions, CommitProtocol, Mode, RangeMap};
+use palisade_client::{
+    Change, Client, ClientBuilder, ClientError, ClientOptions, CommitProtocol, Mode, RangeMap,
+    resolver::Endpoint,
+};
 use palisade_cluster::{Cluster, ClusterError, ClusterOptions};
 use palisade_history::History;
 use palisade_load::{Audit, Keys, LoadError, LoadOptions, Measured, Moment, Percentiles, Workload};
@@ -91,7 +93,7 @@ pub enum Servers {
     /// Processes that were started for the run.
     Started(Box<Cluster>),
     /// The client addresses of a cluster that is already running, and how to connect.
-    Running(Vec<SocketAddr>, ClientOptions),
+    Running(Vec<Endpoint>, ClientOptions),
 }
 
 /// A run that finished.
@@ -146,13 +148,17 @@ async fn run(servers: Servers, trial: &Trial) -> Result<Finished, TrialError> {
     let (mut cluster, addresses, options) = match servers {
         Servers::Started(mut cluster) => {
             cluster.wait_until_serving().await?;
-            let (addresses, options) = (cluster.addresses(), cluster.client_options());
+            let (addresses, options) = (
+                cluster.addresses().into_iter().map(Endpoint::from).collect(),
+                cluster.client_options(),
+            );
             (Some(cluster), addresses, options)
         }
         Servers::Running(addresses, options) => (None, addresses, options),
     };
     let options = ClientOptions { commit_protocol: trial.protocol, ..options };
-    let client = Client::connect_local(&addresses, options).await?;
+    let client = ClientBuilder::from(options).connect_local_to(addresses).await?;
+    client.internal().wait_until_dialed().await;
     let topology = client.topology().await?;
     let keys = Keys::new(&topology, trial.mode, trial.keys)
         .ok_or_else(|| TrialError::NoRange(trial.mode_name()))?;

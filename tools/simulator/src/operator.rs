@@ -1,9 +1,7 @@
 //! The operator of a cluster: moves ranges, changes their replication mode, drains nodes, transfers
 //! leadership, and removes nodes from chains. It acts through requests, as a client does.
 
-use std::net::{IpAddr, Ipv4Addr};
-
-use palisade_control::{Change, NodeLocation, Placement, RangeDescriptor};
+use palisade_control::{Change, Host, NodeLocation, Placement, RangeDescriptor};
 use palisade_shard::ConnectionId;
 use palisade_wire::{Mode, Operation, PeerAddress, RangeId, Request, Role};
 
@@ -18,7 +16,7 @@ pub(crate) struct Operator {
 
 /// The simulated network needs no addresses.
 pub(crate) const LOCATION: NodeLocation =
-    NodeLocation { host: IpAddr::V4(Ipv4Addr::LOCALHOST), client_port: 1, peer_port: 1 };
+    NodeLocation { host: Host::LOOPBACK, client_port: 1, peer_port: 1 };
 
 impl Operator {
     fn ask(&mut self, to: PeerAddress, operation: Operation, world: &mut World) {

@@ -77,12 +77,12 @@ impl NodeLocation {
 
     fn of(location: control::NodeLocation) -> Self {
         let control::NodeLocation { host, client_port, peer_port } = location;
-        Self { host, client_port, peer_port }
+        Self { host: host.ip_or_unspecified(), client_port, peer_port }
     }
 
     pub(super) fn internal(self) -> control::NodeLocation {
         let Self { host, client_port, peer_port } = self;
-        control::NodeLocation { host, client_port, peer_port }
+        control::NodeLocation { host: host.into(), client_port, peer_port }
     }
 }
 
@@ -91,13 +91,19 @@ impl NodeLocation {
 pub struct NodeAddress {
     /// The id of the node.
     pub node: NodeId,
-    /// One address per shard, in the order of the shards.
+    /// One address per shard, in the order of the shards. A host name is given as its last known
+    /// address, or as `0.0.0.0` if this client has not resolved it.
     pub client: Vec<SocketAddr>,
 }
 
 impl NodeAddress {
     pub(super) fn of(address: control::NodeAddress) -> Self {
         let control::NodeAddress { node, client } = address;
-        Self { node, client }
+        Self { node, client: client.iter().map(control::Endpoint::socket_address).collect() }
+    }
+
+    pub(super) fn internal(self) -> control::NodeAddress {
+        let Self { node, client } = self;
+        control::NodeAddress { node, client: client.into_iter().map(Into::into).collect() }
     }
 }

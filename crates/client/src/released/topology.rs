@@ -48,8 +48,7 @@ impl Topology {
 
     pub(super) fn internal(self) -> control::Topology {
         let Self { cluster_id, nodes, ranges, now_ts } = self;
-        let address = |NodeAddress { node, client }| control::NodeAddress { node, client };
-        let nodes = nodes.into_iter().map(address).collect();
+        let nodes = nodes.into_iter().map(NodeAddress::internal).collect();
         control::Topology { cluster_id, nodes, ranges: ranges.internal(), now_ts }
     }
 

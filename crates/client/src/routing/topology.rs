@@ -1,8 +1,6 @@
 //! Requests the topology and takes it in, at the times that `refreshes` chooses.
 
-use std::net::SocketAddr;
-
-use palisade_control::Topology;
+use palisade_control::{Endpoint, Topology};
 use palisade_wire::{Operation, Request};
 
 use super::{Router, RouterEffect};
@@ -17,7 +15,7 @@ impl Router {
     /// Returns the addresses that the driver should ask for the topology: none while most nodes are
     /// connected. Otherwise `first`, with which the client was opened, and those of the known
     /// nodes, where other nodes may listen by now. Connected addresses are left out.
-    pub fn addresses_to_search(&self, first: &[SocketAddr]) -> Vec<SocketAddr> {
+    pub fn addresses_to_search(&self, first: &[Endpoint]) -> Vec<Endpoint> {
         let topology = self.topology();
         let open: Vec<_> = self.routes.links.shards().collect();
         let nodes = topology.nodes.iter();
@@ -27,7 +25,7 @@ impl Router {
             return Vec::new();
         }
         let known = nodes.filter_map(|known| known.client.first());
-        let mut addresses: Vec<_> = first.iter().chain(known).copied().collect();
+        let mut addresses: Vec<_> = first.iter().chain(known).cloned().collect();
         let open: Vec<_> = open.iter().filter_map(|at| topology.client_address(*at)).collect();
         addresses.retain(|address| !open.contains(address));
         addresses.sort_unstable();

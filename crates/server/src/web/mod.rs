@@ -5,14 +5,13 @@
 //! once the page has not been requested for 30 s.
 
 use std::{
-    net::SocketAddr,
     sync::Arc,
     time::{Duration, SystemTime},
 };
 
 use hyper::body::Bytes;
-use palisade_client::{Client, ClientError, ClientOptions};
-use palisade_control::{ClockVerdict, Health, RangeDescriptor, Topology};
+use palisade_client::{Client, ClientBuilder, ClientError, ClientOptions};
+use palisade_control::{ClockVerdict, Endpoint, Health, RangeDescriptor, Topology};
 use palisade_wire::{AccessKey, Mode, NodeId, PeerAddress, RangeId, ShardId, ShardStatus};
 use serde::Serialize;
 use tokio::{
@@ -40,7 +39,7 @@ pub(crate) struct Access {
     /// The node that serves the page.
     pub(crate) node: NodeId,
     /// Addresses for clients.
-    pub(crate) addresses: Vec<SocketAddr>,
+    pub(crate) addresses: Vec<Endpoint>,
     pub(crate) key: Option<AccessKey>,
 }
 
@@ -128,7 +127,8 @@ impl OverviewCache {
                     key,
                     ..ClientOptions::default()
                 };
-                let client = Client::connect(addresses, options).await?;
+                let client = ClientBuilder::from(options).connect_to(addresses.clone()).await?;
+                client.internal().wait_until_dialed().await;
                 open.client = Some(client.clone());
                 tokio::task::spawn_local(self.clone().close_when_unused());
                 client

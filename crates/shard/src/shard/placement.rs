@@ -8,7 +8,7 @@
 use std::mem;
 
 use palisade_clock::Now;
-use palisade_control::{NodeDescriptor, RangeDescriptor};
+use palisade_control::{NodeAddress, NodeDescriptor, RangeDescriptor};
 use palisade_replication::{Append, Context};
 use palisade_wire::{ClusterVersion, Mode, NodeId, PeerAddress, RangeId};
 
@@ -43,6 +43,11 @@ impl Shard {
     /// Returns true if a node was removed from the cluster. If it is this one, it must stop.
     pub fn is_removed(&self, node: NodeId) -> bool {
         self.ranges.node(node).is_some_and(|known| known.is_removed)
+    }
+
+    /// Returns the advertised client addresses of the nodes that were not removed.
+    pub fn client_addresses(&self) -> &[NodeAddress] {
+        &self.config.nodes
     }
 
     /// Returns the nodes that were added to the running cluster, as far as this shard knows, and

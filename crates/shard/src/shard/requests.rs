@@ -234,8 +234,13 @@ impl Shard {
                 if !change.is_for_administrators() {
                     return Err(Rejection::InvalidChange);
                 }
-                if matches!(change, Change::AddNode { .. }) && !self.may_add_nodes() {
-                    return Err(Rejection::NotConfigured);
+                if let Change::AddNode { location, .. } = &change {
+                    if !self.may_add_nodes() {
+                        return Err(Rejection::NotConfigured);
+                    }
+                    if self.versions().cluster < location.oldest_version() {
+                        return Err(Rejection::InvalidChange);
+                    }
                 }
                 let proposed_us = self.clock.wall_us(now);
                 let decision = Decision { change, reason: Reason::Requested, proposed_us };

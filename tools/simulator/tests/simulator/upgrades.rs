@@ -1,8 +1,6 @@
 //! Clusters before, during and after a finalization, as scripts. A third of the random runs upgrade
 //! under faults as well.
 
-use std::net::Ipv4Addr;
-
 use palisade_control::{Change, NodeLocation};
 use palisade_simulator::{Parameters, Trace, World};
 use palisade_wire::{ClusterVersion, NodeId, Operation, Outcome, RangeId, Rejection};
@@ -104,16 +102,19 @@ fn finalization_waits_for_every_node_and_outlives_its_leader() {
     }
 }
 
-/// Finalizes three nodes, and adds a fourth.
+/// Finalizes three nodes, and adds a fourth by its host name.
 fn add_node_after_finalization(parameters: Parameters) -> World {
     let mut world = started(Parameters { joins: true, ..parameters });
     replace(&mut world, 0..4, NEW);
+    let location = NodeLocation { host: "db-3".parse().unwrap(), client_port: 1, peer_port: 1 };
+    let add = Operation::Control(Change::AddNode { node: NodeId(3), location }.to_bytes());
+    let leader = world.await_leader(RangeId::CONTROL);
+    let refused = Some(Outcome::Rejected(Rejection::InvalidChange));
+    assert_eq!(world.ask(leader, add.clone(), SECOND_US), refused, "version 19 knows no names");
     assert_eq!(finalize(&mut world), Some(Outcome::ControlDone));
     let is_new = |world: &World, node| world.shard(at(node)).unwrap().versions().cluster == NEW;
     assert!(world.wait_for(10 * SECOND_US, |world| (0..3).all(|node| is_new(world, node))));
     assert_eq!(world.directory_version(3), OLD);
-    let location = NodeLocation { host: Ipv4Addr::LOCALHOST.into(), client_port: 1, peer_port: 1 };
-    let add = Operation::Control(Change::AddNode { node: NodeId(3), location }.to_bytes());
     let leader = world.await_leader(RangeId::CONTROL);
     assert_eq!(world.ask(leader, add, SECOND_US), Some(Outcome::ControlDone));
     world.run_for(10 * SECOND_US);

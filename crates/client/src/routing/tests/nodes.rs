@@ -59,7 +59,7 @@ fn client_searches_and_changes_addresses_only_of_nodes_without_a_connection() {
     cluster.step(RouterInput::Disconnected(node(2)));
     assert_eq!(cluster.router.addresses_to_search(&first), [7000, 7002, 9000].map(address));
     let mut later = cluster.router.topology().clone();
-    later.nodes.iter_mut().for_each(|known| known.client[0].set_port(8000 + known.node.0));
+    later.nodes.iter_mut().for_each(|known| known.client[0].port = 8000 + known.node.0);
     cluster.step(RouterInput::Found(Box::new(later)));
     let known = [0, 1, 2].map(|at| cluster.router.topology().client_address(node(at)).unwrap());
     assert_eq!(known, [8000, 7001, 8002].map(address));

@@ -73,27 +73,10 @@ impl ClockConfig {
             _ => TimeKind::Utc,
         }
     }
-
-    pub(crate) fn check(&self, peer_round_trip_ms: u16) -> Result<(), String> {
-        let Self { source, bound_us, max_offset_us } = *self;
-        if bound_us > max_offset_us {
-            return Err(format!(
-                "clock.bound_us ({bound_us}) must not be above clock.max_offset_us ({max_offset_us})"
-            ));
-        }
-        let least_us = least_cluster_offset_us(peer_round_trip_ms);
-        if source == Some(ClockSourceConfig::Cluster) && max_offset_us < least_us {
-            return Err(format!(
-                "clock.max_offset_us ({max_offset_us}) must be at least {least_us} with \
-                 clock.source = \"cluster\""
-            ));
-        }
-        Ok(())
-    }
 }
 
 /// Returns the least `max_offset_us` for the cluster's own time: half a round trip, and the growth
 /// of the bound in two seconds without a timekeeper.
-fn least_cluster_offset_us(peer_round_trip_ms: u16) -> u64 {
+pub(super) fn least_cluster_offset_us(peer_round_trip_ms: u16) -> u64 {
     2_000 + u64::from(peer_round_trip_ms) * 500
 }

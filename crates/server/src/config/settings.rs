@@ -1,22 +1,30 @@
-//! The configuration file of a node.
+//! The settings of a node, and their defaults.
 
-use std::{
-    net::{IpAddr, SocketAddr},
-    path::{Path, PathBuf},
-};
+use std::path::PathBuf;
 
-use palisade_control::{Bootstrap, MAX_RANGES, NodeAddress, Shape};
+use palisade_control::{Bootstrap, Endpoint, Host, NodeAddress, NodeLocation, Shape};
 use palisade_shard::{Compression, LOG_AHEAD_BYTES, MEMORY_RETENTION_US};
 use palisade_wal::{Backend, LogOptions};
 use palisade_wire::{ClusterVersion, MAX_SNAPSHOT_AGE_US, Mode, NodeId, PeerAddress, ShardId};
 use serde::{Deserialize, Serialize};
-use thiserror::Error;
 
-use crate::{clock_config::ClockConfig, memory::available_bytes, reactor::ExecutorConfig};
+use super::clock::ClockConfig;
+use crate::{memory::available_bytes, reactor::ExecutorConfig};
 
-/// The configuration of a node.
+/// Limit on the shards of a node.
+pub const MAX_SHARDS: u16 = 256;
+
+/// The port for clients of a node's first shard, unless it is configured.
+pub const DEFAULT_CLIENT_PORT: u16 = 7000;
+
+/// Distance from the default port for clients to that for peers. It leaves room for all shards.
+pub const PORT_DISTANCE: u16 = 300;
+
+const _: () = assert!(PORT_DISTANCE >= MAX_SHARDS);
+
+/// The configuration of a node. The default is a single node on the loopback address.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, default)]
 pub struct Config {
     /// Id of the cluster. The same on all of its nodes, and unique among clusters.
     pub cluster_id: u64,
@@ -29,87 +37,151 @@ pub struct Config {
     pub shards: u16,
     /// Half the number of ranges: in mode `mixed`, the number of ranges of each mode. Fixed at the
     /// first start. `None` means the cluster's recorded value, and 6 for a new cluster.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub ranges_per_mode: Option<u16>,
     /// Replication mode of the ranges. Fixed at the first start. `None` means the cluster's
-    /// recorded value, and `mixed` for a new cluster.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// recorded value, and `raft` for a new cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub mode: Option<ModeConfig>,
     /// Network round trip between the two most distant nodes, in milliseconds, at most 500. 0
     /// within one data center. Larger values delay failure detection, and so failovers.
-    #[serde(default, skip_serializing_if = "is_zero")]
+    #[serde(skip_serializing_if = "is_zero")]
     pub peer_round_trip_ms: u16,
     /// How long a node may be unavailable before its replicas are rebuilt on others, in seconds.
     /// Replicas that have been uneven over the nodes for as long move, too. 0 for never.
-    #[serde(default = "default_rebuild_after_s")]
     pub rebuild_after_s: u64,
     /// How long a snapshot stays readable, in seconds. A backup must read all data within this
     /// time. Replaced versions that a snapshot reads stay in memory.
-    #[serde(default = "default_max_snapshot_age_s")]
     pub max_snapshot_age_s: u64,
     /// How long replaced versions can be read and watched, in seconds. Beyond the default of 1,
     /// they are kept in tables, which takes up to four times the bytes written in that time. It may
     /// change at any start, and should be the same on all nodes.
-    #[serde(default = "default_retention_s")]
     pub retention_s: u64,
     /// Time within which all data on disk is read and compared with its checksums, in seconds. 0
     /// for never.
-    #[serde(default = "default_scrub_s")]
     pub scrub_s: u64,
     /// What runs the tasks of each shard. It may change at any start.
-    #[serde(default)]
     pub executor: ExecutorConfig,
     /// Memory for the rows of all shards, in bytes. By default, half of what the machine has, or of
     /// the limit of the container or service. Rows beyond it are read from disk. Those that have
     /// changed since the last checkpoint stay in memory.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub memory_limit_bytes: Option<u64>,
     /// Settings of the log of each shard.
-    #[serde(default)]
     pub log: LogConfig,
     /// Settings of the clock.
-    #[serde(default)]
     pub clock: ClockConfig,
     /// File with the secret of the cluster, from `palisade key create`. Needed unless all nodes are
     /// on loopback addresses. With a second secret on another line, the keys of both are accepted.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub secret_file: Option<PathBuf>,
     /// File with the key that encrypts the data directory, from `palisade key create --encryption`.
     /// It must be set at the first start. The key on the first line replaces one on another line.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub encryption_key_file: Option<PathBuf>,
     /// Serve without a secret beyond loopback addresses: anyone who reaches a port may read, write
     /// and change the cluster. For networks in which that is wanted.
-    #[serde(default, skip_serializing_if = "is_false")]
+    #[serde(skip_serializing_if = "is_false")]
     pub allow_unauthenticated: bool,
     /// Address of the HTTP endpoint with the web page, `/metrics`, `/healthz` and `/readyz`. `None`
     /// for none.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub metrics_address: Option<SocketAddr>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub metrics_address: Option<Endpoint>,
+    /// Where the node listens, if that differs from its entry in `nodes`.
+    #[serde(skip_serializing_if = "ListenConfig::is_empty")]
+    pub listen: ListenConfig,
     /// A fault to plant, in tests of the checks.
     #[cfg(feature = "planted-faults")]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub planted_fault: Option<crate::FaultConfig>,
     /// All nodes of the cluster, in the same order on each node.
     pub nodes: Vec<NodeConfig>,
 }
 
-/// Number and addresses of a node.
+impl Default for Config {
+    fn default() -> Self {
+        Self {
+            cluster_id: 0,
+            node: NodeId(0),
+            data_dir: PathBuf::new(),
+            shards: 1,
+            ranges_per_mode: None,
+            mode: None,
+            peer_round_trip_ms: 0,
+            rebuild_after_s: 300,
+            max_snapshot_age_s: MAX_SNAPSHOT_AGE_US / 1_000_000,
+            retention_s: MEMORY_RETENTION_US / 1_000_000,
+            scrub_s: 14 * 24 * 60 * 60,
+            executor: ExecutorConfig::default(),
+            memory_limit_bytes: None,
+            log: LogConfig::default(),
+            clock: ClockConfig::default(),
+            secret_file: None,
+            encryption_key_file: None,
+            allow_unauthenticated: false,
+            metrics_address: None,
+            listen: ListenConfig::default(),
+            #[cfg(feature = "planted-faults")]
+            planted_fault: None,
+            nodes: vec![NodeConfig::default()],
+        }
+    }
+}
+
+/// The addresses at which a node listens. An omitted key has the advertised value, from `nodes`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct ListenConfig {
+    /// The interface. `0.0.0.0` or `::` for all.
+    pub host: Option<Host>,
+    /// Shard `s` listens for clients on this port plus `s`.
+    pub client_port: Option<u16>,
+    /// Shard `s` listens for peers on this port plus `s`.
+    pub peer_port: Option<u16>,
+}
+
+impl ListenConfig {
+    fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+}
+
+/// Number and advertised addresses of a node: those that its peers and clients dial.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, default)]
 pub struct NodeConfig {
     /// Number of the node.
     pub node: NodeId,
-    /// IP address of the node.
-    pub host: IpAddr,
+    /// Name or IP address of the node. A name is resolved again for each reconnection.
+    pub host: Host,
     /// Clients of shard `s` connect to this port plus `s`.
     pub client_port: u16,
     /// Peers of shard `s` connect to this port plus `s`.
     pub peer_port: u16,
     /// True if the node was added to the running cluster, by `palisade node add`. Its own
     /// configuration must list it. Those of the others may, at their next start.
-    #[serde(default, skip_serializing_if = "is_false")]
+    #[serde(skip_serializing_if = "is_false")]
     pub joined: bool,
+}
+
+impl Default for NodeConfig {
+    fn default() -> Self {
+        Self {
+            node: NodeId(0),
+            host: Host::LOOPBACK,
+            client_port: DEFAULT_CLIENT_PORT,
+            peer_port: DEFAULT_CLIENT_PORT + PORT_DISTANCE,
+            joined: false,
+        }
+    }
+}
+
+impl NodeConfig {
+    /// Returns the host and the ports.
+    pub fn location(&self) -> NodeLocation {
+        let Self { client_port, peer_port, .. } = *self;
+        NodeLocation { host: self.host.clone(), client_port, peer_port }
+    }
 }
 
 /// The replication modes of a new cluster's ranges.
@@ -117,11 +189,11 @@ pub struct NodeConfig {
 #[serde(rename_all = "lowercase")]
 pub enum ModeConfig {
     /// All ranges use Raft.
+    #[default]
     Raft,
     /// All ranges use chains.
     Chain,
     /// Half of the ranges use Raft, half use chains.
-    #[default]
     Mixed,
 }
 
@@ -186,30 +258,6 @@ impl From<LogBackend> for Backend {
     }
 }
 
-/// Why a configuration cannot be used. Not retryable: the message names the value to change.
-#[derive(Debug, Error)]
-pub enum ConfigError {
-    /// The file cannot be read.
-    #[error("cannot read the config file {path}: {source}", path = path.display())]
-    Unreadable {
-        /// Path of the file.
-        path: PathBuf,
-        /// The kernel's error.
-        source: std::io::Error,
-    },
-    /// The file is not valid TOML, or not a configuration.
-    #[error("the config file {path} is not valid: {source}", path = path.display())]
-    Syntax {
-        /// Path of the file.
-        path: PathBuf,
-        /// The parser's error, with the position and the expected value.
-        source: Box<toml::de::Error>,
-    },
-    /// The values contradict each other or a limit.
-    #[error("the config is not usable: {0}")]
-    Invalid(String),
-}
-
 /// The values of the keys of the shape that a configuration omits.
 #[derive(Clone, Copy)]
 struct ShapeDefaults {
@@ -219,8 +267,11 @@ struct ShapeDefaults {
 }
 
 /// The defaults of a cluster that this build creates.
-const NEW_CLUSTER: ShapeDefaults =
-    ShapeDefaults { ranges_per_mode: 6, only: None, first_version: ClusterVersion::NEWEST };
+const NEW_CLUSTER: ShapeDefaults = ShapeDefaults {
+    ranges_per_mode: 6,
+    only: Some(Mode::Raft),
+    first_version: ClusterVersion::NEWEST,
+};
 
 /// The defaults of programs of version 19, which can't send their shape. They never change.
 const OLDEST_PROGRAM: ShapeDefaults =
@@ -231,22 +282,6 @@ fn never_if_zero(seconds: u64) -> u64 {
     if seconds == 0 { u64::MAX } else { seconds.saturating_mul(1_000_000) }
 }
 
-fn default_max_snapshot_age_s() -> u64 {
-    MAX_SNAPSHOT_AGE_US / 1_000_000
-}
-
-fn default_retention_s() -> u64 {
-    MEMORY_RETENTION_US / 1_000_000
-}
-
-fn default_scrub_s() -> u64 {
-    14 * 24 * 60 * 60
-}
-
-fn default_rebuild_after_s() -> u64 {
-    300
-}
-
 fn is_zero(value: &u16) -> bool {
     *value == 0
 }
@@ -255,81 +290,7 @@ fn is_false(value: &bool) -> bool {
     !value
 }
 
-/// Limit on `peer_round_trip_ms`.
-const MAX_ROUND_TRIP_MS: u16 = 500;
-
-/// Limit on the shards of a node.
-const MAX_SHARDS: u16 = 256;
-
 impl Config {
-    /// Reads and checks a configuration file.
-    ///
-    /// # Errors
-    ///
-    /// [`ConfigError`]. Not retryable.
-    pub fn read(path: &Path) -> Result<Self, ConfigError> {
-        let text = std::fs::read_to_string(path)
-            .map_err(|source| ConfigError::Unreadable { path: path.to_owned(), source })?;
-        let config: Self = toml::from_str(&text).map_err(|source| ConfigError::Syntax {
-            path: path.to_owned(),
-            source: Box::new(source),
-        })?;
-        config.check().map_err(ConfigError::Invalid)?;
-        Ok(config)
-    }
-
-    /// Checks the values against each other and their limits.
-    ///
-    /// # Errors
-    ///
-    /// A message that names the value to change.
-    pub fn check(&self) -> Result<(), String> {
-        if self.nodes.iter().filter(|node| node.node == self.node).count() != 1 {
-            return Err(format!("nodes must list node {} exactly once", self.node.0));
-        }
-        let mut numbers: Vec<_> = self.nodes.iter().map(|node| node.node).collect();
-        numbers.sort();
-        numbers.dedup();
-        if numbers.len() != self.nodes.len() {
-            return Err("nodes must have different numbers".to_owned());
-        }
-        if self.nodes.iter().all(|node| node.joined) {
-            return Err("nodes must list those with which the cluster was created, which are not \
-                        `joined`"
-                .to_owned());
-        }
-        if !(1..=MAX_SHARDS).contains(&self.shards) {
-            return Err(format!("shards must be between 1 and {MAX_SHARDS}"));
-        }
-        if self.ranges_per_mode.is_some_and(|n| n == 0 || usize::from(n) > MAX_RANGES / 2) {
-            return Err(format!("ranges_per_mode must be between 1 and {}", MAX_RANGES / 2));
-        }
-        for node in &self.nodes {
-            for (name, port) in [("client_port", node.client_port), ("peer_port", node.peer_port)] {
-                if port == 0 || port.checked_add(self.shards - 1).is_none() {
-                    return Err(format!(
-                        "node {}: {name} {port} leaves no ports for {} shards",
-                        node.node.0, self.shards
-                    ));
-                }
-            }
-        }
-        if self.peer_round_trip_ms > MAX_ROUND_TRIP_MS {
-            return Err(format!("peer_round_trip_ms must not be above {MAX_ROUND_TRIP_MS}"));
-        }
-        let exposed = self.nodes.iter().find(|node| !node.host.is_loopback());
-        if let (Some(node), None, false) = (exposed, &self.secret_file, self.allow_unauthenticated)
-        {
-            return Err(format!(
-                "{} is not a loopback address, so secret_file is needed: make one with `palisade key \
-                 create FILE` and copy it to all nodes, or set allow_unauthenticated = true",
-                node.host
-            ));
-        }
-        self.clock.check(self.peer_round_trip_ms)?;
-        self.log_options(ShardId(0)).check()
-    }
-
     /// Returns this node's entry in `nodes`.
     pub(crate) fn own(&self) -> &NodeConfig {
         self.nodes.iter().find(|node| node.node == self.node).expect("checked when it was read")
@@ -392,77 +353,23 @@ impl Config {
         }
     }
 
-    /// Returns the client addresses of every shard of every node.
+    /// Returns the advertised client addresses of every shard of every node.
     pub fn client_addresses(&self) -> Vec<NodeAddress> {
-        let addresses = |node: &NodeConfig| {
-            let address = |shard| SocketAddr::new(node.host, node.client_port + shard);
-            NodeAddress { node: node.node, client: (0..self.shards).map(address).collect() }
-        };
-        self.nodes.iter().map(addresses).collect()
+        self.nodes.iter().map(|it| it.location().client_addresses(it.node, self.shards)).collect()
     }
 
-    pub(crate) fn peer_address(&self, at: PeerAddress) -> Option<SocketAddr> {
+    pub(crate) fn peer_address(&self, at: PeerAddress) -> Option<Endpoint> {
         let node = self.nodes.iter().find(|node| node.node == at.node)?;
-        Some(SocketAddr::new(node.host, node.peer_port.checked_add(at.shard.0)?))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const GOOD: &str = r#"
-        cluster_id = 1
-        node = 0
-        data_dir = "/tmp/p"
-        shards = 2
-        [[nodes]]
-        node = 0
-        host = "127.0.0.1"
-        client_port = 7000
-        peer_port = 7100
-    "#;
-
-    fn parse(text: &str) -> Result<(), String> {
-        toml::from_str::<Config>(text).map_err(|error| error.to_string())?.check()
+        Some(node.location().peer_address(at.shard))
     }
 
-    #[test]
-    fn config_with_required_fields_only_is_valid() {
-        parse(GOOD).unwrap();
-    }
-
-    #[test]
-    fn secret_is_needed_beyond_loopback() {
-        let exposed = GOOD.replace("127.0.0.1", "10.0.0.1");
-        parse(&exposed.replace("shards = 2", "shards = 2\nallow_unauthenticated = true")).unwrap();
-        parse(&exposed.replace("shards = 2", "shards = 2\nsecret_file = \"/s\"")).unwrap();
-        parse(&GOOD.replace("127.0.0.1", "::1")).unwrap();
-    }
-
-    #[test]
-    fn config_error_names_invalid_setting() {
-        let table = [
-            ("node = 0\n        data_dir", "node = 4\n        data_dir", "node 4 exactly once"),
-            ("shards = 2", "shards = 0", "shards must be between"),
-            ("shards = 2", "shards = 2\n        shrads = 2", "shrads"),
-            #[cfg(not(feature = "planted-faults"))]
-            (
-                "shards = 2",
-                "shards = 2\n        planted_fault = \"stale-reads\"",
-                "unknown field `planted_fault`",
-            ),
-            ("client_port = 7000", "client_port = 65535", "leaves no ports"),
-            ("shards = 2", "shards = 2\n        ranges_per_mode = 0", "ranges_per_mode"),
-            ("shards = 2", "shards = 2\n        log = { segment_bytes = 100 }", "4 KiB"),
-            ("shards = 2", "shards = 2\n        mode = \"paxos\"", "paxos"),
-            ("shards = 2", "shards = 2\n        clock = { bound_us = 900000 }", "max_offset_us"),
-            ("127.0.0.1", "10.0.0.1", "secret_file"),
-        ];
-        for (from, to, expected) in table {
-            assert!(GOOD.contains(from), "{from}");
-            let error = parse(&GOOD.replace(from, to)).unwrap_err();
-            assert!(error.contains(expected), "{expected}: {error}");
+    /// Returns where this node listens.
+    pub(crate) fn listen_location(&self) -> NodeLocation {
+        let (listen, own) = (&self.listen, self.own());
+        NodeLocation {
+            host: listen.host.as_ref().unwrap_or(&own.host).clone(),
+            client_port: listen.client_port.unwrap_or(own.client_port),
+            peer_port: listen.peer_port.unwrap_or(own.peer_port),
         }
     }
 }

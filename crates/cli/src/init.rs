@@ -1,0 +1,166 @@
+//! `palisade init`.
+
+use std::{
+    fs::{self, File},
+    io::{self, Write},
+    os::unix::fs::OpenOptionsExt,
+    path::{Path, PathBuf},
+    thread,
+};
+
+use clap::{Args, value_parser};
+use palisade_control::Host;
+use palisade_server::{DEFAULT_CLIENT_PORT, MAX_SHARDS, new_cluster_id};
+use palisade_wire::{AccessRole, ClusterSecret};
+use serde_json::json;
+
+use crate::{
+    Failure,
+    bench::ModeArgument,
+    failed,
+    node_file::{NodeFile, cluster_address},
+    output::{Output, print_line},
+};
+
+const SECRET: &str = "cluster.secret";
+const ADMIN_KEY: &str = "admin.key";
+const CLIENT_KEY: &str = "client.key";
+
+/// The ranges of a new cluster. More shards than these would have nothing to do.
+const MAX_DEFAULT_SHARDS: u16 = 12;
+
+#[derive(Debug, Args)]
+pub(crate) struct Arguments {
+    /// Host name or IP address of each node, comma-separated
+    #[arg(long, value_delimiter = ',', default_value = "localhost,localhost,localhost")]
+    hosts: Vec<Host>,
+    /// Directory for the files
+    #[arg(long, value_name = "DIR", default_value = ".")]
+    out: PathBuf,
+    /// Shards of each node, which can't be changed later [default: the cores here, up to 12]
+    #[arg(long, value_parser = value_parser!(u16).range(1..=i64::from(MAX_SHARDS)))]
+    shards: Option<u16>,
+    /// Replication mode of the ranges
+    #[arg(long, value_enum, default_value = "raft")]
+    mode: ModeArgument,
+    /// Data directory on each host [default: data-N beside the config file]
+    #[arg(long, value_name = "DIR")]
+    data_dir: Option<PathBuf>,
+    /// Interface on which each node listens, such as 0.0.0.0 [default: that of its host]
+    #[arg(long, value_name = "HOST")]
+    listen: Option<Host>,
+    /// First port for clients. Those for peers are 300 above, and the web page is 600 above
+    #[arg(long, default_value_t = DEFAULT_CLIENT_PORT, value_parser = value_parser!(u16).range(1..))]
+    port: u16,
+    /// Succeed without a change if all files exist
+    #[arg(long)]
+    if_missing: bool,
+    #[command(flatten)]
+    output: Output,
+}
+
+/// A file to create.
+struct NewFile {
+    path: PathBuf,
+    text: String,
+    permissions: u32,
+}
+
+pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
+    let nodes = arguments.nodes()?;
+    let files = files(&arguments.out, &nodes)?;
+    let paths: Vec<_> = files.iter().map(|file| file.path.display().to_string()).collect();
+    let existing: Vec<_> = files.iter().filter(|it| it.path.symlink_metadata().is_ok()).collect();
+    if arguments.if_missing && existing.len() == files.len() {
+        let unchanged = json!({ "created": false, "files": paths });
+        return arguments.output.result("all files exist, and nothing was changed", &unchanged);
+    }
+    if let Some(file) = existing.first() {
+        return Err(failed(format!(
+            "{} exists, and a cluster may need it: nothing was changed. Choose another directory \
+             with --out",
+            file.path.display()
+        )));
+    }
+    create_all(&arguments.out, &files)?;
+    let address = cluster_address(&nodes);
+    if arguments.output.json {
+        let created = json!({ "created": true, "files": paths, "address": address });
+        return arguments.output.json_result(&created);
+    }
+    print_line(format_args!("Created {}.\n", paths.join(", ")))?;
+    print_line(format_args!("Each node needs its file, and {SECRET} beside it. Start them:"))?;
+    for (path, host) in paths.iter().zip(&arguments.hosts) {
+        print_line(format_args!("  palisade start --config {path}   # on {host}"))?;
+    }
+    let key = arguments.out.join(ADMIN_KEY);
+    print_line(format_args!(
+        "\nThen look at the cluster, also at {}:\n  palisade status --connect {address} --key-file {}",
+        nodes[0].web_page(),
+        key.display()
+    ))
+}
+
+impl Arguments {
+    fn nodes(&self) -> Result<Vec<NodeFile>, Failure> {
+        let hosts = &self.hosts;
+        if hosts.iter().any(Host::is_loopback) && !hosts.iter().all(Host::is_loopback) {
+            let message =
+                "other machines can't reach a loopback address: name each host as they do";
+            return Err(Failure::Usage(message.to_owned()));
+        }
+        let nodes_on = |host| hosts.iter().filter(|other| *other == host).count();
+        let most_nodes = hosts.iter().map(nodes_on).max().unwrap_or(1);
+        let cores = thread::available_parallelism().map_or(1, usize::from) / most_nodes;
+        let cores = u16::try_from(cores).unwrap_or(u16::MAX);
+        let shards = self.shards.unwrap_or(cores.clamp(1, MAX_DEFAULT_SHARDS));
+        let (cluster_id, listen) = (new_cluster_id().map_err(failed)?, self.listen.as_ref());
+        let mut nodes = NodeFile::of_cluster(cluster_id, hosts, shards, (listen, self.port))?;
+        for node in &mut nodes {
+            (node.mode, node.secret_file) = (Some(self.mode.into()), Some(SECRET));
+            if let Some(dir) = &self.data_dir {
+                node.data_dir = if most_nodes > 1 { dir.join(&node.data_dir) } else { dir.clone() };
+            }
+        }
+        Ok(nodes)
+    }
+}
+
+/// Returns the files of the nodes, and then a new secret and its keys.
+fn files(dir: &Path, nodes: &[NodeFile]) -> Result<Vec<NewFile>, Failure> {
+    let mut files = Vec::new();
+    for node in nodes {
+        let text = node.to_text("The manual lists all keys in docs/reference/configuration.md.")?;
+        let path = dir.join(format!("node-{}.toml", node.node.0));
+        files.push(NewFile { path, text, permissions: 0o644 });
+    }
+    let mut bytes = [0; ClusterSecret::BYTES];
+    getrandom::fill(&mut bytes).map_err(failed)?;
+    let secret = ClusterSecret::from_bytes(bytes);
+    let [admin, client] = [AccessRole::Admin, AccessRole::Client].map(|it| secret.key(it).expose());
+    for (name, text) in [(SECRET, secret.expose()), (ADMIN_KEY, admin), (CLIENT_KEY, client)] {
+        files.push(NewFile { path: dir.join(name), text: text + "\n", permissions: 0o600 });
+    }
+    Ok(files)
+}
+
+/// Creates all files durably, or none.
+fn create_all(dir: &Path, files: &[NewFile]) -> Result<(), Failure> {
+    let mut created = Vec::new();
+    let mut create = || -> io::Result<()> {
+        fs::create_dir_all(dir)?;
+        for NewFile { path, text, permissions } in files {
+            let mut file =
+                File::options().write(true).create_new(true).mode(*permissions).open(path)?;
+            created.push(path);
+            file.write_all(text.as_bytes())?;
+            file.sync_all()?;
+        }
+        File::open(dir)?.sync_all()
+    };
+    create().map_err(|error| {
+        // The next try names a file that remains.
+        created.into_iter().for_each(|path| drop(fs::remove_file(path)));
+        failed(format!("cannot create the files in {}: {error}", dir.display()))
+    })
+}

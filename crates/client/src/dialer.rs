@@ -1,0 +1,170 @@
+//! Chooses the way to a shard: its advertised address, or a tunnel through a gateway.
+//!
+//! A gateway is any shard that answers at a *seed*, an address with which the client was opened.
+//! Behind a forwarded port or a load balancer, the client reaches no other address:
+//!
+//! ```text
+//! client ──► 10.0.0.3:7000                                 no answer within the head start
+//! client ──► localhost:5000 ──► shard n0/0 ──► shard n2/0  a tunnel
+//! ```
+//!
+//! The router sees one connection for each shard in both cases.
+
+use std::{net::SocketAddr, pin::pin, time::Duration};
+
+use futures_util::{
+    StreamExt,
+    future::{Either, select},
+    stream::FuturesUnordered,
+};
+use palisade_control::Endpoint;
+use palisade_wire::PeerAddress;
+use tokio::time::{sleep, timeout};
+
+use crate::{
+    connect_error::{ConnectError, DialError},
+    handshake::{Access, Opened, open},
+    resolver::Resolver,
+};
+
+/// Time limit of each step: the lookup of a name, a connection with its handshake, a tunnel.
+const STEP_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Head start of each way over the next one, so that the first is usually the only one tried.
+const HEAD_START: Duration = Duration::from_millis(50);
+
+/// The first and the longest pause between two tries to replace a tunnel.
+const FIRST_DIRECT_PAUSE: Duration = Duration::from_millis(100);
+const MAX_DIRECT_PAUSE: Duration = Duration::from_secs(60);
+
+/// Opens the connections of a client.
+#[derive(Debug, Default)]
+pub(crate) struct Dialer {
+    pub(crate) seeds: Vec<Endpoint>,
+    pub(crate) access: Access,
+    pub(crate) resolver: Resolver,
+}
+
+impl Dialer {
+    /// Connects to the shard `at`, at its advertised `endpoint` or through a gateway.
+    pub(crate) async fn open(
+        &self,
+        at: PeerAddress,
+        endpoint: &Endpoint,
+    ) -> Result<Opened, DialError> {
+        let mut direct = pin!(self.open_direct(at, endpoint));
+        let mut tunnel = pin!(self.open_tunnel(at));
+        let direct = match timeout(HEAD_START, &mut direct).await {
+            Ok(direct) => direct,
+            Err(_) => match select(direct, &mut tunnel).await {
+                Either::Left((direct, _)) => direct,
+                Either::Right((Ok(tunnel), _)) => return Ok(tunnel),
+                Either::Right((Err(tunnel), direct)) => {
+                    return direct.await.map_err(|direct| direct.or(tunnel));
+                }
+            },
+        };
+        match direct {
+            Err(direct) if direct.cause.is_of_address() => {
+                tunnel.await.map_err(|tunnel| direct.or(tunnel))
+            }
+            direct => direct,
+        }
+    }
+
+    /// Connects to the shard `at`, at its advertised `endpoint`.
+    pub(crate) async fn open_direct(
+        &self,
+        at: PeerAddress,
+        endpoint: &Endpoint,
+    ) -> Result<Opened, DialError> {
+        self.open_at(endpoint, |opened| async move { opened.check_shard(at) }).await
+    }
+
+    /// Dials the present `address` of a shard at growing intervals, until it answers there.
+    pub(crate) async fn wait_for_direct(
+        &self,
+        at: PeerAddress,
+        address: impl Fn() -> Option<Endpoint>,
+    ) -> Opened {
+        let mut pause = FIRST_DIRECT_PAUSE;
+        loop {
+            sleep(pause).await;
+            if let Some(endpoint) = address()
+                && let Ok(opened) = self.open_direct(at, &endpoint).await
+            {
+                return opened;
+            }
+            pause = (2 * pause).min(MAX_DIRECT_PAUSE);
+        }
+    }
+
+    /// Connects to the addresses of an endpoint, and returns the first success of `then`.
+    pub(crate) async fn open_at<T, F: Future<Output = Result<T, ConnectError>>>(
+        &self,
+        endpoint: &Endpoint,
+        then: impl Fn(Opened) -> F,
+    ) -> Result<T, DialError> {
+        let Ok(Ok(addresses)) = timeout(STEP_TIMEOUT, self.resolver.resolve(endpoint)).await else {
+            return Err(DialError {
+                address: endpoint.socket_address(),
+                cause: ConnectError::NoName,
+            });
+        };
+        let then = &then;
+        let tries = addresses.into_iter().map(|address| {
+            step(address, async move { then(open(address, self.access).await?).await })
+        });
+        first_success(tries.collect()).await
+    }
+
+    async fn open_tunnel(&self, at: PeerAddress) -> Result<Opened, DialError> {
+        let with_address = |opened: Opened| async { Ok((opened.stream.peer_addr()?, opened)) };
+        let mut tries: Vec<_> =
+            self.seeds.iter().map(|it| self.open_at(it, with_address)).collect();
+        // That spreads the tunnels, and passes a gateway that does not reach the shard.
+        fastrand::shuffle(&mut tries);
+        // The failure of a gateway says nothing about the shard.
+        let no_answer = |failure| DialError { cause: ConnectError::NoAnswer, ..failure };
+        let (address, gateway) = first_success(tries).await.map_err(no_answer)?;
+        step(address, gateway.extend_to(at, self.access)).await
+    }
+}
+
+/// Limits the time of a step at an address.
+async fn step<T>(
+    address: SocketAddr,
+    work: impl Future<Output = Result<T, ConnectError>>,
+) -> Result<T, DialError> {
+    let result = timeout(STEP_TIMEOUT, work).await.unwrap_or(Err(ConnectError::NoAnswer));
+    result.map_err(|cause| DialError { address, cause })
+}
+
+/// Starts tries in their order, and returns the results as they come. A try that hangs does not
+/// delay the others. All have started within [`STEP_TIMEOUT`], however many there are.
+pub(crate) fn stagger<F: Future>(
+    tries: Vec<F>,
+) -> FuturesUnordered<impl Future<Output = F::Output>> {
+    let count = u32::try_from(tries.len()).unwrap_or(u32::MAX);
+    let head_start = HEAD_START.min(STEP_TIMEOUT / count.max(1));
+    let delay = |(attempt, place): (F, u32)| async move {
+        if place > 0 {
+            sleep(head_start * place).await;
+        }
+        attempt.await
+    };
+    tries.into_iter().zip(0..count).map(delay).collect()
+}
+
+async fn first_success<T>(
+    tries: Vec<impl Future<Output = Result<T, DialError>>>,
+) -> Result<T, DialError> {
+    let (mut results, mut failures) = (stagger(tries), Vec::new());
+    while let Some(result) = results.next().await {
+        match result {
+            Ok(value) => return Ok(value),
+            Err(failure) => failures.push(failure),
+        }
+    }
+    Err(failures.into_iter().reduce(DialError::or).expect("there is a seed, and it has an address"))
+}

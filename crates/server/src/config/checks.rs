@@ -1,0 +1,235 @@
+//! Checks the settings against each other and their limits.
+
+use std::ops::Range;
+
+use palisade_control::{Host, MAX_RANGES};
+use palisade_wire::ShardId;
+
+use super::{
+    clock::{ClockConfig, ClockSourceConfig, least_cluster_offset_us},
+    settings::{Config, MAX_SHARDS},
+};
+
+/// Limit on `peer_round_trip_ms`.
+const MAX_ROUND_TRIP_MS: u16 = 500;
+
+/// A lower limit on memory or disk space is a number that lacks its unit.
+const MIN_LIMIT_BYTES: u64 = 1 << 20;
+const MIN_CHECKPOINT_BYTES: u64 = 4 << 10;
+
+/// What is wrong with the value of a key, such as `nodes.2.host`.
+#[derive(Debug)]
+pub(super) struct Problem {
+    pub(super) key: String,
+    pub(super) message: String,
+}
+
+impl Problem {
+    pub(super) fn new(key: impl Into<String>, message: impl Into<String>) -> Self {
+        Self { key: key.into(), message: message.into() }
+    }
+}
+
+/// Fails for settings with which no node can start.
+pub(super) fn check(config: &Config) -> Result<(), Problem> {
+    check_nodes(config)?;
+    let limits = [
+        ("shards", Some(config.shards), 1..=usize::from(MAX_SHARDS)),
+        ("ranges_per_mode", config.ranges_per_mode, 1..=MAX_RANGES / 2),
+        ("peer_round_trip_ms", Some(config.peer_round_trip_ms), 0..=MAX_ROUND_TRIP_MS.into()),
+    ];
+    for (key, value, allowed) in limits {
+        if value.is_some_and(|value| !allowed.contains(&value.into())) {
+            let (least, most) = allowed.into_inner();
+            return Err(Problem::new(key, format!("{key} must be between {least} and {most}")));
+        }
+    }
+    for Ports { key, name, ports, .. } in advertised_ports(config).chain(own_ports(config)) {
+        if ports.start == 0 || ports.end > 1 << u16::BITS {
+            let (first, shards) = (ports.start, config.shards);
+            let message = format!("{name} is {first}, which leaves no ports for {shards} shards");
+            return Err(Problem::new(key, message));
+        }
+    }
+    check_secret(config)?;
+    check_clock(config)?;
+    let log = config.log_options(ShardId(0));
+    let is_segment_usable =
+        palisade_wal::LogOptions { limit_bytes: u64::MAX, ..log }.check().is_ok();
+    let key = if is_segment_usable { "log.limit_bytes" } else { "log.segment_bytes" };
+    log.check().map_err(|message| Problem::new(key, message))
+}
+
+fn check_nodes(Config { node: own, nodes, .. }: &Config) -> Result<(), Problem> {
+    for (at, node) in nodes.iter().enumerate() {
+        if nodes[..at].iter().any(|earlier| earlier.node == node.node) {
+            let message = format!("nodes must have different numbers: two have {}", node.node.0);
+            return Err(Problem::new(format!("nodes.{at}.node"), message));
+        }
+    }
+    if nodes.iter().all(|node| node.node != *own) {
+        return Err(Problem::new("node", format!("nodes must list node {} exactly once", own.0)));
+    }
+    if nodes.iter().all(|node| node.joined) {
+        let message =
+            "nodes must list those with which the cluster was created, which are not `joined`";
+        return Err(Problem::new("nodes.0.joined", message));
+    }
+    Ok(())
+}
+
+fn check_secret(config: &Config) -> Result<(), Problem> {
+    if config.secret_file.is_some() || config.allow_unauthenticated {
+        return Ok(());
+    }
+    let listening = config.listen.host.iter().map(|host| ("listen.host".to_owned(), host));
+    match advertised_hosts(config).chain(listening).find(|(_, host)| !host.is_loopback()) {
+        None => Ok(()),
+        Some((key, host)) => {
+            let message = format!(
+                "{host} is not a loopback address, so secret_file is needed: make one with \
+                 `palisade key create FILE` and copy it to all nodes, or set \
+                 allow_unauthenticated = true"
+            );
+            Err(Problem::new(key, message))
+        }
+    }
+}
+
+fn check_clock(config: &Config) -> Result<(), Problem> {
+    let ClockConfig { source, bound_us, max_offset_us } = config.clock;
+    if bound_us > max_offset_us {
+        let message = format!(
+            "clock.bound_us ({bound_us}) must not be above clock.max_offset_us ({max_offset_us})"
+        );
+        return Err(Problem::new("clock.bound_us", message));
+    }
+    let least_us = least_cluster_offset_us(config.peer_round_trip_ms);
+    if source == Some(ClockSourceConfig::Cluster) && max_offset_us < least_us {
+        let message = format!(
+            "clock.max_offset_us ({max_offset_us}) must be at least {least_us} with \
+             clock.source = \"cluster\""
+        );
+        return Err(Problem::new("clock.max_offset_us", message));
+    }
+    Ok(())
+}
+
+/// Returns the values that pass [`check`] and can't be meant. The release `0dc50e9` started with
+/// them, so a node that has data still does.
+pub(super) fn nonsense(config: &Config) -> Vec<Problem> {
+    let floors = [
+        ("memory_limit_bytes", config.memory_limit_bytes, MIN_LIMIT_BYTES, "8GiB"),
+        ("log.data_limit_bytes", Some(config.log.data_limit_bytes), MIN_LIMIT_BYTES, "64GiB"),
+        ("log.checkpoint_bytes", Some(config.log.checkpoint_bytes), MIN_CHECKPOINT_BYTES, "8MiB"),
+        ("max_snapshot_age_s", Some(config.max_snapshot_age_s), 1, "60s"),
+        ("clock.max_offset_us", Some(config.clock.max_offset_us), 1, "500ms"),
+    ];
+    let too_low = floors.into_iter().filter_map(|(key, value, least, example)| {
+        let value = value.filter(|value| *value < least)?;
+        let advice = format!("write it with a unit, such as \"{example}\"");
+        Some(Problem::new(key, format!("{key} is {value}, and must be at least {least}: {advice}")))
+    });
+    let hosts = advertised_hosts(config).filter_map(|(key, host)| {
+        let why = match host {
+            Host::Ip(ip) if ip.is_unspecified() || ip.is_multicast() => {
+                "is no address that others can dial: name the machine here, and set listen.host to \
+                 listen on all interfaces"
+            }
+            Host::Name(name) if name.bytes().all(|byte| byte == b'.' || byte.is_ascii_digit()) => {
+                "is neither an IP address nor a host name"
+            }
+            _ => return None,
+        };
+        Some(Problem::new(key, format!("{host} {why}")))
+    });
+    let http = config.metrics_address.iter().map(|address| Ports {
+        key: "metrics_address".to_owned(),
+        name: "metrics_address".to_owned(),
+        host: address.host.clone(),
+        ports: u32::from(address.port)..u32::from(address.port) + 1,
+        is_of_founder: true,
+    });
+    // A node that has joined may have the addresses of one that was removed.
+    let founders = advertised_ports(config).filter(|ports| ports.is_of_founder);
+    let overlap = overlap(founders).or_else(|| overlap(own_ports(config).chain(http)));
+    too_low.chain(hosts).chain(overlap).collect()
+}
+
+fn advertised_hosts(config: &Config) -> impl Iterator<Item = (String, &Host)> {
+    config.nodes.iter().enumerate().map(|(at, node)| (format!("nodes.{at}.host"), &node.host))
+}
+
+/// The ports that one key takes on a host.
+#[derive(Debug)]
+struct Ports {
+    key: String,
+    /// The name of the key in a message.
+    name: String,
+    host: Host,
+    ports: Range<u32>,
+    is_of_founder: bool,
+}
+
+/// Returns the ports for clients and then those for peers, of each node.
+fn advertised_ports(config: &Config) -> impl Iterator<Item = Ports> {
+    config.nodes.iter().enumerate().flat_map(|(at, node)| {
+        [("client_port", node.client_port), ("peer_port", node.peer_port)].map(|(key, first)| {
+            Ports {
+                key: format!("nodes.{at}.{key}"),
+                name: format!("{key} of node {}", node.node.0),
+                host: node.host.clone(),
+                ports: ports_from(first, config),
+                is_of_founder: !node.joined,
+            }
+        })
+    })
+}
+
+/// Returns the ports at which the shards of this node listen.
+fn own_ports(config: &Config) -> impl Iterator<Item = Ports> {
+    let before = config.nodes.iter().take_while(|node| node.node != config.node).count();
+    let listen = &config.listen;
+    let set = [("listen.client_port", listen.client_port), ("listen.peer_port", listen.peer_port)];
+    advertised_ports(config).skip(2 * before).zip(set).map(|(mut own, (key, first))| {
+        if let Some(first) = first {
+            (own.key, own.name, own.ports) = (key.into(), key.into(), ports_from(first, config));
+        }
+        Ports { host: config.listen_location().host, ..own }
+    })
+}
+
+fn ports_from(first: u16, config: &Config) -> Range<u32> {
+    u32::from(first)..u32::from(first) + u32::from(config.shards)
+}
+
+/// Returns the first key that takes a port of an earlier one.
+fn overlap(all: impl Iterator<Item = Ports>) -> Option<Problem> {
+    let all: Vec<_> = all.collect();
+    let mut pairs = (0..all.len()).flat_map(|later| (0..later).map(move |at| (at, later)));
+    pairs.find_map(|(earlier, later)| {
+        let (one, other) = (&all[earlier], &all[later]);
+        let port = one.ports.start.max(other.ports.start);
+        let is_shared =
+            port < one.ports.end.min(other.ports.end) && is_same(&one.host, &other.host);
+        is_shared.then(|| {
+            let message = format!(
+                "{} overlaps {} at port {port}: each shard takes one port from there on, so leave \
+                 a distance of {}",
+                other.name,
+                one.name,
+                one.ports.len()
+            );
+            Problem::new(&other.key, message)
+        })
+    })
+}
+
+/// Returns true if two hosts are known to share their ports.
+fn is_same(one: &Host, other: &Host) -> bool {
+    let is_localhost = |host: &Host| *host == Host::LOOPBACK || host.to_string() == "localhost";
+    one == other
+        || one.is_unspecified()
+        || other.is_unspecified()
+        || (is_localhost(one) && is_localhost(other))
+}

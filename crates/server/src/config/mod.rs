@@ -1,0 +1,20 @@
+//! The configuration of a node.
+//!
+//! `document` turns the text as people type it into plain values, `settings` are those values,
+//! `checks` finds their problems, and `file` joins the three with the data directory.
+
+mod checks;
+mod clock;
+mod document;
+mod file;
+mod paths;
+mod settings;
+#[cfg(test)]
+mod tests;
+
+pub use clock::{ClockConfig, ClockSourceConfig};
+pub use file::{ConfigError, ConfigFile, new_cluster_id};
+pub use settings::{
+    Config, DEFAULT_CLIENT_PORT, ListenConfig, LogBackend, LogConfig, MAX_SHARDS, ModeConfig,
+    NodeConfig, PORT_DISTANCE,
+};

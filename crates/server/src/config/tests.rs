@@ -1,0 +1,173 @@
+use std::{fs, path::PathBuf};
+
+use palisade_wal::{DataDir, NEWEST_FORMAT, Owner};
+use palisade_wire::{Mode, NodeId};
+use tempfile::TempDir;
+
+use super::{
+    file::ConfigFile,
+    paths::Bases,
+    settings::{Config, LogBackend, ModeConfig},
+};
+
+const OWNER: Owner = Owner { cluster_id: 1, node: 0, shards: 2 };
+
+/// A machine with the directories `etc` of the file, `cwd` and `home`.
+struct Machine(TempDir);
+
+impl Machine {
+    fn new() -> Self {
+        let machine = Self(tempfile::tempdir().unwrap());
+        ["etc", "cwd"].iter().for_each(|name| fs::create_dir(machine.path(name)).unwrap());
+        machine
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.0.path().join(name)
+    }
+
+    fn create(&self, name: &str, owner: Owner) -> DataDir {
+        DataDir::open(&self.path(name), owner, &[]).unwrap()
+    }
+
+    fn read(&self, text: &str) -> Result<ConfigFile, String> {
+        let home = Some(self.path("home"));
+        ConfigFile::parse(text, &Bases { file: self.path("etc"), working: self.path("cwd"), home })
+    }
+
+    fn config(&self, text: &str) -> Config {
+        let file = self.read(text).unwrap();
+        assert_eq!(file.warnings, [""; 0]);
+        file.config
+    }
+}
+
+#[test]
+fn empty_file_is_a_single_raft_node_that_finds_its_directory_again() {
+    let machine = Machine::new();
+    let new = machine.config("");
+    assert_eq!(new.data_dir, machine.path("etc/data-0"));
+    assert_eq!(new.shape(None).bootstrap.only, Some(Mode::Raft));
+    assert_ne!(new.cluster_id, machine.config("").cluster_id);
+    machine.create("etc/data-0", OWNER);
+    let existing = machine.config("");
+    assert_eq!((existing.cluster_id, existing.shards), (1, 2));
+}
+
+#[test]
+fn values_are_read_as_people_type_them() {
+    let machine = Machine::new();
+    let config = machine.config(
+        "\u{feff}Mode = ' Chain'\r\nmemory-limit-bytes = '1.5 gib'\nretention_s = '7D'\n\
+         scrub_s = '1h 30min'\npeer_round_trip_ms = '0.25s'\nshards = '2'\nnode = 'n1'\n\
+         cluster_id = 1\ndata_dir = '~/My Data'\nallow_unauthenticated = 'True'\n\
+         clock.bound_us = '50µs'\n[LOG]\nbackend = 'DIRECT'\nlimit_bytes = '2GB'\n\
+         [[nodes]]\nhost = 'DB-0'\n[[nodes]]\nhost = 'db-1'\nclient_port = 100",
+    );
+    assert_eq!((config.mode, config.log.backend), (Some(ModeConfig::Chain), LogBackend::Direct));
+    assert_eq!((config.memory_limit_bytes, config.log.limit_bytes), (Some(3 << 29), 2_000_000_000));
+    assert_eq!((config.retention_s, config.scrub_s), (604_800, 5_400));
+    assert_eq!((config.peer_round_trip_ms, config.clock.bound_us, config.shards), (250, 50, 2));
+    assert_eq!(config.data_dir, machine.path("home/My Data"));
+    assert_eq!((config.own().node, config.own().peer_port), (NodeId(1), 400));
+    assert_eq!(config.client_addresses()[0].client[1].to_string(), "db-0:7001");
+}
+
+/// Returns the start of a message about the last line of a text.
+fn last_line(text: &str) -> String {
+    format!("line {}: ", text.lines().count())
+}
+
+#[test]
+fn error_names_the_line_and_the_cause_also_with_data() {
+    let machine = Machine::new();
+    machine.create("etc/data-0", OWNER);
+    for (text, cause) in [
+        ("\nnode = 4", "node 4 exactly once"),
+        ("\nshards = 0", "shards must be between"),
+        ("shards = -1", "a whole number"),
+        ("\n\nshrads = 2", "unknown field `shrads`"),
+        #[cfg(not(feature = "planted-faults"))]
+        ("planted_fault = 'stale-reads'", "unknown field `planted_fault`"),
+        ("mode = 'raft'\nMODE = 'chain'", "mode is set twice"),
+        ("\nmode = 'paxos'", "paxos"),
+        ("ranges_per_mode = 0", "ranges_per_mode"),
+        ("retention_s = '1500ms'", "a multiple of 1s"),
+        ("retention_s = '8GiB'", "not a duration"),
+        ("memory_limit_bytes = '1,5GB'", "not a size"),
+        ("memory_limit_bytes = '99999EiB'", "not a size"),
+        ("\nmemory_limit_bytes = 8GiB", "quoted"),
+        ("data_dir = ''", "is empty"),
+        ("data_dir = '$HOME/data'", "only a shell"),
+        ("metrics_address = '9600'", "HOST:PORT"),
+        ("[log]\nsegment_bytes = 100", "4 KiB"),
+        ("[log]\nsegment_bytes = '8EiB'", "log"),
+        ("[log]\nlimit_bytes = 100", "too low"),
+        ("[clock]\nbound_us = '900ms'", "max_offset_us"),
+        ("[listen]\nhost = '0.0.0.0'", "secret_file"),
+        ("[listen]\npeer_port = 65535", "leaves no ports"),
+        ("[[nodes]]\nclient_port = 65535", "leaves no ports"),
+        ("[[nodes]]\nhost = 'db-0'", "secret_file"),
+        ("[[nodes]]\nhost = 'localhost:7000'", "without a port"),
+        ("node = 0\nnodes = [{}, {}]", "cluster_id is needed"),
+        ("node = 0\ncluster_id = 1\n[[nodes]]\n[[nodes]]\nnode = 0", "different numbers"),
+    ] {
+        let error = machine.read(text).unwrap_err();
+        assert!(error.starts_with(&last_line(text)) && error.contains(cause), "{text}: {error}");
+    }
+}
+
+#[test]
+fn nonsense_is_refused_for_a_new_node_and_only_warned_of_with_data() {
+    let (new, existing) = (Machine::new(), Machine::new());
+    existing.create("etc/data-0", OWNER);
+    for (text, cause) in [
+        ("memory_limit_bytes = 0", "with a unit"),
+        ("memory_limit_bytes = 8", "with a unit"),
+        ("log.data_limit_bytes = 64", "with a unit"),
+        ("max_snapshot_age_s = 0", "at least 1"),
+        ("[[nodes]]\nhost = '0.0.0.0'", "listen.host"),
+        ("[[nodes]]\nhost = '10.0.0.256'", "neither"),
+        ("[[nodes]]\nclient_port = 23000\npeer_port = 23001", "at port 23001"),
+        ("[[nodes]]\n[[nodes]]\nhost = 'localhost'\nclient_port = 7301", "peer_port of node 0"),
+        ("metrics_address = '0.0.0.0:7001'", "at port 7001"),
+        ("[listen]\npeer_port = 6999", "at port 7000"),
+    ] {
+        let text =
+            format!("cluster_id = 1\nnode = 0\nshards = 2\nallow_unauthenticated = true\n{text}");
+        let error = new.read(&text).unwrap_err();
+        assert!(error.starts_with(&last_line(&text)) && error.contains(cause), "{text}: {error}");
+        assert_eq!(existing.read(&text).unwrap().warnings, [error]);
+    }
+    new.config("cluster_id = 1\nnode = 1\n[[nodes]]\n[[nodes]]\njoined = true");
+}
+
+#[test]
+fn directory_of_this_node_at_the_old_meaning_is_used_with_a_warning() {
+    for (typed, meaning) in [("data", "etc/data"), ("~/data", "home/data")] {
+        let (machine, old) = (Machine::new(), format!("cwd/{typed}"));
+        let text = |cluster_id| format!("cluster_id = {cluster_id}\ndata_dir = '{typed}'");
+        assert_eq!(machine.config(&text(1)).data_dir, machine.path(meaning));
+        machine.create(&old, OWNER);
+        assert_eq!(machine.config(&text(2)).data_dir, machine.path(meaning));
+        let file = machine.read(&text(1)).unwrap();
+        assert_eq!(file.config.data_dir, machine.path(&old));
+        assert!(file.warnings[0].starts_with("line 2: data_dir is taken from the working"));
+        fs::write(machine.path(&old).join("identity.toml"), "damaged").unwrap();
+        assert_eq!(machine.read(&text(1)).unwrap().config.data_dir, machine.path(&old));
+    }
+}
+
+#[test]
+fn secret_in_the_working_directory_displaces_that_beside_the_file_only_for_an_old_node() {
+    let machine = Machine::new();
+    let secret = || machine.read("secret_file = 's'").unwrap().config.secret_file.unwrap();
+    fs::write(machine.path("cwd/s"), "").unwrap();
+    assert_eq!(secret(), machine.path("cwd/s"));
+    fs::write(machine.path("etc/s"), "").unwrap();
+    assert_eq!(secret(), machine.path("etc/s"));
+    let data_dir = machine.create("etc/data-0", OWNER);
+    assert_eq!(secret(), machine.path("cwd/s"));
+    data_dir.set_format(NEWEST_FORMAT).unwrap();
+    assert_eq!(secret(), machine.path("etc/s"));
+}

@@ -1,0 +1,102 @@
+//! Relays a client's connection to a shard that the client can't reach.
+//!
+//! ```text
+//! client                      gateway                       target
+//!   handshake ◄─────────────►
+//!   tunnel to n2/0, hello ──►   hello ──────────────────────►
+//!   ◄──────────────────────── welcome, if it is n2/0's ◄─────
+//!   ◄───────────────────────── all further bytes ───────────►
+//! ```
+//!
+//! Invariants:
+//! - The client proves its key to both shards, so the gateway lends it no right.
+//! - Only a hello reaches an address before a shard of this cluster has answered there.
+//! - The gateway holds one read in each direction, so a slow side slows the other.
+
+use std::{convert::Infallible, mem, time::Duration};
+
+use bytes::BytesMut;
+use futures_lite::{FutureExt, future::yield_now};
+use palisade_wire::{
+    ClientHello, FrameDecoder, FrameKind, PeerAddress, Refusal, Welcome, decode_exact,
+};
+
+use crate::{
+    executor::Executor,
+    handshake::{Gate, Handshake, timeout},
+    reactor::{Connection, Reader, Writer},
+    refusals::ConnectionError,
+    sockets::prepare,
+};
+
+/// Time limit until the target has answered the hello.
+const OPEN_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Relays a connection to the shard `to`, until either side ends.
+pub(crate) async fn relay(
+    executor: &Executor,
+    gate: &Gate,
+    mut client: Handshake<'_>,
+    to: PeerAddress,
+) -> Result<Infallible, ConnectionError> {
+    client.decoder.begin_handshake();
+    let mut decoder = FrameDecoder::for_handshake();
+    let opened =
+        open(executor, gate, &mut client, to, &mut decoder).or(timeout(OPEN_TIMEOUT)).await;
+    let mut target = match opened {
+        Ok(target) => target,
+        // The target has logged and counted it.
+        Err(ConnectionError::Refused(refusal)) => {
+            client.send(FrameKind::Refusal, &refusal).await?;
+            return Err(ConnectionError::Closed);
+        }
+        // The connection to the peer reports a node that is silent.
+        Err(ConnectionError::TimedOut) => return Err(ConnectionError::Closed),
+        Err(error) => return Err(error),
+    };
+    let Connection { reader, writer, .. } = client.connection;
+    let requests = copy(mem::take(client.decoder.buffer()), reader, &mut target.writer);
+    requests.or(copy(mem::take(decoder.buffer()), &mut target.reader, writer)).await
+}
+
+/// Passes the client's hello to the target, and the welcome back.
+async fn open(
+    executor: &Executor,
+    gate: &Gate,
+    client: &mut Handshake<'_>,
+    to: PeerAddress,
+    decoder: &mut FrameDecoder,
+) -> Result<Connection, ConnectionError> {
+    let hello = client.receive_as_acceptor(FrameKind::ClientHello).await?;
+    let hello = decode_exact::<ClientHello>(hello.payload)?;
+    let address = executor.client_address(to).ok_or(ConnectionError::Closed)?;
+    let mut connection = executor.network.connect(&address).await?;
+    prepare(&connection)?;
+    let mut target = Handshake { connection: &mut connection, decoder };
+    target.send(FrameKind::ClientHello, &hello).await?;
+    let welcome = decode_exact::<Welcome>(target.receive_as_initiator().await?.payload)?;
+    if (welcome.cluster_id, welcome.at) != (gate.cluster_id, to) {
+        return Err(Refusal::OtherAddress.into());
+    }
+    client.send(FrameKind::Welcome, &welcome).await?;
+    Ok(connection)
+}
+
+/// Writes `bytes`, and then all that a stream has.
+async fn copy(
+    mut bytes: BytesMut,
+    from: &mut Reader,
+    to: &mut Writer,
+) -> Result<Infallible, ConnectionError> {
+    loop {
+        if bytes.is_empty() && from.read(&mut bytes).await? == 0 {
+            return Err(ConnectionError::Closed);
+        }
+        let written;
+        (written, bytes) = to.write_all(bytes).await;
+        written?;
+        bytes.clear();
+        // Neither call waits while both sides are fast. Turns must go on.
+        yield_now().await;
+    }
+}
