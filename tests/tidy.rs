@@ -128,6 +128,29 @@ fn tidy_documents_reference_existing_files() {
     assert_none(&faults, "these files do not exist");
 }
 
+#[test]
+fn tidy_links_of_documents_lead_to_files_and_headings() {
+    let anchor_of = |heading: &str| {
+        let title = heading.trim_start_matches('#').trim().to_lowercase().replace(' ', "-");
+        title.replace(|it: char| !it.is_alphanumeric() && !"-_".contains(it), "")
+    };
+    let mut faults = Vec::new();
+    for path in files(&["md"]) {
+        let text = fs::read_to_string(&path).expect("a document");
+        let links = text.split("](").skip(1).filter_map(|rest| Some(rest.split_once(')')?.0));
+        for link in links.filter(|link| !link.contains("://")) {
+            let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
+            let target = if file.is_empty() { path.clone() } else { path.with_file_name(file) };
+            let page = fs::read_to_string(&target).unwrap_or_default();
+            let mut anchors = page.lines().filter(|line| line.starts_with('#')).map(anchor_of);
+            if !target.exists() || !(anchor.is_empty() || anchors.any(|it| it == anchor)) {
+                faults.push(format!("{}: {link}", shown(&path)));
+            }
+        }
+    }
+    assert_none(&faults, "links lead to files and headings that exist");
+}
+
 /// The packages of the table in ARCHITECTURE.md, in their order, by directory.
 fn layers() -> Vec<String> {
     let text = fs::read_to_string(root().join("ARCHITECTURE.md")).expect("ARCHITECTURE.md");

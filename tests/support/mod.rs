@@ -1,6 +1,7 @@
 //! Clusters of real processes for the whole-system tests.
 #![allow(dead_code, reason = "each test program uses a part of this")]
 
+pub(crate) mod job;
 pub(crate) mod operations;
 pub(crate) mod preload;
 pub(crate) mod proxy;

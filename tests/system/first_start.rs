@@ -2,51 +2,23 @@
 
 use std::{
     fs::{self, File},
-    io::{BufRead, BufReader},
-    os::unix::{fs::PermissionsExt, process::CommandExt},
+    os::unix::fs::PermissionsExt,
     path::Path,
-    process::{Child, Command, Stdio},
+    process::{Command, Stdio},
     time::Duration,
 };
 
 use palisade::{BlockingClient, DatabaseBuilder, Mode};
-use palisade_cluster::{free_ports, free_ports_at};
-use palisade_server::PORT_DISTANCE;
-use rustix::process::{Pid, Signal, kill_process_group};
+use palisade_cluster::free_ports;
+use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::support::text;
+use crate::support::{
+    job::{Job, first_port},
+    text,
+};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_palisade");
-
-/// A program with a process group, as at a terminal. It is killed when this is dropped.
-struct Job(Child);
-
-impl Job {
-    fn start(command: &mut Command) -> Self {
-        Self(command.process_group(0).stdout(Stdio::piped()).spawn().unwrap())
-    }
-
-    fn first_line(&mut self) -> Value {
-        let mut lines = BufReader::new(self.0.stdout.as_mut().unwrap()).lines();
-        serde_json::from_str(&lines.next().expect("it has started").unwrap()).unwrap()
-    }
-
-    fn signal(&self, signal: Signal) {
-        kill_process_group(Pid::from_child(&self.0), signal).unwrap();
-    }
-
-    fn stop(mut self, signal: Signal) {
-        self.signal(signal);
-        assert!(self.0.wait().unwrap().success());
-    }
-}
-
-impl Drop for Job {
-    fn drop(&mut self) {
-        let _ = self.0.kill().and_then(|()| self.0.wait());
-    }
-}
 
 fn palisade(dir: &Path, arguments: &str) -> Command {
     let mut command = Command::new(PROGRAM);
@@ -65,11 +37,6 @@ fn builder() -> DatabaseBuilder {
 
 fn open(printed: &Value) -> BlockingClient {
     builder().open_blocking(printed["address"].as_str().unwrap()).unwrap()
-}
-
-/// Returns a value for `--port`.
-pub(crate) fn first_port() -> u16 {
-    free_ports_at(&[0, PORT_DISTANCE, 2 * PORT_DISTANCE], 4).unwrap()
 }
 
 #[test]

@@ -35,6 +35,7 @@ mod full_disk;
 mod gray_failures;
 mod limits;
 mod log_room;
+mod manual;
 mod metric_names;
 mod metrics;
 mod modes;

@@ -58,7 +58,7 @@ impl ClockVerdict {
         let ClockState { problem, timekeeper, is_source_pending, contradictions } = clock.state;
         if let Some(problem) = problem {
             let found = format!("not trusted, so the node serves nothing: {problem}");
-            return Self { found, advice: Some("see docs/time.md if this lasts") };
+            return Self { found, advice: Some("see docs/operating/time.md if this lasts") };
         }
         if clock.source == BoundSource::Cluster {
             let keeper = timekeeper.map_or("no node".to_owned(), |node| node.to_string());

@@ -93,7 +93,7 @@
 //! database must be empty or missing. [`DatabaseBuilder`] takes options, such as the limits on
 //! memory and disk. Call [`Client::close`] at the end, which reports errors of the disk.
 //!
-//! The program `palisade` runs the nodes of a cluster: see `docs/operations.md`. Name several nodes
+//! The program `palisade` runs the nodes of a cluster: see `docs/start.md`. Name several nodes
 //! in the address. One must answer, and the client learns the others from it.
 //!
 //! # Later releases
@@ -183,3 +183,19 @@ struct Readme;
 #[cfg(all(doctest, feature = "embedded", feature = "serde"))]
 #[doc = include_str!("../../../docs/programming/tables.md")]
 struct TablesPage;
+
+#[cfg(all(doctest, feature = "embedded", feature = "remote"))]
+#[doc = include_str!("../../../docs/start.md")]
+struct StartPage;
+
+#[cfg(all(doctest, feature = "embedded", feature = "remote"))]
+#[doc = include_str!("../../../docs/programming/transactions.md")]
+struct TransactionsPage;
+
+#[cfg(all(doctest, feature = "embedded", feature = "remote"))]
+#[doc = include_str!("../../../docs/programming/keys.md")]
+struct KeysPage;
+
+#[cfg(all(doctest, feature = "embedded", feature = "remote"))]
+#[doc = include_str!("../../../docs/programming/watches.md")]
+struct WatchesPage;

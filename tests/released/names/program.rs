@@ -90,7 +90,9 @@ impl Program {
     /// `log.backend=direct`, `nodes[].host`. The program lists them when it refuses another one.
     pub(crate) fn configuration_keys(&self) -> Names {
         let refusal = |config: String, kind| {
-            fs::write(self.dir.path().join("unknown.toml"), config).unwrap();
+            // No node starts, even if all other keys are valid.
+            fs::write(self.dir.path().join("unknown.toml"), format!("shards = 0\n{config}"))
+                .unwrap();
             expected_names(&self.error_of("start --config unknown.toml"), kind)
         };
         let mut names = Names::new();

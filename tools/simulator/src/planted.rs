@@ -373,7 +373,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     }),
     fault("trust-damage", "", 3, |p| p.trust_damage = true),
     fault("cut-early", "", 2, |p| p.cut_early = true),
-    // `docs/assumptions.md` excludes this case. The simulator shows which invariant breaks.
+    // `docs/operating/assumptions.md` excludes this case. The run shows which invariant breaks.
     fault("suspended-clocks", "", 1, |p| {
         p.suspends = true;
         p.faults = vec![FaultKind::Pause];

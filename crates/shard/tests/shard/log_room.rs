@@ -1,4 +1,4 @@
-//! A log that fills up empties itself, and an idle one is not written to (FAULTS.md 52 and 55).
+//! A log that fills up empties itself, and an idle one is not written to.
 
 use palisade_shard::ShardLog;
 use palisade_wire::{Commit, Outcome, RangeId, Rejection};

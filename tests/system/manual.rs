@@ -1,0 +1,207 @@
+//! The manual against the program: the tutorial, the sample configurations, and the references.
+
+use std::{
+    collections::BTreeSet,
+    env, fs,
+    path::{Path, PathBuf},
+    process::Command,
+    time::Duration,
+};
+
+use palisade::DatabaseBuilder;
+use palisade_server::{Config, ConfigError, ConfigFile, read_secrets};
+use palisade_wire::{AccessRole, ClusterSecret};
+use rustix::process::Signal;
+
+use crate::support::{
+    job::{Job, first_port},
+    preload::with_own_names,
+    text,
+};
+
+fn path(name: impl AsRef<Path>) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(name)
+}
+
+fn read(name: impl AsRef<Path>) -> String {
+    fs::read_to_string(path(name)).unwrap()
+}
+
+fn blocks(page: &str, language: &str) -> Vec<String> {
+    let fenced = page.split("```").skip(1).step_by(2);
+    fenced.filter_map(|block| Some(block.strip_prefix(language)?.to_owned())).collect()
+}
+
+/// Returns the name in the first cell of each row that has one, and the second cell.
+fn rows(page: &str) -> impl Iterator<Item = (&str, &str)> {
+    let named = page.lines().filter_map(|line| line.strip_prefix("| `")?.split_once("` | "));
+    named.map(|(name, rest)| (name, rest.split(" |").next().unwrap()))
+}
+
+/// A shell in an empty directory, with the program installed and with ports of its own.
+struct Shell {
+    dir: tempfile::TempDir,
+    port: u16,
+}
+
+impl Shell {
+    fn new() -> Self {
+        Self { dir: tempfile::tempdir().unwrap(), port: first_port() }
+    }
+
+    /// Replaces the manual's ports, and listens only on the loopback address.
+    fn adapt(&self, text: &str) -> String {
+        let ports = [("7000", 0), ("17000", 3), ("7300", 300), ("7600", 600)];
+        let words = text.split_inclusive(|it: char| !it.is_ascii_digit()).map(|word| {
+            let known = ports
+                .iter()
+                .find(|it| word.trim_end_matches(|it: char| !it.is_ascii_digit()) == it.0);
+            known.map_or(word.to_owned(), |(old, at)| {
+                word.replace(old, &(self.port + at).to_string())
+            })
+        });
+        words.collect::<String>().replace("0.0.0.0", "127.0.0.1")
+    }
+
+    fn command(&self, line: &str) -> Command {
+        let programs = Path::new(env!("CARGO_BIN_EXE_palisade")).parent().unwrap();
+        let mut command = Command::new("sh");
+        command.args(["-c", line]).current_dir(&self.dir).env("TMPDIR", self.dir.path());
+        command.env("PATH", format!("{}:{}", programs.display(), env::var("PATH").unwrap()));
+        command.env("PALISADE_CONNECT", format!("127.0.0.1:{}", self.port));
+        command.env_remove("PALISADE_KEY_FILE");
+        command
+    }
+
+    fn run(&self, line: &str) -> Vec<String> {
+        let output = self.command(line).output().unwrap();
+        assert!(output.status.success(), "{line}: {}", text(&output));
+        String::from_utf8(output.stdout).unwrap().lines().map(str::to_owned).collect()
+    }
+}
+
+#[test]
+fn commands_of_the_tutorial_print_what_it_shows() {
+    let (shell, mut dev, mut pid) = (Shell::new(), None, String::new());
+    let transcript = shell.adapt(&blocks(&read("docs/start.md"), "console").concat());
+    for step in transcript.split("\n$ ").skip(1) {
+        let lines: Vec<_> = step.trim_end().lines().collect();
+        let (command, shown) = (lines[0], &lines[1..]);
+        let printed = if command == "palisade dev" {
+            let job =
+                Job::start(&mut shell.command(&format!("exec {command} --port {}", shell.port)));
+            let banner: Vec<_> = dev.insert(job).lines().take(shown.len()).collect();
+            banner.concat().split_once("n2 is process ").unwrap().1.clone_into(&mut pid);
+            banner
+        } else {
+            shell.run(&command.replace("PID", &pid))
+        };
+        let is_alike = |(shown, printed): (&&str, &String)| {
+            shown.strip_suffix("...").map_or(printed == shown, |start| printed.starts_with(start))
+        };
+        let is_shown = shown.len() == printed.len() && shown.iter().zip(&printed).all(is_alike);
+        assert!(is_shown, "{command}: {printed:#?}");
+    }
+    dev.expect("the tutorial starts a cluster").stop(Signal::INT);
+}
+
+#[test]
+fn each_sample_configuration_starts_a_node_that_stores_a_key() {
+    with_own_names(|_| {
+        let folders = ["docs", "docs/operating", "docs/reference", "docs/design"];
+        let files = folders.iter().flat_map(|it| path(it).read_dir().unwrap());
+        let pages = files.map(|it| it.unwrap().path()).filter(|it| it.is_file()).map(read);
+        let samples: Vec<_> = pages.flat_map(|page| blocks(&page, "toml")).collect();
+        assert!(samples.len() >= 2);
+        for sample in samples {
+            let shell = Shell::new();
+            shell.run(
+                "palisade key create cluster.secret && palisade key create --encryption data.key",
+            );
+            let mut adapted = shell.adapt(&sample);
+            if !sample.contains("[[nodes]]") {
+                adapted += &format!("[[nodes]]\nclient_port = {}", shell.port);
+            }
+            let config = parse(shell.dir.path(), &adapted).expect(&sample);
+            let _node = Job::start(&mut shell.command("exec palisade start --config node.toml"));
+            let mut builder = DatabaseBuilder::new().timeout(Duration::from_secs(60));
+            if let Some(file) = config.secret_file {
+                builder = builder
+                    .key(read_secrets::<ClusterSecret>(&file).unwrap()[0].key(AccessRole::Client));
+            }
+            let client = builder.open_blocking(&format!("palisade://127.0.0.1:{}", shell.port));
+            client.expect(&sample).put("user/42", "Ada").expect(&sample);
+        }
+    });
+}
+
+fn parse(dir: &Path, text: &str) -> Result<Config, ConfigError> {
+    fs::write(dir.join("node.toml"), text).unwrap();
+    Ok(ConfigFile::read(&dir.join("node.toml"))?.config)
+}
+
+#[test]
+fn reference_has_each_key_of_the_configuration_with_its_default() {
+    let (dir, page) = (tempfile::tempdir().unwrap(), read("docs/reference/configuration.md"));
+    let parse = |line: &str| {
+        parse(dir.path(), &format!("cluster_id = 1\n{}", line.replace("nodes.", "[[nodes]]\n")))
+    };
+    let (mut keys, mut open) = (BTreeSet::new(), vec![String::new()]);
+    while let Some(prefix) = open.pop() {
+        // The error for an unknown key lists the known ones of its table.
+        let error = parse(&format!("{prefix}'?' = 0")).unwrap_err().to_string();
+        match error.split_once("unknown field `?`") {
+            Some((_, known)) => {
+                open.extend(known.split('`').skip(1).step_by(2).map(|it| format!("{prefix}{it}.")));
+            }
+            None => drop(keys.insert(prefix.trim_end_matches('.').to_owned())),
+        }
+    }
+    keys.remove("planted_fault");
+    assert_eq!(rows(&page).map(|(key, _)| key.to_owned()).collect::<BTreeSet<_>>(), keys);
+    for (key, default) in rows(&page).filter(|(_, default)| default.starts_with('`')) {
+        let stated = parse(&format!("{key} = {}", default.trim_matches('`')));
+        assert_eq!(stated.unwrap(), parse("").unwrap(), "{key}");
+    }
+}
+
+#[test]
+fn reference_has_the_values_of_the_limits() {
+    macro_rules! values {
+        ($($name:ident),*) => {
+            BTreeSet::from([$((stringify!($name), palisade::$name.to_string())),*])
+        };
+    }
+    let limits = values!(
+        MAX_COMMIT_BYTES,
+        MAX_COMMIT_PARTS,
+        MAX_INDEXES,
+        MAX_KEY_BYTES,
+        MAX_PAGE_BYTES,
+        MAX_PAGE_ROWS,
+        MAX_SNAPSHOT_AGE_US,
+        MAX_VALUE_BYTES
+    );
+    let page = read("docs/reference/limits.md");
+    let stated = rows(&page).filter(|(name, _)| name.starts_with("MAX_"));
+    let stated = stated.map(|(name, value)| (name, value.replace(',', "")));
+    assert_eq!(stated.collect::<BTreeSet<_>>(), limits);
+}
+
+#[test]
+fn reference_has_each_error() {
+    let page = read("docs/reference/errors.md");
+    for (file, name) in [
+        ("client/src/error.rs", "ClientError"),
+        ("client/src/released/rejection.rs", "Rejection"),
+        ("palisade/src/error.rs", "Error"),
+    ] {
+        let code = read(format!("crates/{file}"));
+        let body = code.split_once(&format!("pub enum {name} {{")).unwrap().1.lines();
+        let items = body.take_while(|line| *line != "}").filter_map(|it| it.strip_prefix("    "));
+        for item in items.filter(|item| item.starts_with(char::is_uppercase)) {
+            let variant = item.split([' ', '(', ',']).next().unwrap();
+            assert!(rows(&page).any(|(stated, _)| stated == variant), "{name}::{variant}");
+        }
+    }
+}
