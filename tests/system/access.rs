@@ -14,6 +14,7 @@ use palisade_client::{
     Change, Client, ClientError, ClientOptions, Mode, Refusal as Refused, Rejection, ShardId,
 };
 use palisade_cluster::{Cluster, ClusterOptions};
+use palisade_server::NodeConfig;
 use palisade_wire::{
     AccessRole, ClientHello, ClusterSecret, Decode, Encode, Frame, FrameDecoder, FrameKind,
     Initiator, NodeId, Offer, Operation, Outcome, PROOF_BYTES, PROTOCOL_VERSION, PeerAddress,
@@ -408,13 +409,17 @@ fn tunnel_carries_only_a_hello_to_an_address_that_is_no_shard_and_old_clients_se
         let mut cluster = Cluster::prepare(options).unwrap();
         let (address, other) = (cluster.addresses()[0], TcpListener::bind("127.0.0.1:0").unwrap());
         cluster.change_config(0, |config| {
-            config.nodes.push(palisade_server::NodeConfig {
+            config.nodes.push(NodeConfig {
                 node: NodeId(1),
                 host: "localhost".parse().unwrap(),
                 client_port: other.local_addr().unwrap().port(),
                 peer_port: palisade_cluster::free_ports(1).unwrap(),
                 joined: false,
             });
+            // A name with an empty label fails without a query.
+            let host = "a..invalid".parse().unwrap();
+            config.nodes.push(NodeConfig { node: NodeId(2), host, ..NodeConfig::default() });
+            config.allow_unauthenticated = true;
         });
         cluster.start_node(0).unwrap();
         while TcpStream::connect(address).is_err() {
@@ -428,7 +433,7 @@ fn tunnel_carries_only_a_hello_to_an_address_that_is_no_shard_and_old_clients_se
             second_answer::<Welcome>(address, &hello, &bytes, FrameKind::Welcome)
         };
         assert!(tunnel(0, 0).is_some());
-        assert_eq!([tunnel(2, 0), tunnel(0, 1), tunnel(0, u16::MAX)], [None; 3]);
+        assert_eq!([tunnel(2, 0), tunnel(3, 0), tunnel(0, 1), tunnel(0, u16::MAX)], [None; 4]);
         let service = std::thread::spawn(move || {
             let (mut stream, mut received) = (other.accept().unwrap().0, Vec::new());
             stream.write_all(b"HTTP/1.1 400 Bad Request").unwrap();
@@ -445,6 +450,7 @@ fn tunnel_carries_only_a_hello_to_an_address_that_is_no_shard_and_old_clients_se
             panic!("{answer:?}");
         };
         let released = palisade_client::Topology::from_bytes(&bytes).unwrap();
+        assert_eq!(released.nodes.len(), 2);
         assert!(released.nodes[1].client[0].ip().is_loopback());
     });
 }

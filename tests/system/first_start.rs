@@ -63,7 +63,7 @@ fn dev_continues_the_cluster_in_its_directory_and_takes_no_other() {
     dev.stop(Signal::INT);
     assert!(fs::read_to_string(dir.path().join("kept/dev-0.log")).unwrap().contains("drained"));
     assert_refused(dir.path(), &flags("kept --nodes 3"), "has --nodes 1 --shards 2");
-    assert_refused(dir.path(), &flags("kept --mode chain"), "created with mode = raft");
+    assert_refused(dir.path(), &flags("kept --mode chain"), "--mode raft");
     assert_refused(dir.path(), &flags("."), "other files");
     assert_refused(dir.path(), "dev --port 65000", "leaves no ports");
     let mut dev = Job::start(&mut palisade(dir.path(), &flags("kept")));

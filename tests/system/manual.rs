@@ -107,7 +107,8 @@ fn commands_of_the_tutorial_print_what_it_shows() {
 
 #[test]
 fn each_sample_configuration_starts_a_node_that_stores_a_key() {
-    with_own_names(|_| {
+    with_own_names(|hosts| {
+        fs::write(hosts.join("localhost"), "127.0.0.1").unwrap();
         let folders = ["docs", "docs/operating", "docs/reference", "docs/design"];
         let files = folders.iter().flat_map(|it| path(it).read_dir().unwrap());
         let pages = files.map(|it| it.unwrap().path()).filter(|it| it.is_file()).map(read);

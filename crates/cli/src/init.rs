@@ -119,7 +119,8 @@ impl Arguments {
         for node in &mut nodes {
             (node.mode, node.secret_file) = (Some(self.mode.into()), Some(SECRET));
             if let Some(dir) = &self.data_dir {
-                node.data_dir = if most_nodes > 1 { dir.join(&node.data_dir) } else { dir.clone() };
+                let own = dir.join(format!("data-{}", node.node.0));
+                node.data_dir = Some(if most_nodes > 1 { own } else { dir.clone() });
             }
         }
         Ok(nodes)

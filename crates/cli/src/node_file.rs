@@ -14,7 +14,7 @@ use crate::Failure;
 pub(crate) struct NodeFile {
     pub(crate) cluster_id: u64,
     pub(crate) node: NodeId,
-    pub(crate) data_dir: PathBuf,
+    pub(crate) data_dir: Option<PathBuf>,
     pub(crate) shards: u16,
     pub(crate) mode: Option<ModeConfig>,
     pub(crate) memory_limit_bytes: Option<&'static str>,
@@ -58,7 +58,7 @@ impl NodeFile {
         let file = |own: &NodeConfig| Self {
             cluster_id,
             node: own.node,
-            data_dir: format!("data-{}", own.node.0).into(),
+            data_dir: None,
             shards,
             mode: None,
             memory_limit_bytes: None,

@@ -90,9 +90,8 @@ fn page_matches_the_arguments() {
 }
 
 #[test]
-fn all_commands_take_json_except_those_that_set_up_nodes() {
+fn all_commands_take_json() {
     for section in page().split("\n## `palisade ").skip(1) {
-        let sets_up = ["start", "dev", "init"].iter().any(|name| section.starts_with(name));
-        assert!(sets_up || section.contains("`--json"), "{section}");
+        assert!(section.contains("`--json"), "{section}");
     }
 }

@@ -23,7 +23,7 @@ impl Client {
     /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn topology(&self) -> Result<Topology, ClientError> {
-        Ok(self.internal().released(self.internal().topology().await?).await)
+        Ok(self.internal().released(self.internal().topology().await?))
     }
 
     /// Returns the nodes and ranges of the cluster, as one of its shards knows them now, or with
@@ -42,7 +42,7 @@ impl Client {
     /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn fetch_topology(&self) -> Result<Topology, ClientError> {
-        Ok(self.internal().released(self.internal().fetch_topology().await?).await)
+        Ok(self.internal().released(self.internal().fetch_topology().await?))
     }
 
     /// Returns the status that a shard reports of itself.

@@ -79,7 +79,7 @@ impl Client {
         let clocks = shards.map(|it| (it.at.node, (it.clock_source(), it.clock_problem())));
         let clocks = clocks.collect();
         let nodes = nodes.into_iter().map(NodeStatus::of).collect();
-        Ok(ClusterStatus { topology: self.internal().released(topology).await, nodes, clocks })
+        Ok(ClusterStatus { topology: self.internal().released(topology), nodes, clocks })
     }
 }
 

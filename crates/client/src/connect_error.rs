@@ -60,7 +60,7 @@ impl ConnectError {
     pub(crate) fn reason(&self) -> Option<&'static str> {
         Some(match self {
             Self::NoAnswer | Self::Invalid(WireError::Checksum) => return None,
-            Self::NoName => "the node's host name cannot be resolved",
+            Self::NoName => "the node does not answer, and this client can't resolve its name",
             Self::Refused(Refusal::KeyNeeded) => "the node needs a key, and the client has none",
             Self::Refused(Refusal::UnknownKey | Refusal::WrongProof) => {
                 "the node refuses the client's key"

@@ -44,6 +44,7 @@ pub(crate) enum ConnectionEvent {
     Opened {
         /// How long the answer to the handshake took, in microseconds.
         round_trip_us: u64,
+        is_tunnel: bool,
     },
     /// All answers of one read. Not empty.
     Answers(Vec<Response>),
@@ -98,7 +99,8 @@ impl Connection {
         let mut logged = None;
         let (mut gateway_due, mut gateway_pause) = (Instant::now(), RETRY_PAUSE);
         while let Some(endpoint) = address() {
-            let opened = if Instant::now() >= gateway_due {
+            let asks_gateways = Instant::now() >= gateway_due;
+            let opened = if asks_gateways {
                 gateway_due = Instant::now() + gateway_pause;
                 gateway_pause = (2 * gateway_pause).min(MAX_GATEWAY_PAUSE);
                 dialer.open(at, &endpoint).await
@@ -114,6 +116,8 @@ impl Connection {
                         next = self.serve(at, opened, direct, &report).await;
                     }
                 }
+                // The cause that a gateway has found stays.
+                Err(failure) if !asks_gateways && failure.cause.is_of_address() => {}
                 Err(failure) => {
                     report(ConnectionEvent::NotOpened(failure.cause.reason()));
                     if let Some(error) = failure.for_caller()
@@ -140,7 +144,7 @@ impl Connection {
         let (mut reader, writer) = stream.into_split();
         self.buffer.borrow_mut().clear();
         self.is_open.set(true);
-        report(ConnectionEvent::Opened { round_trip_us });
+        report(ConnectionEvent::Opened { round_trip_us, is_tunnel });
         let next = tokio::select! {
             // No answer is reported after the connection was closed.
             biased;

@@ -10,14 +10,19 @@
 //!
 //! The router sees one connection for each shard in both cases.
 
-use std::{net::SocketAddr, pin::pin, time::Duration};
+use std::{
+    net::SocketAddr,
+    pin::pin,
+    sync::atomic::{AtomicUsize, Ordering},
+    time::Duration,
+};
 
 use futures_util::{
     StreamExt,
-    future::{Either, select},
+    future::{Either, join_all, select},
     stream::FuturesUnordered,
 };
-use palisade_control::Endpoint;
+use palisade_control::{Endpoint, Topology};
 use palisade_wire::PeerAddress;
 use tokio::time::{sleep, timeout};
 
@@ -27,8 +32,14 @@ use crate::{
     resolver::Resolver,
 };
 
-/// Time limit of each step: the lookup of a name, a connection with its handshake, a tunnel.
+/// Time limit for the lookup of a name, and for a connection with its handshake.
 const STEP_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Time limit for a gateway to open a tunnel. It takes two round trips between nodes.
+const TUNNEL_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The gateways that one try asks. A single one may be cut off from the shard.
+const MAX_GATEWAYS: usize = 3;
 
 /// Head start of each way over the next one, so that the first is usually the only one tried.
 const HEAD_START: Duration = Duration::from_millis(50);
@@ -113,30 +124,60 @@ impl Dialer {
         };
         let then = &then;
         let tries = addresses.into_iter().map(|address| {
-            step(address, async move { then(open(address, self.access).await?).await })
+            step(
+                address,
+                STEP_TIMEOUT,
+                async move { then(open(address, self.access).await?).await },
+            )
         });
         first_success(tries.collect()).await
     }
 
     async fn open_tunnel(&self, at: PeerAddress) -> Result<Opened, DialError> {
-        let with_address = |opened: Opened| async { Ok((opened.stream.peer_addr()?, opened)) };
+        let asked = AtomicUsize::new(0);
         let mut tries: Vec<_> =
-            self.seeds.iter().map(|it| self.open_at(it, with_address)).collect();
-        // That spreads the tunnels, and passes a gateway that does not reach the shard.
+            self.seeds.iter().map(|it| self.open_through(it, at, &asked)).collect();
+        // That spreads the tunnels over the gateways.
         fastrand::shuffle(&mut tries);
-        // The failure of a gateway says nothing about the shard.
-        let no_answer = |failure| DialError { cause: ConnectError::NoAnswer, ..failure };
-        let (address, gateway) = first_success(tries).await.map_err(no_answer)?;
-        step(address, gateway.extend_to(at, self.access)).await
+        first_success(tries).await
+    }
+
+    /// Opens a tunnel through a seed, unless enough gateways were `asked` for it.
+    async fn open_through(
+        &self,
+        seed: &Endpoint,
+        at: PeerAddress,
+        asked: &AtomicUsize,
+    ) -> Result<Opened, DialError> {
+        let no_answer = DialError { address: seed.socket_address(), cause: ConnectError::NoAnswer };
+        if asked.load(Ordering::Relaxed) >= MAX_GATEWAYS {
+            return Err(no_answer);
+        }
+        let with_address = |opened: Opened| async { Ok((opened.stream.peer_addr()?, opened)) };
+        let (address, gateway) = match self.open_at(seed, with_address).await {
+            // An outdated seed says nothing about the shard.
+            Err(failure) if failure.cause.is_of_address() => return Err(no_answer),
+            opened => opened?,
+        };
+        asked.fetch_add(1, Ordering::Relaxed);
+        step(address, TUNNEL_TIMEOUT, gateway.extend_to(at, self.access)).await
+    }
+
+    /// Looks up the names in a topology, and waits for them a moment.
+    pub(crate) async fn resolve_names(&self, topology: &Topology) {
+        let endpoints = topology.nodes.iter().filter_map(|node| node.client.first());
+        // The dials report a name that fails.
+        let _ = timeout(HEAD_START, join_all(endpoints.map(|it| self.resolver.resolve(it)))).await;
     }
 }
 
 /// Limits the time of a step at an address.
 async fn step<T>(
     address: SocketAddr,
+    limit: Duration,
     work: impl Future<Output = Result<T, ConnectError>>,
 ) -> Result<T, DialError> {
-    let result = timeout(STEP_TIMEOUT, work).await.unwrap_or(Err(ConnectError::NoAnswer));
+    let result = timeout(limit, work).await.unwrap_or(Err(ConnectError::NoAnswer));
     result.map_err(|cause| DialError { address, cause })
 }
 

@@ -89,6 +89,7 @@ impl Driver {
             Err(error) => return drop(ready.send(Err(error))),
         };
         dialer.access.cluster_id = Some(topology.cluster_id);
+        dialer.resolve_names(&topology).await;
         let dialer = Arc::new(dialer);
         let _ = ready.send(Ok(dialer.clone()));
         let shared = Shared::new(dialer, topology, session, state);
@@ -253,8 +254,11 @@ impl Shared {
 
     fn handle(&self, at: PeerAddress, event: ConnectionEvent) {
         match event {
-            ConnectionEvent::Opened { round_trip_us } => {
+            ConnectionEvent::Opened { round_trip_us, is_tunnel } => {
                 self.step(RouterInput::Connected { at, round_trip_us });
+                if is_tunnel {
+                    self.step(RouterInput::Tunneled(at));
+                }
             }
             ConnectionEvent::Answers(answers) => {
                 let answers = answers.into_iter();

@@ -22,7 +22,7 @@ use crate::{
 /// ```
 /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
 /// match client.put("key", "value").await {
-///     Err(error) if error.is_outcome_unknown() => println!("read the key: {error}"),
+///     Err(error) if error.is_outcome_unknown() => println!("it may still commit: {error}"),
 ///     Err(error) if error.is_retryable() => println!("nothing was changed, try again: {error}"),
 ///     result => println!("written at {}", result?.commit_ts),
 /// }

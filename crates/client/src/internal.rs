@@ -24,7 +24,7 @@ impl Client {
 #[expect(clippy::missing_errors_doc, reason = "as for `Client`")]
 impl InternalClient<'_> {
     /// Waits until the first try to connect to each shard has ended. Before that, a live shard may
-    /// count as down.
+    /// count as down. With a silent node, that takes some seconds.
     pub async fn wait_until_dialed(self) {
         #[cfg(feature = "remote")]
         if let Some(remote) = self.0.transport.remote() {
@@ -34,12 +34,9 @@ impl InternalClient<'_> {
     }
 
     /// Returns a topology in its released type, which has IP addresses instead of names.
-    pub(crate) async fn released(self, topology: Topology) -> crate::Topology {
+    pub(crate) fn released(self, topology: Topology) -> crate::Topology {
         #[cfg(feature = "remote")]
         if let Some(remote) = self.0.transport.remote() {
-            if topology.nodes.iter().flat_map(|it| &it.client).any(|it| it.host.ip().is_none()) {
-                self.wait_until_dialed().await;
-            }
             let mut topology = topology;
             topology.replace_names(|host| remote.dialer.resolver.last_ip(host));
             return crate::Topology::of(topology);

@@ -39,7 +39,7 @@ pub struct StorageOptions {
     pub data_limit_bytes: u64,
     /// Memory for rows, in bytes: 1 GiB by default. Rows beyond it are read from disk. Those that
     /// were written lately stay in memory until a checkpoint. A database in memory ignores this.
-    /// The process takes more, depending on its allocator: see `docs/programming/keys.md`.
+    /// The process takes more, depending on its allocator: see `docs/reference/limits.md`.
     pub memory_limit_bytes: u64,
     /// How the log is written: past the page cache by default. The files are the same, so the
     /// setting may change with each start. A file system that copies on write always uses the

@@ -10,7 +10,7 @@ use std::{
 use bytes::Bytes;
 use futures_lite::FutureExt;
 use palisade_client::resolver::{Resolver, look_up};
-use palisade_control::{Endpoint, NodeLocation, Topology};
+use palisade_control::{Endpoint, NodeAddress, NodeLocation, Topology};
 use palisade_wire::ShardId;
 use thiserror::Error;
 
@@ -109,8 +109,15 @@ impl Network {
     /// Replaces the names in a shard's encoded topology, for a client of version 19.
     pub(crate) fn without_names(&self, topology: &Bytes) -> Bytes {
         // The client refuses what does not decode.
-        let Ok(mut decoded) = Topology::from_bytes(topology) else { return topology.clone() };
+        let Ok(named) = Topology::from_bytes(topology) else { return topology.clone() };
+        let mut decoded = named.clone();
         decoded.replace_names(|host| self.resolver.last_ip(host));
+        // Such a client keeps the first address of a node, and adds a node that is listed later.
+        let is_resolved =
+            |node: &NodeAddress| node.client.iter().all(|it| !it.host.is_unspecified());
+        if decoded != named && decoded.nodes.iter().any(is_resolved) {
+            decoded.nodes.retain(is_resolved);
+        }
         decoded.to_bytes()
     }
 }

@@ -8,7 +8,7 @@ use std::{path::PathBuf, time::Duration};
 use clap::{Args, value_parser};
 use palisade_client::ClientBuilder;
 use palisade_control::{Health, Host};
-use palisade_server::{DEFAULT_CLIENT_PORT, MAX_SHARDS, new_cluster_id, stop_signals};
+use palisade_server::{DEFAULT_CLIENT_PORT, MAX_SHARDS, ModeConfig, new_cluster_id, stop_signals};
 use serde_json::json;
 use signal_hook::iterator::Signals;
 use tokio::time::{sleep, timeout};
@@ -121,27 +121,31 @@ async fn wait_until_healthy(files: &[NodeFile]) -> Result<(), Failure> {
 impl Arguments {
     /// Returns the configurations: of the cluster in the directory, or of a new one.
     fn files(&self, dir: &DevDirectory) -> Result<Vec<NodeFile>, Failure> {
-        let (cluster_id, nodes, shards) = match dir.cluster()? {
-            Some(config) => (config.cluster_id, config.nodes.len(), config.shards),
+        let wanted_mode = self.mode.map(ModeConfig::from);
+        let (cluster_id, nodes, shards, mode) = match dir.cluster()? {
+            Some(config) => (config.cluster_id, config.nodes.len(), config.shards, config.mode),
             None => {
                 let nodes = self.nodes.unwrap_or(DEFAULT_NODES).into();
-                (new_cluster_id().map_err(failed)?, nodes, self.shards.unwrap_or(1))
+                (new_cluster_id().map_err(failed)?, nodes, self.shards.unwrap_or(1), wanted_mode)
             }
         };
+        let mode = mode.unwrap_or_default();
         if self.nodes.is_some_and(|it| usize::from(it) != nodes)
             || self.shards.is_some_and(|it| it != shards)
+            || wanted_mode.is_some_and(|it| it != mode)
         {
             return Err(Failure::Usage(format!(
-                "the cluster in {} has --nodes {nodes} --shards {shards}: omit these flags, or \
-                 choose another directory",
-                dir.path().display()
+                "the cluster in {} has --nodes {nodes} --shards {shards} --mode {}: omit these \
+                 flags, or choose another directory",
+                dir.path().display(),
+                format!("{mode:?}").to_lowercase()
             )));
         }
         let host = if self.listen.is_unspecified() { Host::LOOPBACK } else { self.listen.clone() };
         let listen = (Some(&self.listen), self.port);
         let mut files = NodeFile::of_cluster(cluster_id, &vec![host; nodes], shards, listen)?;
         for file in &mut files {
-            (file.mode, file.memory_limit_bytes) = (self.mode.map(Into::into), Some(NODE_MEMORY));
+            (file.mode, file.memory_limit_bytes) = (Some(mode), Some(NODE_MEMORY));
             file.allow_unauthenticated = (!self.listen.is_loopback()).then_some(true);
         }
         Ok(files)

@@ -126,8 +126,6 @@ fn spawn(config: &Path) -> io::Result<Child> {
     Command::new(env::current_exe()?)
         .args(["start", "--stop-with-parent", "--config"])
         .arg(config)
-        // A copy of the directory must not take the original's data from the working directory.
-        .current_dir(config.parent().expect("it is in the directory of the cluster"))
         // Ctrl-C must not reach the nodes too: a second signal would end their drain.
         .process_group(0)
         .stdin(Stdio::piped())

@@ -113,6 +113,8 @@ pub enum RouterInput {
         /// How long its answer to the handshake took, in microseconds.
         round_trip_us: u64,
     },
+    /// The connection that has just opened does not use the advertised address of its shard.
+    Tunneled(PeerAddress),
     /// A try to connect to a shard has failed.
     NotConnected {
         /// The shard.
@@ -268,7 +270,9 @@ impl Router {
             RouterInput::Progressed(at) => self.routes.links.progressed(at, now_us),
             RouterInput::Connected { at, round_trip_us } => {
                 self.routes.links.open(at, round_trip_us);
+                self.routes.tunnels.remove(&at);
             }
+            RouterInput::Tunneled(at) => drop(self.routes.tunnels.insert(at)),
             RouterInput::NotConnected { at, cause } => self.routes.links.not_opened(at, cause),
             RouterInput::Disconnected(at) => self.disconnected(at),
             RouterInput::NotSent { to, request_id } => {

@@ -28,6 +28,8 @@ pub(super) struct Routes {
     serving: BTreeMap<RangeId, PeerAddress>,
     /// The replica of each range to which the last read went that any replica may serve.
     reading: BTreeMap<RangeId, PeerAddress>,
+    /// The shards whose last connection was a tunnel.
+    pub(super) tunnels: BTreeSet<PeerAddress>,
     pub(super) random: fastrand::Rng,
 }
 
@@ -36,7 +38,7 @@ impl Routes {
         let shards = topology.nodes.iter().flat_map(shards_of);
         let (shards, links) = (shards.collect(), Links::default());
         let (serving, reading) = (BTreeMap::new(), BTreeMap::new());
-        Self { topology, shards, links, serving, reading, random }
+        Self { topology, shards, links, serving, reading, tunnels: BTreeSet::new(), random }
     }
 
     /// Takes in the nodes that a shard lists, and forgets those that the range map has removed.
@@ -57,7 +59,8 @@ impl Routes {
                 continue;
             };
             // Nodes may list different addresses for a node. One that works is kept.
-            let is_connected = shards_of(known).any(|at| self.links.is_open(at));
+            let is_connected =
+                shards_of(known).any(|at| self.links.is_open(at) && !self.tunnels.contains(&at));
             if !is_connected && known.client.len() == node.client.len() {
                 *known = node;
             }

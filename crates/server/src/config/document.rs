@@ -22,6 +22,9 @@ const DURATION_KEYS: [(&str, Duration); 3] = [
     ("_us", Duration::from_micros(1)),
 ];
 
+/// Limit on the digits of a duration. The library panics for some sums near 2^64 seconds.
+const MAX_DURATION_DIGITS: usize = 11;
+
 /// The text of a configuration, and where its keys stand.
 #[derive(Debug)]
 pub(super) struct Document<'a> {
@@ -37,6 +40,12 @@ impl<'a> Document<'a> {
         // The library's integers borrow their digits.
         let numbers = Arena::new();
         let mut table = DeTable::parse(text).map_err(|error| document.explain(&error))?;
+        // A copy that has failed must not start a new, empty database.
+        if table.get_ref().is_empty() {
+            return Err(
+                "it sets no key: write at least data_dir, or run `palisade init`".to_owned()
+            );
+        }
         document.normalize_table("", table.get_mut(), &numbers)?;
         let values = T::deserialize(Deserializer::from(table));
         let values = values.map_err(|error| document.explain(&error))?;
@@ -105,7 +114,7 @@ impl<'a> Document<'a> {
                 }
             }
             DeValue::String(text) if !TEXT_KEYS.iter().any(|end| key.ends_with(end)) => {
-                let plain = plain_value(key, text.trim().to_lowercase(), numbers);
+                let plain = plain_value(key, text.trim(), numbers);
                 *value.get_mut() = plain.map_err(|expected| {
                     self.with_line(offset, &format!("{key} = {text:?} is not {expected}"))
                 })?;
@@ -119,9 +128,10 @@ impl<'a> Document<'a> {
 /// Returns the value for which a text stands, or what was expected instead.
 fn plain_value<'t>(
     key: &str,
-    text: String,
+    typed: &str,
     numbers: &'t Arena<String>,
 ) -> Result<DeValue<'t>, String> {
+    let text = typed.to_lowercase();
     // The output of the program spells node 2 as `n2`.
     let digits = text.strip_prefix('n').filter(|_| key.ends_with("node")).unwrap_or(&text);
     let number: u64 = if let Ok(number) = digits.parse() {
@@ -129,7 +139,7 @@ fn plain_value<'t>(
     } else if key.ends_with("_bytes") {
         parse_size::parse_size(&text).map_err(|_| "a size, such as \"512MiB\" or \"8GB\"")?
     } else if let Some((_, unit)) = DURATION_KEYS.iter().find(|(end, _)| key.ends_with(end)) {
-        count_units(&text, *unit)?
+        count_units(typed, *unit)?
     } else {
         return Ok(text.parse().map_or(DeValue::String(text.into()), DeValue::Boolean));
     };
@@ -137,8 +147,12 @@ fn plain_value<'t>(
 }
 
 fn count_units(text: &str, unit: Duration) -> Result<u64, String> {
-    let duration = humantime::parse_duration(text)
-        .map_err(|_| "a duration, such as \"250ms\", \"1h 30m\" or \"7d\"")?;
+    if text.split(|it: char| !it.is_alphabetic()).any(|unit| unit == "M") {
+        return Err("clear: M may be minutes or months, so write the word".to_owned());
+    }
+    let is_short = text.bytes().filter(u8::is_ascii_digit).count() <= MAX_DURATION_DIGITS;
+    let duration = is_short.then(|| humantime::parse_duration(&text.to_lowercase()).ok()).flatten();
+    let duration = duration.ok_or("a duration, such as \"250ms\", \"1h 30m\" or \"7d\"")?;
     let count = u64::try_from(duration.as_nanos() / unit.as_nanos()).ok();
     let whole = count.filter(|_| duration.as_nanos().is_multiple_of(unit.as_nanos()));
     whole.ok_or_else(|| format!("a multiple of {}", humantime::format_duration(unit)))

@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use palisade_wal::{DataDir, DataDirError};
+use palisade_wal::DataDir;
 use palisade_wire::{ClusterVersion, NodeId};
 use thiserror::Error;
 
@@ -186,20 +186,37 @@ impl Draft<'_> {
             self.config.data_dir = self.bases.file.join(format!("data-{}", node.0));
             return Ok(false);
         }
-        let is_own = |old: &PathBuf| match DataDir::peek(old) {
-            Ok(found) => {
-                found.is_some_and(|(it, _)| (it.cluster_id, it.node) == (cluster_id, node.0))
+        let (new, has_id) =
+            (self.bases.resolve("data_dir", data_dir), self.document.has("cluster_id"));
+        let may_be_own = |dir: &PathBuf| match DataDir::peek(dir) {
+            Ok(found) => found.is_some_and(|(it, _)| {
+                it.node == node.0 && (it.cluster_id == cluster_id || !has_id)
+            }),
+            // The node must not start empty beside a directory that can't be read.
+            Err(_) => dir.is_dir(),
+        };
+        let other = new.as_ref().ok().filter(|new| may_be_own(new));
+        match self.bases.old_meaning("data_dir", data_dir).filter(may_be_own) {
+            Some(old) if has_id => {
+                if let Some(other) = other {
+                    let message = format!("{other:?} has data of this node too, and is not used");
+                    self.warnings.push(Problem::new("data_dir", message));
+                }
+                self.config.data_dir = self.keep_old_meaning("data_dir", old);
+                Ok(true)
             }
-            // It may be this node's, which must not start empty beside it.
-            Err(error) => matches!(error, DataDirError::Damaged { .. }),
-        };
-        let old = self.bases.old_meaning("data_dir", data_dir);
-        let Some(old) = old.filter(|old| self.document.has("cluster_id") && is_own(old)) else {
-            self.config.data_dir = self.bases.resolve("data_dir", data_dir)?;
-            return Ok(false);
-        };
-        self.config.data_dir = self.keep_old_meaning("data_dir", old);
-        Ok(true)
+            Some(old) if other.is_none() => {
+                let message = format!(
+                    "data_dir is relative to this file, where it has no data, but {old:?} has: \
+                     write an absolute path"
+                );
+                Err(Problem::new("data_dir", message))
+            }
+            _ => {
+                self.config.data_dir = new?;
+                Ok(false)
+            }
+        }
     }
 
     /// Returns the file of a key. If both meanings exist, the old one counts only for a node that

@@ -43,14 +43,15 @@ impl Machine {
 }
 
 #[test]
-fn empty_file_is_a_single_raft_node_that_finds_its_directory_again() {
+fn default_is_a_single_raft_node_that_finds_its_directory_again() {
     let machine = Machine::new();
-    let new = machine.config("");
+    assert!(machine.read("# truncated").unwrap_err().contains("sets no key"));
+    let new = machine.config("[[nodes]]");
     assert_eq!(new.data_dir, machine.path("etc/data-0"));
     assert_eq!(new.shape(None).bootstrap.only, Some(Mode::Raft));
-    assert_ne!(new.cluster_id, machine.config("").cluster_id);
+    assert_ne!(new.cluster_id, machine.config("[[nodes]]").cluster_id);
     machine.create("etc/data-0", OWNER);
-    let existing = machine.config("");
+    let existing = machine.config("[[nodes]]");
     assert_eq!((existing.cluster_id, existing.shards), (1, 2));
 }
 
@@ -93,6 +94,8 @@ fn error_names_the_line_and_the_cause_also_with_data() {
         ("\nmode = 'paxos'", "paxos"),
         ("ranges_per_mode = 0", "ranges_per_mode"),
         ("retention_s = '1500ms'", "a multiple of 1s"),
+        ("retention_s = '18446744073709551615s 1000ms'", "not a duration"),
+        ("retention_s = '6M'", "minutes or months"),
         ("retention_s = '8GiB'", "not a duration"),
         ("memory_limit_bytes = '1,5GB'", "not a size"),
         ("memory_limit_bytes = '99999EiB'", "not a size"),
@@ -153,7 +156,14 @@ fn directory_of_this_node_at_the_old_meaning_is_used_with_a_warning() {
         let file = machine.read(&text(1)).unwrap();
         assert_eq!(file.config.data_dir, machine.path(&old));
         assert!(file.warnings[0].starts_with("line 2: data_dir is taken from the working"));
-        fs::write(machine.path(&old).join("identity.toml"), "damaged").unwrap();
+        let without_id = format!("data_dir = '{typed}'");
+        assert!(machine.read(&without_id).unwrap_err().contains("write an absolute path"));
+        machine.create(meaning, OWNER);
+        assert_eq!(machine.config(&without_id).data_dir, machine.path(meaning));
+        assert!(machine.read(&text(1)).unwrap().warnings[0].contains("has data of this node too"));
+        // The identity can't be read.
+        let identity = machine.path(&old).join("identity.toml");
+        fs::remove_file(&identity).and_then(|()| fs::create_dir(&identity)).unwrap();
         assert_eq!(machine.read(&text(1)).unwrap().config.data_dir, machine.path(&old));
     }
 }

@@ -17,7 +17,7 @@ use serde::Serialize;
 use tokio::{
     sync::Mutex,
     task::JoinSet,
-    time::{Instant, sleep},
+    time::{Instant, sleep, timeout},
 };
 
 /// The page. It loads nothing from elsewhere.
@@ -128,7 +128,8 @@ impl OverviewCache {
                     ..ClientOptions::default()
                 };
                 let client = ClientBuilder::from(options).connect_to(addresses.clone()).await?;
-                client.internal().wait_until_dialed().await;
+                // A node that takes longer is shown as down.
+                let _ = timeout(TIMEOUT, client.internal().wait_until_dialed()).await;
                 open.client = Some(client.clone());
                 tokio::task::spawn_local(self.clone().close_when_unused());
                 client

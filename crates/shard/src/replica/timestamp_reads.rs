@@ -5,8 +5,7 @@
 //! may be pending.
 //!
 //! Commits have increasing timestamps in log order. So every replica knows the state up to the
-//! timestamp of the last commit that it has applied: its safe time (Spanner, OSDI'12 §4.1.3, so far
-//! without prepared transactions).
+//! timestamp of the last commit that it has applied: its safe time (Spanner, OSDI'12 §4.1.3).
 //!
 //! Above its safe time, a replica needs the one that sequences the writes. Once a timestamp has
 //! passed, no commit is ordered below it, because a commit's timestamp is not below true time (see

@@ -60,7 +60,11 @@ fn client_searches_and_changes_addresses_only_of_nodes_without_a_connection() {
     assert_eq!(cluster.router.addresses_to_search(&first), [7000, 7002, 9000].map(address));
     let mut later = cluster.router.topology().clone();
     later.nodes.iter_mut().for_each(|known| known.client[0].port = 8000 + known.node.0);
-    cluster.step(RouterInput::Found(Box::new(later)));
+    cluster.step(RouterInput::Found(Box::new(later.clone())));
     let known = [0, 1, 2].map(|at| cluster.router.topology().client_address(node(at)).unwrap());
     assert_eq!(known, [8000, 7001, 8002].map(address));
+    // A tunnel does not show that the address works.
+    cluster.step(RouterInput::Tunneled(node(1)));
+    cluster.step(RouterInput::Found(Box::new(later)));
+    assert_eq!(cluster.router.topology().client_address(node(1)), Some(address(8001)));
 }
