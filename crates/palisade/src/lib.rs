@@ -106,8 +106,8 @@
 //! # Features
 //!
 //! `embedded` builds databases in the process, without network code. `remote` builds clients of a
-//! cluster, without a log and replication. `serde` adds `SerdeValue`, for structs in tables. These
-//! are on by default. `backup` adds the module `backup`: backups of any database.
+//! cluster, without a log and replication. These are on by default. `serde` adds `SerdeValue`, for
+//! structs in tables. `backup` adds the module `backup`: backups of any database.
 #![warn(clippy::missing_errors_doc, clippy::missing_panics_doc)]
 
 #[cfg(not(any(feature = "embedded", feature = "remote")))]
