@@ -123,7 +123,8 @@ impl<K: Key, V: Value> Table<K, V, Client> {
     ///
     /// # Errors
     ///
-    /// As for [`Transaction::get`] and [`Table::row`].
+    /// As for [`Transaction::get`] and [`Table::row`], and
+    /// [`ClientError::SchemaMismatch`] if other types were recorded since the table was opened.
     ///
     /// # Examples
     ///
@@ -139,7 +140,7 @@ impl<K: Key, V: Value> Table<K, V, Client> {
         key: impl KeyLike<K>,
     ) -> Result<Option<V>, ClientError> {
         let key = self.key(key);
-        let found = tx.get(&key).await?;
+        let found = self.writer.read_row(tx, &key).await?;
         self.layout.decode_found::<K, V>(&key, found)
     }
 

@@ -122,7 +122,8 @@ impl<K: Key, V: Value> Table<K, V, BlockingClient> {
     ///
     /// # Errors
     ///
-    /// As for [`BlockingTransaction::get`] and [`Table::row`].
+    /// As for [`BlockingTransaction::get`] and [`Table::row`], and
+    /// [`ClientError::SchemaMismatch`] if other types were recorded since the table was opened.
     ///
     /// # Examples
     ///
@@ -138,7 +139,7 @@ impl<K: Key, V: Value> Table<K, V, BlockingClient> {
         key: impl KeyLike<K>,
     ) -> Result<Option<V>, ClientError> {
         let key = self.key(key);
-        let found = tx.get(&key)?;
+        let found = block_on(self.writer.read_row(tx.as_async(), &key))?;
         self.layout.decode_found::<K, V>(&key, found)
     }
 

@@ -17,9 +17,9 @@ where
     /// Opens a table. Records the [names](StableName) of its types the first time, and checks them
     /// later. With an asynchronous client, await the result.
     ///
-    /// If the table has rows but no recorded types, its first 64 rows must decode. Each write
-    /// checks that the record is unchanged, which costs a transaction one read for each table that
-    /// it writes.
+    /// If the table has rows but no recorded types, its first 64 rows must decode. Each write, and
+    /// each read in a transaction, checks the record again. That costs a transaction one read for
+    /// each table that it uses.
     ///
     /// # Errors
     ///
@@ -44,17 +44,22 @@ where
     /// [`MAX_INDEXES`](crate::MAX_INDEXES), in any order.
     ///
     /// Builds new indexes over the existing rows before it returns, in commits of about 1,000
-    /// entries that each have the client's time limit. From the first of them on, tables that were
-    /// opened without the new indexes can read, but not write. If the build is interrupted, the
-    /// next call continues it.
+    /// entries that each have three tries with the client's time limit. From the first of them on,
+    /// tables that were opened without the new indexes can read, but not write. If the build is
+    /// interrupted, the next call continues it.
     ///
     /// # Errors
     ///
     /// - [`SchemaMismatch`](crate::ClientError::SchemaMismatch): a recorded index is missing or
-    ///   differs, two indexes have one name, or there are too many. Not retryable.
+    ///   differs, two indexes have one name, there are too many, or one was dropped during the
+    ///   call. Not retryable.
     /// - [`DuplicateKey`](crate::ClientError::DuplicateKey), or an error of [`Table::row`]: a row
     ///   can't be indexed. The new indexes are removed. Not retryable.
     /// - As for [`Table::open`].
+    ///
+    /// # Panics
+    ///
+    /// If the function of a new index panics on a row. The new indexes are removed first.
     ///
     /// # Examples
     ///
@@ -81,7 +86,8 @@ where
 
 impl<K, V, D: TableClient> Table<K, V, D> {
     /// Removes an index and its entries in one commit. Returns true if it existed. Tables that were
-    /// opened with the index can't write any more.
+    /// opened with the index can't write any more. A program that still declares the index builds
+    /// it again when it next opens the table.
     ///
     /// It also works on a table from [`Table::new`], so it needs no declaration of the index.
     ///

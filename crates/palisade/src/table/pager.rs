@@ -27,7 +27,9 @@ pub(super) struct Pager<'a, K, V> {
     layout: Arc<Layout>,
     source: Source<'a>,
     index: Option<Indexer<K, V>>,
-    is_index_checked: bool,
+    /// The bytes of the declared schema, if the table was opened.
+    declared: Option<Bytes>,
+    must_check_schema: bool,
     /// The positions of the whole selection.
     span: Range<Bytes>,
     is_backward: bool,
@@ -42,16 +44,24 @@ pub(super) struct Pager<'a, K, V> {
 }
 
 impl<'a, K: Key, V: Value> Pager<'a, K, V> {
-    pub(super) fn new(layout: Arc<Layout>, source: Source<'a>, rows: Selection<K, V>) -> Self {
+    pub(super) fn new(
+        layout: Arc<Layout>,
+        declared: Option<Bytes>,
+        source: Source<'a>,
+        rows: Selection<K, V>,
+    ) -> Self {
         let (span, page_rows) = match &rows.index {
             Some(index) => (rows.range.below(&layout.index_prefix(index.name)), INDEX_PAGE_ROWS),
             None => (rows.range.below(layout.row_prefix()), MAX_PAGE_ROWS),
         };
+        let must_check_schema =
+            rows.index.is_some() || (declared.is_some() && !matches!(source, Source::Snapshot(_)));
         Self {
             layout,
             source,
             index: rows.index,
-            is_index_checked: false,
+            declared,
+            must_check_schema,
             span,
             is_backward: false,
             page_rows,
@@ -143,7 +153,7 @@ impl<'a, K: Key, V: Value> Pager<'a, K, V> {
                 // Rows in memory are read without waiting, which would starve other tasks.
                 futures_lite::future::yield_now().await;
             }
-            self.check_index().await?;
+            self.check_schema().await?;
             let max_rows = u32::try_from(self.rows_left).unwrap_or(u32::MAX).min(self.page_rows);
             let page = self.source.page(self.unread_span(), self.is_backward, max_rows).await?;
             let read_to = page.pairs.last().map(|(position, _)| position.clone());
@@ -163,13 +173,14 @@ impl<'a, K: Key, V: Value> Pager<'a, K, V> {
         }
     }
 
-    async fn check_index(&mut self) -> Result<(), ClientError> {
-        if let Some(index) = &self.index
-            && !self.is_index_checked
-        {
+    async fn check_schema(&mut self) -> Result<(), ClientError> {
+        if self.must_check_schema {
             let stored = self.source.schema(self.layout.schema_key()).await?;
-            Schema::check_readable(&self.layout, stored.as_deref(), index.name, &index.kind)?;
-            self.is_index_checked = true;
+            Schema::check_stored_types(&self.layout, stored.as_deref(), self.declared.as_deref())?;
+            if let Some(index) = &self.index {
+                Schema::check_readable(&self.layout, stored.as_deref(), index.name, &index.kind)?;
+            }
+            self.must_check_schema = false;
         }
         Ok(())
     }

@@ -90,7 +90,8 @@ impl<K: Key, V: Value, D: TableClient> Table<K, V, D> {
     }
 
     /// Returns a scan that leaves out the rows that other transactions have locked, like
-    /// [`TransactionScan::skip_locked`](crate::TransactionScan::skip_locked).
+    /// [`TransactionScan::skip_locked`](crate::TransactionScan::skip_locked). It locks no entry of
+    /// an index. A row whose index key has just changed may be locked, and yet left out.
     ///
     /// # Examples
     ///
@@ -108,14 +109,17 @@ impl<K: Key, V: Value, D: TableClient> Table<K, V, D> {
         tx: &'a mut D::Transaction,
         rows: impl Into<Selection<K, V>>,
     ) -> TableScan<'a, K, V, D> {
-        self.scan_of(
-            Source::Transaction(D::async_transaction(tx), Locking::SkipLocked),
-            rows.into(),
-        )
+        let (tx, rows) = (D::async_transaction(tx), rows.into());
+        let source = match rows.index {
+            Some(_) => Source::UnlockedIndex(tx, self.database.async_client().clone()),
+            None => Source::Transaction(tx, Locking::SkipLocked),
+        };
+        self.scan_of(source, rows)
     }
 
     fn scan_of<'a>(&self, source: Source<'a>, rows: Selection<K, V>) -> TableScan<'a, K, V, D> {
-        TableScan { pager: Pager::new(self.layout.clone(), source, rows), client: PhantomData }
+        let pager = Pager::new(self.layout.clone(), self.writer.schema(), source, rows);
+        TableScan { pager, client: PhantomData }
     }
 }
 
@@ -125,7 +129,8 @@ impl<K: Key, V: Value, D: TableClient> Table<K, V, D> {
 /// # Errors
 ///
 /// - As for [`Table::row`]: a row can't be decoded. The scan continues after that row.
-/// - [`ClientError::SchemaMismatch`]: the index is not recorded, or not complete. Not retryable.
+/// - [`ClientError::SchemaMismatch`]: the index is not recorded or not complete, or a scan of an
+///   index or in a transaction finds other recorded types. Not retryable.
 /// - As for [`Scan::next_page`](crate::Scan::next_page) or
 ///   [`TransactionScan::next_page`](crate::TransactionScan::next_page).
 ///

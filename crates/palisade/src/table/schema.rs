@@ -97,8 +97,22 @@ impl Schema {
         Some(Self { key_type, value_type, indexes, build_from })
     }
 
-    /// Checks that a program declares the types and all indexes of this recorded schema.
-    pub(super) fn check(&self, layout: &Layout, declared: &Self) -> Result<(), ClientError> {
+    /// Checks that a stored schema has the types of a declared one. Passes if either is absent.
+    pub(super) fn check_stored_types(
+        layout: &Layout,
+        stored: Option<&[u8]>,
+        declared: Option<&[u8]>,
+    ) -> Result<(), ClientError> {
+        match stored.zip(declared) {
+            Some((stored, declared)) if stored != declared => {
+                let declared = Self::from_bytes(layout, declared)?;
+                Self::from_bytes(layout, stored)?.check_types(layout, &declared)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn check_types(&self, layout: &Layout, declared: &Self) -> Result<(), ClientError> {
         let keys = ("keys", &self.key_type, &declared.key_type);
         let values = ("values", &self.value_type, &declared.value_type);
         for (part, recorded, declared) in [keys, values] {
@@ -111,6 +125,12 @@ impl Schema {
                 )));
             }
         }
+        Ok(())
+    }
+
+    /// Checks that a program declares the types and all indexes of this recorded schema.
+    pub(super) fn check(&self, layout: &Layout, declared: &Self) -> Result<(), ClientError> {
+        self.check_types(layout, declared)?;
         self.indexes.iter().try_for_each(|(name, index)| match declared.indexes.get(name) {
             Some(declared) => check_kind(layout, name, &index.kind, &declared.kind),
             None => Err(layout.mismatch(format!(

@@ -11,13 +11,17 @@
 //! ```
 //!
 //! Step 1 waits for the transactions that have locked the schema, or aborts them. So the rows do
-//! not change during a build, which needs no locks. If a row can't be indexed, the step removes
-//! the unfinished indexes instead, and the programs that ran before can write again.
+//! not change during a build, which needs no locks. If a row can't be indexed, also by a panic, the
+//! step removes the unfinished indexes instead, and the programs that ran before can write again.
 //!
 //! Left out: builds during which the table can be written.
 
-use std::collections::BTreeMap;
+use std::{
+    collections::BTreeMap,
+    panic::{AssertUnwindSafe, resume_unwind},
+};
 
+use futures_lite::{FutureExt, future::yield_now};
 use palisade_client::{
     Bytes, Client, ClientError, Commit, Expected, MAX_COMMIT_BYTES, MAX_COMMIT_PARTS, Prefix, Row,
     Snapshot,
@@ -44,6 +48,18 @@ const BATCH_ENTRIES: usize = MAX_COMMIT_PARTS - 2;
 /// two keys for each index.
 const BATCH_BYTES: usize = MAX_COMMIT_BYTES / 2;
 
+/// The most tries of one step. A build that gives up leaves the table without writes.
+const STEP_TRIES: usize = 3;
+
+/// How much of a declared schema is known to be recorded.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Progress {
+    Unknown,
+    /// The types and all indexes, perhaps unfinished. A part that is missing later was dropped.
+    Recorded,
+    Built,
+}
+
 /// Returns once the recorded schema is the declared one, which has these indexes.
 pub(super) async fn establish<K: Key, V: Value>(
     client: &Client,
@@ -52,23 +68,60 @@ pub(super) async fn establish<K: Key, V: Value>(
     indexes: &[Indexer<K, V>],
 ) -> Result<(), ClientError> {
     check_declaration(layout, indexes)?;
-    loop {
-        let (step, recorded) = Step::begin(client, layout).await?;
-        let is_new = recorded.is_none();
-        let mut schema = recorded.unwrap_or_else(|| declared.without_indexes());
-        schema.check(layout, declared)?;
+    let mut progress = Progress::Unknown;
+    while progress != Progress::Built {
+        progress = retry(|| advance(client, layout, declared, indexes, progress)).await?;
+        // Steps in memory do not wait, which would starve other tasks.
+        yield_now().await;
+    }
+    Ok(())
+}
+
+/// Repeats a step after a retryable error. An unknown outcome is safe: each try reads the schema.
+async fn retry<T, F>(mut step: impl FnMut() -> F) -> Result<T, ClientError>
+where
+    F: Future<Output = Result<T, ClientError>>,
+{
+    for _ in 1..STEP_TRIES {
+        match step().await {
+            Err(error) if error.is_retryable() => {}
+            result => return result,
+        }
+    }
+    step().await
+}
+
+/// Takes the next step toward the declared schema.
+async fn advance<K: Key, V: Value>(
+    client: &Client,
+    layout: &Layout,
+    declared: &Schema,
+    indexes: &[Indexer<K, V>],
+    progress: Progress,
+) -> Result<Progress, ClientError> {
+    let (step, recorded) = Step::begin(client, layout).await?;
+    let is_new = recorded.is_none();
+    let mut schema = recorded.unwrap_or_else(|| declared.without_indexes());
+    schema.check(layout, declared)?;
+    if schema.add_indexes(declared) || is_new {
+        if progress == Progress::Recorded {
+            return Err(layout.mismatch(
+                "its schema or an index was removed while it was being opened, by a drop or by \
+                 another program's failed build",
+            ));
+        }
         if is_new {
             step.check_sample::<K, V>().await?;
         }
-        if schema.add_indexes(declared) || is_new {
-            step.commit(&schema, Commit::new()).await?;
-        } else if schema == *declared {
-            return Ok(());
-        } else {
-            let mut unfinished = indexes.to_vec();
-            unfinished.retain(|index| schema.is_unfinished(index.name));
-            step.build(schema, &unfinished).await?;
-        }
+        let is_recorded = step.commit(&schema, Commit::new()).await?;
+        Ok(if is_recorded { Progress::Recorded } else { Progress::Unknown })
+    } else if schema == *declared {
+        Ok(Progress::Built)
+    } else {
+        let mut unfinished = indexes.to_vec();
+        unfinished.retain(|index| schema.is_unfinished(index.name));
+        step.build(schema, &unfinished).await?;
+        Ok(Progress::Recorded)
     }
 }
 
@@ -158,18 +211,26 @@ impl<'a> Step<'a> {
         indexes: &[Indexer<K, V>],
     ) -> Result<(), ClientError> {
         use ClientError::{DuplicateKey, InvalidRow, WrongType};
-        match self.next_entries(&mut schema, indexes).await {
-            Ok(entries) => self.commit(&schema, entries).await.map(drop),
-            Err(error @ (DuplicateKey { .. } | InvalidRow { .. } | WrongType { .. })) => {
-                let mut entries = Commit::new();
-                for index in indexes {
-                    schema.remove_index(index.name);
-                    entries = entries.delete_span(Prefix(self.layout.index_prefix(index.name)));
-                }
-                if self.commit(&schema, entries).await? { Err(error) } else { Ok(()) }
+        // A panic leaves only the progress in `schema` changed, which the removal resets.
+        let next = AssertUnwindSafe(self.next_entries(&mut schema, indexes)).catch_unwind().await;
+        let error_or_panic = match next {
+            Ok(Ok(entries)) => return self.commit(&schema, entries).await.map(drop),
+            Ok(Err(error @ (DuplicateKey { .. } | InvalidRow { .. } | WrongType { .. }))) => {
+                Ok(error)
             }
-            Err(error) => Err(error),
+            Ok(Err(error)) => return Err(error),
+            Err(panic) => Err(panic),
+        };
+        let mut entries = Commit::new();
+        for index in indexes {
+            schema.remove_index(index.name);
+            entries = entries.delete_span(Prefix(self.layout.index_prefix(index.name)));
         }
+        if !self.commit(&schema, entries).await? {
+            // The next step meets the row again, unless the other one has ended the build.
+            return Ok(());
+        }
+        Err(error_or_panic.unwrap_or_else(|panic| resume_unwind(panic)))
     }
 
     /// Returns the entries of the next rows, and records the progress in `schema`.
@@ -235,5 +296,25 @@ impl Batch {
             }
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::ready;
+
+    use palisade_client::{ClientError, block_on};
+
+    use super::{STEP_TRIES, retry};
+
+    #[test]
+    fn only_retryable_errors_are_retried_up_to_the_limit() {
+        let after = |error, times| {
+            let mut errors = vec![error; times];
+            block_on(retry(|| ready(errors.pop().map_or(Ok(()), Err))))
+        };
+        assert_eq!(after(ClientError::NodeDown, STEP_TRIES - 1), Ok(()));
+        assert_eq!(after(ClientError::NodeDown, STEP_TRIES), Err(ClientError::NodeDown));
+        assert_eq!(after(ClientError::Forked, 1), Err(ClientError::Forked));
     }
 }

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use palisade_client::{Bytes, ClientError, Rejection, Snapshot, Transaction};
+use palisade_client::{Bytes, Client, ClientError, Rejection, Snapshot, Transaction};
 
 /// The locks that a scan of a transaction takes.
 #[derive(Clone, Copy)]
@@ -17,6 +17,9 @@ pub(super) enum Locking {
 pub(super) enum Source<'a> {
     Snapshot(Snapshot),
     Transaction(&'a mut Transaction, Locking),
+    /// The latest entries of an index, and their rows as for [`Locking::SkipLocked`]. A lock on the
+    /// entry of a skipped row would delay the commit of the row's holder.
+    UnlockedIndex(&'a mut Transaction, Client),
 }
 
 /// The first keys of a span, with their values.
@@ -35,12 +38,9 @@ impl Source<'_> {
         max_rows: u32,
     ) -> Result<Page, ClientError> {
         match self {
-            Self::Snapshot(snapshot) => {
-                let scan = snapshot.scan(span).page_rows(max_rows);
-                let mut scan = if is_backward { scan.backward() } else { scan };
-                let rows = scan.next_page().await?.unwrap_or_default();
-                let pairs = rows.into_iter().map(|row| (row.key, row.value)).collect();
-                Ok(Page { pairs, is_last: scan.has_ended() })
+            Self::Snapshot(snapshot) => snapshot_page(snapshot, span, is_backward, max_rows).await,
+            Self::UnlockedIndex(_, client) => {
+                snapshot_page(&client.snapshot(), span, is_backward, max_rows).await
             }
             Self::Transaction(tx, locking) => {
                 let scan = tx.scan(span).page_rows(max_rows);
@@ -63,7 +63,9 @@ impl Source<'_> {
     pub(super) async fn schema(&mut self, key: &Bytes) -> Result<Option<Bytes>, ClientError> {
         match self {
             Self::Snapshot(snapshot) => Ok(snapshot.get(key).await?.map(|found| found.value)),
-            Self::Transaction(tx, _) => tx.get_cached(key, false).await,
+            Self::Transaction(tx, _) | Self::UnlockedIndex(tx, _) => {
+                tx.get_cached(key, false).await
+            }
         }
     }
 
@@ -77,18 +79,38 @@ impl Source<'_> {
                 let found = snapshot.get_many(keys).await?;
                 Ok(found.into_iter().map(|found| found.map(|found| found.value)).collect())
             }
-            Self::Transaction(tx, locking) => {
-                let mut values = Vec::with_capacity(keys.len());
-                for key in keys {
-                    values.push(locking.read(tx, key).await?);
-                }
-                Ok(values)
-            }
+            Self::Transaction(tx, locking) => locking.read_all(tx, keys).await,
+            Self::UnlockedIndex(tx, _) => Locking::SkipLocked.read_all(tx, keys).await,
         }
     }
 }
 
+async fn snapshot_page(
+    snapshot: &Snapshot,
+    span: Range<Bytes>,
+    is_backward: bool,
+    max_rows: u32,
+) -> Result<Page, ClientError> {
+    let scan = snapshot.scan(span).page_rows(max_rows);
+    let mut scan = if is_backward { scan.backward() } else { scan };
+    let rows = scan.next_page().await?.unwrap_or_default();
+    let pairs = rows.into_iter().map(|row| (row.key, row.value)).collect();
+    Ok(Page { pairs, is_last: scan.has_ended() })
+}
+
 impl Locking {
+    async fn read_all(
+        self,
+        tx: &mut Transaction,
+        keys: &[Bytes],
+    ) -> Result<Vec<Option<Bytes>>, ClientError> {
+        let mut values = Vec::with_capacity(keys.len());
+        for key in keys {
+            values.push(self.read(tx, key).await?);
+        }
+        Ok(values)
+    }
+
     async fn read(self, tx: &mut Transaction, key: &Bytes) -> Result<Option<Bytes>, ClientError> {
         match self {
             Self::Shared => tx.get(key).await,

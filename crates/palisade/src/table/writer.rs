@@ -54,6 +54,11 @@ impl<K: Key, V: Value> Writer<K, V> {
         Self { layout, schema: Some(schema.to_bytes()), indexes }
     }
 
+    /// Returns the bytes of the declared schema, if the table was opened.
+    pub(super) fn schema(&self) -> Option<Bytes> {
+        self.schema.clone()
+    }
+
     /// Commits one change: with one call if the table has no index, else as a transaction.
     pub(super) async fn commit(
         &self,
@@ -97,6 +102,19 @@ impl<K: Key, V: Value> Writer<K, V> {
             RowChange::Delete => commit.delete(row_key),
         };
         client.commit(commit).await
+    }
+
+    /// Reads a row under a shared lock, unless other types were recorded. Indexes may differ.
+    pub(super) async fn read_row(
+        &self,
+        tx: &mut Transaction,
+        row_key: &Bytes,
+    ) -> Result<Option<Bytes>, ClientError> {
+        if self.schema.is_some() {
+            let stored = tx.get_cached(self.layout.schema_key(), false).await?;
+            Schema::check_stored_types(&self.layout, stored.as_deref(), self.schema.as_deref())?;
+        }
+        tx.get(row_key).await
     }
 
     /// Reads a row that will be written. With indexes, the transaction keeps the value for that

@@ -103,6 +103,12 @@ fn locked_rows_are_skipped() -> Outcome {
         users.get_for_update(&mut holder, 1)?;
         assert_eq!(ids(users.rows_for_update(&mut holder, 3..=3)), [3]);
         assert_eq!(ids(users.rows_skip_locked(&mut worker, rows).limit(2)), [2, 4]);
+        let free_entries = db.begin().scan_prefix("users\0\x03").skip_locked().all()?;
+        assert_eq!(free_entries.len(), entries(&db));
+        users.delete_in(&mut holder, 1)?;
+        holder.commit()?;
+        users.delete_in(&mut worker, 2)?;
+        worker.commit()?;
     }
     Ok(())
 }

@@ -2,6 +2,8 @@
 
 use std::thread;
 
+use futures_lite::future::{block_on, poll_once};
+
 use super::*;
 use crate::{AnyIndex, MAX_INDEXES, MAX_KEY_BYTES};
 
@@ -105,18 +107,73 @@ fn open_transaction_keeps_schema_from_changing() -> Outcome {
     Ok(())
 }
 
+/// Returns a build of `EMAIL` that has indexed some of the rows.
+fn paused_build(
+    db: &BlockingClient,
+) -> impl Future<Output = Result<Table<u16, User>, ClientError>> {
+    let mut build = Table::open_with(db.inner(), "users", &[&EMAIL]);
+    while entries(db) == 0 {
+        assert!(block_on(poll_once(&mut build)).is_none());
+    }
+    build
+}
+
+#[test]
+fn running_build_does_not_undo_a_drop() -> Outcome {
+    let drops: [fn(Users) -> Outcome; 3] =
+        [|users| users.drop_index("email").map(drop), Users::drop_schema, Users::drop_table];
+    for remove in drops {
+        let db = database();
+        let earlier = filled_users(&db)?;
+        let build = paused_build(&db);
+        remove(earlier)?;
+        let left = db.scan(..).all()?;
+        assert_refused(block_on(build), "removed while it was being opened");
+        assert_eq!(db.scan(..).all()?, left);
+    }
+    Ok(())
+}
+
+#[test]
+fn panic_of_index_function_removes_the_new_indexes() -> Outcome {
+    const PANICKING: Index<u16, u16, User> = Index::new("id", |id, _| {
+        assert!(*id < ROWS - 1, "an odd row");
+        *id
+    });
+    let db = database();
+    let earlier = filled_users(&db)?;
+    let build = || Users::open_with(&db, "users", &[&AGE, &PANICKING]);
+    let panic = thread::scope(|scope| scope.spawn(build).join()).unwrap_err();
+    assert_eq!((panic.downcast_ref(), entries(&db)), (Some(&"an odd row"), 0));
+    earlier.delete(1).map(drop)
+}
+
+#[test]
+fn reads_of_transactions_accept_new_indexes_and_refuse_new_types() -> Outcome {
+    let db = database();
+    let earlier = Blocking::<u8, u32>::open(&db, "t")?;
+    earlier.put(1, &7)?;
+    let by_id: Index<u8, u8, u32> = Index::new("id", |id, _| *id);
+    let indexed = Blocking::<u8, u32>::open_with(&db, "t", &[&by_id])?;
+    assert_eq!(earlier.get_in(&mut db.begin(), 1)?, Some(7));
+    assert_eq!(earlier.rows_in(&mut db.begin(), ..).all()?, [(1, 7)]);
+
+    indexed.drop_schema()?;
+    Blocking::<u8, f32>::open_with(&db, "t", &[&Index::new("id", |id: &u8, _: &f32| *id)])?;
+    let changed = "the type f32, not u32";
+    assert_refused(earlier.get_in(&mut db.begin(), 1), changed);
+    assert_refused(earlier.rows_in(&mut db.begin(), ..).all(), changed);
+    assert_refused(earlier.rows(by_id.range(..)).all(), changed);
+    Ok(())
+}
+
 #[test]
 fn interrupted_build_is_continued() -> Outcome {
-    const CRASHING: Index<String, u16, User> = Index::unique("email", |id, user| {
-        assert!(*id < ROWS - 1, "the program crashes");
-        user.email.clone()
-    });
     // With one more index, the build starts over.
     for indexes in [&[&EMAIL as &dyn AnyIndex<_, _>][..], &[&EMAIL, &AGE]] {
         let db = database();
         let earlier = filled_users(&db)?;
-        let crash = || Users::open_with(&db, "users", &[&CRASHING]);
-        assert!(thread::scope(|scope| scope.spawn(crash).join()).is_err());
+        drop(paused_build(&db));
         assert!((1..usize::from(ROWS)).contains(&entries(&db)));
         assert_refused(earlier.rows(EMAIL.range(..)).all(), "no complete index");
         assert_refused(earlier.delete(1), r#"it has the index "email""#);
