@@ -96,3 +96,10 @@ fn pinned_thread_stays_on_the_allowed_cores() {
     };
     thread::spawn(test).join().unwrap();
 }
+
+#[test]
+fn sync_thread_of_a_pinned_shard_is_not_pinned() {
+    let (_, mut threads) = ExecutorConfig::Epoll.start(1).unwrap();
+    let cores = || tokio::task::spawn_blocking(|| sched_getaffinity(None));
+    assert_eq!(threads.remove(0).run(Some(0), cores).join().unwrap(), sched_getaffinity(None));
+}

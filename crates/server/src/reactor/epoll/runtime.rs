@@ -17,6 +17,10 @@ thread_local! {
 /// # Errors
 ///
 /// As epoll_create(2), eventfd(2) and timerfd_create(2).
+///
+/// # Panics
+///
+/// Before the task runs, if the sync thread can't be created.
 pub(crate) fn run<T: 'static>(main: impl Future<Output = T> + 'static) -> io::Result<T> {
     let runtime = Builder::new_current_thread()
         .enable_io()
@@ -28,6 +32,8 @@ pub(crate) fn run<T: 'static>(main: impl Future<Output = T> + 'static) -> io::Re
         .thread_name("palisade-sync")
         .build_local(LocalOptions::default())?;
     runtime.block_on(async {
+        // Starts the sync thread before `main` can pin this one, whose core it would inherit.
+        runtime.spawn_blocking(|| ()).await?;
         TIMER.set(Some(SharedTimer::start()?));
         // Spawned, because tokio polls the future of `block_on` out of order with the tasks.
         let output = runtime.spawn_local(main).await;
