@@ -6,7 +6,7 @@ use std::{
     process::{Child, Command, Output, Stdio},
 };
 
-use palisade::{Client, MAX_VALUE_BYTES, Prefix};
+use palisade::{BlockingClient, Client, DatabaseBuilder, MAX_VALUE_BYTES, Prefix, StorageOptions};
 use palisade_cluster::{Cluster, ClusterOptions};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
@@ -180,6 +180,54 @@ fn commands_neither_drop_nor_begin_the_history_of_a_directory() {
     plain.feed("import --no-header", rows.as_bytes(), 0);
     plain.ok("scan --count");
     assert_eq!(text(&plain.feed("put k v", b"", 0)), "OK\n");
+}
+
+#[test]
+fn read_keeps_versions_that_are_only_in_the_log() {
+    for has_checkpoint in [false, true] {
+        let shell = Shell::new("file:db");
+        let open = |retention_s| {
+            let storage = StorageOptions { retention_s, ..StorageOptions::default() };
+            let builder = DatabaseBuilder::new().storage(storage);
+            BlockingClient::from(builder.open_directory(shell.dir.path().join("db")).unwrap())
+        };
+        let write_until_checkpoint = |retention_s, value: &str, old_bytes| {
+            let checkpoint = (0..20).find_map(|_| {
+                let db = open(retention_s);
+                (0..10).try_for_each(|_| db.put("k", value).map(drop)).unwrap();
+                drop(db);
+                let bytes =
+                    shell.json("storage inspect db")["ranges"][1]["checkpoint_bytes"].as_u64();
+                bytes.filter(|bytes| *bytes != old_bytes)
+            });
+            checkpoint.unwrap()
+        };
+        if has_checkpoint {
+            // The second checkpoint begins the history, which has no tables of its own yet.
+            let bytes = write_until_checkpoint(1, &"v".repeat(MAX_VALUE_BYTES), 0);
+            write_until_checkpoint(9_999, "small", bytes);
+        }
+        let [old_ts, _] =
+            ["old", "new"].map(|value| open(9_999).put("k", value).unwrap().commit_ts);
+        assert_eq!(shell.ok("get k"), "new\n");
+        assert_eq!(open(9_999).snapshot_at(old_ts).get("k").unwrap().unwrap().value, "old");
+        let put = text(&shell.feed("put k v", b"", 0));
+        assert_eq!(put.contains("keeps all of them"), has_checkpoint, "{put}");
+    }
+}
+
+#[test]
+fn dash_is_standard_input_and_empty_bounds_delete_nothing() {
+    let shell = Shell::new("file:db");
+    shell.feed("put a -", b"piped", 0);
+    shell.fails("put a -", 2, "standard input is empty");
+    shell.ok(r"put -e b \x2d");
+    for (empty, other) in [("--prefix", "--to=z"), ("--from", "--to=z"), ("--to", "--from=a")] {
+        shell.fails(&format!("delete {empty}= {other}"), 2, &format!("{empty} is empty"));
+    }
+    assert_eq!(shell.ok("scan"), "a\tpiped\nb\t-\n");
+    shell.ok("delete --all");
+    assert_eq!(shell.ok("scan"), "");
 }
 
 #[test]

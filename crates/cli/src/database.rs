@@ -13,6 +13,9 @@ use crate::{Failure, address::Address, connection::Connection, failed, key, outp
 /// Longer than any command runs, and than any program keeps replaced versions: ten years.
 const UNLIMITED_S: u64 = 10 * 365 * 24 * 60 * 60;
 
+/// More than the data limit of any program: 256 TiB.
+const UNLIMITED_BYTES: u64 = 1 << 48;
+
 /// What a command does to a database.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Access {
@@ -71,9 +74,14 @@ impl Database {
             max_snapshot_age_s: UNLIMITED_S,
             ..StorageOptions::default()
         };
+        let has_history = !is_new && has_history(path, &storage.encryption_keys);
+        if has_history || access != Access::Write {
+            // The program may have raised the limit, and a shard near its limit drops history.
+            storage.data_limit_bytes = UNLIMITED_BYTES;
+        }
         if let Some(retention_s) = self.retention_s {
             storage.retention_s = retention_s;
-        } else if !is_new && has_history(path, &storage.encryption_keys) {
+        } else if has_history {
             // A directory does not record the retention with which its program opens it. The
             // default would drop the history of that program.
             storage.retention_s = UNLIMITED_S;
@@ -88,12 +96,13 @@ impl Database {
     }
 }
 
-/// Returns true if checkpoints have written replaced versions. Returns false if the directory can't
-/// be read: opening it then reports the cause, or migrates a format that has no history.
+/// Returns true if a checkpoint has a history, whose versions may all be in the log. Returns false
+/// if the directory can't be read: opening it then reports the cause, or migrates a format that has
+/// no history.
 fn has_history(path: &Path, keys: &[EncryptionKey]) -> bool {
     Directory::read(path, keys).is_ok_and(|directory| {
         let shards =
             directory.shards.iter().filter_map(|it| stored_ranges(it.log.recovered()).ok());
-        shards.flatten().any(|range| !range.history_tables.is_empty())
+        shards.flatten().any(|range| range.history_ts.is_some())
     })
 }

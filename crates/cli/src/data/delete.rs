@@ -35,15 +35,15 @@ pub(crate) struct Arguments {
 
 pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let Arguments { key, selection, all, spelling, database, output } = arguments;
-    let span = selection.span(spelling)?;
+    // An unset variable in a script would widen the selection.
+    if let Some(flag) = selection.empty_flag() {
+        let advice = "give it a value or leave it out, or use --all to delete all keys";
+        return Err(Failure::Usage(format!("{flag} is empty: {advice}")));
+    }
     let commit = match key {
         Some(key) => Commit::new().delete(spelling.key(&key)?),
-        // An unset variable in a script gives an empty prefix.
-        None if span.begin.is_empty() && span.end.is_none() && !all => {
-            let advice = "this selects all keys: use --all to delete them";
-            return Err(Failure::Usage(advice.to_owned()));
-        }
-        None => Commit::new().delete_span(span.bounds()),
+        None if all => Commit::new().delete_span(..),
+        None => Commit::new().delete_span(selection.span(spelling)?.bounds()),
     };
     let committed =
         database.with(Access::Delete, async |client| client.commit(commit).await.map_err(failed));

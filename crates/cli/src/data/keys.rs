@@ -66,6 +66,12 @@ pub(super) struct Selection {
 }
 
 impl Selection {
+    /// Returns the first flag that was given with an empty value.
+    pub(super) fn empty_flag(&self) -> Option<&'static str> {
+        let flags = [("--prefix", &self.prefix), ("--from", &self.from), ("--to", &self.to)];
+        flags.into_iter().find_map(|(flag, value)| value.as_ref()?.is_empty().then_some(flag))
+    }
+
     /// Returns the selected keys. Fails if the conditions contradict each other.
     pub(super) fn span(&self, spelling: Spelling) -> Result<Span, Failure> {
         let read = |name, argument: &Option<OsString>| {

@@ -14,7 +14,9 @@ use super::keys::{Spelling, check_value};
 use crate::{
     Failure,
     database::{Access, Database},
-    failed, interruptible,
+    failed,
+    file_argument::is_stream,
+    interruptible,
     output::{Output, print_error},
 };
 
@@ -26,7 +28,7 @@ const MAX_INPUT_BYTES: usize = 4 * MAX_VALUE_BYTES + 2;
 pub(crate) struct Arguments {
     /// The key
     key: OsString,
-    /// The value [default: all bytes of standard input]
+    /// The value, or `-` for all bytes of standard input. A dash is `-e '\x2d'` [default: -]
     value: Option<OsString>,
     #[command(flatten)]
     spelling: Spelling,
@@ -39,7 +41,7 @@ pub(crate) struct Arguments {
 pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
     let Arguments { key, value, spelling, database, output } = arguments;
     let key = spelling.key(&key)?;
-    let value = match value {
+    let value = match value.filter(|value| !is_stream(value.as_ref())) {
         Some(value) => spelling.bytes("the value", &value)?,
         None => read_value(spelling)?,
     };

@@ -5,20 +5,36 @@
 
 use super::{
     lines::{Line, MAX_TEXT_BYTES},
+    options::InputOptions,
     record::InputError,
 };
 
 /// The columns of a worksheet in Excel.
 const MAX_CELLS: usize = 16_384;
 
+pub(super) const QUOTES_ADVICE: &str = "If quotes are text in this file, use --literal-quotes";
+
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Dialect {
     pub(super) delimiter: char,
     /// True if spaces around a cell only align it.
     pub(super) is_padded: bool,
+    /// False if quotes are text like any other.
+    pub(super) has_quoting: bool,
 }
 
 impl Dialect {
+    /// Returns a dialect without padding.
+    pub(super) fn new(delimiter: char, options: &InputOptions) -> Self {
+        Self { delimiter, is_padded: false, has_quoting: !options.literal_quotes }
+    }
+
+    /// Returns true if a quote opens a cell in the first line of a row.
+    pub(super) fn opens_quote(self, first: &Line) -> bool {
+        let mut cells = first.text.trim_start_matches('\u{feff}').split(self.delimiter);
+        self.has_quoting && cells.any(|cell| cell.trim_start_matches(' ').starts_with('"'))
+    }
+
     /// Returns the cells of the row that begins with `first`. A quoted cell may take `more` lines.
     pub(super) fn split(
         self,
@@ -26,13 +42,15 @@ impl Dialect {
         mut more: impl FnMut() -> Result<Option<Line>, InputError>,
     ) -> Result<Vec<String>, InputError> {
         let Line { number, mut text } = first;
-        let invalid = |cause| InputError::new(number, cause);
+        let invalid = |cause| InputError::new(number, format!("{cause}. {QUOTES_ADVICE}"));
         let is_space = |character| character == ' ' && self.delimiter != ' ';
         // Files that were joined have a byte order mark each.
         let mut at = text.len() - text.trim_start_matches('\u{feff}').len();
         let mut cells = Vec::new();
         while cells.len() < MAX_CELLS {
-            if let Some(rest) = text[at..].trim_start_matches(is_space).strip_prefix('"') {
+            if self.has_quoting
+                && let Some(rest) = text[at..].trim_start_matches(is_space).strip_prefix('"')
+            {
                 let begin = text.len() - rest.len();
                 let end = closing_quote(&mut text, begin, &mut more)?;
                 let end = end.ok_or_else(|| invalid("a quote is not closed"))?;

@@ -55,7 +55,9 @@ impl Layout {
             }
             sample.push(line);
         }
-        let Some(first) = sample.first() else { return Ok(Self::without_header(',')) };
+        let Some(first) = sample.first() else {
+            return Ok(Self::without_header(Dialect::new(',', options)));
+        };
         let invalid = |cause| InputError::new(first.number, cause);
         let delimiter = delimiter_of_pairs(&sample, delimiters, options).map_err(invalid)?;
         if delimiter == '\t' && format.is_none() && stated.is_none() {
@@ -70,20 +72,20 @@ impl Layout {
                 excerpt(first.content())
             ));
         }
-        Ok(Self::without_header(delimiter))
+        Ok(Self::without_header(Dialect::new(delimiter, options)))
     }
 
-    fn without_header(delimiter: char) -> Self {
-        let dialect = Dialect { delimiter, is_padded: false };
+    fn without_header(dialect: Dialect) -> Self {
         Self { dialect, header: Vec::new(), key_column: 0, value_column: 1, escaped_column: None }
     }
 
     fn of_header(line: &Line, delimiter: char, options: &InputOptions) -> Option<Self> {
-        let split = |is_padded| Dialect { delimiter, is_padded }.split(line.clone(), || Ok(None));
+        let plain = Dialect::new(delimiter, options);
+        let split = |is_padded| Dialect { is_padded, ..plain }.split(line.clone(), || Ok(None));
         let header = split(true).ok()?;
         let [key, value, escaped_column] =
             options.names().map(|name| header.iter().position(|cell| is_name(cell, name)));
-        let dialect = Dialect { delimiter, is_padded: split(false).ok()? != header };
+        let dialect = Dialect { is_padded: split(false).ok()? != header, ..plain };
         Some(Self { dialect, header, key_column: key?, value_column: value?, escaped_column })
     }
 
@@ -155,7 +157,10 @@ fn delimiter_of_pairs(
     delimiters: &[char],
     options: &InputOptions,
 ) -> Result<char, String> {
-    let mut counts: Vec<_> = delimiters.iter().map(|it| (count_pairs(sample, *it), *it)).collect();
+    let mut counts: Vec<_> = delimiters
+        .iter()
+        .map(|it| (count_pairs(sample, Dialect::new(*it, options)), *it))
+        .collect();
     counts.sort_unstable();
     let ([key, value, _], found) = (options.names(), excerpt(sample[0].content()));
     let no_header = format!("{found} is no header with the columns {key:?} and {value:?}");
@@ -173,8 +178,8 @@ fn delimiter_of_pairs(
     }
 }
 
-fn count_pairs(sample: &[Line], delimiter: char) -> usize {
-    let (dialect, mut lines) = (Dialect { delimiter, is_padded: false }, sample.iter().cloned());
+fn count_pairs(sample: &[Line], dialect: Dialect) -> usize {
+    let mut lines = sample.iter().cloned();
     // The sample may end within a quoted cell.
     let closing = || Line { number: 0, text: "\"".to_owned() };
     let rows = iter::from_fn(|| {

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use super::{
-    csv_cells::width,
+    csv_cells::{QUOTES_ADVICE, width},
     csv_layout::Layout,
     csv_writer::TEXT_MARK,
-    lines::Lines,
+    lines::{Line, Lines},
     record::{InputError, Record, Warn, excerpt},
 };
 
@@ -16,16 +16,22 @@ pub(crate) struct CsvReader {
     warn: Warn,
     /// The unused columns that a warning has named.
     reported_columns: BTreeSet<usize>,
+    /// True if the next quoted cell causes a warning.
+    must_report_quotes: bool,
 }
 
 impl CsvReader {
     pub(super) fn new(lines: Lines, layout: Layout, warn: Warn) -> Self {
-        Self { lines, layout, warn, reported_columns: BTreeSet::new() }
+        // Many programs write TSV without quoting. An export quotes, and has the column `escaped`.
+        let must_report_quotes =
+            layout.dialect.delimiter == '\t' && layout.escaped_column.is_none();
+        Self { lines, layout, warn, reported_columns: BTreeSet::new(), must_report_quotes }
     }
 
     pub(super) fn next(&mut self) -> Result<Option<Record>, InputError> {
         while let Some(first) = self.lines.next()? {
             let line = first.number;
+            self.report_quotes(&first);
             let cells = self.layout.dialect.split(first, || self.lines.next())?;
             if cells == self.layout.header {
                 self.repeated_header(line)?;
@@ -70,6 +76,14 @@ impl CsvReader {
             "" | "no" | "false" => Ok((key, value, false)),
             "yes" | "true" => Ok((unmarked(key), unmarked(value), true)),
             _ => Err(format!("the column \"escaped\" is yes or empty, not {}", excerpt(escaped))),
+        }
+    }
+
+    fn report_quotes(&mut self, first: &Line) {
+        if self.must_report_quotes && self.layout.dialect.opens_quote(first) {
+            self.must_report_quotes = false;
+            let effect = "quotes around cells are removed, and lines between them form one row";
+            (self.warn)(&format!("line {}: {effect}. {QUOTES_ADVICE}", first.number));
         }
     }
 

@@ -25,6 +25,9 @@ pub(crate) struct InputOptions {
     /// Delimiter of the CSV: a character, or `tab` [default: detected]
     #[arg(long, value_parser = delimiter)]
     pub(super) delimiter: Option<char>,
+    /// Quotes in the CSV or TSV are text, as from `mysql -B` or `@tsv` of jq
+    #[arg(long)]
+    pub(super) literal_quotes: bool,
     /// Ignore this many lines at the beginning
     #[arg(long, value_name = "N", default_value_t = 0)]
     pub(super) skip_lines: u64,

@@ -70,6 +70,21 @@ fn text_of_other_programs_is_literal() {
 }
 
 #[test]
+fn quotes_in_tsv_are_reported_or_literal() {
+    for (header, flags) in [("key\tvalue\n", ""), ("\n", "--format tsv --no-header")] {
+        let input = format!("{header}a\t\"x\nb\t5\"\nc\t\"y\"\n");
+        let (rows, warnings) = read(&input, flags).unwrap();
+        assert_eq!(rows, [["a", "x\nb\t5"], ["c", "y"]]);
+        assert!(warnings.starts_with("line 2: quotes"), "{warnings}");
+        assert_eq!(warnings.matches("--literal-quotes").count(), 1);
+
+        let (rows, warnings) = read(&input, &format!("{flags} --literal-quotes")).unwrap();
+        assert_eq!(rows, [["a", "\"x"], ["b", "5\""], ["c", "\"y\""]]);
+        assert_eq!(warnings, "");
+    }
+}
+
+#[test]
 fn errors_name_the_line_and_the_cause() {
     let too_long = format!("key,value\na,{}", "x".repeat(MAX_VALUE_BYTES + 1));
     let cases: &[(&[u8], &str)] = &[
