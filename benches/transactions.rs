@@ -7,7 +7,7 @@ use std::{alloc::System, hint::black_box, sync::OnceLock};
 use bytes::Bytes;
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use palisade_clock::{Hlc, Interval, Timestamp};
-use palisade_storage::Store;
+use palisade_storage::Memtable;
 use palisade_txn::{
     LockEvent, LockRequest, LockTable, Prepare, Prepared, PreparedTable, Priority, Strength, Until,
 };
@@ -106,7 +106,7 @@ fn locks(criterion: &mut Criterion) {
 
 fn store(criterion: &mut Criterion) {
     let value = Bytes::from_static(&[7; 256]);
-    let mut store = Store::new();
+    let mut store = Memtable::new();
     for number in 0..KEYS {
         store.begin(Timestamp::from_physical_us(number + 1));
         store.write(format!("key{number:010}").as_bytes(), Some(value.clone()));

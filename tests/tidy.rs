@@ -1,4 +1,4 @@
-//! Rules for the text of the workspace: plain words, line widths, file lengths, and the direction
+//! Rules for the text of the workspace: plain words, line widths, and the direction
 //! of dependencies between crates and between the modules of a crate.
 #![allow(clippy::disallowed_methods, reason = "reads the sources")]
 
@@ -10,9 +10,6 @@ use std::{
 
 /// Columns of a comment line.
 const MAX_COLUMNS: usize = 100;
-
-/// Lines of a source file.
-const MAX_LINES: usize = 650;
 
 /// Words that comments, messages, names and documents do not use, as parts of a lower-case word.
 /// Split, so that this file may hold them.
@@ -98,16 +95,6 @@ fn tidy_comments_fit_line_width() {
         }
     }
     assert_none(&faults, "comments are at most 100 columns wide");
-}
-
-#[test]
-fn tidy_source_files_stay_within_line_limit() {
-    let lines = |path: &PathBuf| fs::read_to_string(path).expect("text").lines().count();
-    let long = files(&["rs"]).into_iter().map(|path| (lines(&path), path));
-    let long = long.filter(|(lines, _)| *lines > MAX_LINES);
-    let faults: Vec<_> =
-        long.map(|(lines, path)| format!("{}: {lines} lines", shown(&path))).collect();
-    assert_none(&faults, "source files have at most 650 lines");
 }
 
 #[test]

@@ -6,8 +6,8 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use palisade_prefetch::{prefetch, prefetch_start};
-use palisade_sequence::Sequence;
+use palisade_base::Sequence;
+use palisade_base::{prefetch, prefetch_start};
 use palisade_wire::PeerAddress;
 
 use crate::{

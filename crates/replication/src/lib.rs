@@ -32,8 +32,9 @@ pub use contract::{
     MAX_UNCOMMITTED_BYTES, Membership, Outgoing, Protocol, RECORD_OVERHEAD_BYTES, RecoveredGroup,
     RecoveredSnapshot, Refusal, SnapshotPart,
 };
-pub use fault::{Planted, ProtocolFault};
+pub use fault::ProtocolFault;
 pub use group_log::GroupLog;
 pub use liveness::{Heartbeat, PeerTiming, Peers, Revocation, Revoked};
 pub use members::Members;
+pub use palisade_base::Planted;
 pub use stopped::log_of_single_member;

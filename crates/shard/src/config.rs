@@ -1,16 +1,14 @@
 //! Configuration of a shard and of its replicas, and why a shard cannot start.
 
+use palisade_base::Planted;
 use palisade_control::{NodeAddress, NodeDescriptor, Shape, ShapeChanged};
-use palisade_replication::{PeerTiming, Planted, chain, raft};
+use palisade_replication::{PeerTiming, chain, raft};
+use palisade_storage::{EngineConfig, TableFormat};
 use palisade_wal::WalError;
 use palisade_wire::{NodeId, PeerAddress, RangeId, WireError};
 use thiserror::Error;
 
-use crate::{
-    TestFault,
-    log_room::LogRoom,
-    tables::{BlockCache, TableFormat},
-};
+use crate::{TestFault, log_room::LogRoom};
 
 /// Fewest entries between two comparisons of a range's replicas in production.
 pub const COMPARE_ENTRIES: u64 = 64 * 1024;
@@ -20,10 +18,6 @@ pub const MEMORY_RETENTION_US: u64 = 1_000_000;
 
 /// Time without a write after which a range compacts its tables in production, in microseconds.
 pub const IDLE_US: u64 = 30_000_000;
-
-/// The cache of blocks takes up to this part of the memory for rows, and at most this many bytes.
-const BLOCK_CACHE_PART: u64 = 16;
-const MAX_BLOCK_CACHE_BYTES: u64 = 256 << 20;
 
 /// Returns the [`ShardConfig::history_us`] that keeps versions for `retention_s` seconds.
 pub fn history_us_for(retention_s: u64) -> u64 {
@@ -124,12 +118,6 @@ impl ShardConfig {
         PeerTiming::for_round_trip(self.round_trip_us)
     }
 
-    /// Returns an empty cache for the blocks of tables.
-    pub(crate) fn block_cache(&self) -> BlockCache {
-        let limit_bytes = (self.memory_bytes / BLOCK_CACHE_PART).min(MAX_BLOCK_CACHE_BYTES);
-        BlockCache::new(limit_bytes, self.tables.block_bytes)
-    }
-
     /// Adds the nodes that are not known yet, and returns them. Replaces addresses that have
     /// changed.
     pub(crate) fn add_nodes(&mut self, added: &[NodeDescriptor]) -> Vec<NodeId> {
@@ -169,6 +157,17 @@ impl ShardConfig {
 }
 
 impl ReplicaConfig {
+    /// Returns the settings of a range's engine.
+    pub(crate) fn of_engine(&self, range: RangeId) -> EngineConfig {
+        EngineConfig {
+            format: self.tables,
+            flush_bytes: self.checkpoint_bytes,
+            history_us: if range == RangeId::CONTROL { 0 } else { self.history_us },
+            idle_us: self.idle_us,
+            planted: self.planted.and_then(TestFault::of_storage),
+        }
+    }
+
     /// Returns the timing of a Raft group.
     pub(crate) fn raft_timing(&self) -> raft::Timing {
         let max_message_bytes = self.max_message_bytes;
@@ -192,7 +191,7 @@ pub enum ShardError {
         "{0}. If the right file was only moved, put it back. \
          Otherwise run `palisade storage repair`"
     )]
-    Table(#[from] DamagedTable),
+    SsTable(#[from] DamagedTable),
     /// The file of the tables can't be read.
     #[error(transparent)]
     TableFile(#[from] WalError),

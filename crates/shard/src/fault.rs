@@ -1,6 +1,7 @@
 //! Faults of the shard that tests plant to prove that their checks can fail.
 
 use palisade_replication::ProtocolFault;
+use palisade_storage::StorageFault;
 
 /// A guarantee that the shard breaks on purpose. Planted only in builds with the feature
 /// `planted-faults`.
@@ -95,43 +96,11 @@ pub enum TestFault {
     SwitchWithoutPrepared,
     /// A change of the replication mode drops the outcomes of transactions.
     SwitchWithoutOutcomes,
-    /// The log names tables that are not durable yet.
-    NameUnsyncedTables,
-    /// A slot is written again while the last durable checkpoint names the table in it.
-    ReuseNamedSlots,
-    /// Reads use rows in tables that compaction has passed since.
-    ReadObsoleteRows,
-    /// Reads ignore that rows in tables are of deleted keys.
-    IgnoreDeletedRows,
-    /// Rows count whose spans were deleted after their tables were written.
-    IgnoreDeletedSpans,
-    /// Reads use the tables of a checkpoint although some reads are below its timestamp.
-    ReadTablesEarly,
-    /// Rows are used that were read from tables which later ones have replaced meanwhile.
-    UseReplacedTables,
-    /// The next checkpoint leaves out the keys that are written during a checkpoint.
-    ForgetChanges,
     /// A replica that can't read all of its rows goes on, and installs a snapshot of an older
     /// state.
     InstallOlderState,
-    /// Blocks of tables are used although their checksums are wrong.
-    TrustDamagedTables,
-    /// A table whose index is not in memory counts as one without the wanted rows.
-    MissingIsAbsent,
-    /// A merge of runs drops the rows of deleted keys, although earlier runs have these keys.
-    MergeDropsDeletes,
-    /// A merge of runs keeps the rows that compaction has passed.
-    MergeKeepsObsolete,
     /// A turn writes all rows of a checkpoint.
     EndlessFlush,
-    /// A record names the tables of the last two runs in the wrong order.
-    SwapRuns,
-    /// After a restart, reads below the timestamp of the checkpoint are answered from its rows.
-    ForgetHorizon,
-    /// A checkpoint leaves out the writes of the history that are in no table.
-    ForgetOpenSegment,
-    /// Reads of the history miss deletes of spans.
-    IgnorePastSpans,
     /// A page of writes that ends early says that it has all of them.
     WholeWatches,
     /// The replicas on node 1 hold other data than the others.
@@ -146,9 +115,19 @@ pub enum TestFault {
     ForgetFence,
     /// A replication protocol breaks one of its rules.
     Protocol(ProtocolFault),
+    /// The storage engine breaks one of its rules.
+    Storage(StorageFault),
 }
 
 impl TestFault {
+    /// Returns the rule of the storage engine that is broken.
+    pub(crate) fn of_storage(self) -> Option<StorageFault> {
+        match self {
+            Self::Storage(fault) => Some(fault),
+            _ => None,
+        }
+    }
+
     /// Returns the rule of a replication protocol that is broken.
     pub(crate) fn of_protocol(self) -> Option<ProtocolFault> {
         match self {

@@ -12,22 +12,17 @@
 //! - The number of pending requests is bounded. Each is answered or rejected exactly once.
 
 mod admission;
-mod checkpoint;
 mod clock_health;
 mod cold_read;
 mod commit_wait;
 mod config;
-mod content_sum;
-mod doubts;
 mod drain;
 mod early_reads;
 mod fault;
 mod forwarding;
 mod group;
-mod history;
 mod inbox;
 mod inspection;
-mod key_spans;
 mod limits;
 mod lineage;
 mod log_room;
@@ -36,8 +31,6 @@ mod memory_use;
 mod messages;
 mod metrics;
 mod pacing;
-mod packed_rows;
-mod pages;
 mod protections;
 mod range_messages;
 mod recovery;
@@ -48,48 +41,45 @@ mod runtime;
 mod scrubbing;
 mod sequencer_search;
 mod shard;
-mod snapshot_items;
-mod snapshot_state;
-mod snapshots;
+mod snapshot;
 mod spreading;
-mod state_machine;
+mod state;
 mod stopped;
-mod stored_tables;
 mod table_work;
-mod tables;
 mod turn;
 mod upgrade;
 mod view;
 mod work;
 
 pub use clock_health::ClockReport;
-pub use cold_read::{ColdRow, ColdSpan, KEPT_READS, ReadNow};
+pub use cold_read::{ColdRow, ReadNow};
 pub use config::{
     COMPARE_ENTRIES, DamagedTable, IDLE_US, LogCounters, MEMORY_RETENTION_US, ShardConfig,
     ShardError, StopError, UnreadableEntry, history_us_for,
 };
 pub use fault::TestFault;
 pub use inbox::Inbox;
-pub use inspection::{StoredRange, StoredTable, stored_ranges};
+pub use inspection::{StoredRange, stored_ranges};
 pub use lineage::{Mark, Marks, RecordedMarks};
 pub use log_room::{LOG_RESERVE_BYTES, LogRoom, LogSpace, StateSize};
 pub use messages::{
     Hello, PeerBody, PeerMessage, SafeTimeMessage, SnapshotMessage, StateSum, SumOf,
 };
 pub use metrics::{RejectionStorm, SLOW_US, SlowRequest};
+pub use palisade_storage::{
+    ColdSpan, Compression, INLINE_BYTES, KEPT_READS, LoadedRows, ReadTable, ShardTables,
+    StorageFault, StoredTable, TABLE_BYTES, TableFormat, TableProgress, TableRead, TableReadId,
+    TableWrite,
+};
 pub use range_messages::{Ballot, PrepareRequest, Promise, RangeEnvelope, RangeMessage, Vote};
 pub use refusal::RefusalCause;
 pub use replay::{Recovered, ReplayError, Replayed, record_of};
 pub use runtime::{LOG_AHEAD_BYTES, RecoveryError, Runtime, ShardLog, TICK_US};
 pub use shard::Shard;
-pub use snapshot_state::SNAPSHOT_PART_BYTES;
+pub use snapshot::SNAPSHOT_PART_BYTES;
 pub use stopped::{
     Cut, Loss, LossKind, Rewriter, ShardRecord, StoppedError, StoppedLog, StoppedRange,
     decide_transactions,
-};
-pub use tables::{
-    Compression, INLINE_BYTES, LoadedRows, ReadTable, ShardTables, TABLE_BYTES, TableFormat,
-    TableProgress, TableRead, TableReadId, TableWrite,
 };
 pub use turn::{ConnectionId, Damage, Input, ShardEffects};
 pub use view::ReplicaView;

@@ -13,18 +13,6 @@ pub(crate) struct MemoryUse {
     pub(crate) fixed_bytes: u64,
 }
 
-/// The changed rows that a checkpoint writes to tables.
-///
-/// They can be evicted only after its end. But they count less with each step of it, so that
-/// commits are slowed evenly.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct FlushBacklog {
-    pub(crate) memory_bytes: u64,
-    /// The estimated work of the flush, and the part that is done, in bytes that are copied.
-    pub(crate) work_bytes: u64,
-    pub(crate) done_bytes: u64,
-}
-
 impl MemoryUse {
     /// Corrects a total after the memory of one replica has changed.
     pub(crate) fn replace(&mut self, before: Self, now: Self) {
@@ -32,14 +20,5 @@ impl MemoryUse {
         self.unflushed_bytes = self.unflushed_bytes - before.unflushed_bytes + now.unflushed_bytes;
         self.entries_bytes = self.entries_bytes - before.entries_bytes + now.entries_bytes;
         self.fixed_bytes = self.fixed_bytes - before.fixed_bytes + now.fixed_bytes;
-    }
-}
-
-impl FlushBacklog {
-    /// Returns the part of the memory that equals the part of the work that is left.
-    pub(crate) fn left_bytes(self) -> u64 {
-        let left_work_bytes = u128::from(self.work_bytes.saturating_sub(self.done_bytes));
-        (u128::from(self.memory_bytes) * left_work_bytes / u128::from(self.work_bytes.max(1)))
-            as u64
     }
 }

@@ -89,17 +89,9 @@ pub(crate) struct Metrics {
     /// Reads that replicas have accepted, and those of them that waited for tables.
     pub(crate) reads: u64,
     pub(crate) cold_reads: u64,
-    /// Bytes of changed rows that have gone to tables.
-    pub(crate) flushed_bytes: u64,
     /// Turns that wrote to tables or a checkpoint.
     pub(crate) storage_turns: Durations,
     pub(crate) longest_storage_turn_us: u64,
-    /// Times that a history lost versions within the retention.
-    pub(crate) shortened_histories: u64,
-    /// Parts of tables that were read.
-    pub(crate) table_reads: u64,
-    /// Tables that were compared with their checksums as a whole.
-    pub(crate) scrubbed_tables: u64,
     /// States of ranges that were read to compare them with those of other replicas.
     pub(crate) compared_states: u64,
     /// Tables that were found damaged.

@@ -3,18 +3,17 @@
 use palisade_clock::Timestamp;
 use palisade_control::{RangeDescriptor, RangeMap};
 use palisade_replication::{Departure, Entry, EntryKind, RecoveredGroup};
+use palisade_storage::Disk;
 use palisade_txn::Command;
 use palisade_wire::RangeId;
 
 use crate::{
-    ShardError, TestFault,
+    ShardError,
     config::ReplicaConfig,
     group::{Group, GroupSetup},
-    history::History,
-    replica::{Applied, CheckpointSchedule, Replica, Start},
-    state_machine::{ControlState, StateMachine},
-    stored_tables::{self, StoredTables},
-    tables::TableSlots,
+    replica::{CheckpointSchedule, Replica, Start},
+    snapshot::{record_bytes, restore},
+    state::{Applied, Built},
 };
 
 /// A replica that is to be created.
@@ -40,52 +39,36 @@ impl Recovery<'_> {
     pub(crate) fn replica(
         self,
         config: ReplicaConfig,
-        slots: &mut TableSlots,
+        disk: &mut Disk,
         random: &mut fastrand::Rng,
         now_us: u64,
     ) -> Result<Box<Replica>, ShardError> {
         let Self { descriptor, ranges, recovered, departure, is_first } = self;
         let mut recovered = recovered.unwrap_or_default();
         let is_control = descriptor.range == RangeId::CONTROL;
-        let state = if is_control {
-            StateMachine::Control(ControlState::new(ranges.clone()))
-        } else {
-            StateMachine::keys()
+        let of_engine = config.of_engine(descriptor.range);
+        let snapshot_bytes = recovered.snapshot.as_ref().map_or(0, |it| record_bytes(it));
+        let built = match &mut recovered.snapshot {
+            Some(snapshot) => restore(descriptor.range, snapshot, disk)?,
+            None => Built::initial(descriptor.range, ranges, &of_engine),
         };
-        let mut applied = Applied::new(state);
-        let (mut snapshot_bytes, mut tables) = (0, StoredTables::default());
-        if !is_control && config.history_us > 0 {
-            tables.history = History::of_empty_range();
-        }
-        let mut logged_ts = Timestamp::ZERO;
-        if let Some(snapshot) = &mut recovered.snapshot {
-            let built;
-            (built, tables) = stored_tables::restore(descriptor.range, snapshot, slots)?;
-            (logged_ts, snapshot_bytes) = (built.last_ts, built.bytes);
-            applied = Applied::from_snapshot(built, snapshot.index);
-            if config.planted.is(TestFault::ForgetHorizon)
-                && let Some(store) = applied.state.store_mut()
-            {
-                store.restored(Timestamp::ZERO);
-                store.raise(logged_ts);
-            }
-        }
+        let mut logged_ts = built.last_ts;
         if !is_control {
             logged_ts = logged_ts.max(last_proposed_ts(recovered.entries.iter()));
         }
         let log_bytes: u64 = recovered.entries.iter().map(Entry::log_bytes).sum();
         let schedule = CheckpointSchedule::new(config.checkpoint_bytes, log_bytes, snapshot_bytes);
-        let random_seed = random.u64(..);
+        let (random_seed, first_stream, first_token) =
+            (random.u64(..), random.u64(..), random.u64(..));
         let setup = GroupSetup { descriptor, recovered, departure, is_first, random_seed, now_us };
         let start = Start {
             descriptor: descriptor.clone(),
             group: Group::new(setup, config)?,
-            applied,
+            applied: Applied::open(built, descriptor, of_engine, first_token),
             schedule,
-            tables,
             unapplied_bytes: log_bytes,
-            first_stream: random.u64(..),
-            first_token: random.u64(..),
+            first_stream,
+            first_token,
             logged_ts,
         };
         Ok(Box::new(Replica::new(start, config)))

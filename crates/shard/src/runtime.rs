@@ -21,6 +21,7 @@ use std::collections::VecDeque;
 use palisade_clock::Now;
 use palisade_control::RangeMap;
 use palisade_replication::Append;
+use palisade_storage::{ShardTables, TableProgress};
 use palisade_wal::{Log, Position, Record, Retained, SyncPlan, WalError};
 use palisade_wire::RangeId;
 use thiserror::Error;
@@ -32,7 +33,6 @@ use crate::{
     log_room::{LOG_RESERVE_BYTES, LogReserve, LogRoom, LogSpace},
     replay::{ReplayError, Replayed, record_of},
     shard::Shard,
-    tables::{ShardTables, TableProgress},
     turn::{Input, ShardEffects},
 };
 

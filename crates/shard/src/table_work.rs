@@ -4,9 +4,8 @@
 
 use std::{collections::VecDeque, mem};
 
+use palisade_storage::AwaitedProgress;
 use palisade_wire::RangeId;
-
-use crate::tables::AwaitedProgress;
 
 /// A turn does this much work. If more is due, it does a part, up to half a millisecond of it.
 const FEW_BYTES: u64 = 64 * 1024;

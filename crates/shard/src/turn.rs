@@ -1,9 +1,11 @@
 //! A turn of a shard: its inputs, what the shard lends to its replicas, and its effects.
 
 use bytes::BytesMut;
+use palisade_base::Work;
 use palisade_clock::{Hlc, Now, Timestamp};
 use palisade_control::{Decision, MapUpdate};
 use palisade_replication::{Append, Context, InvalidMessage, Peers};
+use palisade_storage::{Disk, TableRead, TableWrite};
 use palisade_wire::{
     ClusterVersion, Commit, Outcome, PeerAddress, RangeId, Rejection, Request, Response,
 };
@@ -14,8 +16,6 @@ use crate::{
     messages::PeerMessage,
     metrics::{Metrics, RejectionStorm, SlowRequest},
     range_messages::{RangeEnvelope, RangeMessage},
-    tables::{TableRead, TableSlots, TableWrite},
-    work::Work,
 };
 
 /// A client's connection to this shard. The driver chooses the number, below 2^63.
@@ -162,10 +162,7 @@ pub(crate) struct Turn<'a> {
     pub(crate) log_room: &'a LogRoom,
     pub(crate) log_reserve: LogReserve,
     pub(crate) work: &'a mut Work,
-    /// The slots for tables.
-    pub(crate) tables: &'a mut TableSlots,
-    /// Parts of tables that were being read when the turn began.
-    pub(crate) table_reads: usize,
+    pub(crate) disk: &'a mut Disk,
     /// Memory that is free for more rows, in bytes.
     pub(crate) memory_left_bytes: u64,
     /// True if the rows take much more memory than they should.

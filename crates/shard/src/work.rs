@@ -24,118 +24,18 @@
 /// benchmarks, so a turn takes about 2 ms.
 pub const TURN_WORK: u32 = 20_000;
 
-/// Processing a request or a message.
-const INPUT: u64 = 10;
+/// Eighths of a turn's work that may be used before each kind of input waits for the next turn.
+pub(crate) const TABLE_READS_EIGHTHS: u8 = 2;
+pub(crate) const MESSAGES_EIGHTHS: u8 = 4;
+pub(crate) const INQUIRIES_EIGHTHS: u8 = 5;
+pub(crate) const REQUESTS_EIGHTHS: u8 = 6;
+pub(crate) const WAITING_EIGHTHS: u8 = 7;
 
-/// Bytes that are copied or checked with one unit.
-const BYTES_PER_UNIT: u64 = 128;
-
-/// Reading a key in a scan, or writing a key.
-const KEY: u64 = 2;
-
-/// Applying an entry.
-const ENTRY: u64 = 10;
-
-/// Keys of a store that is no longer needed, dropped in one step.
-pub(crate) const DROPPED_KEYS: usize = 64;
-
-/// The work that a turn may still do.
-#[derive(Debug)]
-pub(crate) struct Work {
-    limit: i64,
-    left: i64,
-}
-
-impl Work {
-    pub(crate) fn new(limit: u32) -> Self {
-        Self { limit: i64::from(limit), left: i64::from(limit) }
-    }
-
-    /// Begins the work of the next turn.
-    pub(crate) fn renew(&mut self) {
-        self.left = self.limit;
-    }
-
-    /// Returns true until the turn's work is used up.
-    pub(crate) fn is_left(&self) -> bool {
-        self.left > 0
-    }
-
-    /// Returns true until a quarter of the turn's work is used.
-    pub(crate) fn is_left_for_table_reads(&self) -> bool {
-        self.left * 4 > self.limit * 3
-    }
-
-    /// Returns true until half of the turn's work is used.
-    pub(crate) fn is_left_for_messages(&self) -> bool {
-        self.left * 2 > self.limit
-    }
-
-    /// Returns true until five eighths of the turn's work are used.
-    pub(crate) fn is_left_for_inquiries(&self) -> bool {
-        self.left * 8 > self.limit * 3
-    }
-
-    /// Returns true until three quarters of the turn's work are used.
-    pub(crate) fn is_left_for_requests(&self) -> bool {
-        self.left * 4 > self.limit
-    }
-
-    /// Returns true until seven eighths of the turn's work are used.
-    pub(crate) fn is_left_for_waiting(&self) -> bool {
-        self.left * 8 > self.limit
-    }
-
-    /// Returns the work that is left, if any.
-    pub(crate) fn left(&self) -> i64 {
-        self.left.max(0)
-    }
-
-    /// Returns how many bytes could be copied with the work that is left.
-    pub(crate) fn left_bytes(&self) -> u64 {
-        self.left().unsigned_abs() * BYTES_PER_UNIT
-    }
-
-    /// Counts a request or a message that adds `bytes` to the log.
-    pub(crate) fn input(&mut self, bytes: u64) {
-        self.spend(INPUT + bytes / BYTES_PER_UNIT);
-    }
-
-    /// Counts entries and parts of snapshots that are sent.
-    pub(crate) fn send(&mut self, bytes: u64) {
-        self.spend(bytes / BYTES_PER_UNIT);
-    }
-
-    /// Counts an entry that is applied.
-    pub(crate) fn apply(&mut self, bytes: usize) {
-        self.spend(ENTRY + bytes as u64 / BYTES_PER_UNIT);
-    }
-
-    /// Counts keys that are read or written, and bytes that are copied with them.
-    pub(crate) fn keys(&mut self, keys: usize, bytes: usize) {
-        self.spend(keys as u64 * KEY + bytes as u64 / BYTES_PER_UNIT);
-    }
-
-    fn spend(&mut self, units: u64) {
-        self.left = self.left.saturating_sub(i64::try_from(units).unwrap_or(i64::MAX));
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn requests_leave_work_for_what_they_cause() {
-        let mut work = Work::new(400);
-        assert!(work.is_left_for_messages());
-        work.input(190 * 128);
-        assert!(!work.is_left_for_messages() && work.is_left_for_requests());
-        work.keys(50, 0);
-        assert!(!work.is_left_for_requests() && work.is_left());
-        work.apply(usize::MAX);
-        assert!(!work.is_left());
-        work.renew();
-        assert!(work.is_left_for_messages());
-    }
-}
+// Each kind gets some work, however much the kinds before it have to do.
+const _: () = assert!(
+    TABLE_READS_EIGHTHS < MESSAGES_EIGHTHS
+        && MESSAGES_EIGHTHS < INQUIRIES_EIGHTHS
+        && INQUIRIES_EIGHTHS < REQUESTS_EIGHTHS
+        && REQUESTS_EIGHTHS < WAITING_EIGHTHS
+        && WAITING_EIGHTHS < 8
+);

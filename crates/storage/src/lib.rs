@@ -1,35 +1,58 @@
-//! The multi-version store of a range: the rows in memory. Others may be in sorted tables, which
-//! the store does not read.
+//! The storage engine: the multi-version data of a span of keys, in memory and in SSTables.
+//!
+//! An [`Engine`] holds the data of one replica. The engines of a core share one [`Disk`]. Both are
+//! synchronous and deterministic: they queue reads and writes, which their owner carries out.
+//!
+//! ```text
+//! write ──▶ memtable ── flush ──▶ SSTables ◀── manifest ──▶ record, which the owner logs
+//!              ▲  ╰──▶ history ──▶   │  ▲
+//! read  ───────┴─────── load ◀───────╯  ╰── compaction
+//! ```
 //!
 //! Invariants:
-//! - The versions of a key are ordered by timestamp. No version is written below an existing one.
-//! - A read at or above the horizon returns the newest version at its timestamp. A read below the
-//!   horizon is refused, because the version that it needs may have been collected.
-//! - A row that has changed since the tables were written is in memory. A row that may be in a
-//!   table is never taken for absent: the read fails, and the caller loads the row.
-//! - Garbage collection drops only versions that no read at or above the horizon can see, and
-//!   eventually drops all of them.
+//! - A read at a timestamp returns the newest version at or below it, or is refused.
+//! - The SSTables of a record are durable before the engine returns the record.
+//! - A slot is written again only once no durable record lists the SSTable in it.
 //!
-//! The store does not depend on logs or replication: everything applied to it is committed.
+//! Left out: the write-ahead log. After a restart, the owner decodes the last record, and applies
+//! the later writes again.
 
-mod applied_write;
-mod changes;
-mod coverage;
-mod deleted_spans;
+mod compaction;
+mod config;
+mod disk;
+mod engine;
+mod fault;
+mod format;
 mod history;
-mod index;
-mod key;
-mod key_hash;
-mod live;
-mod ordered_keys;
-mod read_error;
-mod recent_writes;
-mod slots;
-mod store;
+mod manifest;
+mod memtable;
+mod read;
+mod record;
+mod sst;
 
-pub use applied_write::AppliedWrite;
-pub use changes::{ChangedKeys, ChangedSize, Generation};
-pub use key::{KeyBounds, MAX_PREFETCHED_KEYS, merged_spans, span_bytes};
-pub use live::LiveData;
-pub use read_error::{Collected, ReadError};
-pub use store::{Evicted, PageEnd, RecentWrite, Store, TableRow, Version, WrittenChanges};
+pub use config::EngineConfig;
+pub use disk::{
+    AwaitedProgress, Disk, MAX_PENDING_TABLES, ShardTables, StorageCounters, TableProgress,
+    TableRead, TableReadId, TableWrite, Ticket,
+};
+pub use engine::{
+    Completion, Discarded, Engine, EngineMemory, FlushOptions, FlushPlan, FlushRecord, FlushStep,
+    SlotUse, Started,
+};
+pub use fault::StorageFault;
+pub use format::{RecordItem, SharedItem, item, put_row, row_bytes};
+pub use history::Query;
+pub use memtable::{
+    AppliedWrite, ChangedKeys, ChangedSize, Collected, Evicted, Generation, KeyBounds, LiveData,
+    MAX_PREFETCHED_KEYS, Memtable, PageEnd, ReadError, RecentWrite, TableRow, Version,
+    WrittenChanges, merged_spans, span_bytes,
+};
+pub use read::{
+    Answer, ColdKey, ColdSpan, FoundValue, KEPT_READS, LoadedRows, Miss, ReadTable, RowReader,
+    SalvagedSpan, Wanted, span_of,
+};
+pub use record::{
+    BulkRows, BulkWriter, Export, Import, ImportError, RecordDecoder, RecordError, StoredData,
+    StoredTable,
+};
+pub use sst::{Compression, Damaged, INLINE_BYTES, NoSlot, TABLE_BYTES, TableFormat};

@@ -4,7 +4,7 @@ use std::alloc::System;
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
-use palisade_storage::Store;
+use palisade_storage::Memtable;
 use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};
 
 #[global_allocator]
@@ -23,7 +23,7 @@ fn row_with_a_short_key_takes_at_most_150_bytes_beyond_its_data() {
     let descending = ascending.iter().rev().copied().collect();
     let orders = [("ascending", ascending), ("random", random), ("descending", descending)];
     for (order, numbers) in orders {
-        let (region, mut store) = (Region::new(ALLOCATOR), Store::new());
+        let (region, mut store) = (Region::new(ALLOCATOR), Memtable::new());
         for number in &numbers {
             let value = Bytes::from(vec![7; VALUE_BYTES as usize]);
             // The first clone allocates a reference count, as a read of the row does.

@@ -294,21 +294,33 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     }),
     fault("switch-without-prepared", "", 2, |p| switches(p, TestFault::SwitchWithoutPrepared)),
     fault("switch-without-outcomes", "", 0, |p| switches(p, TestFault::SwitchWithoutOutcomes)),
-    fault("name-unsynced-tables", "", 3, |p| tables(p, TestFault::NameUnsyncedTables)),
-    fault("reuse-named-slots", "", 2, |p| tables(p, TestFault::ReuseNamedSlots)),
-    fault("read-obsolete-rows", "", 2, |p| tables(p, TestFault::ReadObsoleteRows)),
-    fault("ignore-deleted-rows", "", 2, |p| tables(p, TestFault::IgnoreDeletedRows)),
-    fault("ignore-deleted-spans", "", 2, |p| tables(p, TestFault::IgnoreDeletedSpans)),
-    fault("forget-changes", "", 25, |p| tables(p, TestFault::ForgetChanges)),
-    fault("read-tables-early", "", 5, |p| cold_tables(p, TestFault::ReadTablesEarly)),
+    fault("name-unsynced-tables", "", 3, |p| {
+        tables(p, TestFault::Storage(StorageFault::NameUnsyncedTables))
+    }),
+    fault("reuse-named-slots", "", 2, |p| {
+        tables(p, TestFault::Storage(StorageFault::ReuseNamedSlots))
+    }),
+    fault("read-obsolete-rows", "", 2, |p| {
+        tables(p, TestFault::Storage(StorageFault::ReadObsoleteRows))
+    }),
+    fault("ignore-deleted-rows", "", 2, |p| {
+        tables(p, TestFault::Storage(StorageFault::IgnoreDeletedRows))
+    }),
+    fault("ignore-deleted-spans", "", 2, |p| {
+        tables(p, TestFault::Storage(StorageFault::IgnoreDeletedSpans))
+    }),
+    fault("forget-changes", "", 25, |p| tables(p, TestFault::Storage(StorageFault::ForgetChanges))),
+    fault("read-tables-early", "", 5, |p| {
+        cold_tables(p, TestFault::Storage(StorageFault::ReadTablesEarly))
+    }),
     fault("use-replaced-tables", "", 1, |p| {
-        cold_tables(p, TestFault::UseReplacedTables);
+        cold_tables(p, TestFault::Storage(StorageFault::UseReplacedTables));
         p.slow_tables = true;
     }),
     // Rows are rarely overwritten, and no scrub finds the damage before a read does.
     fault("trust-damaged-tables", "", 8, |p| {
-        focused(p, TestFault::TrustDamagedTables, None, &[]);
-        cold_tables(p, TestFault::TrustDamagedTables);
+        focused(p, TestFault::Storage(StorageFault::TrustDamagedTables), None, &[]);
+        cold_tables(p, TestFault::Storage(StorageFault::TrustDamagedTables));
         (p.faults, p.fault_interval_us) =
             (vec![FaultKind::BitFlip, FaultKind::PowerLoss], 2_000_000);
         (p.callers, p.keys, p.value_bytes, p.read_percent) = (4, 300, 300, 90);
@@ -317,7 +329,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("install-older-state", "", 2, |p| damaged_tables(p, TestFault::InstallOlderState)),
     // Reads go far back, at replicas that restart and receive snapshots.
     fault("forget-open-segment", "", 2, |p| {
-        tables(p, TestFault::ForgetOpenSegment);
+        tables(p, TestFault::Storage(StorageFault::ForgetOpenSegment));
         (p.history_us, p.tables.inline_bytes, p.snapshot_percent) = (200_000_000, 1_000, 50);
     }),
     fault("whole-watches", "watches return", 5, |p| plant(p, TestFault::WholeWatches)),

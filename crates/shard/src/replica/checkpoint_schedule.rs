@@ -34,10 +34,6 @@ pub(crate) struct CheckpointSchedule {
     is_complete: bool,
     /// The shard's number of the last write of the turn that completed the last checkpoint.
     completed_by: u64,
-    /// True if a checkpoint was requested to free the head of the log, even if none is due.
-    is_requested: bool,
-    /// True if the next checkpoint is to compact, even if few rows have changed.
-    is_compaction_requested: bool,
 }
 
 impl CheckpointSchedule {
@@ -50,29 +46,7 @@ impl CheckpointSchedule {
             planned_bytes: 0,
             is_complete: false,
             completed_by: 0,
-            is_requested: false,
-            is_compaction_requested: false,
         }
-    }
-
-    /// Requests a checkpoint.
-    pub(super) fn request(&mut self) {
-        self.is_requested = true;
-    }
-
-    /// Makes the next checkpoint compact.
-    pub(super) fn request_compaction(&mut self) {
-        self.is_compaction_requested = true;
-    }
-
-    /// Returns true if the next checkpoint is to compact.
-    pub(super) fn is_compaction_requested(&self) -> bool {
-        self.is_compaction_requested
-    }
-
-    /// Returns true if a checkpoint was requested.
-    pub(super) fn is_requested(&self) -> bool {
-        self.is_requested
     }
 
     /// Returns true if the log has grown by `every_bytes`, and by the size of the last checkpoint.
@@ -83,11 +57,6 @@ impl CheckpointSchedule {
     /// Returns by how many bytes the log has grown since the last checkpoint began.
     pub(super) fn grown_bytes(&self) -> u64 {
         self.log_bytes
-    }
-
-    /// Records that a requested checkpoint begins, or is not possible yet.
-    pub(super) fn accept_request(&mut self) {
-        (self.is_requested, self.is_compaction_requested) = (false, false);
     }
 
     /// Records that a checkpoint of `planned_bytes` begins.

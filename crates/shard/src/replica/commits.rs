@@ -13,7 +13,7 @@ use super::{
 use crate::{
     TestFault,
     recovery::last_proposed_ts,
-    state_machine::settled,
+    state::settled,
     turn::{RequestOrigin, Served, Turn},
 };
 
@@ -37,7 +37,7 @@ impl Replica {
         } else if turn.now.wall.beyond_us(attempt.expires_ts) > MAX_LIFETIME_US {
             return Err(Rejection::LifetimeTooLong);
         }
-        if let Some(outcome) = settled(self.applied.state.look_up(&attempt, fresh_ts)) {
+        if let Some(outcome) = settled(self.applied.look_up(&attempt, fresh_ts)) {
             return Ok(Served::Done(outcome));
         }
         self.check_commit_restored(origin, turn)?;
@@ -129,9 +129,8 @@ impl Replica {
         lost: &Attempt,
         turn: &mut Turn<'_>,
     ) {
-        let state = &self.applied.state;
         let aborted = Outcome::Rejected(Rejection::Aborted);
-        let outcome = match state.look_up(lost, state.last_ts()) {
+        let outcome = match self.applied.look_up(lost, self.engine().last_ts()) {
             Verdict::New | Verdict::Full => aborted,
             known => settled(known).unwrap_or(aborted),
         };
@@ -227,12 +226,12 @@ impl Replica {
 
     /// Returns the timestamp for a commit that is ordered now.
     pub(super) fn next_commit_ts(&self, turn: &mut Turn<'_>) -> Result<Timestamp, Rejection> {
-        self.commit_timestamps.next(self.applied.state.last_ts(), turn)
+        self.commit_timestamps.next(self.applied.engine.last_ts(), turn)
     }
 
     /// Returns a timestamp that is not below that of any commit in the log.
     fn last_ordered_ts(&self) -> Timestamp {
-        let applied_ts = self.applied.state.last_ts();
+        let applied_ts = self.applied.engine.last_ts();
         if self.applied.state.distributed().is_none() {
             return applied_ts;
         }

@@ -30,7 +30,7 @@ const BYTES_PER_ENTRY: u64 = 64;
 impl Replica {
     /// Begins to compute a checksum if the last applied entry is one after which all replicas do.
     pub(super) fn compare_if_due(&mut self, version: ClusterVersion) {
-        let (index, state) = (self.applied.index, &self.applied.state);
+        let (index, state) = (self.applied.index, &self.applied);
         if index.is_multiple_of(self.config.compare_entries) {
             let entries = state.snapshot_bytes() / BYTES_PER_ENTRY;
             let interval = entries.next_power_of_two().max(self.config.compare_entries);
@@ -55,11 +55,10 @@ impl Replica {
         }
         // The reading keeps old versions. It is given up before they take more than the data, or
         // more memory than there is.
-        if self.applied.state.is_mostly_garbage() || turn.exceeds_memory {
+        if self.applied.engine.is_mostly_garbage() || turn.exceeds_memory {
             return self.comparison.abandon();
         }
-        let mut sum = match reading.advance(&self.applied.state, self.readable.current(), turn.work)
-        {
+        let mut sum = match reading.advance(&self.applied.engine, turn.work) {
             Ok(Some(sum)) => sum,
             Ok(None) => return,
             Err(wanted) => return self.load(wanted, Waiter::Comparison, turn),

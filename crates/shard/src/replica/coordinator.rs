@@ -56,7 +56,7 @@ use crate::{
     TestFault,
     metrics::SlowRequest,
     range_messages::{Ballot, PrepareRequest, RangeMessage, Vote},
-    state_machine::{Decided, settled},
+    state::{Decided, settled},
     turn::{RequestOrigin, Served, Turn},
 };
 
@@ -94,7 +94,7 @@ impl Replica {
         if turn.now.wall.beyond_us(attempt.expires_ts) > MAX_LIFETIME_US {
             return Err(Rejection::LifetimeTooLong);
         }
-        if let Some(outcome) = settled(self.applied.state.look_up(&attempt, fresh_ts)) {
+        if let Some(outcome) = settled(self.applied.look_up(&attempt, fresh_ts)) {
             return Ok(Served::Done(outcome));
         }
         self.check_commit_restored(origin, turn)?;

@@ -21,15 +21,14 @@
 //! that includes the entry, so it stays stopped if no replica can decode it.
 
 use palisade_replication::After;
+use palisade_storage::{Damaged, SlotUse};
 use palisade_wire::{PeerAddress, Rejection};
 
 use super::{Replica, loads::Waiter, pending_reads::PendingRead, repair::Repair};
 use crate::{
     TestFault,
     config::{DamagedTable, UnreadableEntry},
-    history::Cut,
     messages::SnapshotMessage,
-    tables::Damaged,
     turn::{Damage, Turn},
 };
 
@@ -67,12 +66,6 @@ impl Replica {
         self.awaits_snapshot() || next_index.is_some() && next_index == blocked_index
     }
 
-    /// Returns true if checkpoints can't compact: some rows can't be read. They leave the changed
-    /// rows in the log.
-    pub(super) fn can_not_compact(&self) -> bool {
-        self.repair.as_ref().is_some_and(|repair| repair.is_in_compaction)
-    }
-
     /// Returns the index up to which this replica needs no snapshot.
     pub(super) fn known_index(&self) -> u64 {
         if self.is_damaged() && self.config.planted.is(TestFault::InstallOlderState) {
@@ -97,14 +90,10 @@ impl Replica {
                 repair.blocked_index = self.committed.front().map(|entry| entry.index);
             }
             Waiter::Entry => self.applied.doubts.lacks_rows = true,
-            Waiter::Commit(number) => {
-                if let Some(commit) = self.loads.commits.remove(*number) {
+            Waiter::Commit(ticket) => {
+                if let Some(commit) = self.loads.commits.remove(*ticket) {
                     turn.reject(commit.origin, rejection);
                 }
-            }
-            Waiter::Checkpoint => {
-                repair.is_in_compaction = true;
-                self.abandon_checkpoint();
             }
             Waiter::Snapshot(to) => self.snapshots.end_sending_to(*to),
             Waiter::Comparison => self.comparison.abandon(),
@@ -117,6 +106,7 @@ impl Replica {
         let earlier = self.repair.take().filter(|repair| !repair.catches_up).unwrap_or_default();
         let blocked_index = Some(entry.index);
         self.repair = Some(Repair { blocked_index, is_unreadable: true, ..earlier });
+        self.applied.engine.begin_repair();
         self.group.set_impaired(true);
         if self.has_others() {
             turn.effects.damage.push(Damage::Unreadable(entry));
@@ -139,26 +129,29 @@ impl Replica {
     /// Handles damage of a table that may be obsolete by now. Nothing needs the rows of a table
     /// that the last checkpoint does not name.
     pub(super) fn repair_if_named(&mut self, damaged: Damaged, turn: &mut Turn<'_>) {
-        let is_of_state = self.tables.has_slot(damaged.slot);
-        if !is_of_state && !self.history.has_slot(damaged.slot) {
-            return;
+        match self.engine().use_of(damaged.slot) {
+            SlotUse::Obsolete => {}
+            SlotUse::History if !self.has_others() => {
+                if self.applied.engine.drop_damaged_history(damaged.slot) {
+                    turn.metrics.damaged_tables += 1;
+                    turn.effects.damage.push(Damage::Found(self.damaged_table(damaged)));
+                }
+            }
+            SlotUse::Rows | SlotUse::History => self.begin_repair(damaged, turn),
         }
-        if is_of_state || self.has_others() {
-            self.begin_repair(damaged, turn);
-        } else if !matches!(self.history.cut, Some(Cut::Damaged(_))) {
-            turn.metrics.damaged_tables += 1;
-            turn.effects.damage.push(Damage::Found(self.damaged_table(damaged)));
-            self.request_cut(Cut::Damaged(damaged.slot));
+    }
+
+    /// Handles that a flush needs rows which can't be read.
+    pub(super) fn flush_failed(&mut self, damaged: Damaged, turn: &mut Turn<'_>) {
+        self.begin_repair(damaged, turn);
+        if self.applied.engine.stop_compacting() {
+            self.snapshots.checkpoint = None;
         }
     }
 
     /// Begins to repair this replica, unless that is in progress.
     fn begin_repair(&mut self, damaged: Damaged, turn: &mut Turn<'_>) {
-        let mut tables = self.all_tables().chain(self.readable.current().tables());
-        if let Some(table) = tables.find(|table| table.slot.number() == damaged.slot) {
-            turn.tables.retire(table.slot.clone());
-        }
-        drop(tables);
+        self.engine().retire(damaged.slot, turn.disk);
         if !self.is_damaged() {
             self.mark_damaged(self.damaged_table(damaged), turn);
         }
@@ -186,8 +179,7 @@ impl Replica {
     fn mark_damaged(&mut self, damaged: DamagedTable, turn: &mut Turn<'_>) {
         turn.metrics.damaged_tables += 1;
         turn.effects.damage.push(Damage::Found(damaged));
-        // The snapshot may need its slots.
-        self.merge = None;
+        self.applied.engine.begin_repair();
         self.repair = Some(Repair { slot: Some(damaged.slot), ..Repair::default() });
         self.group.set_impaired(true);
     }
@@ -214,20 +206,18 @@ impl Replica {
         }
         let has_others = self.repair.is_some() && self.has_others();
         let Some(repair) = &mut self.repair else { return };
-        let tables = self.readable.current();
         let is_over = if repair.catches_up {
             self.committed.len() <= MAX_LAG_ENTRIES
         } else {
             // Without another replica, only a delete of all its rows ends the damage.
-            !has_others && !repair.slot.is_some_and(|slot| tables.has_slot(slot))
+            !has_others && !repair.slot.is_some_and(|slot| self.applied.engine.reads_slot(slot))
         };
         if is_over {
             self.repair = None;
+            self.applied.engine.end_repair();
             self.group.set_impaired(false);
             if !has_others {
-                // The changes that compaction has left in the log can go to tables now.
-                self.kept_changes = None;
-                self.schedule.request();
+                self.applied.engine.flush_kept_changes();
             }
         }
         let Some(repair) = self.repair.as_mut().filter(|repair| !repair.catches_up) else { return };

@@ -4,12 +4,12 @@
 //! Only reads need that, so entries are looked at when one comes. Without reads, this costs
 //! nothing.
 
+use palisade_base::Work;
 use palisade_replication::chain::Chain;
 use palisade_txn::Command;
 use palisade_wire::Commit;
 
 use super::pending_writes::PendingWrites;
-use crate::work::Work;
 
 /// Maximum number of entries that are looked at for one read. After a start, a member may hold
 /// many.

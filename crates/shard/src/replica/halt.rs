@@ -65,7 +65,7 @@ impl Replica {
     fn survey_transactions(&self, survey: &mut ReplicaSurvey) {
         let Some(state) = self.distributed() else { return };
         let logged_ts = last_proposed_ts(self.entries_after(self.applied.index));
-        survey.last_ts = self.applied.state.last_ts().max(logged_ts);
+        survey.last_ts = self.applied.engine.last_ts().max(logged_ts);
         let parts = state.prepared.iter().map(|known| (known.prepare.txn, part(&known.prepare)));
         let mut prepared: BTreeMap<_, _> = parts.collect();
         survey.decided = state.decided.keys().copied().map(numbers).collect();

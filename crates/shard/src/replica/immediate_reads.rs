@@ -5,18 +5,16 @@
 //! others, if [`reads`](super::reads) and [`timestamp_reads`](super::timestamp_reads) would not
 //! make it wait. Otherwise it becomes a request.
 
-use bytes::Bytes;
+use palisade_base::Work;
 use palisade_clock::{Now, Timestamp};
 use palisade_replication::Context;
-use palisade_wire::{Basis, Outcome, ScanRequest};
+use palisade_storage::{Answer, ColdSpan, LoadedRows, Miss};
+use palisade_wire::{Basis, ScanRequest};
 
-use super::Replica;
+use super::{Replica, reads::outcome_of};
 use crate::{
     TestFault,
-    cold_read::{ColdRow, ColdSpan, ReadNow},
-    packed_rows::MAX_COPIED_BYTES,
-    tables::{Load, LoadedRows, Wanted},
-    work::Work,
+    cold_read::{ColdRow, ReadNow},
 };
 
 impl Replica {
@@ -37,22 +35,14 @@ impl Replica {
         if !is_complete {
             return None;
         }
-        let basis = at_ts.map_or(Basis::Latest, Basis::AsOf);
-        let found = match self.applied.state.version(key, at_ts) {
-            Ok(found) => found?,
-            Err(absent_ts) => {
-                let load = self.load_now(Wanted::key(key));
-                return Some(ReadNow::Cold(Box::new(ColdRow { load, basis, absent_ts })));
-            }
+        let Some(found) = self.engine().get_shared(key, at_ts) else {
+            let (key, basis) =
+                (self.engine().cold_key(key, at_ts)?, at_ts.map_or(Basis::Latest, Basis::AsOf));
+            return Some(ReadNow::Cold(Box::new(ColdRow { key, basis })));
         };
-        if !now.wall.has_passed(found.ts) {
-            return None;
-        }
-        let value = found.value.map(|value| match value.len() {
-            0..=MAX_COPIED_BYTES => Bytes::copy_from_slice(value),
-            _ => value.clone(),
-        });
-        Some(ReadNow::Done(Outcome::Value { basis, version_ts: found.ts, value }))
+        now.wall
+            .has_passed(found.version_ts)
+            .then(|| ReadNow::Done(outcome_of(Answer::Value(found), at_ts)))
     }
 
     /// Returns a page of a scan at a timestamp, unless the read may have to wait. `rows` are those
@@ -74,16 +64,13 @@ impl Replica {
         if !is_complete {
             return None;
         }
-        let loaded = rows.of(self.readable.current());
-        match self.read_page(scan, Some(at_ts), loaded, &mut Work::new(u32::MAX)) {
-            Ok(Outcome::Rejected(_)) => None,
-            Ok(page) => Some(ReadNow::Done(page)),
-            Err(wanted) => Some(ReadNow::Cold(Box::new(ColdSpan { load: self.load_now(wanted) }))),
+        match self.read_page(scan, Some(at_ts), rows, &mut Work::new(u32::MAX)) {
+            Ok(page) => Some(ReadNow::Done(outcome_of(page, Some(at_ts)))),
+            Err(Miss::Collected) => None,
+            Err(Miss::Rows { wanted, .. }) => {
+                Some(ReadNow::Cold(Box::new(self.engine().cold_span(wanted))))
+            }
         }
-    }
-
-    fn load_now(&self, wanted: Wanted) -> Load {
-        Load::new(self.readable.current().clone(), wanted, self.config.planted)
     }
 
     /// Returns true if the entry at an index is applied.

@@ -2,14 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use palisade_clock::Timestamp;
+use palisade_storage::{LoadedRows, Ticket};
 use palisade_wire::{CommitRequest, LockClaim, Locking, PeerAddress, ScanRequest};
 
 use super::pending_reads::PendingRead;
-use crate::{
-    history::HistoryRead,
-    tables::{Load, LoadedRows},
-    turn::RequestOrigin,
-};
+use crate::turn::RequestOrigin;
 
 /// What waits for rows.
 #[derive(Debug)]
@@ -18,14 +16,12 @@ pub(super) enum Waiter {
     Read(PendingRead),
     /// A scan that must find the end of its page before it can lock it.
     LockedScan(RequestOrigin, Box<ScanRequest>, Locking),
-    /// The commit with this number in [`Loads::commits`].
-    Commit(u64),
+    /// The commit with this ticket in [`Loads::commits`].
+    Commit(Ticket),
     /// The next committed entry.
     Entry,
     /// One of the entries after it, which will need the row soon.
     LaterEntry,
-    /// The checkpoint in progress.
-    Checkpoint,
     /// The snapshot for another replica.
     Snapshot(PeerAddress),
     /// The comparison with the other replicas.
@@ -53,10 +49,10 @@ pub(super) struct CheckedCommit {
     pub(super) rows_left: usize,
 }
 
-/// The commits that wait for rows, by their numbers.
+/// The commits that wait for rows, by their tickets.
 #[derive(Debug, Default)]
 pub(super) struct CheckedCommits {
-    waiting: BTreeMap<u64, CheckedCommit>,
+    waiting: BTreeMap<Ticket, CheckedCommit>,
     bytes: usize,
 }
 
@@ -66,35 +62,33 @@ impl CheckedCommits {
         self.bytes
     }
 
-    pub(super) fn insert(&mut self, number: u64, commit: CheckedCommit) {
+    pub(super) fn insert(&mut self, ticket: Ticket, commit: CheckedCommit) {
         self.bytes += commit.request.commit.bytes();
-        self.waiting.insert(number, commit);
+        self.waiting.insert(ticket, commit);
     }
 
-    pub(super) fn remove(&mut self, number: u64) -> Option<CheckedCommit> {
-        self.waiting.remove(&number).inspect(|commit| self.bytes -= commit.request.commit.bytes())
+    pub(super) fn remove(&mut self, ticket: Ticket) -> Option<CheckedCommit> {
+        self.waiting.remove(&ticket).inspect(|commit| self.bytes -= commit.request.commit.bytes())
     }
 
     /// Counts a row that was read for a commit. Removes and returns the commit after its last row.
-    pub(super) fn count_row(&mut self, number: u64) -> Option<CheckedCommit> {
-        let commit = self.waiting.get_mut(&number)?;
+    pub(super) fn count_row(&mut self, ticket: Ticket) -> Option<CheckedCommit> {
+        let commit = self.waiting.get_mut(&ticket)?;
         commit.rows_left -= 1;
-        if commit.rows_left == 0 { self.remove(number) } else { None }
+        if commit.rows_left == 0 { self.remove(ticket) } else { None }
     }
 }
 
 /// The loads of a replica.
 #[derive(Debug, Default)]
 pub(super) struct Loads {
-    next: u64,
-    in_progress: BTreeMap<u64, (Load, Waiter)>,
-    /// The reads of the history, with their requests.
-    pub(super) of_history: BTreeMap<u64, (Box<HistoryRead>, RequestOrigin)>,
+    in_progress: BTreeMap<Ticket, Waiter>,
+    /// The requests that read the history, with their timestamps.
+    pub(super) of_history: BTreeMap<Ticket, (RequestOrigin, Timestamp)>,
     pub(super) commits: CheckedCommits,
     /// Numbers of some of the loads in progress.
     requests: usize,
     pub(super) for_entry: usize,
-    pub(super) for_checkpoint: usize,
     pub(super) for_comparison: usize,
     pub(super) for_memory: usize,
     /// The rows that were loaded for the next entry. They may leave the memory before the last one
@@ -105,50 +99,21 @@ pub(super) struct Loads {
 }
 
 impl Loads {
-    /// Creates an empty set. Numbers start after `last`, which is drawn at random, so that what was
-    /// read for an earlier replica of the range is not mistaken for a part of a load.
-    pub(super) fn new(last: u64) -> Self {
-        Self { next: last, ..Self::default() }
-    }
-
     /// Returns the number of requests that wait.
     pub(super) fn requests(&self) -> usize {
         self.requests + self.of_history.len()
     }
 
-    /// Returns the number of loads that were started. The count begins at a random number.
-    pub(super) fn started(&self) -> u64 {
-        self.next
-    }
-
-    /// Returns a number that no load has.
-    pub(super) fn next_number(&mut self) -> u64 {
-        self.next = self.next.wrapping_add(1);
-        self.next
-    }
-
-    /// Adds a load, and returns its number.
-    pub(super) fn add(&mut self, load: Load, waiter: Waiter) -> u64 {
+    pub(super) fn add(&mut self, ticket: Ticket, waiter: Waiter) {
         *self.count(&waiter) += 1;
-        let number = self.next_number();
-        self.in_progress.insert(number, (load, waiter));
-        number
+        self.in_progress.insert(ticket, waiter);
     }
 
-    /// Returns a load, or `None` if it has ended.
-    pub(super) fn get_mut(&mut self, number: u64) -> Option<&mut Load> {
-        self.in_progress.get_mut(&number).map(|(load, _)| load)
-    }
-
-    /// Removes a load.
-    ///
-    /// # Panics
-    ///
-    /// If it has ended.
-    pub(super) fn take(&mut self, number: u64) -> (Load, Waiter) {
-        let (load, waiter) = self.in_progress.remove(&number).expect("the load is in progress");
+    /// Removes the waiter of a load that has ended.
+    pub(super) fn take(&mut self, ticket: Ticket) -> Waiter {
+        let waiter = self.in_progress.remove(&ticket).expect("each ticket ends once");
         *self.count(&waiter) -= 1;
-        (load, waiter)
+        waiter
     }
 
     /// Returns the number of loads with the same kind of waiter.
@@ -156,7 +121,6 @@ impl Loads {
         match waiter {
             Waiter::Read(_) | Waiter::LockedScan(..) | Waiter::Commit(_) => &mut self.requests,
             Waiter::Entry => &mut self.for_entry,
-            Waiter::Checkpoint => &mut self.for_checkpoint,
             Waiter::Comparison => &mut self.for_comparison,
             Waiter::LaterEntry | Waiter::Snapshot(_) | Waiter::Memory => &mut self.for_memory,
         }

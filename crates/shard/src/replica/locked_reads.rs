@@ -4,8 +4,9 @@
 //! key can do neither: if others have locked the key, it is refused.
 
 use bytes::Bytes;
+use palisade_storage::{LoadedRows, Miss, span_of};
 use palisade_txn::{Priority, Strength};
-use palisade_wire::{LockClaim, Locking, Outcome, Rejection, ScanRequest, Span};
+use palisade_wire::{LockClaim, Locking, Rejection, ScanRequest, Span};
 
 use super::{
     Replica,
@@ -14,8 +15,6 @@ use super::{
 };
 use crate::{
     TestFault,
-    pages::span_of,
-    state_machine::MissingRows,
     turn::{RequestOrigin, Served, Turn},
 };
 
@@ -52,14 +51,10 @@ impl Replica {
         turn: &mut Turn<'_>,
     ) -> Result<Served, Rejection> {
         // Find where the page ends now. Only that span is locked, and then read under the lock.
-        let page = match self.applied.state.scan(&scan, None, &self.descriptor, &[], turn.work) {
-            Err(MissingRows { short_page: Some(page), .. }) => Ok(*page),
-            page => page,
-        };
-        let page = match page {
-            Ok(Outcome::Page { page, .. }) => page,
-            Ok(_) => return Err(Rejection::WrongRange),
-            Err(MissingRows { wanted, .. }) => {
+        let page = match self.applied.page(&scan, None, &LoadedRows::default(), turn.work) {
+            Ok(page) | Err(Miss::Rows { short_page: Some(page), .. }) => page,
+            Err(Miss::Collected) => return Err(Rejection::WrongRange),
+            Err(Miss::Rows { wanted, .. }) => {
                 self.check_room()?;
                 self.load(wanted, Waiter::LockedScan(origin, Box::new(scan), locking), turn);
                 return Ok(Served::Pending);

@@ -10,7 +10,6 @@
 //!        at a follower: ─────────── a timestamp (all pending_reads) ───────── reply
 //! ```
 
-mod apply;
 mod checkpoint;
 mod checkpoint_schedule;
 mod commit_timestamps;
@@ -20,9 +19,6 @@ mod coordinator;
 mod damage;
 mod dirty_keys;
 mod halt;
-mod history;
-mod idle_compaction;
-mod idle_stage;
 mod immediate_reads;
 mod in_doubt;
 mod loading;
@@ -30,19 +26,18 @@ mod loads;
 mod locked_reads;
 mod log_share;
 mod memory;
-mod merging;
 mod mode_switch;
 mod participant;
 mod participation;
 mod pending_reads;
 mod pending_writes;
 mod promises;
+mod proposals;
 mod reads;
 mod repair;
 mod restoring;
 mod row_checks;
 mod safe_time;
-mod scrub;
 mod snapshot_transfer;
 mod state_sums;
 mod timestamp_reads;
@@ -50,7 +45,7 @@ mod transactions;
 mod undecided_reads;
 mod voting;
 
-use std::{collections::VecDeque, mem, sync::Arc};
+use std::{collections::VecDeque, mem};
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
@@ -58,38 +53,32 @@ use palisade_control::{MapUpdate, RangeDescriptor};
 use palisade_replication::{
     After, Append, Effects, Entry, InvalidMessage, MAX_UNCOMMITTED_BYTES, Outgoing, Refusal,
 };
-use palisade_storage::LiveData;
+use palisade_storage::{Discarded, Disk, Engine};
 use palisade_txn::Prepared;
 use palisade_wire::{Outcome, PeerAddress, Rejection, Role};
-
-pub(crate) use apply::Applied;
-pub(crate) use checkpoint_schedule::{CheckpointSchedule, Urgency};
 
 use crate::{
     config::{ReplicaConfig, UnreadableEntry},
     group::Group,
-    history::History,
     memory_use::MemoryUse,
     messages::PeerBody,
-    snapshots::Snapshots,
-    state_machine::{ControlState, Distributed, NotApplied, StateMachine},
-    stored_tables::StoredTables,
-    tables::{Merge, RangeTables, ReadableTables, Scrub, Slot},
+    snapshot::Snapshots,
+    state::{Applied, ControlState, Distributed, NotApplied},
     turn::{RequestOrigin, Served, Turn},
-    work::DROPPED_KEYS,
 };
-use apply::Proposals;
 use commit_timestamps::CommitTimestamps;
 use dirty_keys::DirtyKeys;
-use idle_stage::Idleness;
 use loads::Loads;
 use participation::Participation;
 use pending_reads::PendingReads;
+use proposals::Proposals;
 use repair::Repair;
 use safe_time::SafeTime;
 use state_sums::Comparison;
 use transactions::Transactions;
 use voting::Coordinator;
+
+pub(crate) use checkpoint_schedule::{CheckpointSchedule, Urgency};
 
 /// Limit of each queue of pending requests at one replica: proposals, and reads of all kinds.
 const MAX_WAITING: usize = 64 * 1024;
@@ -103,8 +92,6 @@ pub(crate) struct Replica {
     applied: Applied,
     /// Committed entries that are not applied yet.
     committed: VecDeque<Entry>,
-    /// States that were replaced. They are dropped in steps.
-    replaced: Vec<StateMachine>,
     proposals: Proposals,
     reads: PendingReads,
     dirty_keys: DirtyKeys,
@@ -115,30 +102,12 @@ pub(crate) struct Replica {
     safe_time: SafeTime,
     snapshots: Snapshots,
     schedule: CheckpointSchedule,
-    pub(crate) tables: RangeTables,
-    readable: ReadableTables,
-    history: Box<History>,
     loads: Loads,
-    /// The rows that compaction has written in this round, if all were counted.
-    counted_rows: Option<LiveData>,
-    /// Slots of tables that the next checkpoint does not name.
-    obsolete: Vec<Arc<Slot>>,
-    /// Set if the last checkpoint has left the changed rows in the log.
-    kept_changes: Option<KeptChanges>,
-    idleness: Idleness,
-    /// The merge of runs whose tables no checkpoint has taken yet, and the number of its reads.
-    merge: Option<(u64, Box<Merge>)>,
-    /// True if a merge waits until the file has grown.
-    merge_waits: bool,
-    /// True if the last checkpoint needed more slots than were planned.
-    was_underestimated: bool,
     /// True if the next checkpoint is to free the memory of entries.
     releases_entries: bool,
     comparison: Comparison,
     /// Set while some rows can't be read, and until this replica has caught up after that.
     repair: Option<Repair>,
-    /// The table that is being compared with its checksums, and the number of its reads.
-    scrub: Option<(u64, Scrub)>,
     /// Index of the last entry that the log held when the replica was made.
     recovered_index: u64,
     /// Index of the last mark of a restore, as far as this replica has ordered or looked for it.
@@ -149,11 +118,6 @@ pub(crate) struct Replica {
     pub(crate) counted_bytes: u64,
     /// The memory for rows that the shard's total counts.
     pub(crate) counted_memory: MemoryUse,
-    /// An equal share of the shard's memory for rows, in bytes.
-    pub(crate) memory_share_bytes: u64,
-    /// Number of the table whose index is looked at next to free memory. `None` until all rows
-    /// were looked at.
-    evicting_table: Option<usize>,
     /// Messages of this turn that do not come from the group itself.
     outgoing: Vec<Outgoing<PeerBody>>,
     /// Changes of the range map found in a recovered or received snapshot, to be installed.
@@ -164,24 +128,12 @@ pub(crate) struct Replica {
     logged_ts: Timestamp,
 }
 
-/// Changed rows that are in the log because the file of the tables was full.
-#[derive(Debug)]
-struct KeptChanges {
-    /// Number of slots that were free.
-    free_slots: u32,
-    /// True if compaction was to free some.
-    compacts: bool,
-    /// Bytes of all rows, without those that were deleted.
-    rows_bytes: u64,
-}
-
 /// Initial values of a [`Replica`].
 pub(crate) struct Start {
     pub(crate) descriptor: RangeDescriptor,
     pub(crate) group: Group,
     pub(crate) applied: Applied,
     pub(crate) schedule: CheckpointSchedule,
-    pub(crate) tables: StoredTables,
     pub(crate) unapplied_bytes: u64,
     pub(crate) first_stream: u64,
     pub(crate) first_token: u64,
@@ -190,11 +142,10 @@ pub(crate) struct Start {
 
 impl Replica {
     pub(crate) fn new(start: Start, config: ReplicaConfig) -> Self {
-        let Start { descriptor, group, applied, schedule, tables, .. } = start;
+        let Start { descriptor, group, applied, schedule, .. } = start;
         let Start { first_stream, first_token, logged_ts, unapplied_bytes, .. } = start;
         let (range, recovered_index) = (descriptor.range, group.last_index());
-        let StoredTables { state: tables, history } = tables;
-        let mut replica = Self {
+        Self {
             snapshots: Snapshots::new(descriptor.range, first_stream, config),
             descriptor,
             group,
@@ -202,7 +153,6 @@ impl Replica {
             map_updates: applied.state.map_updates(),
             applied,
             committed: VecDeque::new(),
-            replaced: Vec::new(),
             proposals: Proposals::default(),
             reads: PendingReads::default(),
             dirty_keys: DirtyKeys::default(),
@@ -212,34 +162,28 @@ impl Replica {
             participation: Participation::default(),
             safe_time: SafeTime::default(),
             schedule,
-            readable: ReadableTables::new(tables.clone()),
-            tables,
-            history: Box::new(history),
-            loads: Loads::new(first_token),
-            counted_rows: None,
-            obsolete: Vec::new(),
-            kept_changes: None,
-            idleness: Idleness::default(),
-            merge: None,
-            merge_waits: false,
-            was_underestimated: false,
+            loads: Loads::default(),
             releases_entries: false,
             comparison: Comparison::default(),
             repair: None,
-            scrub: None,
             recovered_index,
             restore_index: 0,
             unapplied_bytes,
             counted_bytes: 0,
             counted_memory: MemoryUse::default(),
-            memory_share_bytes: 0,
-            evicting_table: None,
             outgoing: Vec::new(),
             read_ts: None,
             logged_ts,
-        };
-        replica.begin_history();
-        replica
+        }
+    }
+
+    pub(crate) fn engine(&self) -> &Engine {
+        &self.applied.engine
+    }
+
+    /// Returns the engine, for work that changes no row and has no waiter.
+    pub(crate) fn engine_mut(&mut self) -> &mut Engine {
+        &mut self.applied.engine
     }
 
     /// Returns the state of the transactions over several ranges.
@@ -249,10 +193,7 @@ impl Replica {
 
     /// Returns the state of the control plane, or `None` for a range with keys.
     pub(crate) fn control_state(&self) -> Option<&ControlState> {
-        match &self.applied.state {
-            StateMachine::Control(state) => Some(state),
-            StateMachine::Keys { .. } => None,
-        }
+        self.applied.state.control()
     }
 
     /// Returns a digest of all applied entries, in order.
@@ -344,13 +285,15 @@ impl Replica {
         self.expire_locks(turn);
         self.tick_timestamp_reads(turn);
         self.tick_comparison(turn);
-        self.applied.state.collect(self.oldest_ts(oldest_ts), turn.work);
-        self.renew_readable_tables();
-        self.tick_idle_compaction(turn);
+        self.applied.engine.tick(self.oldest_ts(oldest_ts), turn.work);
+        self.applied.engine.compact_if_idle(
+            self.wants_checkpoint(),
+            turn.now.monotonic_us,
+            turn.disk,
+        );
         self.fill_memory(turn);
         self.tick_repair(turn);
         self.tick_snapshots(turn);
-        self.history.free_released();
     }
 
     /// Runs the periodic work for transactions over several ranges.
@@ -379,13 +322,9 @@ impl Replica {
             || self.comparison.wants_ticks()
             || self.snapshots.is_sending()
             || self.snapshots.is_receiving()
-            || self.applied.state.has_garbage()
-            || self.readable.has_later()
-            || self.history.has_released()
+            || self.engine().wants_ticks()
+            || self.engine().can_fill_memory(turn.memory_left_bytes)
             || self.group.has_surplus_entries()
-            || self.merge_waits
-            || self.has_idle_work()
-            || self.can_fill_memory(turn)
             || self.transactions.wants_ticks()
             || self.coordinator.wants_ticks()
             || self.participation.wants_ticks()
@@ -439,7 +378,7 @@ impl Replica {
         self.send_snapshots(mem::take(&mut effects.lagging), turn);
         sends.append(&mut self.outgoing);
         if let Some(completed_by) = self.schedule.wrote(appends, written) {
-            turn.tables.free_after(completed_by, mem::take(&mut self.obsolete));
+            self.applied.engine.free_obsolete_after(completed_by, turn.disk);
         }
         self.count_unapplied(appends);
         self.read_ts.take()
@@ -466,21 +405,14 @@ impl Replica {
             }
         }
         self.transactions.applied(self.applied.index);
-        while turn.work.is_left()
-            && let Some(state) = self.replaced.last_mut()
-        {
-            turn.work.keys(DROPPED_KEYS, 0);
-            if !state.drop_keys(DROPPED_KEYS) {
-                self.replaced.pop();
-            }
-        }
+        self.applied.engine.drop_replaced(turn.work);
     }
 
     /// Returns true if work is left over that needs no further input.
     pub(crate) fn is_unfinished(&self) -> bool {
         let can_apply =
             !self.committed.is_empty() && self.loads.for_entry == 0 && !self.is_blocked();
-        let has_entries = can_apply || !self.replaced.is_empty();
+        let has_entries = can_apply || self.applied.engine.has_replaced();
         has_entries || self.owes_reads() || !self.coordinator.ready.is_empty()
     }
 
@@ -501,17 +433,9 @@ impl Replica {
         self.is_idle() && !self.snapshots.is_sending() && self.group.has_left(&self.descriptor)
     }
 
-    /// Returns the slots of all tables that a durable checkpoint may name.
-    pub(crate) fn take_slots(&mut self) -> Vec<Arc<Slot>> {
-        let mut slots = mem::take(&mut self.obsolete);
-        slots.extend(self.tables.take());
-        slots.extend(self.history.clear());
-        slots
-    }
-
-    /// Returns the states of a replica that is no longer needed, which are to be dropped in steps.
-    pub(crate) fn into_states(self) -> impl Iterator<Item = StateMachine> {
-        self.replaced.into_iter().chain([self.applied.state])
+    /// Drops a replica that is no longer needed: see [`Engine::close`].
+    pub(crate) fn close(self, disk: &mut Disk, discarded: &mut Discarded) {
+        self.applied.engine.close(disk, discarded);
     }
 
     /// Returns true if no request waits for an answer.
@@ -552,7 +476,6 @@ impl Replica {
             }
         };
         self.unapplied_bytes = self.unapplied_bytes.saturating_sub(entry.log_bytes());
-        self.record_history();
         let (mut outcome, mut settling) = (None, None);
         if let Some(effect) = effect {
             if let Some((update, decision)) = effect.changed {

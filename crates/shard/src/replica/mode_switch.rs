@@ -7,7 +7,7 @@
 use bytes::Bytes;
 
 use super::Replica;
-use crate::turn::Turn;
+use crate::{state::RangeState, turn::Turn};
 
 impl Replica {
     /// Seals the log if the range is to change its mode, and this replica sequences the writes.
@@ -31,8 +31,10 @@ impl Replica {
         }
         // The first part of each snapshot belongs to the protocol.
         self.snapshots.end_transfers();
-        if let Some(fault) = self.config.planted.get() {
-            self.applied.state.forget_at_switch(fault);
+        if let Some(fault) = self.config.planted.get()
+            && let RangeState::Data(data) = &mut self.applied.state
+        {
+            data.forget_at_switch(fault);
         }
         true
     }

@@ -29,7 +29,7 @@ use super::{
 use crate::{
     TestFault,
     range_messages::{Ballot, PrepareRequest, RangeMessage, Vote},
-    state_machine::Settling,
+    state::Settling,
     turn::{Served, Turn},
 };
 
@@ -217,7 +217,7 @@ impl Replica {
             return Err(Rejection::CommitSize { parts: count(reads.len()), bytes: count(bytes) });
         }
         let proposed_ts = if self.config.planted.is(TestFault::FloorsWithoutClock) {
-            self.applied.state.last_ts().next()
+            self.applied.engine.last_ts().next()
         } else {
             self.next_commit_ts(turn)?
         };

@@ -8,10 +8,11 @@ use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
+use palisade_storage::LoadedRows;
 use palisade_txn::{Attempt, Until};
 use palisade_wire::{LockGrant, PeerAddress, RangeId, ScanRequest, TxnId};
 
-use crate::{tables::LoadedRows, turn::RequestOrigin};
+use crate::turn::RequestOrigin;
 
 /// The keys that a read covers.
 #[derive(Debug)]

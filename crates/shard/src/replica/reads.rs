@@ -22,10 +22,11 @@
 //! pending writes. In a chain, every member serves it: see `dirty_keys`.
 
 use bytes::Bytes;
+use palisade_base::Work;
 use palisade_clock::Timestamp;
 use palisade_replication::chain::Chain;
-use palisade_storage::MAX_PREFETCHED_KEYS;
-use palisade_wire::{Basis, MAX_PAGE_ROWS, Outcome, Page, ReadKind, Rejection, ScanRequest};
+use palisade_storage::{Answer, FoundValue, LoadedRows, MAX_PREFETCHED_KEYS, Miss, Wanted};
+use palisade_wire::{Basis, MAX_PAGE_ROWS, Outcome, RangeId, ReadKind, Rejection, ScanRequest};
 
 use super::{
     MAX_WAITING, Replica,
@@ -36,15 +37,8 @@ use super::{
 use crate::{
     TestFault,
     metrics::SlowRequest,
-    state_machine::{MissingRows, StateMachine},
-    tables::{Loaded, Wanted},
     turn::{RequestOrigin, Served, Turn},
-    work::Work,
 };
-
-/// Loads after which a page of a scan may end before its next row: in a span of deleted keys, it
-/// may lie far away.
-const MAX_PAGE_LOADS: usize = 16;
 
 impl Replica {
     /// Starts a read of a key.
@@ -140,6 +134,7 @@ impl Replica {
     pub(super) fn begins_here(&self, scan: &ScanRequest) -> bool {
         let (start, end) = (&self.descriptor.start, &self.descriptor.end);
         match (&scan.end, end) {
+            _ if self.descriptor.range == RangeId::CONTROL => false,
             _ if !scan.backward => self.descriptor.holds(&scan.begin),
             (None, None) => true,
             (None, Some(_)) => false,
@@ -169,9 +164,8 @@ impl Replica {
     /// Continues the requests whose checks have succeeded. Their keys are looked up together.
     pub(super) fn all_confirmed(&mut self, tokens: &[u64], turn: &mut Turn<'_>) {
         for tokens in tokens.chunks(MAX_PREFETCHED_KEYS) {
-            if let StateMachine::Keys { store, .. } = &self.applied.state {
-                store.prefetch_values(tokens.iter().filter_map(|token| self.reads.key_of(*token)));
-            }
+            self.engine()
+                .prefetch_values(tokens.iter().filter_map(|token| self.reads.key_of(*token)));
             tokens.iter().for_each(|token| self.confirmed(*token, turn));
         }
     }
@@ -234,8 +228,7 @@ impl Replica {
     }
 
     pub(super) fn answer_decided_read(&mut self, pending: PendingRead, turn: &mut Turn<'_>) {
-        let PendingRead { origin, read, level, rows } = &pending;
-        let loaded = rows.of(self.readable.current());
+        let PendingRead { origin, read, level, rows: loaded } = &pending;
         let outcome = match level {
             Level::Latest => self.read_newest(read, loaded, turn.work),
             Level::AsOf(at_ts) => self.read_as_of(read, *at_ts, loaded, turn.work),
@@ -300,7 +293,7 @@ impl Replica {
         &self,
         read: &Read,
         locked: &Locked,
-        loaded: &[Loaded],
+        loaded: &LoadedRows,
         work: &mut Work,
     ) -> Result<Outcome, Wanted> {
         let Locked { owner, grant, resume, decided } = locked;
@@ -326,40 +319,65 @@ impl Replica {
     fn read_newest(
         &self,
         read: &Read,
-        loaded: &[Loaded],
+        loaded: &LoadedRows,
         work: &mut Work,
     ) -> Result<Outcome, Wanted> {
-        let is_stale = self.config.planted.is(TestFault::StaleReads);
-        match read {
-            Read::Key(key) => self.applied.state.get(key, is_stale, work),
-            Read::Span(scan) => self.read_page(scan, None, loaded, work),
+        let newest = self.read_rows(read, None, loaded, work);
+        if self.config.planted.is(TestFault::StaleReads)
+            && let (Read::Key(key), Ok(Outcome::Value { version_ts, .. })) = (read, &newest)
+            && let Ok(earlier) = self.engine().get(key, Some(version_ts.previous()), work)
+            && earlier.version_ts > Timestamp::ZERO
+        {
+            return Ok(outcome_of(Answer::Value(earlier), None));
         }
+        newest
     }
 
-    /// Returns a page of a scan, from the latest state or as of `as_of`. It ends early if many
-    /// loads have not found the next row.
+    /// Reads the latest state, or that as of `as_of`.
     ///
     /// # Errors
     ///
     /// The rows that must be loaded first.
+    pub(super) fn read_rows(
+        &self,
+        read: &Read,
+        as_of: Option<Timestamp>,
+        loaded: &LoadedRows,
+        work: &mut Work,
+    ) -> Result<Outcome, Wanted> {
+        let answer = match read {
+            Read::Key(key) => self.engine().get(key, as_of, work).map(Answer::Value),
+            Read::Span(scan) => self.read_page(scan, as_of, loaded, work),
+        };
+        match answer {
+            Ok(answer) => Ok(outcome_of(answer, as_of)),
+            Err(Miss::Collected) => Ok(Outcome::Rejected(Rejection::Collected)),
+            Err(Miss::Rows { wanted, .. }) => Err(wanted),
+        }
+    }
+
     pub(super) fn read_page(
         &self,
         scan: &ScanRequest,
         as_of: Option<Timestamp>,
-        loaded: &[Loaded],
+        loaded: &LoadedRows,
         work: &mut Work,
-    ) -> Result<Outcome, Wanted> {
-        match self.applied.state.scan(scan, as_of, &self.descriptor, loaded, work) {
-            Ok(Outcome::Page { basis: Basis::AsOf(at_ts), page })
-                if scan.after_ts.is_some() && self.config.planted.is(TestFault::WholeWatches) =>
-            {
-                let page = Box::new(Page { as_of_ts: at_ts, ..*page });
-                Ok(Outcome::Page { basis: Basis::AsOf(at_ts), page })
-            }
-            Err(MissingRows { short_page: Some(page), .. }) if loaded.len() >= MAX_PAGE_LOADS => {
-                Ok(*page)
-            }
-            page => page.map_err(|missing| missing.wanted),
+    ) -> Result<Answer, Miss> {
+        let mut page = self.applied.page(scan, as_of, loaded, work)?;
+        if self.config.planted.is(TestFault::WholeWatches) {
+            page.as_of_ts = as_of.unwrap_or(page.as_of_ts);
         }
+        Ok(Answer::Page(page))
+    }
+}
+
+/// Returns the reply to a read of the latest state, or of that as of `as_of`.
+pub(super) fn outcome_of(answer: Answer, as_of: Option<Timestamp>) -> Outcome {
+    let basis = as_of.map_or(Basis::Latest, Basis::AsOf);
+    match answer {
+        Answer::Value(FoundValue { version_ts, value }) => {
+            Outcome::Value { basis, version_ts, value }
+        }
+        Answer::Page(page) => Outcome::Page { basis, page },
     }
 }

@@ -11,8 +11,6 @@ pub(super) struct Repair {
     pub(super) blocked_index: Option<u64>,
     /// True if that entry can't be decoded. Only a state that includes it is of use then.
     pub(super) is_unreadable: bool,
-    /// True if a checkpoint has needed such a row. Later ones read no tables.
-    pub(super) is_in_compaction: bool,
     /// Number of snapshots that were requested.
     pub(super) requests: usize,
     pub(super) request_due_us: u64,

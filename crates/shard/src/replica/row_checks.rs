@@ -4,6 +4,7 @@
 //! refused and the log has no entry that can't be applied. For entries that are in the log already,
 //! see [`doubts`](crate::doubts).
 
+use palisade_storage::{Ticket, Wanted, span_of};
 use palisade_wire::{CommitRequest, LockClaim, Outcome, Rejection, Span};
 
 use super::{
@@ -11,12 +12,7 @@ use super::{
     loads::{CheckedCommit, Waiter},
     pending_reads::{Level, Read},
 };
-use crate::{
-    pages::span_of,
-    state_machine::StateMachine,
-    tables::Wanted,
-    turn::{RequestOrigin, Served, Turn},
-};
+use crate::turn::{RequestOrigin, Served, Turn};
 
 impl Replica {
     /// Orders a commit once the rows that it reads are known to be readable.
@@ -29,33 +25,30 @@ impl Replica {
     ) -> Result<Served, Rejection> {
         let (state, commit) = (&self.applied.state, &request.commit);
         let is_checked = commit.depends_on_state()
-            && (!state.is_in_memory() || !self.applied.doubts.is_empty())
+            && (!self.engine().is_in_memory() || !self.applied.doubts.is_empty())
             && !self.has_others()
             && self.descriptor.holds_all_of(commit)
             && state.outcome_of(request.txn).is_none();
-        let StateMachine::Keys { store, .. } = state else {
-            return self.commit_readable(origin, request, claim, turn);
-        };
         if !is_checked {
             return self.commit_readable(origin, request, claim, turn);
         } else if self.applied.doubts.decide(commit) {
             return Err(Rejection::Damaged);
         }
-        let missing = commit.keys_read().filter(|key| store.newest(key).is_none());
+        let missing = commit.keys_read().filter(|key| self.engine().newest(key).is_none());
         let missing: Vec<_> = missing.map(|key| Wanted::key(key)).collect();
         if missing.is_empty() {
             return self.commit_readable(origin, request, claim, turn);
         }
         self.check_room()?;
-        let (number, rows_left) = (self.loads.next_number(), missing.len());
-        self.loads.commits.insert(number, CheckedCommit { origin, request, claim, rows_left });
-        missing.into_iter().for_each(|wanted| self.load(wanted, Waiter::Commit(number), turn));
+        let (ticket, rows_left) = (self.applied.engine.new_ticket(), missing.len());
+        self.loads.commits.insert(ticket, CheckedCommit { origin, request, claim, rows_left });
+        missing.into_iter().for_each(|wanted| self.load(wanted, Waiter::Commit(ticket), turn));
         Ok(Served::Pending)
     }
 
     /// Counts a row that was read for a commit, and orders the commit after the last one.
-    pub(super) fn row_was_checked(&mut self, number: u64, turn: &mut Turn<'_>) {
-        let Some(commit) = self.loads.commits.count_row(number) else { return };
+    pub(super) fn row_was_checked(&mut self, ticket: Ticket, turn: &mut Turn<'_>) {
+        let Some(commit) = self.loads.commits.count_row(ticket) else { return };
         let CheckedCommit { origin, request, claim, .. } = commit;
         match self.commit_readable(origin, request, claim, turn) {
             Ok(Served::Pending) => {}

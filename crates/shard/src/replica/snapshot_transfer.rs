@@ -2,15 +2,13 @@
 
 use bytes::Bytes;
 use palisade_replication::{After, InvalidMessage};
+use palisade_storage::{ImportError, LoadedRows, TableReadId};
 use palisade_wire::PeerAddress;
 
 use super::{Replica, loads::Waiter};
 use crate::{
-    checkpoint::{Checkpoint, SnapshotInProgress},
     messages::{PeerBody, SnapshotMessage},
-    snapshot_state::StateReader,
-    snapshots::{Arrived, Content, NextParts},
-    tables::Loaded,
+    snapshot::{Arrived, Checkpoint, Content, NextParts, SnapshotInProgress, StateReader},
     turn::Turn,
 };
 
@@ -23,7 +21,8 @@ impl Replica {
         }
         let to: Vec<_> = to.into_iter().filter(|to| self.snapshots.can_send_to(*to)).collect();
         // A damaged replica may still have all rows: in memory, or outside the damaged blocks.
-        let sends_tables = (!self.tables.is_empty() || self.keeps_history()) && !self.is_damaged();
+        let sends_tables =
+            (self.engine().has_tables() || self.engine().keeps_history()) && !self.is_damaged();
         for to in to {
             let has_failed = self.snapshots.has_tried_tables(to, turn.now.monotonic_us);
             let content = if sends_tables && !has_failed { Content::Probe } else { Content::Rows };
@@ -33,7 +32,8 @@ impl Replica {
 
     /// Starts to send the present state.
     fn send_state(&mut self, to: PeerAddress, content: Content, turn: &Turn<'_>) {
-        self.begin_transfer(to, (self.applied.index, self.state_reader()), content, turn);
+        let reader = self.state_reader().with_rows_at(self.engine().last_ts());
+        self.begin_transfer(to, (self.applied.index, reader), content, turn);
     }
 
     /// Starts to send a state, which `reader` reads as of an index.
@@ -52,19 +52,22 @@ impl Replica {
 
     /// Starts to send a checkpoint to the replicas that wait for it. Its tables are durable, and
     /// its record is not written yet.
-    pub(super) fn send_checkpoint(&mut self, checkpoint: &Checkpoint, turn: &Turn<'_>) {
+    pub(super) fn send_checkpoint(
+        &mut self,
+        checkpoint: &Checkpoint,
+        is_in_tables: bool,
+        turn: &Turn<'_>,
+    ) {
         for &to in &checkpoint.receivers {
             if !self.snapshots.waiting().contains_key(&to) {
                 continue;
             }
-            if !checkpoint.is_in_tables {
+            if !is_in_tables {
                 self.send_state(to, Content::Rows, turn);
                 continue;
             }
             let state = (checkpoint.snapshot.index, checkpoint.snapshot.reader.without_rows());
-            let left =
-                self.all_tables().map(|table| (table.slot.number(), table.clone())).collect();
-            let content = Content::Tables { load: self.loads.next_number(), left };
+            let content = Content::Tables(self.applied.engine.export());
             self.begin_transfer(to, state, content, turn);
         }
     }
@@ -79,7 +82,7 @@ impl Replica {
         for (to, message) in self.snapshots.tick(now_us) {
             self.send_snapshot(to, message, After::Nothing);
         }
-        for to in self.snapshots.waited_in_vain(turn.tables.last_write(), now_us) {
+        for to in self.snapshots.waited_in_vain(turn.disk.last_write(), now_us) {
             self.send_state(to, Content::Rows, turn);
         }
     }
@@ -87,11 +90,11 @@ impl Replica {
     /// Sends a table that was read for a replica.
     pub(super) fn send_table(
         &mut self,
-        (to, slot): (PeerAddress, u32),
+        (to, id): (PeerAddress, TableReadId),
         read: Option<Bytes>,
         turn: &mut Turn<'_>,
     ) {
-        match self.snapshots.table_was_read((to, slot), read, turn.now.monotonic_us) {
+        match self.snapshots.table_was_read((to, id), read, turn.now.monotonic_us) {
             Ok(message) => {
                 self.send_snapshot(to, message, After::Nothing);
                 self.send_parts(to, None, turn);
@@ -115,8 +118,7 @@ impl Replica {
             SnapshotMessage::Part { part, .. } if !self.group.accepts_snapshot(&part) => {}
             SnapshotMessage::Part { stream, part } => {
                 let (transfer, at) = ((from, stream), (self.known_index(), now_us));
-                let writes = &mut turn.effects.table_writes;
-                match self.snapshots.arrived(transfer, part, at, turn.tables, writes) {
+                match self.snapshots.arrived(transfer, part, at, turn.disk) {
                     Ok(Arrived::Known(answer)) => {
                         self.send_snapshot(from, answer, After::Appends);
                     }
@@ -130,7 +132,9 @@ impl Replica {
                         }
                     }
                     Ok(Arrived::Ignored) => {}
-                    Err(_) => self.refuse_snapshot(from, turn),
+                    // The sender begins again. Meanwhile, own checkpoints may free slots.
+                    Err(ImportError::Full) => self.snapshots.abandon_received(),
+                    Err(ImportError::Invalid(_)) => self.refuse_snapshot(from, turn),
                 }
             }
             SnapshotMessage::Received { stream, parts, done: false } => {
@@ -138,7 +142,7 @@ impl Replica {
                     return;
                 }
                 if self.snapshots.end_probe(from, now_us) {
-                    self.schedule.request();
+                    self.applied.engine.request_flush();
                 } else {
                     self.send_parts(from, None, turn);
                 }
@@ -159,17 +163,13 @@ impl Replica {
     pub(super) fn send_parts(
         &mut self,
         to: PeerAddress,
-        loaded: Option<Loaded>,
+        loaded: Option<LoadedRows>,
         turn: &mut Turn<'_>,
     ) {
-        let (state, tables) = (&self.applied.state, self.readable.current());
-        let NextParts { parts, wanted, reads } =
-            self.snapshots.next_parts(to, state, tables, loaded);
+        let NextParts { parts, wanted } =
+            self.snapshots.next_parts(to, &self.applied.engine, loaded, turn.disk);
         for message in parts {
             self.send_snapshot(to, message, After::Nothing);
-        }
-        for (load, part) in reads {
-            self.request_parts(load, [part], false, turn);
         }
         if let Some(wanted) = wanted {
             self.load(wanted, Waiter::Snapshot(to), turn);

@@ -1,18 +1,16 @@
 //! The checksums of the replicas of a range: see `comparison`.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::collections::BTreeMap;
 
+use palisade_base::{Planted, Work};
 use palisade_clock::Timestamp;
+use palisade_storage::{Engine, LoadedRows, Wanted};
 use palisade_wire::{ClusterVersion, PeerAddress};
 
-use super::apply::Applied;
 use crate::{
-    content_sum::ContentSum,
     messages::{StateSum, SumOf},
-    snapshot_state::StateReader,
-    state_machine::StateMachine,
-    tables::{Loaded, RangeTables, Wanted},
-    work::Work,
+    snapshot::{ContentSum, StateReader},
+    state::Applied,
 };
 
 /// Bytes of the state that are read in a tick, about.
@@ -45,14 +43,13 @@ enum Input {
 impl Reading {
     /// Begins the checksum that a cluster version compares. Reads the rows as of `at_ts`.
     pub(super) fn new(applied: &Applied, at_ts: Timestamp, version: ClusterVersion) -> Self {
-        let Applied { ref state, index, digest, .. } = *applied;
         let input = if version < ClusterVersion::RECORDED_VERSIONS {
-            let reader = StateReader::new(state, digest, PART_BYTES, false, false);
+            let reader = StateReader::new(applied, PART_BYTES, Planted::default());
             Input::Snapshot(reader.with_rows_at(at_ts), crc32fast::Hasher::new())
         } else {
-            Input::Content(ContentSum::new(state, digest, at_ts))
+            Input::Content(ContentSum::new(applied, at_ts))
         };
-        Self { index, input }
+        Self { index: applied.index, input }
     }
 
     /// Reads the next part. Returns the checksum after the last one.
@@ -62,18 +59,17 @@ impl Reading {
     /// The rows that come next, if they are not in memory.
     pub(super) fn advance(
         &mut self,
-        state: &StateMachine,
-        tables: &Arc<RangeTables>,
+        engine: &Engine,
         work: &mut Work,
     ) -> Result<Option<StateSum>, Wanted> {
         let (of, bytes, crc) = match &mut self.input {
             Input::Snapshot(reader, hasher) => {
-                let (part, is_last) = reader.next_part(state, tables)?;
+                let (part, is_last) = reader.next_part(engine)?;
                 hasher.update(&part);
                 (SumOf::Snapshot, part.len(), is_last.then(|| hasher.clone().finalize()))
             }
             Input::Content(sum) => {
-                let (bytes, crc) = sum.advance(state, tables, PART_BYTES)?;
+                let (bytes, crc) = sum.advance(engine, PART_BYTES)?;
                 (SumOf::Content, bytes, crc)
             }
         };
@@ -81,11 +77,11 @@ impl Reading {
         Ok(crc.map(|crc| StateSum { index: self.index, of, crc }))
     }
 
-    /// Takes in rows that the reading has waited for, which were read from these tables.
-    pub(super) fn take_in(&mut self, loaded: Loaded, tables: &Arc<RangeTables>) {
+    /// Takes in rows that the reading has waited for.
+    pub(super) fn take_in(&mut self, loaded: LoadedRows) {
         match &mut self.input {
-            Input::Snapshot(reader, _) => reader.take_in(loaded, tables),
-            Input::Content(sum) => sum.take_in(loaded, tables),
+            Input::Snapshot(reader, _) => reader.take_in(loaded),
+            Input::Content(sum) => sum.take_in(loaded),
         }
     }
 

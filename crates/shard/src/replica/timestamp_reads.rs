@@ -20,8 +20,10 @@
 //!
 //! A read protects the versions that it saw from garbage collection for a while: see `protections`.
 
+use palisade_base::Work;
 use palisade_clock::{Now, Timestamp};
 use palisade_replication::{After, InvalidMessage};
+use palisade_storage::{LoadedRows, Wanted};
 use palisade_wire::{Outcome, PeerAddress, ReadKind, Rejection};
 
 use super::{
@@ -32,9 +34,7 @@ use crate::{
     TestFault,
     early_reads::settled_ts,
     messages::{PeerBody, SafeTimeMessage},
-    tables::{Loaded, Wanted},
     turn::{RequestOrigin, Served, Turn},
-    work::Work,
 };
 
 /// How long a read at a follower waits for the leader's answer before it is redirected there, in
@@ -62,7 +62,7 @@ impl Replica {
             let Some(pending) = self.wait_for_decisions(pending, now) else {
                 return Ok(Served::Pending);
             };
-            return match self.read_as_of(&pending.read, at_ts, &[], turn.work) {
+            return match self.read_as_of(&pending.read, at_ts, &pending.rows, turn.work) {
                 Ok(Outcome::Rejected(Rejection::Collected))
                     if self.read_history(origin, (&pending.read, at_ts), turn) =>
                 {
@@ -123,7 +123,7 @@ impl Replica {
 
     /// Returns the safe time: all commits up to it are applied here.
     pub(super) fn safe_ts(&self) -> Timestamp {
-        self.applied.state.last_ts().max(self.safe_time.learned_ts())
+        self.applied.engine.last_ts().max(self.safe_time.learned_ts())
     }
 
     fn ask_for_safe_time(&mut self, now: Now) {
@@ -208,13 +208,10 @@ impl Replica {
         &mut self,
         read: &Read,
         at_ts: Timestamp,
-        loaded: &[Loaded],
+        loaded: &LoadedRows,
         work: &mut Work,
     ) -> Result<Outcome, Wanted> {
-        let outcome = match read {
-            Read::Key(key) => self.applied.state.get_as_of(key, at_ts, work)?,
-            Read::Span(scan) => self.read_page(scan, Some(at_ts), loaded, work)?,
-        };
+        let outcome = self.read_rows(read, Some(at_ts), loaded, work)?;
         if !matches!(outcome, Outcome::Rejected(_)) {
             self.protect(at_ts);
         }

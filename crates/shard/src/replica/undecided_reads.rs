@@ -87,7 +87,7 @@ impl Replica {
                 self.reads.wait_behind(txn, waiting);
             } else if let (Level::Latest, Read::Span(_)) = (&waiting.read.level, &waiting.read.read)
             {
-                waiting.read.level = Level::LatestAt(self.applied.state.last_ts());
+                waiting.read.level = Level::LatestAt(self.applied.engine.last_ts());
                 self.answer_read(waiting.read, turn);
             } else {
                 self.answer_decided_read(waiting.read, turn);

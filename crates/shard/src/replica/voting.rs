@@ -8,7 +8,7 @@ use palisade_wire::{CommitRequest, LockToken, Participant, RangeId, Rejection, T
 
 use crate::{
     range_messages::{Ballot, Promise, Vote},
-    state_machine::Decided,
+    state::Decided,
     turn::RequestOrigin,
 };
 

@@ -19,7 +19,7 @@
 use palisade_clock::Now;
 
 use super::Shard;
-use crate::{log_room::Growth, pacing::Allowances, replica::Replica, tables::AwaitedProgress};
+use crate::{log_room::Growth, pacing::Allowances, replica::Replica};
 
 /// Changed rows may take this part of the memory for rows, and entries twice as much. The allocator
 /// can't reuse much of the memory of the rows that they evict, so the process grows by as much.
@@ -44,7 +44,7 @@ impl Shard {
         let (room, reserve) = (self.log.room, self.log_reserve);
         let by_growth = match self.growth {
             Growth::Later => Some(0),
-            Growth::Accepted if self.tables.max_slots() > 0 => {
+            Growth::Accepted if self.disk.max_slots() > 0 => {
                 room.growth_allowance_bytes(self.state, reserve)
             }
             // A final refusal needs no delay.
@@ -67,7 +67,7 @@ impl Shard {
     pub(super) fn lags_behind_leaders(&self) -> bool {
         let is_writing = || {
             let replica = self.replicas.get(&self.last_checkpoint);
-            replica.is_some_and(|it| it.is_taking_checkpoint()) || self.tables.is_growing()
+            replica.is_some_and(|it| it.is_taking_checkpoint()) || self.disk.is_growing()
         };
         self.replicas_memory.unflushed_bytes / 2 > self.pinned_limit_bytes() && is_writing()
     }
@@ -75,10 +75,7 @@ impl Shard {
     /// Records whether entries are dropped while the file of the tables makes no progress. The log
     /// gets no writes then, so its syncs can't show that the disk hangs.
     pub(super) fn watch_table_file(&mut self, now: Now) {
-        let reads =
-            (self.table_reads > 0).then_some(AwaitedProgress::Reads(self.metrics.table_reads));
-        let progress = self.tables.awaited_progress().or(reads);
-        let progress = progress.filter(|_| self.lags_behind_leaders());
+        let progress = self.disk.awaited_progress().filter(|_| self.lags_behind_leaders());
         let stall = &mut self.table_work.stall;
         if progress != stall.map(|(progress, _)| progress) {
             *stall = progress.map(|progress| (progress, now.monotonic_us));
@@ -95,7 +92,7 @@ impl Shard {
     /// Returns how many bytes commits may write until the next tick, so that changed rows don't
     /// outrun the tables. `None` while there are few.
     fn memory_allowance_bytes(&self) -> Option<u64> {
-        if self.tables.max_slots() == 0 {
+        if self.disk.max_slots() == 0 {
             return None;
         }
         let (pinned_bytes, limit_bytes) = (self.pinned_limit_bytes(), self.config.memory_bytes);

@@ -3,26 +3,27 @@
 use std::ops::Bound;
 
 use palisade_clock::Now;
+use palisade_storage::TableProgress;
 use palisade_wal::Retained;
 use palisade_wire::RangeId;
 
 use super::{Shard, lent};
-use crate::{replay::SHARD_RECORD, replica::Urgency, tables::TableProgress};
+use crate::{replay::SHARD_RECORD, replica::Urgency};
 
 impl Shard {
     /// Takes in what the file of the tables has done.
     pub fn set_table_progress(&mut self, file: TableProgress) {
-        self.tables.set_file(file);
+        self.disk.set_file(file);
     }
 
     /// Returns true once after a checkpoint has begun to wait until its tables are durable.
     pub fn wants_table_sync(&mut self) -> bool {
-        self.tables.take_sync()
+        self.disk.take_sync()
     }
 
     /// Returns how many slots the file of the tables should have, by the requests of this turn.
     pub fn needed_table_slots(&mut self) -> u32 {
-        self.tables.take_needed()
+        self.disk.take_needed()
     }
 
     /// Makes the groups that need the beginning of the log rewrite their state, so that it can be
@@ -60,7 +61,7 @@ impl Shard {
     pub(super) fn checkpoint_urgency(&self, range: RangeId) -> Option<Urgency> {
         let (replica, room) = (&self.replicas[&range], self.log.room);
         let must_wait = || {
-            room.is_slow(self.log_reserve) && replica.log_share(&self.tables).releasable_bytes == 0
+            room.is_slow(self.log_reserve) && replica.log_share(&self.disk).releasable_bytes == 0
                 || room.must_rewrite_first(replica.checkpoint_left_bytes(), self.state)
         };
         replica.checkpoint_urgency().filter(|urgency| *urgency < Urgency::HasGrown || !must_wait())
@@ -91,7 +92,7 @@ impl Shard {
         let mut written_bytes = 0;
         for (_, range) in due {
             let replica = self.replicas.get_mut(&range).expect("only replicas are touched");
-            if replica.is_flushing() {
+            if replica.engine().is_flushing() {
                 self.last_checkpoint = range;
                 return;
             }

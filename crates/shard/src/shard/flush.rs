@@ -72,14 +72,14 @@ impl Shard {
             self.owes_reads |= replica.owes_reads();
             self.backlog += replica.backlog();
         }
-        if replica.is_merging() && !self.table_work.merging.contains(&range) {
+        if replica.engine().is_merging() && !self.table_work.merging.contains(&range) {
             self.table_work.merging.push_back(range);
         }
         let state_bytes = replica.state_bytes();
         self.state.replace(replica.counted_bytes, state_bytes);
         replica.counted_bytes = state_bytes;
         replica.count_memory(&mut self.replicas_memory);
-        replica.memory_share_bytes = memory_share_bytes;
+        replica.engine_mut().set_memory_share(memory_share_bytes);
         if let Some(read_ts) = read_ts {
             // The client may read more at this timestamp.
             self.protections.protect(read_ts, now);

@@ -2,13 +2,13 @@
 
 use palisade_clock::{Now, Timestamp};
 use palisade_replication::Context;
+use palisade_storage::{ColdSpan, LoadedRows};
 use palisade_wire::{RangeId, ScanRequest};
 
 use super::Shard;
 use crate::{
-    cold_read::{ColdRow, ColdSpan, ReadNow},
+    cold_read::{ColdRow, ReadNow},
     replica::Replica,
-    tables::LoadedRows,
 };
 
 impl Shard {

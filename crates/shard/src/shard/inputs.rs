@@ -7,6 +7,7 @@ use super::Shard;
 use crate::{
     inbox::{Inbox, Taken},
     turn::Input,
+    work::{INQUIRIES_EIGHTHS, MESSAGES_EIGHTHS, REQUESTS_EIGHTHS},
 };
 
 /// Limit on the inputs of one turn, in bytes. The last input may exceed it, by at most one frame of
@@ -37,7 +38,7 @@ impl Shard {
         let mut taken_bytes = 0;
         while taken_bytes < MESSAGE_BYTES
             && self.backlog < MAX_BACKLOG
-            && self.work.is_left_for_messages()
+            && self.work.is_below_eighths(MESSAGES_EIGHTHS)
             && let Some((message, bytes)) = inbox.next_message()
         {
             taken_bytes += bytes;
@@ -45,7 +46,7 @@ impl Shard {
             self.step(message, now);
         }
         let mut inquiries = 0;
-        while (inquiries == 0 || self.work.is_left_for_inquiries())
+        while (inquiries == 0 || self.work.is_below_eighths(INQUIRIES_EIGHTHS))
             && inquiries < INQUIRIES
             && let Some((connection, request)) = inbox.next_inquiry()
         {
@@ -57,7 +58,7 @@ impl Shard {
         // While reads are owed, further requests wait in the inbox, where their age is limited.
         while !self.owes_reads
             && taken_bytes < TURN_INPUT_BYTES
-            && self.work.is_left_for_requests()
+            && self.work.is_below_eighths(REQUESTS_EIGHTHS)
             && let Some((taken, bytes)) = inbox.next_request(now.monotonic_us)
         {
             self.requests += 1;

@@ -47,7 +47,7 @@ impl Shard {
     }
 
     fn log_shares(&self) -> impl Iterator<Item = (RangeId, LogShare)> {
-        self.replicas.iter().map(|(range, replica)| (*range, replica.log_share(&self.tables)))
+        self.replicas.iter().map(|(range, replica)| (*range, replica.log_share(&self.disk)))
     }
 
     /// Returns the state that no checkpoint moves to tables.
@@ -88,7 +88,11 @@ impl Shard {
         let last = self.replicas.get(&self.last_checkpoint);
         let is_busy = last.is_some_and(|it| it.checkpoint_urgency() == Some(Urgency::InProgress));
         if !is_busy && !self.must_rewrite_before(range) {
-            self.replicas.get_mut(&range).expect("it was just found").release_log();
+            self.replicas
+                .get_mut(&range)
+                .expect("it was just found")
+                .engine_mut()
+                .request_smaller_record();
             self.active.insert(range);
         }
     }
@@ -105,10 +109,10 @@ impl Shard {
     /// Tries to grow the file of the tables while values are refused. No checkpoint would find out
     /// that the disk has room again.
     pub(super) fn retry_full_file(&mut self, now: Now) {
-        let is_needed = self.growth == Growth::Refused && !self.tables.can_grow();
+        let is_needed = self.growth == Growth::Refused && !self.disk.can_grow();
         if is_needed && now.monotonic_us >= self.file_retry_us {
             self.file_retry_us = now.monotonic_us + FILE_RETRY_US;
-            self.tables.room_for(self.tables.free_slots().saturating_add(1));
+            self.disk.request_slots(self.disk.free_slots().saturating_add(1));
         }
     }
 

@@ -4,13 +4,11 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 use palisade_clock::Now;
+use palisade_storage::{LoadedRows, TableProgress, TableReadId};
 use palisade_wire::RangeId;
 
 use super::{Shard, lent};
-use crate::{
-    config::DamagedTable,
-    tables::{LoadedRows, TableProgress, TableReadId},
-};
+use crate::{config::DamagedTable, work::TABLE_READS_EIGHTHS};
 
 /// Keys that are looked at together to find rows that can leave the memory.
 const STEP_KEYS: usize = 128;
@@ -31,12 +29,12 @@ impl Shard {
     /// Returns how much memory the rows and entries of all replicas take, with the indexes and
     /// cached blocks of their tables, in bytes, about.
     pub fn memory_bytes(&self) -> u64 {
-        self.replicas_memory.all_bytes + self.tables.index_bytes() + self.tables.blocks().bytes()
+        self.replicas_memory.all_bytes + self.disk.index_bytes() + self.disk.cache_bytes()
     }
 
     /// Returns true if the turn may take in more parts of tables that were read.
     pub(crate) fn takes_table_reads(&self) -> bool {
-        self.work.is_left_for_table_reads()
+        self.work.is_below_eighths(TABLE_READS_EIGHTHS)
     }
 
     /// Checks that the file has all tables that the log names. If it is too short, or missing, the
@@ -51,8 +49,7 @@ impl Shard {
         now: Now,
     ) -> Result<(), DamagedTable> {
         for (range, replica) in &mut self.replicas {
-            let numbers = replica.all_tables().map(|table| table.slot.number());
-            if let Some(slot) = numbers.max().filter(|slot| *slot >= file.slots) {
+            if let Some(slot) = replica.engine().last_slot().filter(|slot| *slot >= file.slots) {
                 replica.lacks_table(slot, &mut lent!(self, now))?;
                 self.active.insert(*range);
             }
@@ -62,10 +59,11 @@ impl Shard {
 
     /// Takes in a part of a table that was read, or `None` if the disk can't read it.
     pub(crate) fn table_was_read(&mut self, id: TableReadId, read: Option<Bytes>, now: Now) {
-        self.table_reads -= 1;
-        self.metrics.table_reads += 1;
+        self.disk.end_read();
         self.work.keys(0, read.as_ref().map_or(0, Bytes::len));
-        self.with_replica(id.range, now, |replica, turn| replica.table_was_read(id, read, turn));
+        self.with_replica(RangeId(id.engine()), now, |replica, turn| {
+            replica.table_was_read(id, read, turn)
+        });
     }
 
     /// Returns true if there is memory for more rows.
@@ -78,7 +76,10 @@ impl Shard {
         if self.exceeds_memory {
             self.limit_memory(MANY_SEEN_KEYS);
         } else if let Some(replica) = self.replicas.get_mut(&range) {
-            replica.keep(rows);
+            // A filter answers most reads of an absent key, so that is not worth the memory.
+            if !rows.is_absent_key() {
+                replica.engine_mut().keep(rows);
+            }
             replica.count_memory(&mut self.replicas_memory);
             self.limit_memory(MANY_SEEN_KEYS);
         }
@@ -110,7 +111,7 @@ impl Shard {
                     self.replicas.first_key_value().map_or(self.evicting, |(range, _)| *range);
                 continue;
             };
-            let evicted = replica.evict(STEP_KEYS);
+            let evicted = replica.engine_mut().evict(STEP_KEYS);
             dropped += evicted.keys;
             spared += evicted.spared_keys;
             self.evicting = *range;

@@ -26,13 +26,14 @@ mod table_writes;
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
     mem,
-    sync::Arc,
 };
 
 use bytes::BytesMut;
+use palisade_base::Work;
 use palisade_clock::{Hlc, Interval, Now, Timestamp};
 use palisade_control::{Balance, Decision, MapUpdate, RangeMap, Repairs};
 use palisade_replication::{Context, Effects, Peers};
+use palisade_storage::{Discarded, Disk};
 use palisade_wire::{ExecutorStatus, PeerAddress, RangeId};
 
 use crate::{
@@ -56,12 +57,10 @@ use crate::{
     scrubbing::NextScrub,
     sequencer_search::SequencerSearch,
     spreading::{PeerLoad, Spreading},
-    state_machine::StateMachine,
     table_work::TableWork,
-    tables::{Slot, TableSlots},
     turn::{Input, ShardEffects, Turn},
     upgrade::Upgrade,
-    work::Work,
+    work::WAITING_EIGHTHS,
 };
 
 /// Elements that an empty queue keeps room for. A queue with more capacity is freed.
@@ -81,8 +80,7 @@ macro_rules! lent {
             log_room: &$shard.log.room,
             log_reserve: $shard.log_reserve,
             work: &mut $shard.work,
-            tables: &mut $shard.tables,
-            table_reads: $shard.table_reads,
+            disk: &mut $shard.disk,
             memory_left_bytes: $shard.memory_left_bytes,
             exceeds_memory: $shard.exceeds_memory,
             metrics: &mut $shard.metrics,
@@ -90,6 +88,7 @@ macro_rules! lent {
         }
     };
 }
+
 use lent;
 
 /// One core's share of a node: its replicas, its peers and its pending messages.
@@ -158,11 +157,7 @@ pub struct Shard {
     leaving: BTreeSet<RangeId>,
     /// Ranges whose replicas were dropped, and whose log is still to be freed.
     removals: Vec<RangeId>,
-    /// The slots of their tables.
-    removed_slots: Vec<Arc<Slot>>,
-    tables: TableSlots,
-    /// Parts of tables that are being read.
-    table_reads: usize,
+    disk: Disk,
     replicas_memory: MemoryUse,
     /// Memory that is free for more rows, in bytes.
     memory_left_bytes: u64,
@@ -176,7 +171,7 @@ pub struct Shard {
     /// When a file of tables that could not grow is tried again, on the monotonic clock.
     file_retry_us: u64,
     /// States of replicas that were dropped. They are dropped in steps.
-    dropped: Vec<StateMachine>,
+    dropped: Discarded,
     /// A replica has reads that can be answered and were not, because the work was used up.
     owes_reads: bool,
     /// Committed entries that are not applied, over all replicas.
@@ -220,7 +215,7 @@ impl Shard {
     ///
     /// # Errors
     ///
-    /// [`ShardError::Command`] if the recovered state cannot be decoded, [`ShardError::Table`] if
+    /// [`ShardError::Command`] if the recovered state cannot be decoded, [`ShardError::SsTable`] if
     /// two checkpoints name a table, [`ShardError::ShapeChanged`] if the log has another cluster
     /// shape. None is retryable.
     pub fn new(
@@ -271,7 +266,7 @@ impl Shard {
             admission.lineage_mut().trust_log();
         }
         let (mut replicas, mut state) = (BTreeMap::new(), StateSize::default());
-        let mut tables = TableSlots::new(config.block_cache());
+        let mut disk = Disk::new(config.memory_bytes, config.tables.block_bytes);
         let mut removals = Vec::new();
         for descriptor in ranges.ranges() {
             let recovered = groups.remove(&descriptor.range);
@@ -289,8 +284,7 @@ impl Shard {
                 let ranges = &ranges;
                 let recovery = Recovery { descriptor, ranges, recovered, departure, is_first };
                 let (of_replicas, now_us) = (config.of_replicas(), now.monotonic_us);
-                let mut replica =
-                    recovery.replica(of_replicas, &mut tables, &mut random, now_us)?;
+                let mut replica = recovery.replica(of_replicas, &mut disk, &mut random, now_us)?;
                 replica.counted_bytes = replica.state_bytes();
                 state.replace(0, replica.counted_bytes);
                 replicas.insert(descriptor.range, replica);
@@ -342,9 +336,7 @@ impl Shard {
             unfinished: BTreeSet::new(),
             leaving: BTreeSet::new(),
             removals,
-            removed_slots: Vec::new(),
-            tables,
-            table_reads: 0,
+            disk,
             replicas_memory: MemoryUse::default(),
             memory_left_bytes: 0,
             exceeds_memory: false,
@@ -353,7 +345,7 @@ impl Shard {
             next_scrub,
             histories_due_us: 0,
             file_retry_us: 0,
-            dropped: Vec::new(),
+            dropped: Discarded::default(),
             owes_reads: false,
             backlog: 0,
             inputs_wait: false,
@@ -510,7 +502,7 @@ impl Shard {
             replica.tick(oldest_ts, &mut turn);
         }
         self.advance_scrub(now);
-        self.begin_waiting_merges(now);
+        self.begin_waiting_merges();
         self.shrink_tables(now);
         self.release_histories(now);
         self.retry_full_file(now);
@@ -522,7 +514,7 @@ impl Shard {
 
     /// Ends the turn and returns the effects of its inputs.
     pub fn end_turn(&mut self, now: Now) -> ShardEffects {
-        while self.work.is_left_for_waiting()
+        while self.work.is_below_eighths(WAITING_EIGHTHS)
             && let Some((origin, operation)) = self.early_reads.next(now)
         {
             self.work.input(0);
@@ -565,8 +557,8 @@ impl Shard {
             self.unsynced = VecDeque::new();
         }
         self.end_memory_turn();
-        self.table_reads += self.effects.table_reads.len();
         let mut out = mem::take(&mut self.effects);
+        (out.table_writes, out.table_reads) = (self.disk.take_writes(), self.disk.take_reads());
         out.slow = self.metrics.take_slow();
         if !self.config.planted.is(TestFault::NoCommitWait) {
             let now = self.commit_wait_now(now);
@@ -624,7 +616,7 @@ impl Shard {
         self.durable_appends = self.durable_appends.max(appends);
         self.unsynced_since_us = (self.appends > self.durable_appends).then_some(now.monotonic_us);
         self.admission.durable(appends);
-        self.tables.log_durable(appends);
+        self.disk.log_durable(appends);
         while let Some((written, range)) = self.unsynced.front().copied()
             && written <= appends
         {

@@ -8,6 +8,7 @@ use crate::{
     pacing::{Paced, Verdict},
     range_messages::{PrepareRequest, RangeMessage, Vote},
     turn::{RequestOrigin, Served},
+    work::WAITING_EIGHTHS,
 };
 
 impl Shard {
@@ -57,7 +58,7 @@ impl Shard {
             self.pacing.begin_interval(self.allowances(), now);
             self.release_changes();
         }
-        while self.work.is_left_for_waiting()
+        while self.work.is_below_eighths(WAITING_EIGHTHS)
             && let Some((verdict, held)) = self.pacing.next(now)
         {
             self.work.input(0);

@@ -13,7 +13,7 @@ use palisade_replication::{Append, Context};
 use palisade_wire::{ClusterVersion, Mode, NodeId, PeerAddress, RangeId};
 
 use super::Shard;
-use crate::{TestFault, memory_use::MemoryUse, recovery::Recovery, work::DROPPED_KEYS};
+use crate::{TestFault, memory_use::MemoryUse, recovery::Recovery};
 
 impl Shard {
     /// Applies the node list of the range map: connects to added nodes and forgets removed ones.
@@ -97,7 +97,7 @@ impl Shard {
         let ranges = first.as_ref().unwrap_or(&self.ranges);
         let recovery = Recovery { descriptor, ranges, recovered: None, departure, is_first: false };
         let (config, now_us) = (self.config.of_replicas(), now.monotonic_us);
-        let replica = recovery.replica(config, &mut self.tables, &mut self.random, now_us);
+        let replica = recovery.replica(config, &mut self.disk, &mut self.random, now_us);
         let mut replica = replica.expect("nothing recovered, nothing to misread");
         // Without its epoch, a member of a chain would begin in the first one after a restart.
         let cx = Context { now_us: now.monotonic_us, peers: &self.peers };
@@ -119,26 +119,17 @@ impl Shard {
                 continue;
             }
             self.admission.left(range, replica.group.departure());
-            let mut replica = self.replicas.remove(&range).expect("it was looked at just now");
-            self.removed_slots.extend(replica.take_slots());
+            let replica = self.replicas.remove(&range).expect("it was looked at just now");
             for ranges in [&mut self.touched, &mut self.active, &mut self.unfinished] {
                 ranges.remove(&range);
             }
             self.state.replace(replica.counted_bytes, 0);
             self.replicas_memory.replace(replica.counted_memory, MemoryUse::default());
             self.removals.push(range);
-            self.dropped.extend(replica.into_states());
+            replica.close(&mut self.disk, &mut self.dropped);
         }
         // At least one step, or an overloaded shard would never free the memory.
-        while let Some(state) = self.dropped.last_mut() {
-            self.work.keys(DROPPED_KEYS, 0);
-            if !state.drop_keys(DROPPED_KEYS) {
-                self.dropped.pop();
-            }
-            if !self.work.is_left() {
-                break;
-            }
-        }
+        while self.dropped.drop_some(&mut self.work) && self.work.is_left() {}
     }
 
     /// Frees the log of the replicas that were dropped. The record with their departures must be
@@ -149,6 +140,6 @@ impl Shard {
             self.appends += 1;
             self.unsynced.push_back((self.appends, range));
         }
-        self.tables.free_after(self.appends, mem::take(&mut self.removed_slots));
+        self.disk.free_closed_after(self.appends);
     }
 }

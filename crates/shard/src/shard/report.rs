@@ -104,33 +104,34 @@ impl Shard {
     fn storage_status(&self, now: Now) -> StorageStatus {
         let (replicas, metrics) = (self.replicas.values(), &self.metrics);
         let slot_bytes = self.config.tables.table_bytes as u64;
-        let runs = replicas.clone().map(|replica| replica.tables.depth()).max();
+        let runs = replicas.clone().map(|replica| replica.engine().depth()).max();
         let damaged = replicas.clone().filter(|replica| replica.is_damaged());
-        let history_tables: usize = replicas.clone().map(|replica| replica.history_tables()).sum();
-        let history_ts = replicas.clone().filter_map(|replica| replica.history_ts()).max();
+        let history_tables: usize =
+            replicas.clone().map(|replica| replica.engine().history_tables()).sum();
+        let history_ts = replicas.clone().filter_map(|replica| replica.engine().history_ts()).max();
         StorageStatus {
             history_bytes: history_tables as u64 * slot_bytes,
             history_us: history_ts.map_or(0, |ts| age_us(ts, now)).min(self.config.history_us),
-            shortened_histories: metrics.shortened_histories,
-            data_bytes: replicas.clone().map(|replica| replica.rows_bytes()).sum(),
-            tables: u64::from(self.tables.used()),
-            table_bytes: u64::from(self.tables.used()) * slot_bytes,
-            table_limit_bytes: u64::from(self.tables.max_slots()) * slot_bytes,
+            shortened_histories: self.disk.counters().shortened_histories,
+            data_bytes: replicas.clone().map(|replica| replica.engine().rows_bytes()).sum(),
+            tables: u64::from(self.disk.used()),
+            table_bytes: u64::from(self.disk.used()) * slot_bytes,
+            table_limit_bytes: u64::from(self.disk.max_slots()) * slot_bytes,
             runs: runs.unwrap_or(0) as u64,
-            debt_bytes: replicas.clone().map(|replica| replica.debt_bytes()).sum(),
-            flushed_bytes: metrics.flushed_bytes,
-            table_written_bytes: self.tables.written_bytes(),
-            table_reads: metrics.table_reads,
+            debt_bytes: replicas.clone().map(|replica| replica.engine().debt_bytes()).sum(),
+            flushed_bytes: self.disk.counters().flushed_bytes,
+            table_written_bytes: self.disk.counters().written_bytes,
+            table_reads: self.disk.counters().reads,
             reads: metrics.reads,
             cold_reads: metrics.cold_reads,
             memory_bytes: self.memory_bytes(),
-            index_bytes: self.tables.index_bytes(),
-            block_cache_bytes: self.tables.blocks().bytes(),
-            block_cache_hits: self.tables.blocks().hits(),
+            index_bytes: self.disk.index_bytes(),
+            block_cache_bytes: self.disk.cache_bytes(),
+            block_cache_hits: self.disk.cache_hits(),
             memory_limit_bytes: self.config.memory_bytes,
             turns: metrics.storage_turns.clone(),
             longest_turn_us: metrics.longest_storage_turn_us,
-            scrubbed_tables: metrics.scrubbed_tables,
+            scrubbed_tables: self.disk.counters().scrubbed_tables,
             damaged_tables: metrics.damaged_tables,
             damaged_ranges: damaged.map(|replica| replica.descriptor.range).collect(),
             is_encrypted: self.config.is_encrypted,
@@ -139,7 +140,7 @@ impl Shard {
 
     /// Returns [`StorageStatus::shortened_histories`].
     pub fn shortened_histories(&self) -> u64 {
-        self.metrics.shortened_histories
+        self.disk.counters().shortened_histories
     }
 
     /// Counts the duration of a turn that [wrote](crate::ShardEffects::has_storage_work) to tables

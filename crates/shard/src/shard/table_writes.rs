@@ -1,9 +1,10 @@
 //! Decides how many rows a turn writes to tables, and when the file shrinks.
 
 use palisade_clock::Now;
+use palisade_storage::MAX_PENDING_TABLES;
 
 use super::{Shard, lent};
-use crate::{TICK_US, TestFault, table_work::DueWork, tables::MAX_PENDING_TABLES};
+use crate::{TICK_US, TestFault, table_work::DueWork};
 
 /// The work of a checkpoint that becomes due for each byte that the log grows by, in bytes that are
 /// copied. A row that changes is written about three times, and small rows cost more than their
@@ -34,9 +35,9 @@ impl Shard {
         // Reads wait meanwhile, so this is no more than necessary.
         let by_time = self.log_reserve.checkpoint_turn_bytes() * elapsed_us.min(TICK_US) / TICK_US;
         let replica = self.replicas.get(&self.last_checkpoint);
-        let is_flushing = replica.is_some_and(|replica| replica.is_flushing());
+        let is_flushing = replica.is_some_and(|replica| replica.engine().is_flushing());
         // What the disk can't take is not made up for.
-        if is_flushing && self.tables.keeps_up(MAX_PENDING_TABLES) {
+        if is_flushing && self.disk.keeps_up(MAX_PENDING_TABLES) {
             let is_urgent = self.lacks_log() || self.delays_writes();
             let speed = if is_urgent { URGENT_SPEED } else { 1 };
             self.table_work.flush.0 += speed * by_time + FLUSH_FACTOR * grown_bytes;
@@ -44,7 +45,7 @@ impl Shard {
         } else {
             self.table_work.flush = DueWork(0);
         }
-        if self.has_merge() && self.tables.keeps_up(MAX_PENDING_TABLES) {
+        if self.has_merge() && self.disk.keeps_up(MAX_PENDING_TABLES) {
             let due_bytes = self.table_work.merge.0 + by_time + MERGE_FACTOR * grown_bytes;
             self.table_work.merge = DueWork(due_bytes.min(MAX_MERGE_BYTES));
             self.advance_merge(now);
@@ -75,7 +76,9 @@ impl Shard {
     /// Forgets the merges that have ended. Returns true if one is left.
     fn has_merge(&mut self) -> bool {
         let (merging, replicas) = (&mut self.table_work.merging, &self.replicas);
-        merging.retain(|range| replicas.get(range).is_some_and(|replica| replica.is_merging()));
+        merging.retain(|range| {
+            replicas.get(range).is_some_and(|replica| replica.engine().is_merging())
+        });
         !merging.is_empty()
     }
 
@@ -97,10 +100,12 @@ impl Shard {
     /// none can.
     pub(super) fn table_writes_due_us(&self) -> Option<u64> {
         let work = &self.table_work;
-        let flush = self.replicas.get(&self.last_checkpoint).filter(|it| it.can_flush());
+        let flush = self.replicas.get(&self.last_checkpoint).filter(|it| it.engine().can_flush());
         let merge = work.merging.front().and_then(|range| self.replicas.get(range));
-        let due =
-            [flush.map(|_| work.flush), merge.filter(|it| it.can_merge()).map(|_| work.merge)];
+        let due = [
+            flush.map(|_| work.flush),
+            merge.filter(|it| it.engine().can_merge()).map(|_| work.merge),
+        ];
         let much_us = if self.delays_writes() { 0 } else { MUCH_WRITE_US };
         let due_us = |due: DueWork| if due.is_much() { much_us } else { WRITE_US };
         due.into_iter().flatten().map(due_us).min()
@@ -108,20 +113,21 @@ impl Shard {
 
     /// Begins the merges that have waited for the file. A checkpoint in progress counts on the free
     /// slots, so they wait for its end too.
-    pub(super) fn begin_waiting_merges(&mut self, now: Now) {
-        if self.replicas.get(&self.last_checkpoint).is_some_and(|it| it.is_flushing()) {
+    pub(super) fn begin_waiting_merges(&mut self) {
+        if self.replicas.get(&self.last_checkpoint).is_some_and(|it| it.engine().is_flushing()) {
             return;
         }
-        let mut turn = lent!(self, now);
         for range in &self.touched {
             let replica = self.replicas.get_mut(range).expect("only replicas are touched");
-            replica.begin_waiting_merge(&mut turn);
+            if !replica.is_taking_checkpoint() {
+                replica.engine_mut().begin_waiting_merge(&mut self.disk);
+            }
         }
     }
 
     /// Gives up the free slots at the end of the file, once no table was written for a while.
     pub(super) fn shrink_tables(&mut self, now: Now) {
-        let (write, now_us) = (self.tables.last_write(), now.monotonic_us);
+        let (write, now_us) = (self.disk.last_write(), now.monotonic_us);
         let (last_write, since_us) = self.table_work.last_write;
         if write == last_write && now_us - since_us < self.config.idle_us / SHRINK_PART {
             return;
@@ -130,13 +136,13 @@ impl Shard {
         let needs_slots = |range| self.replicas[range].needs_slots();
         if write == last_write && !self.touched.iter().any(needs_slots) {
             // A history has the file grow ahead of it.
-            let ahead = if self.config.history_us > 0 { self.tables.used() / 4 } else { 0 };
-            self.tables.release_surplus(ahead);
+            let ahead = if self.config.history_us > 0 { self.disk.used() / 4 } else { 0 };
+            self.disk.release_surplus(ahead);
         }
     }
 
     /// Returns once how many slots the file of the tables should keep, if it has too many.
     pub(crate) fn kept_table_slots(&mut self) -> Option<u32> {
-        self.tables.take_shrink()
+        self.disk.take_shrink()
     }
 }

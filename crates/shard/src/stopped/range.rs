@@ -1,34 +1,27 @@
 //! The state of one range after all entries of a stopped replica.
 
-use std::{fmt, sync::Arc};
+use std::fmt;
 
 use bytes::Bytes;
+use palisade_base::{Planted, Work};
 use palisade_clock::Timestamp;
 use palisade_control::{RangeDescriptor, RangeMap};
-use palisade_replication::{Entry, EntryKind, Planted, RecoveredGroup};
-use palisade_storage::TableRow;
+use palisade_replication::{Entry, EntryKind, RecoveredGroup};
+use palisade_storage::{Damaged, Disk, EngineConfig, ReadTable, SalvagedSpan, TableRow};
 use palisade_wire::{RangeId, Span};
 use thiserror::Error;
 
 use super::log::Cut;
 use crate::{
     ShardError, UnreadableEntry,
-    key_spans::KeySpans,
-    replica::Applied,
-    state_machine::{ControlState, NotApplied, StateMachine},
-    stored_tables,
-    tables::{
-        Damaged, Load, Loaded, RangeTables, ReadTable, SalvagedSpan, SalvagedSpans, Step,
-        TableSlots, Wanted,
-    },
-    work::Work,
+    snapshot::restore,
+    state::{Applied, Built, KeySpans, NotApplied},
 };
 
 /// A range of a stopped database. Rows in tables are read when they are needed.
 pub struct StoppedRange {
     pub(super) descriptor: RangeDescriptor,
     pub(super) applied: Applied,
-    tables: Arc<RangeTables>,
     read: ReadTable,
     /// True if the log may have had later entries.
     pub(super) is_cut: bool,
@@ -82,21 +75,14 @@ impl StoppedRange {
         cut: Option<Cut>,
         read: ReadTable,
     ) -> Result<Self, StoppedError> {
-        let (range, mut tables) = (descriptor.range, RangeTables::default());
-        let applied = match &mut group.snapshot {
-            Some(snapshot) => {
-                let slots = &mut TableSlots::default();
-                let (built, stored) = stored_tables::restore(range, snapshot, slots)?;
-                tables = stored.state;
-                Applied::from_snapshot(built, snapshot.index)
-            }
-            None if range == RangeId::CONTROL => {
-                Applied::new(StateMachine::Control(ControlState::new(first.clone())))
-            }
-            None => Applied::new(StateMachine::keys()),
+        let (range, config) = (descriptor.range, EngineConfig::default());
+        let built = match &mut group.snapshot {
+            Some(snapshot) => restore(range, snapshot, &mut Disk::default())?,
+            None => Built::initial(range, first, &config),
         };
-        let (descriptor, tables, is_cut) = (descriptor.clone(), tables.into(), cut.is_some());
-        let mut this = Self { descriptor, applied, tables, read, is_cut, losses: Vec::new() };
+        let applied = Applied::open(built, descriptor, config, 0);
+        let (descriptor, is_cut) = (descriptor.clone(), cut.is_some());
+        let mut this = Self { descriptor, applied, read, is_cut, losses: Vec::new() };
         group.entries.iter().try_for_each(|entry| this.apply(entry))?;
         if let Some(Cut { cause, is_foreign }) = cut.filter(|_| range != RangeId::CONTROL) {
             let kind = match this.last_ts() {
@@ -118,13 +104,12 @@ impl StoppedRange {
 
     /// Returns the range map, if this is range 0.
     pub fn map(&self) -> Option<&RangeMap> {
-        let StateMachine::Control(state) = &self.applied.state else { return None };
-        Some(&state.map)
+        Some(&self.applied.state.control()?.map)
     }
 
     /// Returns the timestamp of the last commit.
     pub fn last_ts(&self) -> Timestamp {
-        self.applied.state.last_ts()
+        self.applied.engine.last_ts()
     }
 
     /// Returns true if a restore has begun and not ended.
@@ -134,8 +119,7 @@ impl StoppedRange {
 
     /// Returns about how many bytes all rows take, and those that are in no table.
     pub fn sizes(&self) -> (u64, u64) {
-        let (all, changed) = (self.applied.state.rows_bytes(), self.applied.state.changed_bytes());
-        (all, if self.tables.is_empty() { all } else { changed })
+        (self.applied.engine.rows_bytes(), self.applied.engine.unflushed_bytes())
     }
 
     /// Returns the rows in the order of their keys, and all losses. Reads all tables.
@@ -144,32 +128,25 @@ impl StoppedRange {
             let cause = "a commit that writes them depends on a lost row".to_owned();
             Loss { span, kind: LossKind::CommitsAfter(ts), cause }
         });
-        let spans = SalvagedSpans::new(&self.tables, &self.read);
+        let spans = self.applied.engine.salvage(&self.read);
         let losses = self.losses.iter().cloned().chain(in_doubt).map(Err);
-        losses.chain(spans.flat_map(|span| self.with_changes(span)))
+        losses.chain(spans.flat_map(|span| self.with_losses(span)))
     }
 
-    /// Merges rows of the tables with the later changes.
-    fn with_changes(&self, salvaged: SalvagedSpan) -> Vec<Result<TableRow, Loss>> {
-        let StateMachine::Keys { store, .. } = &self.applied.state else { return Vec::new() };
+    /// Returns the losses of a span, and then its rows.
+    fn with_losses(&self, salvaged: SalvagedSpan) -> Vec<Result<TableRow, Loss>> {
         let (SalvagedSpan { span, rows, damage }, mut found) = (salvaged, Vec::new());
         if let Some(Damaged { slot, what }) = damage {
             let mut lost = KeySpans::default();
             lost.add(span.clone());
-            for (begin, end) in store.changed_spans().iter().cloned() {
+            for (begin, end) in self.applied.engine.unflushed_range_tombstones().iter().cloned() {
                 lost.remove(&Span { begin, end });
             }
             let cause = format!("the table in slot {slot} is damaged: {what}");
             let loss = |span| Err(Loss { span, kind: LossKind::Rows, cause: cause.clone() });
             found.extend(lost.iter().map(loss));
         }
-        let take = |key: &[u8], ts, value: &Bytes| {
-            found.push(Ok((Bytes::copy_from_slice(key), ts, value.clone())));
-            true
-        };
-        let bounds = (&span.begin[..], span.end.as_deref());
-        let page = store.page_with(bounds, &rows, store.last_ts(), false, usize::MAX, take);
-        page.expect("the latest versions are kept");
+        found.extend(rows.into_iter().map(Ok));
         found
     }
 
@@ -180,33 +157,15 @@ impl StoppedRange {
     }
 
     fn apply(&mut self, entry: &Entry) -> Result<(), UnreadableEntry> {
-        for key in self.applied.state.missing(&entry.payload) {
-            match (self.load(&key), self.applied.state.store_mut()) {
-                (Ok(row), Some(store)) => store.load_key(&key, row),
-                _ => self.applied.doubts.lacks_rows = true,
-            }
+        for key in self.applied.missing(&entry.payload) {
+            self.applied.doubts.lacks_rows |=
+                self.applied.engine.load_now(&key, &self.read).is_err();
         }
         let (range, work) = (self.descriptor.range, &mut Work::new(u32::MAX));
         match self.applied.apply(range, entry, Timestamp::ZERO, Planted::default(), work) {
             Ok(_) | Err(NotApplied::Contradiction(_)) => Ok(()),
             Err(NotApplied::Unreadable(cause)) => {
                 Err(UnreadableEntry { range, index: entry.index, cause })
-            }
-        }
-    }
-
-    fn load(&self, key: &Bytes) -> Result<Option<(Timestamp, Bytes)>, Damaged> {
-        let mut load = Load::new(self.tables.clone(), Wanted::Key(key.clone()), Planted::default());
-        loop {
-            match load.advance()? {
-                Step::Read(parts) => {
-                    for part in parts {
-                        let bytes = part.offset..part.offset + part.bytes;
-                        load.read(part.table, (self.read)(part.slot, bytes))?;
-                    }
-                }
-                Step::Done(Loaded::Key { row, .. }) => return Ok(row),
-                Step::Done(Loaded::Span { .. }) => unreachable!("a key is wanted"),
             }
         }
     }

@@ -1,18 +1,13 @@
 //! Writes the ranges of a stopped shard to new tables and checkpoints.
 
-use std::sync::Arc;
-
-use bytes::BytesMut;
+use palisade_base::Planted;
 use palisade_replication::{Append, log_of_single_member};
-use palisade_storage::{LiveData, TableRow};
+use palisade_storage::{
+    BulkRows, BulkWriter, Disk, RowReader, TableFormat, TableProgress, TableRow, TableWrite,
+};
 
 use super::range::StoppedRange;
-use crate::{
-    SNAPSHOT_PART_BYTES, TableFormat, TableProgress, TableWrite,
-    snapshot_items::{SharedItem, live_item, put_row, row_bytes},
-    snapshot_state::StateReader,
-    tables::{Cursor, RangeTables, TableSlots, TableWriter},
-};
+use crate::{SNAPSHOT_PART_BYTES, snapshot::StateReader};
 
 const HAS_SLOTS: &str = "the file grows as needed";
 
@@ -20,17 +15,17 @@ const HAS_SLOTS: &str = "the file grows as needed";
 #[derive(Debug)]
 pub struct Rewriter {
     format: TableFormat,
-    slots: TableSlots,
+    disk: Disk,
     /// The tables of the ranges so far, whose slots must stay in use.
-    written: Vec<RangeTables>,
+    written: Vec<BulkRows>,
 }
 
 impl Rewriter {
     /// Creates a writer of tables in this format.
     pub fn new(format: TableFormat) -> Self {
-        let mut slots = TableSlots::default();
-        slots.set_file(TableProgress { durable_writes: 0, slots: u32::MAX, max_slots: u32::MAX });
-        Self { format, slots, written: Vec::new() }
+        let mut disk = Disk::default();
+        disk.set_file(TableProgress { durable_writes: 0, slots: u32::MAX, max_slots: u32::MAX });
+        Self { format, disk, written: Vec::new() }
     }
 
     /// Passes the tables with the `rows` of a range to `write`. Returns the writes to the log,
@@ -45,41 +40,19 @@ impl Rewriter {
         rows: impl Iterator<Item = TableRow>,
         mut write: impl FnMut(TableWrite) -> Result<(), E>,
     ) -> Result<Vec<Append>, E> {
-        let (mut rows, mut first, mut bytes) = (rows.peekable(), Vec::new(), 0);
-        while let Some(row) = rows.next_if(|_| bytes <= self.format.inline_bytes) {
-            bytes += row_bytes(&row.0, Some((row.1, &row.2))) as u64;
-            first.push(row);
+        let mut writer = BulkWriter::new(self.format);
+        for (key, ts, value) in rows {
+            writer.push(&key, Some((ts, &value)), &mut self.disk).expect(HAS_SLOTS);
+            self.disk.take_writes().into_iter().try_for_each(&mut write)?;
         }
-        let mut items: Vec<SharedItem> = Vec::new();
-        if bytes <= self.format.inline_bytes {
-            for (key, ts, value) in first {
-                let mut item = BytesMut::new();
-                put_row(&mut item, &key, Some((ts, &value)));
-                items.push(item.freeze().into());
-            }
-        } else {
-            let (mut writer, mut writes) = (TableWriter::new(self.format), Vec::new());
-            let (mut live, slots) = (LiveData::default(), &mut self.slots);
-            for (key, ts, value) in first.into_iter().chain(rows) {
-                live.keys += 1;
-                live.bytes += (key.len() + value.len()) as u64;
-                writer.push(&key, Some((ts, &value)), slots, &mut writes).expect(HAS_SLOTS);
-                writes.drain(..).try_for_each(&mut write)?;
-            }
-            let run = writer.finish(Cursor::default().next_round(), slots, &mut writes);
-            writes.drain(..).try_for_each(&mut write)?;
-            let mut tables = RangeTables::default();
-            tables.add(run.expect(HAS_SLOTS));
-            items.push(live_item(live).into());
-            items.extend(tables.to_items(&RangeTables::default()));
-            self.written.push(tables);
-        }
-        let (state, mut parts) = (&range.applied.state, Vec::new());
-        let mut reader = StateReader::new(state, 0, SNAPSHOT_PART_BYTES, false, false);
-        reader.set_tables(items.into_iter(), None);
+        let written = writer.finish(&mut self.disk).expect(HAS_SLOTS);
+        self.disk.take_writes().into_iter().try_for_each(&mut write)?;
+        let mut reader = StateReader::new(&range.applied, SNAPSHOT_PART_BYTES, Planted::default());
+        reader.add_record(written.to_items(), RowReader::default());
+        self.written.push(written);
+        let mut parts = Vec::new();
         loop {
-            let (part, is_last) =
-                reader.next_part(state, &Arc::default()).expect("it reads no row");
+            let (part, is_last) = reader.next_part(&range.applied.engine).expect("it reads no row");
             parts.push(part);
             if is_last {
                 let it = &range.descriptor;

@@ -8,7 +8,7 @@ use palisade_txn::{Command, Prepare, Prepared, Settled};
 use palisade_wire::RangeId;
 
 use super::range::{Loss, LossKind, StoppedRange};
-use crate::key_spans::written_by;
+use crate::state::written_by;
 
 type Ranges = BTreeMap<RangeId, StoppedRange>;
 

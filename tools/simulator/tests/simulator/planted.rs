@@ -4,7 +4,7 @@
 use std::{num::NonZero, thread};
 
 use palisade_replication::Planted;
-use palisade_shard::TestFault;
+use palisade_shard::{StorageFault, TestFault};
 use palisade_simulator::{PLANTED_FAULTS, PlantedFault, simulate_storage, simulate_time};
 use palisade_timekeeping::TimeFault;
 
@@ -40,21 +40,21 @@ fn planted_faults_are_detected_at_recorded_seeds() {
 fn planted_faults_of_the_storage_are_detected() {
     let (answers, tables) = ("answers do not depend", "the tables that a log names");
     let faults = [
-        (TestFault::ForgetChanges, answers),
-        (TestFault::SwapRuns, tables),
-        (TestFault::NameUnsyncedTables, tables),
-        (TestFault::ReuseNamedSlots, tables),
-        (TestFault::ForgetHorizon, answers),
+        (TestFault::Storage(StorageFault::ForgetChanges), answers),
+        (TestFault::Storage(StorageFault::SwapRuns), tables),
+        (TestFault::Storage(StorageFault::NameUnsyncedTables), tables),
+        (TestFault::Storage(StorageFault::ReuseNamedSlots), tables),
+        (TestFault::Storage(StorageFault::ForgetHorizon), answers),
         (TestFault::EndlessFlush, "a turn writes few tables"),
-        (TestFault::ReadTablesEarly, ""),
-        (TestFault::MissingIsAbsent, answers),
-        (TestFault::ReadObsoleteRows, answers),
-        (TestFault::IgnoreDeletedRows, answers),
-        (TestFault::IgnoreDeletedSpans, answers),
-        (TestFault::MergeDropsDeletes, answers),
-        (TestFault::MergeKeepsObsolete, ""),
-        (TestFault::ForgetOpenSegment, answers),
-        (TestFault::IgnorePastSpans, answers),
+        (TestFault::Storage(StorageFault::ReadTablesEarly), ""),
+        (TestFault::Storage(StorageFault::MissingIsAbsent), answers),
+        (TestFault::Storage(StorageFault::ReadObsoleteRows), answers),
+        (TestFault::Storage(StorageFault::IgnoreDeletedRows), answers),
+        (TestFault::Storage(StorageFault::IgnoreDeletedSpans), answers),
+        (TestFault::Storage(StorageFault::MergeDropsDeletes), answers),
+        (TestFault::Storage(StorageFault::MergeKeepsObsolete), ""),
+        (TestFault::Storage(StorageFault::ForgetOpenSegment), answers),
+        (TestFault::Storage(StorageFault::IgnorePastSpans), answers),
     ];
     let is_missed = |(fault, invariant): &(TestFault, &str)| {
         let mut found =

@@ -1,0 +1,78 @@
+//! Answers the proposers of entries once these are applied.
+
+use std::collections::VecDeque;
+
+use palisade_wire::{Outcome, RangeId, Rejection};
+
+use crate::{
+    metrics::SlowRequest,
+    turn::{RequestOrigin, Turn},
+};
+
+/// Requests whose entries are ordered but not applied.
+#[derive(Debug, Default)]
+pub(super) struct Proposals {
+    /// In the order of their indexes.
+    pending: VecDeque<Proposal>,
+}
+
+#[derive(Debug)]
+struct Proposal {
+    index: u64,
+    term: u64,
+    origin: RequestOrigin,
+    /// When the entry was ordered, on the monotonic clock.
+    since_us: u64,
+}
+
+impl Proposals {
+    pub(super) fn len(&self) -> usize {
+        self.pending.len()
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.pending.is_empty()
+    }
+
+    /// Returns when the oldest request was ordered, on the monotonic clock.
+    pub(super) fn oldest_us(&self) -> Option<u64> {
+        Some(self.pending.front()?.since_us)
+    }
+
+    /// Adds a request whose entry was ordered at an index and term.
+    pub(super) fn push(&mut self, at: (u64, u64), origin: RequestOrigin, turn: &Turn<'_>) {
+        let ((index, term), since_us) = (at, turn.now.monotonic_us);
+        self.pending.push_back(Proposal { index, term, origin, since_us });
+    }
+
+    /// Answers the proposer of an applied entry. Proposals that were replaced by it, or by an
+    /// earlier entry, have an unknown outcome.
+    pub(super) fn applied(
+        &mut self,
+        range: RangeId,
+        (index, term): (u64, u64),
+        outcome: Option<&Outcome>,
+        turn: &mut Turn<'_>,
+    ) {
+        let now_us = turn.now.monotonic_us;
+        while let Some(proposal) = self.pending.pop_front_if(|proposal| proposal.index <= index) {
+            let is_own = proposal.index == index && proposal.term == term;
+            let outcome = outcome.filter(|_| is_own).cloned();
+            let Proposal { origin, since_us, .. } = proposal;
+            turn.metrics.replicate.record(now_us.saturating_sub(since_us));
+            turn.metrics.done(SlowRequest::Commit {
+                range,
+                ordered_after_us: since_us.saturating_sub(origin.since_us),
+                done_after_us: now_us.saturating_sub(origin.since_us),
+            });
+            turn.reply(origin, outcome.unwrap_or(Outcome::Rejected(Rejection::Unknown)));
+        }
+    }
+
+    /// Answers all proposers: this replica can no longer commit their entries.
+    pub(super) fn lost(&mut self, turn: &mut Turn<'_>) {
+        for proposal in self.pending.drain(..) {
+            turn.reject(proposal.origin, Rejection::Unknown);
+        }
+    }
+}

@@ -1,0 +1,100 @@
+//! The items of snapshots and checkpoints beside those of the storage engine.
+//!
+//! Each begins with a tag of one byte. Numbers are little-endian; a field of variable length
+//! follows its length, a `u32`. The other tags are in `storage/src/format.rs`.
+//!
+//! | tag | item | fields |
+//! | --- | --- | --- |
+//! | 1 | digest of the applied entries | `u32` |
+//! | 2 | outcomes of a session's transactions | bytes |
+//! | 4 | range map | bytes |
+//! | 5 | timestamp of the last commit | `u64` |
+//! | 6 | prepared transaction | bytes |
+//! | 7 | decided transaction | bytes |
+//! | 20 | the last restore: when it began, and when it ended | `u64`, 0 or 1 and `u64` |
+//! | 21 | cluster version, from version 20 on | bytes |
+
+use std::iter;
+
+use bytes::{BufMut, Bytes, BytesMut};
+use palisade_clock::Timestamp;
+use palisade_storage::{RecordItem, item};
+use palisade_wire::{ClusterVersion, Decode, Encode, Reader, RestoreMark, WireError};
+
+const DIGEST: u8 = 1;
+pub(crate) const OUTCOMES: u8 = 2;
+pub(crate) const RANGE_MAP: u8 = 4;
+const LAST_TS: u8 = 5;
+pub(crate) const PREPARED: u8 = 6;
+pub(crate) const DECIDED: u8 = 7;
+const RESTORE: u8 = 20;
+const CLUSTER_VERSION: u8 = 21;
+
+/// An item of a snapshot or a checkpoint.
+#[derive(Debug)]
+pub(crate) enum Item {
+    /// With its encoding.
+    State(StateItem, Bytes),
+    Engine(RecordItem),
+}
+
+/// A part of a range's state that is no row.
+#[derive(Debug)]
+pub(crate) enum StateItem {
+    Digest(u32),
+    LastTs(Timestamp),
+    Outcomes(Bytes),
+    Prepared(Bytes),
+    Decided(Bytes),
+    RangeMap(Bytes),
+    Restore(RestoreMark),
+    ClusterVersion(ClusterVersion),
+}
+
+/// Decodes the items of a part. Ends after an error.
+pub(crate) fn items_of(mut part: Bytes) -> impl Iterator<Item = Result<Item, WireError>> {
+    iter::from_fn(move || {
+        (!part.is_empty()).then(|| take_item(&mut part).inspect_err(|_| part.clear()))
+    })
+}
+
+fn take_item(part: &mut Bytes) -> Result<Item, WireError> {
+    let reader = &mut Reader::new(part.clone());
+    let found = match reader.u8()? {
+        DIGEST => StateItem::Digest(reader.u32()?),
+        LAST_TS => StateItem::LastTs(Timestamp::from_bits(reader.u64()?)),
+        OUTCOMES => StateItem::Outcomes(reader.bytes()?),
+        PREPARED => StateItem::Prepared(reader.payload()?),
+        DECIDED => StateItem::Decided(reader.bytes()?),
+        RANGE_MAP => StateItem::RangeMap(reader.bytes()?),
+        RESTORE => StateItem::Restore(RestoreMark::decode(reader)?),
+        CLUSTER_VERSION => {
+            StateItem::ClusterVersion(ClusterVersion::decode_last(&reader.bytes()?)?)
+        }
+        _ => return RecordItem::take(part).map(Item::Engine),
+    };
+    Ok(Item::State(found, part.split_to(part.len() - reader.remaining())))
+}
+
+/// Encodes the items that precede all others: the digest of the applied entries, and the timestamp
+/// of the last commit.
+pub(crate) fn first_items(digest: u32, last_ts: Timestamp) -> Bytes {
+    let mut out = BytesMut::new();
+    out.put_u8(DIGEST);
+    out.put_u32_le(digest);
+    out.put_u8(LAST_TS);
+    out.put_u64_le(last_ts.to_bits());
+    out.freeze()
+}
+
+/// Encodes the mark of the last restore.
+pub(crate) fn restore_item(mark: RestoreMark) -> Bytes {
+    let mut out = BytesMut::from(&[RESTORE][..]);
+    mark.encode(&mut out);
+    out.freeze()
+}
+
+/// Encodes the cluster version. The oldest one has no item.
+pub(crate) fn version_item(version: ClusterVersion) -> Option<Bytes> {
+    (version > ClusterVersion::OLDEST).then(|| item(CLUSTER_VERSION, &[version.0]))
+}

@@ -1,0 +1,102 @@
+//! A snapshot that is being received. Its rows or its tables are written to the file on arrival.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use palisade_replication::SnapshotPart;
+use palisade_storage::{Disk, Import, ImportError, SharedItem};
+use palisade_wire::RangeId;
+
+use super::{
+    builder::StateBuilder,
+    checkpoint::{Checkpoint, Received, SnapshotInProgress, Transfer},
+    items::{Item, items_of},
+    reader::StateReader,
+};
+use crate::config::ReplicaConfig;
+
+/// The state of a transfer at its receiver.
+#[derive(Debug)]
+pub(super) struct Receiving {
+    pub(super) transfer: Transfer,
+    /// Part 0, the protocol's own.
+    pub(super) head: SnapshotPart,
+    pub(super) next_part: u32,
+    /// Parts that have overtaken the next one or wait for the disk, by their numbers.
+    pub(super) early: BTreeMap<u32, SnapshotPart>,
+    /// When the last part arrived, on the monotonic clock.
+    pub(super) last_us: u64,
+    builder: StateBuilder,
+    /// The items that do not belong to the engine.
+    items: VecDeque<SharedItem>,
+    import: Import,
+}
+
+impl Receiving {
+    pub(super) fn new(
+        transfer: Transfer,
+        head: SnapshotPart,
+        range: RangeId,
+        config: &ReplicaConfig,
+        now_us: u64,
+    ) -> Self {
+        Self {
+            transfer,
+            head,
+            next_part: 0,
+            early: BTreeMap::new(),
+            last_us: now_us,
+            builder: StateBuilder::new(range),
+            items: VecDeque::new(),
+            import: Import::new(config.tables),
+        }
+    }
+
+    /// Takes in the next part. Returns false if it is held until the disk has room.
+    pub(super) fn add(
+        &mut self,
+        part: SnapshotPart,
+        now_us: u64,
+        disk: &mut Disk,
+    ) -> Result<bool, ImportError> {
+        if part.part > 0 {
+            if !self.import.has_room(&part.payload, disk)? {
+                self.early.insert(part.part, part);
+                return Ok(false);
+            }
+            items_of(part.payload).try_for_each(|found| self.add_item(found?, disk))?;
+        }
+        self.early.remove(&part.part);
+        (self.next_part, self.last_us) = (self.next_part + 1, now_us);
+        Ok(true)
+    }
+
+    fn add_item(&mut self, found: Item, disk: &mut Disk) -> Result<(), ImportError> {
+        match found {
+            Item::State(found, encoded) => {
+                self.items.push_back(encoded.into());
+                Ok(self.builder.add(found)?)
+            }
+            Item::Engine(found) => {
+                self.builder.check_has_rows()?;
+                self.import.add(found, disk)
+            }
+        }
+    }
+
+    /// Returns the checkpoint to write after the last part.
+    pub(super) fn finish(
+        self,
+        config: &ReplicaConfig,
+        disk: &mut Disk,
+    ) -> Result<Box<Checkpoint>, ImportError> {
+        let Self { transfer, head, next_part: parts, builder, mut items, import, .. } = self;
+        let (data, of_engine) = import.finish(builder.last_ts(), disk)?;
+        items.extend(of_engine);
+        let built = builder.finish(data, head.index)?;
+        let snapshot =
+            SnapshotInProgress::new(&head, StateReader::of_items(items, config.part_bytes));
+        let received =
+            Some(Received { transfer, parts, head, built, table_writes: disk.last_write() });
+        Ok(Box::new(Checkpoint { snapshot, receivers: Vec::new(), has_head: false, received }))
+    }
+}

@@ -1,0 +1,260 @@
+//! The state of a range after the entries up to an index.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use palisade_base::{Planted, Work};
+use palisade_clock::Timestamp;
+use palisade_control::{ControlCommand, MapUpdate, RangeDescriptor, RangeMap};
+use palisade_replication::{Entry, EntryKind};
+use palisade_storage::{
+    Disk, Engine, EngineConfig, LoadedRows, MAX_PREFETCHED_KEYS, Miss, StoredData, Ticket,
+};
+use palisade_txn::{Attempt, Command, CommitCommand, Settled, Verdict};
+use palisade_wire::{Page, RangeId, ScanRequest, Span, TxnId};
+
+use super::{
+    control::ControlState,
+    data::DataState,
+    distributed::Distributed,
+    doubts::Doubts,
+    effect::{Effect, NotApplied},
+};
+use crate::fault::TestFault;
+
+/// The state of a range beside its rows.
+#[derive(Debug)]
+pub(crate) enum RangeState {
+    Data(Box<DataState>),
+    Control(ControlState),
+}
+
+/// The state of a range after the entries up to an index.
+#[derive(Debug)]
+pub(crate) struct Applied {
+    /// The rows. Range 0 has none.
+    pub(crate) engine: Engine,
+    pub(crate) state: RangeState,
+    /// Index of the last entry applied to the state.
+    pub(crate) index: u64,
+    /// Digest of every entry applied so far, in order.
+    pub(crate) digest: u32,
+    pub(crate) doubts: Doubts,
+}
+
+/// A state that was rebuilt from all parts of a snapshot.
+#[derive(Debug)]
+pub(crate) struct Built {
+    pub(crate) data: StoredData,
+    pub(crate) state: RangeState,
+    /// Index of the last entry that it includes, and the digest of all of them.
+    pub(crate) index: u64,
+    pub(crate) digest: u32,
+    /// Timestamp of the last commit in the state.
+    pub(crate) last_ts: Timestamp,
+}
+
+impl Built {
+    /// Returns the state before the first entry. `first` is the cluster's first range map.
+    pub(crate) fn initial(range: RangeId, first: &RangeMap, config: &EngineConfig) -> Self {
+        let state = match range {
+            RangeId::CONTROL => RangeState::Control(ControlState::new(first.clone())),
+            _ => RangeState::Data(Box::default()),
+        };
+        Self {
+            data: StoredData::empty(config),
+            state,
+            index: 0,
+            digest: 0,
+            last_ts: Timestamp::ZERO,
+        }
+    }
+}
+
+impl RangeState {
+    pub(crate) fn data(&self) -> Option<&DataState> {
+        if let Self::Data(data) = self { Some(data) } else { None }
+    }
+
+    pub(crate) fn control(&self) -> Option<&ControlState> {
+        if let Self::Control(control) = self { Some(control) } else { None }
+    }
+
+    /// Returns about how many bytes a snapshot takes without its rows.
+    pub(crate) fn bytes(&self) -> u64 {
+        match self {
+            Self::Data(data) => data.bytes(),
+            Self::Control(control) => control.bytes(),
+        }
+    }
+
+    /// Returns what has changed since the cluster's first range map.
+    pub(crate) fn map_updates(&self) -> Vec<MapUpdate> {
+        self.control().map(|control| control.map.updates()).unwrap_or_default()
+    }
+
+    /// Returns the timestamp from which on the rows are whole, or `None` during a restore.
+    pub(crate) fn restored_ts(&self) -> Option<Timestamp> {
+        self.data().map_or(Some(Timestamp::ZERO), |data| data.restore.ended_ts)
+    }
+
+    /// Returns the state of the distributed transactions, or `None` for range 0.
+    pub(crate) fn distributed(&self) -> Option<&Distributed> {
+        Some(&self.data()?.distributed)
+    }
+
+    /// Returns the outcome of a commit, if it is remembered.
+    pub(crate) fn outcome_of(&self, txn: TxnId) -> Option<Settled> {
+        self.data()?.outcomes.outcome_of(txn)
+    }
+}
+
+impl Applied {
+    /// Opens the state of a range. For `random`, see [`Ticket::first`].
+    pub(crate) fn open(
+        built: Built,
+        descriptor: &RangeDescriptor,
+        config: EngineConfig,
+        random: u64,
+    ) -> Self {
+        let Built { data, state, index, digest, .. } = built;
+        let (begin, end) =
+            (descriptor.start.clone().into(), descriptor.end.clone().map(Bytes::from));
+        let first_ticket = Ticket::first(descriptor.range.0, random);
+        let engine = Engine::open(data, Span { begin, end }, config, first_ticket);
+        Self { engine, state, index, digest, doubts: Doubts::default() }
+    }
+
+    /// Replaces the state by a received one, which is in the log.
+    pub(crate) fn replace(&mut self, built: Built, disk: &mut Disk) {
+        self.engine.replace(built.data, disk);
+        (self.state, self.index, self.digest) = (built.state, built.index, built.digest);
+        self.doubts = Doubts::default();
+    }
+
+    /// Prefetches the first key of each of the next entries. Returns how many entries this covers.
+    pub(crate) fn prefetch(&self, entries: &VecDeque<Entry>) -> usize {
+        let count = entries.len().min(MAX_PREFETCHED_KEYS);
+        // A single entry would wait for the same memory here.
+        if count > 1 && self.state.data().is_some() {
+            let entries = entries.iter().take(count);
+            self.engine
+                .prefetch(entries.filter_map(|entry| CommitCommand::first_key(&entry.payload)));
+        }
+        count
+    }
+
+    /// Applies the next entry. Returns what follows from it, or `None` for an entry that only marks
+    /// the start of a term. Versions that a read at `oldest_ts` or later sees are kept.
+    ///
+    /// # Errors
+    ///
+    /// [`NotApplied`]. The index stays before an entry that is unreadable.
+    ///
+    /// # Panics
+    ///
+    /// If the entry does not follow the last one.
+    pub(crate) fn apply(
+        &mut self,
+        range: RangeId,
+        entry: &Entry,
+        oldest_ts: Timestamp,
+        planted: Planted<TestFault>,
+        work: &mut Work,
+    ) -> Result<Option<Effect>, NotApplied> {
+        let Entry { index, term, kind, ref payload } = *entry;
+        assert_eq!(index, self.index + 1, "{range}: applies out of order");
+        let applied = match (kind, &mut self.state) {
+            (EntryKind::Command, _) if payload.is_empty() => Ok(None),
+            (EntryKind::Command, RangeState::Data(data)) => {
+                let apply = |data: &mut DataState, engine: &mut Engine| {
+                    data.apply(engine, (index, payload.clone()), oldest_ts, planted, work)
+                };
+                self.doubts.apply((data, &mut self.engine), payload, apply).map(Some)
+            }
+            (EntryKind::Command, RangeState::Control(control)) => {
+                Ok(Some(control.apply(ControlCommand::from_bytes(payload)?)))
+            }
+            (EntryKind::Members, _) => Ok(Some(Effect::done())),
+            (EntryKind::Seal, RangeState::Data(_)) => {
+                self.engine.raise(Command::proposed_ts_of(payload));
+                Ok(None)
+            }
+            (EntryKind::Seal, RangeState::Control(_)) => Ok(None),
+        };
+        if !matches!(applied, Err(NotApplied::Unreadable(_))) {
+            self.engine.end_writes();
+            (self.index, self.digest) = (index, digest(self.digest, index, term, payload));
+        }
+        applied
+    }
+
+    /// Returns the keys whose rows must be loaded before an entry is applied.
+    pub(crate) fn missing(&self, payload: &Bytes) -> Vec<Bytes> {
+        self.state.data().map(|data| data.missing(&self.engine, payload)).unwrap_or_default()
+    }
+
+    /// See [`DataState::look_up`].
+    pub(crate) fn look_up(&self, attempt: &Attempt, now_ts: Timestamp) -> Verdict {
+        let last_ts = self.engine.last_ts();
+        self.state.data().map_or(Verdict::New, |data| data.look_up(attempt, now_ts, last_ts))
+    }
+
+    /// Returns about how many bytes a snapshot takes.
+    pub(crate) fn snapshot_bytes(&self) -> u64 {
+        self.engine.rows_bytes() + self.state.bytes()
+    }
+
+    /// Returns the highest timestamp at which nothing can change any more: below the floors of all
+    /// prepared transactions. `None` if the rows of that time were collected.
+    pub(crate) fn settled_ts(&self) -> Option<Timestamp> {
+        let prepared = self.state.distributed().into_iter().flat_map(|it| it.prepared.iter());
+        let floors = prepared.map(|prepared| prepared.floor_ts.previous());
+        let settled_ts = floors.fold(self.engine.last_ts(), Timestamp::min);
+        (settled_ts >= self.engine.horizon_ts()).then_some(settled_ts)
+    }
+
+    /// Returns a page of a scan or of a watch, from the latest state or as of `as_of`.
+    ///
+    /// # Errors
+    ///
+    /// [`Miss`].
+    pub(crate) fn page(
+        &self,
+        scan: &ScanRequest,
+        as_of: Option<Timestamp>,
+        loaded: &LoadedRows,
+        work: &mut Work,
+    ) -> Result<Box<Page>, Miss> {
+        let Some(after_ts) = scan.after_ts else {
+            return self.engine.scan(scan, as_of, loaded, work);
+        };
+        let at_ts = as_of.or_else(|| self.settled_ts()).ok_or(Miss::Collected)?;
+        self.engine.changes(scan, (after_ts, at_ts), work)
+    }
+}
+
+fn digest(before: u32, index: u64, term: u64, payload: &[u8]) -> u32 {
+    let mut hasher = crc32fast::Hasher::new_with_initial(before);
+    // Together, because CRC-32 takes a slower path for less than 16 bytes.
+    hasher.update([index, term].map(u64::to_le_bytes).as_flattened());
+    hasher.update(payload);
+    hasher.finalize()
+}
+
+#[cfg(test)]
+impl Applied {
+    /// Returns a state with an engine for all keys, and without a disk.
+    pub(crate) fn in_memory(state: RangeState, data: StoredData, digest: u32) -> Self {
+        let all_keys = Span { begin: Bytes::new(), end: None };
+        let engine = Engine::open(data, all_keys, EngineConfig::default(), Ticket::default());
+        Self { engine, state, index: 0, digest, doubts: Doubts::default() }
+    }
+
+    /// Applies a command as the next entry.
+    pub(crate) fn apply_command(&mut self, payload: Bytes, oldest_ts: Timestamp) {
+        let entry = Entry { index: self.index + 1, term: 1, kind: EntryKind::Command, payload };
+        self.apply(RangeId(1), &entry, oldest_ts, Planted::default(), &mut Work::new(u32::MAX))
+            .unwrap();
+    }
+}

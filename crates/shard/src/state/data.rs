@@ -1,0 +1,260 @@
+//! The state of a range with keys, beside its rows, and the commands that change both.
+
+use std::mem;
+
+use bytes::Bytes;
+use palisade_base::{Planted, Work};
+use palisade_clock::Timestamp;
+use palisade_storage::Engine;
+use palisade_txn::{Attempt, Command, CommitCommand, OutcomeTable, Settled, Verdict};
+use palisade_wire::{
+    Commit, Condition, Expected, NewValue, Outcome, Rejection, RestoreMark, Write,
+};
+
+use super::{
+    distributed::{Distributed, Parts},
+    effect::{Effect, NotApplied},
+    writes::{compute, write},
+};
+use crate::fault::TestFault;
+
+/// Writing a key takes about as long as reading this many.
+const WRITE_KEYS: usize = 4;
+
+/// Deleting a span takes about as long as writing this many keys.
+const SPAN_WRITES: usize = 4;
+
+/// What a range with keys knows of its transactions.
+#[derive(Debug)]
+pub(crate) struct DataState {
+    pub(crate) outcomes: OutcomeTable,
+    pub(crate) distributed: Distributed,
+    pub(crate) restore: RestoreMark,
+}
+
+impl Default for DataState {
+    fn default() -> Self {
+        Self {
+            outcomes: OutcomeTable::new(),
+            distributed: Distributed::default(),
+            restore: RestoreMark::NONE,
+        }
+    }
+}
+
+impl DataState {
+    /// Applies the payload of the entry at `index`. Versions that a read at `oldest_ts` or later
+    /// sees are kept.
+    ///
+    /// # Errors
+    ///
+    /// [`NotApplied`]. The state is unchanged then.
+    pub(crate) fn apply(
+        &mut self,
+        engine: &mut Engine,
+        (index, payload): (u64, Bytes),
+        oldest_ts: Timestamp,
+        planted: Planted<TestFault>,
+        work: &mut Work,
+    ) -> Result<Effect, NotApplied> {
+        let Self { outcomes, distributed, restore } = self;
+        let payload_bytes = payload.len();
+        let parts = Parts { engine, outcomes, distributed, oldest_ts, planted };
+        let mut command = match Command::from_payload(payload)? {
+            Command::Commit(command) => command,
+            Command::Prepare(mut prepare) => {
+                keep(&mut prepare.writes, payload_bytes, work);
+                return parts.prepare(index, prepare);
+            }
+            Command::Decide(mut decide) => {
+                keep(&mut decide.request.commit, payload_bytes, work);
+                return parts.decide(*decide);
+            }
+            Command::Prevent { proposed_ts, txn, expires_ts, coordinator } => {
+                return Ok(parts.prevent(proposed_ts, (txn, expires_ts), coordinator));
+            }
+            Command::Resolve { txn, commit_ts } => {
+                return Ok(parts.resolve(txn, commit_ts));
+            }
+            Command::MarkRestore(mark) => {
+                *restore = mark.max(*restore);
+                if mark.begun_ts < restore.begun_ts {
+                    let outcome = Outcome::Rejected(Rejection::Restoring);
+                    return Ok(Effect { outcome, ..Effect::done() });
+                }
+                return Ok(Effect::done());
+            }
+            Command::Forget(txns) => {
+                txns.iter().for_each(|txn| drop(parts.distributed.decided.remove(txn)));
+                return Ok(Effect::done());
+            }
+        };
+        distributed.check_free(&command.request.commit)?;
+        if planted.is(TestFault::IgnoreConditions) {
+            command.request.commit.conditions.clear();
+        }
+        if planted.is(TestFault::RunExpired) {
+            command.request.expires_ts = command.request.expires_ts.max(command.proposed_ts);
+        }
+        keep(&mut command.request.commit, payload_bytes, work);
+        let outcome = apply_commit(engine, outcomes, command, oldest_ts);
+        Ok(Effect { outcome, ..Effect::done() })
+    }
+
+    /// Returns the keys whose rows must be loaded before an entry is applied.
+    pub(crate) fn missing(&self, engine: &Engine, payload: &Bytes) -> Vec<Bytes> {
+        if engine.is_in_memory() {
+            return Vec::new();
+        }
+        match Command::from_payload(payload.clone()) {
+            Ok(Command::Commit(CommitCommand { request, .. })) => {
+                let missing = request.commit.keys_read().filter(|key| engine.newest(key).is_none());
+                missing.cloned().collect()
+            }
+            // After a restart, the tables may have what later entries wrote to the same keys.
+            Ok(Command::Resolve { txn, commit_ts: Some(commit_ts) })
+                if commit_ts <= engine.horizon_ts() =>
+            {
+                let prepared = self.distributed.prepared.get(txn);
+                let writes = prepared.iter().flat_map(|prepared| &prepared.prepare.writes.writes);
+                let keys = writes.map(|write| &write.key);
+                keys.filter(|key| !engine.knows(key)).cloned().collect()
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    /// Returns what the outcome table knows of a commit that is about to be proposed. Looks it up
+    /// at the range's `last_ts` if that is above `now_ts`: outcomes up to it may be forgotten.
+    pub(crate) fn look_up(
+        &self,
+        attempt: &Attempt,
+        now_ts: Timestamp,
+        last_ts: Timestamp,
+    ) -> Verdict {
+        match self.outcomes.look_up(attempt, now_ts.max(last_ts)) {
+            // Applying the commit makes room first: it forgets expired outcomes.
+            Verdict::Full if self.outcomes.expires(now_ts) => Verdict::New,
+            verdict => verdict,
+        }
+    }
+
+    /// Returns about how many bytes the state takes in a snapshot.
+    pub(super) fn bytes(&self) -> u64 {
+        self.outcomes.pieces_bytes() + self.distributed.bytes()
+    }
+
+    /// Drops what a planted fault drops when the range changes its replication mode.
+    pub(crate) fn forget_at_switch(&mut self, fault: TestFault) {
+        match fault {
+            TestFault::SwitchWithoutPrepared => self.distributed = Distributed::default(),
+            TestFault::SwitchWithoutOutcomes => self.outcomes = OutcomeTable::new(),
+            _ => {}
+        }
+    }
+}
+
+/// Returns the outcome of a commit that must not run, or `None` if it may.
+pub(crate) fn settled(verdict: Verdict) -> Option<Outcome> {
+    match verdict {
+        Verdict::New => None,
+        Verdict::Settled(Settled::Committed(commit_ts)) => {
+            Some(Outcome::Committed { commit_ts, waited_us: 0 })
+        }
+        Verdict::Settled(Settled::Failed { condition, as_of_ts }) => {
+            Some(Outcome::ConditionFailed { condition, as_of_ts })
+        }
+        Verdict::Settled(Settled::Aborted) => Some(Outcome::Rejected(Rejection::Aborted)),
+        Verdict::Expired => Some(Outcome::Rejected(Rejection::Expired)),
+        Verdict::Reused => Some(Outcome::Rejected(Rejection::IdReused)),
+        Verdict::Full => Some(Outcome::Rejected(Rejection::TooManyOutcomes)),
+    }
+}
+
+fn apply_commit(
+    engine: &mut Engine,
+    outcomes: &mut OutcomeTable,
+    command: CommitCommand,
+    oldest_ts: Timestamp,
+) -> Outcome {
+    let CommitCommand { proposed_ts, request } = command;
+    // The proposer may not have applied the range's last commit when it chose its timestamp.
+    let as_of_ts = engine.last_ts();
+    let commit_ts = proposed_ts.max(as_of_ts.next());
+    // Advance even if the commit is refused: outcomes forgotten up to here must stay expired.
+    engine.begin(commit_ts);
+    outcomes.forget_expired(commit_ts);
+    let attempt = Attempt::new(&request);
+    let mut commit = request.commit;
+    if let Some(outcome) = settled(outcomes.look_up(&attempt, commit_ts)) {
+        return outcome;
+    }
+    let failed = commit.conditions.iter().position(|condition| !holds(engine, condition));
+    let conditions = commit.conditions.len();
+    let uncomputed = || compute(engine, &mut commit).err().map(|at| conditions + at);
+    if let Some(at) = failed.or_else(uncomputed) {
+        let condition = u16::try_from(at).expect("conditions are counted by a u16");
+        let failed = Settled::Failed { condition, as_of_ts };
+        outcomes.record(&attempt, failed);
+        return Outcome::ConditionFailed { condition, as_of_ts };
+    }
+    outcomes.record(&attempt, Settled::Committed(commit_ts));
+    write(engine, commit_ts, commit, oldest_ts);
+    Outcome::Committed { commit_ts, waited_us: 0 }
+}
+
+/// Counts the work of a commit, and detaches small values from the payload that it arrived in.
+fn keep(commit: &mut Commit, payload_bytes: usize, work: &mut Work) {
+    let written = commit.writes.len() + SPAN_WRITES * commit.deleted_spans().len();
+    work.keys(commit.conditions.len() + WRITE_KEYS * written, 0);
+    for Write { value, .. } in &mut commit.writes {
+        if let NewValue::Bytes(value) = value {
+            *value = kept(mem::take(value), payload_bytes);
+        }
+    }
+}
+
+/// Returns a value for the engine, which may keep it for long. A value shares the memory of the
+/// payload in which it arrived, as the log does until a checkpoint. Unless it is nearly all of
+/// that, it is copied: only its own bytes count as memory for rows.
+fn kept(value: Bytes, payload_bytes: usize) -> Bytes {
+    let shares = value.len() >= payload_bytes - payload_bytes / 16;
+    if shares { value } else { Bytes::copy_from_slice(&value) }
+}
+
+fn holds(engine: &Engine, condition: &Condition) -> bool {
+    let found = engine.newest(&condition.key).expect("its row was loaded");
+    match &condition.expected {
+        Expected::Absent => found.value.is_none(),
+        Expected::Value(value) => found.value == Some(value),
+        Expected::Version(ts) => found.value.is_some() && found.ts == *ts,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use palisade_wire::{CommitRequest, SessionId, TxnId};
+
+    use super::*;
+    use crate::state::{Applied, RangeState};
+
+    #[test]
+    fn small_value_does_not_keep_its_commit() {
+        let mut state = Applied::in_memory(RangeState::Data(Box::default()), Default::default(), 0);
+        let commit = Commit::new().put("small", "1").put("large", vec![2; 1 << 20]);
+        let request = CommitRequest {
+            txn: TxnId { session: SessionId(1), sequence: 1 },
+            settled_below: 0,
+            expires_ts: Timestamp::MAX,
+            commit,
+        };
+        let proposed_ts = Timestamp::from_physical_us(1);
+        let payload = CommitCommand { proposed_ts, request }.to_payload();
+        state.apply_command(payload.clone(), Timestamp::ZERO);
+        let shares = |key: &str| {
+            let value = state.engine.newest(key.as_bytes()).unwrap().value.unwrap();
+            payload.as_ptr_range().contains(&value.as_ptr())
+        };
+        assert!(!shares("small") && shares("large"));
+    }
+}

@@ -1,0 +1,243 @@
+//! Applies the commands of transactions that cover several ranges.
+//!
+//! Invariants:
+//! - The first decision about a transaction in its coordinator's log counts.
+//! - A decision to commit is kept until every participant has applied it.
+//! - Every entry that introduces a timestamp, a commit's or a floor, introduces one above all
+//!   before it. The writes of a prepared transaction get a timestamp at or above its floor, which
+//!   may lie below those of later entries.
+
+use std::collections::BTreeMap;
+
+use bytes::{BufMut, Bytes, BytesMut};
+use palisade_base::Planted;
+use palisade_clock::Timestamp;
+use palisade_storage::Engine;
+use palisade_txn::{
+    Attempt, CommitCommand, Decide, OutcomeTable, Prepare, Prepared, PreparedTable, Settled,
+    Verdict,
+};
+use palisade_wire::{
+    Commit, Decode, Encode, Outcome, RangeId, Reader, Rejection, TxnId, WireError,
+};
+
+use super::{
+    effect::{Effect, NotApplied, Settling},
+    writes::write,
+};
+use crate::TestFault;
+
+/// The state of a range's distributed transactions.
+#[derive(Debug, Default)]
+pub(crate) struct Distributed {
+    /// Those of which the range holds a part, and whose decision it does not know.
+    pub(crate) prepared: PreparedTable,
+    /// Those that it has decided to commit, and that a participant may not have applied.
+    pub(crate) decided: BTreeMap<TxnId, Decided>,
+}
+
+/// A decision to commit.
+#[derive(Clone, Debug)]
+pub(crate) struct Decided {
+    pub(crate) commit_ts: Timestamp,
+    pub(crate) expires_ts: Timestamp,
+    pub(crate) participants: Vec<RangeId>,
+}
+
+/// The parts of a range's state that the commands change.
+pub(super) struct Parts<'a> {
+    pub(super) engine: &'a mut Engine,
+    pub(super) outcomes: &'a mut OutcomeTable,
+    pub(super) distributed: &'a mut Distributed,
+    /// Versions that a read at this timestamp or later sees are kept.
+    pub(super) oldest_ts: Timestamp,
+    pub(super) planted: Planted<TestFault>,
+}
+
+impl Distributed {
+    /// Returns a transaction that this range decides, and of which it has prepared its own part.
+    pub(crate) fn coordinated(&self, txn: TxnId) -> Option<&Prepared> {
+        self.prepared.get(txn).filter(|prepared| prepared.prepare.is_coordinators())
+    }
+
+    /// Returns an error if a prepared transaction writes a key that a commit checks or writes. Its
+    /// locks prevent that.
+    pub(super) fn check_free(&self, commit: &Commit) -> Result<(), NotApplied> {
+        if !self.prepared.is_empty() && self.prepared.writer_among(commit).is_some() {
+            return Err(NotApplied::Contradiction("a key is used that a transaction has locked"));
+        }
+        Ok(())
+    }
+
+    /// Returns about how many bytes the state takes in a snapshot.
+    pub(super) fn bytes(&self) -> u64 {
+        self.prepared.bytes() + self.decided.len() as u64 * 64
+    }
+
+    /// Encodes the decisions for a snapshot, one piece for each.
+    pub(crate) fn decided_to_pieces(&self) -> impl Iterator<Item = Bytes> + '_ {
+        self.decided.iter().map(|(txn, Decided { commit_ts, expires_ts, participants })| {
+            let mut out = BytesMut::new();
+            txn.encode(&mut out);
+            out.put_u64_le(commit_ts.to_bits());
+            out.put_u64_le(expires_ts.to_bits());
+            out.put_u8(u8::try_from(participants.len()).expect("participants are few"));
+            participants.iter().for_each(|range| out.put_u32_le(range.0));
+            out.freeze()
+        })
+    }
+
+    /// Adds the decision in a piece from [`Distributed::decided_to_pieces`].
+    pub(crate) fn restore_decided(&mut self, bytes: Bytes) -> Result<(), WireError> {
+        let mut reader = Reader::new(bytes);
+        let txn = TxnId::decode(&mut reader)?;
+        let commit_ts = Timestamp::from_bits(reader.u64()?);
+        let expires_ts = Timestamp::from_bits(reader.u64()?);
+        let count = reader.u8()?;
+        let participants = (0..count).map(|_| reader.u32().map(RangeId));
+        let participants = participants.collect::<Result<_, _>>()?;
+        self.decided.insert(txn, Decided { commit_ts, expires_ts, participants });
+        reader.finish()
+    }
+}
+
+impl Parts<'_> {
+    /// Prepares a transaction, unless it has expired or is decided.
+    pub(super) fn prepare(self, index: u64, prepare: Box<Prepare>) -> Result<Effect, NotApplied> {
+        let Self { engine, outcomes, distributed, .. } = self;
+        let (txn, owner, coordinator) = (prepare.txn, prepare.owner, prepare.coordinator);
+        let is_prepared = distributed.prepared.get(txn).is_some();
+        if !is_prepared {
+            distributed.check_free(&prepare.writes)?;
+        }
+        let floor_ts = prepare.proposed_ts.max(engine.last_ts().next());
+        engine.begin(floor_ts);
+        outcomes.forget_expired(floor_ts);
+        let verdict = outcomes.look_up(&attempt(&prepare), floor_ts);
+        let settling = if is_prepared {
+            Settling::Prepared(txn)
+        } else if verdict == Verdict::New {
+            distributed.prepared.insert(Prepared { index, floor_ts, prepare });
+            Settling::Prepared(txn)
+        } else {
+            Settling::Refused { txn, owner, coordinator }
+        };
+        Ok(Effect::of(settling))
+    }
+
+    /// Decides a transaction, unless it is decided already.
+    pub(super) fn decide(self, decide: Decide) -> Result<Effect, NotApplied> {
+        let Self { engine, outcomes, distributed, oldest_ts, .. } = self;
+        let Decide { proposed_ts, commits, participants, request } = decide;
+        if distributed.prepared.get(request.txn).is_some() {
+            return Err(NotApplied::Contradiction("another entry decides a prepared transaction"));
+        }
+        distributed.check_free(&request.commit)?;
+        let now_ts = proposed_ts.max(engine.last_ts().next());
+        engine.begin(now_ts);
+        outcomes.forget_expired(now_ts);
+        let attempt = Attempt::new(&request);
+        let (txn, expires_ts) = (attempt.txn, attempt.expires_ts);
+        // The session may have settled a commit that some participants do not know.
+        let decided = distributed.decided.get(&txn).map(|decided| decided.commit_ts);
+        let known = decided.map(Settled::Committed).or_else(|| outcomes.outcome_of(txn));
+        let mut refusal = Rejection::Aborted;
+        let commit_ts = match (known, outcomes.look_up(&attempt, now_ts)) {
+            (Some(Settled::Committed(commit_ts)), _) => Some(commit_ts),
+            (Some(_), _) => None,
+            (None, Verdict::New) if commits => {
+                outcomes.record(&attempt, Settled::Committed(now_ts));
+                if !participants.is_empty() {
+                    let participants = participants.clone();
+                    let decided = Decided { commit_ts: now_ts, expires_ts, participants };
+                    distributed.decided.insert(txn, decided);
+                }
+                write(engine, now_ts, request.commit, oldest_ts);
+                Some(now_ts)
+            }
+            // This try never commits. An earlier one may have, if all participants know that.
+            (None, Verdict::Expired) => {
+                outcomes.refuse_late_copies(&attempt);
+                refusal = Rejection::Expired;
+                None
+            }
+            (None, _) => {
+                outcomes.record_decided(&attempt, Settled::Aborted);
+                None
+            }
+        };
+        let outcome = match commit_ts {
+            Some(commit_ts) => Outcome::Committed { commit_ts, waited_us: 0 },
+            None => Outcome::Rejected(refusal),
+        };
+        let settling = Settling::Decided { txn, expires_ts, commit_ts, participants };
+        Ok(Effect { outcome, ..Effect::of(settling) })
+    }
+
+    /// Keeps a transaction from being prepared later, unless it is prepared.
+    pub(super) fn prevent(
+        self,
+        proposed_ts: Timestamp,
+        (txn, expires_ts): (TxnId, Timestamp),
+        coordinator: RangeId,
+    ) -> Effect {
+        let Self { engine, outcomes, distributed, .. } = self;
+        let now_ts = proposed_ts.max(engine.last_ts().next());
+        engine.begin(now_ts);
+        outcomes.forget_expired(now_ts);
+        if distributed.prepared.get(txn).is_some() {
+            return Effect::of(Settling::Prepared(txn));
+        }
+        if let Some(Settled::Committed(_)) = outcomes.outcome_of(txn) {
+            return Effect::done();
+        }
+        let fingerprint = CommitCommand::fingerprint(&Commit::new());
+        let attempt = Attempt { txn, fingerprint, settled_below: 0, expires_ts };
+        outcomes.record_decided(&attempt, Settled::Aborted);
+        Effect::of(Settling::Prevented { txn, expires_ts, coordinator })
+    }
+
+    /// Applies a decision to a prepared transaction. Has no effect if it was applied before.
+    ///
+    /// A late copy of a request can prepare a transaction once more whose decision was applied and
+    /// forgotten. Its new floor is above the decision, and nothing is written again.
+    pub(super) fn resolve(self, txn: TxnId, commit_ts: Option<Timestamp>) -> Effect {
+        let Self { engine, outcomes, distributed, oldest_ts, planted } = self;
+        let Some(Prepared { prepare, floor_ts, .. }) = distributed.prepared.remove(txn) else {
+            // The client of a refused part asks again.
+            return Effect { outcome: Outcome::Rejected(Rejection::Unknown), ..Effect::done() };
+        };
+        let attempt = attempt(&prepare);
+        let settled = commit_ts.map_or(Settled::Aborted, Settled::Committed);
+        outcomes.record_decided(&attempt, settled);
+        if let Some(commit_ts) = commit_ts.filter(|commit_ts| *commit_ts >= floor_ts) {
+            // Later commits get higher timestamps than this one.
+            if !planted.is(TestFault::LowDecisions) {
+                engine.raise(commit_ts);
+            }
+            write(engine, commit_ts, prepare.writes, oldest_ts);
+        }
+        if prepare.participants.is_empty() {
+            return Effect::of(Settling::Resolved { txn, coordinator: prepare.coordinator });
+        }
+        // This range decides: the entry is the decision.
+        let Prepare { expires_ts, participants, .. } = *prepare;
+        let mut outcome = Outcome::Rejected(Rejection::Aborted);
+        if let Some(commit_ts) = commit_ts {
+            outcome = Outcome::Committed { commit_ts, waited_us: 0 };
+            let participants = participants.clone();
+            distributed.decided.insert(txn, Decided { commit_ts, expires_ts, participants });
+        }
+        let settling = Settling::Decided { txn, expires_ts, commit_ts, participants };
+        Effect { outcome, ..Effect::of(settling) }
+    }
+}
+
+fn attempt(prepare: &Prepare) -> Attempt {
+    Attempt {
+        txn: prepare.txn,
+        fingerprint: CommitCommand::fingerprint(&prepare.writes),
+        settled_below: prepare.settled_below,
+        expires_ts: prepare.expires_ts,
+    }
+}

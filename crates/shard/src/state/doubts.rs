@@ -1,0 +1,141 @@
+//! Applies entries whose outcome depends on rows that are lost.
+//!
+//! A commit with a condition on a damaged row may have been acknowledged before the damage. Its
+//! writes can be neither applied nor dropped. So the keys that it writes are *in doubt* until a
+//! later commit overwrites or deletes them. A commit that reads a key in doubt is in doubt too.
+//!
+//! ```text
+//! if a = 1, put b     a is damaged       in doubt: b
+//! if b = 2, put c                        in doubt: b, c
+//! put b                                  in doubt: c
+//! ```
+
+use std::{collections::BTreeMap, mem};
+
+use bytes::Bytes;
+use palisade_clock::Timestamp;
+use palisade_storage::Engine;
+use palisade_txn::{Attempt, Command, CommitCommand, Verdict};
+use palisade_wire::{Commit, Outcome, Rejection, Span, TxnId};
+
+use super::{
+    data::DataState,
+    effect::{Effect, NotApplied},
+    key_spans::{KeySpans, written_by},
+};
+
+/// The keys of a range that may lack a write.
+#[derive(Debug, Default)]
+pub(crate) struct Doubts {
+    /// True if the rows that the next entry still lacks can't be read.
+    pub(crate) lacks_rows: bool,
+    keys: KeySpans,
+    /// The commits in doubt until they expire. No outcome keeps their retries from running.
+    commits: BTreeMap<TxnId, Timestamp>,
+    /// All keys that have been in doubt. Their versions below `changed_ts` may be wrong.
+    earlier_keys: KeySpans,
+    changed_ts: Timestamp,
+    /// The timestamp of the first write in doubt.
+    first_ts: Option<Timestamp>,
+}
+
+impl Doubts {
+    /// Returns true if no key is in doubt, and no commit in doubt can be retried.
+    pub(crate) fn is_empty(&self) -> bool {
+        self.keys.is_empty() && self.commits.is_empty()
+    }
+
+    /// Returns true if a read of a span depends on a write in doubt. It reads the latest versions,
+    /// or those from a timestamp on.
+    pub(crate) fn affect(&self, span: &Span, from_ts: Option<Timestamp>) -> bool {
+        let is_early = from_ts.is_some_and(|from_ts| from_ts < self.changed_ts);
+        if is_early { self.earlier_keys.overlaps(span) } else { self.keys.overlaps(span) }
+    }
+
+    /// Returns true if no key has ever been in doubt.
+    pub(crate) fn were_none(&self) -> bool {
+        self.first_ts.is_none()
+    }
+
+    /// Returns true if the outcome of a commit depends on a key in doubt.
+    pub(crate) fn decide(&self, commit: &Commit) -> bool {
+        !self.is_empty() && commit.keys_read().any(|key| self.keys.overlaps(&Span::key(key)))
+    }
+
+    /// Returns the spans in doubt, each with a timestamp up to which it has all writes.
+    pub(crate) fn spans(&self) -> impl Iterator<Item = (Span, Timestamp)> {
+        self.keys.iter().map(|span| (span, self.first_ts.unwrap_or_default().previous()))
+    }
+
+    /// Applies the payload of the next entry with `apply`, unless its outcome is in doubt.
+    ///
+    /// # Errors
+    ///
+    /// [`NotApplied`]. The state is unchanged then.
+    pub(crate) fn apply(
+        &mut self,
+        (state, engine): (&mut DataState, &mut Engine),
+        payload: &Bytes,
+        apply: impl FnOnce(&mut DataState, &mut Engine) -> Result<Effect, NotApplied>,
+    ) -> Result<Effect, NotApplied> {
+        if !mem::take(&mut self.lacks_rows) && self.is_empty() {
+            return apply(state, engine);
+        }
+        let missing = state.missing(engine, payload);
+        let DataState { outcomes, distributed, .. } = state;
+        self.commits.retain(|_, expires_ts| *expires_ts >= engine.last_ts());
+        let mut resolved_ts = None;
+        let writes = match Command::from_payload(payload.clone())? {
+            Command::Commit(CommitCommand { proposed_ts, request }) => {
+                let commit_ts = proposed_ts.max(engine.last_ts().next());
+                let runs = outcomes.look_up(&Attempt::new(&request), commit_ts) == Verdict::New;
+                let is_retry = self.commits.contains_key(&request.txn);
+                if runs && (is_retry || !missing.is_empty() || self.decide(&request.commit)) {
+                    engine.begin(commit_ts);
+                    if !is_retry {
+                        self.commits.insert(request.txn, request.expires_ts);
+                        self.add(written_by(&request.commit), commit_ts);
+                    }
+                    return Ok(Effect {
+                        outcome: Outcome::Rejected(Rejection::Unknown),
+                        ..Effect::done()
+                    });
+                }
+                request.commit
+            }
+            Command::Decide(decide) => decide.request.commit,
+            Command::Resolve { txn, commit_ts: Some(commit_ts) } => {
+                missing.iter().for_each(|key| engine.assume_absent(key));
+                resolved_ts = Some(commit_ts);
+                let prepared = distributed.prepared.get(txn).filter(|it| it.floor_ts <= commit_ts);
+                prepared.map(|prepared| prepared.prepare.writes.clone()).unwrap_or_default()
+            }
+            _ => Commit::new(),
+        };
+        let effect = apply(state, engine)?;
+        // The copy of an earlier commit has an earlier timestamp, and writes nothing.
+        let has_committed = matches!(effect.outcome,
+            Outcome::Committed { commit_ts, .. } if commit_ts == engine.last_ts());
+        if has_committed || resolved_ts.is_some() {
+            for span in written_by(&writes) {
+                if self.keys.overlaps(&span) {
+                    self.keys.remove(&span);
+                    self.changed_ts = engine.last_ts();
+                }
+            }
+        }
+        if let Some(commit_ts) = resolved_ts {
+            // The damaged table may have a later version.
+            self.add(missing.iter().map(|key| Span::key(key)), commit_ts);
+        }
+        Ok(effect)
+    }
+
+    fn add(&mut self, spans: impl Iterator<Item = Span>, ts: Timestamp) {
+        for span in spans {
+            self.earlier_keys.add(span.clone());
+            self.keys.add(span);
+            self.first_ts = Some(self.first_ts.map_or(ts, |first_ts| first_ts.min(ts)));
+        }
+    }
+}

@@ -1,0 +1,17 @@
+//! The state of a range, to which committed entries are applied.
+
+mod applied;
+mod control;
+mod data;
+mod distributed;
+mod doubts;
+mod effect;
+mod key_spans;
+mod writes;
+
+pub(crate) use applied::{Applied, Built, RangeState};
+pub(crate) use control::ControlState;
+pub(crate) use data::{DataState, settled};
+pub(crate) use distributed::{Decided, Distributed};
+pub(crate) use effect::{NotApplied, Settling};
+pub(crate) use key_spans::{KeySpans, written_by};

@@ -1,0 +1,418 @@
+//! Runs a flush: changed rows go to SSTables, and a record describes the result.
+//!
+//! Few rows go to the record instead. So do all changed rows while the file is full.
+
+use std::mem;
+
+use palisade_clock::{Now, Timestamp};
+
+use super::{CurrentFlush, Engine, FlushRecord, Health, KeptChanges};
+use crate::{
+    compaction::{
+        COMPACTION_FACTOR, ChangedRows, Flush, FlushBacklog, Flushed, Overlap, Progress, RowsPlan,
+        RowsToPlace, Slice, Stop,
+    },
+    disk::Disk,
+    fault::StorageFault,
+    format::SharedItem,
+    history::HistoryFlush,
+    manifest::{Obsolete, ReadableManifests},
+    read::RowReader,
+    record::Export,
+    sst::Damaged,
+};
+
+/// A flush of many rows is due once this part of them has changed, or of the memory for rows.
+const ROWS_PER_CHANGE: u64 = 32;
+
+/// The log of a large range grows by up to this many times `flush_bytes` between flushes.
+const MAX_FLUSH_FACTOR: u64 = 8;
+
+/// A flush that is to drop range tombstones compacts this part of all rows.
+const COMPACTED_PART: u64 = 8;
+
+/// With more runs, compaction does not wait: a read searches the SSTables of each.
+const FEW_RUNS: usize = 32;
+
+/// What the owner of an engine needs of a flush.
+#[derive(Clone, Copy, Debug)]
+pub struct FlushOptions {
+    /// True if even few rows should go to SSTables, for an [`Engine::export`].
+    pub prefers_tables: bool,
+    /// Limit of [`Engine::record_bytes`] for a flush that leaves rows in its record. `None` if the
+    /// log has no room at all for that.
+    pub max_record_bytes: Option<u64>,
+}
+
+/// A decided flush, to be passed to [`Engine::begin_flush`] before any other change.
+#[derive(Debug)]
+pub struct FlushPlan {
+    rows: RowsPlan,
+    history: Option<HistoryFlush>,
+    is_in_tables: bool,
+}
+
+/// The result of a step of a flush.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FlushStep {
+    /// The flush goes on.
+    Continues,
+    /// The last SSTable is queued.
+    Written {
+        /// At most how many bytes the manifest and the rows take in the record.
+        record_bytes: u64,
+    },
+    /// The file is full, so the flush has ended without a record. Another one is requested.
+    Abandoned,
+    /// A row is damaged. Call [`Engine::stop_compacting`].
+    Damaged(Damaged),
+}
+
+impl Engine {
+    /// Returns the growth of the log after which a flush is due, in bytes. The more changes
+    /// a flush writes, the fewer SSTables may have a row, and the fewer a read looks at.
+    pub fn flush_bytes(&self) -> u64 {
+        let most_bytes = self.config.flush_bytes.saturating_mul(MAX_FLUSH_FACTOR);
+        let rows_bytes = self.memtable.rows_bytes().min(self.memory_share_bytes);
+        (rows_bytes / ROWS_PER_CHANGE).clamp(self.config.flush_bytes, most_bytes)
+    }
+
+    /// Returns true if so many rows have changed that a flush is due. After a restart, these may be
+    /// more than the log has grown by.
+    pub fn has_many_changes(&self) -> bool {
+        self.has_tables()
+            && self.flushes.kept_changes.is_none()
+            && self.changed_bytes() > self.flush_bytes().max(self.config.format.inline_bytes)
+    }
+
+    /// Requests a flush, even if none is due.
+    pub fn request_flush(&mut self) {
+        self.flushes.is_requested = true;
+    }
+
+    /// Returns true if the engine or its owner has requested a flush.
+    pub fn is_flush_requested(&self) -> bool {
+        self.flushes.is_requested
+    }
+
+    /// Withdraws the request for a flush.
+    pub fn withdraw_flush_request(&mut self) {
+        (self.flushes.is_requested, self.flushes.is_compaction_requested) = (false, false);
+    }
+
+    /// Returns true if the last flush has left changed rows in its record, and the file may have
+    /// room for them by now, or compaction may make some.
+    pub fn may_flush_kept_changes(&self, disk: &Disk) -> bool {
+        let table_bytes = self.config.format.table_bytes as u64;
+        self.flushes.kept_changes.as_ref().is_some_and(|kept| {
+            kept.compacts
+                || !self.memtable.changed_spans().is_empty()
+                || disk.free_slots() > kept.free_slots
+                || self.memtable.kept_rows_bytes() + table_bytes <= kept.rows_bytes
+        })
+    }
+
+    /// Decides the next flush. Returns `None` if it must wait until the file grows, or until
+    /// deletes have made its record small enough.
+    ///
+    /// # Panics
+    ///
+    /// If a flush is in progress.
+    pub fn plan_flush(
+        &mut self,
+        options: FlushOptions,
+        now: Now,
+        disk: &mut Disk,
+    ) -> Option<FlushPlan> {
+        assert!(self.flushes.current.is_none(), "a flush begins during another");
+        let history_slots = self.reserve_for_history(disk)?;
+        // A base consists of SSTables.
+        let rows =
+            self.plan_rows(history_slots, options.prefers_tables || self.needs_base(now), disk);
+        let fits =
+            options.max_record_bytes.is_some_and(|max_bytes| self.record_bytes() <= max_bytes);
+        if rows == RowsPlan::Wait || !fits && !rows.flushes_all() {
+            return None;
+        }
+        let is_much = self.changed_bytes() > self.config.format.inline_bytes;
+        if is_much && !rows.flushes_all() || !matches!(rows, RowsPlan::Tables { .. }) {
+            // Its slots are needed, or its SSTables are replaced anyway.
+            self.merge = None;
+        }
+        let record_bytes = match rows {
+            _ if rows.flushes_all() => 0,
+            RowsPlan::Record => self.rows_bytes(),
+            _ => self.changed_bytes(),
+        };
+        let history = self.begin_history_flush(record_bytes == 0, now);
+        let keeps_much =
+            is_much && !rows.flushes_all() || record_bytes > self.config.format.inline_bytes;
+        self.flushes.kept_changes = keeps_much.then(|| KeptChanges {
+            free_slots: disk.free_slots(),
+            compacts: matches!(rows, RowsPlan::Tables { slice_bytes: 1.., .. }),
+            rows_bytes: self.memtable.kept_rows_bytes(),
+        });
+        Some(FlushPlan { rows, history, is_in_tables: record_bytes == 0 })
+    }
+
+    /// Begins to flush the present state, for which the log has grown by `logged_bytes`.
+    /// Writes may go on meanwhile. The steps are:
+    ///
+    /// 1. [`Engine::advance_flush`], until [`Engine::is_flush_durable`].
+    /// 2. [`Engine::take_record`]. The owner writes the record to its log.
+    /// 3. [`Engine::end_flush`], and [`Engine::free_obsolete_after`].
+    pub fn begin_flush(&mut self, plan: FlushPlan, logged_bytes: u64) {
+        let FlushPlan { rows: plan, history, is_in_tables } = plan;
+        let (at_ts, taken_bytes) = (self.last_ts(), self.changed_bytes());
+        let backlog = self.flush_backlog(plan, logged_bytes);
+        let (memtable, cursor, format) =
+            (&mut self.memtable, self.manifest.cursor(), self.config.format);
+        let rows = match plan {
+            RowsPlan::Tables { slice_bytes: bytes, changed } => {
+                let slice =
+                    Slice { from: cursor.clone(), bytes, counted: self.flushes.counted_rows };
+                Some(if plan.is_append() {
+                    memtable.count_changes_as_new();
+                    Flush::appending(at_ts, memtable.take_changes(), slice, format)
+                } else {
+                    Flush::new(at_ts, memtable.take_changes(), changed, slice, format)
+                })
+            }
+            RowsPlan::AllToTables => {
+                memtable.begin_tables();
+                Some(Flush::of_all(at_ts, memtable.take_changes(), cursor.next_round(), format))
+            }
+            RowsPlan::Record => {
+                drop(memtable.take_changes());
+                memtable.end_tables();
+                self.readable = ReadableManifests::default();
+                self.obsolete.extend(self.manifest.take());
+                None
+            }
+            RowsPlan::Wait => unreachable!("a flush that waits has no plan"),
+        };
+        self.withdraw_flush_request();
+        self.flushes.current = Some(Box::new(CurrentFlush {
+            history,
+            rows: rows.map(Box::new),
+            record: FlushRecord {
+                rows: RowReader::all(at_ts),
+                is_in_tables,
+                ..FlushRecord::default()
+            },
+            protected_ts: at_ts,
+            taken_bytes,
+            backlog,
+            table_writes: 0,
+            written: None,
+        }));
+    }
+
+    /// Decides where the rows of a flush go.
+    fn plan_rows(&self, history_slots: u64, needs_tables: bool, disk: &mut Disk) -> RowsPlan {
+        if self.health == Health::CanNotCompact {
+            return RowsPlan::Tables { slice_bytes: 0, changed: ChangedRows::Record };
+        }
+        let (memtable, sizes) = (&self.memtable, self.config.format);
+        let slice_bytes = COMPACTION_FACTOR.saturating_mul(self.flush_bytes());
+        let idle_slice_bytes = match self.flushes.is_compaction_requested {
+            true => slice_bytes.max(memtable.rows_bytes() / COMPACTED_PART).max(1),
+            false if self.idle.is_compacting() => slice_bytes,
+            false => 0,
+        };
+        let rows = RowsToPlace {
+            all_bytes: memtable.rows_bytes(),
+            changed_bytes: memtable.changed_bytes(),
+            mean_bytes: memtable.mean_row_bytes(),
+            tables: self.manifest.len() as u64,
+            table_bytes: sizes.table_bytes as u64,
+            inline_bytes: if needs_tables { 0 } else { sizes.inline_bytes },
+            is_in_memory: memtable.is_in_memory(),
+            deleted_bytes: memtable.rows_bytes() - memtable.kept_rows_bytes(),
+            was_underestimated: self.flushes.was_underestimated,
+            history_slots,
+            idle_slice_bytes,
+            overlap: self.overlap(),
+        };
+        rows.plan(disk)
+    }
+
+    fn overlap(&self) -> Overlap {
+        // The SSTables of a merge may join the last run too. A base would name the whole run again.
+        let may_append = self.merge.is_none() && !self.keeps_history();
+        let lowest =
+            self.memtable.lowest_changed_key().filter(|_| self.memtable.changed_spans().is_empty());
+        if may_append && lowest.is_some_and(|lowest| self.manifest.can_append(lowest)) {
+            Overlap::None
+        } else if self.manifest.runs().len() <= FEW_RUNS {
+            Overlap::Bytes(self.manifest.changes_bytes())
+        } else {
+            Overlap::ManyRuns
+        }
+    }
+
+    /// Returns true while a flush writes SSTables.
+    pub fn is_flushing(&self) -> bool {
+        self.flushes.current.as_ref().is_some_and(|it| it.rows.is_some() || it.writes_history())
+    }
+
+    /// Returns true if [`Engine::advance_flush`] has something to do, and waits for no read.
+    pub fn can_flush(&self) -> bool {
+        let rows = self.flushes.current.as_ref().and_then(|it| it.rows.as_ref());
+        self.is_flushing() && !(self.flushes.loads > 0 && rows.is_some_and(|it| it.lacks_rows()))
+    }
+
+    /// Writes the next rows to SSTables. The step costs about as much as copying `max_bytes` bytes.
+    /// Returns what it has cost, and its result.
+    pub fn advance_flush(&mut self, max_bytes: usize, disk: &mut Disk) -> (usize, FlushStep) {
+        if !self.can_flush() {
+            return (0, FlushStep::Continues);
+        }
+        let flush = self.flushes.current.as_mut().expect("it is in progress");
+        if flush.writes_history() {
+            return (self.advance_history_flush(max_bytes, disk), FlushStep::Continues);
+        }
+        let rows = flush.rows.as_mut().expect("they are being written");
+        if rows.is_finished() {
+            flush.rows.take_if(|rows| !rows.drop_changes(max_bytes));
+            return (max_bytes, FlushStep::Continues);
+        }
+        let readable = self.readable.current();
+        let (bytes, wanted) = match rows.advance(&self.memtable, readable, max_bytes, disk) {
+            Ok(Progress { bytes, is_done: true }) => {
+                let Ok(flushed) = rows.finish(disk) else { return (bytes, self.abandon_flush()) };
+                return (bytes, self.add_run(flushed, disk));
+            }
+            Ok(Progress { bytes, .. }) if self.flushes.loads > 0 => (bytes, None),
+            Ok(Progress { bytes, .. }) => (bytes, rows.rows_ahead(readable)),
+            Err(Stop::Wants(wanted)) => (0, (self.flushes.loads == 0).then_some(wanted)),
+            Err(Stop::NoSlot) => return (0, self.abandon_flush()),
+        };
+        flush.backlog.done_bytes += bytes as u64;
+        let damaged = wanted.and_then(|wanted| self.load_for_flush(wanted, disk).err());
+        (bytes, damaged.map_or(FlushStep::Continues, FlushStep::Damaged))
+    }
+
+    /// Adds the SSTables of a flush, and those of a merge that is done, to the manifest.
+    fn add_run(&mut self, flushed: Flushed, disk: &mut Disk) -> FlushStep {
+        let Flushed { written, run, changed, counted, has_ended_round } = flushed;
+        (self.flushes.was_underestimated, self.flushes.counted_rows) = (false, counted);
+        let has_merged = self.install_merge();
+        // Also without a new SSTable, others may be obsolete.
+        let has_moved = run.written != *self.manifest.cursor();
+        let differs =
+            written.rows > 0 || has_merged || has_moved || !run.range_tombstones.is_empty();
+        let Obsolete { slots, deleted_bytes, all_bytes } = self.manifest.add(run);
+        if self.merge.is_none() {
+            self.manifest.join_slices();
+        }
+        if deleted_bytes > 0 {
+            self.memtable.forget_deleted(deleted_bytes, all_bytes);
+            // Some of the rows that were counted in this round are gone.
+            self.flushes.counted_rows = None;
+        } else if let Some(counted) = counted.filter(|_| has_ended_round) {
+            self.memtable.recount(counted);
+        }
+        if self.config.planted.is(StorageFault::ReuseNamedSlots) {
+            slots.iter().for_each(|slot| slot.free_early());
+        }
+        self.obsolete.extend(slots);
+
+        let flush = self.flushes.current.as_mut().expect("it is in progress");
+        if changed.is_none() {
+            disk.count().flushed_bytes += mem::take(&mut flush.taken_bytes);
+        }
+        flush.record.items = match self.config.planted.is(StorageFault::SwapRuns) {
+            true => self.manifest.with_swapped_runs().to_record(self.memtable.live()),
+            false => self.manifest.to_record(self.memtable.live()),
+        };
+        flush.record.rows =
+            changed.map(|keys| RowReader::changed(written.at_ts, keys)).unwrap_or_default();
+        flush.protected_ts = flush.record.rows.protected_ts();
+        (flush.written, flush.backlog) = (differs.then_some(written), FlushBacklog::default());
+        flush.table_writes = disk.last_write();
+        FlushStep::Written { record_bytes: flush.taken_bytes + self.manifest.record_bytes() }
+    }
+
+    /// Leaves the changes to the next flush.
+    fn abandon_flush(&mut self) -> FlushStep {
+        let rows = self.flushes.current.take().and_then(|flush| flush.rows);
+        self.memtable.put_back(rows.expect("they are being written").abandon());
+        self.flushes.was_underestimated = true;
+        self.request_flush();
+        FlushStep::Abandoned
+    }
+
+    /// Keeps flushes from reading SSTables until the repair ends. Returns true if this has
+    /// abandoned the flush in progress.
+    pub fn stop_compacting(&mut self) -> bool {
+        self.health = Health::CanNotCompact;
+        let rows = self.flushes.current.as_ref().and_then(|flush| flush.rows.as_ref());
+        let is_writing = rows.is_some_and(|rows| !rows.is_finished());
+        if is_writing {
+            self.abandon_flush();
+        }
+        is_writing
+    }
+
+    /// Returns true if all SSTables of the flush in progress are durable. Requests a sync for that.
+    pub fn is_flush_durable(&self, disk: &mut Disk) -> bool {
+        let is_planted = self.config.planted.is(StorageFault::NameUnsyncedTables);
+        let flush = self.flushes.current.as_ref().filter(|_| !self.is_flushing());
+        flush.is_some_and(|flush| is_planted || disk.is_durable(flush.table_writes))
+    }
+
+    /// Returns the record of a durable flush, once. The history drops what is older than its
+    /// retention, unless a read at `protected_ts` needs it.
+    ///
+    /// # Panics
+    ///
+    /// If no flush is in progress.
+    pub fn take_record(
+        &mut self,
+        protected_ts: Timestamp,
+        now: Now,
+        disk: &mut Disk,
+    ) -> FlushRecord {
+        let flush = self.flushes.current.as_mut().expect("a flush is in progress");
+        let (mut record, history) = (mem::take(&mut flush.record), flush.history.take());
+        if let Some(written) = flush.written.take() {
+            self.readable.add(written, self.manifest.clone());
+            self.begin_merge(disk);
+        }
+        if let Some(history) = history {
+            let items = self.end_history_flush(history, protected_ts, now);
+            record.history_bytes = items.iter().map(|item| item.len() as u64).sum();
+            record.items.extend(items.into_iter().map(SharedItem::from));
+        }
+        record
+    }
+
+    /// Returns the SSTables of the record that was just taken.
+    pub fn export(&mut self) -> Export {
+        Export::new(self.new_ticket(), self.all_tables())
+    }
+
+    /// Ends a flush whose record is in the log. `rows` are those of the record.
+    pub fn end_flush(&mut self, rows: RowReader) {
+        self.flushes.current = None;
+        if let Some(changed) = rows.into_changed() {
+            self.memtable.put_back(changed);
+        }
+        if self.config.planted.is(StorageFault::ForgetChanges) {
+            drop(self.memtable.take_changes());
+        }
+    }
+
+    /// Frees the slots that the last record does not list, once the first `appends` writes to the
+    /// log are [durable](Disk::log_durable). These must include that record.
+    pub fn free_obsolete_after(&mut self, appends: u64, disk: &mut Disk) {
+        disk.free_after(appends, mem::take(&mut self.obsolete));
+    }
+}
+
+impl CurrentFlush {
+    fn writes_history(&self) -> bool {
+        self.history.as_ref().is_some_and(|history| !history.is_done())
+    }
+}

@@ -1,0 +1,132 @@
+//! Reads of keys, of changes, and of all rows.
+
+use bytes::Bytes;
+use palisade_base::Work;
+use palisade_clock::Timestamp;
+use palisade_wire::{Page, ScanRequest};
+
+use super::Engine;
+use crate::{
+    memtable::{ReadError, Version},
+    read::{
+        ColdKey, ColdSpan, FoundValue, MAX_COPIED_BYTES, Miss, RowReader, Wanted, page_of_writes,
+    },
+};
+
+impl Engine {
+    /// Returns the newest version of a key, or the newest one up to a timestamp.
+    ///
+    /// # Errors
+    ///
+    /// [`Miss`]. Pass a row that was loaded to [`Engine::keep`] just before the retry.
+    #[inline]
+    pub fn get(
+        &self,
+        key: &[u8],
+        at_ts: Option<Timestamp>,
+        work: &mut Work,
+    ) -> Result<FoundValue, Miss> {
+        let Version { ts, value } = self.version(key, at_ts).map_err(|error| match error {
+            ReadError::Collected(_) => Miss::Collected,
+            ReadError::NotInMemory => Miss::Rows { wanted: Wanted::key(key), short_page: None },
+        })?;
+        work.keys(1, value.map_or(0, Bytes::len));
+        Ok(FoundValue { version_ts: ts, value: value.cloned() })
+    }
+
+    /// Like [`Engine::get`], for one of many threads that read at once. Returns `None` unless the
+    /// memtable has the answer.
+    #[inline]
+    pub fn get_shared(&self, key: &[u8], at_ts: Option<Timestamp>) -> Option<FoundValue> {
+        let Version { ts, value } = self.version(key, at_ts).ok()?;
+        let value = value.map(|value| match value.len() {
+            0..=MAX_COPIED_BYTES => Bytes::copy_from_slice(value),
+            _ => value.clone(),
+        });
+        Some(FoundValue { version_ts: ts, value })
+    }
+
+    /// Returns the read for a key that [`Engine::get_shared`] has just missed, if the SSTables
+    /// alone have the answer.
+    pub fn cold_key(&self, key: &[u8], at_ts: Option<Timestamp>) -> Option<ColdKey> {
+        let is_collected = at_ts.is_some_and(|at_ts| at_ts < self.horizon_ts());
+        if is_collected || self.memtable.is_deleted(key, Timestamp::ZERO, Timestamp::MAX) {
+            return None;
+        }
+        let absent_ts = if at_ts.is_some() { Timestamp::ZERO } else { self.horizon_ts() };
+        Some(ColdKey { load: self.new_load(Wanted::key(key)), absent_ts })
+    }
+
+    /// Returns the read of the rows that a scan lacks, for the caller's thread.
+    pub fn cold_span(&self, wanted: Wanted) -> ColdSpan {
+        ColdSpan { load: self.new_load(wanted) }
+    }
+
+    #[inline]
+    fn version(&self, key: &[u8], at_ts: Option<Timestamp>) -> Result<Version<'_>, ReadError> {
+        let Some(at_ts) = at_ts else { return self.newest(key).ok_or(ReadError::NotInMemory) };
+        Ok(self.memtable.get(key, at_ts)?.unwrap_or(Version { ts: Timestamp::ZERO, value: None }))
+    }
+
+    /// Returns the newest version of a key, or `None` if its row must be loaded first.
+    #[inline]
+    pub fn newest(&self, key: &[u8]) -> Option<Version<'_>> {
+        self.memtable.newest(key)
+    }
+
+    /// Returns true if a key can be written below the horizon without a load of its row.
+    pub fn knows(&self, key: &[u8]) -> bool {
+        self.memtable.knows(key)
+    }
+
+    /// Returns true if no read needs a load.
+    #[inline]
+    pub fn is_in_memory(&self) -> bool {
+        self.memtable.is_in_memory()
+    }
+
+    /// Loads what writes of the first [few](crate::MAX_PREFETCHED_KEYS) keys need into the
+    /// processor's caches.
+    pub fn prefetch<'a>(&self, keys: impl Iterator<Item = &'a [u8]>) {
+        self.memtable.prefetch(keys);
+    }
+
+    /// Like [`Engine::prefetch`], for reads.
+    pub fn prefetch_values<'a>(&self, keys: impl Iterator<Item = &'a [u8]>) {
+        self.memtable.prefetch_values(keys);
+    }
+
+    /// Returns a page of the writes above `after_ts` and up to `at_ts` in the span of a scan. It
+    /// ends after a whole transaction, so it may exceed the limits of a page by one.
+    ///
+    /// # Errors
+    ///
+    /// [`Miss::Collected`].
+    pub fn changes(
+        &self,
+        scan: &ScanRequest,
+        (after_ts, at_ts): (Timestamp, Timestamp),
+        work: &mut Work,
+    ) -> Result<Box<Page>, Miss> {
+        let writes = self.memtable.writes_after(after_ts).map_err(|_| Miss::Collected)?;
+        Ok(page_of_writes(writes, scan, (after_ts, at_ts), &self.bounds, work))
+    }
+
+    /// Passes the next rows of a reader to `take`, with `None` for a tombstone. A row for which it
+    /// returns false ends the step, and is read again. Returns true after the last row.
+    ///
+    /// # Errors
+    ///
+    /// The rows to load for [`RowReader::take_in`].
+    ///
+    /// # Panics
+    ///
+    /// If the horizon has passed [`RowReader::protected_ts`].
+    pub fn read_rows(
+        &self,
+        reader: &mut RowReader,
+        take: impl FnMut(&[u8], Option<(Timestamp, &Bytes)>) -> bool,
+    ) -> Result<bool, Wanted> {
+        reader.read(&self.memtable, self.readable.current(), take)
+    }
+}

@@ -1,0 +1,86 @@
+//! Collects the history that a record holds, item by item.
+
+use std::{collections::VecDeque, sync::Arc};
+
+use bytes::Bytes;
+use palisade_clock::Timestamp;
+use palisade_wire::{MAX_COUNT, WireError};
+
+use super::{
+    parts::{Base, Segment},
+    writes::{Period, Writes},
+};
+use crate::{manifest::Manifest, memtable::AppliedWrite, sst::SsTable};
+
+/// The parts of a history, in the order of a record.
+#[derive(Debug, Default)]
+pub(crate) struct HistoryBuilder {
+    bases: Vec<(Timestamp, u64, Manifest)>,
+    segments: VecDeque<Segment>,
+    open: Writes,
+    newest_ts: Timestamp,
+}
+
+impl HistoryBuilder {
+    pub(crate) fn add_base(&mut self, at_ts: Timestamp, first_segment: u64) {
+        self.newest_ts = self.newest_ts.max(at_ts);
+        self.bases.push((at_ts, first_segment, Manifest::default()));
+    }
+
+    /// Returns the SSTables of the last base, or `None` before the first one.
+    pub(crate) fn last_base(&mut self) -> Option<&mut Manifest> {
+        self.bases.last_mut().map(|(.., tables)| tables)
+    }
+
+    /// Returns the SSTables of the base before the last one.
+    pub(crate) fn previous_base(&self) -> Option<&Manifest> {
+        self.bases.iter().nth_back(1).map(|(.., tables)| tables)
+    }
+
+    pub(crate) fn add_segment(&mut self, number: u64, period: [Timestamp; 2], table: Arc<SsTable>) {
+        let [first_ts, last_ts] = period;
+        self.segments.push_back(Segment { number, period: Period { first_ts, last_ts }, table });
+    }
+
+    pub(crate) fn begin_open_segment(&mut self, number: u64) {
+        self.open = Writes::new(number);
+    }
+
+    /// Adds a write of the open segment. Copies it: the item may be a part of a long record.
+    pub(crate) fn add_write(&mut self, write: &AppliedWrite) {
+        let copy = |bytes: &Bytes| Bytes::copy_from_slice(bytes);
+        self.newest_ts = self.newest_ts.max(write.ts());
+        self.open.add(match write {
+            AppliedWrite::Key(ts, key, value) => {
+                AppliedWrite::Key(*ts, copy(key), value.as_ref().map(copy))
+            }
+            AppliedWrite::DeletedSpan(ts, (begin, end)) => {
+                AppliedWrite::DeletedSpan(*ts, (copy(begin), end.as_ref().map(copy)))
+            }
+        });
+    }
+
+    /// Returns the highest timestamp of a base or of a write in the record.
+    ///
+    /// # Errors
+    ///
+    /// [`WireError`] if bases or segments are out of order.
+    pub(crate) fn check(&self) -> Result<Timestamp, WireError> {
+        let open = self.open.number;
+        let first_segments = self.bases.iter().map(|(_, first_segment, _)| *first_segment);
+        let is_ordered = open < MAX_COUNT
+            && first_segments.chain([open]).is_sorted()
+            && self.segments.iter().map(|segment| segment.number).chain([open]).is_sorted()
+            && self.bases.is_sorted_by_key(|(at_ts, ..)| *at_ts)
+            && self.bases.iter().all(|(.., tables)| tables.is_ordered());
+        is_ordered.then_some(self.newest_ts).ok_or(WireError::Invalid("a history is out of order"))
+    }
+
+    pub(super) fn finish(self) -> (VecDeque<Base>, VecDeque<Segment>, Writes) {
+        let mut bases = VecDeque::new();
+        for (at_ts, first_segment, tables) in self.bases {
+            bases.push_back(Base::new(at_ts, first_segment, tables, bases.back()));
+        }
+        (bases, self.segments, self.open)
+    }
+}

@@ -1,0 +1,112 @@
+//! Writes the sealed segments of a history to SSTables, for a flush.
+
+use std::{collections::VecDeque, mem, sync::Arc};
+
+use bytes::Bytes;
+use palisade_clock::Timestamp;
+
+use super::{
+    parts::Segment,
+    writes::{Position, Writes},
+};
+use crate::{
+    disk::Disk,
+    format::{put_write, write_bytes},
+    memtable::AppliedWrite,
+    sst::{NoSlot, SsTableWriter, TableFormat},
+};
+
+/// Finding a write takes about as long as copying this many bytes.
+const WRITE_BYTES: usize = 64;
+
+/// The history as of the beginning of a flush.
+#[derive(Debug)]
+pub(crate) struct HistoryFlush {
+    /// The segments that are not written yet, and how far the first one is.
+    left: VecDeque<Arc<Writes>>,
+    position: Position,
+    writer: SsTableWriter,
+    written: Vec<Segment>,
+    /// The number of the open segment, and its items.
+    open: (u64, Vec<Bytes>),
+    /// The timestamp of the flush, if it is to be a base.
+    base_ts: Option<Timestamp>,
+}
+
+impl HistoryFlush {
+    pub(super) fn new(
+        sealed: VecDeque<Arc<Writes>>,
+        open: &Writes,
+        base_ts: Option<Timestamp>,
+        format: TableFormat,
+    ) -> Self {
+        Self {
+            left: sealed,
+            position: Position::default(),
+            writer: SsTableWriter::new(format),
+            written: Vec::new(),
+            open: (open.number, open.to_items()),
+            base_ts,
+        }
+    }
+
+    /// Returns true once all segments are written.
+    pub(crate) fn is_done(&self) -> bool {
+        self.left.is_empty()
+    }
+
+    /// Writes the next writes. The step costs about as much as copying `max_bytes` bytes. Returns
+    /// what it has cost.
+    ///
+    /// # Errors
+    ///
+    /// [`NoSlot`] if the file is full. The flush must be abandoned.
+    pub(crate) fn advance(&mut self, max_bytes: usize, disk: &mut Disk) -> Result<usize, NoSlot> {
+        let mut cost = 0;
+        while let Some(segment) = self.left.front() {
+            let mut next = segment.from(&mut self.position);
+            loop {
+                if cost >= max_bytes {
+                    return Ok(cost);
+                }
+                let Some(write) = next.next() else { break };
+                let key = match &write {
+                    AppliedWrite::Key(_, key, _) => &key[..],
+                    AppliedWrite::DeletedSpan(..) => &[],
+                };
+                let bytes = write_bytes(&write);
+                self.writer.push_item(key, (bytes, |out| put_write(out, &write)), disk)?;
+                cost += bytes + WRITE_BYTES;
+            }
+            drop(next);
+            let Writes { number, period, .. } = **segment;
+            for table in self.writer.finish(disk)?.iter() {
+                // Most segments are never read.
+                table.index.clear();
+                self.written.push(Segment { number, period, table: table.clone() });
+            }
+            self.left.pop_front();
+            self.position = Position::default();
+        }
+        Ok(cost)
+    }
+
+    pub(super) fn take_written(&mut self) -> (Vec<Segment>, Option<Timestamp>) {
+        assert!(self.is_done(), "a checkpoint names segments that were not written");
+        (mem::take(&mut self.written), self.base_ts.take())
+    }
+
+    pub(super) fn open_number(&self) -> u64 {
+        self.open.0
+    }
+
+    /// Leaves out the writes of the open segment: a planted fault.
+    pub(crate) fn forget_open_writes(&mut self) {
+        self.open.1.truncate(1);
+    }
+
+    /// Returns the items of the open segment.
+    pub(super) fn open_items(&self) -> Vec<Bytes> {
+        self.open.1.clone()
+    }
+}

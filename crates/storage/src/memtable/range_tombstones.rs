@@ -1,0 +1,293 @@
+//! The spans whose keys were deleted at once, until the rows that they hide are gone.
+//!
+//! The problem: a span may hold millions of rows, and some of them are only in SSTables. So the
+//! delete of a span is one range tombstone with a timestamp, and takes effect at once. Reads ignore
+//! the versions below it. Meanwhile, the rows in memory are deleted one by one: a sweep goes over
+//! the spans of all range tombstones that there are.
+//!
+//! A range tombstone is dropped once its span was swept, the SSTables that reads use know the span,
+//! and no read can see a version that the range tombstone still hides.
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    ops::Bound,
+};
+
+use bytes::Bytes;
+use palisade_clock::Timestamp;
+
+use super::{
+    changes::Generation,
+    key::{Key, KeyBounds, as_range, merged_spans},
+};
+
+/// The range tombstones of a memtable.
+#[derive(Debug, Default)]
+pub(crate) struct RangeTombstones {
+    /// The last delete of each key.
+    last: LastDeletes,
+    /// The last one at or below the horizon.
+    before_horizon: LastDeletes,
+    /// The range tombstones above the horizon, about in the order of their timestamps.
+    above_horizon: VecDeque<(Timestamp, KeyBounds)>,
+    /// The range tombstones whose spans the next sweep goes over.
+    waiting: VecDeque<RangeTombstone>,
+    /// The range tombstones of the sweep in progress, and the spans that are left, the first one
+    /// last.
+    sweeping: VecDeque<RangeTombstone>,
+    to_sweep: Vec<KeyBounds>,
+    /// Those that the SSTables may not know.
+    swept: VecDeque<RangeTombstone>,
+    /// Those that are needed until no read is below a timestamp.
+    ending: VecDeque<(Timestamp, RangeTombstone)>,
+}
+
+#[derive(Debug)]
+struct RangeTombstone {
+    ts: Timestamp,
+    bounds: KeyBounds,
+    /// The generation of changes to which the delete belongs.
+    changed_in: Generation,
+}
+
+/// When keys were deleted last, by pieces of the key space. A piece reaches to the next one. Keys
+/// before the first piece were not deleted.
+#[derive(Debug, Default)]
+struct LastDeletes(BTreeMap<Key, Option<Timestamp>>);
+
+impl LastDeletes {
+    /// Adds a delete. Those with the same timestamp must not overlap.
+    fn add(&mut self, ts: Timestamp, (begin, end): &KeyBounds) {
+        self.cut(begin, end.as_deref());
+        let inside = self.0.range::<[u8], _>(as_range(begin, end.as_deref()));
+        let earlier = inside.filter(|(_, last)| last.is_none_or(|last| last < ts));
+        let earlier: Vec<_> = earlier.map(|(piece, _)| (piece.clone(), Some(ts))).collect();
+        self.0.extend(earlier);
+        self.merge(begin, end.as_deref());
+    }
+
+    /// Removes a delete. Earlier ones in its span must be gone.
+    fn remove(&mut self, ts: Timestamp, (begin, end): &KeyBounds) {
+        // A neighbour may have the same timestamp.
+        self.cut(begin, end.as_deref());
+        for (_, last) in self.0.range_mut::<[u8], _>(as_range(begin, end.as_deref())) {
+            *last = last.filter(|last| *last != ts);
+        }
+        self.merge(begin, end.as_deref());
+    }
+
+    /// Makes a piece begin at each end of a span.
+    fn cut(&mut self, begin: &[u8], end: Option<&[u8]>) {
+        for at in [Some(begin), end].into_iter().flatten() {
+            if !self.0.contains_key(at) {
+                self.0.insert(Key::from_slice(at), self.of(at));
+            }
+        }
+    }
+
+    /// Merges neighbouring pieces of a span, and those around it, if their keys were deleted at the
+    /// same time.
+    fn merge(&mut self, begin: &[u8], end: Option<&[u8]>) {
+        let below = (Bound::Unbounded, Bound::Excluded(begin));
+        let before = self.0.range::<[u8], _>(below).next_back();
+        let mut before = before.and_then(|(_, last)| *last);
+        let up_to = end.map_or(Bound::Unbounded, Bound::Included);
+        let mut needless = Vec::new();
+        for (piece, last) in self.0.range::<[u8], _>((Bound::Included(begin), up_to)) {
+            if before == *last {
+                needless.push(piece.clone());
+            }
+            before = *last;
+        }
+        for piece in needless {
+            self.0.remove(&piece);
+        }
+    }
+
+    fn of(&self, key: &[u8]) -> Option<Timestamp> {
+        let up_to = (Bound::Unbounded, Bound::Included(key));
+        self.0.range::<[u8], _>(up_to).next_back().and_then(|(_, last)| *last)
+    }
+}
+
+impl RangeTombstones {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.last.0.is_empty()
+    }
+
+    /// Adds a span that is not empty. Spans with the same timestamp must not overlap.
+    pub(crate) fn add(&mut self, ts: Timestamp, bounds: KeyBounds, changed_in: Generation) {
+        self.last.add(ts, &bounds);
+        self.above_horizon.push_back((ts, bounds.clone()));
+        self.waiting.push_back(RangeTombstone { ts, bounds, changed_in });
+    }
+
+    /// Returns when a key was deleted last, up to `at_ts`, which must not be below the horizon.
+    pub(crate) fn last_delete(&self, key: &[u8], at_ts: Timestamp) -> Option<Timestamp> {
+        let last = self.last.of(key)?;
+        if last <= at_ts {
+            return Some(last);
+        }
+        let holds = |(begin, end): &KeyBounds| {
+            **begin <= *key && end.as_ref().is_none_or(|end| *key < **end)
+        };
+        let above = self.above_horizon.iter().filter(|(ts, bounds)| *ts <= at_ts && holds(bounds));
+        above.map(|(ts, _)| *ts).chain(self.before_horizon.of(key)).max()
+    }
+
+    /// Returns where the keys from `key` on end whose last delete is above `after_ts` and not above
+    /// `at_ts`. Returns `None` if that of `key` is not.
+    pub(crate) fn end_after(
+        &self,
+        key: &[u8],
+        after_ts: Timestamp,
+        at_ts: Timestamp,
+    ) -> Option<Option<&[u8]>> {
+        let is_between =
+            |last: Option<Timestamp>| last.is_some_and(|last| last > after_ts && last <= at_ts);
+        if !is_between(self.last.of(key)) {
+            return None;
+        }
+        let mut next = self.last.0.range::<[u8], _>((Bound::Excluded(key), Bound::Unbounded));
+        Some(next.find(|(_, last)| !is_between(**last)).map(|(end, _)| &end[..]))
+    }
+
+    /// Returns where the keys below `end` begin, under the same condition.
+    pub(crate) fn begin_before(
+        &self,
+        end: Option<&[u8]>,
+        after_ts: Timestamp,
+        at_ts: Timestamp,
+    ) -> Option<&[u8]> {
+        let below = (Bound::Unbounded, end.map_or(Bound::Unbounded, Bound::Excluded));
+        let pieces = self.last.0.range::<[u8], _>(below).rev();
+        let between = pieces
+            .take_while(|(_, last)| last.is_some_and(|last| last > after_ts && last <= at_ts));
+        between.last().map(|(begin, _)| &begin[..])
+    }
+
+    /// Returns the next part of the key space to sweep.
+    pub(crate) fn to_sweep(&self) -> Option<&KeyBounds> {
+        self.to_sweep.last()
+    }
+
+    /// Takes in that the next part was swept up to a key, or to its end.
+    pub(crate) fn set_swept(&mut self, next: Option<Bytes>) {
+        match (next, self.to_sweep.last_mut()) {
+            (Some(next), Some((begin, _))) => *begin = next,
+            _ => drop(self.to_sweep.pop()),
+        }
+    }
+
+    /// Takes the next step towards the end of a span when nothing is to be swept. `written` is the
+    /// last generation whose deletes the SSTables have, or `None` if there are no SSTables. Returns
+    /// false if there is nothing to do before the horizon or `written` is higher.
+    pub(crate) fn advance(
+        &mut self,
+        written: Option<Generation>,
+        last_ts: Timestamp,
+        horizon_ts: Timestamp,
+    ) -> bool {
+        if !self.sweeping.is_empty() || !self.waiting.is_empty() {
+            self.swept.append(&mut self.sweeping);
+            self.sweeping.append(&mut self.waiting);
+            let spans = self.sweeping.iter().map(|span| span.bounds.clone());
+            self.to_sweep = merged_spans(spans.collect());
+            self.to_sweep.reverse();
+            return true;
+        }
+        if let Some((ts, bounds)) = self.above_horizon.pop_front_if(|(ts, _)| *ts <= horizon_ts) {
+            self.before_horizon.add(ts, &bounds);
+            return true;
+        }
+        let is_known =
+            |span: &mut RangeTombstone| written.is_none_or(|last| span.changed_in <= last);
+        if let Some(span) = self.swept.pop_front_if(is_known) {
+            self.ending.push_back((last_ts, span));
+            return true;
+        }
+        let ended = self.ending.pop_front_if(|(last_ts, _)| *last_ts <= horizon_ts);
+        let Some((_, RangeTombstone { ts, bounds, .. })) = ended else { return false };
+        self.last.remove(ts, &bounds);
+        self.before_horizon.remove(ts, &bounds);
+        true
+    }
+
+    /// Returns true if there is a span to sweep, or [`RangeTombstones::advance`] has something to
+    /// do.
+    pub(crate) fn can_advance(&self, written: Option<Generation>, horizon_ts: Timestamp) -> bool {
+        let is_known = |span: &RangeTombstone| written.is_none_or(|last| span.changed_in <= last);
+        let is_due = |ts: &Timestamp| *ts <= horizon_ts;
+        !self.waiting.is_empty()
+            || !self.sweeping.is_empty()
+            || self.above_horizon.front().is_some_and(|(ts, _)| is_due(ts))
+            || self.swept.front().is_some_and(is_known)
+            || self.ending.front().is_some_and(|(last_ts, _)| is_due(last_ts))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn ts(us: u64) -> Timestamp {
+        Timestamp::from_physical_us(us)
+    }
+
+    /// Compares with a list of spans. Neighbours may have the same timestamp.
+    #[test]
+    fn last_deletes_match_the_spans_that_are_there() {
+        const KEYS: u8 = 10;
+        let mut random = fastrand::Rng::with_seed(3);
+        for _ in 0..400 {
+            let (mut spans, mut model) = (RangeTombstones::default(), VecDeque::new());
+            let mut horizon = 0;
+            for us in 1..40 {
+                let mut begin = random.u8(0..KEYS);
+                while random.u8(0..3) > 0 && begin <= KEYS {
+                    let end = random.u8(begin + 1..KEYS + 2);
+                    let end_key = (end <= KEYS).then(|| Bytes::from(vec![end]));
+                    spans.add(ts(us), (vec![begin].into(), end_key), 0);
+                    model.push_back((begin, end, us));
+                    begin = end + random.u8(0..2);
+                }
+                horizon = random.u64(horizon..=us);
+                for _ in 0..random.u8(0..20) {
+                    while spans.to_sweep().is_some() {
+                        spans.set_swept(None);
+                    }
+                    let ended = spans.ending.front().map(|(last_ts, _)| *last_ts);
+                    let count = spans.ending.len();
+                    spans.advance(None, ts(us), ts(horizon));
+                    if spans.ending.len() < count {
+                        assert!(ended.unwrap() <= ts(horizon));
+                        model.pop_front();
+                    }
+                }
+                assert_eq!(spans.is_empty(), model.is_empty());
+                let deletes = |key: u8| {
+                    let holds =
+                        move |(begin, end, _): &&(u8, u8, u64)| (*begin..*end).contains(&key);
+                    model.iter().filter(holds).map(|(.., us)| *us)
+                };
+                for key in 0..=KEYS {
+                    let at = random.u64(horizon..45);
+                    let last = deletes(key).filter(|us| *us <= at).max();
+                    assert_eq!(spans.last_delete(&[key], ts(at)), last.map(ts));
+                    let after = random.u64(0..45);
+                    let is_between =
+                        |key: u8| deletes(key).max().is_some_and(|last| last > after && last <= at);
+                    let end = (key..=KEYS).find(|key| !is_between(*key)).unwrap_or(KEYS + 1);
+                    let reaches = spans.end_after(&[key], ts(after), ts(at));
+                    let reaches = reaches.map(|end| end.map_or(KEYS + 1, |end| end[0]));
+                    assert_eq!(reaches, Some(end).filter(|end| *end > key));
+                    if end > key {
+                        let begin = spans.begin_before(Some(&[key, 0]), ts(after), ts(at)).unwrap();
+                        assert!((begin[0]..=key).all(is_between));
+                        assert!(begin[0] == 0 || !is_between(begin[0] - 1));
+                    }
+                }
+            }
+        }
+    }
+}

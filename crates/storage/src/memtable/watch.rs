@@ -1,0 +1,83 @@
+//! Reads what has changed in a period, for watches.
+
+use std::iter;
+
+use bytes::Bytes;
+use palisade_clock::Timestamp;
+
+use super::{
+    Memtable, Version, applied_write::AppliedWrite, key::KeyBounds, read_error::Collected,
+};
+
+/// What was written in a period.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RecentWrite<'a> {
+    /// All keys of a span were deleted.
+    DeletedSpan(Timestamp, &'a KeyBounds),
+    /// A key was written or deleted.
+    Key(&'a [u8], Version<'a>),
+}
+
+impl RecentWrite<'_> {
+    /// Returns the timestamp of the write.
+    pub fn ts(&self) -> Timestamp {
+        match self {
+            Self::DeletedSpan(ts, _) | Self::Key(_, Version { ts, .. }) => *ts,
+        }
+    }
+}
+
+impl<'a> From<&'a AppliedWrite> for RecentWrite<'a> {
+    fn from(write: &'a AppliedWrite) -> Self {
+        match write {
+            AppliedWrite::DeletedSpan(ts, bounds) => Self::DeletedSpan(*ts, bounds),
+            AppliedWrite::Key(ts, key, value) => {
+                Self::Key(key, Version { ts: *ts, value: value.as_ref() })
+            }
+        }
+    }
+}
+
+impl Memtable {
+    /// Lists all writes from now on, for [`Memtable::take_applied`].
+    pub fn list_applied(&mut self) {
+        self.applied.get_or_insert_default();
+    }
+
+    /// Returns the writes that were listed since the last call, in their order.
+    pub fn take_applied(&mut self) -> impl Iterator<Item = AppliedWrite> {
+        self.applied.iter_mut().flat_map(|applied| applied.drain(..))
+    }
+
+    /// Returns the writes after `after_ts`, in the order of their timestamps. Each transaction has
+    /// written a key once, after it has range tombstones. A delete may be of a key that had no
+    /// value.
+    ///
+    /// # Errors
+    /// [`Collected`] if `after_ts` is below the horizon. Not retryable.
+    pub fn writes_after(
+        &self,
+        after_ts: Timestamp,
+    ) -> Result<impl Iterator<Item = RecentWrite<'_>>, Collected> {
+        self.check(after_ts)?;
+        let mut spans = self.recent.spans_after(after_ts).peekable();
+        let mut keys = self.recent.after(after_ts).map(|(ts, id)| {
+            let slot = &self.slots[id];
+            let is_newest = slot.newest.0 == ts;
+            let past = || self.replaced.at(slot.previous, ts).filter(|found| found.0 == ts);
+            let found = if is_newest { Some(&slot.newest) } else { past() };
+            let value: Option<&Bytes> = found.expect("versions above the horizon stay").1.as_ref();
+            RecentWrite::Key(&slot.key, Version { ts, value })
+        });
+        let mut next_key = keys.next();
+        Ok(iter::from_fn(move || {
+            let is_first = |(ts, _): &(Timestamp, _)| {
+                next_key.as_ref().is_none_or(|key: &RecentWrite<'_>| *ts <= key.ts())
+            };
+            match spans.next_if(is_first) {
+                Some((ts, bounds)) => Some(RecentWrite::DeletedSpan(ts, bounds)),
+                None => std::mem::replace(&mut next_key, keys.next()),
+            }
+        }))
+    }
+}

@@ -1,0 +1,143 @@
+//! Rows that were read from SSTables for one reader.
+//!
+//! A scan, a flush or a snapshot merges them with the memtable's changes, and the memtable does not
+//! keep them: they would drive others out of memory.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use palisade_clock::Timestamp;
+
+use super::load::Loaded;
+use crate::{
+    manifest::Manifest,
+    memtable::{Memtable, PageEnd, ReadError},
+};
+
+/// Rows of one reader that may replace others in memory, at most.
+const FEW_ROWS: usize = 256;
+
+/// Rows that were read from the same SSTables.
+#[derive(Debug, Default)]
+pub struct LoadedRows {
+    tables: Option<Arc<Manifest>>,
+    loads: Vec<Loaded>,
+}
+
+impl LoadedRows {
+    pub(crate) fn new(loaded: Loaded, tables: Arc<Manifest>) -> Self {
+        Self { tables: Some(tables), loads: vec![loaded] }
+    }
+
+    /// Adds later rows. Drops the present ones if they were read from another manifest.
+    pub fn append(&mut self, mut later: Self) {
+        if later.tables.as_ref().is_some_and(|tables| self.are_of(tables)) {
+            self.loads.append(&mut later.loads);
+        } else {
+            *self = later;
+        }
+    }
+
+    /// Returns true if the only result is that no SSTable has a key.
+    pub fn is_absent_key(&self) -> bool {
+        matches!(self.loads[..], [Loaded::Key { row: None, .. }])
+    }
+
+    /// Drops the spans that end at or below a key.
+    pub(crate) fn drop_below(&mut self, key: &Bytes) {
+        let is_below =
+            |it: &Loaded| matches!(it, Loaded::Span { end: Some(end), .. } if end <= key);
+        self.loads.retain(|loaded| !is_below(loaded));
+    }
+
+    /// Drops all rows, and no longer keeps their SSTables.
+    pub fn clear(&mut self) {
+        if self.tables.take().is_some() {
+            self.loads.clear();
+        }
+    }
+
+    /// Returns true if there are none.
+    pub fn is_empty(&self) -> bool {
+        self.loads.is_empty()
+    }
+
+    /// Returns true if they may replace others in a full memory. A long scan would replace many.
+    pub fn are_few(&self) -> bool {
+        let rows = |loaded: &Loaded| match loaded {
+            Loaded::Key { .. } => 1,
+            Loaded::Span { rows, .. } => rows.len(),
+        };
+        self.loads.iter().map(rows).sum::<usize>() <= FEW_ROWS
+    }
+
+    fn are_of(&self, tables: &Arc<Manifest>) -> bool {
+        self.tables.as_ref().is_some_and(|of| Arc::ptr_eq(of, tables))
+    }
+
+    /// Returns the rows if they were read from these SSTables, which reads use at present.
+    /// Otherwise, rows may have changed since, and have left the memory.
+    pub(crate) fn of(&self, tables: &Arc<Manifest>) -> &[Loaded] {
+        if self.are_of(tables) { &self.loads } else { &[] }
+    }
+
+    /// Reads a page of all rows from a key on, like [`page_with_loaded`]. `tables` are those that
+    /// reads use at present.
+    ///
+    /// # Errors
+    ///
+    /// As for [`page_with_loaded`].
+    pub(crate) fn page_from(
+        &self,
+        begin: &Bytes,
+        memtable: &Memtable,
+        tables: &Arc<Manifest>,
+        at_ts: Timestamp,
+        max_keys: usize,
+        take: impl FnMut(&[u8], Timestamp, &Bytes) -> bool,
+    ) -> Result<PageEnd, ReadError> {
+        let (loaded, span) = (self.of(tables), (&begin[..], None));
+        page_with_loaded(memtable, loaded, span, at_ts, false, max_keys, take)
+    }
+}
+
+/// Reads a page like [`Memtable::page`], with rows that were loaded for it.
+///
+/// # Errors
+///
+/// [`ReadError`], if `at_ts` is below the horizon, or if the next row must still be loaded.
+pub(crate) fn page_with_loaded(
+    memtable: &Memtable,
+    loaded: &[Loaded],
+    (begin, end): (&[u8], Option<&[u8]>),
+    at_ts: Timestamp,
+    backward: bool,
+    max_keys: usize,
+    mut take: impl FnMut(&[u8], Timestamp, &Bytes) -> bool,
+) -> Result<PageEnd, ReadError> {
+    let page = memtable.page((begin, end), at_ts, backward, max_keys, &mut take);
+    if page != Err(ReadError::NotInMemory) {
+        return page;
+    }
+    for load in loaded {
+        let Loaded::Span { begin: from, end: to, rows } = load else { continue };
+        let (from, to) = (&from[..], to.as_deref());
+        let has_next = if backward {
+            end.is_none_or(|end| from < end) && to.is_none_or(|to| end.is_some_and(|end| end <= to))
+        } else {
+            from <= begin && to.is_none_or(|to| begin < to)
+        };
+        if has_next {
+            let read = (begin.max(from), [end, to].into_iter().flatten().min());
+            let mut page = memtable.page_with(read, rows, at_ts, backward, max_keys, take)?;
+            let left = if backward {
+                (read.0 > begin).then_some(read.0)
+            } else {
+                read.1.filter(|_| read.1 != end)
+            };
+            page.next = page.next.or_else(|| left.map(Bytes::copy_from_slice));
+            return Ok(page);
+        }
+    }
+    page
+}

@@ -1,0 +1,156 @@
+//! Receives the data of another engine: its rows, or its SSTables and their record. Both are
+//! written to the file on arrival.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use bytes::Bytes;
+use palisade_clock::Timestamp;
+use palisade_wire::{Reader, WireError};
+use thiserror::Error;
+
+use super::{
+    bulk::{BulkWriter, decoded_rows},
+    decoder::RecordDecoder,
+    stored::StoredData,
+};
+use crate::{
+    disk::{Disk, MAX_PENDING_TABLES, Slot, SlotRoom},
+    format::{Item, RecordItem, SharedItem, TABLE},
+    sst::{NoSlot, Scrub, SsTableRecord, TableFormat},
+};
+
+/// SSTables that are being written, at most: more than a flush may have, so that the flush of
+/// another engine does not hold back an import.
+const MAX_PENDING_IMPORTED: u64 = 4 * MAX_PENDING_TABLES;
+
+/// Slots that are requested ahead of an import.
+const SLOTS_AHEAD: u32 = 64;
+
+/// SSTables that one part of an import may begin, at most.
+const PART_TABLES: u32 = 4;
+
+/// Why an import must be dropped.
+#[derive(Debug, Error)]
+pub enum ImportError {
+    /// No engine produces these items. Not retryable.
+    #[error(transparent)]
+    Invalid(#[from] WireError),
+    /// The file has no free slot. Retryable from the beginning.
+    #[error("the file of the SSTables is full")]
+    Full,
+}
+
+/// The data of another engine, as far as it has arrived.
+#[derive(Debug)]
+pub struct Import {
+    table_bytes: usize,
+    decoder: RecordDecoder,
+    rows: BulkWriter,
+    /// The SSTables that no item has listed yet, by their slots at the source.
+    tables: BTreeMap<u32, (SsTableRecord, Slot)>,
+    /// True if an item has described a manifest or a history.
+    has_manifest: bool,
+}
+
+impl Import {
+    /// Begins an import into SSTables of this format.
+    pub fn new(format: TableFormat) -> Self {
+        Self {
+            table_bytes: format.table_bytes,
+            decoder: RecordDecoder::default(),
+            rows: BulkWriter::new(format),
+            tables: BTreeMap::new(),
+            has_manifest: false,
+        }
+    }
+
+    /// Returns true if the disk can take the encoded items of `part` now. Makes the file grow.
+    ///
+    /// # Errors
+    ///
+    /// [`ImportError::Full`].
+    pub fn has_room(&self, part: &[u8], disk: &mut Disk) -> Result<bool, ImportError> {
+        if part.first() != Some(&TABLE) && self.rows.stays_inline(part.len()) {
+            return Ok(true);
+        }
+        disk.room_for(SLOTS_AHEAD);
+        match disk.room_for(PART_TABLES) {
+            SlotRoom::Ready => Ok(disk.keeps_up(MAX_PENDING_IMPORTED)),
+            SlotRoom::Growing => Ok(false),
+            SlotRoom::Full => Err(ImportError::Full),
+        }
+    }
+
+    /// Takes the next item, which may be untrusted.
+    ///
+    /// # Errors
+    ///
+    /// [`ImportError`].
+    pub fn add(&mut self, item: RecordItem, disk: &mut Disk) -> Result<(), ImportError> {
+        match item.0 {
+            Item::Row { key, row } => {
+                let row = row.as_ref().map(|(ts, value)| (*ts, value));
+                self.decoder.check_row(&key, row.map(|(ts, _)| ts))?;
+                self.rows.push(&key, row, disk).map_err(|NoSlot| ImportError::Full)
+            }
+            Item::SsTable(table) => self.add_table(table, disk),
+            item => {
+                self.has_manifest = true;
+                self.decoder.add_item(item, &mut |listed| {
+                    let arrived = self.tables.remove(&listed.slot).filter(|(it, _)| it == listed);
+                    Ok(arrived.ok_or(WireError::Invalid("a named table has not arrived"))?.1)
+                })
+            }
+        }
+    }
+
+    /// Checks all of an SSTable, and writes it to a slot.
+    fn add_table(&mut self, item: Bytes, disk: &mut Disk) -> Result<(), ImportError> {
+        let mut reader = Reader::new(item);
+        let (record, content) = (SsTableRecord::decode(&mut reader)?, reader.rest());
+        if content.len() > self.table_bytes {
+            return Err(WireError::Invalid("a table exceeds its slot").into());
+        }
+        let table = Arc::new(record.clone().into_table(disk.take().ok_or(ImportError::Full)?));
+        let newest_ts = Scrub::of_content(table.clone(), &content);
+        self.decoder.observe(newest_ts.map_err(|damaged| WireError::Invalid(damaged.what))?);
+        disk.write(&table.slot, content);
+        let slot = Arc::into_inner(table).and_then(|table| Arc::into_inner(table.slot));
+        self.tables.insert(record.slot, (record, slot.expect("the scrub has ended")));
+        Ok(())
+    }
+
+    /// Returns the data, and the items of its record on this disk. The record may be logged once
+    /// the disk's last write is durable. `last_ts` is the timestamp of the last transaction.
+    ///
+    /// # Errors
+    ///
+    /// [`ImportError`].
+    pub fn finish(
+        self,
+        last_ts: Timestamp,
+        disk: &mut Disk,
+    ) -> Result<(StoredData, Vec<SharedItem>), ImportError> {
+        let Self { mut decoder, rows, has_manifest, .. } = self;
+        if has_manifest && !rows.is_empty() {
+            return Err(WireError::Invalid("a snapshot has tables and rows").into());
+        }
+        let rows = rows.finish(disk).map_err(|NoSlot| ImportError::Full)?;
+        let mut items = rows.to_items();
+        decoded_rows(rows.inline).for_each(|(key, row)| decoder.add_row(&key, row));
+        if !rows.manifest.is_empty() {
+            decoder.set_manifest(rows.manifest, rows.live);
+        }
+        let data = decoder.finish(last_ts)?;
+        if data.memtable.is_in_memory() != data.manifest.is_empty() {
+            return Err(
+                WireError::Invalid("a snapshot lacks the position of its compaction").into()
+            );
+        }
+        if has_manifest && !data.manifest.is_empty() {
+            items = data.manifest.to_record(data.memtable.live());
+        }
+        items.extend(data.history.to_all_items().into_iter().map(SharedItem::from));
+        Ok((data, items))
+    }
+}

@@ -1,0 +1,227 @@
+//! An SSTable in the file, and how a record names it.
+
+use std::{iter, ops::Range, sync::Arc};
+
+use bytes::{BufMut, Bytes, BytesMut};
+use palisade_base::Planted;
+use palisade_wire::{Encode, Reader, WireError};
+
+use super::{cached_index::CachedIndex, compression, index::SsTableIndex};
+use crate::{
+    disk::{Part, Slot},
+    fault::StorageFault,
+    format::{EncodedRow, Item, Items, take_row},
+};
+
+/// Why a part that the disk can't read is damaged.
+pub(crate) const UNREADABLE: &str = "the disk can't read it";
+
+const WRONG_BLOCK: &str = "the checksum of a block is wrong";
+const WRONG_ITEM: &str = "a block holds what does not belong there";
+
+/// Bytes that an SSTable takes in a record beside its keys.
+const RECORD_BYTES: u64 = 24;
+
+/// An SSTable in the file: blocks of rows, and their index.
+#[derive(Debug)]
+pub(crate) struct SsTable {
+    pub(crate) slot: Arc<Slot>,
+    /// Identifies it in the cache of blocks.
+    number: u64,
+    pub(crate) extent: SsTableExtent,
+    pub(crate) first_key: Bytes,
+    pub(crate) last_key: Bytes,
+    pub(crate) index: CachedIndex,
+}
+
+/// An SSTable does not hold what was written to it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Damaged {
+    /// Number of the slot.
+    pub slot: u32,
+    /// The check that failed.
+    pub what: &'static str,
+}
+
+/// The lengths of an SSTable's parts in its slot, in bytes. The index follows the blocks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct SsTableExtent {
+    pub(crate) data_bytes: u32,
+    pub(crate) index_bytes: u32,
+    /// CRC-32 of the index, which has those of the blocks.
+    pub(crate) index_checksum: u32,
+}
+
+/// An SSTable that a record names.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct SsTableRecord {
+    pub(crate) slot: u32,
+    pub(crate) extent: SsTableExtent,
+    pub(crate) first_key: Bytes,
+    pub(crate) last_key: Bytes,
+}
+
+impl SsTable {
+    pub(crate) fn new(
+        slot: Slot,
+        extent: SsTableExtent,
+        (first_key, last_key): (Bytes, Bytes),
+    ) -> Self {
+        let (index, slot) = (CachedIndex::new(slot.index_bytes()), Arc::new(slot));
+        let number = slot.blocks.next_table();
+        Self { slot, number, extent, first_key, last_key, index }
+    }
+
+    /// Returns where the index lies. `number` identifies the SSTable among those of a load.
+    pub(crate) fn index_part(&self, number: u32) -> Part {
+        let (slot, extent) = (self.slot.number(), self.extent);
+        Part { table: number, slot, offset: extent.data_bytes, bytes: extent.index_bytes }
+    }
+
+    /// Returns where some neighbouring blocks lie.
+    pub(crate) fn blocks_part(
+        &self,
+        number: u32,
+        index: &SsTableIndex,
+        blocks: &Range<usize>,
+    ) -> Part {
+        let Range { start, end } = index.extent(blocks);
+        Part { table: number, slot: self.slot.number(), offset: start, bytes: end - start }
+    }
+
+    /// Decodes the index, as it was read from the file. `None` is what the disk can't read.
+    ///
+    /// # Errors
+    ///
+    /// [`Damaged`] if its checksum is wrong.
+    pub(crate) fn decode_index(&self, read: Option<Bytes>) -> Result<SsTableIndex, Damaged> {
+        let read = read.ok_or(self.damaged(UNREADABLE))?;
+        let is_intact = crc32fast::hash(&read) == self.extent.index_checksum;
+        let index = SsTableIndex::decode(&read, self.extent.data_bytes).filter(|_| is_intact);
+        index.ok_or(self.damaged("the checksum of its index is wrong"))
+    }
+
+    /// Compares the whole SSTable, as it was read from the file, with its checksums.
+    ///
+    /// # Errors
+    ///
+    /// [`Damaged`] if one is wrong.
+    pub(crate) fn verify_checksums(&self, content: &Bytes) -> Result<(), Damaged> {
+        let index = self.decode_index(Some(content.slice(self.extent.data_bytes as usize..)))?;
+        let is_intact =
+            (0..index.blocks()).all(|block| index.verified(block, 0, content).is_some());
+        if is_intact { Ok(()) } else { Err(self.damaged(WRONG_BLOCK)) }
+    }
+
+    /// Returns the rows of a block. `read` begins with the block `first`, as in the file.
+    ///
+    /// # Errors
+    ///
+    /// [`Damaged`] if the checksum of the block is wrong.
+    pub(crate) fn block(
+        &self,
+        index: &SsTableIndex,
+        (block, first): (usize, usize),
+        read: &Bytes,
+        planted: Planted<StorageFault>,
+    ) -> Result<Bytes, Damaged> {
+        let content = if planted.is(StorageFault::TrustDamagedTables) {
+            index.content(block, first, read)
+        } else {
+            index.verified(block, first, read)
+        };
+        let rows = compression::rows_of(content.ok_or(self.damaged(WRONG_BLOCK))?);
+        rows.ok_or(self.damaged("a block can't be decompressed"))
+    }
+
+    /// Returns the rows of a block if they are in the cache.
+    pub(crate) fn cached_block(&self, block: usize) -> Option<Bytes> {
+        self.slot.blocks.get((self.number, block))
+    }
+
+    /// Adds the rows of a block to the cache.
+    pub(crate) fn cache_block(&self, block: usize, rows: Bytes) {
+        self.slot.blocks.insert((self.number, block), rows);
+    }
+
+    /// Decodes the rows of a [block](SsTable::block). Ends after an error.
+    pub(crate) fn rows<'a>(
+        &self,
+        mut block: &'a [u8],
+    ) -> impl Iterator<Item = Result<EncodedRow<'a>, Damaged>> + use<'a> {
+        let damaged = self.damaged(WRONG_ITEM);
+        iter::from_fn(move || {
+            let row = (!block.is_empty()).then(|| take_row(&mut block).ok_or(damaged))?;
+            Some(row.inspect_err(|_| block = &[]))
+        })
+    }
+
+    /// Passes the items of neighbouring blocks, as they were read from the file, to `take`. It
+    /// returns false for one that does not belong there.
+    ///
+    /// # Errors
+    ///
+    /// [`Damaged`] if the checksum of a block is wrong, or if `take` refuses an item.
+    pub(crate) fn items(
+        &self,
+        index: &SsTableIndex,
+        blocks: Range<usize>,
+        read: &Bytes,
+        planted: Planted<StorageFault>,
+        mut take: impl FnMut(Item) -> bool,
+    ) -> Result<(), Damaged> {
+        for block in blocks.clone() {
+            let mut items = Items::new(self.block(index, (block, blocks.start), read, planted)?);
+            if !items.all(|item| item.is_ok_and(|(item, _)| take(item))) {
+                return Err(self.damaged(WRONG_ITEM));
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) fn damaged(&self, what: &'static str) -> Damaged {
+        Damaged { slot: self.slot.number(), what }
+    }
+
+    /// Returns about how many bytes of log it takes to name the SSTable.
+    pub(crate) fn record_bytes(&self) -> u64 {
+        RECORD_BYTES + (self.first_key.len() + self.last_key.len()) as u64
+    }
+
+    /// Appends the name of the SSTable.
+    pub(crate) fn encode(&self, out: &mut BytesMut) {
+        let SsTableExtent { data_bytes, index_bytes, index_checksum } = self.extent;
+        for number in [self.slot.number(), data_bytes, index_bytes, index_checksum] {
+            out.put_u32_le(number);
+        }
+        self.first_key.encode(out);
+        self.last_key.encode(out);
+    }
+}
+
+impl SsTableRecord {
+    /// Decodes the name of an SSTable. Copies the keys: the item may be a part of a long record.
+    ///
+    /// # Errors
+    ///
+    /// [`WireError`] if this build did not write it.
+    pub(crate) fn decode(reader: &mut Reader) -> Result<Self, WireError> {
+        let slot = reader.u32()?;
+        let (data_bytes, index_bytes) = (reader.u32()?, reader.u32()?);
+        let extent = SsTableExtent { data_bytes, index_bytes, index_checksum: reader.u32()? };
+        let mut key = || Ok::<_, WireError>(Bytes::copy_from_slice(&reader.bytes()?));
+        Ok(Self { slot, extent, first_key: key()?, last_key: key()? })
+    }
+
+    /// Returns the SSTable in a slot.
+    pub(crate) fn into_table(self, slot: Slot) -> SsTable {
+        SsTable::new(slot, self.extent, (self.first_key, self.last_key))
+    }
+}
+
+impl SsTableExtent {
+    /// Returns the size of the SSTable with its index.
+    pub(crate) fn bytes(self) -> u64 {
+        u64::from(self.data_bytes) + u64::from(self.index_bytes)
+    }
+}
