@@ -266,10 +266,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use super::*;
-    use crate::memtable::{
-        ReadError, Version,
-        memtable::{PageEnd, RecentWrite},
-    };
+    use crate::memtable::{PageEnd, ReadError, RecentWrite, Version};
 
     fn ts(us: u64) -> Timestamp {
         Timestamp::from_physical_us(us)

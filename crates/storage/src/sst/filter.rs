@@ -99,8 +99,7 @@ mod tests {
                 let hashes: Vec<_> = (0..keys).map(hash).collect();
                 let filter = build(&hashes, hashes.len() * bits as usize);
                 assert!(hashes.iter().all(|hash| may_contain(&filter, *hash)));
-                let others =
-                    (keys..keys + 100_000).filter(|key| may_contain(&filter, filter_hash(*key)));
+                let others = (keys..keys + 100_000).filter(|key| may_contain(&filter, hash(*key)));
                 let others = others.count();
                 assert!(others < most, "{others} of 100000 with {keys} keys and {bits:?}");
             }
