@@ -1,7 +1,7 @@
 //! The state of the clock that a shard's driver reads, and the shard's counts about it.
 
-use palisade_clock::{BoundSource, Interval, Now};
-use palisade_wire::{ClockProblem, ClockState, ClockStatus, Durations};
+use palisade_clock::{BoundSource, Interval, Now, Timestamp};
+use palisade_wire::{ClockProblem, ClockState, ClockStatus, Durations, Rejection};
 
 /// The driver's report about the clock, beside its readings.
 #[derive(Clone, Copy, Debug, Default)]
@@ -33,6 +33,23 @@ impl ClockHealth {
     pub(crate) fn problem(&self, now: Now) -> Option<ClockProblem> {
         let is_fenced = now.wall.bound_us() > self.max_offset_us || now.wall == Interval::UNKNOWN;
         is_fenced.then(|| self.report.state.problem.unwrap_or(ClockProblem::Uncertain))
+    }
+
+    /// Checks that the clock is certain enough to serve a request.
+    pub(crate) fn check(&self, now: Now) -> Result<(), Rejection> {
+        match self.problem(now) {
+            // The cause is a lack of peers, and no fault of a clock.
+            Some(ClockProblem::Starting | ClockProblem::Isolated) => {
+                Err(Rejection::NotServing { hint: None })
+            }
+            Some(_) => Err(Rejection::ClockUncertain),
+            None => Ok(()),
+        }
+    }
+
+    /// Returns the clock's reading for a client's start, or `None` while it is too uncertain.
+    pub(crate) fn now_ts(&self, now: Now) -> Option<Timestamp> {
+        self.problem(now).is_none().then(|| Timestamp::from_physical_us(now.wall.reading_us()))
     }
 
     /// Returns true if the shard must send nothing, so that its peers take over its ranges.

@@ -8,7 +8,9 @@
 
 use std::collections::BTreeMap;
 
-use palisade_wire::{Durations, Outcome, RangeId, Rejection, Response, Stage};
+use palisade_wire::{Durations, ExecutorStatus, Outcome, RangeId, Rejection, Response, Stage};
+
+use crate::protocol::messages::PeerBody;
 
 /// The shortest time between two reports of messages that no correct peer sends, in microseconds.
 const INVALID_US: u64 = 1_000_000;
@@ -84,6 +86,9 @@ pub(crate) struct Metrics {
     pub(crate) replicate: Durations,
     pub(crate) read: Durations,
     pub(crate) commit_wait: Durations,
+    /// Requests of clients.
+    pub(crate) requests: u64,
+    pub(crate) executor: ExecutorStatus,
     /// Entries applied.
     pub(crate) applied: u64,
     /// Reads that replicas have accepted, and those of them that waited for tables.
@@ -104,25 +109,30 @@ pub(crate) struct Metrics {
     pub(crate) invalid_messages: u64,
     /// Messages sent to other nodes, without heartbeats.
     pub(crate) messages_sent: u64,
-    /// When the last of them was reported, on the monotonic clock.
+    /// When the last invalid message was reported, on the monotonic clock.
     invalid_reported_us: Option<u64>,
-    /// Rejected requests, by the name of the reason.
-    rejections: BTreeMap<&'static str, u64>,
-    /// The same since `recent_us` on the monotonic clock.
-    recent: BTreeMap<&'static str, u64>,
-    recent_us: u64,
+    rejections: Rejections,
     /// Slow requests that no driver has taken yet.
     slow: Vec<SlowRequest>,
 }
 
-impl Metrics {
-    /// Counts the rejections among replies. Returns a storm at its end, or every ten seconds of it.
-    pub(crate) fn count_rejections<'a>(
-        &mut self,
-        replies: impl Iterator<Item = &'a Response>,
-        now_us: u64,
-    ) -> Option<RejectionStorm> {
-        replies.for_each(|response| self.count_rejection(response));
+/// Counts rejected requests, and finds storms of them.
+#[derive(Debug, Default)]
+struct Rejections {
+    /// Rejected requests, by the name of the reason.
+    total: BTreeMap<&'static str, u64>,
+    /// The same since `recent_us` on the monotonic clock.
+    recent: BTreeMap<&'static str, u64>,
+    recent_us: u64,
+}
+
+impl Rejections {
+    fn count(&mut self, rejection: Rejection) {
+        *self.total.entry(rejection.name()).or_default() += 1;
+        *self.recent.entry(rejection.name()).or_default() += 1;
+    }
+
+    fn take_storm(&mut self, now_us: u64) -> Option<RejectionStorm> {
         let during_us = now_us.saturating_sub(self.recent_us);
         if during_us < STORM_US {
             return None;
@@ -133,12 +143,35 @@ impl Metrics {
         let (reason, _) = recent.into_iter().max_by_key(|(_, count)| *count)?;
         (rejections >= STORM_REJECTIONS).then_some(RejectionStorm { rejections, during_us, reason })
     }
+}
+
+impl Metrics {
+    /// Counts the messages of a turn, without heartbeats.
+    pub(crate) fn count_sent<'a>(&mut self, bodies: impl Iterator<Item = &'a PeerBody>) {
+        self.messages_sent +=
+            bodies.filter(|body| !matches!(body, PeerBody::Hello(_))).count() as u64;
+    }
+
+    /// Counts a turn that wrote to SSTables or a checkpoint.
+    pub(crate) fn record_storage_turn(&mut self, duration_us: u64) {
+        self.storage_turns.record(duration_us);
+        self.longest_storage_turn_us = self.longest_storage_turn_us.max(duration_us);
+    }
+
+    /// Counts the rejections among replies. Returns a storm at its end, or every ten seconds of it.
+    pub(crate) fn count_rejections<'a>(
+        &mut self,
+        replies: impl Iterator<Item = &'a Response>,
+        now_us: u64,
+    ) -> Option<RejectionStorm> {
+        replies.for_each(|response| self.count_rejection(response));
+        self.rejections.take_storm(now_us)
+    }
 
     /// Counts a response if it is a rejection.
     pub(crate) fn count_rejection(&mut self, response: &Response) {
         if let Outcome::Rejected(rejection) = response.outcome {
-            *self.rejections.entry(rejection.name()).or_default() += 1;
-            *self.recent.entry(rejection.name()).or_default() += 1;
+            self.rejections.count(rejection);
         }
     }
 
@@ -167,7 +200,7 @@ impl Metrics {
 
     /// Returns the number of rejected requests, by the name of the reason.
     pub(crate) fn rejections(&self) -> BTreeMap<String, u64> {
-        self.rejections.iter().map(|(reason, count)| ((*reason).to_owned(), *count)).collect()
+        self.rejections.total.iter().map(|(reason, count)| ((*reason).to_owned(), *count)).collect()
     }
 
     /// Records a request that is done, if it was slow.

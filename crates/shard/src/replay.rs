@@ -11,8 +11,10 @@ use thiserror::Error;
 
 use crate::{
     TestFault,
-    admission::{Admission, ShardRecord},
-    lineage::RecordedMarks,
+    cluster::{
+        admission::{Admission, ShardRecord},
+        lineage::RecordedMarks,
+    },
 };
 
 /// The group number of the shard's own records.

@@ -28,19 +28,19 @@ use thiserror::Error;
 
 use crate::{
     config::{DamagedTable, LogCounters, ShardConfig, ShardError, StopError},
-    inbox::Inbox,
-    limits::{fit_to_limits, log_bytes_for_ranges, log_bytes_for_state},
-    log_room::{LOG_RESERVE_BYTES, LogReserve, LogRoom, LogSpace},
     replay::{ReplayError, Replayed, record_of},
+    requests::inbox::Inbox,
     shard::Shard,
-    turn::{Input, ShardEffects},
+    throttle::{
+        limits::{fit_to_limits, log_bytes_for_ranges, log_bytes_for_state},
+        log_room::{LogRoom, LogSpace},
+        thresholds::{LOG_RESERVE_BYTES, LogReserve},
+    },
+    turn::{Input, ShardEffects, TICK_US},
 };
 
 /// Bytes of log that are prepared ahead, so that an append does not wait for them.
 pub const LOG_AHEAD_BYTES: u64 = LOG_RESERVE_BYTES + LogReserve(LOG_RESERVE_BYTES).turn_bytes();
-
-/// Time between two ticks while a replica needs them, in microseconds.
-pub const TICK_US: u64 = 10_000;
 
 /// Time between two checks of the log's length and spare segments, in microseconds. The second is
 /// for a log with little room.

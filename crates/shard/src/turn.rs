@@ -12,11 +12,19 @@ use palisade_wire::{
 
 use crate::{
     config::{DamagedTable, StopError, UnreadableEntry},
-    log_room::{Growth, LogReserve, LogRoom},
-    messages::PeerMessage,
     metrics::{Metrics, RejectionStorm, SlowRequest},
-    range_messages::{RangeEnvelope, RangeMessage},
+    protocol::{
+        messages::PeerMessage,
+        range_messages::{RangeEnvelope, RangeMessage},
+    },
+    throttle::{
+        log_room::{Growth, LogRoom},
+        thresholds::LogReserve,
+    },
 };
+
+/// Time between two ticks while a replica needs them, in microseconds.
+pub const TICK_US: u64 = 10_000;
 
 /// A client's connection to this shard. The driver chooses the number, below 2^63.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

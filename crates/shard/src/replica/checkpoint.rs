@@ -12,10 +12,10 @@ use palisade_wire::Rejection;
 
 use super::{Replica, checkpoint_schedule::Urgency};
 use crate::{
-    log_room::{Growth, Rewrite},
-    messages::SnapshotMessage,
+    protocol::messages::SnapshotMessage,
     snapshot::{Checkpoint, Received, SnapshotInProgress, StateReader},
     state::Built,
+    throttle::log_room::{Growth, Rewrite},
     turn::Turn,
 };
 

@@ -20,7 +20,7 @@ use palisade_wire::{ClusterVersion, PeerAddress};
 use super::{Replica, loads::Waiter, state_sums::Reading};
 use crate::{
     TestFault,
-    messages::{PeerBody, StateSum},
+    protocol::messages::{PeerBody, StateSum},
     turn::Turn,
 };
 

@@ -55,7 +55,7 @@ use super::{
 use crate::{
     TestFault,
     metrics::SlowRequest,
-    range_messages::{Ballot, PrepareRequest, RangeMessage, Vote},
+    protocol::range_messages::{Ballot, PrepareRequest, RangeMessage, Vote},
     state::{Decided, settled},
     turn::{RequestOrigin, Served, Turn},
 };

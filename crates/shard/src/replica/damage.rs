@@ -28,7 +28,7 @@ use super::{Replica, loads::Waiter, pending_reads::PendingRead, repair::Repair};
 use crate::{
     TestFault,
     config::{DamagedTable, UnreadableEntry},
-    messages::SnapshotMessage,
+    protocol::messages::SnapshotMessage,
     turn::{Damage, Turn},
 };
 

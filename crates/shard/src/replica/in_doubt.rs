@@ -21,7 +21,7 @@ use super::{
 };
 use crate::{
     TestFault,
-    range_messages::{Ballot, RangeMessage},
+    protocol::range_messages::{Ballot, RangeMessage},
     turn::Turn,
 };
 

@@ -6,7 +6,7 @@
 use palisade_storage::Disk;
 
 use super::Replica;
-use crate::log_share::{GROUP_OVERHEAD_BYTES, LogShare};
+use crate::throttle::usage::{GROUP_OVERHEAD_BYTES, LogShare};
 
 impl Replica {
     /// Returns at most how many bytes of log it takes to rewrite the state, including what the

@@ -3,7 +3,7 @@
 use std::mem;
 
 use super::Replica;
-use crate::{memory_use::MemoryUse, turn::Turn};
+use crate::{throttle::usage::MemoryUse, turn::Turn};
 
 /// A checkpoint that is to free memory keeps this part of the entries.
 const KEPT_ENTRIES_PART: usize = 4;

@@ -1,7 +1,7 @@
 //! One replica of a range: its replication group, its state, and its pending requests.
 //!
-//! A call on the replica starts or continues requests; [`Replica::flush`] ends the turn. Requests
-//! that wait are in one place each:
+//! A call on the replica starts or continues requests; [`Replica::end_turn`] ends the turn.
+//! Requests that wait are in one place each:
 //!
 //! ```text
 //! commit ── locks (transactions) ── entry is applied (proposals) ── reply
@@ -60,10 +60,10 @@ use palisade_wire::{Outcome, PeerAddress, Rejection, Role};
 use crate::{
     config::{ReplicaConfig, UnreadableEntry},
     group::Group,
-    memory_use::MemoryUse,
-    messages::PeerBody,
+    protocol::messages::PeerBody,
     snapshot::Snapshots,
     state::{Applied, ControlState, Distributed, NotApplied},
+    throttle::usage::MemoryUse,
     turn::{RequestOrigin, Served, Turn},
 };
 use commit_timestamps::CommitTimestamps;
@@ -349,7 +349,7 @@ impl Replica {
     /// allows. Leaves writes, messages and revocations in `effects`. Versions that a read at
     /// `oldest_ts` or later sees are kept. The writes are the shard's writes from `written + 1` on.
     /// Returns the lowest timestamp read at in this turn.
-    pub(crate) fn flush(
+    pub(crate) fn end_turn(
         &mut self,
         written: u64,
         oldest_ts: Timestamp,
@@ -358,7 +358,7 @@ impl Replica {
     ) -> Option<Timestamp> {
         let range = self.descriptor.range;
         self.decide_ready(turn);
-        self.group.flush(range, written, turn.context(), effects);
+        self.group.end_turn(range, written, turn.context(), effects);
         let Effects { appends, sends, committed, reads, refused_reads, .. } = effects;
         effects.invalid.drain(..).for_each(|message| turn.invalid(range, message));
         // Do this before applying entries of a later leader, which ignored the locks held here.

@@ -28,7 +28,7 @@ use super::{
 };
 use crate::{
     TestFault,
-    range_messages::{Ballot, PrepareRequest, RangeMessage, Vote},
+    protocol::range_messages::{Ballot, PrepareRequest, RangeMessage, Vote},
     state::Settling,
     turn::{Served, Turn},
 };

@@ -6,7 +6,7 @@ use palisade_clock::Timestamp;
 use palisade_wire::{RangeId, TxnId};
 
 use super::voting::Repeat;
-use crate::range_messages::Promise;
+use crate::protocol::range_messages::Promise;
 
 /// The transactions in which this replica participates, while it sequences the writes.
 #[derive(Debug, Default)]

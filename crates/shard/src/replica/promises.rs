@@ -35,7 +35,7 @@ use super::{
 };
 use crate::{
     TestFault,
-    range_messages::{Ballot, PrepareRequest, Promise, RangeMessage, Vote},
+    protocol::range_messages::{Ballot, PrepareRequest, Promise, RangeMessage, Vote},
     turn::{Served, Turn},
 };
 

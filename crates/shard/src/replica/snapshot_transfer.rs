@@ -7,7 +7,7 @@ use palisade_wire::PeerAddress;
 
 use super::{Replica, loads::Waiter};
 use crate::{
-    messages::{PeerBody, SnapshotMessage},
+    protocol::messages::{PeerBody, SnapshotMessage},
     snapshot::{Arrived, Checkpoint, Content, NextParts, SnapshotInProgress, StateReader},
     turn::Turn,
 };

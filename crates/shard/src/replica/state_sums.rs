@@ -8,7 +8,7 @@ use palisade_storage::{Engine, LoadedRows, Wanted};
 use palisade_wire::{ClusterVersion, PeerAddress};
 
 use crate::{
-    messages::{StateSum, SumOf},
+    protocol::messages::{StateSum, SumOf},
     snapshot::{ContentSum, StateReader},
     state::Applied,
 };

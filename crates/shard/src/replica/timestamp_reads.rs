@@ -32,8 +32,8 @@ use super::{
 };
 use crate::{
     TestFault,
-    early_reads::settled_ts,
-    messages::{PeerBody, SafeTimeMessage},
+    protocol::messages::{PeerBody, SafeTimeMessage},
+    requests::early_reads::settled_ts,
     turn::{RequestOrigin, Served, Turn},
 };
 

@@ -7,7 +7,7 @@ use palisade_clock::Timestamp;
 use palisade_wire::{CommitRequest, LockToken, Participant, RangeId, Rejection, TxnId};
 
 use crate::{
-    range_messages::{Ballot, Promise, Vote},
+    protocol::range_messages::{Ballot, Promise, Vote},
     state::Decided,
     turn::RequestOrigin,
 };

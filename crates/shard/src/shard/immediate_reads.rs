@@ -14,7 +14,8 @@ use crate::{
 impl Shard {
     /// Reads the latest value of a key, or its value at a timestamp, without a turn. Returns `None`
     /// if the read may have to wait, or may fail: it must then be a request. The answer is as
-    /// consistent as that to a request. If the row must be read from a table, the caller does that.
+    /// consistent as that to a request. If the row must be read from an SSTable, the caller does
+    /// that.
     pub fn get_now(
         &self,
         range: RangeId,
@@ -27,7 +28,7 @@ impl Shard {
     }
 
     /// Reads a page of a scan at a timestamp, under the same conditions. After the caller has read
-    /// rows from tables, it tries again with these `rows`, until there is a page.
+    /// rows from SSTables, it tries again with these `rows`, until there is a page.
     pub fn page_now(
         &self,
         scan: &ScanRequest,
@@ -39,19 +40,29 @@ impl Shard {
         replica.page_now(scan, at_ts, rows, cx, now)
     }
 
+    /// Returns true if there is memory for more rows.
+    pub fn has_memory_left(&self) -> bool {
+        self.maintenance.memory_left_bytes() > 0
+    }
+
+    /// Keeps rows of a range in memory that were read from SSTables without a turn.
+    pub fn keep(&mut self, range: RangeId, rows: &LoadedRows) {
+        self.maintenance.keep(range, rows, &mut self.replicas, &self.disk);
+    }
+
     fn serving_now(
         &self,
         range: RangeId,
         at_ts: Option<Timestamp>,
         now: Now,
     ) -> Option<(&Replica, Context<'_>)> {
-        if !self.admission.is_admitted() || self.drain.rejects() || self.is_fenced(now) {
+        if !self.cluster.is_admitted() || self.requests.drain().rejects() || self.is_fenced(now) {
             return None;
         }
-        if at_ts.is_some_and(|at_ts| !self.commit_wait.is_covered(at_ts)) {
+        if at_ts.is_some_and(|at_ts| !self.requests.is_covered(at_ts)) {
             return None;
         }
-        let cx = Context { now_us: now.monotonic_us, peers: &self.peers };
-        Some((self.replicas.get(&range)?, cx))
+        let cx = Context { now_us: now.monotonic_us, peers: self.cluster.peers() };
+        Some((self.replicas.get(range)?, cx))
     }
 }

@@ -5,14 +5,11 @@ use palisade_wire::{Outcome, Rejection, Response};
 
 use super::Shard;
 use crate::{
-    inbox::{Inbox, Taken},
+    requests::inbox::{Inbox, Taken},
+    throttle::thresholds::TURN_INPUT_BYTES,
     turn::Input,
     work::{INQUIRIES_EIGHTHS, MESSAGES_EIGHTHS, REQUESTS_EIGHTHS},
 };
-
-/// Limit on the inputs of one turn, in bytes. The last input may exceed it, by at most one frame of
-/// the largest size.
-pub(crate) const TURN_INPUT_BYTES: u64 = 1024 * 1024;
 
 /// Part of [`TURN_INPUT_BYTES`] that messages may take, so that requests get a share.
 const MESSAGE_BYTES: u64 = TURN_INPUT_BYTES / 4 * 3;
@@ -37,7 +34,7 @@ impl Shard {
         }
         let mut taken_bytes = 0;
         while taken_bytes < MESSAGE_BYTES
-            && self.backlog < MAX_BACKLOG
+            && self.replicas.backlog() < MAX_BACKLOG
             && self.work.is_below_eighths(MESSAGES_EIGHTHS)
             && let Some((message, bytes)) = inbox.next_message()
         {
@@ -56,12 +53,12 @@ impl Shard {
             self.step(Input::Request { connection, request }, now);
         }
         // While reads are owed, further requests wait in the inbox, where their age is limited.
-        while !self.owes_reads
+        while !self.replicas.owes_reads()
             && taken_bytes < TURN_INPUT_BYTES
             && self.work.is_below_eighths(REQUESTS_EIGHTHS)
             && let Some((taken, bytes)) = inbox.next_request(now.monotonic_us)
         {
-            self.requests += 1;
+            self.metrics.requests += 1;
             self.metrics.queue.record(now.monotonic_us.saturating_sub(taken.since_us));
             if taken.is_late {
                 self.work.input(0);

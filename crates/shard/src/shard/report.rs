@@ -2,17 +2,14 @@
 
 use palisade_clock::{Interval, Now, Timestamp};
 use palisade_control::{Decision, RangeMap};
-use palisade_replication::InvalidMessage;
+use palisade_replication::Context;
 use palisade_wire::{
-    ControlLease, DecisionStatus, ExecutorStatus, PeerAddress, PeerStatus, RangeId, RangeStatus,
-    Response, Role, ShardStatus, StorageStatus,
+    DecisionStatus, ExecutorStatus, PeerStatus, RangeId, RangeStatus, Response, Role, ShardStatus,
+    StorageStatus,
 };
 
-use super::{Shard, lent};
-use crate::{clock_health::ClockReport, drain::Drain, view::ReplicaView};
-
-/// Maximum number of decisions that a shard remembers.
-const MAX_DECISIONS: usize = 64;
+use super::Shard;
+use crate::view::ReplicaView;
 
 fn decision_status(decision: &Decision) -> DecisionStatus {
     DecisionStatus {
@@ -29,31 +26,11 @@ fn age_us(ts: Timestamp, now: Now) -> u64 {
 }
 
 impl Shard {
-    /// Remembers the changes of the range map that were applied in this turn. Only the leader
-    /// reports them.
-    pub(super) fn remember_decisions(&mut self) {
-        if self.effects.decisions.is_empty() {
-            return;
-        }
-        self.decisions.extend(self.effects.decisions.iter().cloned());
-        let surplus = self.decisions.len().saturating_sub(MAX_DECISIONS);
-        self.decisions.drain(..surplus);
-        let control = self.replicas.get(&RangeId::CONTROL);
-        if !control.is_some_and(|replica| replica.group.orders_writes()) {
-            self.effects.decisions.clear();
-        }
-    }
-
-    /// Counts and reports a message about the range map that no correct peer sends.
-    pub(super) fn report_invalid(&mut self, from: PeerAddress, reason: &'static str, now: Now) {
-        lent!(self, now).invalid(RangeId::CONTROL, InvalidMessage { from: Some(from), reason });
-    }
-
     /// Returns the status of the shard and its ranges.
     pub fn status(&self, now: Now) -> ShardStatus {
         let now_us = now.monotonic_us;
         let replicas = self.replicas.values();
-        let (me, peers) = (self.config.at, &self.peers);
+        let (me, peers) = (self.config.at, self.cluster.peers());
         let ranges = replicas.clone();
         let ranges = ranges.map(|replica| replica.group.status(&replica.descriptor, me, peers));
         // The replicas of a refused shard keep the state in which they have stopped.
@@ -63,21 +40,22 @@ impl Shard {
         let prepared = replicas.clone().filter_map(|replica| replica.prepared()).flatten();
         let oldest_ts = prepared.clone().map(|prepared| prepared.floor_ts).min();
         let unapplied = |view: ReplicaView<'_>| view.commit_index() - view.applied_index();
+        let disk_waits_since_us = self.throttle.disk_waits_since_us(&self.outbox);
         ShardStatus {
             at: self.config.at,
-            admission: self.admission.stage(),
-            log_syncs: self.log.syncs,
-            log_entries: self.appends,
-            log_bytes: self.log.bytes,
-            log_left_bytes: self.log.room.left_bytes(),
+            admission: self.cluster.admission().stage(),
+            log_syncs: self.throttle.log().syncs,
+            log_entries: self.outbox.appends(),
+            log_bytes: self.throttle.log().bytes,
+            log_left_bytes: self.throttle.log().room.left_bytes(),
             state_bytes: self.state_bytes(),
             storage: self.storage_status(now),
             compared_states: self.metrics.compared_states,
-            requests: self.requests,
-            fastest_sync_us: self.peers.fastest_sync_us(),
-            fastest_round_trip_us: self.peers.fastest_round_trip_us(),
-            slow_links: self.peers.slow_links(),
-            slowness: self.peers.slowness(),
+            requests: self.metrics.requests,
+            fastest_sync_us: peers.fastest_sync_us(),
+            fastest_round_trip_us: peers.fastest_round_trip_us(),
+            slow_links: peers.slow_links(),
+            slowness: peers.slowness(),
             rejections: self.metrics.rejections(),
             stages: self.metrics.stages(),
             applied_entries: self.metrics.applied,
@@ -92,11 +70,11 @@ impl Shard {
             clock_rejections: self.clock.rejections,
             invalid_messages: self.metrics.invalid_messages,
             messages_sent: self.metrics.messages_sent,
-            lost_nodes: self.lost_nodes(!is_refused, now),
-            decisions: self.decisions.iter().map(decision_status).collect(),
+            lost_nodes: self.cluster.lost_nodes(!is_refused, disk_waits_since_us, now),
+            decisions: self.controller.decisions().map(decision_status).collect(),
             peers: self.peer_status(now_us),
             ranges: ranges.collect(),
-            executor: self.executor.clone(),
+            executor: self.metrics.executor.clone(),
             clock: Some(self.clock.status(now)),
         }
     }
@@ -138,46 +116,12 @@ impl Shard {
         }
     }
 
-    /// Returns [`StorageStatus::shortened_histories`].
-    pub fn shortened_histories(&self) -> u64 {
-        self.disk.counters().shortened_histories
-    }
-
-    /// Counts the duration of a turn that [wrote](crate::ShardEffects::has_storage_work) to tables
-    /// or a checkpoint. Only [`Shard::status`] uses it.
-    pub fn record_storage_turn(&mut self, duration_us: u64) {
-        let metrics = &mut self.metrics;
-        metrics.storage_turns.record(duration_us);
-        metrics.longest_storage_turn_us = metrics.longest_storage_turn_us.max(duration_us);
-    }
-
-    /// Returns the number of Raft groups that this shard leads.
-    pub fn leaderships(&self) -> usize {
-        let roles = self.replicas.values().map(|replica| replica.group.role());
-        roles.filter(|role| *role == Role::Leader).count()
-    }
-
-    /// Returns a read-only view of a replica, or `None` if the range has none here.
-    pub fn view(&self, range: RangeId) -> Option<ReplicaView<'_>> {
-        self.replicas.get(&range).map(|replica| ReplicaView::new(replica))
-    }
-
-    /// Returns views of all replicas, ordered by range.
-    pub fn views(&self) -> impl Iterator<Item = ReplicaView<'_>> {
-        self.replicas.values().map(|replica| ReplicaView::new(replica))
-    }
-
-    /// Returns the range map, with all changes that have arrived here.
-    pub fn range_map(&self) -> &RangeMap {
-        &self.ranges
-    }
-
     fn peer_status(&self, now_us: u64) -> Vec<PeerStatus> {
         let link = |at| {
-            let silent_us = self.peers.echo_age_us(at, now_us);
+            let silent_us = self.cluster.peers().echo_age_us(at, now_us);
             PeerStatus { at, silent_us, lag_entries: 0, lag_bytes: 0 }
         };
-        let mut links: Vec<_> = self.peers.addresses().map(link).collect();
+        let mut links: Vec<_> = self.cluster.peers().addresses().map(link).collect();
         for replica in self.replicas.values() {
             for (follower, entries, bytes) in replica.group.follower_lags() {
                 let link = links.iter_mut().find(|link| link.at == follower);
@@ -192,58 +136,70 @@ impl Shard {
         links
     }
 
+    /// Returns how much memory the rows and entries of all replicas take, with the indexes and
+    /// cached blocks of their SSTables, in bytes, about.
+    pub fn memory_bytes(&self) -> u64 {
+        self.replicas.memory_bytes(&self.disk)
+    }
+
+    /// Returns [`StorageStatus::shortened_histories`].
+    pub fn shortened_histories(&self) -> u64 {
+        self.disk.counters().shortened_histories
+    }
+
+    /// Returns the number of Raft groups that this shard leads.
+    pub fn leaderships(&self) -> usize {
+        let roles = self.replicas.values().map(|replica| replica.group.role());
+        roles.filter(|role| *role == Role::Leader).count()
+    }
+
+    /// Returns true if the replica holds a lease, so that reads need no round to the others: as
+    /// Raft's leader, or as a member of a chain. False for unknown ranges.
+    pub fn is_leased(&self, range: RangeId, now: Now) -> bool {
+        let cx = Context { now_us: now.monotonic_us, peers: self.cluster.peers() };
+        let replica = self.replicas.get(range).filter(|_| self.cluster.is_admitted());
+        replica.is_some_and(|replica| replica.group.is_leased(cx))
+    }
+
+    /// Returns how many replicas need ticks at present.
+    pub fn active_replicas(&self) -> usize {
+        self.replicas.active().len()
+    }
+
+    /// Returns a read-only view of a replica, or `None` if the range has none here.
+    pub fn view(&self, range: RangeId) -> Option<ReplicaView<'_>> {
+        self.replicas.get(range).map(ReplicaView::new)
+    }
+
+    /// Returns views of all replicas, ordered by range.
+    pub fn views(&self) -> impl Iterator<Item = ReplicaView<'_>> {
+        self.replicas.values().map(ReplicaView::new)
+    }
+
+    /// Returns the range map, with all changes that have arrived here.
+    pub fn range_map(&self) -> &RangeMap {
+        self.cluster.ranges()
+    }
+
+    /// Counts the duration of a turn that [wrote](crate::ShardEffects::has_storage_work) to
+    /// SSTables or a checkpoint. Only [`Shard::status`] uses it.
+    pub fn record_storage_turn(&mut self, duration_us: u64) {
+        self.metrics.record_storage_turn(duration_us);
+    }
+
     /// Counts a request that the driver rejected with this response.
     pub fn record_rejected(&mut self, response: &Response) {
-        self.requests += 1;
+        self.metrics.requests += 1;
         self.metrics.count_rejection(response);
-    }
-
-    /// Takes in the state of the clock, which belongs to the next reading.
-    pub fn set_clock(&mut self, report: ClockReport) {
-        self.clock.report = report;
-    }
-
-    /// Holds back the reads and the replies at later timestamps. A new shard has no ceiling. When
-    /// `era` changes, the time may have begun again from the last ceiling.
-    pub fn set_ceiling(&mut self, ceiling_ts: Timestamp, era: u128) {
-        self.early_reads.ceiling_ts = ceiling_ts;
-        self.commit_wait.set_ceiling(ceiling_ts, era);
-    }
-
-    /// Returns the highest timestamp that the ceiling must cover so far.
-    pub fn wanted_ts(&self) -> Timestamp {
-        self.commit_wait.wanted_ts()
-    }
-
-    /// Returns the lease of range 0, if this shard holds it and has applied all earlier terms.
-    pub fn control_lease(&self, now: Now) -> Option<ControlLease> {
-        let control = self.replicas.get(&RangeId::CONTROL)?;
-        let is_current = control.last_applied() >= control.group.term_begin_index()?;
-        let nodes = control.control_state()?.map.nodes().iter();
-        (is_current && self.is_leased(RangeId::CONTROL, now)).then(|| ControlLease {
-            term: control.group.term(),
-            members: nodes.filter(|known| !known.is_removed).map(|known| known.node).collect(),
-            voters: control.group.members().0.iter().map(|voter| voter.node).collect(),
-        })
     }
 
     /// Sets the executor that [`Shard::status`] reports. It has no other effect.
     pub fn set_executor(&mut self, executor: ExecutorStatus) {
-        self.executor = executor;
+        self.metrics.executor = executor;
     }
 
     /// Sets how often the executor has entered the kernel, which [`Shard::status`] reports.
     pub fn set_kernel_entries(&mut self, entries: u64) {
-        self.executor.kernel_entries = entries;
-    }
-
-    /// Returns true if the clock's error exceeds `max_offset_us`, so that requests are rejected.
-    pub fn is_fenced(&self, now: Now) -> bool {
-        self.clock.problem(now).is_some()
-    }
-
-    /// Returns true once a planned stop has begun.
-    pub fn is_draining(&self) -> bool {
-        self.drain != Drain::Serving
+        self.metrics.executor.kernel_entries = entries;
     }
 }

@@ -1,17 +1,20 @@
-//! Passes clients' requests to the replicas that they are for.
+//! The order in which a request passes the owners of a shard.
 
-use palisade_clock::{Now, Timestamp};
-use palisade_control::{Change, Decision, Reason, Topology};
-use palisade_wire::{
-    ClockProblem, CommitProtocol, Mode, Operation, Outcome, Participant, PeerAddress, RangeId,
-    Rejection, Request, Response,
-};
+use palisade_clock::Now;
+use palisade_control::{Decision, Reason, RecoveryRequest, Topology};
+use palisade_wire::{Generation, Operation, Outcome, PeerAddress, RangeId, Rejection, Request};
 
-use super::{Shard, courier::is_reachable, lent};
+use super::{Parts, Shard};
 use crate::{
-    TestFault,
-    forwarding::Arrival,
+    cluster::controller::check_change,
+    protocol::range_messages::{PrepareRequest, RangeMessage, Vote},
+    requests::{
+        dispatch::{check_sequencer, dispatch},
+        forwarding::Arrival,
+    },
+    throttle::pacing::{Paced, Verdict},
     turn::{ConnectionId, RequestOrigin, Served},
+    work::WAITING_EIGHTHS,
 };
 
 impl Shard {
@@ -28,27 +31,10 @@ impl Shard {
         let copy = may_forward.then(|| operation.clone());
         let mut served = self.serve(origin, operation, now);
         if let (Err(Rejection::NotServing { hint: Some(to) }), Some(operation)) = (&served, copy) {
-            served = self.forward(origin, *to, operation, now);
+            let Self { requests, cluster, outbox, .. } = self;
+            served = requests.forward(origin, *to, operation, cluster.peers(), outbox, now);
         }
         self.answer(origin, served, now);
-    }
-
-    /// Passes a request on to the replica that serves it, if that is possible.
-    fn forward(
-        &mut self,
-        origin: RequestOrigin,
-        to: PeerAddress,
-        operation: Operation,
-        now: Now,
-    ) -> Result<Served, Rejection> {
-        let is_possible = to != self.config.at && is_reachable(&self.peers, to);
-        let range = operation.range().filter(|_| is_possible);
-        let Some(range) = range else { return Err(Rejection::NotServing { hint: Some(to) }) };
-        let session = (to, self.peers.session_of(to));
-        let (operation, now_us) = ((range, operation), now.monotonic_us);
-        let body = self.forwarding.forward(origin, session, operation, now_us);
-        self.hellos.push((to, body.ok_or(Rejection::Overloaded)?));
-        Ok(Served::Pending)
     }
 
     /// Starts a request that a peer passes on.
@@ -59,59 +45,84 @@ impl Shard {
         request: Request,
         now: Now,
     ) {
-        if to_session != self.admission.session() {
+        if to_session != self.cluster.admission().session() {
             return;
         }
-        match self.forwarding.take(from, &request, now.monotonic_us) {
+        match self.requests.receive_forwarded(from, &request, now) {
             Arrival::New(origin) => self.request(origin, request.operation, now),
             Arrival::Serving => {}
             Arrival::Late(origin) => self.answer(origin, Err(Rejection::Unknown), now),
         }
     }
 
-    /// Replies to the client whose request was passed on to a peer.
-    pub(super) fn receive_response(&mut self, from: PeerAddress, response: Response, now: Now) {
-        let Some(origin) = self.forwarding.answered(from, response.request_id) else { return };
-        let mut outcome = response.outcome;
-        // The reply would wait until then.
-        if outcome.visible_ts().is_some_and(|ts| !self.hlc.is_possible(ts, now.wall)) {
-            self.clock.rejections += 1;
-            outcome = Outcome::Rejected(Rejection::Unknown);
+    /// Serves the reads and writes whose wait has ended, as far as the turn's work allows.
+    pub(super) fn serve_waiting(&mut self, now: Now) {
+        while self.work.is_below_eighths(WAITING_EIGHTHS)
+            && let Some((origin, operation)) = self.requests.next_read(now)
+        {
+            self.work.input(0);
+            self.request(origin, operation, now);
         }
-        lent!(self, now).reply(origin, outcome);
+        self.requests.cover_reads(now);
+        self.throttle.begin_interval(&mut self.replicas, &self.disk, now);
+        while self.work.is_below_eighths(WAITING_EIGHTHS)
+            && let Some((verdict, held)) = self.throttle.next_write(now)
+        {
+            self.work.input(0);
+            self.carry_out(verdict, now);
+            let Some((range, votes)) = held else { continue };
+            for (from, vote) in votes {
+                self.deliver((from, range), RangeMessage::Vote(vote), now);
+            }
+        }
     }
 
-    /// Gives up the forwarded requests that will get no response, and repeats the others.
-    pub(super) fn tick_forwarded(&mut self, now: Now) {
-        let peers = &self.peers;
-        let is_live = |(to, session)| is_reachable(peers, to) && peers.session_of(to) == session;
-        let expired = self.forwarding.expire(now.monotonic_us, is_live);
-        self.hellos.extend(self.forwarding.repeats(now.monotonic_us));
-        let forgets = self.config.planted.is(TestFault::ForgetForwarded);
-        let rejection = if forgets { Rejection::Overloaded } else { Rejection::Unknown };
-        for origin in expired {
-            self.answer(origin, Err(rejection), now);
+    /// Serves or rejects a write that has passed the throttle.
+    pub(super) fn carry_out(&mut self, verdict: Verdict, now: Now) {
+        if let Verdict::Admitted(Paced::Request(origin, _)) = verdict
+            && self.requests.drain().rejects()
+        {
+            return self.answer(origin, Err(Rejection::Draining), now);
+        }
+        match self.throttle.recheck(verdict) {
+            Verdict::Admitted(Paced::Request(origin, operation)) => {
+                let served = self.serve_paced(origin, operation, now);
+                self.answer(origin, served, now);
+            }
+            Verdict::Admitted(Paced::Part { coordinator, range, request }) => {
+                self.deliver((coordinator, range), RangeMessage::Prepare(request), now);
+            }
+            Verdict::Refused(write) => self.refuse(write, now),
+        }
+    }
+
+    fn refuse(&mut self, write: Paced, now: Now) {
+        match write {
+            Paced::Request(origin, _) => self.answer(origin, Err(Rejection::LogFull), now),
+            Paced::Part { coordinator, range, request } => {
+                let PrepareRequest { txn, expires_ts, .. } = *request;
+                let vote = RangeMessage::Vote(Vote::new(txn, expires_ts, Err(Rejection::LogFull)));
+                self.with_replica(range, now, |_, turn| {
+                    turn.send_to_range(range, coordinator, 0, vote);
+                });
+            }
         }
     }
 
     /// Starts a request, and replies at once if its outcome is known already.
-    pub(super) fn request(&mut self, origin: RequestOrigin, operation: Operation, now: Now) {
+    fn request(&mut self, origin: RequestOrigin, operation: Operation, now: Now) {
         let served = self.serve(origin, operation, now);
         self.answer(origin, served, now);
     }
 
-    pub(super) fn answer(
-        &mut self,
-        origin: RequestOrigin,
-        served: Result<Served, Rejection>,
-        now: Now,
-    ) {
+    fn answer(&mut self, origin: RequestOrigin, served: Result<Served, Rejection>, now: Now) {
         let outcome = match served {
             Ok(Served::Pending) => return,
             Ok(Served::Done(outcome)) => outcome,
             Err(rejection) => Outcome::Rejected(rejection),
         };
-        lent!(self, now).reply(origin, outcome);
+        let (mut turn, _) = self.lend(now);
+        turn.reply(origin, outcome);
     }
 
     fn serve(
@@ -127,7 +138,7 @@ impl Shard {
             Operation::Versions => return Ok(Served::Done(Outcome::Versions(self.versions()))),
             _ => {}
         }
-        if self.drain.rejects() {
+        if self.requests.drain().rejects() {
             return Err(Rejection::Draining);
         }
         operation.check()?;
@@ -136,159 +147,88 @@ impl Shard {
                 let topology = Topology {
                     cluster_id: self.config.cluster_id,
                     nodes: self.config.nodes.clone(),
-                    ranges: self.ranges.clone(),
-                    now_ts: self.now_ts(now),
+                    ranges: self.cluster.ranges().clone(),
+                    now_ts: self.clock.now_ts(now),
                 };
                 return Ok(Served::Done(Outcome::RangeMap(topology.to_bytes())));
             }
             Operation::Recover(request) => return self.recover(&request, now),
-            Operation::KeepVersions { at_ts } => {
-                let latest_ts = Timestamp::from_physical_us(now.wall.latest_us);
-                if !self.protections.protect(at_ts.min(latest_ts), now) {
-                    return Err(Rejection::Collected);
-                }
-                return Ok(Served::Done(Outcome::Kept));
-            }
-            _ if !self.admission.is_admitted() => {
+            Operation::KeepVersions { at_ts } => return self.requests.keep_versions(at_ts, now),
+            _ if !self.cluster.is_admitted() => {
                 return Err(Rejection::NotServing { hint: None });
             }
             _ => {}
         }
-        // The limits of this shard's log do not concern a commit that another replica orders.
-        if let Operation::Commit { range, .. } | Operation::CommitDistributed { range, .. } =
-            &operation
-            && let Some(replica) = self.replicas.get(range)
-            && !replica.group.orders_writes()
-        {
-            return Err(Rejection::NotServing { hint: replica.group.leader() });
+        check_sequencer(&operation, &self.replicas)?;
+        match self.throttle.pass_request(origin, operation, now)? {
+            Some(operation) => self.serve_paced(origin, operation, now),
+            None => Ok(Served::Pending),
         }
-        self.pace_request(origin, operation, now)
     }
 
     /// Starts a request that the log has room for.
-    pub(super) fn serve_paced(
+    fn serve_paced(
         &mut self,
         origin: RequestOrigin,
         operation: Operation,
         now: Now,
     ) -> Result<Served, Rejection> {
-        match self.clock.problem(now) {
-            // The cause is a lack of peers, and no fault of a clock.
-            Some(ClockProblem::Starting | ClockProblem::Isolated) => {
-                return Err(Rejection::NotServing { hint: None });
+        self.clock.check(now)?;
+        match self.requests.pass(origin, operation, now)? {
+            None => Ok(Served::Pending),
+            Some(Operation::Finalize) => self.cluster.finalize(&self.replicas),
+            Some(Operation::Control(change)) => self.propose_change(origin, &change, now),
+            Some(operation) => {
+                let (mut turn, Parts { cluster, replicas, .. }) = self.lend(now);
+                dispatch(origin, operation, cluster.ranges(), replicas, &mut turn)
             }
-            Some(_) => return Err(Rejection::ClockUncertain),
-            None => {}
         }
-        if matches!(operation, Operation::Commit { .. } | Operation::CommitDistributed { .. }) {
-            // The ceiling then becomes durable beside the entry, and not after it.
-            self.commit_wait.want(Timestamp::from_physical_us(now.wall.latest_us));
-        }
-        if self.commit_wait.is_full() {
-            return Err(Rejection::Overloaded);
-        }
-        let hasty = self.config.planted.is(TestFault::HastySnapshots);
-        let Some(operation) = self.early_reads.pass(origin, operation, hasty, now)? else {
-            return Ok(Served::Pending);
-        };
-        let is_read = matches!(operation, Operation::Get { .. } | Operation::Scan { .. });
-        let served = match operation {
-            Operation::Commit { range, request, claim } => {
-                self.with_replica(range, now, |r, turn| r.commit(origin, request, claim, turn))
-            }
-            Operation::CommitDistributed { range, request, claim, participants, protocol } => {
-                // A range that does not exist would never vote.
-                let exists = |range| range != RangeId::CONTROL && self.ranges.get(range).is_some();
-                if !participants.iter().all(|participant| exists(participant.range)) {
-                    return Err(Rejection::WrongRange);
-                }
-                let protocol = self.protocol_for(&participants).unwrap_or(protocol);
-                self.with_replica(range, now, |r, turn| {
-                    r.commit_distributed(origin, request, claim, (participants, protocol), turn)
-                })
-            }
-            Operation::Prepare { coordinator, txn, expires_ts, part } => {
-                // A range that does not exist would never decide.
-                let is_known = self.ranges.get(coordinator).is_some();
-                if coordinator == RangeId::CONTROL || coordinator == part.range || !is_known {
-                    return Err(Rejection::WrongRange);
-                }
-                self.with_replica(part.range, now, |replica, turn| {
-                    replica.prepare_for_client(coordinator, (txn, expires_ts), part, turn)
-                })
-            }
-            Operation::Get { range, key, kind } => {
-                self.with_replica(range, now, |r, turn| r.get(origin, &key, kind, turn))
-            }
-            Operation::Scan { scan, kind } => {
-                self.with_replica(scan.range, now, |r, turn| r.scan(origin, scan, kind, turn))
-            }
-            Operation::Rollback { range, claim } => {
-                self.with_replica(range, now, |r, turn| r.rollback(claim, turn))
-            }
-            Operation::KeepLocks { range, claim } => {
-                self.with_replica(range, now, |r, turn| r.keep_locks(claim, turn))
-            }
-            Operation::Control(change) => {
-                let change = Change::from_bytes(&change).map_err(|_| Rejection::InvalidChange)?;
-                if !change.is_for_administrators() {
-                    return Err(Rejection::InvalidChange);
-                }
-                if let Change::AddNode { location, .. } = &change {
-                    if !self.may_add_nodes() {
-                        return Err(Rejection::NotConfigured);
-                    }
-                    if self.versions().cluster < location.oldest_version() {
-                        return Err(Rejection::InvalidChange);
-                    }
-                }
-                let proposed_us = self.clock.wall_us(now);
-                let decision = Decision { change, reason: Reason::Requested, proposed_us };
-                self.with_replica(RangeId::CONTROL, now, |r, turn| {
-                    r.propose(origin, decision.to_bytes(), turn)
-                })
-            }
-            Operation::Transfer { range, to } => {
-                self.with_replica(range, now, |replica, turn| replica.transfer(to, turn))
-            }
-            Operation::MarkRestore { range, mark } => {
-                self.with_replica(range, now, |r, turn| r.mark_restore(origin, mark, turn))
-            }
-            Operation::Finalize => Some(self.finalize()),
-            Operation::RangeMap
-            | Operation::Status
-            | Operation::Versions
-            | Operation::Recover(_)
-            | Operation::KeepVersions { .. } => {
-                unreachable!("they were answered above")
-            }
-        };
-        self.metrics.reads += u64::from(is_read && matches!(served, Some(Ok(_))));
+    }
+
+    /// Proposes an administrator's change of the range map.
+    fn propose_change(
+        &mut self,
+        origin: RequestOrigin,
+        change: &[u8],
+        now: Now,
+    ) -> Result<Served, Rejection> {
+        let change = check_change(change, &self.config, &self.cluster, &self.replicas)?;
+        let proposed_us = self.clock.wall_us(now);
+        let decision = Decision { change, reason: Reason::Requested, proposed_us };
+        let served = self.with_replica(RangeId::CONTROL, now, |control, turn| {
+            control.propose(origin, decision.to_bytes(), turn)
+        });
         served.unwrap_or(Err(Rejection::NotHere))
     }
 
-    /// Returns true if a node may be added. If the cluster began with this one alone, its
-    /// configuration must name another: see `admission`.
-    fn may_add_nodes(&self) -> bool {
-        let control = self.replicas.get(&RangeId::CONTROL);
-        let leads = control.is_some_and(|control| control.group.orders_writes());
-        let names_others = self.config.nodes.iter().any(|known| known.node != self.config.at.node);
-        !leads || names_others || self.admission.has_registrars()
+    /// Carries out a request of a recovery, and answers it with a survey.
+    fn recover(&mut self, request: &[u8], now: Now) -> Result<Served, Rejection> {
+        match self.cluster.check_recovery(request)? {
+            RecoveryRequest::Survey => {}
+            RecoveryRequest::Halt { first_term, lost, empty } => {
+                self.cluster.fence(lost, &mut self.config, &mut self.effects)?;
+                self.halt(Generation::of(first_term), &empty, now)?;
+            }
+            RecoveryRequest::Resume(map) => {
+                let (mut turn, Parts { cluster, replicas, clock, .. }) = self.lend(now);
+                cluster.resume(&map, clock.wall_us(now), replicas, &mut turn)?;
+            }
+        }
+        Ok(Served::Done(Outcome::Survey(self.cluster.survey(&self.replicas).to_bytes())))
     }
 
-    /// Returns the protocol of a commit if only one is sensible. Where a transaction has only read,
-    /// a leader votes without an entry in the classic protocol, so there is nothing to replicate in
-    /// parallel. The head of a chain needs one.
-    fn protocol_for(&self, participants: &[Participant]) -> Option<CommitProtocol> {
-        let is_raft = |range| self.ranges.get(range).is_some_and(|known| known.mode == Mode::Raft);
-        let mut parts = participants.iter();
-        let have_read = parts.all(|part| part.commit.is_empty() && is_raft(part.range));
-        have_read.then_some(CommitProtocol::Classic)
-    }
-
-    /// Returns the clock's reading for a client's start, or `None` while it is too uncertain.
-    fn now_ts(&self, now: Now) -> Option<Timestamp> {
-        let is_sure = !self.is_fenced(now);
-        is_sure.then(|| Timestamp::from_physical_us(now.wall.reading_us()))
+    /// Halts all replicas below the generation `first`, and creates those of `empty`.
+    fn halt(&mut self, first: Generation, empty: &[RangeId], now: Now) -> Result<(), Rejection> {
+        let ranges: Vec<_> = self.replicas.ranges().chain(empty.iter().copied()).collect();
+        for range in ranges {
+            let known = self.cluster.ranges().get(range).ok_or(Rejection::InvalidChange)?.clone();
+            let halted = known.halted(first).ok_or(Rejection::InvalidChange)?;
+            if !self.replicas.contains(range) {
+                self.add_replica(&halted, now);
+                self.with_replica(range, now, |replica, _| replica.descriptor = known);
+            }
+            self.with_replica(range, now, |replica, turn| replica.halt(&halted, turn));
+        }
+        Ok(())
     }
 }

@@ -6,7 +6,7 @@ use palisade_storage::{Engine, Wanted};
 use palisade_wire::PeerAddress;
 
 use super::reader::StateReader;
-use crate::{messages::SnapshotMessage, state::Built};
+use crate::{protocol::messages::SnapshotMessage, state::Built};
 
 /// The other replica of a transfer, and the number of its stream.
 pub(crate) type Transfer = (PeerAddress, u64);

@@ -7,7 +7,7 @@ use palisade_replication::SnapshotPart;
 use palisade_storage::{Damaged, Disk, Engine, Export, LoadedRows, TableReadId, Wanted};
 
 use super::checkpoint::SnapshotInProgress;
-use crate::messages::SnapshotMessage;
+use crate::protocol::messages::SnapshotMessage;
 
 /// Parts for one replica that are being read, or are not acknowledged.
 pub(super) const WINDOW_PARTS: usize = 4;

@@ -31,7 +31,7 @@ use super::{
     receiving::Receiving,
     sending::{Content, NextParts, Sending, WINDOW_PARTS},
 };
-use crate::{config::ReplicaConfig, messages::SnapshotMessage};
+use crate::{config::ReplicaConfig, protocol::messages::SnapshotMessage};
 
 /// How long a receiver waits for the checkpoint with its tables, in microseconds, while the shard
 /// writes no table. The log may have no room for a checkpoint until the receiver has caught up.

@@ -9,7 +9,7 @@ use palisade_wire::{PeerAddress, RangeId, WireError};
 
 use crate::{
     Recovered, Replayed,
-    admission::{self, Admission},
+    cluster::admission::{self, Admission},
     replay::SHARD_RECORD,
 };
 

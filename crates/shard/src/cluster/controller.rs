@@ -1,0 +1,199 @@
+//! The part of a shard in the repair of chains and in moves: it reports to the control plane, or
+//! leads that and proposes the changes.
+
+use std::collections::VecDeque;
+
+use palisade_control::{Balance, Change, Decision, RangeReport, Repairs, ShardReport};
+use palisade_replication::InvalidMessage;
+use palisade_wire::{PeerAddress, RangeId, Rejection};
+
+use super::Cluster;
+use crate::{
+    config::ShardConfig,
+    protocol::range_messages::RangeMessage,
+    replicas::Replicas,
+    turn::{ShardEffects, Turn},
+};
+
+/// Interval between two reports about the same findings, in microseconds.
+const REPORT_US: u64 = 50_000;
+
+/// Interval between two reports of lost nodes, in microseconds.
+const REPORT_LOST_US: u64 = 500_000;
+
+/// Maximum number of ranges in one report.
+const MAX_REPORTS: usize = 1_024;
+
+/// Maximum number of decisions that a shard remembers.
+const MAX_DECISIONS: usize = 64;
+
+/// A shard's reports to the control plane, and its decisions while it leads that.
+#[derive(Debug)]
+pub(crate) struct Controller {
+    me: PeerAddress,
+    /// The time after which the replicas of a lost node move.
+    rebuild_after_us: u64,
+    /// Reports of replicas, if this shard leads the control plane's range.
+    repairs: Repairs,
+    /// What is known of nodes that are lost, if this shard leads the control plane's range.
+    balance: Balance,
+    /// The latest changes of the range map, if this shard has a replica of the control plane's
+    /// range.
+    decisions: VecDeque<Decision>,
+    /// When the next reports are due, and how many were sent.
+    next_report: (u64, u32),
+}
+
+impl Controller {
+    pub(crate) fn new(config: &ShardConfig) -> Self {
+        Self {
+            me: config.at,
+            rebuild_after_us: config.rebuild_after_us,
+            repairs: Repairs::new(config.round_trip_us),
+            balance: Balance::default(),
+            decisions: VecDeque::new(),
+            next_report: (0, 0),
+        }
+    }
+
+    /// Reports what is to be changed about the ranges of this shard, if it is due.
+    pub(crate) fn report_ranges(
+        &mut self,
+        cluster: &Cluster,
+        replicas: &Replicas,
+        disk_waits_since_us: Option<u64>,
+        turn: &mut Turn<'_>,
+    ) {
+        let now = turn.now;
+        let (due_us, sent) = self.next_report;
+        if now.monotonic_us < due_us {
+            return;
+        }
+        let hears_control_range = cluster.hears_control_range();
+        let cx = turn.context();
+        // Only active replicas have something to report.
+        let replicas = replicas.active();
+        let me = self.me;
+        let reports =
+            replicas.filter_map(|replica| replica.group.report(&replica.descriptor, me, cx));
+        let is_credible = |report: &RangeReport| hears_control_range || !report.blames();
+        let ranges: Vec<_> = reports.filter(is_credible).take(MAX_REPORTS).collect();
+        let lost = cluster.lost_nodes(hears_control_range, disk_waits_since_us, now);
+        let report = ShardReport { ranges, lost };
+        if report == ShardReport::default() {
+            self.next_report = (0, 0);
+            return;
+        }
+        let pause_us = if report.ranges.is_empty() { REPORT_LOST_US } else { REPORT_US };
+        self.next_report = (now.monotonic_us + pause_us, sent + 1);
+        let message = RangeMessage::Reports(report.to_bytes());
+        turn.send_to_range(RangeId::CONTROL, RangeId::CONTROL, sent, message);
+    }
+
+    /// Takes in reports for the control plane, whose range is led here.
+    pub(crate) fn receive_reports(
+        &mut self,
+        from: PeerAddress,
+        to_range: RangeId,
+        reports: &[u8],
+        turn: &mut Turn<'_>,
+    ) {
+        // A node that can't be worked with would blame the others.
+        let node = PeerAddress { node: from.node, ..self.me };
+        let is_missing = node != self.me && turn.peers.is_missing(node);
+        if to_range == RangeId::CONTROL {
+            let Ok(ShardReport { mut ranges, mut lost }) = ShardReport::from_bytes(reports) else {
+                let message = InvalidMessage { from: Some(from), reason: "an invalid report" };
+                return turn.invalid(to_range, message);
+            };
+            ranges.retain(|report| !is_missing || !report.blames());
+            lost.retain(|node| !is_missing || *node == from.node);
+            for report in ranges {
+                self.repairs.report(from, report, turn.now.monotonic_us);
+            }
+            lost.into_iter().for_each(|node| self.repairs.report_lost(node, turn.now.monotonic_us));
+        }
+    }
+
+    /// Proposes the changes that follow from the reports, if the control plane's range is led here.
+    /// `proposed_us` dates them for the operator.
+    pub(crate) fn change_ranges(
+        &mut self,
+        cluster: &Cluster,
+        replicas: &mut Replicas,
+        proposed_us: u64,
+        turn: &Turn<'_>,
+    ) {
+        if !replicas.sequences(RangeId::CONTROL) {
+            self.balance.clear();
+            return self.repairs.clear();
+        }
+        // Without a majority, the same changes would be proposed again and again.
+        let control = &replicas[RangeId::CONTROL].group;
+        if control.commit_index() < control.last_index() {
+            return;
+        }
+        let (ranges, peers, now_us) = (cluster.ranges(), turn.peers, turn.now.monotonic_us);
+        let repairs = &self.repairs;
+        let is_live = |node| {
+            !peers.is_silent(node) && cluster.takes_part(node) && !repairs.is_lost(node, now_us)
+        };
+        let patience_us = self.rebuild_after_us;
+        let mut changes = self.balance.next_changes(ranges, is_live, patience_us, now_us);
+        changes.extend(self.repairs.next_changes(ranges, now_us));
+        for (change, reason) in changes {
+            let decision = Decision { change, reason, proposed_us };
+            // A change that is refused now is proposed again.
+            let control = replicas.touch(RangeId::CONTROL).expect("it is led here");
+            let _ = control.group.propose(decision.to_bytes(), turn.context());
+        }
+    }
+
+    /// Remembers the changes of the range map that were applied in this turn. Only the leader
+    /// reports them.
+    pub(crate) fn remember_decisions(&mut self, replicas: &Replicas, effects: &mut ShardEffects) {
+        if effects.decisions.is_empty() {
+            return;
+        }
+        self.decisions.extend(effects.decisions.iter().cloned());
+        let surplus = self.decisions.len().saturating_sub(MAX_DECISIONS);
+        self.decisions.drain(..surplus);
+        if !replicas.sequences(RangeId::CONTROL) {
+            effects.decisions.clear();
+        }
+    }
+
+    /// Returns the latest changes of the range map, oldest first.
+    pub(crate) fn decisions(&self) -> impl Iterator<Item = &Decision> {
+        self.decisions.iter()
+    }
+}
+
+/// Decodes an administrator's change of the range map, and checks that it may be proposed.
+pub(crate) fn check_change(
+    change: &[u8],
+    config: &ShardConfig,
+    cluster: &Cluster,
+    replicas: &Replicas,
+) -> Result<Change, Rejection> {
+    let change = Change::from_bytes(change).map_err(|_| Rejection::InvalidChange)?;
+    if !change.is_for_administrators() {
+        return Err(Rejection::InvalidChange);
+    }
+    if let Change::AddNode { location, .. } = &change {
+        if replicas.sequences(RangeId::CONTROL) && !may_add_nodes(config, cluster) {
+            return Err(Rejection::NotConfigured);
+        }
+        if cluster.versions().cluster < location.oldest_version() {
+            return Err(Rejection::InvalidChange);
+        }
+    }
+    Ok(change)
+}
+
+/// Returns true if a node may be added. If the cluster began with this one alone, its
+/// configuration must name another: see `admission`.
+fn may_add_nodes(config: &ShardConfig, cluster: &Cluster) -> bool {
+    let names_others = config.nodes.iter().any(|known| known.node != config.at.node);
+    names_others || cluster.admission().has_registrars()
+}

@@ -1,0 +1,106 @@
+//! Finds the receivers of messages between ranges.
+//!
+//! The sender knows a range and not the replica that sequences its writes. It uses the shard that
+//! last sent a message of that range. If that is suspected, and for every second try, it uses the
+//! live replicas of the range in turn. A replica that follows passes the message on to its leader.
+//! So the time of a search does not depend on the number of nodes.
+//!
+//! Two shards of different nodes have a connection only if they have the same number. So a message
+//! goes to the shard of that number on the receiver's node, which passes it on within the process.
+
+use std::collections::BTreeMap;
+
+use palisade_control::RangeDescriptor;
+use palisade_replication::Peers;
+use palisade_wire::{NodeProblem, PeerAddress, RangeId};
+
+use crate::{config::ShardConfig, replicas::Replicas};
+
+/// The sequencers of other ranges, as far as this shard knows them.
+#[derive(Debug, Default)]
+pub(super) struct Courier {
+    /// The shard that last sent a message of each range: it sequences the writes.
+    sequencers: BTreeMap<RangeId, PeerAddress>,
+    /// How far the search for the sequencer of each range has come.
+    searches: BTreeMap<RangeId, SequencerSearch>,
+}
+
+impl Courier {
+    /// Records that a message of `range` came from the shard `from`.
+    pub(super) fn record_sequencer(&mut self, range: RangeId, from: PeerAddress) {
+        self.sequencers.insert(range, from);
+    }
+
+    /// Returns the shard that probably sequences the writes of a range, or after `tries` without an
+    /// answer another one that may know it.
+    pub(super) fn sequencer_of(
+        &mut self,
+        descriptor: &RangeDescriptor,
+        tries: u32,
+        config: &ShardConfig,
+        peers: &Peers,
+        replicas: &Replicas,
+    ) -> Option<PeerAddress> {
+        let RangeDescriptor { members, placement, is_moving, .. } = descriptor;
+        let (me, range) = (config.at, descriptor.range);
+        let first = *members.first()?;
+        // A replica here may have been removed, and know an earlier leader only. Only shard 0 has a
+        // replica of the control plane's range.
+        let here = || match replicas.get(range) {
+            Some(replica) => replica.group.leader(),
+            None if range == RangeId::CONTROL => {
+                members.iter().copied().find(|member| member.node == me.node)
+            }
+            None => None,
+        };
+        let known = self.sequencers.get(&range).copied().or_else(here).unwrap_or(first);
+        let is_live = |at: &PeerAddress| {
+            at.node == me.node || is_reachable(peers, PeerAddress { node: at.node, ..me })
+        };
+        if tries.is_multiple_of(2) && is_live(&known) {
+            return Some(known);
+        }
+        let search = self.searches.entry(range).or_default();
+        // A Raft group whose placement has changed twice may be on nodes that the map does not
+        // name. The replicas of a range are shards with the same number.
+        if *is_moving && tries % 4 == 3 {
+            let all = config.nodes.iter().map(|node| PeerAddress { node: node.node, ..first });
+            let live: Vec<_> = all.filter(is_live).collect();
+            return search.next_node(&live).or(Some(known));
+        }
+        let new = placement.replicas.iter().filter(|replica| !members.contains(replica));
+        let live: Vec<_> = members.iter().chain(new).copied().filter(is_live).collect();
+        // A suspicion may be wrong.
+        search.next_replica(&live).or(Some(known))
+    }
+}
+
+/// Returns true if heartbeats pass both ways, or the peer has only just started to send them.
+pub(crate) fn is_reachable(peers: &Peers, peer: PeerAddress) -> bool {
+    peers.is_heard(peer) && peers.loss_of(peer) != Some(NodeProblem::Silent)
+}
+
+/// How many shards were asked for the sequencer of a range. All messages for the range share the
+/// counts, so a transaction continues the search where the last one ended it.
+#[derive(Debug, Default)]
+struct SequencerSearch {
+    replicas: usize,
+    nodes: usize,
+}
+
+impl SequencerSearch {
+    /// Returns the next of the range's live replicas in turn, or `None` if there are none.
+    fn next_replica(&mut self, live: &[PeerAddress]) -> Option<PeerAddress> {
+        next_of(live, &mut self.replicas)
+    }
+
+    /// The same for the shards of all live nodes.
+    fn next_node(&mut self, live: &[PeerAddress]) -> Option<PeerAddress> {
+        next_of(live, &mut self.nodes)
+    }
+}
+
+fn next_of(candidates: &[PeerAddress], asked: &mut usize) -> Option<PeerAddress> {
+    *asked = asked.wrapping_add(1);
+    Some(candidates[asked.checked_rem(candidates.len())?])
+}

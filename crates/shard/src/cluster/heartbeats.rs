@@ -1,0 +1,192 @@
+//! Sends and receives the heartbeats of a shard, which decide whose other messages count.
+
+use palisade_clock::Now;
+use palisade_control::MapUpdate;
+use palisade_replication::{InvalidMessage, Revocation};
+use palisade_wire::{Mode, NodeId, NodeVersions, PeerAddress, RangeId};
+
+use super::Cluster;
+use crate::{
+    outbox::Outbox,
+    protocol::messages::{Hello, PeerBody},
+    replicas::Replicas,
+    throttle::Throttle,
+    turn::Turn,
+};
+
+/// A shard whose writes have waited for this long reports its own node as lost, in microseconds.
+const HUNG_DISK_US: u64 = 5_000_000;
+
+impl Cluster {
+    /// Builds the heartbeats that are due. They must carry the revocations of this turn, so every
+    /// replica must have ended its turn before.
+    pub(crate) fn send_heartbeats(
+        &mut self,
+        replicas: &mut Replicas,
+        throttle: &Throttle,
+        outbox: &mut Outbox,
+        now: Now,
+    ) {
+        let ranges_version = self.ranges_version;
+        let due = self.peers.heartbeats(now.monotonic_us);
+        if due.is_empty() {
+            return;
+        }
+        let is_fit = throttle.accepts_peers() && self.peers.slowness().is_none();
+        let disk_waits_since_us = throttle.disk_waits_since_us(outbox);
+        let leaderships = self.spreading.announced(is_fit, disk_waits_since_us, replicas, now);
+        for (to, heartbeat) in due {
+            let (incarnation, registered) = self.admission.introduction(to);
+            let shape_checksum = self.admission.shape_checksum();
+            let is_admitted = self.admission.is_admitted();
+            let hello = Hello {
+                shape_checksum,
+                incarnation,
+                registered,
+                is_admitted,
+                leaderships,
+                ranges_version,
+                heartbeat,
+                marks: self.admission.marks_for(to),
+            };
+            outbox.send(to, PeerBody::Hello(hello));
+        }
+    }
+
+    /// Queues the revocations of a group in `mode` for the next heartbeats.
+    pub(crate) fn revoke(
+        &mut self,
+        revoked: impl Iterator<Item = (PeerAddress, Revocation)>,
+        mode: Mode,
+    ) {
+        for (peer, revocation) in revoked {
+            self.peers.revoke(peer, revocation);
+            if mode == Mode::Chain {
+                self.peers.hasten_heartbeat(peer);
+            }
+        }
+    }
+
+    /// Checks the sender of a message. Returns whether it has restarted, or `None` if the message
+    /// must be dropped.
+    pub(crate) fn check_sender(
+        &mut self,
+        (from, session): (PeerAddress, u64),
+        versions: NodeVersions,
+        body: &PeerBody,
+        outbox: &mut Outbox,
+        now: Now,
+    ) -> Option<bool> {
+        match body {
+            PeerBody::Hello(hello) if hello.shape_checksum != self.admission.shape_checksum() => {
+                self.other_shape = Some(from);
+                None
+            }
+            PeerBody::Hello(hello) => {
+                self.update_range_map_of(from, hello, outbox);
+                let is_valid = self.meet(from, hello, versions, now);
+                is_valid.then(|| self.peers.observe(from, session)).flatten()
+            }
+            // The session of a sender that is not linked may be that of a copy.
+            PeerBody::Ranges(_) => self.peers.knows(from).then_some(false),
+            _ if self.admission.is_linked(from) => self.peers.observe(from, session),
+            _ => None,
+        }
+    }
+
+    /// Takes in a heartbeat of a linked peer. Returns the revocations for the replicas here.
+    pub(crate) fn receive_hello(
+        &mut self,
+        from: PeerAddress,
+        hello: &Hello,
+        versions: NodeVersions,
+        now: Now,
+    ) -> Vec<Revocation> {
+        self.upgrade.receive(from.node, versions);
+        let revocations = self.peers.receive(from, &hello.heartbeat, now.monotonic_us);
+        self.spreading.receive(from, hello);
+        if self.is_admitted() { revocations } else { Vec::new() }
+    }
+
+    /// Takes in changes of the range map that a peer has sent.
+    pub(crate) fn receive_ranges(
+        &self,
+        from: PeerAddress,
+        updates: &[u8],
+        versions: NodeVersions,
+        turn: &mut Turn<'_>,
+    ) {
+        if self.joins_too_early(versions) {
+            // The sender repeats them after each heartbeat.
+            return;
+        }
+        let Ok(mut updates) = MapUpdate::from_bytes(updates) else {
+            let reason = "invalid changes of the range map";
+            return turn.invalid(RangeId::CONTROL, InvalidMessage { from: Some(from), reason });
+        };
+        updates.retain(|update| self.ranges.lacks(update));
+        // For every shard of this node, including this one.
+        turn.effects.installs.append(&mut updates);
+    }
+
+    /// Returns the nodes whose shard of this number is unavailable. Includes this node if its disk
+    /// hangs. Names other nodes only if `hears_control_range`.
+    pub(crate) fn lost_nodes(
+        &self,
+        hears_control_range: bool,
+        disk_waits_since_us: Option<u64>,
+        now: Now,
+    ) -> Vec<NodeId> {
+        let others = self.peers.addresses().map(|peer| peer.node);
+        let mut lost: Vec<_> =
+            others.filter(|node| hears_control_range && self.peers.is_silent(*node)).collect();
+        if disk_waits_since_us.is_some_and(|us| us + HUNG_DISK_US <= now.monotonic_us) {
+            lost.push(self.me.node);
+        }
+        lost
+    }
+
+    /// Returns true if this node hears most members of the control plane's range. If not, the fault
+    /// is probably on its own side.
+    pub(super) fn hears_control_range(&self) -> bool {
+        let Some(control) = self.ranges.get(RangeId::CONTROL) else { return false };
+        let on_this_shard = |member: &PeerAddress| PeerAddress { node: member.node, ..self.me };
+        let is_heard = |peer: &PeerAddress| *peer == self.me || self.peers.is_heard(*peer);
+        // While the range moves, one or the other may decide.
+        [&control.members, &control.placement.replicas].into_iter().any(|members| {
+            let heard = members.iter().map(on_this_shard).filter(is_heard).count();
+            2 * heard > members.len()
+        })
+    }
+
+    /// Returns true if a node is this one, or was admitted as of its last heartbeat.
+    pub(super) fn takes_part(&self, node: NodeId) -> bool {
+        node == self.me.node || self.spreading.is_admitted(PeerAddress { node, ..self.me })
+    }
+
+    /// Sends the range map to a peer whose heartbeat shows an older one.
+    fn update_range_map_of(&self, peer: PeerAddress, hello: &Hello, outbox: &mut Outbox) {
+        if hello.ranges_version < self.ranges_version && self.peers.knows(peer) {
+            let updates = MapUpdate::to_bytes(&self.ranges.updates());
+            outbox.send(peer, PeerBody::Ranges(updates));
+        }
+    }
+
+    /// Compares logs with the sender of a heartbeat. Returns true if the heartbeat counts.
+    fn meet(&mut self, from: PeerAddress, hello: &Hello, versions: NodeVersions, now: Now) -> bool {
+        // Another incarnation is another log than the one that is registered for the address.
+        let is_registered = self.admission.receive(from, hello.incarnation, hello.registered);
+        if !is_registered || !self.peers.knows(from) {
+            return false;
+        }
+        let meeting = self.admission.receive_marks(from, hello.marks, now.monotonic_us);
+        if meeting.is_reply_due {
+            self.peers.hasten_heartbeat(from);
+        }
+        if self.admission.refusal().is_some() {
+            // A copy of version 19 can record its refusal only at a later version.
+            self.upgrade.receive(from.node, versions);
+        }
+        meeting.is_valid
+    }
+}

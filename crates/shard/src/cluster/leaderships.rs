@@ -1,0 +1,157 @@
+//! Spreads the leaderships of ranges over the nodes.
+//!
+//! The problem: a node that restarts leads nothing afterwards, and the others have all of its work.
+//! So each heartbeat tells how many ranges the shard leads, and a shard that leads at least two
+//! more than another for some time passes it one. No shard has to know who leads what.
+
+use std::collections::BTreeMap;
+
+use palisade_clock::Now;
+use palisade_replication::Peers;
+use palisade_wire::{PeerAddress, RangeId, Role};
+
+use crate::{protocol::messages::Hello, replicas::Replicas};
+
+/// How long leaderships must be uneven, in microseconds. Shorter if replicas move earlier.
+const PATIENCE_US: u64 = 30_000_000;
+
+/// Interval between two transfers, in microseconds.
+const INTERVAL_US: u64 = 1_000_000;
+
+/// A sync of the log that takes this long is slow, in microseconds. A write may wait for two, and
+/// leaders give up their leadership then.
+const SLOW_SYNC_US: u64 = 150_000;
+
+/// Entries that the next leader may lack.
+const MAX_MISSING: u64 = 1_000;
+
+/// How long a shard with a slow disk accepts no leaderships, in microseconds.
+const RECOVERY_US: u64 = 120_000_000;
+
+/// What a peer said in its last heartbeat.
+#[derive(Clone, Copy, Debug)]
+struct PeerLoad {
+    /// It takes part in its groups.
+    is_admitted: bool,
+    /// The number of ranges that it leads, or `u32::MAX` if it should lead no more.
+    leaderships: u32,
+}
+
+/// The leaderships of the peers, and the schedule of transfers.
+#[derive(Debug, Default)]
+pub(super) struct Spreading {
+    /// The time after which lost replicas move. With `u64::MAX`, leaderships never move either.
+    rebuild_after_us: u64,
+    loads: BTreeMap<PeerAddress, PeerLoad>,
+    next_look_us: u64,
+    /// Since when this shard has led too many ranges.
+    since_us: Option<u64>,
+    /// Until when it accepts no leaderships.
+    refuses_until_us: u64,
+}
+
+impl Spreading {
+    pub(super) fn new(rebuild_after_us: u64) -> Self {
+        Self { rebuild_after_us, ..Self::default() }
+    }
+
+    /// Takes in the load that a heartbeat announces.
+    pub(super) fn receive(&mut self, from: PeerAddress, hello: &Hello) {
+        let Hello { is_admitted, leaderships, .. } = *hello;
+        self.loads.insert(from, PeerLoad { is_admitted, leaderships });
+    }
+
+    pub(super) fn forget(&mut self, peer: PeerAddress) {
+        self.loads.remove(&peer);
+    }
+
+    pub(super) fn is_admitted(&self, peer: PeerAddress) -> bool {
+        self.loads.get(&peer).is_some_and(|load| load.is_admitted)
+    }
+
+    /// Refuses leaderships for some time after a slow sync of the log.
+    pub(super) fn record_sync(&mut self, took_us: u64, now_us: u64) {
+        if took_us >= SLOW_SYNC_US {
+            self.refuses_until_us = now_us + RECOVERY_US;
+        }
+    }
+
+    /// Returns the number of leaderships for heartbeats, or `u32::MAX` if this shard should lead no
+    /// more. `is_fit` is false if its log lacks room, or it is slower than its peers.
+    pub(super) fn announced(
+        &self,
+        is_fit: bool,
+        disk_waits_since_us: Option<u64>,
+        replicas: &mut Replicas,
+        now: Now,
+    ) -> u32 {
+        let is_slow = now.monotonic_us < self.refuses_until_us
+            || disk_waits_since_us.is_some_and(|us| us + SLOW_SYNC_US <= now.monotonic_us);
+        // Damaged replicas are always active.
+        if !is_fit || is_slow || replicas.active().any(|replica| replica.is_damaged()) {
+            return u32::MAX;
+        }
+        u32::try_from(replicas.count_leaderships()).expect("ranges are numbered so")
+    }
+
+    /// Returns a range and the peer with the fewest leaderships, if this shard has had too many for
+    /// some time.
+    pub(super) fn next_transfer(
+        &mut self,
+        replicas: &mut Replicas,
+        peers: &Peers,
+        random: &mut fastrand::Rng,
+        now: Now,
+    ) -> Option<(RangeId, PeerAddress)> {
+        let now_us = now.monotonic_us;
+        if self.rebuild_after_us == u64::MAX || now_us < self.next_look_us {
+            return None;
+        }
+        self.next_look_us = now_us + INTERVAL_US;
+        let candidates = self.successors(replicas, peers);
+        if candidates.is_empty() {
+            self.since_us = None;
+            return None;
+        }
+        let since_us = *self.since_us.get_or_insert(now_us);
+        if now_us - since_us < PATIENCE_US.min(self.rebuild_after_us) {
+            return None;
+        }
+        // Another one each time, as a transfer may be refused.
+        random.choice(candidates)
+    }
+
+    /// Returns the ranges led here that another voter could lead, which leads at least two fewer
+    /// and holds nearly all entries. The voters are those that lead the fewest.
+    fn successors(&self, replicas: &mut Replicas, peers: &Peers) -> Vec<(RangeId, PeerAddress)> {
+        let own = replicas.count_leaderships();
+        if self.loads.values().all(|load| load.leaderships as usize + 1 >= own) {
+            return Vec::new();
+        }
+        let load_of = |peer: PeerAddress| {
+            let load = self.loads.get(&peer).filter(|load| load.is_admitted)?;
+            let leaderships = load.leaderships as usize;
+            (leaderships.saturating_add(1) < own && peers.is_heard(peer)).then_some(leaderships)
+        };
+        let mut candidates = Vec::new();
+        for (range, replica) in replicas.iter() {
+            // A new leader of the control plane's range would forget which nodes are lost.
+            let may_move = range != RangeId::CONTROL && replica.descriptor.is_in_place();
+            if !may_move || replica.group.role() != Role::Leader {
+                continue;
+            }
+            let (voters, _) = replica.group.members();
+            for (peer, missing, _) in replica.group.follower_lags() {
+                if missing <= MAX_MISSING
+                    && voters.contains(&peer)
+                    && let Some(load) = load_of(peer)
+                {
+                    candidates.push((load, range, peer));
+                }
+            }
+        }
+        let fewest = candidates.iter().map(|(load, ..)| *load).min();
+        candidates.retain(|(load, ..)| Some(*load) == fewest);
+        candidates.into_iter().map(|(_, range, peer)| (range, peer)).collect()
+    }
+}

@@ -1,0 +1,154 @@
+//! Answers the requests of a recovery from a lost majority: see `docs/design/recovery.md`.
+
+use palisade_control::{
+    Change, Decision, MapUpdate, NodeDescriptor, RangeMap, Reason, RecoveryRequest, Survey,
+};
+use palisade_wire::{ClusterVersion, Generation, PeerAddress, RangeId, Rejection};
+
+use super::Cluster;
+use crate::{
+    TestFault,
+    config::ShardConfig,
+    replicas::Replicas,
+    turn::{ShardEffects, Turn},
+};
+
+/// Changes of the range map that one request proposes, at most. The next request continues.
+const MAX_CHANGES: usize = 1_024;
+
+/// Prepared transactions in a survey, at most, and as many decisions. A survey must fit a frame.
+const MAX_TRANSACTIONS: usize = 8 * 1_024;
+
+impl Cluster {
+    /// Decodes a request of a recovery, and checks that this shard can carry it out.
+    pub(crate) fn check_recovery(&self, request: &[u8]) -> Result<RecoveryRequest, Rejection> {
+        let is_unknown = |range: &RangeId| self.ranges.get(*range).is_none();
+        match RecoveryRequest::from_bytes(request).map_err(|_| Rejection::InvalidChange)? {
+            RecoveryRequest::Survey => Ok(RecoveryRequest::Survey),
+            _ if self.versions().cluster < ClusterVersion::RECORDED_VERSIONS => {
+                Err(Rejection::InvalidChange)
+            }
+            _ if !self.is_admitted() => Err(Rejection::NotServing { hint: None }),
+            RecoveryRequest::Halt { empty, .. } if empty.iter().any(is_unknown) => {
+                Err(Rejection::InvalidChange)
+            }
+            request => Ok(request),
+        }
+    }
+
+    /// Removes the lost nodes. Refuses while one is heard: it may hold a lease.
+    pub(crate) fn fence(
+        &mut self,
+        lost: Vec<NodeDescriptor>,
+        config: &mut ShardConfig,
+        effects: &mut ShardEffects,
+    ) -> Result<(), Rejection> {
+        let is_lost = |NodeDescriptor { node, is_removed, .. }: &NodeDescriptor| {
+            let at = PeerAddress { node: *node, ..self.me };
+            *is_removed && at != self.me && !self.peers.is_heard(at)
+        };
+        if !lost.iter().all(is_lost) {
+            return Err(Rejection::InvalidChange);
+        }
+        self.install_recorded_nodes();
+        lost.into_iter().for_each(|node| self.install_node(node, config, effects));
+        Ok(())
+    }
+
+    /// Fences the nodes that the log records as removed. Call it at the start.
+    pub(crate) fn restore_fence(&mut self, config: &mut ShardConfig, effects: &mut ShardEffects) {
+        let mut removed = self.admission.added_nodes().to_vec();
+        removed.retain(|known| known.is_removed && !self.planted.is(TestFault::ForgetFence));
+        if !removed.is_empty() {
+            self.install_recorded_nodes();
+            removed.into_iter().for_each(|node| self.install_node(node, config, effects));
+        }
+    }
+
+    /// Adds the nodes in the record to the map, which lacks them until range 0 has sent them. The
+    /// record is rewritten from the map when a node changes.
+    fn install_recorded_nodes(&mut self) {
+        for node in self.admission.added_nodes() {
+            self.ranges.install(&MapUpdate::Node(node.clone()));
+        }
+    }
+
+    /// Installs a node here at once, and through the driver in all shards of this node.
+    fn install_node(
+        &mut self,
+        node: NodeDescriptor,
+        config: &mut ShardConfig,
+        effects: &mut ShardEffects,
+    ) {
+        let update = MapUpdate::Node(node);
+        self.install(&update, config);
+        effects.installs.push(update);
+    }
+
+    /// Continues range 0 from the replica here. Once that leads, proposes the descriptors of `map`
+    /// that its log lacks. That of range 0 comes last, so this replica stays the only voter.
+    pub(crate) fn resume(
+        &self,
+        map: &RangeMap,
+        proposed_us: u64,
+        replicas: &mut Replicas,
+        turn: &mut Turn<'_>,
+    ) -> Result<(), Rejection> {
+        let next = &map.ranges()[0];
+        let control = replicas.get(RangeId::CONTROL).filter(|control| {
+            let (last_term, last_index) = control.survey().last();
+            let is_origin = next.origin.as_ref().is_some_and(|origin| {
+                (origin.term, origin.founders.as_slice()) == (last_term, &[self.me])
+                    && origin.index <= last_index
+            });
+            let generation = Generation::of(control.group.term());
+            generation == next.generation()
+                || generation < next.generation() && control.group.is_halted() && is_origin
+        });
+        let mut logged = control.and_then(|it| it.logged_map()).ok_or(Rejection::InvalidChange)?;
+        let mut updates = map.updates();
+        updates.rotate_left(usize::from(next.was_recovered()));
+        let missing = updates.into_iter().filter(|update| logged.supersede(update));
+        let control = replicas.touch(RangeId::CONTROL).expect("its map was just read");
+        control.install(next, turn);
+        for update in missing.take(MAX_CHANGES) {
+            let change = Change::Recover(update.into());
+            let decision = Decision { change, reason: Reason::Requested, proposed_us };
+            if control.group.propose(decision.to_bytes(), turn.context()).is_err() {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the state of this shard, from which a recovery is planned.
+    pub(crate) fn survey(&self, replicas: &Replicas) -> Survey {
+        let mut map = self.ranges.clone();
+        let recorded = self.admission.added_nodes();
+        let logged = replicas.get(RangeId::CONTROL).and_then(|it| it.logged_map());
+        let nodes = recorded.iter().cloned().map(MapUpdate::Node);
+        for update in logged.iter().flat_map(RangeMap::updates).chain(nodes) {
+            map.supersede(&update);
+        }
+        let mut replicas: Vec<_> = replicas.values().map(|replica| replica.survey()).collect();
+        let (mut prepared_left, mut decided_left) = (MAX_TRANSACTIONS, MAX_TRANSACTIONS);
+        for replica in &mut replicas {
+            replica.prepared.truncate(prepared_left);
+            replica.decided.truncate(decided_left);
+            prepared_left -= replica.prepared.len();
+            decided_left -= replica.decided.len();
+        }
+        let heard = self.peers.addresses().filter(|peer| self.peers.is_heard(*peer));
+        let is_fenced = |known: &&NodeDescriptor| known.is_removed && self.admission.is_recorded();
+        Survey {
+            at: self.me,
+            cluster_version: self.versions().cluster.0,
+            is_admitted: self.admission.is_admitted(),
+            heard: heard.map(|peer| peer.node).collect(),
+            fenced: recorded.iter().filter(is_fenced).map(|known| known.node).collect(),
+            is_recovering: self.ranges.is_recovering(),
+            map,
+            replicas,
+        }
+    }
+}

@@ -1,0 +1,180 @@
+//! Creates and drops replicas, as the range map places them, and meets the nodes that it adds.
+//!
+//! A replica is dropped when its range has moved away: its memory and its log are freed. What
+//! remains is its `Departure` in the record of the shard. Without that, a later replica at the
+//! same address could vote twice in a term, or for a candidate that lacks entries which the earlier
+//! replica has confirmed.
+
+use std::collections::BTreeMap;
+
+use palisade_base::Work;
+use palisade_clock::Now;
+use palisade_control::{MapUpdate, NodeDescriptor, RangeDescriptor};
+use palisade_replication::{Context, RecoveredGroup, raft};
+use palisade_storage::Disk;
+use palisade_wire::{ClusterVersion, Generation, Mode, NodeId, PeerAddress, RangeId};
+
+use super::Cluster;
+use crate::{
+    TestFault,
+    config::{ShardConfig, ShardError},
+    recovery::Recovery,
+    replica::Replica,
+    replicas::Replicas,
+};
+
+impl Cluster {
+    /// Creates the replicas of a start from the `groups` in the log.
+    pub(crate) fn recover_replicas(
+        &self,
+        mut groups: BTreeMap<RangeId, RecoveredGroup>,
+        config: &ShardConfig,
+        disk: &mut Disk,
+        random: &mut fastrand::Rng,
+        now: Now,
+    ) -> Result<Replicas, ShardError> {
+        let (mut replicas, mut removals, ranges) = (BTreeMap::new(), Vec::new(), &self.ranges);
+        for descriptor in ranges.ranges() {
+            let recovered = groups.remove(&descriptor.range);
+            let departure = match self.admission.departure(descriptor.range) {
+                Some((_, false)) => {
+                    // The replica was dropped. Its log may have survived that.
+                    removals.extend(recovered.map(|_| descriptor.range));
+                    continue;
+                }
+                departure => departure.map(|(departure, _)| departure),
+            };
+            // Replicas that were added later have written something. Others are created on request.
+            let is_first = departure.is_none() && descriptor.members.contains(&config.at);
+            if is_first || recovered.is_some() {
+                let recovery = Recovery { descriptor, ranges, recovered, departure, is_first };
+                let (of_replicas, now_us) = (config.of_replicas(), now.monotonic_us);
+                let replica = recovery.replica(of_replicas, disk, random, now_us)?;
+                replicas.insert(descriptor.range, replica);
+            }
+        }
+        Ok(Replicas::new(replicas, removals))
+    }
+
+    /// Installs a change of the range map. That of a node changes the node list of `config` too.
+    pub(crate) fn install(&mut self, update: &MapUpdate, config: &mut ShardConfig) {
+        self.ranges.install(update);
+        self.ranges_version = self.ranges.version();
+        if matches!(update, MapUpdate::Node(_)) {
+            self.apply_node_changes(config);
+        }
+    }
+
+    /// Applies the node list of the range map: connects to added nodes and forgets removed ones.
+    /// Records the addresses of added nodes in the log, because the next start needs them before it
+    /// can reach range 0.
+    fn apply_node_changes(&mut self, config: &mut ShardConfig) {
+        let removed = self.ranges.nodes().iter().filter(|known| known.is_removed);
+        for NodeDescriptor { node, .. } in removed {
+            config.nodes.retain(|known| known.node != *node);
+            let peer = PeerAddress { node: *node, ..self.me };
+            self.peers.remove(peer);
+            self.spreading.forget(peer);
+        }
+        let nodes = self.ranges.nodes().iter();
+        let added = nodes.filter(|known| known.location.is_some() && !known.is_removed);
+        let mut added: Vec<_> = added.cloned().collect();
+        for node in config.add_nodes(&added) {
+            self.peers.add(PeerAddress { node, ..self.me });
+        }
+        // The record keeps removed nodes fenced over a restart. Version 19 would connect to them.
+        if self.versions().cluster >= ClusterVersion::RECORDED_VERSIONS {
+            added.extend(self.ranges.nodes().iter().filter(|known| known.is_removed).cloned());
+        }
+        self.admission.set_added_nodes(added, self.me.node);
+    }
+
+    /// Returns true if a node was removed from the cluster. If it is this one, it must stop.
+    pub(crate) fn is_removed(&self, node: NodeId) -> bool {
+        self.ranges.node(node).is_some_and(|known| known.is_removed)
+    }
+
+    /// Marks the replica of a range that has moved away. Returns true if a chain was placed here,
+    /// and needs a replica. A Raft replica is created when its leader's first entries arrive.
+    pub(crate) fn follow_placement(
+        &self,
+        descriptor: &RangeDescriptor,
+        replicas: &mut Replicas,
+    ) -> bool {
+        let (exists, is_placed) = (replicas.contains(descriptor.range), descriptor.is_at(self.me));
+        if exists && !is_placed {
+            replicas.mark_leaving(descriptor.range);
+        }
+        !exists && is_placed && self.may_begin(descriptor)
+    }
+
+    /// Returns true if a chain may have an empty replica here. After a start, the changes of the
+    /// map arrive again: earlier ones may call a replica a full member that was dropped since.
+    fn may_begin(&self, descriptor: &RangeDescriptor) -> bool {
+        let RangeDescriptor { range, mode, epoch, .. } = *descriptor;
+        let left_in = self.admission.departure(range).map_or(0, |(departure, _)| departure.term);
+        let is_full_copy = descriptor.full_copies().contains(&self.me);
+        let is_safe = left_in <= epoch && !is_full_copy;
+        mode == Mode::Chain && (is_safe || self.planted.is(TestFault::ReviveReplicas))
+    }
+
+    /// Returns the descriptor for a new replica if a Raft leader sends entries for a range that has
+    /// none here: the leader has added this shard to the group.
+    pub(crate) fn requested_replica(
+        &self,
+        range: RangeId,
+        body: &raft::Body,
+        replicas: &Replicas,
+    ) -> Option<RangeDescriptor> {
+        let asked = matches!(body, raft::Body::Append { .. });
+        if !asked || replicas.contains(range) {
+            return None;
+        }
+        let left_in = self.admission.departure(range).map_or(0, |(departure, _)| departure.term);
+        let is_wanted = |known: &&RangeDescriptor| {
+            let is_latest = Generation::of(left_in) <= known.generation();
+            known.mode == Mode::Raft && known.is_at(self.me) && is_latest
+        };
+        self.ranges.get(range).filter(is_wanted).cloned()
+    }
+
+    /// Creates an empty replica in the generation of a descriptor.
+    pub(crate) fn create_replica(
+        &mut self,
+        descriptor: &RangeDescriptor,
+        config: &ShardConfig,
+        disk: &mut Disk,
+        random: &mut fastrand::Rng,
+        now: Now,
+    ) -> Box<Replica> {
+        let range = descriptor.range;
+        let mut departure = self.admission.returned(range);
+        if self.planted.is(TestFault::ForgetDepartures) {
+            departure = None;
+        }
+        // The log of range 0 begins with the first range map.
+        let shape = self.admission.shape().filter(|_| range == RangeId::CONTROL);
+        let first = shape.map(|shape| shape.bootstrap.range_map());
+        let ranges = first.as_ref().unwrap_or(&self.ranges);
+        let recovery = Recovery { descriptor, ranges, recovered: None, departure, is_first: false };
+        let (config, now_us) = (config.of_replicas(), now.monotonic_us);
+        let replica = recovery.replica(config, disk, random, now_us);
+        let mut replica = replica.expect("nothing recovered, nothing to misread");
+        // Without its epoch, a member of a chain would begin in the first one after a restart.
+        let cx = Context { now_us: now.monotonic_us, peers: &self.peers };
+        replica.group.write_state(cx);
+        replica
+    }
+
+    /// Drops the replicas that have left, and records their departures.
+    pub(crate) fn drop_replicas(
+        &mut self,
+        replicas: &mut Replicas,
+        disk: &mut Disk,
+        work: &mut Work,
+    ) {
+        replicas.drop_leaving(self.me, disk, work, |range, departure| {
+            self.admission.left(range, departure);
+        });
+    }
+}

@@ -1,0 +1,89 @@
+//! Decides which replicas write parts of their checkpoints in a turn.
+
+use palisade_clock::Timestamp;
+use palisade_wire::RangeId;
+
+use crate::{
+    replica::{Replica, Urgency},
+    replicas::{Replicas, round_robin},
+    throttle::{Throttle, thresholds::MemoryLimits},
+    turn::Turn,
+};
+
+/// Requests the checkpoint that frees most memory, if changed rows or entries take too much.
+/// Many ranges may do that together, although no checkpoint of theirs is due.
+pub(crate) fn release_memory(replicas: &mut Replicas, limits: MemoryLimits, turn: &Turn<'_>) {
+    let total = replicas.memory();
+    let has_many_changes = total.unflushed_bytes > limits.flush_bytes();
+    let is_due = has_many_changes || total.entries_bytes / 2 > limits.pinned_bytes();
+    if !is_due || replicas.touched().iter().any(|range| urgency(*range, replicas, turn).is_some()) {
+        return;
+    }
+    let released_bytes = |replica: &Replica| match has_many_changes {
+        true => replica.counted_memory.unflushed_bytes,
+        false => replica.releasable_entries_bytes(turn.now.monotonic_us),
+    };
+    let released = replicas.iter().map(|(range, replica)| (released_bytes(replica), range));
+    if let Some((_, range)) = released.filter(|(bytes, _)| *bytes > 0).max() {
+        replicas.touch(range).expect("it was just found").release_memory(!has_many_changes);
+    }
+}
+
+/// Writes parts of checkpoints, up to a limit. The limit is for all ticks of a turn together,
+/// so a late turn writes no more than others.
+///
+/// One checkpoint is completed before the next begins: a crash makes the ones in progress
+/// worthless, and the room of the log counts on the loss of one. Those that were requested, to
+/// release the log, come first.
+pub(crate) fn advance_checkpoints(
+    replicas: &mut Replicas,
+    throttle: &Throttle,
+    protected_ts: Timestamp,
+    turn: &mut Turn<'_>,
+) {
+    if throttle.holds_writes() {
+        replicas.for_each_touched(|replica| replica.request_for_kept_changes(turn));
+    }
+    let in_turn = round_robin(replicas.touched(), replicas.last_checkpoint());
+    let mut due: Vec<_> =
+        in_turn.filter_map(|range| Some((urgency(range, replicas, turn)?, range))).collect();
+    due.sort_by_key(|(urgency, _)| *urgency);
+    let limit_bytes = turn.log_reserve.checkpoint_turn_bytes();
+    let mut written_bytes = 0;
+    for (_, range) in due {
+        let replica = &replicas[range];
+        if replica.engine().is_flushing() {
+            replicas.select_for_checkpoint(range);
+            return;
+        }
+        // A checkpoint frees more log than it takes, but only later. It must not fill the log.
+        let room = turn.log_room.without(written_bytes);
+        if !room.accepts_checkpoint(replica.checkpoint_left_bytes(), turn.log_reserve) {
+            continue;
+        }
+        let replica = replicas.select_for_checkpoint(range);
+        while written_bytes < limit_bytes {
+            let part_bytes = replica.advance_checkpoint(protected_ts, turn);
+            turn.work.keys(0, part_bytes as usize);
+            turn.effects.has_storage_work |= part_bytes > 0;
+            written_bytes += part_bytes;
+            if part_bytes == 0 || !replica.is_taking_checkpoint() {
+                break;
+            }
+        }
+        if written_bytes >= limit_bytes || replica.is_taking_checkpoint() {
+            return;
+        }
+    }
+}
+
+/// Returns why a replica writes a part of a checkpoint, or `None` if it must not. While the log
+/// has little room, a checkpoint that was not requested waits, unless its rows go to SSTables.
+fn urgency(range: RangeId, replicas: &Replicas, turn: &Turn<'_>) -> Option<Urgency> {
+    let (replica, room) = (&replicas[range], turn.log_room);
+    let must_wait = || {
+        room.is_slow(turn.log_reserve) && replica.log_share(turn.disk).releasable_bytes == 0
+            || room.must_rewrite_first(replica.checkpoint_left_bytes(), replicas.state_size())
+    };
+    replica.checkpoint_urgency().filter(|urgency| *urgency < Urgency::HasGrown || !must_wait())
+}

@@ -1,0 +1,121 @@
+//! Background work: decides whose checkpoint, flush, merge, eviction or scrub runs next.
+
+pub(crate) mod checkpoints;
+mod eviction;
+mod file_size;
+mod histories;
+mod scrub;
+mod sstable_writes;
+
+use palisade_clock::{Now, Timestamp};
+use palisade_storage::{Disk, LoadedRows};
+use palisade_wire::RangeId;
+
+use crate::{
+    config::ShardConfig,
+    replicas::Replicas,
+    throttle::{Throttle, thresholds::MemoryLimits},
+    turn::Turn,
+};
+use eviction::Eviction;
+use file_size::FileSize;
+use histories::Histories;
+use scrub::Scrub;
+use sstable_writes::{SsTableWrites, begin_waiting_merges};
+
+/// The schedules of a shard's background work.
+#[derive(Debug)]
+pub(crate) struct Maintenance {
+    writes: SsTableWrites,
+    eviction: Eviction,
+    scrub: Scrub,
+    file_size: FileSize,
+    histories: Histories,
+}
+
+impl Maintenance {
+    /// Creates the schedules of a shard that has recovered `ranges` replicas.
+    pub(crate) fn new(
+        config: &ShardConfig,
+        memory: MemoryLimits,
+        ranges: usize,
+        random: &mut fastrand::Rng,
+        now: Now,
+    ) -> Self {
+        Self {
+            writes: SsTableWrites::new(config.planted),
+            eviction: Eviction::new(memory),
+            scrub: Scrub::new(config.scrub_us, ranges, random, now),
+            file_size: FileSize::new(config),
+            histories: Histories::new(config.history_us),
+        }
+    }
+
+    /// Begins the work that is due at a tick. Versions that a read at `protected_ts` sees are kept.
+    pub(crate) fn tick(
+        &mut self,
+        replicas: &mut Replicas,
+        throttle: &Throttle,
+        protected_ts: Timestamp,
+        durable_appends: u64,
+        random: &mut fastrand::Rng,
+        turn: &mut Turn<'_>,
+    ) {
+        self.scrub.advance(replicas, turn.disk, random, turn.now);
+        begin_waiting_merges(replicas, turn.disk);
+        self.file_size.shrink(replicas, turn.disk, turn.now);
+        self.histories.release(replicas, throttle, protected_ts, durable_appends, turn);
+        self.file_size.retry_growth(turn.growth, turn.disk, turn.now);
+    }
+
+    /// Writes this turn's share of the flush and of the merge in progress.
+    pub(crate) fn write_sstables(
+        &mut self,
+        replicas: &mut Replicas,
+        throttle: &Throttle,
+        turn: &mut Turn<'_>,
+    ) {
+        self.writes.advance(replicas, throttle, turn);
+    }
+
+    /// Queues the merge of a range, unless it is queued already.
+    pub(crate) fn queue_merge(&mut self, range: RangeId) {
+        self.writes.queue_merge(range);
+    }
+
+    /// Returns the microseconds until more rows can be written to SSTables, or `None` if none can.
+    pub(crate) fn next_us(
+        &self,
+        replicas: &Replicas,
+        disk: &Disk,
+        throttle: &Throttle,
+    ) -> Option<u64> {
+        self.writes.next_us(replicas, throttle.stalls_writes(replicas, disk))
+    }
+
+    /// Evicts rows at the end of a turn, if they exceed their limit.
+    pub(crate) fn evict(&mut self, replicas: &mut Replicas, disk: &Disk) {
+        self.eviction.end_turn(replicas, disk);
+    }
+
+    /// Keeps rows that were read without a turn, and evicts others for them.
+    pub(crate) fn keep(
+        &mut self,
+        range: RangeId,
+        rows: &LoadedRows,
+        replicas: &mut Replicas,
+        disk: &Disk,
+    ) {
+        self.eviction.keep(range, rows, replicas, disk);
+    }
+
+    /// Returns the memory that was free for more rows after the last eviction.
+    pub(crate) fn memory_left_bytes(&self) -> u64 {
+        self.eviction.left_bytes()
+    }
+
+    /// Returns true if the last eviction left the rows far above their limit.
+    pub(crate) fn exceeds_memory(&self) -> bool {
+        self.eviction.is_exceeded()
+    }
+}

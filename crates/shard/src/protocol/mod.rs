@@ -1,0 +1,4 @@
+//! The messages between shards and between ranges, and their encodings.
+
+pub(crate) mod messages;
+pub(crate) mod range_messages;

@@ -1,0 +1,417 @@
+//! The replicas of a shard: which of them run in a turn, and their totals of log and memory.
+//!
+//! Invariants:
+//! - Each range in `touched`, `active` and `unfinished` has a replica.
+//! - The totals are the sums of the replicas' `counted_bytes` and `counted_memory`.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    mem,
+    ops::{Bound, Index},
+};
+
+use palisade_base::Work;
+use palisade_clock::Timestamp;
+use palisade_control::MapUpdate;
+use palisade_replication::{Append, Departure};
+use palisade_storage::{Discarded, Disk, Evicted, LoadedRows, TableProgress};
+use palisade_wire::{PeerAddress, RangeId, Role};
+
+use crate::{
+    config::DamagedTable,
+    outbox::Outbox,
+    protections::Protections,
+    protocol::messages::PeerBody,
+    replica::Replica,
+    throttle::usage::{MemoryUse, StateSize},
+    turn::{ShardEffects, Turn},
+};
+
+/// All replicas of a shard, ordered by range.
+#[derive(Debug)]
+pub(crate) struct Replicas {
+    /// Boxed, because nodes of the map are often half empty.
+    replicas: BTreeMap<RangeId, Box<Replica>>,
+    /// Replicas that were called in this turn.
+    touched: BTreeSet<RangeId>,
+    /// Replicas that need ticks. The others are idle and cost nothing.
+    active: BTreeSet<RangeId>,
+    /// Replicas with work that the last turn left over.
+    unfinished: BTreeSet<RangeId>,
+    /// Replicas whose ranges have moved away.
+    leaving: BTreeSet<RangeId>,
+    /// Ranges whose replicas were dropped, and whose log is still to be freed.
+    removals: Vec<RangeId>,
+    /// States of replicas that were dropped. They are dropped in steps.
+    dropped: Discarded,
+    /// A replica has reads that can be answered and were not, because the work was used up.
+    owes_reads: bool,
+    /// Committed entries that are not applied, over all replicas.
+    backlog: usize,
+    /// The replica that used up the work of the last turn. The next turn ends with it.
+    last_ended: RangeId,
+    /// The replica that wrote the last checkpoint part. The next turn starts after it.
+    last_checkpoint: RangeId,
+    /// What rewriting the states of all replicas takes.
+    state: StateSize,
+    memory: MemoryUse,
+    /// Cached number of ranges whose writes this shard sequences. `None` after a replica has run.
+    leaderships: Option<usize>,
+}
+
+impl Replicas {
+    /// Takes over the recovered replicas. `removals` are dropped ones whose log has survived.
+    pub(crate) fn new(
+        mut replicas: BTreeMap<RangeId, Box<Replica>>,
+        removals: Vec<RangeId>,
+    ) -> Self {
+        replicas.values_mut().for_each(|replica| replica.counted_bytes = replica.state_bytes());
+        Self {
+            state: StateSize::of(replicas.values().map(|replica| replica.counted_bytes)),
+            replicas,
+            touched: BTreeSet::new(),
+            active: BTreeSet::new(),
+            unfinished: BTreeSet::new(),
+            leaving: BTreeSet::new(),
+            removals,
+            dropped: Discarded::default(),
+            owes_reads: false,
+            backlog: 0,
+            last_ended: RangeId::CONTROL,
+            last_checkpoint: RangeId::CONTROL,
+            memory: MemoryUse::default(),
+            leaderships: None,
+        }
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.replicas.len()
+    }
+
+    pub(crate) fn contains(&self, range: RangeId) -> bool {
+        self.replicas.contains_key(&range)
+    }
+
+    pub(crate) fn get(&self, range: RangeId) -> Option<&Replica> {
+        self.replicas.get(&range).map(Box::as_ref)
+    }
+
+    /// Returns a replica without making it run in this turn, unlike [`Replicas::touch`].
+    pub(crate) fn get_mut(&mut self, range: RangeId) -> Option<&mut Replica> {
+        self.replicas.get_mut(&range).map(Box::as_mut)
+    }
+
+    pub(crate) fn ranges(&self) -> impl Iterator<Item = RangeId> {
+        self.replicas.keys().copied()
+    }
+
+    pub(crate) fn values(&self) -> impl Iterator<Item = &Replica> + Clone {
+        self.replicas.values().map(Box::as_ref)
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (RangeId, &Replica)> {
+        self.replicas.iter().map(|(range, replica)| (*range, replica.as_ref()))
+    }
+
+    /// Returns the first replica whose range is `range` or a later one.
+    pub(crate) fn first_from(&mut self, range: RangeId) -> Option<(RangeId, &mut Replica)> {
+        self.replicas.range_mut(range..).next().map(|(range, replica)| (*range, replica.as_mut()))
+    }
+
+    /// Returns true if the replica here sequences the writes of a range.
+    pub(crate) fn sequences(&self, range: RangeId) -> bool {
+        self.get(range).is_some_and(|replica| replica.group.orders_writes())
+    }
+
+    /// Returns the number of ranges whose writes this shard sequences, or would.
+    pub(crate) fn count_leaderships(&mut self) -> usize {
+        let roles = self.replicas.values().map(|replica| replica.group.role());
+        let leads = |role: &Role| matches!(role, Role::Leader | Role::Head | Role::Single);
+        *self.leaderships.get_or_insert_with(|| roles.filter(leads).count())
+    }
+
+    /// Returns a replica for a call whose effects leave at the end of this turn.
+    pub(crate) fn touch(&mut self, range: RangeId) -> Option<&mut Replica> {
+        let replica = self.replicas.get_mut(&range)?;
+        self.touched.insert(range);
+        Some(replica)
+    }
+
+    /// Returns the ranges whose replicas were called in this turn.
+    pub(crate) fn touched(&self) -> &BTreeSet<RangeId> {
+        &self.touched
+    }
+
+    pub(crate) fn for_each_touched(&mut self, mut call: impl FnMut(&mut Replica)) {
+        for range in &self.touched {
+            call(self.replicas.get_mut(range).expect("only replicas are touched"));
+        }
+    }
+
+    /// Returns a replica for a call that the next tick continues.
+    pub(crate) fn activate(&mut self, range: RangeId) -> Option<&mut Replica> {
+        let replica = self.replicas.get_mut(&range)?;
+        self.active.insert(range);
+        Some(replica)
+    }
+
+    /// Makes the next tick reach the replicas for which `wants_tick` returns true.
+    pub(crate) fn activate_if(&mut self, mut wants_tick: impl FnMut(&mut Replica) -> bool) {
+        for (range, replica) in &mut self.replicas {
+            if wants_tick(replica) {
+                self.active.insert(*range);
+            }
+        }
+    }
+
+    /// Returns the replicas that need ticks.
+    pub(crate) fn active(&self) -> impl ExactSizeIterator<Item = &Replica> {
+        self.active.iter().map(|range| &self[*range])
+    }
+
+    /// Ticks the active replicas, and the idle ones too if `wakes_all`. Versions that a read at
+    /// `oldest_ts` sees are kept.
+    pub(crate) fn tick(&mut self, wakes_all: bool, oldest_ts: Timestamp, turn: &mut Turn<'_>) {
+        if wakes_all {
+            self.touched.extend(self.replicas.keys());
+        } else {
+            self.touched.extend(&self.active);
+        }
+        self.for_each_touched(|replica| replica.tick(oldest_ts, turn));
+    }
+
+    /// Takes the ranges whose turn must end: those that were called, and those with work that the
+    /// last turn left over. Also returns the range that goes last, so that each is the first to use
+    /// the turn's work in some turn.
+    pub(crate) fn take_due(&mut self) -> (BTreeSet<RangeId>, RangeId) {
+        let mut ranges = mem::take(&mut self.touched);
+        ranges.append(&mut self.unfinished);
+        if !ranges.is_empty() {
+            self.leaderships = None;
+        }
+        (self.owes_reads, self.backlog) = (false, 0);
+        (ranges, self.last_ended)
+    }
+
+    /// Ends the turn of a replica, passes its writes and messages to the outbox, and returns it.
+    /// `memory_bytes` is the limit for all replicas together.
+    pub(crate) fn end_turn(
+        &mut self,
+        range: RangeId,
+        memory_bytes: u64,
+        protections: &mut Protections,
+        outbox: &mut Outbox,
+        turn: &mut Turn<'_>,
+    ) -> &Replica {
+        let memory_share_bytes = memory_bytes / self.replicas.len() as u64;
+        let replica = self.replicas.get_mut(&range).expect("only replicas are touched");
+        let (had_work, known) = (turn.work.is_left(), turn.effects.installs.len());
+        let oldest_ts = protections.oldest_ts(turn.now);
+        let read_ts = replica.end_turn(outbox.appends(), oldest_ts, outbox.replica_effects(), turn);
+        let changes = &turn.effects.installs[known..];
+        if range == RangeId::CONTROL && replica.group.orders_writes() && !changes.is_empty() {
+            // Heartbeats would spread the changes too, but later.
+            let changes = MapUpdate::to_bytes(changes);
+            for peer in turn.peers.addresses() {
+                outbox.send(peer, PeerBody::Ranges(changes.clone()));
+            }
+        }
+        if replica.is_unfinished() {
+            self.unfinished.insert(range);
+            self.owes_reads |= replica.owes_reads();
+            self.backlog += replica.backlog();
+        }
+        let state_bytes = replica.state_bytes();
+        self.state.replace(replica.counted_bytes, state_bytes);
+        replica.counted_bytes = state_bytes;
+        replica.count_memory(&mut self.memory);
+        replica.engine_mut().set_memory_share(memory_share_bytes);
+        if let Some(read_ts) = read_ts {
+            // The client may read more at this timestamp.
+            protections.protect(read_ts, turn.now);
+        }
+        if replica.wants_ticks(turn) {
+            self.active.insert(range);
+        } else {
+            self.active.remove(&range);
+            replica.group.shrink_effects();
+        }
+        outbox.collect(range, replica.group.last_unsynced(), turn);
+        if had_work && !turn.work.is_left() {
+            self.last_ended = range;
+        }
+        replica
+    }
+
+    /// Returns true if the last turn left work over that needs no further input.
+    pub(crate) fn is_unfinished(&self) -> bool {
+        !self.unfinished.is_empty()
+    }
+
+    /// Returns true if the last turn had no work left for reads that can be answered.
+    pub(crate) fn owes_reads(&self) -> bool {
+        self.owes_reads
+    }
+
+    /// Returns the number of committed entries that are not applied.
+    pub(crate) fn backlog(&self) -> usize {
+        self.backlog
+    }
+
+    /// Returns true if no request waits in a replica.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.values().all(Replica::is_idle)
+    }
+
+    /// Returns the range that wrote the last checkpoint part.
+    pub(crate) fn last_checkpoint(&self) -> RangeId {
+        self.last_checkpoint
+    }
+
+    /// Makes a replica the one that writes checkpoint parts, and returns it.
+    pub(crate) fn select_for_checkpoint(&mut self, range: RangeId) -> &mut Replica {
+        self.last_checkpoint = range;
+        self.get_mut(range).expect("only replicas take checkpoints")
+    }
+
+    /// Returns the replica that wrote the last checkpoint part.
+    pub(crate) fn checkpoint_writer(&self) -> Option<&Replica> {
+        self.get(self.last_checkpoint)
+    }
+
+    /// Returns how much log a rewrite of all states takes.
+    pub(crate) fn state_size(&self) -> StateSize {
+        self.state
+    }
+
+    /// Finds the largest replica, which may have become smaller.
+    pub(crate) fn measure_largest(&mut self) {
+        let bytes = self.replicas.values().map(|replica| replica.counted_bytes);
+        self.state.largest_bytes = bytes.max().unwrap_or_default();
+    }
+
+    pub(crate) fn memory(&self) -> MemoryUse {
+        self.memory
+    }
+
+    /// Returns how much memory the rows and entries of all replicas take, with the indexes and
+    /// cached blocks of their SSTables, in bytes, about.
+    pub(crate) fn memory_bytes(&self, disk: &Disk) -> u64 {
+        self.memory.all_bytes + disk.index_bytes() + disk.cache_bytes()
+    }
+
+    /// Adds rows that were read from SSTables to the memtable of a range. Returns false if the
+    /// range has no replica here.
+    pub(crate) fn keep(&mut self, range: RangeId, rows: &LoadedRows) -> bool {
+        let Some(replica) = self.replicas.get_mut(&range) else { return false };
+        // A filter answers most reads of an absent key, so that is not worth the memory.
+        if !rows.is_absent_key() {
+            replica.engine_mut().keep(rows);
+        }
+        replica.count_memory(&mut self.memory);
+        true
+    }
+
+    /// Evicts rows of the first replica whose range is `from` or a later one, after a look at
+    /// `keys` keys. Returns `None` if there is no such replica.
+    pub(crate) fn evict(&mut self, from: RangeId, keys: usize) -> Option<(RangeId, Evicted)> {
+        let (range, replica) = self.replicas.range_mut(from..).next()?;
+        let evicted = replica.engine_mut().evict(keys);
+        replica.count_memory(&mut self.memory);
+        Some((*range, evicted))
+    }
+
+    /// Checks that the file has all SSTables that the log names. If it is too short, or missing,
+    /// the replicas that lack some receive the data of others.
+    ///
+    /// # Errors
+    ///
+    /// [`DamagedTable`] if no other replica has the data.
+    pub(crate) fn check_tables(
+        &mut self,
+        file: TableProgress,
+        turn: &mut Turn<'_>,
+    ) -> Result<(), DamagedTable> {
+        for (range, replica) in &mut self.replicas {
+            if let Some(slot) = replica.engine().last_slot().filter(|slot| *slot >= file.slots) {
+                replica.lacks_table(slot, turn)?;
+                self.active.insert(*range);
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds an empty replica.
+    pub(crate) fn insert(&mut self, range: RangeId, replica: Box<Replica>) {
+        self.replicas.insert(range, replica);
+        self.touched.insert(range);
+    }
+
+    /// Marks a replica whose range has moved away.
+    pub(crate) fn mark_leaving(&mut self, range: RangeId) {
+        self.leaving.insert(range);
+    }
+
+    /// Drops the replicas whose ranges have moved away, once they are not needed any more. Their
+    /// states are dropped in steps. Call it when the turn's effects of all replicas are taken.
+    pub(crate) fn drop_leaving(
+        &mut self,
+        me: PeerAddress,
+        disk: &mut Disk,
+        work: &mut Work,
+        mut record_departure: impl FnMut(RangeId, Departure),
+    ) {
+        for range in mem::take(&mut self.leaving) {
+            let Some(replica) = self.replicas.get(&range) else { continue };
+            if replica.descriptor.is_at(me) {
+                continue;
+            }
+            if !replica.has_left() {
+                self.leaving.insert(range);
+                continue;
+            }
+            record_departure(range, replica.group.departure());
+            let replica = self.replicas.remove(&range).expect("it was looked at just now");
+            for ranges in [&mut self.touched, &mut self.active, &mut self.unfinished] {
+                ranges.remove(&range);
+            }
+            self.state.replace(replica.counted_bytes, 0);
+            self.memory.replace(replica.counted_memory, MemoryUse::default());
+            self.removals.push(range);
+            replica.close(disk, &mut self.dropped);
+        }
+        // At least one step, or an overloaded shard would never free the memory.
+        while self.dropped.drop_some(work) && work.is_left() {}
+    }
+
+    /// Frees the log of the replicas that were dropped. The record with their departures must be
+    /// written before.
+    pub(crate) fn write_removals(
+        &mut self,
+        outbox: &mut Outbox,
+        disk: &mut Disk,
+        effects: &mut ShardEffects,
+    ) {
+        for range in self.removals.drain(..) {
+            outbox.append(range, Append::Removal, effects);
+        }
+        disk.free_closed_after(outbox.appends());
+    }
+}
+
+impl Index<RangeId> for Replicas {
+    type Output = Replica;
+
+    fn index(&self, range: RangeId) -> &Replica {
+        &self.replicas[&range]
+    }
+}
+
+/// Returns all `ranges`, beginning with the first one after `last`.
+pub(crate) fn round_robin(
+    ranges: &BTreeSet<RangeId>,
+    last: RangeId,
+) -> impl Iterator<Item = RangeId> {
+    let after = (Bound::Excluded(last), Bound::Unbounded);
+    ranges.range(after).chain(ranges).take(ranges.len()).copied()
+}

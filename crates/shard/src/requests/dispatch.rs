@@ -1,0 +1,97 @@
+//! Passes clients' requests to the replicas that they are for.
+
+use palisade_control::RangeMap;
+use palisade_wire::{CommitProtocol, Mode, Operation, Participant, RangeId, Rejection};
+
+use crate::{
+    replica::Replica,
+    replicas::Replicas,
+    turn::{RequestOrigin, Served, Turn},
+};
+
+/// Rejects a commit that another replica sequences. The limits of this shard's log do not concern
+/// such a commit.
+pub(crate) fn check_sequencer(operation: &Operation, replicas: &Replicas) -> Result<(), Rejection> {
+    if let Operation::Commit { range, .. } | Operation::CommitDistributed { range, .. } = operation
+        && let Some(replica) = replicas.get(*range)
+        && !replica.group.orders_writes()
+    {
+        return Err(Rejection::NotServing { hint: replica.group.leader() });
+    }
+    Ok(())
+}
+
+/// Starts an operation on one range.
+///
+/// # Panics
+///
+/// If the operation is for the shard or the cluster.
+#[inline]
+pub(crate) fn dispatch(
+    origin: RequestOrigin,
+    operation: Operation,
+    ranges: &RangeMap,
+    replicas: &mut Replicas,
+    turn: &mut Turn<'_>,
+) -> Result<Served, Rejection> {
+    let is_read = matches!(operation, Operation::Get { .. } | Operation::Scan { .. });
+    let served = match operation {
+        Operation::Commit { range, request, claim } => {
+            serving(replicas, range)?.commit(origin, request, claim, turn)
+        }
+        Operation::CommitDistributed { range, request, claim, participants, protocol } => {
+            // A range that does not exist would never vote.
+            let exists = |range| range != RangeId::CONTROL && ranges.get(range).is_some();
+            if !participants.iter().all(|participant| exists(participant.range)) {
+                return Err(Rejection::WrongRange);
+            }
+            let protocol = protocol_for(&participants, ranges).unwrap_or(protocol);
+            let replica = serving(replicas, range)?;
+            replica.commit_distributed(origin, request, claim, (participants, protocol), turn)
+        }
+        Operation::Prepare { coordinator, txn, expires_ts, part } => {
+            // A range that does not exist would never decide.
+            let is_known = ranges.get(coordinator).is_some();
+            if coordinator == RangeId::CONTROL || coordinator == part.range || !is_known {
+                return Err(Rejection::WrongRange);
+            }
+            let replica = serving(replicas, part.range)?;
+            replica.prepare_for_client(coordinator, (txn, expires_ts), part, turn)
+        }
+        Operation::Get { range, key, kind } => {
+            serving(replicas, range)?.get(origin, &key, kind, turn)
+        }
+        Operation::Scan { scan, kind } => {
+            serving(replicas, scan.range)?.scan(origin, scan, kind, turn)
+        }
+        Operation::Rollback { range, claim } => serving(replicas, range)?.rollback(claim, turn),
+        Operation::KeepLocks { range, claim } => serving(replicas, range)?.keep_locks(claim, turn),
+        Operation::Transfer { range, to } => serving(replicas, range)?.transfer(to, turn),
+        Operation::MarkRestore { range, mark } => {
+            serving(replicas, range)?.mark_restore(origin, mark, turn)
+        }
+        Operation::Control(_)
+        | Operation::Finalize
+        | Operation::RangeMap
+        | Operation::Status
+        | Operation::Versions
+        | Operation::Recover(_)
+        | Operation::KeepVersions { .. } => unreachable!("the shard serves them itself"),
+    };
+    turn.metrics.reads += u64::from(is_read && served.is_ok());
+    served
+}
+
+fn serving(replicas: &mut Replicas, range: RangeId) -> Result<&mut Replica, Rejection> {
+    replicas.touch(range).ok_or(Rejection::NotHere)
+}
+
+/// Returns the protocol of a commit if only one is sensible. Where a transaction has only read,
+/// a leader votes without an entry in the classic protocol, so there is nothing to replicate in
+/// parallel. The head of a chain needs one.
+fn protocol_for(participants: &[Participant], ranges: &RangeMap) -> Option<CommitProtocol> {
+    let is_raft = |range| ranges.get(range).is_some_and(|known| known.mode == Mode::Raft);
+    let mut parts = participants.iter();
+    let have_read = parts.all(|part| part.commit.is_empty() && is_raft(part.range));
+    have_read.then_some(CommitProtocol::Classic)
+}

@@ -1,0 +1,112 @@
+//! Requests the checkpoints that release the head of the log, and finds the room that they make.
+
+use palisade_storage::Disk;
+use palisade_wal::Retained;
+use palisade_wire::RangeId;
+
+use super::{
+    Throttle,
+    log_room::{LogRoom, LogSpace, Rewrite},
+    log_shares,
+};
+use crate::{replay::SHARD_RECORD, replica::Urgency, replicas::Replicas};
+
+impl Throttle {
+    /// Returns what can still be appended to a log that is kept for the groups in `retained`.
+    /// The shard's own record takes `record_bytes`.
+    pub(crate) fn log_room(
+        &self,
+        space: LogSpace,
+        retained: impl Iterator<Item = Retained>,
+        replicas: &Replicas,
+        record_bytes: u64,
+        durable_appends: u64,
+    ) -> LogRoom {
+        let mut rewrites = Vec::new();
+        for retained in retained {
+            let range = RangeId(retained.group);
+            if range == SHARD_RECORD {
+                rewrites.push(Rewrite { from: retained.from, bytes: record_bytes });
+            } else if let Some(replica) = replicas.get(range) {
+                replica.rewrites(retained, durable_appends, &mut rewrites);
+            }
+        }
+        LogRoom::after_rewrites(space, replicas.state_size(), rewrites, self.reserve)
+    }
+
+    /// Requests checkpoints of the groups that pin the head of the log, unless one has unapplied
+    /// entries there. Returns true if the shard's own record must be rewritten too.
+    pub(crate) fn release_head(
+        &mut self,
+        retained: &[Retained],
+        replicas: &mut Replicas,
+        durable_appends: u64,
+    ) -> bool {
+        let first = retained.iter().map(|retained| retained.from).min();
+        let pinning = retained.iter().filter(|retained| Some(retained.from) == first);
+        let stuck = pinning.clone().filter(|retained| retained.unapplied == first);
+        self.stuck = stuck.map(|retained| RangeId(retained.group)).collect();
+        if !self.stuck.is_empty() {
+            return false;
+        }
+        let mut ranges = pinning.map(|retained| RangeId(retained.group));
+        for range in ranges.clone() {
+            if let Some(replica) = replicas.activate(range) {
+                replica.compact(durable_appends);
+            }
+        }
+        ranges.any(|range| range == SHARD_RECORD)
+    }
+
+    /// Returns true if the groups that pin the beginning of a log with little room should take
+    /// checkpoints, although the log is not long.
+    pub(crate) fn needs_release(
+        &self,
+        space: LogSpace,
+        room: LogRoom,
+        replicas: &Replicas,
+        disk: &Disk,
+    ) -> bool {
+        let moved_bytes = log_shares(replicas, disk).map(|(_, share)| share.releasable_bytes).sum();
+        let bytes = replicas.state_size().total_bytes.saturating_sub(moved_bytes);
+        room.gains_by_release(space, bytes, self.reserve)
+            || self
+                .range_to_flush(replicas, disk)
+                .is_some_and(|range| self.must_rewrite_before(range, replicas))
+    }
+
+    /// Requests a checkpoint if changed rows take the room of the log, however few they are for
+    /// the schedule of their range.
+    pub(super) fn release_changes(&self, replicas: &mut Replicas, disk: &Disk) {
+        let Some(range) = self.range_to_flush(replicas, disk) else { return };
+        let last = replicas.checkpoint_writer();
+        let is_busy = last.is_some_and(|it| it.checkpoint_urgency() == Some(Urgency::InProgress));
+        if !is_busy && !self.must_rewrite_before(range, replicas) {
+            let replica = replicas.activate(range).expect("it was just found");
+            replica.engine_mut().request_smaller_record();
+        }
+    }
+
+    /// Returns the range whose checkpoint moves most of the state to SSTables, if commits would
+    /// soon stop without it.
+    fn range_to_flush(&self, replicas: &Replicas, disk: &Disk) -> Option<RangeId> {
+        if !self.lacks_log(replicas) {
+            return None;
+        }
+        let shares =
+            log_shares(replicas, disk).map(|(range, share)| (share.releasable_bytes, range));
+        let is_useful =
+            |(bytes, range): &(u64, RangeId)| *bytes > 0 && replicas[*range].can_take_checkpoint();
+        let shares: Vec<_> = shares.filter(is_useful).collect();
+        let all_bytes = shares.iter().map(|(bytes, _)| bytes).sum();
+        let gains = self.log.room.gains_by_flush(all_bytes, replicas.state_size(), self.reserve);
+        shares.into_iter().max().filter(|_| gains).map(|(_, range)| range)
+    }
+
+    /// Returns true if the beginning of the log must be released before a range's checkpoint.
+    fn must_rewrite_before(&self, range: RangeId, replicas: &Replicas) -> bool {
+        self.log
+            .room
+            .must_rewrite_first(replicas[range].checkpoint_left_bytes(), replicas.state_size())
+    }
+}

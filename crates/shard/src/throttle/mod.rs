@@ -1,0 +1,259 @@
+//! Decides which writes a shard accepts, and how fast, as its log and its memory fill up.
+
+pub(crate) mod limits;
+mod log_release;
+pub(crate) mod log_room;
+pub(crate) mod pacing;
+pub(crate) mod thresholds;
+pub(crate) mod usage;
+mod write_stall;
+
+use std::collections::BTreeSet;
+
+use palisade_clock::Now;
+use palisade_storage::{AwaitedProgress, Disk};
+use palisade_wire::{Operation, RangeId, Rejection};
+
+use crate::{
+    config::{LogCounters, ShardConfig},
+    protocol::{
+        messages::PeerBody,
+        range_messages::{PrepareRequest, RangeMessage},
+    },
+    replicas::Replicas,
+    turn::RequestOrigin,
+};
+use log_room::Growth;
+use pacing::{Paced, Pacing, Verdict, Votes};
+use thresholds::{LogReserve, MemoryLimits};
+use usage::{LogShare, StateSize};
+
+/// Bytes of entries that a group takes from a message although there is no room, beyond the first
+/// entry.
+const FEW_ENTRIES_BYTES: usize = 4 * 1024;
+
+/// The room of a shard's log, and the writes that wait for room in the log or in memory.
+#[derive(Debug)]
+pub(crate) struct Throttle {
+    log: LogCounters,
+    reserve: LogReserve,
+    memory: MemoryLimits,
+    /// Groups with entries at the beginning of the log that are not applied.
+    stuck: BTreeSet<RangeId>,
+    /// Whether commits may write values.
+    growth: Growth,
+    /// Commits that wait for room in the log.
+    pacing: Pacing,
+    /// While entries of peers are dropped and the SSTable file is awaited: its progress, and when
+    /// that was first seen, on the monotonic clock.
+    stalled_file: Option<(AwaitedProgress, u64)>,
+}
+
+impl Throttle {
+    pub(crate) fn new(config: &ShardConfig) -> Self {
+        Self {
+            log: LogCounters::default(),
+            reserve: LogReserve(config.log_reserve_bytes),
+            memory: MemoryLimits::new(config.memory_bytes, config.checkpoint_bytes),
+            stuck: BTreeSet::new(),
+            growth: Growth::Accepted,
+            pacing: Pacing::default(),
+            stalled_file: None,
+        }
+    }
+
+    /// Returns the log's counters as of the beginning of the turn.
+    pub(crate) fn log(&self) -> &LogCounters {
+        &self.log
+    }
+
+    pub(crate) fn reserve(&self) -> LogReserve {
+        self.reserve
+    }
+
+    pub(crate) fn memory_limits(&self) -> MemoryLimits {
+        self.memory
+    }
+
+    pub(crate) fn growth(&self) -> Growth {
+        self.growth
+    }
+
+    /// Sets the log's counters. `room` decides which writes are accepted.
+    pub(crate) fn set_log_counters(&mut self, log: LogCounters, replicas: &Replicas, disk: &Disk) {
+        self.log = log;
+        let last = replicas.checkpoint_writer();
+        if last.is_some_and(|replica| replica.is_taking_checkpoint()) {
+            self.log.room = log.room.during_checkpoint();
+        }
+        self.growth = self.find_growth(replicas, disk);
+        if self.growth == Growth::Later {
+            self.pacing.hold_values();
+        }
+    }
+
+    fn find_growth(&self, replicas: &Replicas, disk: &Disk) -> Growth {
+        let room = self.log.room;
+        if room.has_room_for(replicas.state_size()) {
+            return Growth::Accepted;
+        }
+        if !room.has_room_for(lasting_state(replicas, disk))
+            && !self.history_fills_log(replicas, disk)
+        {
+            return Growth::Refused;
+        }
+        // Outcomes would never go away while commits wait for that.
+        let shares = log_shares(replicas, disk);
+        let rest = shares.map(|(range, share)| {
+            replicas[range].counted_bytes.saturating_sub(share.outcome_bytes)
+        });
+        if room.has_room_for(StateSize::of(rest)) { Growth::Accepted } else { Growth::Later }
+    }
+
+    /// Returns true if the state almost fills the configured log, and one history is much of it.
+    pub(crate) fn history_fills_log(&self, replicas: &Replicas, disk: &Disk) -> bool {
+        let largest = replicas.values().max_by_key(|replica| replica.engine().history_tables());
+        largest.filter(|replica| replica.engine().has_earlier_tables()).is_some_and(|replica| {
+            let state = lasting_state(replicas, disk);
+            let is_much = 4 * replica.engine().history_record_bytes() > state.total_bytes;
+            let usable_bytes = self.reserve.usable_bytes(self.log.first_limit_bytes);
+            is_much && state.grown_bytes() >= usable_bytes / 8 * 7
+        })
+    }
+
+    /// Returns true if commits are slowed, or soon will be, because checkpoints release too little
+    /// log.
+    pub(crate) fn lacks_log(&self, replicas: &Replicas) -> bool {
+        let (room, reserve) = (self.log.room, self.reserve);
+        room.is_slow(reserve)
+            || room.growth_allowance_bytes(replicas.state_size(), reserve).is_some()
+    }
+
+    /// Returns a client's operation if it may be served at once, or queues it.
+    #[inline]
+    pub(crate) fn pass_request(
+        &mut self,
+        origin: RequestOrigin,
+        operation: Operation,
+        now: Now,
+    ) -> Result<Option<Operation>, Rejection> {
+        if !self.log.room.accepts(&operation, self.reserve) {
+            return Err(Rejection::LogFull);
+        }
+        match self.pacing.pass(Paced::Request(origin, operation), now) {
+            None => Ok(None),
+            Some(Verdict::Admitted(Paced::Request(_, operation))) => Ok(Some(operation)),
+            Some(_) => Err(Rejection::LogFull),
+        }
+    }
+
+    /// Decides about the part of a transaction that `coordinator` has sent to `range`, or queues it
+    /// and returns `None`.
+    pub(crate) fn pass_part(
+        &mut self,
+        (coordinator, range): (RangeId, RangeId),
+        request: Box<PrepareRequest>,
+        now: Now,
+    ) -> Option<Verdict> {
+        self.pacing.pass(Paced::Part { coordinator, range, request }, now)
+    }
+
+    /// Returns true if a message concerns a transaction that waits here, and must not reach the
+    /// replica of `range` yet. A vote is kept. A part is dropped: its coordinator has repeated it.
+    pub(crate) fn intercept(
+        &mut self,
+        (from, range): (RangeId, RangeId),
+        message: &RangeMessage,
+    ) -> bool {
+        match message {
+            RangeMessage::Prepare(request) => self.pacing.holds_part(range, request.txn),
+            RangeMessage::Vote(vote) => self.pacing.hold_vote(range, from, *vote),
+            _ => false,
+        }
+    }
+
+    /// Grants the allowances of the next interval, if that is due.
+    pub(crate) fn begin_interval(&mut self, replicas: &mut Replicas, disk: &Disk, now: Now) {
+        if self.pacing.is_interval_due(now) {
+            self.pacing.begin_interval(self.allowances(replicas, disk), now);
+            self.release_changes(replicas, disk);
+        }
+    }
+
+    /// Takes a write whose wait has ended: see [`Pacing::next`].
+    pub(crate) fn next_write(&mut self, now: Now) -> Option<(Verdict, Option<(RangeId, Votes)>)> {
+        self.pacing.next(now)
+    }
+
+    /// Refuses an admitted write if the room of the log has shrunk too far while it waited.
+    pub(crate) fn recheck(&self, verdict: Verdict) -> Verdict {
+        let Verdict::Admitted(write) = verdict else { return verdict };
+        let (room, reserve) = (self.log.room, self.reserve);
+        let fits = match &write {
+            Paced::Request(_, operation) => room.accepts(operation, reserve),
+            Paced::Part { request, .. } => room.accepts_part(&request.part.commit, reserve),
+        };
+        if fits { Verdict::Admitted(write) } else { Verdict::Refused(write) }
+    }
+
+    /// Returns true if a write waits.
+    pub(crate) fn holds_writes(&self) -> bool {
+        !self.pacing.is_empty()
+    }
+
+    /// Returns the microseconds until a write may be served, or `None` if none waits.
+    pub(crate) fn next_us(&self, now: Now) -> Option<u64> {
+        self.pacing.next_us(now)
+    }
+
+    /// Returns true if the log has room for the entries of peers.
+    pub(crate) fn accepts_peers(&self) -> bool {
+        self.log.room.accepts_peers(self.reserve)
+    }
+
+    /// Returns true if there is room for what a peer's message writes, in the log and in memory.
+    pub(crate) fn has_room_for(
+        &self,
+        body: &mut PeerBody,
+        replicas: &Replicas,
+        disk: &Disk,
+    ) -> bool {
+        let (room, reserve) = (self.log.room, self.reserve);
+        if room.accepts_peers(reserve) {
+            let is_snapshot = matches!(body, PeerBody::Snapshot { .. });
+            let changes_rows = !is_snapshot && body.range() != Some(RangeId::CONTROL);
+            return !(changes_rows && self.lags_behind_leaders(replicas, disk));
+        }
+        // A few entries at a time: they show which earlier ones are committed.
+        body.keep_entries(FEW_ENTRIES_BYTES);
+        if self.holds_back_log(body.range(), replicas) && room.accepts_checkpoint(u64::MAX, reserve)
+        {
+            return true;
+        }
+        if body.is_part_of_failover() && room.accepts_failover(reserve) {
+            return true;
+        }
+        // That entry is as small and as rare as a vote, which is always written.
+        body.keep_entries(0);
+        body.only_begins_term()
+    }
+
+    /// Returns true if a group has entries for which the log is kept until further messages show
+    /// that they are committed, or until a snapshot arrives.
+    fn holds_back_log(&self, range: Option<RangeId>, replicas: &Replicas) -> bool {
+        range.is_some_and(|range| {
+            let replica = replicas.get(range);
+            let is_stuck = self.stuck.contains(&range);
+            is_stuck || replica.is_some_and(|it| it.is_recovering() || it.is_damaged())
+        })
+    }
+}
+
+fn log_shares(replicas: &Replicas, disk: &Disk) -> impl Iterator<Item = (RangeId, LogShare)> {
+    replicas.iter().map(|(range, replica)| (range, replica.log_share(disk)))
+}
+
+/// Returns the state that no checkpoint moves to SSTables.
+fn lasting_state(replicas: &Replicas, disk: &Disk) -> StateSize {
+    StateSize::of(log_shares(replicas, disk).map(|(_, share)| share.lasting_bytes))
+}
