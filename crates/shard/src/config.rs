@@ -191,7 +191,7 @@ pub enum ShardError {
         "{0}. If the right file was only moved, put it back. \
          Otherwise run `palisade storage repair`"
     )]
-    SsTable(#[from] DamagedTable),
+    Table(#[from] DamagedTable),
     /// The file of the tables can't be read.
     #[error(transparent)]
     TableFile(#[from] WalError),

@@ -87,7 +87,7 @@ impl Shard {
     ///
     /// # Errors
     ///
-    /// [`ShardError::Command`] if the recovered state cannot be decoded, [`ShardError::SsTable`] if
+    /// [`ShardError::Command`] if the recovered state cannot be decoded, [`ShardError::Table`] if
     /// two checkpoints name an SSTable, [`ShardError::ShapeChanged`] if the log has another cluster
     /// shape. None is retryable.
     pub fn new(
