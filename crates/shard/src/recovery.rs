@@ -1,17 +1,15 @@
 //! Creates a replica from what its shard's log held, and from the tables that the log names.
 
-use palisade_clock::Timestamp;
 use palisade_control::{RangeDescriptor, RangeMap};
-use palisade_replication::{Departure, Entry, EntryKind, RecoveredGroup};
+use palisade_replication::{Departure, Entry, RecoveredGroup};
 use palisade_storage::Disk;
-use palisade_txn::Command;
 use palisade_wire::RangeId;
 
 use crate::{
     ShardError,
     config::ReplicaConfig,
     group::{Group, GroupSetup},
-    replica::{CheckpointSchedule, Replica, Start},
+    replica::{CheckpointSchedule, Replica, Start, last_proposed_ts},
     snapshot::{record_bytes, restore},
     state::{Applied, Built},
 };
@@ -47,7 +45,7 @@ impl Recovery<'_> {
         let mut recovered = recovered.unwrap_or_default();
         let is_control = descriptor.range == RangeId::CONTROL;
         let of_engine = config.of_engine(descriptor.range);
-        let snapshot_bytes = recovered.snapshot.as_ref().map_or(0, |it| record_bytes(it));
+        let snapshot_bytes = recovered.snapshot.as_ref().map_or(0, record_bytes);
         let built = match &mut recovered.snapshot {
             Some(snapshot) => restore(descriptor.range, snapshot, disk)?,
             None => Built::initial(descriptor.range, ranges, &of_engine),
@@ -73,16 +71,4 @@ impl Recovery<'_> {
         };
         Ok(Box::new(Replica::new(start, config)))
     }
-}
-
-/// Returns the highest timestamp that the entries propose. Skips entries that are no command: they
-/// are never applied.
-pub(crate) fn last_proposed_ts<'a>(entries: impl Iterator<Item = &'a Entry>) -> Timestamp {
-    let is_command = |entry: &&Entry| match entry.kind {
-        EntryKind::Command => Command::from_payload(entry.payload.clone()).is_ok(),
-        EntryKind::Members => false,
-        EntryKind::Seal => true,
-    };
-    let commands = entries.filter(is_command);
-    commands.map(|entry| Command::proposed_ts_of(&entry.payload)).max().unwrap_or_default()
 }

@@ -328,9 +328,11 @@ impl LockTable {
         self.term = term;
     }
 
-    /// Drops all locks and requests, without events.
-    pub fn end_term(&mut self) {
+    /// Drops all locks and requests, without events. Returns the number of the next token, at which
+    /// a later table of the range must continue.
+    pub fn end_term(&mut self) -> u64 {
         *self = Self::new(self.range, self.next_number);
+        self.next_number
     }
 
     /// Ends waiting requests whose deadline has passed, and transactions that were idle for

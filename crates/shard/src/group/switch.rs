@@ -21,7 +21,7 @@ impl Group {
         }
     }
 
-    /// Returns true if the replica durably knows no members: see `replica::halt`.
+    /// Returns true if the replica durably knows no members: see `Replica::halt`.
     pub(crate) fn is_halted(&self) -> bool {
         matches!(self, Self::Raft(running) if running.protocol.is_halted())
     }

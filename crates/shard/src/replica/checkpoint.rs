@@ -1,214 +1,291 @@
 //! Writes a replica's state, or one that it has received, as a checkpoint.
 //!
+//! A *checkpoint* is a snapshot of a replica's own state in its own log. It replaces the entries
+//! that it covers. A checkpoint is due once the log has grown by a configured size and by the size
+//! of the last checkpoint, so at most half of what is written is checkpoints. It is also taken on
+//! demand, to free the head of the log.
+//!
 //! The engine flushes first. The record in the log follows once the SSTables are durable.
 
 use std::mem;
 
-use palisade_clock::{Now, Timestamp};
-use palisade_replication::{After, RECORD_OVERHEAD_BYTES, SnapshotPart};
-use palisade_storage::{FlushOptions, FlushStep};
+use palisade_clock::Timestamp;
+use palisade_control::MapUpdate;
+use palisade_replication::{After, Append, RECORD_OVERHEAD_BYTES, SnapshotPart};
+use palisade_storage::{Damaged, Disk, Engine, FlushOptions, FlushStep};
 use palisade_wal::Retained;
-use palisade_wire::Rejection;
 
-use super::{Replica, checkpoint_schedule::Urgency};
+use super::{
+    checkpoint_schedule::{CheckpointSchedule, Urgency},
+    comparison::Comparison,
+    damage::Repair,
+    member::Member,
+    transfers::Transfers,
+};
 use crate::{
+    group::Group,
     protocol::messages::SnapshotMessage,
-    snapshot::{Checkpoint, Received, SnapshotInProgress, StateReader},
+    snapshot::{Checkpoint, Received, SnapshotInProgress},
     state::Built,
-    throttle::log_room::{Growth, Rewrite},
+    throttle::{log_room::Rewrite, usage::GROUP_OVERHEAD_BYTES},
     turn::Turn,
 };
 
-impl Replica {
-    /// Returns true if a checkpoint part is to be written.
-    pub(crate) fn wants_checkpoint(&self) -> bool {
-        self.checkpoint_urgency().is_some()
+/// A checkpoint that is to free memory keeps this part of the entries.
+const KEPT_ENTRIES_PART: usize = 4;
+
+/// The checkpoint that is being written, and when the next one is due.
+#[derive(Debug)]
+pub(super) struct Checkpoints {
+    /// Taken out while it is advanced.
+    in_progress: Option<Box<Checkpoint>>,
+    schedule: CheckpointSchedule,
+    /// True if the next checkpoint is to free the memory of entries.
+    releases_entries: bool,
+    /// Size of a part of the record, about.
+    part_bytes: usize,
+}
+
+/// The parts of its replica that a checkpoint reads, or that a received one resets.
+pub(super) struct CheckpointContext<'a> {
+    pub(super) member: Member<'a>,
+    pub(super) transfers: &'a mut Transfers,
+    pub(super) repair: &'a mut Repair,
+    pub(super) comparison: &'a mut Comparison,
+    pub(super) map_updates: &'a mut Vec<MapUpdate>,
+    /// Bytes of the state beside the engine, and of the commits that were admitted.
+    pub(super) other_record_bytes: u64,
+    /// Memory of the entries that a checkpoint can drop.
+    pub(super) entries_bytes: u64,
+}
+
+impl Checkpoints {
+    pub(super) fn new(schedule: CheckpointSchedule, part_bytes: usize) -> Self {
+        Self { in_progress: None, schedule, releases_entries: false, part_bytes }
+    }
+
+    pub(super) fn in_progress(&self) -> Option<&Checkpoint> {
+        self.in_progress.as_deref()
+    }
+
+    pub(super) fn is_taking(&self) -> bool {
+        self.in_progress.is_some()
+    }
+
+    /// Returns by how many bytes the log has grown since the last checkpoint began.
+    pub(super) fn grown_bytes(&self) -> u64 {
+        self.schedule.grown_bytes()
+    }
+
+    /// Returns the timestamp whose versions must be kept. [`Timestamp::MAX`] if none is read.
+    pub(super) fn protected_ts(&self) -> Timestamp {
+        self.in_progress().map_or(Timestamp::MAX, |it| it.snapshot.reader.protected_ts())
+    }
+
+    /// Requests a checkpoint that frees changed rows, and most entries too if `with_entries`.
+    pub(super) fn request_for_memory(&mut self, with_entries: bool, engine: &mut Engine) {
+        self.releases_entries = with_entries;
+        engine.request_flush();
+    }
+
+    /// Records the writes of a turn, which are the shard's writes from `written + 1` on. If they
+    /// complete a checkpoint, the SSTables that it replaces are freed once they are durable.
+    pub(super) fn wrote(
+        &mut self,
+        appends: &[Append],
+        written: u64,
+        engine: &mut Engine,
+        disk: &mut Disk,
+    ) {
+        if let Some(completed_by) = self.schedule.wrote(appends, written) {
+            engine.free_obsolete_after(completed_by, disk);
+        }
+    }
+
+    /// Starts to write a checkpoint.
+    ///
+    /// # Panics
+    ///
+    /// If a snapshot is being received, or another checkpoint is in progress: the log holds the
+    /// parts of one at a time.
+    pub(super) fn begin(&mut self, checkpoint: Box<Checkpoint>, transfers: &Transfers) {
+        assert!(!transfers.is_receiving(), "a checkpoint begins while a snapshot arrives");
+        assert!(!self.is_taking(), "a checkpoint begins during another");
+        self.in_progress = Some(checkpoint);
+    }
+
+    /// Drops the checkpoint in progress if it would install a received snapshot.
+    pub(super) fn abandon_received(&mut self) {
+        self.in_progress.take_if(|checkpoint| checkpoint.received.is_some());
     }
 
     /// Returns why a checkpoint part is to be written, or `None` if none is.
-    pub(crate) fn checkpoint_urgency(&self) -> Option<Urgency> {
-        if self.snapshots.is_taking_checkpoint() {
+    pub(super) fn urgency(
+        &self,
+        can_begin: bool,
+        group: &Group,
+        engine: &Engine,
+    ) -> Option<Urgency> {
+        if self.is_taking() {
             return Some(Urgency::InProgress);
         }
-        if !self.can_take_checkpoint() {
+        if !can_begin {
             return None;
         }
-        let has_new = self.group.commit_index() >= self.group.first_index();
+        let has_new = group.commit_index() >= group.first_index();
         // A replica can't join its chain before the entries that it removed are replaced on disk.
-        if self.engine().is_flush_requested() || self.group.has_removed_entries() {
+        if engine.is_flush_requested() || group.has_removed_entries() {
             Some(Urgency::Requested)
         } else {
-            let is_due = self.schedule.has_grown(self.engine().flush_bytes())
-                || self.engine().has_many_changes();
+            let is_due = self.schedule.has_grown(engine.flush_bytes()) || engine.has_many_changes();
             (is_due && has_new).then_some(Urgency::HasGrown)
         }
     }
 
-    /// Returns false while a snapshot is to replace the state, or while keys are in doubt: only the
-    /// entries show that.
-    pub(crate) fn can_take_checkpoint(&self) -> bool {
-        !self.snapshots.is_receiving() && !self.awaits_snapshot() && self.applied.doubts.is_empty()
-    }
-
-    /// Returns true if free slots of the file are about to be used.
-    pub(crate) fn needs_slots(&self) -> bool {
-        let is_replaced = self.snapshots.is_receiving() || self.repair.is_some();
-        self.wants_checkpoint() || self.engine().merge_waits() || is_replaced
-    }
-
-    /// Returns true if a checkpoint is in progress.
-    pub(crate) fn is_taking_checkpoint(&self) -> bool {
-        self.snapshots.is_taking_checkpoint()
-    }
-
-    /// Returns an error if the state may not grow, and a write would add to it.
-    pub(super) fn check_growth(&mut self, grows: bool, turn: &Turn<'_>) -> Result<(), Rejection> {
-        match turn.growth {
-            Growth::Later if grows => Err(Rejection::LogFull),
-            Growth::Refused if grows => {
-                self.request_for_kept_changes(turn);
-                Err(Rejection::StateTooLarge)
-            }
-            _ => Ok(()),
-        }
-    }
-
     /// Requests a checkpoint if that may move changed rows out of the log. Commits need that.
-    pub(crate) fn request_for_kept_changes(&mut self, turn: &Turn<'_>) {
-        if self.engine().may_flush_kept_changes(turn.disk) && !self.is_taking_checkpoint() {
-            self.applied.engine.request_flush();
-        }
-    }
-
-    /// Requests a checkpoint if that lets versions expire. Returns true if it has. While writes
-    /// come, checkpoints are due anyway.
-    pub(crate) fn request_expiry(&mut self, protected_ts: Timestamp, now: Now) -> bool {
-        let requests = self.engine().can_expire(protected_ts, now) && !self.is_taking_checkpoint();
-        if requests {
-            self.applied.engine.request_flush();
-        }
-        requests
-    }
-
-    /// Requests a checkpoint, unless one is being taken, or was just taken and is not among the
-    /// shard's `durable` writes yet: that one will release the log.
-    pub(crate) fn compact(&mut self, durable: u64) {
-        if self.is_checkpoint_durable(durable) {
-            self.applied.engine.request_flush();
+    pub(super) fn request_for_kept_changes(&self, engine: &mut Engine, disk: &Disk) {
+        if engine.may_flush_kept_changes(disk) && !self.is_taking() {
+            engine.request_flush();
         }
     }
 
     /// Returns true if no checkpoint is in progress, and the last one is among the shard's
     /// `durable` writes.
-    pub(crate) fn is_checkpoint_durable(&self, durable: u64) -> bool {
-        !self.snapshots.is_taking_checkpoint() && self.schedule.is_durable(durable)
+    pub(super) fn is_durable(&self, durable: u64) -> bool {
+        !self.is_taking() && self.schedule.is_durable(durable)
     }
 
-    /// Adds what must be rewritten before the log can be released that is kept for this replica.
-    /// The shard's first `durable` writes are durable.
-    pub(crate) fn rewrites(&self, retained: Retained, durable: u64, rewrites: &mut Vec<Rewrite>) {
-        let Retained { from, unfinished, unapplied, .. } = retained;
-        rewrites.extend(unapplied.map(|from| Rewrite { from, bytes: u64::MAX }));
-        // A checkpoint that was just taken releases the log up to its own beginning.
-        let was_taken = !self.schedule.is_durable(durable);
-        if self.snapshots.is_taking_checkpoint() || was_taken {
-            let bytes = self.state_bytes();
-            rewrites.extend(unfinished.map(|from| Rewrite { from, bytes }));
+    /// Returns at most how many bytes of log it takes to rewrite the state if its record takes
+    /// `record_bytes`.
+    pub(super) fn state_bytes(&self, record_bytes: u64) -> u64 {
+        let bytes = with_headers(record_bytes) + GROUP_OVERHEAD_BYTES;
+        // A checkpoint in progress holds what was deleted since it began.
+        if self.is_taking() {
+            return bytes.max(self.schedule.planned_bytes());
         }
-        let bytes = match was_taken {
-            true => 0,
-            false if self.awaits_snapshot() || !self.applied.doubts.is_empty() => u64::MAX,
-            false => self.checkpoint_left_bytes(),
-        };
-        rewrites.push(Rewrite { from, bytes });
+        bytes
     }
 
     /// Returns at most how many bytes are left to write of the checkpoint that is being taken, or
     /// of the next one.
-    pub(crate) fn checkpoint_left_bytes(&self) -> u64 {
-        let bytes = self.state_bytes();
-        if !self.snapshots.is_taking_checkpoint() {
-            return bytes;
+    pub(super) fn left_bytes(&self, state_bytes: u64) -> u64 {
+        if !self.is_taking() {
+            return state_bytes;
         }
         // At least the next part is left.
-        let left_bytes = bytes.saturating_sub(self.schedule.written_bytes());
-        left_bytes.max(self.config.part_bytes as u64)
+        let left_bytes = state_bytes.saturating_sub(self.schedule.written_bytes());
+        left_bytes.max(self.part_bytes as u64)
+    }
+
+    /// Adds what must be rewritten before the log can be released that is kept for this replica.
+    /// The shard's first `durable` writes are durable. No checkpoint can begin while `is_stalled`.
+    pub(super) fn rewrites(
+        &self,
+        retained: Retained,
+        durable: u64,
+        state_bytes: u64,
+        is_stalled: bool,
+        rewrites: &mut Vec<Rewrite>,
+    ) {
+        let Retained { from, unfinished, unapplied, .. } = retained;
+        rewrites.extend(unapplied.map(|from| Rewrite { from, bytes: u64::MAX }));
+        // A checkpoint that was just taken releases the log up to its own beginning.
+        let was_taken = !self.schedule.is_durable(durable);
+        if self.is_taking() || was_taken {
+            rewrites.extend(unfinished.map(|from| Rewrite { from, bytes: state_bytes }));
+        }
+        let bytes = match was_taken {
+            true => 0,
+            false if is_stalled => u64::MAX,
+            false => self.left_bytes(state_bytes),
+        };
+        rewrites.push(Rewrite { from, bytes });
+    }
+
+    /// Runs a step of the flush, and returns its cost.
+    pub(super) fn advance_flush(
+        &mut self,
+        max_bytes: usize,
+        repair: &mut Repair,
+        member: &mut Member<'_>,
+        turn: &mut Turn<'_>,
+    ) -> usize {
+        let (bytes, step) = member.applied.engine.advance_flush(max_bytes, turn.disk);
+        match step {
+            FlushStep::Continues => {}
+            FlushStep::Written { record_bytes } => self.schedule.plan(record_bytes),
+            FlushStep::Abandoned => self.in_progress = None,
+            FlushStep::Damaged(damaged) => self.flush_failed(damaged, repair, member, turn),
+        }
+        bytes
+    }
+
+    /// Handles that a flush needs rows which can't be read.
+    pub(super) fn flush_failed(
+        &mut self,
+        damaged: Damaged,
+        repair: &mut Repair,
+        member: &mut Member<'_>,
+        turn: &mut Turn<'_>,
+    ) {
+        repair.begin_repair(damaged, member, turn);
+        if member.applied.engine.stop_compacting() {
+            self.in_progress = None;
+        }
     }
 
     /// Begins a checkpoint, or writes the next part of its record. Returns about how many bytes it
     /// has written, or 0 if it waits for the tables. The history keeps what a read at
     /// `protected_ts` needs.
-    pub(crate) fn advance_checkpoint(
+    pub(super) fn write_next(
         &mut self,
         protected_ts: Timestamp,
+        cx: &mut CheckpointContext<'_>,
         turn: &mut Turn<'_>,
     ) -> u64 {
-        if !self.snapshots.is_taking_checkpoint() {
-            if self.checkpoint_urgency().is_none() {
-                return 0;
-            }
+        if !self.is_taking() {
             // An earlier checkpoint may be there, of when the group had removed its entries.
-            let is_new = self.applied.index == 0 && self.schedule.written_bytes() == 0;
-            if is_new && !self.group.has_removed_entries() {
-                self.applied.engine.withdraw_flush_request();
-                self.group.write_state(turn.context());
+            let is_new = cx.member.applied.index == 0 && self.schedule.written_bytes() == 0;
+            if is_new && !cx.member.group.has_removed_entries() {
+                cx.member.applied.engine.withdraw_flush_request();
+                cx.member.group.write_state(turn.context());
                 return RECORD_OVERHEAD_BYTES;
             }
-            let Some(checkpoint) = self.begin_checkpoint(turn) else { return 0 };
-            self.snapshots.begin_checkpoint(checkpoint);
+            let Some(checkpoint) = self.begin_checkpoint(cx, turn) else { return 0 };
+            self.begin(checkpoint, cx.transfers);
         }
-        let checkpoint = self.snapshots.checkpoint.take().expect("it is in progress");
+        let checkpoint = self.in_progress.take().expect("it is in progress");
         let is_durable = match &checkpoint.received {
             Some(received) => turn.disk.is_durable(received.table_writes),
-            None => self.engine().is_flush_durable(turn.disk),
+            None => cx.member.applied.engine.is_flush_durable(turn.disk),
         };
         if is_durable {
-            self.advance_record(checkpoint, protected_ts, turn)
+            self.advance_record(checkpoint, protected_ts, cx, turn)
         } else {
-            self.snapshots.checkpoint = Some(checkpoint);
+            self.in_progress = Some(checkpoint);
             0
         }
     }
 
     /// Begins a checkpoint of the state, unless its flush must wait.
-    fn begin_checkpoint(&mut self, turn: &mut Turn<'_>) -> Option<Box<Checkpoint>> {
-        let receivers: Vec<_> = self.snapshots.waiting().keys().copied().collect();
+    fn begin_checkpoint(
+        &mut self,
+        cx: &mut CheckpointContext<'_>,
+        turn: &mut Turn<'_>,
+    ) -> Option<Box<Checkpoint>> {
+        let receivers = cx.transfers.waiting();
         // On a full disk, a record that does not fit would take the rest of the log, and never end.
         let max_bytes = turn.log_room.max_checkpoint_bytes(turn.log_reserve);
-        let max_record_bytes = self.max_engine_record_bytes(max_bytes);
+        let max_record_bytes = cx.max_engine_record_bytes(max_bytes);
         let options = FlushOptions { prefers_tables: !receivers.is_empty(), max_record_bytes };
-        let plan = self.applied.engine.plan_flush(options, turn.now, turn.disk)?;
+        let plan = cx.member.applied.engine.plan_flush(options, turn.now, turn.disk)?;
         let logged_bytes = self.schedule.grown_bytes();
-        self.schedule.begin(self.state_bytes());
-        self.applied.engine.begin_flush(plan, logged_bytes);
-        let head = self.group.snapshot_head(self.applied.index);
-        let snapshot = SnapshotInProgress::new(&head, self.state_reader());
+        let record_bytes = cx.member.applied.engine.record_bytes() + cx.other_record_bytes;
+        self.schedule.begin(self.state_bytes(record_bytes));
+        cx.member.applied.engine.begin_flush(plan, logged_bytes);
+        let head = cx.member.group.snapshot_head(cx.member.applied.index);
+        let snapshot = SnapshotInProgress::new(&head, cx.member.state_reader());
         Some(Box::new(Checkpoint { snapshot, receivers, has_head: false, received: None }))
-    }
-
-    pub(super) fn state_reader(&self) -> StateReader {
-        StateReader::new(&self.applied, self.config.part_bytes, self.config.planted)
-    }
-
-    /// Runs a step of the flush, and returns its cost.
-    pub(crate) fn advance_flush(&mut self, max_bytes: usize, turn: &mut Turn<'_>) -> usize {
-        let (bytes, step) = self.applied.engine.advance_flush(max_bytes, turn.disk);
-        match step {
-            FlushStep::Continues => {}
-            FlushStep::Written { record_bytes } => self.schedule.plan(record_bytes),
-            FlushStep::Abandoned => self.snapshots.checkpoint = None,
-            FlushStep::Damaged(damaged) => self.flush_failed(damaged, turn),
-        }
-        bytes
-    }
-
-    /// Runs a step of the merge, and returns its cost.
-    pub(crate) fn advance_merge(&mut self, max_bytes: usize, turn: &mut Turn<'_>) -> usize {
-        let (bytes, damaged) = self.applied.engine.advance_merge(max_bytes, turn.disk);
-        if let Some(damaged) = damaged {
-            self.repair_if_named(damaged, turn);
-        }
-        bytes
     }
 
     /// Writes the next part of the record.
@@ -216,14 +293,15 @@ impl Replica {
         &mut self,
         mut checkpoint: Box<Checkpoint>,
         protected_ts: Timestamp,
+        cx: &mut CheckpointContext<'_>,
         turn: &mut Turn<'_>,
     ) -> u64 {
         let index = checkpoint.snapshot.index;
         if let Some(received) = &checkpoint.received
-            && index <= self.known_index()
+            && index <= cx.repair.known_index(&cx.member)
         {
             // The entries have arrived meanwhile.
-            self.confirm_installed(received);
+            cx.confirm_installed(received);
             return 0;
         }
         let mut bytes = 0;
@@ -231,65 +309,112 @@ impl Replica {
             let head = match &checkpoint.received {
                 Some(received) => received.head.clone(),
                 None => {
-                    let record = self.applied.engine.take_record(protected_ts, turn.now, turn.disk);
+                    let record =
+                        cx.member.applied.engine.take_record(protected_ts, turn.now, turn.disk);
                     self.schedule.plan_more(record.history_bytes);
                     checkpoint.snapshot.reader.add_record(record.items, record.rows);
-                    self.send_checkpoint(&checkpoint, record.is_in_tables, turn);
+                    cx.transfers.send_checkpoint(
+                        &checkpoint,
+                        record.is_in_tables,
+                        &mut cx.member,
+                        turn,
+                    );
                     // Rewrite the protocol's state record too: the old one would keep the log
                     // before this checkpoint from being truncated.
-                    self.group.write_state(turn.context());
+                    cx.member.group.write_state(turn.context());
                     bytes += RECORD_OVERHEAD_BYTES;
-                    self.group.snapshot_head(index)
+                    cx.member.group.snapshot_head(index)
                 }
             };
             if checkpoint.received.is_some() {
-                if !self.group.accepts_snapshot(&head) {
+                if !cx.member.group.accepts_snapshot(&head) {
                     return 0;
                 }
                 self.schedule.begin(0);
             }
-            bytes += self.write_snapshot(head, turn);
+            bytes += self.write_snapshot(head, cx, turn);
         }
-        let part = checkpoint.snapshot.next(self.engine());
+        let part = checkpoint.snapshot.next(&cx.member.applied.engine);
         let part = part.expect("the rows of a record are in memory");
         let last = part.last;
-        if checkpoint.received.is_some() && !self.group.accepts_snapshot(&part) {
+        if checkpoint.received.is_some() && !cx.member.group.accepts_snapshot(&part) {
             return bytes;
         }
         self.schedule.wrote_part(part.payload.len(), last);
-        bytes += self.write_snapshot(part, turn);
+        bytes += self.write_snapshot(part, cx, turn);
         if !last {
-            self.snapshots.checkpoint = Some(checkpoint);
+            self.in_progress = Some(checkpoint);
         } else if let Some(received) = checkpoint.received.take() {
-            self.confirm_installed(&received);
-            self.install_snapshot(received.built, turn);
+            cx.confirm_installed(&received);
+            cx.install_snapshot(received.built, turn);
         } else {
-            self.applied.engine.end_flush(checkpoint.snapshot.reader.into_rows());
+            cx.member.applied.engine.end_flush(checkpoint.snapshot.reader.into_rows());
         }
         bytes
     }
 
-    fn write_snapshot(&mut self, part: SnapshotPart, turn: &Turn<'_>) -> u64 {
+    fn write_snapshot(
+        &mut self,
+        part: SnapshotPart,
+        cx: &mut CheckpointContext<'_>,
+        turn: &Turn<'_>,
+    ) -> u64 {
         let bytes = part.payload.len() as u64 + RECORD_OVERHEAD_BYTES;
-        let keep_bytes = self.kept_entries_bytes(turn);
+        let keep_bytes = self.kept_entries_bytes(cx, turn);
         self.releases_entries &= !part.last;
-        self.group.write_snapshot(part, keep_bytes, turn.context());
+        cx.member.group.write_snapshot(part, keep_bytes, turn.context());
         bytes
+    }
+
+    /// Returns the bytes of entries that stay in memory after a checkpoint, for followers that lag.
+    fn kept_entries_bytes(&self, cx: &CheckpointContext<'_>, turn: &Turn<'_>) -> usize {
+        let has_receiver = cx.transfers.has_receiver(turn.now.monotonic_us);
+        if !has_receiver && !cx.member.has_others() {
+            return 0;
+        }
+        let Member { applied, config, .. } = &cx.member;
+        let history_bytes = (applied.engine.history_tables() * config.tables.table_bytes) as u64;
+        let sent_bytes = if has_receiver { history_bytes } else { 0 };
+        // Entries must not take the memory of rows.
+        let snapshot_bytes = (applied.snapshot_bytes() + sent_bytes).min(config.memory_bytes / 4);
+        let keep_bytes = self.schedule.keep_bytes(snapshot_bytes, has_receiver);
+        if self.releases_entries && !has_receiver {
+            return keep_bytes.min(cx.entries_bytes as usize / KEPT_ENTRIES_PART);
+        }
+        keep_bytes
+    }
+}
+
+impl CheckpointContext<'_> {
+    /// Returns how large the engine's record may be if the whole state may take `state_bytes`.
+    fn max_engine_record_bytes(&self, state_bytes: u64) -> Option<u64> {
+        let bytes = state_bytes.checked_sub(GROUP_OVERHEAD_BYTES)?;
+        without_headers(bytes).checked_sub(self.other_record_bytes)
     }
 
     /// Replaces the state by a received one, which is in the log.
     fn install_snapshot(&mut self, built: Built, turn: &mut Turn<'_>) {
         self.comparison.abandon();
-        self.snapshots.end_sending();
-        self.map_updates = built.state.map_updates();
-        self.applied.replace(built, turn.disk);
-        self.state_was_replaced(turn);
+        self.transfers.end_sending();
+        *self.map_updates = built.state.map_updates();
+        self.member.applied.replace(built, turn.disk);
+        self.repair.state_was_replaced(&self.member, turn);
     }
 
     /// Acknowledges a snapshot to its sender, once it is durable.
     fn confirm_installed(&mut self, received: &Received) {
         let (to, stream) = received.transfer;
         let message = SnapshotMessage::Received { stream, parts: received.parts, done: true };
-        self.send_snapshot(to, message, After::Appends);
+        self.member.send_snapshot(to, message, After::Appends);
     }
+}
+
+/// Returns the most bytes that take no more than `bytes` [with headers](with_headers).
+fn without_headers(bytes: u64) -> u64 {
+    bytes - bytes.div_ceil(17)
+}
+
+/// Adds a sixteenth for the headers of records and for what segments leave unused.
+pub(super) fn with_headers(bytes: u64) -> u64 {
+    bytes + bytes.div_ceil(16)
 }

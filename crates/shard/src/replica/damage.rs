@@ -20,14 +20,16 @@
 //! A committed entry that can't be decoded stops the replica in the same way. It requests a state
 //! that includes the entry, so it stays stopped if no replica can decode it.
 
+use palisade_base::Planted;
 use palisade_replication::After;
 use palisade_storage::{Damaged, SlotUse};
-use palisade_wire::{PeerAddress, Rejection};
+use palisade_wire::Rejection;
 
-use super::{Replica, loads::Waiter, pending_reads::PendingRead, repair::Repair};
+use super::member::Member;
 use crate::{
     TestFault,
     config::{DamagedTable, UnreadableEntry},
+    group::Group,
     protocol::messages::SnapshotMessage,
     turn::{Damage, Turn},
 };
@@ -42,73 +44,100 @@ const MAX_DOUBLINGS: usize = 7;
 /// A replica that lacks no more entries than this after its repair may lead again.
 const MAX_LAG_ENTRIES: usize = 1_000;
 
-impl Replica {
+/// The repair of a replica that can't read all of its rows, or can't decode an entry.
+#[derive(Debug)]
+pub(super) struct Repair {
+    /// Set while some rows can't be read, and until this replica has caught up after that.
+    progress: Option<Progress>,
+    planted: Planted<TestFault>,
+}
+
+#[derive(Debug, Default)]
+struct Progress {
+    /// The slot of the damaged table that was found first. `None` if an entry can't be decoded.
+    slot: Option<u32>,
+    /// True once another state is installed. The entries that have waited follow.
+    catches_up: bool,
+    /// Index of an entry that needs a row which can't be read, or that can't be decoded.
+    blocked_index: Option<u64>,
+    /// True if that entry can't be decoded. Only a state that includes it is of use then.
+    is_unreadable: bool,
+    /// Number of snapshots that were requested.
+    requests: usize,
+    request_due_us: u64,
+}
+
+impl Repair {
+    pub(super) fn new(planted: Planted<TestFault>) -> Self {
+        Self { progress: None, planted }
+    }
+
+    /// Returns true from when damage is found until this replica has caught up.
+    pub(super) fn is_in_progress(&self) -> bool {
+        self.progress.is_some()
+    }
+
+    /// Returns true if entries are not applied, because a snapshot is to replace the state.
+    pub(super) fn awaits_snapshot(&self, group: &Group) -> bool {
+        let applies = self.planted.is(TestFault::InstallOlderState);
+        self.is_damaged() && group.accepts_state() && !applies
+    }
+
+    /// Returns true if the entry at `index` needs a row that can't be read, or can't be decoded.
+    pub(super) fn blocks(&self, index: u64) -> bool {
+        self.progress.as_ref().is_some_and(|repair| repair.blocked_index == Some(index))
+    }
+
+    /// Records that the next committed entry, at `index`, needs a row that can't be read.
+    pub(super) fn entry_lacks_row(
+        &mut self,
+        index: Option<u64>,
+        damaged: Damaged,
+        member: &mut Member<'_>,
+        turn: &mut Turn<'_>,
+    ) {
+        self.begin_repair(damaged, member, turn);
+        if member.has_others() {
+            self.progress.as_mut().expect("it was begun").blocked_index = index;
+        } else {
+            member.applied.doubts.lacks_rows = true;
+        }
+    }
+
     /// Returns true if some rows can't be read.
-    pub(crate) fn is_damaged(&self) -> bool {
-        self.repair.as_ref().is_some_and(|repair| !repair.catches_up)
+    pub(super) fn is_damaged(&self) -> bool {
+        self.progress.as_ref().is_some_and(|repair| !repair.catches_up)
     }
 
     /// Returns true if the state was replaced, and many entries have waited for that.
     pub(super) fn catches_up(&self) -> bool {
-        self.repair.as_ref().is_some_and(|repair| repair.catches_up)
-    }
-
-    /// Returns true if entries are not applied, because a snapshot is to replace the state.
-    pub(super) fn awaits_snapshot(&self) -> bool {
-        let applies = self.config.planted.is(TestFault::InstallOlderState);
-        self.is_damaged() && self.group.accepts_state() && !applies
-    }
-
-    /// Returns true if the next committed entry can't be applied for now.
-    pub(super) fn is_blocked(&self) -> bool {
-        let next_index = self.committed.front().map(|entry| entry.index);
-        let blocked_index = self.repair.as_ref().and_then(|repair| repair.blocked_index);
-        self.awaits_snapshot() || next_index.is_some() && next_index == blocked_index
+        self.progress.as_ref().is_some_and(|repair| repair.catches_up)
     }
 
     /// Returns the index up to which this replica needs no snapshot.
-    pub(super) fn known_index(&self) -> u64 {
-        if self.is_damaged() && self.config.planted.is(TestFault::InstallOlderState) {
+    pub(super) fn known_index(&self, member: &Member<'_>) -> u64 {
+        if self.is_damaged() && self.planted.is(TestFault::InstallOlderState) {
             0
         } else if self.is_damaged() {
-            self.applied.index.saturating_sub(1)
+            member.applied.index.saturating_sub(1)
         } else {
-            self.group.commit_index()
-        }
-    }
-
-    /// Handles that rows can't be read which something waits for.
-    pub(super) fn load_failed(&mut self, damaged: Damaged, waiter: &Waiter, turn: &mut Turn<'_>) {
-        self.begin_repair(damaged, turn);
-        let (has_others, rejection) = (self.has_others(), self.rejection_for_damage());
-        let repair = self.repair.as_mut().expect("it was begun");
-        match waiter {
-            Waiter::Read(PendingRead { origin, .. }) | Waiter::LockedScan(origin, ..) => {
-                turn.reject(*origin, rejection);
-            }
-            Waiter::Entry if has_others => {
-                repair.blocked_index = self.committed.front().map(|entry| entry.index);
-            }
-            Waiter::Entry => self.applied.doubts.lacks_rows = true,
-            Waiter::Commit(ticket) => {
-                if let Some(commit) = self.loads.commits.remove(*ticket) {
-                    turn.reject(commit.origin, rejection);
-                }
-            }
-            Waiter::Snapshot(to) => self.snapshots.end_sending_to(*to),
-            Waiter::Comparison => self.comparison.abandon(),
-            Waiter::LaterEntry | Waiter::Memory => {}
+            member.group.commit_index()
         }
     }
 
     /// Stops applying entries before one that can't be decoded.
-    pub(super) fn stop_before(&mut self, entry: UnreadableEntry, turn: &mut Turn<'_>) {
-        let earlier = self.repair.take().filter(|repair| !repair.catches_up).unwrap_or_default();
+    pub(super) fn stop_before(
+        &mut self,
+        entry: UnreadableEntry,
+        member: &mut Member<'_>,
+        turn: &mut Turn<'_>,
+    ) {
+        let earlier = self.progress.take().filter(|repair| !repair.catches_up).unwrap_or_default();
         let blocked_index = Some(entry.index);
-        self.repair = Some(Repair { blocked_index, is_unreadable: true, ..earlier });
-        self.applied.engine.begin_repair();
-        self.group.set_impaired(true);
-        if self.has_others() {
+        self.progress = Some(Progress { blocked_index, is_unreadable: true, ..earlier });
+        member.applied.engine.begin_repair();
+        member.group.set_impaired(true);
+        if member.has_others() {
             turn.effects.damage.push(Damage::Unreadable(entry));
         } else {
             turn.effects.stop = Some(entry.into());
@@ -117,43 +146,40 @@ impl Replica {
 
     /// Refuses a new entry while the replica is stopped: the log would keep all of them.
     pub(super) fn check_not_stopped(&self) -> Result<(), Rejection> {
-        let is_stopped = self.repair.as_ref().is_some_and(|repair| repair.is_unreadable);
+        let is_stopped = self.progress.as_ref().is_some_and(|repair| repair.is_unreadable);
         if is_stopped { Err(Rejection::NotServing { hint: None }) } else { Ok(()) }
-    }
-
-    /// Returns the answer to a read whose rows are damaged.
-    pub(super) fn rejection_for_damage(&self) -> Rejection {
-        if self.has_others() { Rejection::NotServing { hint: None } } else { Rejection::Damaged }
     }
 
     /// Handles damage of a table that may be obsolete by now. Nothing needs the rows of a table
     /// that the last checkpoint does not name.
-    pub(super) fn repair_if_named(&mut self, damaged: Damaged, turn: &mut Turn<'_>) {
-        match self.engine().use_of(damaged.slot) {
+    pub(super) fn repair_if_named(
+        &mut self,
+        damaged: Damaged,
+        member: &mut Member<'_>,
+        turn: &mut Turn<'_>,
+    ) {
+        match member.applied.engine.use_of(damaged.slot) {
             SlotUse::Obsolete => {}
-            SlotUse::History if !self.has_others() => {
-                if self.applied.engine.drop_damaged_history(damaged.slot) {
+            SlotUse::History if !member.has_others() => {
+                if member.applied.engine.drop_damaged_history(damaged.slot) {
                     turn.metrics.damaged_tables += 1;
-                    turn.effects.damage.push(Damage::Found(self.damaged_table(damaged)));
+                    turn.effects.damage.push(Damage::Found(member.damaged_table(damaged)));
                 }
             }
-            SlotUse::Rows | SlotUse::History => self.begin_repair(damaged, turn),
-        }
-    }
-
-    /// Handles that a flush needs rows which can't be read.
-    pub(super) fn flush_failed(&mut self, damaged: Damaged, turn: &mut Turn<'_>) {
-        self.begin_repair(damaged, turn);
-        if self.applied.engine.stop_compacting() {
-            self.snapshots.checkpoint = None;
+            SlotUse::Rows | SlotUse::History => self.begin_repair(damaged, member, turn),
         }
     }
 
     /// Begins to repair this replica, unless that is in progress.
-    fn begin_repair(&mut self, damaged: Damaged, turn: &mut Turn<'_>) {
-        self.engine().retire(damaged.slot, turn.disk);
+    pub(super) fn begin_repair(
+        &mut self,
+        damaged: Damaged,
+        member: &mut Member<'_>,
+        turn: &mut Turn<'_>,
+    ) {
+        member.applied.engine.retire(damaged.slot, turn.disk);
         if !self.is_damaged() {
-            self.mark_damaged(self.damaged_table(damaged), turn);
+            self.mark_damaged(member.damaged_table(damaged), member, turn);
         }
     }
 
@@ -162,103 +188,86 @@ impl Replica {
     /// # Errors
     ///
     /// The table if no other replica has the data.
-    pub(crate) fn lacks_table(
+    pub(super) fn lacks_table(
         &mut self,
         slot: u32,
+        member: &mut Member<'_>,
         turn: &mut Turn<'_>,
     ) -> Result<(), DamagedTable> {
         let what = "the file has no such slot";
-        let damaged = self.damaged_table(Damaged { slot, what });
-        if !self.has_others() {
+        let damaged = member.damaged_table(Damaged { slot, what });
+        if !member.has_others() {
             return Err(damaged);
         }
-        self.mark_damaged(damaged, turn);
+        self.mark_damaged(damaged, member, turn);
         Ok(())
     }
 
-    fn mark_damaged(&mut self, damaged: DamagedTable, turn: &mut Turn<'_>) {
+    fn mark_damaged(
+        &mut self,
+        damaged: DamagedTable,
+        member: &mut Member<'_>,
+        turn: &mut Turn<'_>,
+    ) {
         turn.metrics.damaged_tables += 1;
         turn.effects.damage.push(Damage::Found(damaged));
-        self.applied.engine.begin_repair();
-        self.repair = Some(Repair { slot: Some(damaged.slot), ..Repair::default() });
-        self.group.set_impaired(true);
+        member.applied.engine.begin_repair();
+        self.progress = Some(Progress { slot: Some(damaged.slot), ..Progress::default() });
+        member.group.set_impaired(true);
     }
 
-    /// Returns true if the range has other replicas, or will have. After a start, the log may know
-    /// more of them than the range map.
-    pub(super) fn has_others(&self) -> bool {
-        let (members, _) = self.group.members();
-        let mut all = members.iter().chain(&self.descriptor.placement.replicas);
-        all.any(|replica| *replica != self.config.me)
-    }
-
-    fn damaged_table(&self, Damaged { slot, what }: Damaged) -> DamagedTable {
-        DamagedTable { range: self.descriptor.range, slot, what }
-    }
-
-    /// Requests a snapshot of the other replicas in turn, until one arrives.
-    pub(super) fn tick_repair(&mut self, turn: &mut Turn<'_>) {
-        if self.is_damaged() && self.is_blocked() {
-            // Reads of the latest state would wait for entries.
-            for PendingRead { origin, .. } in self.reads.take_uncommitted(self.applied.index) {
-                turn.reject(origin, Rejection::NotServing { hint: None });
-            }
-        }
-        let has_others = self.repair.is_some() && self.has_others();
-        let Some(repair) = &mut self.repair else { return };
+    /// Requests a snapshot of the other replicas in turn, until one arrives. Ends the repair once
+    /// few committed entries, `lag_entries`, are left to apply.
+    pub(super) fn tick(
+        &mut self,
+        lag_entries: usize,
+        is_arriving: bool,
+        member: &mut Member<'_>,
+        turn: &mut Turn<'_>,
+    ) {
+        let has_others = self.progress.is_some() && member.has_others();
+        let Some(repair) = &mut self.progress else { return };
         let is_over = if repair.catches_up {
-            self.committed.len() <= MAX_LAG_ENTRIES
+            lag_entries <= MAX_LAG_ENTRIES
         } else {
             // Without another replica, only a delete of all its rows ends the damage.
-            !has_others && !repair.slot.is_some_and(|slot| self.applied.engine.reads_slot(slot))
+            !has_others && !repair.slot.is_some_and(|slot| member.applied.engine.reads_slot(slot))
         };
         if is_over {
-            self.repair = None;
-            self.applied.engine.end_repair();
-            self.group.set_impaired(false);
+            self.progress = None;
+            member.applied.engine.end_repair();
+            member.group.set_impaired(false);
             if !has_others {
-                self.applied.engine.flush_kept_changes();
+                member.applied.engine.flush_kept_changes();
             }
         }
-        let Some(repair) = self.repair.as_mut().filter(|repair| !repair.catches_up) else { return };
+        let Some(repair) = self.progress.as_mut().filter(|repair| !repair.catches_up) else {
+            return;
+        };
         // The protocol is another one after a change of the replication mode.
-        self.group.set_impaired(true);
-        let is_arriving = self.snapshots.is_receiving() || self.snapshots.is_taking_checkpoint();
+        member.group.set_impaired(true);
         let now_us = turn.now.monotonic_us;
-        if is_arriving || now_us < repair.request_due_us || !self.group.accepts_state() {
+        if is_arriving || now_us < repair.request_due_us || !member.group.accepts_state() {
             return;
         }
-        let (mut others, _) = self.group.members();
-        others.retain(|other| *other != self.config.me);
+        let (mut others, _) = member.group.members();
+        others.retain(|other| *other != member.config.me);
         if others.is_empty() {
             return;
         }
         let to = others[repair.requests % others.len()];
         let interval_us = REQUEST_US << repair.requests.min(MAX_DOUBLINGS);
         repair.requests += 1;
-        repair.request_due_us = now_us + interval_us + 2 * self.config.round_trip_us;
-        let applied_index = self.applied.index + u64::from(repair.is_unreadable);
-        self.send_snapshot(to, SnapshotMessage::Wanted { applied_index }, After::Nothing);
-    }
-
-    /// Sends a snapshot to a replica that can't read all of its rows, if this one is as advanced.
-    /// Otherwise, or if some rows can't be read here either, the replica asks another one later.
-    pub(super) fn snapshot_wanted(
-        &mut self,
-        from: PeerAddress,
-        applied_index: u64,
-        turn: &Turn<'_>,
-    ) {
-        if self.descriptor.placement.contains(from) && self.applied.index >= applied_index {
-            self.send_snapshots(vec![from], turn);
-        }
+        repair.request_due_us = now_us + interval_us + 2 * member.config.round_trip_us;
+        let applied_index = member.applied.index + u64::from(repair.is_unreadable);
+        member.send_snapshot(to, SnapshotMessage::Wanted { applied_index }, After::Nothing);
     }
 
     /// Records that the state was replaced.
-    pub(super) fn state_was_replaced(&mut self, turn: &mut Turn<'_>) {
+    pub(super) fn state_was_replaced(&mut self, member: &Member<'_>, turn: &mut Turn<'_>) {
         if self.is_damaged() {
-            self.repair = Some(Repair { catches_up: true, ..Repair::default() });
-            turn.effects.damage.push(Damage::Repaired(self.descriptor.range));
+            self.progress = Some(Progress { catches_up: true, ..Progress::default() });
+            turn.effects.damage.push(Damage::Repaired(member.descriptor.range));
         }
     }
 }

@@ -2,8 +2,7 @@
 //!
 //! The callers of an embedded database share its state. A turn needs the state for itself alone,
 //! but most reads change nothing and wait for nothing. A read is answered here, at the same time as
-//! others, if [`reads`](super::reads) and [`timestamp_reads`](super::timestamp_reads) would not
-//! make it wait. Otherwise it becomes a request.
+//! others, if [`reads`](super::reads) would not make it wait. Otherwise it becomes a request.
 
 use palisade_base::Work;
 use palisade_clock::{Now, Timestamp};
@@ -11,7 +10,11 @@ use palisade_replication::Context;
 use palisade_storage::{Answer, ColdSpan, LoadedRows, Miss};
 use palisade_wire::{Basis, ScanRequest};
 
-use super::{Replica, reads::outcome_of};
+use super::{
+    Replica,
+    reads::answers::{outcome_of, read_page},
+    restoring::is_whole_at,
+};
 use crate::{
     TestFault,
     cold_read::{ColdRow, ReadNow},
@@ -27,11 +30,12 @@ impl Replica {
         cx: Context<'_>,
         now: Now,
     ) -> Option<ReadNow<ColdRow>> {
+        let leader = self.current_leader()?;
         let is_complete = self.descriptor.holds(key)
             && self.is_settled(cx)
-            && self.is_whole_at(at_ts)
+            && is_whole_at(at_ts, &self.applied)
             && at_ts.is_none_or(|at_ts| now.wall.has_passed(at_ts))
-            && self.has_applied(self.transactions.ordered_before_key(key));
+            && self.has_applied(leader.ordered_before_key(key));
         if !is_complete {
             return None;
         }
@@ -55,16 +59,18 @@ impl Replica {
         cx: Context<'_>,
         now: Now,
     ) -> Option<ReadNow<ColdSpan>> {
+        let leader = self.current_leader()?;
         let is_complete = self.begins_here(scan)
             && self.is_settled(cx)
-            && self.is_whole_at(Some(at_ts))
+            && is_whole_at(Some(at_ts), &self.applied)
             && now.wall.has_passed(at_ts)
-            && (at_ts <= self.safe_ts()
-                || self.has_applied(self.transactions.ordered_before_span()));
+            && (at_ts <= self.reads.safe_ts(&self.applied)
+                || self.has_applied(leader.ordered_before_span()));
         if !is_complete {
             return None;
         }
-        match self.read_page(scan, Some(at_ts), rows, &mut Work::new(u32::MAX)) {
+        let work = &mut Work::new(u32::MAX);
+        match read_page(&self.applied, &self.config, scan, Some(at_ts), rows, work) {
             Ok(page) => Some(ReadNow::Done(outcome_of(page, Some(at_ts)))),
             Err(Miss::Collected) => None,
             Err(Miss::Rows { wanted, .. }) => {
@@ -82,9 +88,8 @@ impl Replica {
     /// it knows to be committed, no transaction over several ranges is undecided, and no key has
     /// been in doubt.
     fn is_settled(&self, cx: Context<'_>) -> bool {
-        self.transactions.term() == Some(self.group.term())
-            && self.group.is_leased(cx)
-            && self.committed.is_empty()
+        self.group.is_leased(cx)
+            && self.backlog.committed().is_empty()
             && self.applied.doubts.were_none()
             && self.distributed().is_some_and(|state| state.prepared.is_empty())
     }

@@ -7,81 +7,64 @@
 //! commit ── locks (transactions) ── entry is applied (proposals) ── reply
 //! commit over several ranges ── locks ── votes (coordinator) ── entry ── reply
 //! read   ── locks (transactions) ── leadership is confirmed, then an entry ── reply
-//!        at a follower: ─────────── a timestamp (all pending_reads) ───────── reply
+//!        at a follower: ─────────── a timestamp (all in reads) ────────────── reply
 //! ```
+//!
+//! [`Replica`] routes calls, orders a turn and applies entries. Each component owns its state,
+//! borrows the parts that it needs for a call, and never sees the replica.
 
+mod backlog;
 mod checkpoint;
 mod checkpoint_schedule;
-mod commit_timestamps;
-mod commits;
 mod comparison;
-mod coordinator;
 mod damage;
-mod dirty_keys;
-mod halt;
 mod immediate_reads;
-mod in_doubt;
+mod leader;
 mod loading;
-mod loads;
-mod locked_reads;
-mod log_share;
-mod memory;
-mod mode_switch;
-mod participant;
-mod participation;
-mod pending_reads;
+mod member;
 mod pending_writes;
-mod promises;
 mod proposals;
 mod reads;
-mod repair;
+mod requests;
 mod restoring;
 mod row_checks;
-mod safe_time;
-mod snapshot_transfer;
-mod state_sums;
-mod timestamp_reads;
-mod transactions;
-mod undecided_reads;
-mod voting;
+mod storage_work;
+mod survey;
+mod transfers;
+mod usage;
 
-use std::{collections::VecDeque, mem};
+use std::mem;
 
-use bytes::Bytes;
 use palisade_clock::Timestamp;
-use palisade_control::{MapUpdate, RangeDescriptor};
-use palisade_replication::{
-    After, Append, Effects, Entry, InvalidMessage, MAX_UNCOMMITTED_BYTES, Outgoing, Refusal,
-};
+use palisade_control::{MapUpdate, RangeDescriptor, RangeMap, ReplicaSurvey};
+use palisade_replication::{Effects, Entry, InvalidMessage, Outgoing};
 use palisade_storage::{Discarded, Disk, Engine};
 use palisade_txn::Prepared;
-use palisade_wire::{Outcome, PeerAddress, Rejection, Role};
+use palisade_wire::{Outcome, Rejection};
 
 use crate::{
     config::{ReplicaConfig, UnreadableEntry},
     group::Group,
     protocol::messages::PeerBody,
-    snapshot::Snapshots,
-    state::{Applied, ControlState, Distributed, NotApplied},
+    state::{Applied, ControlState, Distributed, NotApplied, RangeState, Settling},
     throttle::usage::MemoryUse,
-    turn::{RequestOrigin, Served, Turn},
+    turn::Turn,
 };
-use commit_timestamps::CommitTimestamps;
-use dirty_keys::DirtyKeys;
-use loads::Loads;
-use participation::Participation;
-use pending_reads::PendingReads;
+use backlog::Backlog;
+use checkpoint::Checkpoints;
+use comparison::Comparison;
+use damage::Repair;
+use leader::{Leader, LeaderContext, Leading, Succession};
+use loading::Loads;
+use member::Member;
 use proposals::Proposals;
-use repair::Repair;
-use safe_time::SafeTime;
-use state_sums::Comparison;
-use transactions::Transactions;
-use voting::Coordinator;
+use reads::{Reads, answers::ReadContext};
+use row_checks::CheckedCommits;
+use survey::{logged_map, survey};
+use transfers::Transfers;
 
 pub(crate) use checkpoint_schedule::{CheckpointSchedule, Urgency};
-
-/// Limit of each queue of pending requests at one replica: proposals, and reads of all kinds.
-const MAX_WAITING: usize = 64 * 1024;
+pub(crate) use survey::last_proposed_ts;
 
 /// A replica of a range.
 #[derive(Debug)]
@@ -90,30 +73,21 @@ pub(crate) struct Replica {
     pub(crate) group: Group,
     config: ReplicaConfig,
     applied: Applied,
-    /// Committed entries that are not applied yet.
-    committed: VecDeque<Entry>,
+    backlog: Backlog,
     proposals: Proposals,
-    reads: PendingReads,
-    dirty_keys: DirtyKeys,
-    commit_timestamps: CommitTimestamps,
-    transactions: Transactions,
-    coordinator: Coordinator,
-    participation: Participation,
-    safe_time: SafeTime,
-    snapshots: Snapshots,
-    schedule: CheckpointSchedule,
+    /// Set from the first request of a term in which this replica sequences the writes.
+    leader: Option<Box<Leader>>,
+    /// The counters with which the last term has ended.
+    succession: Succession,
+    reads: Reads,
     loads: Loads,
-    /// True if the next checkpoint is to free the memory of entries.
-    releases_entries: bool,
+    checked_commits: CheckedCommits,
+    checkpoints: Checkpoints,
+    transfers: Transfers,
     comparison: Comparison,
-    /// Set while some rows can't be read, and until this replica has caught up after that.
-    repair: Option<Repair>,
+    repair: Repair,
     /// Index of the last entry that the log held when the replica was made.
     recovered_index: u64,
-    /// Index of the last mark of a restore, as far as this replica has ordered or looked for it.
-    restore_index: u64,
-    /// Bytes of the entries in the log that are not applied, at most.
-    unapplied_bytes: u64,
     /// The size of the state that the shard's total counts.
     pub(crate) counted_bytes: u64,
     /// The memory for rows that the shard's total counts.
@@ -122,8 +96,6 @@ pub(crate) struct Replica {
     outgoing: Vec<Outgoing<PeerBody>>,
     /// Changes of the range map found in a recovered or received snapshot, to be installed.
     map_updates: Vec<MapUpdate>,
-    /// The lowest timestamp read at in this turn.
-    read_ts: Option<Timestamp>,
     /// Highest commit timestamp that the log held when the replica was made.
     logged_ts: Timestamp,
 }
@@ -140,39 +112,55 @@ pub(crate) struct Start {
     pub(crate) logged_ts: Timestamp,
 }
 
+/// The components of a replica, borrowed separately, so that one can be lent to another.
+struct Parts<'a> {
+    member: Member<'a>,
+    leader: &'a mut Option<Box<Leader>>,
+    backlog: &'a mut Backlog,
+    proposals: &'a mut Proposals,
+    reads: &'a mut Reads,
+    loads: &'a mut Loads,
+    checkpoints: &'a mut Checkpoints,
+    transfers: &'a mut Transfers,
+    comparison: &'a mut Comparison,
+    repair: &'a mut Repair,
+    map_updates: &'a mut Vec<MapUpdate>,
+}
+
+impl<'a> Parts<'a> {
+    #[inline]
+    fn for_leader(self) -> (&'a mut Option<Box<Leader>>, LeaderContext<'a>) {
+        let Self { member, leader, proposals, reads, loads, repair, checkpoints, .. } = self;
+        (leader, LeaderContext { member, proposals, reads, loads, repair, checkpoints })
+    }
+}
+
 impl Replica {
     pub(crate) fn new(start: Start, config: ReplicaConfig) -> Self {
         let Start { descriptor, group, applied, schedule, .. } = start;
         let Start { first_stream, first_token, logged_ts, unapplied_bytes, .. } = start;
         let (range, recovered_index) = (descriptor.range, group.last_index());
         Self {
-            snapshots: Snapshots::new(descriptor.range, first_stream, config),
             descriptor,
             group,
             config,
             map_updates: applied.state.map_updates(),
             applied,
-            committed: VecDeque::new(),
+            backlog: Backlog::new(unapplied_bytes),
             proposals: Proposals::default(),
-            reads: PendingReads::default(),
-            dirty_keys: DirtyKeys::default(),
-            commit_timestamps: CommitTimestamps::default(),
-            transactions: Transactions::new(range, first_token, config.planted),
-            coordinator: Coordinator::default(),
-            participation: Participation::default(),
-            safe_time: SafeTime::default(),
-            schedule,
+            leader: None,
+            succession: Succession::new(first_token),
+            reads: Reads::default(),
             loads: Loads::default(),
-            releases_entries: false,
+            checked_commits: CheckedCommits::default(),
+            checkpoints: Checkpoints::new(schedule, config.part_bytes),
+            transfers: Transfers::new(range, first_stream, config),
             comparison: Comparison::default(),
-            repair: None,
+            repair: Repair::new(config.planted),
             recovered_index,
-            restore_index: 0,
-            unapplied_bytes,
             counted_bytes: 0,
             counted_memory: MemoryUse::default(),
             outgoing: Vec::new(),
-            read_ts: None,
             logged_ts,
         }
     }
@@ -209,7 +197,7 @@ impl Replica {
     /// Returns the transactions that are prepared and not decided. `None` if this replica does not
     /// sequence the writes.
     pub(crate) fn prepared(&self) -> Option<impl Iterator<Item = &Prepared> + Clone> {
-        self.transactions.term()?;
+        self.leader.as_ref()?;
         Some(self.applied.state.distributed()?.prepared.iter())
     }
 
@@ -235,55 +223,13 @@ impl Replica {
         self.applied.index < self.recovered_index.min(self.group.last_index())
     }
 
-    /// Appends an entry that begins something, such as a commit. Refuses it while the room that is
-    /// left is for entries that end something: a decision must not wait behind new writes.
-    fn propose_new(&mut self, payload: Bytes, turn: &Turn<'_>) -> Result<(u64, u64), Rejection> {
-        const RESERVED_BYTES: usize = 1024 * 1024;
-        self.check_not_stopped()?;
-        let uncommitted_bytes = self.group.uncommitted_bytes() + payload.len();
-        if uncommitted_bytes > MAX_UNCOMMITTED_BYTES - RESERVED_BYTES {
-            return Err(Rejection::Overloaded);
-        }
-        self.group.propose(payload, turn.context()).map_err(refused)
-    }
-
-    /// Proposes a payload.
-    pub(crate) fn propose(
-        &mut self,
-        origin: RequestOrigin,
-        payload: Bytes,
-        turn: &Turn<'_>,
-    ) -> Result<Served, Rejection> {
-        self.check_not_stopped()?;
-        if self.proposals.len() >= MAX_WAITING {
-            return Err(Rejection::Overloaded);
-        }
-        let at = self.group.propose(payload, turn.context()).map_err(refused)?;
-        self.proposals.push(at, origin, turn);
-        Ok(Served::Pending)
-    }
-
-    /// Starts a transfer of the leadership, unless `to` has it.
-    pub(crate) fn transfer(
-        &mut self,
-        to: PeerAddress,
-        turn: &Turn<'_>,
-    ) -> Result<Served, Rejection> {
-        if to != self.config.me || self.group.role() != Role::Leader {
-            self.group.transfer(to, turn.context()).map_err(refused)?;
-        }
-        Ok(Served::Done(Outcome::ControlDone))
-    }
-
     /// Runs periodic work: elections, timeouts, garbage collection, snapshot resends. `oldest_ts`
     /// is the lowest timestamp whose versions the shard keeps.
     pub(crate) fn tick(&mut self, oldest_ts: Timestamp, turn: &mut Turn<'_>) {
         self.group.tick(turn.context());
         self.group.move_on(&self.descriptor, turn.context());
         self.seal_if_due(turn);
-        self.tick_distributed(turn);
-        self.expire_locks(turn);
-        self.tick_timestamp_reads(turn);
+        self.tick_requests(turn);
         self.tick_comparison(turn);
         self.applied.engine.tick(self.oldest_ts(oldest_ts), turn.work);
         self.applied.engine.compact_if_idle(
@@ -292,20 +238,26 @@ impl Replica {
             turn.disk,
         );
         self.fill_memory(turn);
-        self.tick_repair(turn);
+        self.continue_repair(turn);
         self.tick_snapshots(turn);
     }
 
-    /// Runs the periodic work for transactions over several ranges.
-    fn tick_distributed(&mut self, turn: &mut Turn<'_>) {
+    /// Repeats the messages of transactions and reads, and ends the waits that take too long.
+    fn tick_requests(&mut self, turn: &mut Turn<'_>) {
         // A new leader takes over the prepared transactions, also without any request.
         if self.has_undecided() {
             let _ = self.lead(turn);
         }
-        self.tick_participant(turn);
-        self.tick_promises(turn);
-        self.tick_coordinator(turn);
-        self.tick_undecided_reads(turn);
+        if let Some(mut leading) = self.leading() {
+            leading.tick_distributed(turn);
+        }
+        let (reads, mut cx) = self.reading();
+        reads.tick_undecided_reads(&mut cx, turn);
+        if let Some(mut leading) = self.leading() {
+            leading.expire_locks(turn);
+        }
+        let (reads, mut cx) = self.reading();
+        reads.tick_timestamp_reads(&mut cx, turn);
     }
 
     /// Returns true if the state holds prepared transactions, or decisions that some participants
@@ -318,20 +270,17 @@ impl Replica {
     /// Returns true if this replica needs ticks.
     pub(crate) fn wants_ticks(&self, turn: &Turn<'_>) -> bool {
         self.wants_checkpoint()
-            || self.repair.is_some()
+            || self.repair.is_in_progress()
             || self.comparison.wants_ticks()
-            || self.snapshots.is_sending()
-            || self.snapshots.is_receiving()
+            || self.transfers.is_sending()
+            || self.transfers.is_receiving()
             || self.engine().wants_ticks()
             || self.engine().can_fill_memory(turn.memory_left_bytes)
             || self.group.has_surplus_entries()
-            || self.transactions.wants_ticks()
-            || self.coordinator.wants_ticks()
-            || self.participation.wants_ticks()
-            || self.reads.wait_for_decision()
+            || self.leader.as_deref().is_some_and(Leader::wants_ticks)
+            || self.reads.wants_ticks()
             || self.group.orders_writes() && self.has_undecided()
             || self.group.is_changing(&self.descriptor)
-            || self.reads.wait_for_safe_time()
             || self.group.wants_ticks(turn.context())
     }
 
@@ -343,6 +292,48 @@ impl Replica {
                 self.group.install(descriptor, turn.context());
             }
         }
+    }
+
+    /// Seals the log if the range is to change its mode, and this replica sequences the writes.
+    fn seal_if_due(&mut self, turn: &mut Turn<'_>) {
+        let is_due = self.descriptor.is_switching && self.group.is_current(self.descriptor.epoch);
+        if is_due && self.lead(turn).is_ok_and(|mut leading| leading.seal(turn)) {
+            self.stop_leading(turn);
+        }
+    }
+
+    /// Continues in the other mode if the range has changed it. Returns false if it has not.
+    fn switch_mode(&mut self, turn: &mut Turn<'_>) -> bool {
+        if !self.group.switch(&self.descriptor, self.config, turn.context()) {
+            return false;
+        }
+        self.end_transfers();
+        if let Some(fault) = self.config.planted.get()
+            && let RangeState::Data(data) = &mut self.applied.state
+        {
+            data.forget_at_switch(fault);
+        }
+        true
+    }
+
+    /// Enters the generation of [`RangeDescriptor::halted`], unless it is in that or a later one.
+    ///
+    /// A halted replica is in a Raft generation without members. It keeps its whole log, also over
+    /// a restart, and ignores messages of earlier generations. It resumes as after a mode switch.
+    pub(crate) fn halt(&mut self, halted: &RangeDescriptor, turn: &mut Turn<'_>) {
+        if self.group.switch(halted, self.config, turn.context()) {
+            self.end_transfers();
+        }
+    }
+
+    /// Describes the log for the plan of a recovery.
+    pub(crate) fn survey(&self) -> ReplicaSurvey {
+        survey(self.descriptor.range, &self.applied, &self.group, self.is_damaged(), &self.config)
+    }
+
+    /// Returns the range map after all entries in the log, or `None` for a range with keys.
+    pub(crate) fn logged_map(&self) -> Option<RangeMap> {
+        logged_map(&self.applied, &self.group)
     }
 
     /// Ends the turn: applies committed entries and answers requests, as far as the turn's work
@@ -357,31 +348,29 @@ impl Replica {
         turn: &mut Turn<'_>,
     ) -> Option<Timestamp> {
         let range = self.descriptor.range;
-        self.decide_ready(turn);
+        if self.can_decide()
+            && let Ok(mut leading) = self.lead(turn)
+        {
+            leading.decide_ready(turn);
+        }
         self.group.end_turn(range, written, turn.context(), effects);
         let Effects { appends, sends, committed, reads, refused_reads, .. } = effects;
         effects.invalid.drain(..).for_each(|message| turn.invalid(range, message));
         // Do this before applying entries of a later leader, which ignored the locks held here.
         self.check_leadership(turn);
         turn.effects.installs.append(&mut self.map_updates);
-        self.committed.extend(committed.drain(..));
+        self.backlog.extend(committed.drain(..));
         self.apply_committed(oldest_ts, turn);
-        self.all_confirmed(reads.drain(..).as_slice(), turn);
-        self.answer_applied_reads(turn);
-        self.answer_safe_reads(turn);
-        for token in refused_reads.drain(..) {
-            self.not_confirmed(token, turn);
-        }
+        self.answer_reads(reads.drain(..).as_slice(), refused_reads.drain(..).as_slice(), turn);
         if !self.group.holds_proposals() {
             self.proposals.lost(turn);
         }
-        self.send_snapshots(mem::take(&mut effects.lagging), turn);
+        let Parts { mut member, transfers, repair, .. } = self.parts();
+        transfers.send_snapshots(mem::take(&mut effects.lagging), repair, &mut member, turn);
         sends.append(&mut self.outgoing);
-        if let Some(completed_by) = self.schedule.wrote(appends, written) {
-            self.applied.engine.free_obsolete_after(completed_by, turn.disk);
-        }
-        self.count_unapplied(appends);
-        self.read_ts.take()
+        self.checkpoints.wrote(appends, written, &mut self.applied.engine, turn.disk);
+        self.backlog.count_unapplied(appends, self.applied.index, &self.group);
+        self.reads.end_turn()
     }
 
     /// Applies committed entries, and drops replaced states, as far as the turn's work allows.
@@ -389,14 +378,15 @@ impl Replica {
     fn apply_committed(&mut self, oldest_ts: Timestamp, turn: &mut Turn<'_>) {
         let for_reads = if self.owes_reads() { turn.work.left() / 2 } else { 0 };
         let mut prefetched = 0;
-        while turn.work.left() > for_reads && !self.is_blocked() {
+        while turn.work.left() > for_reads && !self.backlog.is_blocked(&self.repair, &self.group) {
             if prefetched == 0 {
-                prefetched = self.applied.prefetch(&self.committed);
+                prefetched = self.applied.prefetch(self.backlog.committed());
             }
-            if !self.has_rows_for_entry(turn) {
+            let Parts { mut member, backlog, loads, repair, .. } = self.parts();
+            if !backlog.has_rows_for_entry(loads, repair, &mut member, turn) {
                 break;
             }
-            let Some(entry) = self.committed.pop_front() else { break };
+            let Some(entry) = backlog.pop() else { break };
             prefetched -= 1;
             // A snapshot that was installed since may include this entry.
             if entry.index > self.applied.index {
@@ -404,33 +394,52 @@ impl Replica {
                 self.apply(entry, oldest_ts, turn);
             }
         }
-        self.transactions.applied(self.applied.index);
+        if let Some(leader) = &mut self.leader {
+            leader.applied(self.applied.index);
+        }
         self.applied.engine.drop_replaced(turn.work);
+    }
+
+    /// Continues the requests whose leadership checks have ended, by their tokens, and answers the
+    /// reads that the applied entries allow.
+    fn answer_reads(&mut self, confirmed: &[u64], refused: &[u64], turn: &mut Turn<'_>) {
+        let Parts { member, leader, reads, repair, loads, backlog, .. } = self.parts();
+        let (leader, applied_index) = (leader.as_deref(), member.applied.index);
+        let mut cx =
+            ReadContext { member, repair, loads, backlog, locks: leader.map(Leader::locks) };
+        let may_prepare = |txn| leader.is_some_and(|leader| leader.may_prepare(txn, applied_index));
+        reads.all_confirmed(confirmed, may_prepare, &mut cx, turn);
+        reads.answer_applied_reads(&mut cx, turn);
+        reads.answer_safe_reads(&mut cx, turn);
+        for token in refused {
+            reads.not_confirmed(*token, turn);
+        }
     }
 
     /// Returns true if work is left over that needs no further input.
     pub(crate) fn is_unfinished(&self) -> bool {
-        let can_apply =
-            !self.committed.is_empty() && self.loads.for_entry == 0 && !self.is_blocked();
+        let can_apply = !self.backlog.committed().is_empty()
+            && !self.loads.is_loading_for_entry()
+            && !self.backlog.is_blocked(&self.repair, &self.group);
         let has_entries = can_apply || self.applied.engine.has_replaced();
-        has_entries || self.owes_reads() || !self.coordinator.ready.is_empty()
+        has_entries || self.owes_reads() || self.can_decide()
     }
 
     /// Returns the number of committed entries for which the shard takes in fewer messages. None
     /// after a repair, when many may have waited.
     pub(crate) fn backlog(&self) -> usize {
-        if self.catches_up() { 0 } else { self.committed.len() }
+        if self.repair.catches_up() { 0 } else { self.backlog.committed().len() }
     }
 
     /// Returns true if reads can be answered and were not, because the turn's work was used up.
     pub(crate) fn owes_reads(&self) -> bool {
-        self.reads.is_any_ready(self.applied.index, self.safe_ts())
+        self.reads.is_any_ready(&self.applied)
     }
 
     /// Returns true if this replica can be dropped: its range has moved away, and nothing waits for
     /// it.
     pub(crate) fn has_left(&self) -> bool {
-        self.is_idle() && !self.snapshots.is_sending() && self.group.has_left(&self.descriptor)
+        self.is_idle() && !self.transfers.is_sending() && self.group.has_left(&self.descriptor)
     }
 
     /// Drops a replica that is no longer needed: see [`Engine::close`].
@@ -443,20 +452,7 @@ impl Replica {
         self.proposals.is_empty()
             && self.reads.is_empty()
             && self.loads.requests() == 0
-            && self.transactions.is_idle()
-            && self.coordinator.is_idle()
-    }
-
-    /// Counts the entries of a turn that are not applied yet.
-    fn count_unapplied(&mut self, appends: &[Append]) {
-        if self.applied.index >= self.group.last_index() {
-            self.unapplied_bytes = 0;
-            return;
-        }
-        let entries = appends.iter().filter(|append| matches!(append, Append::Entry(_)));
-        self.unapplied_bytes += entries.map(Append::bytes).sum::<u64>();
-        // Entries that were replaced are not applied.
-        self.unapplied_bytes = self.unapplied_bytes.min(self.group.entries_bytes());
+            && self.leader.as_deref().is_none_or(Leader::is_idle)
     }
 
     fn apply(&mut self, entry: Entry, oldest_ts: Timestamp, turn: &mut Turn<'_>) {
@@ -471,11 +467,13 @@ impl Replica {
                 None
             }
             Err(NotApplied::Unreadable(cause)) => {
-                self.stop_before(UnreadableEntry { range, index: entry.index, cause }, turn);
-                return self.committed.push_front(entry);
+                let unreadable = UnreadableEntry { range, index: entry.index, cause };
+                let Parts { mut member, repair, backlog, .. } = self.parts();
+                repair.stop_before(unreadable, &mut member, turn);
+                return backlog.put_back(entry);
             }
         };
-        self.unapplied_bytes = self.unapplied_bytes.saturating_sub(entry.log_bytes());
+        self.backlog.applied(&entry);
         let (mut outcome, mut settling) = (None, None);
         if let Some(effect) = effect {
             if let Some((update, decision)) = effect.changed {
@@ -485,33 +483,95 @@ impl Replica {
             (outcome, settling) = (Some(effect.outcome), effect.settling);
         }
         if let Some(settling) = settling {
-            let refusal = self.settle(settling, turn);
+            let refusal = self.leading().and_then(|mut leading| leading.settle(&settling, turn));
+            if let Settling::Decided { txn, .. } | Settling::Resolved { txn, .. } = settling {
+                let (reads, mut cx) = self.reading();
+                reads.answer_reads_behind(txn, &mut cx, turn);
+            }
             // An earlier try may have committed, and the range may have forgotten that.
             if outcome == Some(Outcome::Rejected(Rejection::Aborted)) {
                 outcome = refusal.map(Outcome::Rejected).or(outcome);
             }
         }
         turn.metrics.applied += 1;
-        self.compare_if_due(turn.version);
+        let Parts { member, comparison, .. } = self.parts();
+        comparison.compare_if_due(turn.version, &member);
         self.proposals.applied(range, at, outcome.as_ref(), turn);
     }
 
     /// Returns the lowest timestamp whose versions this replica keeps. `oldest_ts` is the shard's.
     fn oldest_ts(&self, oldest_ts: Timestamp) -> Timestamp {
-        let read_ts = self.read_ts.unwrap_or(Timestamp::MAX);
-        let read_ts = read_ts.min(self.comparison.protected_ts());
-        oldest_ts.min(read_ts).min(self.snapshots.protected_ts())
+        let read_ts = self.reads.protected_ts().min(self.comparison.protected_ts());
+        let snapshot_ts = self.transfers.protected_ts().min(self.checkpoints.protected_ts());
+        oldest_ts.min(read_ts).min(snapshot_ts)
     }
 
-    fn send(&mut self, to: PeerAddress, message: PeerBody, after: After) {
-        self.outgoing.push(Outgoing { to, message, after });
+    /// Returns the leader, unless another replica sequences the writes. Begins its term if that is
+    /// new.
+    fn lead(&mut self, turn: &mut Turn<'_>) -> Result<Leading<'_>, Rejection> {
+        if !self.group.orders_writes() {
+            return Err(Rejection::NotServing { hint: self.group.leader() });
+        }
+        if self.current_leader().is_none() {
+            self.stop_leading(turn);
+            let succession = self.succession;
+            let (leader, cx) = self.parts().for_leader();
+            *leader = Some(Leader::begin(succession, cx, turn.now.monotonic_us));
+        }
+        Ok(self.leading().expect("its term has begun"))
     }
-}
 
-fn refused(refusal: Refusal) -> Rejection {
-    match refusal {
-        Refusal::NotServing { hint } => Rejection::NotServing { hint },
-        Refusal::Overloaded => Rejection::Overloaded,
-        Refusal::NotNow => Rejection::NotNow,
+    /// Drops all locks and rejects all waiting requests if leadership has ended.
+    fn check_leadership(&mut self, turn: &mut Turn<'_>) {
+        if self.current_leader().is_none() || !self.group.holds_proposals() {
+            self.stop_leading(turn);
+        }
+    }
+
+    fn stop_leading(&mut self, turn: &mut Turn<'_>) {
+        if let Some(leader) = self.leader.take() {
+            self.succession = leader.end(turn);
+        }
+    }
+
+    fn can_decide(&self) -> bool {
+        self.leader.as_deref().is_some_and(Leader::can_decide)
+    }
+
+    /// Returns the leader, unless the group has entered a later term.
+    fn current_leader(&self) -> Option<&Leader> {
+        self.leader.as_deref().filter(|leader| leader.term() == self.group.term())
+    }
+
+    /// Returns the leader with its context. Unlike [`Replica::lead`], it begins no term.
+    #[inline]
+    fn leading(&mut self) -> Option<Leading<'_>> {
+        let (leader, cx) = self.parts().for_leader();
+        Some(leader.as_mut()?.with(cx))
+    }
+
+    #[inline]
+    fn reading(&mut self) -> (&mut Reads, ReadContext<'_>) {
+        let Parts { member, leader, reads, repair, loads, backlog, .. } = self.parts();
+        let locks = leader.as_deref().map(Leader::locks);
+        (reads, ReadContext { member, repair, loads, backlog, locks })
+    }
+
+    #[inline]
+    fn parts(&mut self) -> Parts<'_> {
+        let Self { descriptor, config, group, applied, outgoing, .. } = self;
+        Parts {
+            member: Member { descriptor, config, group, applied, outgoing },
+            leader: &mut self.leader,
+            backlog: &mut self.backlog,
+            proposals: &mut self.proposals,
+            reads: &mut self.reads,
+            loads: &mut self.loads,
+            checkpoints: &mut self.checkpoints,
+            transfers: &mut self.transfers,
+            comparison: &mut self.comparison,
+            repair: &mut self.repair,
+            map_updates: &mut self.map_updates,
+        }
     }
 }

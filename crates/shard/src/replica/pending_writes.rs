@@ -67,11 +67,6 @@ impl PendingWrites {
         let last_delete = self.spans.back().map_or(0, |(index, _)| *index);
         self.queue.back().map_or(0, |(index, _)| *index).max(last_delete)
     }
-
-    /// Removes all pending writes.
-    pub(super) fn clear(&mut self) {
-        *self = Self::default();
-    }
 }
 
 /// Spreads the hash over 64 bits: the table's buckets use the low bits, its tags the high bits.

@@ -2,12 +2,16 @@
 
 use std::collections::VecDeque;
 
+use palisade_replication::Refusal;
 use palisade_wire::{Outcome, RangeId, Rejection};
 
 use crate::{
     metrics::SlowRequest,
     turn::{RequestOrigin, Turn},
 };
+
+/// Limit of each queue of pending requests at one replica: proposals, and reads of all kinds.
+pub(super) const MAX_WAITING: usize = 64 * 1024;
 
 /// Requests whose entries are ordered but not applied.
 #[derive(Debug, Default)]
@@ -26,8 +30,9 @@ struct Proposal {
 }
 
 impl Proposals {
-    pub(super) fn len(&self) -> usize {
-        self.pending.len()
+    /// Returns `Overloaded` if too many requests wait.
+    pub(super) fn check_room(&self) -> Result<(), Rejection> {
+        if self.pending.len() >= MAX_WAITING { Err(Rejection::Overloaded) } else { Ok(()) }
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -74,5 +79,14 @@ impl Proposals {
         for proposal in self.pending.drain(..) {
             turn.reject(proposal.origin, Rejection::Unknown);
         }
+    }
+}
+
+/// Returns the answer to a request that the group has refused.
+pub(super) fn refused(refusal: Refusal) -> Rejection {
+    match refusal {
+        Refusal::NotServing { hint } => Rejection::NotServing { hint },
+        Refusal::Overloaded => Rejection::Overloaded,
+        Refusal::NotNow => Rejection::NotNow,
     }
 }

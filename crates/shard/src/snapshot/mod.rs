@@ -7,12 +7,11 @@ mod items;
 mod reader;
 mod receiving;
 mod sending;
-mod transfers;
 
 pub(crate) use builder::{record_bytes, restore};
-pub(crate) use checkpoint::{Checkpoint, Received, SnapshotInProgress};
+pub(crate) use checkpoint::{Checkpoint, Received, SnapshotInProgress, Transfer};
 pub(crate) use content_sum::ContentSum;
 pub use reader::SNAPSHOT_PART_BYTES;
 pub(crate) use reader::StateReader;
-pub(crate) use sending::{Content, NextParts};
-pub(crate) use transfers::{Arrived, Snapshots};
+pub(crate) use receiving::Receiving;
+pub(crate) use sending::{Content, NextParts, Sending};

@@ -11,20 +11,21 @@ use super::{
     checkpoint::{Checkpoint, Received, SnapshotInProgress, Transfer},
     items::{Item, items_of},
     reader::StateReader,
+    sending::WINDOW_PARTS,
 };
 use crate::config::ReplicaConfig;
 
 /// The state of a transfer at its receiver.
 #[derive(Debug)]
-pub(super) struct Receiving {
-    pub(super) transfer: Transfer,
+pub(crate) struct Receiving {
+    transfer: Transfer,
     /// Part 0, the protocol's own.
-    pub(super) head: SnapshotPart,
-    pub(super) next_part: u32,
+    head: SnapshotPart,
+    next_part: u32,
     /// Parts that have overtaken the next one or wait for the disk, by their numbers.
-    pub(super) early: BTreeMap<u32, SnapshotPart>,
+    early: BTreeMap<u32, SnapshotPart>,
     /// When the last part arrived, on the monotonic clock.
-    pub(super) last_us: u64,
+    last_us: u64,
     builder: StateBuilder,
     /// The items that do not belong to the engine.
     items: VecDeque<SharedItem>,
@@ -32,7 +33,7 @@ pub(super) struct Receiving {
 }
 
 impl Receiving {
-    pub(super) fn new(
+    pub(crate) fn new(
         transfer: Transfer,
         head: SnapshotPart,
         range: RangeId,
@@ -51,8 +52,39 @@ impl Receiving {
         }
     }
 
+    pub(crate) fn transfer(&self) -> Transfer {
+        self.transfer
+    }
+
+    /// Returns the number of the first part that is not taken in.
+    pub(crate) fn next_part(&self) -> u32 {
+        self.next_part
+    }
+
+    /// Returns when the last part arrived, on the monotonic clock.
+    pub(crate) fn last_us(&self) -> u64 {
+        self.last_us
+    }
+
+    /// Returns true if a part ends at the same entry as this snapshot.
+    pub(crate) fn is_part(&self, part: &SnapshotPart) -> bool {
+        (self.head.index, self.head.term) == (part.index, part.term)
+    }
+
+    /// Keeps a part that has overtaken the next one, unless it lies beyond the sender's window.
+    pub(crate) fn hold(&mut self, part: SnapshotPart) {
+        if ((part.part - self.next_part) as usize) < WINDOW_PARTS {
+            self.early.insert(part.part, part);
+        }
+    }
+
+    /// Takes the next part if it has arrived already.
+    pub(crate) fn take_held_part(&mut self) -> Option<SnapshotPart> {
+        self.early.remove(&self.next_part)
+    }
+
     /// Takes in the next part. Returns false if it is held until the disk has room.
-    pub(super) fn add(
+    pub(crate) fn add(
         &mut self,
         part: SnapshotPart,
         now_us: u64,
@@ -84,7 +116,7 @@ impl Receiving {
     }
 
     /// Returns the checkpoint to write after the last part.
-    pub(super) fn finish(
+    pub(crate) fn finish(
         self,
         config: &ReplicaConfig,
         disk: &mut Disk,

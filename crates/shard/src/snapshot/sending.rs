@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
+use palisade_clock::Timestamp;
 use palisade_replication::SnapshotPart;
 use palisade_storage::{Damaged, Disk, Engine, Export, LoadedRows, TableReadId, Wanted};
 
@@ -26,16 +27,16 @@ pub(crate) enum Content {
 
 /// The state of a transfer at its sender.
 #[derive(Debug)]
-pub(super) struct Sending {
-    pub(super) stream: u64,
-    pub(super) snapshot: SnapshotInProgress,
+pub(crate) struct Sending {
+    stream: u64,
+    snapshot: SnapshotInProgress,
     content: Content,
     /// Parts that are sent and not acknowledged.
-    pub(super) in_flight: VecDeque<SnapshotPart>,
-    pub(super) resend_due_us: u64,
-    pub(super) resends: u32,
+    in_flight: VecDeque<SnapshotPart>,
+    resend_due_us: u64,
+    resends: u32,
     /// True while it waits for rows that are not in memory.
-    pub(super) is_waiting: bool,
+    is_waiting: bool,
 }
 
 /// How a transfer continues.
@@ -47,7 +48,7 @@ pub(crate) struct NextParts {
 }
 
 impl Sending {
-    pub(super) fn new(
+    pub(crate) fn new(
         stream: u64,
         head: SnapshotPart,
         snapshot: SnapshotInProgress,
@@ -65,11 +66,60 @@ impl Sending {
         }
     }
 
-    pub(super) fn is_answered_probe(&self) -> bool {
+    pub(crate) fn stream(&self) -> u64 {
+        self.stream
+    }
+
+    /// Returns the index of the last entry that the snapshot covers.
+    pub(crate) fn index(&self) -> u64 {
+        self.snapshot.index
+    }
+
+    /// Returns the timestamp whose versions must be kept.
+    pub(crate) fn protected_ts(&self) -> Timestamp {
+        self.snapshot.reader.protected_ts()
+    }
+
+    /// Returns the number of resends since the last acknowledgement.
+    pub(crate) fn resends(&self) -> u32 {
+        self.resends
+    }
+
+    /// Handles the acknowledgement of the first `parts` parts. Returns true if one was in flight.
+    pub(crate) fn acknowledge(&mut self, parts: u32, resend_due_us: u64) -> bool {
+        self.resends = 0;
+        let before = self.in_flight.len();
+        while self.in_flight.pop_front_if(|part| part.part < parts).is_some() {
+            self.resend_due_us = resend_due_us;
+        }
+        self.in_flight.len() < before
+    }
+
+    /// Passes the parts in flight to `send` if their acknowledgement is late.
+    pub(crate) fn resend_if_due(
+        &mut self,
+        now_us: u64,
+        interval_us: u64,
+        mut send: impl FnMut(SnapshotMessage),
+    ) {
+        if now_us < self.resend_due_us {
+            return;
+        }
+        self.resend_due_us = now_us + interval_us;
+        if self.is_waiting || self.in_flight.is_empty() {
+            return;
+        }
+        self.resends += 1;
+        for part in &self.in_flight {
+            send(SnapshotMessage::Part { stream: self.stream, part: part.clone() });
+        }
+    }
+
+    pub(crate) fn is_answered_probe(&self) -> bool {
         matches!(self.content, Content::Probe) && self.in_flight.is_empty()
     }
 
-    pub(super) fn has_requested(&self, id: TableReadId) -> bool {
+    pub(crate) fn has_requested(&self, id: TableReadId) -> bool {
         matches!(&self.content, Content::Tables(export) if export.has_requested(id))
     }
 
@@ -77,7 +127,7 @@ impl Sending {
         if let Content::Tables(export) = &self.content { export.pending_reads() } else { 0 }
     }
 
-    pub(super) fn next_parts(
+    pub(crate) fn next_parts(
         &mut self,
         engine: &Engine,
         loaded: Option<LoadedRows>,
@@ -113,11 +163,15 @@ impl Sending {
     /// # Errors
     ///
     /// [`Damaged`] if the disk can't read it, or if a checksum is wrong.
-    pub(super) fn table_was_read(
+    pub(crate) fn table_was_read(
         &mut self,
         id: TableReadId,
         read: Option<Bytes>,
+        resend_due_us: u64,
     ) -> Result<SnapshotMessage, Damaged> {
+        if self.in_flight.is_empty() {
+            self.resend_due_us = resend_due_us;
+        }
         let Content::Tables(export) = &mut self.content else {
             unreachable!("it has requested it")
         };

@@ -9,7 +9,7 @@ use palisade_replication::chain::Chain;
 use palisade_txn::Command;
 use palisade_wire::Commit;
 
-use super::pending_writes::PendingWrites;
+use crate::replica::pending_writes::PendingWrites;
 
 /// Maximum number of entries that are looked at for one read. After a start, a member may hold
 /// many.

@@ -12,7 +12,7 @@ use palisade_wire::Rejection;
 use crate::turn::Turn;
 
 /// The timestamps that this replica has given to commits.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct CommitTimestamps {
     last_ts: Timestamp,
     /// Until when promises of earlier leaders may hold, on the monotonic clock.
@@ -20,6 +20,11 @@ pub(super) struct CommitTimestamps {
 }
 
 impl CommitTimestamps {
+    /// Begins a term above `last_ts`. Promises of earlier leaders may hold until `promises_end_us`.
+    pub(super) fn new(last_ts: Timestamp, promises_end_us: u64) -> Self {
+        Self { last_ts, promises_end_us }
+    }
+
     /// Returns the timestamp for a commit that is ordered now. `applied_ts` is the timestamp of the
     /// last applied commit, which another replica may have chosen.
     pub(super) fn next(
@@ -35,9 +40,9 @@ impl CommitTimestamps {
         turn.hlc.commit_ts(turn.now.wall, last_ts).map_err(|_| Rejection::ClockUncertain)
     }
 
-    /// Begins a term. Promises of earlier leaders may hold until `promises_end_us`.
-    pub(super) fn begin_term(&mut self, promises_end_us: u64) {
-        self.promises_end_us = promises_end_us;
+    /// Returns the timestamp that later commits must exceed.
+    pub(super) fn last_ts(&self) -> Timestamp {
+        self.last_ts
     }
 
     /// Keeps the timestamps of later commits above this one: a commit was ordered at it, or a

@@ -16,30 +16,30 @@ use crate::turn::RequestOrigin;
 
 /// The keys that a read covers.
 #[derive(Debug)]
-pub(super) enum Read {
+pub(crate) enum Read {
     Key(Bytes),
     Span(Box<ScanRequest>),
 }
 
 /// A read that waits.
 #[derive(Debug)]
-pub(super) struct PendingRead {
-    pub(super) origin: RequestOrigin,
-    pub(super) read: Read,
-    pub(super) level: Level,
+pub(crate) struct PendingRead {
+    pub(crate) origin: RequestOrigin,
+    pub(crate) read: Read,
+    pub(crate) level: Level,
     /// The rows that were loaded for it. They may leave the memory before the last one is there.
-    pub(super) rows: LoadedRows,
+    pub(crate) rows: LoadedRows,
 }
 
 impl PendingRead {
-    pub(super) fn new(origin: RequestOrigin, read: Read, level: Level) -> Self {
+    pub(crate) fn new(origin: RequestOrigin, read: Read, level: Level) -> Self {
         Self { origin, read, level, rows: LoadedRows::default() }
     }
 }
 
 /// The state that a read returns.
 #[derive(Debug)]
-pub(super) enum Level {
+pub(crate) enum Level {
     /// The latest state.
     Latest,
     /// The state at a timestamp.
@@ -52,26 +52,26 @@ pub(super) enum Level {
 
 /// The locks that a read relies on.
 #[derive(Debug)]
-pub(super) struct Locked {
-    pub(super) owner: TxnId,
-    pub(super) grant: LockGrant,
+pub(crate) struct Locked {
+    pub(crate) owner: TxnId,
+    pub(crate) grant: LockGrant,
     /// Key at which the scan continues after the locked span.
-    pub(super) resume: Option<Bytes>,
+    pub(crate) resume: Option<Bytes>,
     /// The version of the key, if a transaction is certain to write it and has not been applied.
-    pub(super) decided: Option<DecidedVersion>,
+    pub(crate) decided: Option<DecidedVersion>,
 }
 
 /// A version of a key that the state does not hold yet.
 #[derive(Clone, Debug)]
-pub(super) struct DecidedVersion {
-    pub(super) commit_ts: Timestamp,
+pub(crate) struct DecidedVersion {
+    pub(crate) commit_ts: Timestamp,
     /// `None` if the key is deleted.
-    pub(super) value: Option<Bytes>,
+    pub(crate) value: Option<Bytes>,
 }
 
 /// A request that waits until leadership is confirmed.
 #[derive(Debug)]
-pub(super) enum Confirmation {
+pub(crate) enum Confirmation {
     /// A read, to be answered once the entry `after` is applied.
     Read { after: u64, read: PendingRead },
     /// The answer to a commit whose locks are lost.

@@ -22,17 +22,18 @@
 
 use palisade_base::Work;
 use palisade_clock::{Now, Timestamp};
-use palisade_replication::{After, InvalidMessage};
+use palisade_replication::InvalidMessage;
 use palisade_storage::{LoadedRows, Wanted};
 use palisade_wire::{Outcome, PeerAddress, ReadKind, Rejection};
 
 use super::{
-    Replica,
-    pending_reads::{Barrier, Confirmation, Level, PendingRead, Read},
+    Reads,
+    answers::ReadContext,
+    pending::{Barrier, Confirmation, Level, PendingRead, Read},
 };
 use crate::{
     TestFault,
-    protocol::messages::{PeerBody, SafeTimeMessage},
+    protocol::messages::SafeTimeMessage,
     requests::early_reads::settled_ts,
     turn::{RequestOrigin, Served, Turn},
 };
@@ -44,68 +45,70 @@ const ASKING_US: u64 = 200_000;
 /// Maximum age of a stale read that needs the leader's answer, beyond the clock's error.
 const ASKED_STALENESS_US: u64 = 500_000;
 
-impl Replica {
+impl Reads {
     /// Starts a read at a timestamp that has passed.
-    pub(super) fn read_at_timestamp(
+    pub(crate) fn read_at_timestamp(
         &mut self,
         origin: RequestOrigin,
         read: Read,
         kind: ReadKind,
+        cx: &mut ReadContext<'_>,
         turn: &mut Turn<'_>,
     ) -> Result<Served, Rejection> {
         let now = turn.now;
-        let at_ts = self.timestamp_of(kind, turn);
-        if at_ts <= self.safe_ts() {
-            self.check_room()?;
-            self.check_restored(origin, Some(at_ts), turn)?;
+        let at_ts = self.timestamp_of(kind, cx, turn);
+        if at_ts <= self.safe_ts(cx.member.applied) {
+            self.check_room(cx.loads)?;
+            cx.check_restored(origin, Some(at_ts), turn)?;
             let pending = PendingRead::new(origin, read, Level::AsOf(at_ts));
-            let Some(pending) = self.wait_for_decisions(pending, now) else {
+            let Some(pending) = self.wait_for_decisions(pending, now, cx) else {
                 return Ok(Served::Pending);
             };
-            return match self.read_as_of(&pending.read, at_ts, &pending.rows, turn.work) {
+            return match self.read_as_of(&pending.read, at_ts, &pending.rows, turn.work, cx) {
                 Ok(Outcome::Rejected(Rejection::Collected))
-                    if self.read_history(origin, (&pending.read, at_ts), turn) =>
+                    if self.read_history(origin, (&pending.read, at_ts), cx, turn) =>
                 {
                     Ok(Served::Pending)
                 }
                 Ok(Outcome::Rejected(rejection)) => Err(rejection),
                 Ok(outcome) => Ok(Served::Done(outcome)),
                 Err(wanted) => {
-                    self.load_for_read(wanted, pending, turn);
+                    self.load_for_read(wanted, pending, cx, turn);
                     Ok(Served::Pending)
                 }
             };
         }
-        self.check_room()?;
+        self.check_room(cx.loads)?;
         // Protect the versions now, not only when the read is answered.
         self.protect(at_ts);
         let read = PendingRead::new(origin, read, Level::AsOf(at_ts));
-        if self.group.orders_writes() {
-            let hasty = self.config.planted.is(TestFault::HastySnapshots);
-            let after = if hasty { 0 } else { self.group.last_index() };
-            return self.confirm(Confirmation::Read { after, read });
+        if cx.member.group.orders_writes() {
+            let hasty = cx.member.config.planted.is(TestFault::HastySnapshots);
+            let after = if hasty { 0 } else { cx.member.group.last_index() };
+            return self.confirm(Confirmation::Read { after, read }, cx.member.group);
         }
-        if self.group.leader().is_none() {
+        if cx.member.group.leader().is_none() {
             return Err(Rejection::NotServing { hint: None });
         }
-        let asking_us = ASKING_US + 2 * self.config.round_trip_us;
-        self.reads.wait(Barrier::Safe(at_ts), read, now.monotonic_us + asking_us);
+        let asking_us = ASKING_US + 2 * cx.member.config.round_trip_us;
+        self.pending.wait(Barrier::Safe(at_ts), read, now.monotonic_us + asking_us);
         if !self.safe_time.is_asked() {
-            self.ask_for_safe_time(now);
+            self.ask_for_safe_time(now, cx);
         }
         Ok(Served::Pending)
     }
 
     /// Returns the timestamp that a read is served at.
-    fn timestamp_of(&self, kind: ReadKind, turn: &Turn<'_>) -> Timestamp {
+    fn timestamp_of(&self, kind: ReadKind, cx: &ReadContext<'_>, turn: &Turn<'_>) -> Timestamp {
         match kind {
             ReadKind::AsOf(at_ts) => at_ts,
             ReadKind::Stale { max_us, at_least } => {
-                let at_least = at_least.max(self.applied.state.restored_ts().unwrap_or_default());
+                let at_least =
+                    at_least.max(cx.member.applied.state.restored_ts().unwrap_or_default());
                 let latest_ts = Timestamp::from_physical_us(turn.now.wall.latest_us);
                 let settled_ts = settled_ts(turn.now, turn.ceiling_ts);
                 // An applied commit's timestamp may not have passed yet.
-                let known_ts = self.safe_ts().min(settled_ts);
+                let known_ts = self.safe_ts(cx.member.applied).min(settled_ts);
                 if known_ts >= latest_ts.saturating_sub_us(max_us).max(at_least) {
                     return known_ts;
                 }
@@ -121,86 +124,75 @@ impl Replica {
         }
     }
 
-    /// Returns the safe time: all commits up to it are applied here.
-    pub(super) fn safe_ts(&self) -> Timestamp {
-        self.applied.engine.last_ts().max(self.safe_time.learned_ts())
-    }
-
-    fn ask_for_safe_time(&mut self, now: Now) {
-        if let Some(leader) = self.group.leader() {
+    fn ask_for_safe_time(&mut self, now: Now, cx: &mut ReadContext<'_>) {
+        if let Some(leader) = cx.member.group.leader() {
             self.safe_time.asked(now.monotonic_us);
-            self.send_safe_time(leader, SafeTimeMessage::Ask);
+            cx.member.send_safe_time(leader, SafeTimeMessage::Ask);
         }
     }
 
-    fn send_safe_time(&mut self, to: PeerAddress, message: SafeTimeMessage) {
-        let range = self.descriptor.range;
-        self.send(to, PeerBody::SafeTime { range, message }, After::Nothing);
-    }
-
     /// Handles a follower's request for the safe time, or the leader's answer.
-    pub(crate) fn receive_safe_time(
+    pub(crate) fn exchange_safe_time(
         &mut self,
         from: PeerAddress,
         message: SafeTimeMessage,
+        cx: &mut ReadContext<'_>,
         turn: &mut Turn<'_>,
     ) {
         match message {
             SafeTimeMessage::Ask => {
                 // Send nothing if this replica can't answer: the follower's reads have a deadline.
-                if self.check_room().is_ok() && self.group.orders_writes() {
+                if self.check_room(cx.loads).is_ok() && cx.member.group.orders_writes() {
                     // The follower rejects a `closed_ts` above the hybrid timestamp of the answer.
                     // That clock ignores uncertain readings, so it may lag behind the wall clock.
                     let closed_ts =
                         settled_ts(turn.now, turn.ceiling_ts).min(turn.hlc.tick(turn.now.wall));
-                    let index = self.group.last_index();
-                    let _ = self.confirm(Confirmation::SafeTime { to: from, index, closed_ts });
+                    let index = cx.member.group.last_index();
+                    let answer = Confirmation::SafeTime { to: from, index, closed_ts };
+                    let _ = self.confirm(answer, cx.member.group);
                 }
             }
             // It had passed when the leader sent the answer, and the answer has raised this clock.
             SafeTimeMessage::Answer { closed_ts, .. } if closed_ts > turn.hlc.last() => {
                 let reason = "a safe time in the future";
-                turn.invalid(self.descriptor.range, InvalidMessage { from: Some(from), reason });
+                turn.invalid(
+                    cx.member.descriptor.range,
+                    InvalidMessage { from: Some(from), reason },
+                );
             }
             SafeTimeMessage::Answer { index, closed_ts } => {
-                let is_eager = self.config.planted.is(TestFault::EagerSafeTime);
+                let is_eager = cx.member.config.planted.is(TestFault::EagerSafeTime);
                 self.safe_time.answered(if is_eager { 0 } else { index }, closed_ts);
             }
         }
     }
 
-    /// Sends the safe time to a follower. This replica led when it was asked, so no commit up to
-    /// `closed_ts` can be ordered beyond those up to `index`.
-    pub(super) fn answer_safe_time(&mut self, to: PeerAddress, index: u64, closed_ts: Timestamp) {
-        self.send_safe_time(to, SafeTimeMessage::Answer { index, closed_ts });
-    }
-
     /// Redirects reads that waited too long to the leader, and asks it again if its answer is late.
-    pub(super) fn tick_timestamp_reads(&mut self, turn: &mut Turn<'_>) {
+    pub(crate) fn tick_timestamp_reads(&mut self, cx: &mut ReadContext<'_>, turn: &mut Turn<'_>) {
         let now = turn.now;
-        let hint = self.group.leader();
-        for PendingRead { origin, .. } in self.reads.expire(now.monotonic_us) {
+        let hint = cx.member.group.leader();
+        for PendingRead { origin, .. } in self.pending.expire(now.monotonic_us) {
             turn.reject(origin, Rejection::NotServing { hint });
         }
-        if !self.reads.wait_for_safe_time() {
+        if !self.pending.wait_for_safe_time() {
             self.safe_time.forget_question();
-        } else if self.safe_time.is_question_due(now.monotonic_us, self.config.round_trip_us) {
-            self.ask_for_safe_time(now);
+        } else if self.safe_time.is_question_due(now.monotonic_us, cx.member.config.round_trip_us) {
+            self.ask_for_safe_time(now, cx);
         }
     }
 
     /// Answers reads at a follower whose timestamp has become safe.
-    pub(super) fn answer_safe_reads(&mut self, turn: &mut Turn<'_>) {
-        let has_learned = self.safe_time.applied(self.applied.index);
-        let safe_ts = self.safe_ts();
+    pub(crate) fn answer_safe_reads(&mut self, cx: &mut ReadContext<'_>, turn: &mut Turn<'_>) {
+        let has_learned = self.safe_time.applied(cx.member.applied.index);
+        let safe_ts = self.safe_ts(cx.member.applied);
         while turn.work.is_left()
-            && let Some(read) = self.reads.next_safe(safe_ts)
+            && let Some(read) = self.pending.next_safe(safe_ts)
         {
-            self.answer_read(read, turn);
+            self.answer_read(read, cx, turn);
         }
         // This answer predates the remaining reads, so ask again.
-        if has_learned && self.reads.wait_for_safe_time() && !self.safe_time.is_asked() {
-            self.ask_for_safe_time(turn.now);
+        if has_learned && self.pending.wait_for_safe_time() && !self.safe_time.is_asked() {
+            self.ask_for_safe_time(turn.now, cx);
         }
     }
 
@@ -210,8 +202,9 @@ impl Replica {
         at_ts: Timestamp,
         loaded: &LoadedRows,
         work: &mut Work,
+        cx: &ReadContext<'_>,
     ) -> Result<Outcome, Wanted> {
-        let outcome = self.read_rows(read, Some(at_ts), loaded, work)?;
+        let outcome = cx.read_rows(read, Some(at_ts), loaded, work)?;
         if !matches!(outcome, Outcome::Rejected(_)) {
             self.protect(at_ts);
         }

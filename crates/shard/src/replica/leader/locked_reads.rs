@@ -4,23 +4,20 @@
 //! key can do neither: if others have locked the key, it is refused.
 
 use bytes::Bytes;
-use palisade_storage::{LoadedRows, Miss, span_of};
+use palisade_storage::span_of;
 use palisade_txn::{Priority, Strength};
 use palisade_wire::{LockClaim, Locking, Rejection, ScanRequest, Span};
 
-use super::{
-    Replica,
-    loads::Waiter,
-    pending_reads::{Confirmation, Level, Locked, PendingRead, Read},
-};
+use super::Leading;
 use crate::{
     TestFault,
+    replica::reads::pending::{Confirmation, Level, Locked, PendingRead, Read},
     turn::{RequestOrigin, Served, Turn},
 };
 
-impl Replica {
+impl Leading<'_> {
     /// Starts a read of a key for a transaction, and locks the key.
-    pub(super) fn locked_get(
+    pub(crate) fn locked_get(
         &mut self,
         origin: RequestOrigin,
         read: Read,
@@ -30,10 +27,10 @@ impl Replica {
         let Read::Key(key) = &read else { unreachable!("it reads a key") };
         let lock = (Span::key(key), strength(locking));
         if !locking.waits {
-            self.lead(turn)?;
             let LockClaim { owner, start_ts, .. } = locking.claim;
             let start_ts = start_ts.unwrap_or_else(|| turn.hlc.tick(turn.now.wall));
-            if !self.transactions.is_free(lock.clone(), Priority { start_ts, txn: owner }) {
+            if !self.sequencer.transactions.is_free(lock.clone(), Priority { start_ts, txn: owner })
+            {
                 return Err(Rejection::LockHeld);
             }
         }
@@ -42,25 +39,16 @@ impl Replica {
         self.lock_and_read(PendingRead::new(origin, read, level), Some(lock), priority, turn)
     }
 
-    /// Starts a scan for a transaction, and locks the span of the page.
-    pub(super) fn locked_scan(
+    /// Locks the span of a page that ends at `resume`, and starts to read it.
+    pub(crate) fn lock_page(
         &mut self,
         origin: RequestOrigin,
         mut scan: ScanRequest,
+        resume: Option<Bytes>,
         locking: Locking,
         turn: &mut Turn<'_>,
     ) -> Result<Served, Rejection> {
-        // Find where the page ends now. Only that span is locked, and then read under the lock.
-        let page = match self.applied.page(&scan, None, &LoadedRows::default(), turn.work) {
-            Ok(page) | Err(Miss::Rows { short_page: Some(page), .. }) => page,
-            Err(Miss::Collected) => return Err(Rejection::WrongRange),
-            Err(Miss::Rows { wanted, .. }) => {
-                self.check_room()?;
-                self.load(wanted, Waiter::LockedScan(origin, Box::new(scan), locking), turn);
-                return Ok(Served::Pending);
-            }
-        };
-        let (start, end) = (&self.descriptor.start, &self.descriptor.end);
+        let (start, end) = (&self.sequencer.descriptor.start, &self.sequencer.descriptor.end);
         if **start > *scan.begin {
             scan.begin = Bytes::copy_from_slice(start);
         }
@@ -69,7 +57,6 @@ impl Replica {
         {
             scan.end = Some(Bytes::copy_from_slice(end));
         }
-        let resume = page.resume;
         if let Some(resume) = &resume {
             if scan.backward {
                 scan.begin = resume.clone().max(scan.begin);
@@ -91,10 +78,9 @@ impl Replica {
         claim: LockClaim,
         turn: &mut Turn<'_>,
     ) -> Result<(Locked, Priority), Rejection> {
-        self.lead(turn)?;
-        self.check_room()?;
+        self.sequencer.check_read_room()?;
         let (owner, fresh_ts) = (claim.owner, turn.hlc.tick(turn.now.wall));
-        let grant = self.transactions.enter(claim, fresh_ts, turn.now.monotonic_us)?;
+        let grant = self.sequencer.transactions.enter(claim, fresh_ts, turn.now.monotonic_us)?;
         let locked = Locked { owner, grant, resume: None, decided: None };
         Ok((locked, Priority { start_ts: grant.start_ts, txn: owner }))
     }
@@ -107,7 +93,7 @@ impl Replica {
         turn: &mut Turn<'_>,
     ) -> Result<Served, Rejection> {
         let now_us = turn.now.monotonic_us;
-        if let Some(read) = self.transactions.lock_read(read, lock, priority, now_us)? {
+        if let Some(read) = self.sequencer.transactions.lock_read(read, lock, priority, now_us)? {
             self.read_locked(read, turn);
         }
         self.continue_locked(turn);
@@ -118,21 +104,22 @@ impl Replica {
     /// confirmed. What it reads must be true even if the transaction never commits: its caller may
     /// act on it.
     pub(super) fn read_locked(&mut self, mut read: PendingRead, turn: &mut Turn<'_>) {
-        let mut after = self.transactions.ordered_before(&read.read);
+        let mut after = self.sequencer.transactions.ordered_before(&read.read);
         if let (Level::Locked(locked), Read::Key(key)) = (&mut read.level, &read.read)
-            && let Some(decided) = self.decided_version(key)
+            && let Some(decided) = self.participation.decided_version(key, &self.sequencer)
         {
             locked.decided = Some(decided);
             after = 0;
         }
-        if self.config.planted.is(TestFault::EarlyLockedReads) {
+        if self.sequencer.config.planted.is(TestFault::EarlyLockedReads) {
             after = 0;
         }
-        if self.config.planted.is(TestFault::UnconfirmedLockedReads) {
-            return self.read_once_applied(after, read, turn);
+        if self.sequencer.config.planted.is(TestFault::UnconfirmedLockedReads) {
+            let after = after.max(self.sequencer.group.commit_index());
+            return self.sequencer.reads.wait_for_entry(after, read);
         }
         let origin = read.origin;
-        if let Err(rejection) = self.confirm(Confirmation::Read { after, read }) {
+        if let Err(rejection) = self.sequencer.confirm(Confirmation::Read { after, read }) {
             turn.reject(origin, rejection);
         }
     }

@@ -25,19 +25,22 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use palisade_base::Planted;
 use palisade_clock::Timestamp;
-use palisade_replication::Planted;
 use palisade_txn::{LockError, LockEvent, LockRequest, LockTable, Priority, Strength};
 use palisade_wire::{
     Commit, CommitProtocol, CommitRequest, LockClaim, LockGrant, LockToken, Participant, RangeId,
     Rejection, Span, TxnId,
 };
 
-use super::{
-    pending_reads::{PendingRead, Read},
-    pending_writes::PendingWrites,
+use crate::{
+    TestFault,
+    replica::{
+        pending_writes::PendingWrites,
+        reads::pending::{PendingRead, Read},
+    },
+    turn::{RequestOrigin, Turn},
 };
-use crate::{TestFault, turn::RequestOrigin};
 
 /// How long a request may wait for locks, in microseconds.
 const MAX_LOCK_WAIT_US: u64 = 4_000_000;
@@ -45,11 +48,9 @@ const MAX_LOCK_WAIT_US: u64 = 4_000_000;
 /// Bytes of commits that may wait for locks at one replica.
 const MAX_WAITING_BYTES: usize = 64 * 1024 * 1024;
 
-/// State of a replica while it sequences the writes of its range.
+/// The locks and the pending writes of one term.
 #[derive(Debug)]
 pub(super) struct Transactions {
-    /// The term or epoch in which this replica sequences the writes, or `None`.
-    term: Option<u64>,
     /// Entries up to this index may be of earlier terms.
     begun_at: u64,
     /// Index of the last abort of a prepared transaction.
@@ -165,13 +166,12 @@ pub(super) enum Claimed {
 }
 
 impl Transactions {
-    /// Creates a lock table without locks. `first_token` should be random: see [`LockTable::new`].
-    pub(super) fn new(range: RangeId, first_token: u64, planted: Planted<TestFault>) -> Self {
+    /// Begins a term with an empty lock table, after the entries up to `begun_at`.
+    pub(super) fn new(locks: LockTable, begun_at: u64, planted: Planted<TestFault>) -> Self {
         Self {
-            term: None,
-            begun_at: 0,
+            begun_at,
             aborted_at: 0,
-            locks: LockTable::new(range, first_token),
+            locks,
             next_ticket: 0,
             waiting: BTreeMap::new(),
             waiting_bytes: 0,
@@ -197,11 +197,6 @@ impl Transactions {
         self.waiting.is_empty()
     }
 
-    /// Returns the term or epoch in which this replica sequences the writes.
-    pub(super) fn term(&self) -> Option<u64> {
-        self.term
-    }
-
     /// Returns the bytes of the commits that wait for locks.
     pub(super) fn waiting_bytes(&self) -> usize {
         self.waiting_bytes
@@ -212,23 +207,17 @@ impl Transactions {
         self.begun_at
     }
 
-    /// Begins to sequence the writes in a term, after the entries up to `last_index`.
-    pub(super) fn begin_term(&mut self, term: u64, last_index: u64) {
-        self.term = Some(term);
-        self.locks.begin_term(term);
-        self.begun_at = last_index;
-        self.aborted_at = 0;
+    pub(super) fn locks(&self) -> &LockTable {
+        &self.locks
     }
 
-    /// Drops all locks. Returns the requests that waited for some.
-    pub(super) fn end_term(&mut self) -> impl Iterator<Item = RequestOrigin> + use<> {
-        self.term = None;
-        self.locks.end_term();
-        self.waiting_bytes = 0;
-        self.waiting_parts.clear();
-        self.pending_writes.clear();
-        self.ordered.clear();
-        std::mem::take(&mut self.waiting).into_values().filter_map(|(step, _)| step.origin())
+    /// Drops all locks, and rejects the requests that wait for some. Returns the number of the next
+    /// lock token.
+    pub(super) fn end_term(mut self, turn: &mut Turn<'_>) -> u64 {
+        for origin in self.waiting.into_values().filter_map(|(step, _)| step.origin()) {
+            turn.reject(origin, Rejection::NotServing { hint: None });
+        }
+        self.locks.end_term()
     }
 
     /// Registers the use of a transaction's locks, or its start. `fresh_ts` becomes its priority if

@@ -1,0 +1,169 @@
+//! The entries of a replica that are not applied yet.
+//!
+//! An entry must wait for the rows that its conditions test. Later entries wait with it, and their
+//! rows are read meanwhile.
+
+use std::collections::VecDeque;
+
+use palisade_replication::{Append, Entry};
+use palisade_storage::{Damaged, LoadedRows, Wanted};
+
+use super::{
+    damage::Repair,
+    loading::{Loads, Waiter},
+    member::Member,
+};
+use crate::{group::Group, turn::Turn};
+
+/// Entries behind the one that waits whose rows are read ahead, at most.
+const ENTRIES_AHEAD: usize = 64;
+
+/// The committed entries that wait to be applied, and the rows that were loaded for them.
+#[derive(Debug, Default)]
+pub(super) struct Backlog {
+    committed: VecDeque<Entry>,
+    /// Bytes of the entries in the log that are not applied, committed or not, at most.
+    unapplied_bytes: u64,
+    /// The rows that were loaded for the next entry. They may leave the memory before the last one
+    /// is there.
+    next_rows: LoadedRows,
+    /// Index of the last entry whose rows were requested.
+    requested_index: u64,
+}
+
+impl Backlog {
+    pub(super) fn new(unapplied_bytes: u64) -> Self {
+        Self { unapplied_bytes, ..Self::default() }
+    }
+
+    pub(super) fn committed(&self) -> &VecDeque<Entry> {
+        &self.committed
+    }
+
+    pub(super) fn unapplied_bytes(&self) -> u64 {
+        self.unapplied_bytes
+    }
+
+    fn next_index(&self) -> Option<u64> {
+        self.committed.front().map(|entry| entry.index)
+    }
+
+    /// Returns the index of the last committed entry that waits, or 0.
+    pub(super) fn last_index(&self) -> u64 {
+        self.committed.back().map_or(0, |entry| entry.index)
+    }
+
+    /// Returns true if the next committed entry must wait for a repair.
+    pub(super) fn is_blocked(&self, repair: &Repair, group: &Group) -> bool {
+        repair.awaits_snapshot(group) || self.next_index().is_some_and(|index| repair.blocks(index))
+    }
+
+    pub(super) fn extend(&mut self, committed: impl Iterator<Item = Entry>) {
+        self.committed.extend(committed);
+    }
+
+    pub(super) fn pop(&mut self) -> Option<Entry> {
+        self.committed.pop_front()
+    }
+
+    /// Takes back the entry that was popped last, because it can't be applied.
+    pub(super) fn put_back(&mut self, entry: Entry) {
+        self.committed.push_front(entry);
+    }
+
+    /// Records that a popped entry was applied.
+    pub(super) fn applied(&mut self, entry: &Entry) {
+        self.unapplied_bytes = self.unapplied_bytes.saturating_sub(entry.log_bytes());
+    }
+
+    /// Counts the entries of a turn that are not applied yet.
+    pub(super) fn count_unapplied(
+        &mut self,
+        appends: &[Append],
+        applied_index: u64,
+        group: &Group,
+    ) {
+        if applied_index >= group.last_index() {
+            self.unapplied_bytes = 0;
+            return;
+        }
+        let entries = appends.iter().filter(|append| matches!(append, Append::Entry(_)));
+        self.unapplied_bytes += entries.map(Append::bytes).sum::<u64>();
+        // Entries that were replaced are not applied.
+        self.unapplied_bytes = self.unapplied_bytes.min(group.entries_bytes());
+    }
+
+    /// Returns true if the next committed entry can be applied. Otherwise loads the rows that it
+    /// needs.
+    pub(super) fn has_rows_for_entry(
+        &mut self,
+        loads: &mut Loads,
+        repair: &mut Repair,
+        member: &mut Member<'_>,
+        turn: &mut Turn<'_>,
+    ) -> bool {
+        if member.applied.engine.is_in_memory() {
+            self.next_rows.clear();
+            return true;
+        }
+        while !loads.is_loading_for_entry() && !self.is_blocked(repair, member.group) {
+            member.applied.engine.keep(&self.next_rows);
+            let Some(entry) = self.committed.front() else { return true };
+            let missing = member.applied.missing(&entry.payload);
+            if missing.is_empty() || member.applied.doubts.lacks_rows {
+                self.next_rows.clear();
+                return true;
+            }
+            for key in missing {
+                let (wanted, engine) = (Wanted::Key(key), &mut member.applied.engine);
+                if let Some((rows, _)) = loads.begin(wanted, Waiter::Entry, engine, turn.disk) {
+                    self.loaded_for_entry(rows, repair, member, turn);
+                }
+            }
+        }
+        if !self.is_blocked(repair, member.group) {
+            self.load_for_later_entries(loads, repair, member, turn);
+        }
+        false
+    }
+
+    fn load_for_later_entries(
+        &mut self,
+        loads: &mut Loads,
+        repair: &mut Repair,
+        member: &mut Member<'_>,
+        turn: &mut Turn<'_>,
+    ) {
+        let later = self.committed.iter().skip(1).take(ENTRIES_AHEAD);
+        let later = later.filter(|entry| entry.index > self.requested_index);
+        let mut missing = Vec::new();
+        let mut last_index = self.requested_index;
+        for entry in later {
+            last_index = entry.index;
+            missing.extend(member.applied.missing(&entry.payload));
+        }
+        self.requested_index = last_index;
+        for key in missing {
+            let (wanted, engine) = (Wanted::Key(key), &mut member.applied.engine);
+            match loads.begin(wanted, Waiter::LaterEntry, engine, turn.disk) {
+                Some((Ok(rows), _)) => engine.keep(&rows),
+                Some((Err(damaged), _)) => repair.begin_repair(damaged, member, turn),
+                None => {}
+            }
+        }
+    }
+
+    /// Takes in rows for the next entry. After the last ones, it is applied at the end of the turn.
+    pub(super) fn loaded_for_entry(
+        &mut self,
+        rows: Result<LoadedRows, Damaged>,
+        repair: &mut Repair,
+        member: &mut Member<'_>,
+        turn: &mut Turn<'_>,
+    ) {
+        match rows {
+            Ok(rows) => self.next_rows.append(rows),
+            Err(damaged) => repair.entry_lacks_row(self.next_index(), damaged, member, turn),
+        }
+    }
+}

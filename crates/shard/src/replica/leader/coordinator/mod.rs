@@ -1,0 +1,923 @@
+//! The coordinator of transactions that cover several ranges: two-phase commit (Spanner, OSDI'12
+//! §4.2.1), decided in the log of one of the ranges.
+//!
+//! The problem: a transaction must commit in all of its ranges or in none, although any replica may
+//! fail at any time. If a single process decided, its failure would leave the others with locks
+//! that no other may release. So the decision is an entry of the coordinator's range. Whichever
+//! replica leads that range knows it, or orders the abort of a transaction that has none.
+//!
+//! There are two protocols. In the *classic* one, the coordinator keeps its own part in memory
+//! until all participants have voted. Then one entry holds the part and the decision, and the
+//! client waits for it:
+//!
+//! ```text
+//! votes missing ──all yes──▶ Decide(commit) ordered ──▶ applied: client and participants informed
+//!       └──a no, a lost lock, 3 s──▶ Decide(abort) ordered ──▶ the same
+//! ```
+//!
+//! In the *parallel* one, which is the default, the coordinator's range prepares its part at the
+//! same time as the participants. Once all parts are prepared, the transaction is committed at the
+//! highest of their floors. That follows from what the logs of the ranges hold, so the client is
+//! answered at once, and the entry of the decision follows. A later leader finds the same: see
+//! `in_doubt`. (Parallel commits: Taft et al., CockroachDB, SIGMOD 2020, §3.1.2. The highest floor
+//! as the timestamp: the async commit of TiKV.)
+//!
+//! Invariants:
+//! - No participant that has prepared its part learns a decision before its entry is applied, and
+//!   no client an abort. The first entry about a transaction counts, so a leader that is deposed
+//!   without knowing it cannot contradict the next one.
+//! - Until it has ordered a decision, this replica keeps the transaction's locks in its own range.
+//!   If it has lost them, the decision is an abort.
+//! - A transaction whose parts are all prepared is aborted only by the leader that has begun it,
+//!   and only if that has not answered the client.
+//! - A decision to commit is repeated until every participant has applied it.
+//!
+//! The client may send the parts to their participants itself, so a vote may come before the
+//! commit. It is kept for a while. Later, a vote for a transaction that has not begun here is
+//! answered with its abort.
+
+mod in_doubt;
+
+use std::{
+    collections::{BTreeMap, BTreeSet, btree_map},
+    mem,
+};
+
+use palisade_clock::Timestamp;
+use palisade_txn::{Attempt, Command, Priority, Settled};
+use palisade_wire::{
+    Commit, CommitProtocol, CommitRequest, LockClaim, LockToken, MAX_LIFETIME_US, Outcome,
+    Participant, RangeId, Rejection, TxnId,
+};
+
+use super::{
+    participant::{Part, Participation},
+    promises::{answer_promise, keeps_reads_until},
+    repeat::Repeat,
+    sequencer::Sequencer,
+    transactions::{Claimed, CommitRole, PendingCommit},
+};
+use crate::{
+    TestFault,
+    metrics::SlowRequest,
+    protocol::range_messages::{Ballot, PrepareRequest, Promise, RangeMessage, Vote},
+    state::{Decided, Distributed, settled},
+    turn::{RequestOrigin, Served, Turn},
+};
+
+/// How long votes may take, in microseconds. Shorter than a transaction keeps its locks without a
+/// request.
+const VOTING_US: u64 = 3_000_000;
+
+/// Transactions that may wait for votes at one replica.
+const MAX_VOTING: usize = 4 * 1024;
+
+/// Bytes of the participants' writes in these transactions, about. More transactions are refused.
+const MAX_VOTING_BYTES: usize = 64 * 1024 * 1024;
+
+/// Decisions that one entry forgets, at most.
+const MAX_FORGOTTEN: usize = 1024;
+
+/// How long a vote may come before the request of the client, in microseconds, and how many may.
+const EARLY_US: u64 = 100_000;
+const MAX_EARLY: usize = 8 * 1024;
+
+/// The transactions that this replica coordinates.
+#[derive(Debug, Default)]
+pub(super) struct Coordinator {
+    /// Those that have no decision in the log.
+    voting: BTreeMap<TxnId, Box<Voting>>,
+    /// Bytes of the writes that they keep for the participants.
+    voting_bytes: usize,
+    /// Bytes of their own parts that only the decisions will add to the log.
+    locked_bytes: usize,
+    /// Those that may have their last vote since an entry was applied.
+    ready: Vec<TxnId>,
+    /// Those whose own part an earlier leader has prepared, and whose votes are not asked for yet.
+    in_doubt: BTreeSet<TxnId>,
+    /// Aborts that are ordered and not applied, with the reason for the client.
+    aborting: BTreeMap<TxnId, Rejection>,
+    /// Commits that some participants have not confirmed.
+    telling: BTreeMap<TxnId, Telling>,
+    /// Commits that all participants have applied.
+    forgotten: Vec<TxnId>,
+    /// First votes that came before the request of the client, and when, on the monotonic clock.
+    early: BTreeMap<(TxnId, RangeId), (Vote, u64)>,
+}
+
+/// A transaction that waits for votes.
+#[derive(Debug)]
+struct Voting {
+    /// The client that waits for it. `None` if it asked an earlier leader.
+    origin: Option<RequestOrigin>,
+    expires_ts: Timestamp,
+    ballot: Ballot,
+    /// The owner of its locks.
+    owner: TxnId,
+    own: OwnPart,
+    participants: Vec<Voter>,
+    /// Why the transaction must be aborted, if it must be.
+    refusal: Option<Rejection>,
+    /// When it began, on the monotonic clock.
+    since_us: u64,
+    repeat: Repeat,
+}
+
+/// The part of a transaction in the coordinator's range.
+#[derive(Debug)]
+enum OwnPart {
+    /// The entry of the decision will hold it. Until then, this replica keeps its locks.
+    Locked { request: CommitRequest, token: LockToken },
+    /// It is prepared like those of the participants, at this floor once the entry is applied.
+    Prepared { floor_ts: Option<Timestamp> },
+}
+
+/// Another range of a transaction.
+#[derive(Debug)]
+struct Voter {
+    range: RangeId,
+    /// The part to prepare. `None` if an earlier leader has sent it.
+    part: Option<Box<Participant>>,
+    /// The floor of its vote, once it has voted.
+    floor_ts: Option<Timestamp>,
+    /// The end of its promise, if the vote is one: see `promises`.
+    promised_ts: Option<Timestamp>,
+    /// True if only a vote in the log counts: there is one, or a promise was too short.
+    must_log: bool,
+}
+
+#[derive(Debug)]
+struct Telling {
+    commit_ts: Timestamp,
+    expires_ts: Timestamp,
+    left: Vec<RangeId>,
+    repeat: Repeat,
+}
+
+/// How far a commit over several ranges has come before its voting.
+pub(super) enum Admitted {
+    /// It needs no votes: its outcome is known, or it has lost its locks.
+    Served(Served),
+    /// It waits for locks in this range.
+    Waiting,
+    /// It holds its locks in this range.
+    Locked(PendingCommit),
+}
+
+impl Coordinator {
+    /// Takes over the transactions of earlier leaders: those without a decision, and the decisions
+    /// that participants may not know.
+    pub(super) fn begin_term(&mut self, state: &Distributed, repeat: Repeat) {
+        for (txn, decided) in &state.decided {
+            self.tell(*txn, decided, repeat.at_once());
+        }
+        let own = state.prepared.iter().filter(|known| known.prepare.is_coordinators());
+        self.in_doubt.extend(own.map(|known| known.prepare.txn));
+    }
+
+    /// Answers the clients whose transactions have no decision.
+    pub(super) fn end_term(self, turn: &mut Turn<'_>) {
+        for voting in self.voting.into_values() {
+            if let Some(origin) = voting.origin {
+                turn.reject(origin, voting.left());
+            }
+        }
+    }
+
+    /// Returns true if no client waits for a decision.
+    pub(super) fn is_idle(&self) -> bool {
+        self.voting.values().all(|voting| voting.origin.is_none())
+    }
+
+    /// Returns true if messages may have to be repeated.
+    pub(super) fn wants_ticks(&self) -> bool {
+        let is_voting = !self.voting.is_empty() || !self.in_doubt.is_empty();
+        let is_telling = !self.telling.is_empty() || !self.forgotten.is_empty();
+        is_voting || is_telling || !self.early.is_empty()
+    }
+
+    /// Returns the bytes of this range's parts that only the decisions will add to the log.
+    pub(super) fn locked_bytes(&self) -> usize {
+        self.locked_bytes
+    }
+
+    /// Returns true if an applied entry may have completed the votes of a transaction.
+    pub(super) fn has_ready(&self) -> bool {
+        !self.ready.is_empty()
+    }
+
+    pub(super) fn take_ready(&mut self) -> Vec<TxnId> {
+        mem::take(&mut self.ready)
+    }
+
+    /// Checks a commit over several ranges, and requests its locks in this range.
+    pub(super) fn admit(
+        &mut self,
+        origin: RequestOrigin,
+        (request, claim): (CommitRequest, LockClaim),
+        (mut participants, protocol): (Vec<Participant>, CommitProtocol),
+        participation: &Participation,
+        sequencer: &mut Sequencer<'_>,
+        turn: &mut Turn<'_>,
+    ) -> Result<Admitted, Rejection> {
+        let fresh_ts = turn.hlc.tick(turn.now.wall);
+        let attempt = Attempt::new(&request);
+        if turn.now.wall.beyond_us(attempt.expires_ts) > MAX_LIFETIME_US {
+            return Err(Rejection::LifetimeTooLong);
+        }
+        if let Some(outcome) = settled(sequencer.applied.look_up(&attempt, fresh_ts)) {
+            return Ok(Admitted::Served(Served::Done(outcome)));
+        }
+        sequencer.check_commit_restored(origin, turn)?;
+        // An entry of an earlier term may decide the transaction.
+        if sequencer.applied.index < sequencer.transactions.begun_at() {
+            return Err(Rejection::NotServing { hint: None });
+        }
+        if sequencer.is_part_of_other(request.txn) {
+            return Err(Rejection::WrongRange);
+        }
+        let grows = request.commit.writes_values();
+        sequencer.check_growth(grows, turn)?;
+        let (txn, now_us) = (request.txn, turn.now.monotonic_us);
+        let is_in_progress = self.voting.contains_key(&txn)
+            || self.aborting.contains_key(&txn)
+            || participation.is_in_doubt(txn, sequencer)
+            || sequencer.transactions.is_ordered(txn)
+            || sequencer.transactions.is_waiting(claim.owner);
+        if is_in_progress {
+            return Err(Rejection::Unknown);
+        }
+        let has_room = self.voting_bytes < MAX_VOTING_BYTES;
+        if !has_room || self.voting.len() >= MAX_VOTING {
+            return Err(Rejection::Overloaded);
+        }
+        let start_ts = match claim.token {
+            None => {
+                let entered = sequencer.transactions.enter(claim, fresh_ts, now_us);
+                entered.map_err(|_| Rejection::Locked)?.start_ts
+            }
+            Some(_) => match sequencer.transactions.claim(claim, txn, now_us) {
+                Claimed::Held { start_ts } => start_ts,
+                Claimed::Ordered => return Err(Rejection::Unknown),
+                Claimed::Lost => {
+                    self.abort_sent_parts(&request, &participants, sequencer, turn);
+                    return sequencer.confirm_abort(origin, attempt).map(Admitted::Served);
+                }
+            },
+        };
+        // The transaction must have the same age in all ranges.
+        for participant in &mut participants {
+            participant.claim.start_ts = Some(start_ts);
+        }
+        let priority = Priority { start_ts, txn: claim.owner };
+        let is_fresh = claim.token.is_none();
+        let role = CommitRole::Coordinator { participants, protocol, start_ts, is_fresh };
+        let commit =
+            PendingCommit { origin: Some(origin), request, owner: Some(claim.owner), role };
+        let locked = sequencer.transactions.lock_commit(commit, priority, now_us)?;
+        Ok(locked.map_or(Admitted::Waiting, Admitted::Locked))
+    }
+
+    /// Orders the abort of a transaction that has lost its locks, if its client has sent parts to
+    /// other ranges. They would keep their locks until they ask for the decision.
+    fn abort_sent_parts(
+        &mut self,
+        request: &CommitRequest,
+        participants: &[Participant],
+        sequencer: &mut Sequencer<'_>,
+        turn: &mut Turn<'_>,
+    ) {
+        let sent = participants.iter().filter(|part| part.is_sent).map(|part| part.range);
+        let sent: Vec<_> = sent.collect();
+        if !sent.is_empty() {
+            let request = CommitRequest { commit: Commit::new(), ..*request };
+            self.order_abort(request, sent, sequencer, turn);
+        }
+    }
+
+    /// Asks the participants to prepare, now that the locks in this range are held.
+    pub(super) fn begin_voting(
+        &mut self,
+        commit: PendingCommit,
+        participation: &mut Participation,
+        sequencer: &mut Sequencer<'_>,
+        turn: &mut Turn<'_>,
+    ) -> Result<(), Rejection> {
+        let lost = commit.lost();
+        let PendingCommit { origin, request, owner, role } = commit;
+        let (Some(owner), CommitRole::Coordinator { participants, protocol, start_ts, is_fresh }) =
+            (owner, role)
+        else {
+            unreachable!("a client asked for it")
+        };
+        let token = sequencer.transactions.token_of(owner).ok_or(lost)?;
+        let (txn, expires_ts, now_us) = (request.txn, request.expires_ts, turn.now.monotonic_us);
+        // Another copy, with other locks, may have begun while this one waited for its own.
+        let is_known = self.voting.contains_key(&txn) || participation.is_in_doubt(txn, sequencer);
+        if is_known || sequencer.is_part_of_other(txn) {
+            sequencer.transactions.end(Some(owner).filter(|_| is_fresh));
+            return Err(Rejection::Unknown);
+        }
+        let own = match protocol {
+            CommitProtocol::Classic => OwnPart::Locked { request, token },
+            CommitProtocol::Parallel => {
+                let part = Part {
+                    owner,
+                    start_ts,
+                    coordinator: sequencer.descriptor.range,
+                    participants: participants.iter().map(|part| part.range).collect(),
+                };
+                if let Err(rejection) = participation.order_part(request, part, sequencer, turn) {
+                    // Others need not wait for the next try. A transaction that has read something
+                    // needs its locks for it.
+                    sequencer.transactions.end(Some(owner).filter(|_| is_fresh));
+                    return Err(rejection);
+                }
+                OwnPart::Prepared { floor_ts: None }
+            }
+        };
+        let voter = |part: Participant| Voter::new(part.range, Some(Box::new(part)));
+        let voting = Voting {
+            origin,
+            expires_ts,
+            ballot: Ballot { term: sequencer.group.term(), begun_ts: turn.hlc.tick(turn.now.wall) },
+            owner,
+            own,
+            participants: participants.into_iter().map(voter).collect(),
+            refusal: None,
+            since_us: now_us,
+            repeat: sequencer.repeat(now_us),
+        };
+        self.begin(txn, voting);
+        self.ask_for_votes(txn, 0, sequencer, turn);
+        for (from, vote) in self.take_early(txn) {
+            self.receive_vote(from, vote, participation, sequencer, turn);
+        }
+        Ok(())
+    }
+
+    /// Sends the prepares that have no vote yet.
+    fn ask_for_votes(
+        &self,
+        txn: TxnId,
+        tries: u32,
+        sequencer: &Sequencer<'_>,
+        turn: &mut Turn<'_>,
+    ) {
+        let Some(voting) = self.voting.get(&txn) else { return };
+        let (expires_ts, ballot) = (voting.expires_ts, voting.ballot);
+        let is_classic = matches!(voting.own, OwnPart::Locked { .. });
+        for voter in voting.participants.iter().filter(|voter| voter.floor_ts.is_none()) {
+            let message = match &voter.part {
+                // The client has sent it. If that is lost, the next try helps.
+                Some(part) if part.is_sent && tries == 0 => continue,
+                Some(part) => {
+                    let part = Participant::clone(part);
+                    let may_promise = is_classic && voter.may_promise();
+                    let request = PrepareRequest { txn, expires_ts, part, ballot, may_promise };
+                    RangeMessage::Prepare(Box::new(request))
+                }
+                None => RangeMessage::Prevent { txn, expires_ts },
+            };
+            sequencer.send_to_range(voter.range, tries, message, turn);
+        }
+    }
+
+    /// Counts a vote, or answers it with the decision.
+    pub(super) fn receive_vote(
+        &mut self,
+        from: RangeId,
+        vote: Vote,
+        participation: &mut Participation,
+        sequencer: &mut Sequencer<'_>,
+        turn: &mut Turn<'_>,
+    ) {
+        let Some(voting) = self.voting.get_mut(&vote.txn) else {
+            return self.answer_vote(from, vote, participation, sequencer, turn);
+        };
+        if vote.promise.is_some_and(|promise| promise.ballot != voting.ballot) {
+            // The participant is asked for another vote.
+            return;
+        }
+        let (is_inherited, is_this) = (voting.is_inherited(), vote.expires_ts == voting.expires_ts);
+        match vote.vote {
+            // It may be prepared by another copy of the request.
+            Err(_) if is_inherited => return,
+            // The hint is about the participant's range. The client asks for this one.
+            Err(Rejection::NotServing { .. }) => voting.refusal = Some(Rejection::Aborted),
+            Err(rejection) => voting.refusal = Some(rejection),
+            // An earlier attempt is still prepared there.
+            Ok(_) if !is_this && is_inherited => {
+                return self.answer_vote(from, vote, participation, sequencer, turn);
+            }
+            Ok(_) if !is_this => voting.refusal = Some(Rejection::Aborted),
+            // It may wait for a lock of the older one in another range.
+            Ok(_) if vote.blocks_older && !is_inherited => {
+                voting.refusal = Some(Rejection::Aborted);
+            }
+            Ok(floor_ts) => {
+                let voter = voting.participants.iter_mut().find(|voter| voter.range == from);
+                if let Some(voter) = voter {
+                    voter.count(floor_ts, vote.promise);
+                }
+            }
+        }
+        self.decide(vote.txn, participation, sequencer, turn);
+    }
+
+    /// Answers a participant that asks for the decision about a transaction without votes here. If
+    /// there is none, orders an abort: nothing else can come of it.
+    fn answer_vote(
+        &mut self,
+        from: RangeId,
+        vote: Vote,
+        participation: &Participation,
+        sequencer: &mut Sequencer<'_>,
+        turn: &mut Turn<'_>,
+    ) {
+        let Vote { txn, expires_ts, promise, .. } = vote;
+        if let Some(promise) = promise {
+            return answer_promise(from, txn, promise, sequencer, turn);
+        }
+        let Some(state) = sequencer.applied.state.distributed() else { return };
+        let commit_ts = match sequencer.applied.state.outcome_of(txn) {
+            Some(Settled::Committed(commit_ts)) => Some(commit_ts),
+            Some(_) => None,
+            None => match (state.decided.get(&txn), state.coordinated(txn)) {
+                (Some(decided), _) => Some(decided.commit_ts),
+                // Only the attempt whose own part is prepared can still commit.
+                (None, Some(own)) if own.prepare.expires_ts != expires_ts => None,
+                (None, Some(_)) => return,
+                (None, None) if sequencer.config.planted.is(TestFault::GuessAborts) => None,
+                // No correct client names two coordinators.
+                (None, None) if state.prepared.get(txn).is_some() => None,
+                (None, None) => {
+                    return self.abort_orphan(from, vote, participation, sequencer, turn);
+                }
+            },
+        };
+        sequencer.send_to_range(
+            from,
+            0,
+            RangeMessage::Decision { txn, expires_ts, commit_ts },
+            turn,
+        );
+    }
+
+    fn abort_orphan(
+        &mut self,
+        from: RangeId,
+        vote: Vote,
+        participation: &Participation,
+        sequencer: &mut Sequencer<'_>,
+        turn: &mut Turn<'_>,
+    ) {
+        let Vote { txn, expires_ts, .. } = vote;
+        // An entry of an earlier term may decide it. The participant asks again.
+        let may_be_decided = sequencer.applied.index < sequencer.transactions.begun_at()
+            || participation.is_in_doubt(txn, sequencer)
+            || sequencer.transactions.is_ordered(txn)
+            || participation.is_preparing(txn)
+            || self.aborting.contains_key(&txn);
+        if may_be_decided {
+            return;
+        }
+        // The client may have sent the part itself, and its commit may be under way.
+        let may_begin = self.keep_early(from, vote, turn.now.monotonic_us);
+        if may_begin || vote.vote.is_err() {
+            return;
+        }
+        let request = CommitRequest { txn, settled_below: 0, expires_ts, commit: Commit::new() };
+        self.order_abort(request, vec![from], sequencer, turn);
+    }
+
+    /// Orders the abort of a transaction that has not begun here. If that fails, the participants
+    /// ask again.
+    fn order_abort(
+        &mut self,
+        request: CommitRequest,
+        participants: Vec<RangeId>,
+        sequencer: &mut Sequencer<'_>,
+        turn: &mut Turn<'_>,
+    ) {
+        let txn = request.txn;
+        let Ok(proposed_ts) = sequencer.next_commit_ts(turn) else { return };
+        if sequencer.order_decision(false, participants, request, proposed_ts, turn).is_ok() {
+            self.aborting.insert(txn, Rejection::Aborted);
+        }
+    }
+
+    /// Orders the decision about a transaction, if it can be decided. If that fails, the next tick
+    /// tries again.
+    pub(super) fn decide(
+        &mut self,
+        txn: TxnId,
+        participation: &mut Participation,
+        sequencer: &mut Sequencer<'_>,
+        turn: &mut Turn<'_>,
+    ) {
+        let Some(voting) = self.voting.get_mut(&txn) else { return };
+        if let OwnPart::Locked { token, .. } = voting.own
+            && voting.refusal.is_none()
+            && !sequencer.transactions.is_held(voting.owner, token)
+        {
+            voting.refusal = Some(Rejection::Aborted);
+        }
+        let decision = match (voting.refusal, voting.commit_floor_ts()) {
+            (Some(refusal), _) => Err(refusal),
+            (None, Some(floor_ts)) => Ok(floor_ts),
+            (None, None) => return,
+        };
+        match &voting.own {
+            OwnPart::Locked { request, .. } => {
+                let request = request.clone();
+                self.decide_classic(request, decision, sequencer, turn);
+            }
+            OwnPart::Prepared { .. } => {
+                self.decide_prepared(txn, decision, participation, sequencer, turn);
+            }
+        }
+    }
+
+    /// Orders the decision, together with the part of this range.
+    fn decide_classic(
+        &mut self,
+        mut request: CommitRequest,
+        decision: Result<Timestamp, Rejection>,
+        sequencer: &mut Sequencer<'_>,
+        turn: &mut Turn<'_>,
+    ) {
+        let txn = request.txn;
+        let Ok(next_ts) = sequencer.next_commit_ts(turn) else { return };
+        let Some(voting) = self.voting.get_mut(&txn) else { return };
+        let commit_ts = next_ts.max(decision.unwrap_or_default());
+        if decision.is_ok() && voting.drop_short_promises(commit_ts) {
+            return self.ask_for_votes(txn, 0, sequencer, turn);
+        }
+        let has_only_read = decision.is_ok() && voting.has_only_read();
+        if has_only_read && keeps_reads_until(commit_ts, sequencer, turn) {
+            return self.end_reads(txn, commit_ts, sequencer, turn);
+        }
+        let Some(voting) = self.voting.get(&txn) else { return };
+        let logged = voting.participants.iter().filter(|voter| voter.promised_ts.is_none());
+        let ranges = logged.map(|voter| voter.range).collect();
+        if decision.is_err() {
+            request.commit = Commit::new();
+        }
+        let ordered = sequencer.order_decision(decision.is_ok(), ranges, request, commit_ts, turn);
+        let Ok(at) = ordered else { return };
+        let Some(voting) = self.end(txn) else { return };
+        // The locks there have served their purpose, whether the entry is committed or not.
+        let released_ts = decision.map(|_| commit_ts).unwrap_or_default();
+        voting.release_promises(txn, released_ts, sequencer, turn);
+        if let Some(origin) = voting.origin {
+            sequencer.proposals.push(at, origin, turn);
+        }
+        match (decision, &voting.own) {
+            (Ok(_), OwnPart::Locked { request, .. }) => {
+                sequencer.transactions.ordered(at.0, request, Some(voting.owner));
+            }
+            (Ok(_), _) => unreachable!("its own part was not prepared"),
+            (Err(refusal), _) => {
+                self.aborting.insert(txn, refusal);
+                sequencer.transactions.end(Some(voting.owner));
+            }
+        }
+    }
+
+    /// Answers the client of a transaction that has only read. No entry is needed: what it has read
+    /// is true in all ranges at `commit_ts`.
+    fn end_reads(
+        &mut self,
+        txn: TxnId,
+        commit_ts: Timestamp,
+        sequencer: &mut Sequencer<'_>,
+        turn: &mut Turn<'_>,
+    ) {
+        let Some(voting) = self.end(txn) else { return };
+        sequencer.commit_timestamps.raise(commit_ts);
+        voting.release_promises(txn, commit_ts, sequencer, turn);
+        sequencer.transactions.end(Some(voting.owner));
+        if let Some(origin) = voting.origin {
+            turn.reply(origin, Outcome::Committed { commit_ts, waited_us: 0 });
+        }
+    }
+
+    /// Orders the decision about a transaction whose own part is prepared, and answers the client
+    /// if it is committed: that is certain already.
+    fn decide_prepared(
+        &mut self,
+        txn: TxnId,
+        decision: Result<Timestamp, Rejection>,
+        participation: &mut Participation,
+        sequencer: &mut Sequencer<'_>,
+        turn: &mut Turn<'_>,
+    ) {
+        let Some(voting) = self.voting.get(&txn) else { return };
+        let owner = voting.owner;
+        let Some(at) = participation.order_resolve(txn, owner, decision.ok(), sequencer, turn)
+        else {
+            return;
+        };
+        let Some(voting) = self.end(txn) else { return };
+        match (decision, voting.origin) {
+            (Ok(commit_ts), Some(origin)) => {
+                turn.metrics.done(SlowRequest::Commit {
+                    range: sequencer.descriptor.range,
+                    ordered_after_us: voting.since_us.saturating_sub(origin.since_us),
+                    done_after_us: turn.now.monotonic_us.saturating_sub(origin.since_us),
+                });
+                let answers_floor = sequencer.config.planted.is(TestFault::AnswerFloor);
+                let commit_ts = match voting.own {
+                    OwnPart::Prepared { floor_ts: Some(floor_ts) } if answers_floor => floor_ts,
+                    _ => commit_ts,
+                };
+                turn.reply(origin, Outcome::Committed { commit_ts, waited_us: 0 });
+            }
+            (Ok(_), None) => {}
+            (Err(refusal), origin) => {
+                sequencer.transactions.aborted(at.0);
+                self.aborting.insert(txn, refusal);
+                if let Some(origin) = origin {
+                    sequencer.proposals.push(at, origin, turn);
+                }
+            }
+        }
+    }
+
+    /// Handles a decision that was applied: tells the participants. Returns why this replica has
+    /// ordered an abort.
+    pub(super) fn decided_applied(
+        &mut self,
+        (txn, expires_ts): (TxnId, Timestamp),
+        commit_ts: Option<Timestamp>,
+        participants: &[RangeId],
+        sequencer: &Sequencer<'_>,
+        turn: &mut Turn<'_>,
+    ) -> Option<Rejection> {
+        let refusal = self.aborting.remove(&txn);
+        self.take_early(txn);
+        match commit_ts {
+            Some(_) => turn.metrics.transactions_committed += 1,
+            None => turn.metrics.transactions_aborted += 1,
+        }
+        for range in participants {
+            let decision = RangeMessage::Decision { txn, expires_ts, commit_ts };
+            sequencer.send_to_range(*range, 0, decision, turn);
+        }
+        let decided = sequencer.decided().and_then(|decided| decided.get(&txn)).cloned();
+        if commit_ts.is_some() && sequencer.config.planted.is(TestFault::ForgetDecisions) {
+            self.forgotten.push(txn);
+        } else if let Some(decided) = decided {
+            self.tell(txn, &decided, sequencer.repeat(turn.now.monotonic_us));
+        }
+        refusal
+    }
+
+    /// Records that a participant has applied the decision to commit.
+    pub(super) fn receive_done(&mut self, from: RangeId, txn: TxnId) {
+        if let Some(telling) = self.telling.get_mut(&txn) {
+            telling.left.retain(|range| *range != from);
+            if telling.left.is_empty() {
+                self.telling.remove(&txn);
+                self.forgotten.push(txn);
+            }
+        }
+    }
+
+    /// Repeats messages without an answer, ends votes that take too long, and forgets what all
+    /// participants know.
+    pub(super) fn tick(
+        &mut self,
+        participation: &mut Participation,
+        sequencer: &mut Sequencer<'_>,
+        turn: &mut Turn<'_>,
+    ) {
+        let now_us = turn.now.monotonic_us;
+        self.ask_in_doubt(participation, sequencer, turn);
+        self.expire_early(now_us);
+        for txn in self.voting.keys().copied().collect::<Vec<_>>() {
+            let Some(voting) = self.voting.get_mut(&txn) else { continue };
+            let is_late = voting.since_us + VOTING_US <= now_us;
+            let tries = voting.repeat.next(now_us);
+            if tries == Some(1) {
+                voting.detach();
+            }
+            // An older transaction that waits for the part here may hold a lock that another part
+            // waits for.
+            let may_abort = !voting.is_inherited();
+            let blocks_older = tries.is_some() && sequencer.transactions.blocks_older(voting.owner);
+            if may_abort && (is_late || blocks_older) {
+                voting.refusal.get_or_insert(Rejection::Aborted);
+            }
+            if let Some(tries) = tries {
+                self.ask_for_votes(txn, tries, sequencer, turn);
+            }
+            self.decide(txn, participation, sequencer, turn);
+        }
+        let mut decisions = Vec::new();
+        for (txn, telling) in &mut self.telling {
+            let Telling { commit_ts, expires_ts, left, repeat } = telling;
+            if let Some(tries) = repeat.next(now_us) {
+                let (txn, expires_ts, commit_ts) = (*txn, *expires_ts, Some(*commit_ts));
+                let decision = RangeMessage::Decision { txn, expires_ts, commit_ts };
+                decisions.extend(left.iter().map(|range| (*range, tries, decision.clone())));
+            }
+        }
+        for (range, tries, decision) in decisions {
+            sequencer.send_to_range(range, tries, decision, turn);
+        }
+        let count = self.forgotten.len().min(MAX_FORGOTTEN);
+        if count > 0 {
+            let txns = self.forgotten[..count].to_vec();
+            let payload = Command::Forget(txns).to_payload();
+            if sequencer.group.propose(payload, turn.context()).is_ok() {
+                self.forgotten.drain(..count);
+            }
+        }
+    }
+
+    /// Handles the part of this range, which is prepared now.
+    pub(super) fn own_part_prepared(&mut self, txn: TxnId, floor_ts: Timestamp) {
+        let Some(voting) = self.voting.get_mut(&txn) else {
+            self.in_doubt.insert(txn);
+            return;
+        };
+        voting.own = OwnPart::Prepared { floor_ts: Some(floor_ts) };
+        if voting.commit_floor_ts().is_some() {
+            self.ready.push(txn);
+        }
+    }
+
+    /// Handles the part of this range, which its entry has not prepared.
+    pub(super) fn own_part_refused(&mut self, txn: TxnId, turn: &mut Turn<'_>) {
+        // An earlier copy of the request may have committed. The participants ask.
+        self.aborting.remove(&txn);
+        if let Some(origin) = self.end(txn).and_then(|voting| voting.origin) {
+            turn.reject(origin, Rejection::Unknown);
+        }
+    }
+
+    /// Keeps a vote about a transaction that is not known here yet. Returns false if its request
+    /// should have come by now.
+    fn keep_early(&mut self, from: RangeId, vote: Vote, now_us: u64) -> bool {
+        let has_room = self.early.len() < MAX_EARLY;
+        match self.early.entry((vote.txn, from)) {
+            btree_map::Entry::Occupied(_) => true,
+            // An earlier leader may have known it.
+            btree_map::Entry::Vacant(_) if vote.is_repeated => false,
+            btree_map::Entry::Vacant(entry) => {
+                if has_room {
+                    entry.insert((vote, now_us));
+                }
+                true
+            }
+        }
+    }
+
+    /// Removes and returns the early votes about a transaction.
+    fn take_early(&mut self, txn: TxnId) -> Vec<(RangeId, Vote)> {
+        let of_txn = (txn, RangeId(0))..=(txn, RangeId(u32::MAX));
+        let early = self.early.extract_if(of_txn, |_, _| true);
+        early.map(|((_, from), (vote, _))| (from, vote)).collect()
+    }
+
+    /// Drops early votes whose transaction has not begun.
+    fn expire_early(&mut self, now_us: u64) {
+        self.early.retain(|_, (_, since_us)| *since_us + EARLY_US > now_us);
+    }
+
+    /// Begins to wait for votes.
+    fn begin(&mut self, txn: TxnId, voting: Voting) {
+        self.voting_bytes += voting.bytes();
+        self.locked_bytes += voting.locked_bytes();
+        let earlier = self.voting.insert(txn, Box::new(voting));
+        assert!(earlier.is_none(), "{txn:?} waits for votes already");
+    }
+
+    /// Stops waiting for votes.
+    fn end(&mut self, txn: TxnId) -> Option<Box<Voting>> {
+        let voting = self.voting.remove(&txn)?;
+        self.voting_bytes -= voting.bytes();
+        self.locked_bytes -= voting.locked_bytes();
+        Some(voting)
+    }
+
+    /// Begins to repeat a decision until all participants have applied it.
+    fn tell(&mut self, txn: TxnId, decided: &Decided, repeat: Repeat) {
+        let Decided { commit_ts, expires_ts, participants } = decided.clone();
+        self.telling.insert(txn, Telling { commit_ts, expires_ts, left: participants, repeat });
+    }
+}
+
+impl Voter {
+    /// Begins to wait for the vote of a range. `part` is what it has to prepare, unless an earlier
+    /// leader has sent it.
+    fn new(range: RangeId, part: Option<Box<Participant>>) -> Self {
+        Self { range, part, floor_ts: None, promised_ts: None, must_log: false }
+    }
+
+    /// Returns true if the vote may be a promise.
+    fn may_promise(&self) -> bool {
+        !self.must_log && self.has_only_read()
+    }
+
+    /// Returns true if the transaction has written nothing there.
+    fn has_only_read(&self) -> bool {
+        self.part.as_ref().is_some_and(|part| part.commit.is_empty())
+    }
+
+    /// Records a vote.
+    fn count(&mut self, floor_ts: Timestamp, promise: Option<Promise>) {
+        let promised_ts = promise.map(|promise| promise.until_ts);
+        match promised_ts {
+            // It is late.
+            Some(_) if self.must_log || self.promised_ts > promised_ts => return,
+            Some(_) => {}
+            None => self.must_log = true,
+        }
+        (self.floor_ts, self.promised_ts) = (Some(floor_ts), promised_ts);
+    }
+}
+
+impl Voting {
+    /// Returns the highest floor of all parts, or `None` if one is not prepared.
+    fn commit_floor_ts(&self) -> Option<Timestamp> {
+        let own_ts = match self.own {
+            OwnPart::Locked { .. } => Timestamp::ZERO,
+            OwnPart::Prepared { floor_ts } => floor_ts?,
+        };
+        self.participants.iter().try_fold(own_ts, |ts, voter| Some(ts.max(voter.floor_ts?)))
+    }
+
+    /// Removes the promises that end before `commit_ts`. Returns true if there were any.
+    fn drop_short_promises(&mut self, commit_ts: Timestamp) -> bool {
+        let promises = self.participants.iter_mut();
+        let mut short = promises
+            .filter(|voter| voter.promised_ts.is_some_and(|promised_ts| promised_ts < commit_ts))
+            .peekable();
+        let is_any = short.peek().is_some();
+        for voter in short {
+            (voter.floor_ts, voter.promised_ts, voter.must_log) = (None, None, true);
+        }
+        is_any
+    }
+
+    /// Returns true if the transaction writes nothing, and each vote is a promise.
+    fn has_only_read(&self) -> bool {
+        let is_own_empty = match &self.own {
+            OwnPart::Locked { request, .. } => request.commit.is_empty(),
+            OwnPart::Prepared { .. } => false,
+        };
+        is_own_empty && self.participants.iter().all(|voter| voter.promised_ts.is_some())
+    }
+
+    /// Returns true if an earlier leader has begun it. That one may have answered the client.
+    fn is_inherited(&self) -> bool {
+        self.participants.iter().any(|voter| voter.part.is_none())
+    }
+
+    fn bytes(&self) -> usize {
+        let parts = self.participants.iter().filter_map(|voter| voter.part.as_ref());
+        parts.map(|part| part.commit.bytes()).sum()
+    }
+
+    fn locked_bytes(&self) -> usize {
+        match &self.own {
+            OwnPart::Locked { request, .. } => request.commit.bytes(),
+            OwnPart::Prepared { .. } => 0,
+        }
+    }
+
+    /// Copies the writes for the participants out of the receive buffers that hold them.
+    fn detach(&mut self) {
+        for part in self.participants.iter_mut().filter_map(|voter| voter.part.as_mut()) {
+            part.commit = part.commit.detached();
+        }
+    }
+
+    /// Returns why the client gets no answer from this leader.
+    fn left(&self) -> Rejection {
+        match self.own {
+            OwnPart::Locked { .. } => Rejection::NotServing { hint: None },
+            // The next leader may commit it.
+            OwnPart::Prepared { .. } => Rejection::Unknown,
+        }
+    }
+
+    /// Lets participants release the locks of a transaction that has only read there.
+    fn release_promises(
+        &self,
+        txn: TxnId,
+        commit_ts: Timestamp,
+        sequencer: &Sequencer<'_>,
+        turn: &mut Turn<'_>,
+    ) {
+        let ballot = self.ballot;
+        // A promise may also be under way, or have been too short. Others ignore the release.
+        for voter in self.participants.iter().filter(|voter| voter.has_only_read()) {
+            let release = RangeMessage::Release { txn, ballot, commit_ts };
+            sequencer.send_to_range(voter.range, 0, release, turn);
+        }
+    }
+}

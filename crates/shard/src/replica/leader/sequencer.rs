@@ -1,0 +1,228 @@
+//! The operations that all roles of a leader share: they lock keys, choose timestamps, append
+//! entries and send messages to other ranges.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use palisade_clock::Timestamp;
+use palisade_control::RangeDescriptor;
+use palisade_replication::MAX_UNCOMMITTED_BYTES;
+use palisade_txn::{Attempt, Command, CommitCommand, Decide, Prepared};
+use palisade_wire::{Commit, CommitRequest, RangeId, Rejection, Span, TxnId};
+
+use super::{
+    commit_timestamps::CommitTimestamps,
+    repeat::Repeat,
+    transactions::{PendingCommit, Transactions},
+};
+use crate::{
+    TestFault,
+    config::ReplicaConfig,
+    group::Group,
+    protocol::range_messages::{RangeMessage, Vote},
+    replica::{
+        checkpoint::Checkpoints,
+        damage::Repair,
+        loading::Loads,
+        proposals::{Proposals, refused},
+        reads::{Reads, pending::Confirmation},
+        restoring::check_restored,
+    },
+    state::{Applied, Decided},
+    throttle::log_room::Growth,
+    turn::{RequestOrigin, Served, Turn},
+};
+
+/// The locks and timestamps of a term, and the parts of the replica that ordering an entry needs.
+/// It is borrowed for one call.
+pub(super) struct Sequencer<'a> {
+    pub(super) transactions: &'a mut Transactions,
+    pub(super) commit_timestamps: &'a mut CommitTimestamps,
+    /// Index of the last mark of a restore.
+    pub(super) restore_index: u64,
+    pub(super) descriptor: &'a RangeDescriptor,
+    pub(super) config: &'a ReplicaConfig,
+    pub(super) group: &'a mut Group,
+    pub(super) applied: &'a mut Applied,
+    pub(super) proposals: &'a mut Proposals,
+    pub(super) reads: &'a mut Reads,
+    pub(super) loads: &'a Loads,
+    pub(super) repair: &'a Repair,
+    pub(super) checkpoints: &'a Checkpoints,
+}
+
+impl Sequencer<'_> {
+    /// Returns the timestamp for a commit that is ordered now.
+    pub(super) fn next_commit_ts(&self, turn: &mut Turn<'_>) -> Result<Timestamp, Rejection> {
+        self.commit_timestamps.next(self.applied.engine.last_ts(), turn)
+    }
+
+    /// Appends a commit to the log, and releases its owner's locks: the log now defines the order.
+    pub(super) fn order(
+        &mut self,
+        commit: PendingCommit,
+        turn: &mut Turn<'_>,
+    ) -> Result<Served, Rejection> {
+        let PendingCommit { origin, request, owner, .. } = commit;
+        self.proposals.check_room()?;
+        let can_grow = self.check_growth(request.commit.writes_values(), turn);
+        if can_grow == Err(Rejection::StateTooLarge) {
+            // The refusal is final, so the transaction needs its locks no more.
+            self.transactions.end(owner);
+        }
+        can_grow?;
+        turn.check_log_room(&request.commit)?;
+        let proposed_ts = self.next_commit_ts(turn)?;
+        let command = CommitCommand { proposed_ts, request };
+        let payload = command.to_payload_through(turn.scratch);
+        let at = self.propose_new(payload, turn)?;
+        if let Some(origin) = origin {
+            self.proposals.push(at, origin, turn);
+        }
+        self.commit_timestamps.raise(proposed_ts);
+        self.transactions.ordered(at.0, &command.request, owner);
+        Ok(Served::Pending)
+    }
+
+    pub(super) fn order_decision(
+        &mut self,
+        commits: bool,
+        participants: Vec<RangeId>,
+        request: CommitRequest,
+        proposed_ts: Timestamp,
+        turn: &mut Turn<'_>,
+    ) -> Result<(u64, u64), Rejection> {
+        let decide = Decide { proposed_ts, commits, participants, request };
+        let payload = Command::Decide(Box::new(decide)).to_payload();
+        let at = self.group.propose(payload, turn.context()).map_err(refused)?;
+        self.commit_timestamps.raise(proposed_ts);
+        Ok(at)
+    }
+
+    /// Appends an entry that begins something, such as a commit. Refuses it while the room that is
+    /// left is for entries that end something: a decision must not wait behind new writes.
+    pub(super) fn propose_new(
+        &mut self,
+        payload: Bytes,
+        turn: &Turn<'_>,
+    ) -> Result<(u64, u64), Rejection> {
+        const RESERVED_BYTES: usize = 1024 * 1024;
+        self.repair.check_not_stopped()?;
+        let uncommitted_bytes = self.group.uncommitted_bytes() + payload.len();
+        if uncommitted_bytes > MAX_UNCOMMITTED_BYTES - RESERVED_BYTES {
+            return Err(Rejection::Overloaded);
+        }
+        self.group.propose(payload, turn.context()).map_err(refused)
+    }
+
+    /// Returns an error if the state may not grow, and a write would add to it.
+    pub(super) fn check_growth(&mut self, grows: bool, turn: &Turn<'_>) -> Result<(), Rejection> {
+        match turn.growth {
+            Growth::Later if grows => Err(Rejection::LogFull),
+            Growth::Refused if grows => {
+                self.checkpoints.request_for_kept_changes(&mut self.applied.engine, turn.disk);
+                Err(Rejection::StateTooLarge)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Returns an error if a commit would be ordered during a restore, and is no part of one.
+    pub(super) fn check_commit_restored(
+        &self,
+        origin: RequestOrigin,
+        turn: &Turn<'_>,
+    ) -> Result<(), Rejection> {
+        if self.applied.index < self.restore_index && !origin.is_restore {
+            return Err(Rejection::Overloaded);
+        }
+        check_restored(origin, None, self.applied, self.group, self.config.me, turn)
+    }
+
+    /// Returns `Overloaded` if too many reads wait.
+    pub(super) fn check_read_room(&self) -> Result<(), Rejection> {
+        self.reads.check_room(self.loads)
+    }
+
+    /// Queues a request until the protocol confirms that this replica still leads.
+    pub(super) fn confirm(&mut self, confirmation: Confirmation) -> Result<Served, Rejection> {
+        self.reads.confirm(confirmation, self.group)
+    }
+
+    /// Aborts a transaction whose locks are lost, once its commit certainly took no effect.
+    ///
+    /// Its commit may have been ordered in an earlier term, or committed by a later leader that
+    /// this replica does not know yet. So the abort is final only if all entries of earlier terms
+    /// are applied and this replica still leads. A commit that is not applied by then never will
+    /// be, because its claim is valid in its own term alone.
+    pub(super) fn confirm_abort(
+        &mut self,
+        origin: RequestOrigin,
+        lost: Attempt,
+    ) -> Result<Served, Rejection> {
+        if self.applied.index < self.transactions.begun_at() {
+            return Err(Rejection::NotServing { hint: None });
+        }
+        if self.config.planted.is(TestFault::UnconfirmedAborts) {
+            return Err(Rejection::Aborted);
+        }
+        self.check_read_room()?;
+        self.confirm(Confirmation::Abort { origin, lost })
+    }
+
+    /// Returns the spans that a transaction has locked, without those that it writes.
+    pub(super) fn read_spans(&self, owner: TxnId, writes: &Commit) -> Vec<Span> {
+        if self.config.planted.is(TestFault::ForgetReadLocks) {
+            return Vec::new();
+        }
+        let written = writes.written_keys();
+        let is_written = |span: &Span| {
+            let is_key = span.is_key() && written.binary_search(&&span.begin).is_ok();
+            is_key || writes.deleted_spans().contains(span)
+        };
+        let spans = self.transactions.spans_of(owner).iter();
+        spans.filter(|span| !is_written(span)).cloned().collect()
+    }
+
+    /// Returns the part of a transaction that is prepared here.
+    pub(super) fn prepared_part(&self, txn: TxnId) -> Option<&Prepared> {
+        self.applied.state.distributed()?.prepared.get(txn)
+    }
+
+    /// Returns true if a part of a transaction is prepared here about which another range decides.
+    pub(super) fn is_part_of_other(&self, txn: TxnId) -> bool {
+        self.prepared_part(txn).is_some_and(|prepared| !prepared.prepare.is_coordinators())
+    }
+
+    pub(super) fn decided(&self) -> Option<&BTreeMap<TxnId, Decided>> {
+        Some(&self.applied.state.distributed()?.decided)
+    }
+
+    pub(super) fn vote(
+        &self,
+        coordinator: RangeId,
+        txn: TxnId,
+        expires_ts: Timestamp,
+        vote: Result<Timestamp, Rejection>,
+        turn: &mut Turn<'_>,
+    ) {
+        let vote = Vote::new(txn, expires_ts, vote);
+        self.send_to_range(coordinator, 0, RangeMessage::Vote(vote), turn);
+    }
+
+    /// Returns the resend timer of a message that is sent to another range now.
+    pub(super) fn repeat(&self, now_us: u64) -> Repeat {
+        Repeat::new(now_us, self.config.round_trip_us)
+    }
+
+    /// Sends a message to another range.
+    pub(super) fn send_to_range(
+        &self,
+        to_range: RangeId,
+        tries: u32,
+        message: RangeMessage,
+        turn: &mut Turn<'_>,
+    ) {
+        turn.send_to_range(self.descriptor.range, to_range, tries, message);
+    }
+}

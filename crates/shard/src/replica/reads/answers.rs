@@ -1,0 +1,247 @@
+//! Computes the answer to a read from the applied state.
+
+use palisade_base::Work;
+use palisade_clock::Timestamp;
+use palisade_storage::{Answer, Damaged, FoundValue, LoadedRows, Miss, Wanted, span_of};
+use palisade_txn::{Attempt, LockTable, Until, Verdict};
+use palisade_wire::{Basis, Outcome, RangeId, Rejection, ScanRequest, Span, TxnId};
+
+use super::pending::{DecidedVersion, Level, Locked, Read};
+use crate::{
+    TestFault,
+    config::ReplicaConfig,
+    metrics::SlowRequest,
+    protocol::range_messages::RangeMessage,
+    replica::{
+        backlog::Backlog, damage::Repair, loading::Loads, member::Member, restoring::check_restored,
+    },
+    state::{Applied, settled},
+    turn::{RequestOrigin, Turn},
+};
+
+/// The parts of its replica that a read uses.
+pub(crate) struct ReadContext<'a> {
+    pub(crate) member: Member<'a>,
+    pub(crate) repair: &'a mut Repair,
+    pub(crate) loads: &'a Loads,
+    pub(crate) backlog: &'a Backlog,
+    /// `None` unless this replica sequences the writes.
+    pub(crate) locks: Option<&'a LockTable>,
+}
+
+impl ReadContext<'_> {
+    /// Reads the latest state, or that as of `as_of`.
+    ///
+    /// # Errors
+    ///
+    /// The rows that must be loaded first.
+    pub(super) fn read_rows(
+        &self,
+        read: &Read,
+        as_of: Option<Timestamp>,
+        loaded: &LoadedRows,
+        work: &mut Work,
+    ) -> Result<Outcome, Wanted> {
+        let answer = match read {
+            Read::Key(key) => self.member.applied.engine.get(key, as_of, work).map(Answer::Value),
+            Read::Span(scan) => {
+                read_page(self.member.applied, self.member.config, scan, as_of, loaded, work)
+            }
+        };
+        match answer {
+            Ok(answer) => Ok(outcome_of(answer, as_of)),
+            Err(Miss::Collected) => Ok(Outcome::Rejected(Rejection::Collected)),
+            Err(Miss::Rows { wanted, .. }) => Err(wanted),
+        }
+    }
+
+    pub(super) fn read_newest(
+        &self,
+        read: &Read,
+        loaded: &LoadedRows,
+        work: &mut Work,
+    ) -> Result<Outcome, Wanted> {
+        let newest = self.read_rows(read, None, loaded, work);
+        if self.member.config.planted.is(TestFault::StaleReads)
+            && let (Read::Key(key), Ok(Outcome::Value { version_ts, .. })) = (read, &newest)
+            && let Ok(earlier) =
+                self.member.applied.engine.get(key, Some(version_ts.previous()), work)
+            && earlier.version_ts > Timestamp::ZERO
+        {
+            return Ok(outcome_of(Answer::Value(earlier), None));
+        }
+        newest
+    }
+
+    pub(super) fn read_locked_span(
+        &self,
+        read: &Read,
+        locked: &Locked,
+        loaded: &LoadedRows,
+        work: &mut Work,
+    ) -> Result<Outcome, Wanted> {
+        let Locked { owner, grant, resume, decided } = locked;
+        if !self.locks.is_some_and(|locks| locks.is_held(*owner, grant.token)) {
+            // The locks were lost meanwhile, so what the transaction read before may have changed.
+            return Ok(Outcome::Rejected(Rejection::Aborted));
+        }
+        let mut found = match decided.clone() {
+            Some(DecidedVersion { commit_ts, value }) => {
+                Outcome::Value { basis: Basis::Locked(*grant), version_ts: commit_ts, value }
+            }
+            None => self.read_newest(read, loaded, work)?,
+        };
+        if let Outcome::Page { page, .. } = &mut found {
+            page.resume = page.resume.take().or_else(|| resume.clone());
+        }
+        if let Outcome::Value { basis, .. } | Outcome::Page { basis, .. } = &mut found {
+            *basis = Basis::Locked(*grant);
+        }
+        Ok(found)
+    }
+
+    /// Returns a transaction that a read must wait for.
+    pub(super) fn undecided_writer(&self, read: &Read, until: Until) -> Option<TxnId> {
+        let prepared = &self.member.applied.state.distributed()?.prepared;
+        if self.member.config.planted.is(TestFault::IgnorePrepared) {
+            return None;
+        }
+        match read {
+            Read::Key(key) => prepared.writer_of(key, until),
+            Read::Span(scan) => prepared.writer_within(&scan.begin, scan.end.as_deref(), until),
+        }
+    }
+
+    /// Returns true if the answer to a read may lack a write that is in doubt.
+    pub(super) fn reads_doubtful_key(
+        &self,
+        (read, level): (&Read, &Level),
+        answer: Option<&Outcome>,
+    ) -> bool {
+        let doubts = &self.member.applied.doubts;
+        if doubts.were_none() {
+            return false;
+        }
+        let at_ts = match level {
+            Level::AsOf(at_ts) | Level::LatestAt(at_ts) => Some(*at_ts),
+            Level::Latest | Level::Locked(_) => None,
+        };
+        let scan = match read {
+            Read::Key(key) => return doubts.affect(&Span::key(key), at_ts),
+            Read::Span(scan) => scan,
+        };
+        let mut span = span_of(scan);
+        match answer {
+            Some(Outcome::Page { page, .. }) if scan.after_ts.is_none() => match &page.resume {
+                Some(resume) if scan.backward => span.begin = resume.clone(),
+                Some(resume) => span.end = Some(resume.clone()),
+                None => {}
+            },
+            // Rows must be loaded first.
+            None => return false,
+            Some(_) => {}
+        }
+        doubts.affect(&span, scan.after_ts.or(at_ts))
+    }
+
+    pub(super) fn check_restored(
+        &self,
+        origin: RequestOrigin,
+        at_ts: Option<Timestamp>,
+        turn: &Turn<'_>,
+    ) -> Result<(), Rejection> {
+        let Member { applied, group, config, .. } = &self.member;
+        check_restored(origin, at_ts, applied, group, config.me, turn)
+    }
+
+    pub(super) fn reply_to_read(
+        &self,
+        origin: RequestOrigin,
+        outcome: Outcome,
+        turn: &mut Turn<'_>,
+    ) {
+        let at_ts = match outcome {
+            Outcome::Value { basis: Basis::AsOf(at_ts), .. }
+            | Outcome::Page { basis: Basis::AsOf(at_ts), .. } => Some(at_ts),
+            _ => None,
+        };
+        if let Err(rejection) = self.check_restored(origin, at_ts, turn) {
+            return turn.reject(origin, rejection);
+        }
+        let waited_us = turn.now.monotonic_us.saturating_sub(origin.since_us);
+        turn.metrics.read.record(waited_us);
+        turn.metrics.done(SlowRequest::Read {
+            range: self.member.descriptor.range,
+            done_after_us: waited_us,
+        });
+        turn.reply(origin, outcome);
+    }
+
+    pub(super) fn answer_from_history(
+        &mut self,
+        (origin, at_ts): (RequestOrigin, Timestamp),
+        answer: Result<Answer, Damaged>,
+        turn: &mut Turn<'_>,
+    ) {
+        match answer {
+            Ok(answer) => self.reply_to_read(origin, outcome_of(answer, Some(at_ts)), turn),
+            Err(damaged) => {
+                self.repair.repair_if_named(damaged, &mut self.member, turn);
+                turn.reject(origin, self.member.rejection_for_damage());
+            }
+        }
+    }
+
+    /// Answers a commit whose locks are lost, under a confirmed leadership: with the outcome of an
+    /// earlier copy, or as aborted.
+    pub(super) fn answer_aborted(
+        &self,
+        origin: RequestOrigin,
+        lost: &Attempt,
+        turn: &mut Turn<'_>,
+    ) {
+        let aborted = Outcome::Rejected(Rejection::Aborted);
+        let outcome = match self.member.applied.look_up(lost, self.member.applied.engine.last_ts())
+        {
+            Verdict::New | Verdict::Full => aborted,
+            known => settled(known).unwrap_or(aborted),
+        };
+        turn.reply(origin, outcome);
+    }
+
+    /// Answers the coordinator, now that this replica certainly led when it was asked.
+    pub(super) fn answer_done(&self, coordinator: RangeId, txn: TxnId, turn: &mut Turn<'_>) {
+        let state = self.member.applied.state.distributed();
+        if state.is_some_and(|state| state.prepared.get(txn).is_none()) {
+            let range = self.member.descriptor.range;
+            turn.send_to_range(range, coordinator, 0, RangeMessage::Done { txn });
+        }
+    }
+}
+
+/// Reads a page of the latest state, or of that as of `as_of`.
+pub(crate) fn read_page(
+    applied: &Applied,
+    config: &ReplicaConfig,
+    scan: &ScanRequest,
+    as_of: Option<Timestamp>,
+    loaded: &LoadedRows,
+    work: &mut Work,
+) -> Result<Answer, Miss> {
+    let mut page = applied.page(scan, as_of, loaded, work)?;
+    if config.planted.is(TestFault::WholeWatches) {
+        page.as_of_ts = as_of.unwrap_or(page.as_of_ts);
+    }
+    Ok(Answer::Page(page))
+}
+
+/// Returns the reply to a read of the latest state, or of that as of `as_of`.
+pub(crate) fn outcome_of(answer: Answer, as_of: Option<Timestamp>) -> Outcome {
+    let basis = as_of.map_or(Basis::Latest, Basis::AsOf);
+    match answer {
+        Answer::Value(FoundValue { version_ts, value }) => {
+            Outcome::Value { basis, version_ts, value }
+        }
+        Answer::Page(page) => Outcome::Page { basis, page },
+    }
+}

@@ -1,0 +1,301 @@
+//! Checks that a request or a message belongs to this range, and passes it to the leader or to the
+//! reads.
+
+use bytes::Bytes;
+use palisade_clock::Timestamp;
+use palisade_storage::{LoadedRows, Miss};
+use palisade_txn::Command;
+use palisade_wire::{
+    CommitProtocol, CommitRequest, LockClaim, Locking, MAX_LIFETIME_US, MAX_PAGE_ROWS, Outcome,
+    Participant, PeerAddress, RangeId, ReadKind, Rejection, RestoreMark, Role, ScanRequest, TxnId,
+};
+
+use super::{
+    Replica,
+    loading::Waiter,
+    proposals::refused,
+    reads::pending::Read,
+    row_checks::{CheckedCommit, unchecked_rows},
+};
+use crate::{
+    protocol::{
+        messages::SafeTimeMessage,
+        range_messages::{Ballot, PrepareRequest, RangeMessage},
+    },
+    turn::{RequestOrigin, Served, Turn},
+};
+
+impl Replica {
+    /// Orders a commit once the rows that it reads are known to be readable.
+    pub(crate) fn commit(
+        &mut self,
+        origin: RequestOrigin,
+        request: CommitRequest,
+        claim: Option<LockClaim>,
+        turn: &mut Turn<'_>,
+    ) -> Result<Served, Rejection> {
+        let missing = unchecked_rows(&request, &self.parts().member)?;
+        if missing.is_empty() {
+            return self.commit_readable(origin, request, claim, turn);
+        }
+        self.reads.check_room(&self.loads)?;
+        let (ticket, rows_left) = (self.applied.engine.new_ticket(), missing.len());
+        self.checked_commits.insert(ticket, CheckedCommit { origin, request, claim, rows_left });
+        missing.into_iter().for_each(|wanted| self.load(wanted, Waiter::Commit(ticket), turn));
+        Ok(Served::Pending)
+    }
+
+    /// Orders a commit, now or once it has its locks.
+    pub(super) fn commit_readable(
+        &mut self,
+        origin: RequestOrigin,
+        request: CommitRequest,
+        claim: Option<LockClaim>,
+        turn: &mut Turn<'_>,
+    ) -> Result<Served, Rejection> {
+        if !self.descriptor.holds_all_of(&request.commit) {
+            return Err(Rejection::WrongRange);
+        }
+        self.lead(turn)?.commit_alone(origin, request, claim, turn)
+    }
+
+    /// Commits a transaction that covers other ranges too, once its locks are held and all
+    /// participants have voted for it.
+    pub(crate) fn commit_distributed(
+        &mut self,
+        origin: RequestOrigin,
+        request: CommitRequest,
+        claim: LockClaim,
+        others: (Vec<Participant>, CommitProtocol),
+        turn: &mut Turn<'_>,
+    ) -> Result<Served, Rejection> {
+        let is_here = self.descriptor.holds_all_of(&request.commit);
+        if !is_here || self.applied.state.distributed().is_none() {
+            return Err(Rejection::WrongRange);
+        }
+        self.lead(turn)?.coordinate(origin, request, claim, others, turn)
+    }
+
+    /// Handles a part that the client sends itself. The vote goes to the coordinator.
+    pub(crate) fn prepare_for_client(
+        &mut self,
+        coordinator: RangeId,
+        (txn, expires_ts): (TxnId, Timestamp),
+        part: Participant,
+        turn: &mut Turn<'_>,
+    ) -> Result<Served, Rejection> {
+        self.lead(turn)?;
+        if turn.now.wall.beyond_us(expires_ts) > MAX_LIFETIME_US {
+            return Err(Rejection::LifetimeTooLong);
+        }
+        if turn.hlc.tick(turn.now.wall) >= expires_ts {
+            return Err(Rejection::Expired);
+        }
+        let ballot = Ballot::default();
+        let request = PrepareRequest { txn, expires_ts, part, ballot, may_promise: false };
+        self.receive_txn(coordinator, RangeMessage::Prepare(Box::new(request)), turn);
+        Ok(Served::Done(Outcome::Kept))
+    }
+
+    /// Handles a message of another range.
+    pub(crate) fn receive_txn(
+        &mut self,
+        from: RangeId,
+        message: RangeMessage,
+        turn: &mut Turn<'_>,
+    ) {
+        let is_control = self.distributed().is_none() || from == RangeId::CONTROL;
+        if !is_control && let Ok(mut leading) = self.lead(turn) {
+            leading.receive(from, message, turn);
+        }
+    }
+
+    /// Returns true if an earlier copy of a request has arrived, so that this one adds no entry.
+    pub(crate) fn has_part(&self, request: &PrepareRequest) -> bool {
+        self.distributed().is_some_and(|state| state.prepared.get(request.txn).is_some())
+            || self.applied.state.outcome_of(request.txn).is_some()
+            || self.leader.as_deref().is_some_and(|leader| leader.is_preparing(request))
+    }
+
+    /// Releases the locks of a transaction that commits nothing.
+    pub(crate) fn rollback(
+        &mut self,
+        claim: LockClaim,
+        turn: &mut Turn<'_>,
+    ) -> Result<Served, Rejection> {
+        self.lead(turn)?.release_locks(claim, turn);
+        Ok(Served::Done(Outcome::RolledBack))
+    }
+
+    /// Keeps the locks of a transaction that is busy in other ranges. It learns with its next
+    /// request here if it has lost them.
+    pub(crate) fn keep_locks(
+        &mut self,
+        claim: LockClaim,
+        turn: &mut Turn<'_>,
+    ) -> Result<Served, Rejection> {
+        self.lead(turn)?.renew_locks(claim, turn.now.monotonic_us);
+        Ok(Served::Done(Outcome::Kept))
+    }
+
+    /// Starts a read of a key.
+    pub(crate) fn get(
+        &mut self,
+        origin: RequestOrigin,
+        key: &[u8],
+        kind: ReadKind,
+        turn: &mut Turn<'_>,
+    ) -> Result<Served, Rejection> {
+        let read = self.read_of_key(key)?;
+        match kind {
+            ReadKind::Latest => self.lead(turn)?.read_latest(origin, read),
+            ReadKind::LatestOfKey => {
+                let (reads, mut cx) = self.reading();
+                reads.read_latest_of_key(origin, key, read, &mut cx, turn)
+            }
+            ReadKind::Locking(locking) => self.lead(turn)?.locked_get(origin, read, locking, turn),
+            _ => {
+                let (reads, mut cx) = self.reading();
+                reads.read_at_timestamp(origin, read, kind, &mut cx, turn)
+            }
+        }
+    }
+
+    /// Starts a scan.
+    pub(crate) fn scan(
+        &mut self,
+        origin: RequestOrigin,
+        scan: ScanRequest,
+        kind: ReadKind,
+        turn: &mut Turn<'_>,
+    ) -> Result<Served, Rejection> {
+        let scan = self.check_scan(scan)?;
+        // An estimate, so that a turn does not accept more scans than it answers.
+        turn.work.keys(scan.max_rows.min(MAX_PAGE_ROWS) as usize / 4, 0);
+        match kind {
+            // A scan covers more than one key, so both kinds mean the same.
+            ReadKind::Latest | ReadKind::LatestOfKey => {
+                self.lead(turn)?.read_latest(origin, Read::Span(Box::new(scan)))
+            }
+            ReadKind::Locking(locking) => self.locked_scan(origin, scan, locking, turn),
+            _ => {
+                let (reads, mut cx) = self.reading();
+                reads.read_at_timestamp(origin, Read::Span(Box::new(scan)), kind, &mut cx, turn)
+            }
+        }
+    }
+
+    /// Starts a scan for a transaction, and locks the span of the page.
+    pub(super) fn locked_scan(
+        &mut self,
+        origin: RequestOrigin,
+        scan: ScanRequest,
+        locking: Locking,
+        turn: &mut Turn<'_>,
+    ) -> Result<Served, Rejection> {
+        // Find where the page ends now. Only that span is locked, and then read under the lock.
+        let page = match self.applied.page(&scan, None, &LoadedRows::default(), turn.work) {
+            Ok(page) | Err(Miss::Rows { short_page: Some(page), .. }) => page,
+            Err(Miss::Collected) => return Err(Rejection::WrongRange),
+            Err(Miss::Rows { wanted, .. }) => {
+                self.reads.check_room(&self.loads)?;
+                self.load(wanted, Waiter::LockedScan(origin, Box::new(scan), locking), turn);
+                return Ok(Served::Pending);
+            }
+        };
+        self.lead(turn)?.lock_page(origin, scan, page.resume, locking, turn)
+    }
+
+    /// Checks that a key lies in this range, and copies it: the original keeps the receive buffer
+    /// alive.
+    fn read_of_key(&self, key: &[u8]) -> Result<Read, Rejection> {
+        if !self.descriptor.holds(key) {
+            return Err(Rejection::WrongRange);
+        }
+        Ok(Read::Key(Bytes::copy_from_slice(key)))
+    }
+
+    /// Returns true if the first key of a scan belongs to this range, or the last one of a backward
+    /// scan.
+    pub(super) fn begins_here(&self, scan: &ScanRequest) -> bool {
+        let (start, end) = (&self.descriptor.start, &self.descriptor.end);
+        match (&scan.end, end) {
+            _ if self.descriptor.range == RangeId::CONTROL => false,
+            _ if !scan.backward => self.descriptor.holds(&scan.begin),
+            (None, None) => true,
+            (None, Some(_)) => false,
+            (Some(before), None) => **before > **start,
+            (Some(before), Some(end)) => **before > **start && **before <= **end,
+        }
+    }
+
+    /// Checks that a scan begins in this range, and copies its bounds: the originals keep the
+    /// receive buffer alive.
+    fn check_scan(&self, mut scan: ScanRequest) -> Result<ScanRequest, Rejection> {
+        if !self.begins_here(&scan) {
+            return Err(Rejection::WrongRange);
+        }
+        scan.begin = Bytes::copy_from_slice(&scan.begin);
+        scan.end = scan.end.map(|end| Bytes::copy_from_slice(&end));
+        Ok(scan)
+    }
+
+    /// Handles a follower's request for the safe time, or the leader's answer.
+    pub(crate) fn receive_safe_time(
+        &mut self,
+        from: PeerAddress,
+        message: SafeTimeMessage,
+        turn: &mut Turn<'_>,
+    ) {
+        let (reads, mut cx) = self.reading();
+        reads.exchange_safe_time(from, message, &mut cx, turn);
+    }
+
+    /// Proposes a payload.
+    pub(crate) fn propose(
+        &mut self,
+        origin: RequestOrigin,
+        payload: Bytes,
+        turn: &Turn<'_>,
+    ) -> Result<Served, Rejection> {
+        self.repair.check_not_stopped()?;
+        self.proposals.check_room()?;
+        let at = self.group.propose(payload, turn.context()).map_err(refused)?;
+        self.proposals.push(at, origin, turn);
+        Ok(Served::Pending)
+    }
+
+    /// Proposes the beginning or the end of a restore.
+    pub(crate) fn mark_restore(
+        &mut self,
+        origin: RequestOrigin,
+        mark: RestoreMark,
+        turn: &mut Turn<'_>,
+    ) -> Result<Served, Rejection> {
+        if self.descriptor.range == RangeId::CONTROL {
+            return Err(Rejection::WrongRange);
+        }
+        // No later restore could replace a mark of the future.
+        if !mark.ended_ts.iter().chain([&mark.begun_ts]).all(|ts| turn.now.wall.has_passed(*ts)) {
+            return Err(Rejection::NotYet);
+        }
+        self.lead(turn)?;
+        let served = self.propose(origin, Command::MarkRestore(mark).to_payload(), turn)?;
+        if let Some(leader) = &mut self.leader {
+            leader.ordered_mark(self.group.last_index());
+        }
+        Ok(served)
+    }
+
+    /// Starts a transfer of the leadership, unless `to` has it.
+    pub(crate) fn transfer(
+        &mut self,
+        to: PeerAddress,
+        turn: &Turn<'_>,
+    ) -> Result<Served, Rejection> {
+        if to != self.config.me || self.group.role() != Role::Leader {
+            self.group.transfer(to, turn.context()).map_err(refused)?;
+        }
+        Ok(Served::Done(Outcome::ControlDone))
+    }
+}

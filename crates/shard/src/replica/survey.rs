@@ -1,0 +1,116 @@
+//! Describes a replica's log, including the entries that are not applied. A recovery from a lost
+//! majority is planned with that.
+
+use std::collections::BTreeMap;
+
+use palisade_clock::Timestamp;
+use palisade_control::{ControlCommand, PreparedPart, RangeMap, ReplicaSurvey};
+use palisade_replication::{Entry, EntryKind};
+use palisade_txn::{Command, Prepare};
+use palisade_wire::{RangeId, TxnId};
+
+use crate::{TestFault, config::ReplicaConfig, group::Group, state::Applied};
+
+/// Bytes of a key that a survey shows, at most.
+const SHOWN_KEY_BYTES: usize = 64;
+
+/// Returns the range map after all entries in the log, or `None` for a range with keys.
+pub(super) fn logged_map(applied: &Applied, group: &Group) -> Option<RangeMap> {
+    let mut map = applied.state.control()?.map.clone();
+    for entry in unapplied_commands(applied, group) {
+        if let Ok(ControlCommand::Decide(decision)) = ControlCommand::from_bytes(&entry.payload) {
+            // An invalid change has no effect.
+            let _ = map.apply(&decision.change);
+        }
+    }
+    Some(map)
+}
+
+/// Describes the log for the plan of a recovery.
+pub(super) fn survey(
+    range: RangeId,
+    applied: &Applied,
+    group: &Group,
+    is_damaged: bool,
+    config: &ReplicaConfig,
+) -> ReplicaSurvey {
+    let commit_index = group.commit_index();
+    let mut uncommitted: Vec<(u64, u64)> = Vec::new();
+    for Entry { term, index, .. } in entries_after(group, commit_index) {
+        uncommitted.pop_if(|(last_term, _)| last_term == term);
+        uncommitted.push((*term, *index));
+    }
+    if config.planted.is(TestFault::SurveyOnlyCommitted) {
+        uncommitted.clear();
+    }
+    let mut survey = ReplicaSurvey {
+        range,
+        term: group.term(),
+        is_halted: group.is_halted(),
+        is_damaged,
+        committed: (group.snapshot_head(commit_index).term, commit_index),
+        uncommitted,
+        electorates: group.electorates(),
+        ..ReplicaSurvey::default()
+    };
+    survey_transactions(applied, group, &mut survey);
+    survey
+}
+
+fn survey_transactions(applied: &Applied, group: &Group, survey: &mut ReplicaSurvey) {
+    let Some(state) = applied.state.distributed() else { return };
+    let logged_ts = last_proposed_ts(entries_after(group, applied.index));
+    survey.last_ts = applied.engine.last_ts().max(logged_ts);
+    let parts = state.prepared.iter().map(|known| (known.prepare.txn, part(&known.prepare)));
+    let mut prepared: BTreeMap<_, _> = parts.collect();
+    survey.decided = state.decided.keys().copied().map(numbers).collect();
+    for entry in unapplied_commands(applied, group) {
+        match Command::of_distributed(&entry.payload) {
+            Some(Command::Prepare(prepare)) => {
+                prepared.insert(prepare.txn, part(&prepare));
+            }
+            Some(Command::Resolve { txn, .. }) => {
+                prepared.remove(&txn);
+                survey.decided.push(numbers(txn));
+            }
+            Some(Command::Decide(decide)) => survey.decided.push(numbers(decide.request.txn)),
+            _ => {}
+        }
+    }
+    survey.prepared = prepared.into_values().collect();
+}
+
+fn entries_after(group: &Group, index: u64) -> impl Iterator<Item = &Entry> {
+    (index + 1..=group.last_index()).filter_map(|index| group.entry(index))
+}
+
+fn unapplied_commands<'a>(applied: &Applied, group: &'a Group) -> impl Iterator<Item = &'a Entry> {
+    entries_after(group, applied.index).filter(|entry| entry.kind == EntryKind::Command)
+}
+
+/// Returns the highest timestamp that the entries propose. Skips entries that are no command: they
+/// are never applied.
+pub(crate) fn last_proposed_ts<'a>(entries: impl Iterator<Item = &'a Entry>) -> Timestamp {
+    let is_command = |entry: &&Entry| match entry.kind {
+        EntryKind::Command => Command::from_payload(entry.payload.clone()).is_ok(),
+        EntryKind::Members => false,
+        EntryKind::Seal => true,
+    };
+    let commands = entries.filter(is_command);
+    commands.map(|entry| Command::proposed_ts_of(&entry.payload)).max().unwrap_or_default()
+}
+
+fn numbers(txn: TxnId) -> (u64, u64) {
+    (txn.session.0, txn.sequence)
+}
+
+fn part(prepare: &Prepare) -> PreparedPart {
+    let key = prepare.writes.keys().next().into_iter().flatten();
+    let key = key.take(SHOWN_KEY_BYTES).copied().collect();
+    PreparedPart {
+        txn: numbers(prepare.txn),
+        coordinator: prepare.coordinator,
+        participants: prepare.participants.clone(),
+        key,
+    }
+}
