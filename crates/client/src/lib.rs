@@ -50,23 +50,9 @@ mod calls;
 mod client;
 mod client_state;
 mod cluster_status;
-#[cfg(feature = "remote")]
-mod connect;
-#[cfg(feature = "remote")]
-mod connect_error;
-#[cfg(feature = "remote")]
-mod connection;
-#[cfg(feature = "remote")]
-mod dialer;
-#[cfg(feature = "remote")]
-mod discovery;
-#[cfg(feature = "remote")]
-mod driver;
 mod entropy;
 mod error;
 mod fork;
-#[cfg(feature = "remote")]
-mod handshake;
 mod in_process;
 mod internal;
 mod open_snapshots;
@@ -74,9 +60,6 @@ mod open_transactions;
 mod released;
 #[cfg(feature = "remote")]
 mod remote;
-#[cfg(feature = "remote")]
-#[doc(hidden)]
-pub mod resolver;
 mod restore;
 mod results;
 #[doc(hidden)]
@@ -88,9 +71,6 @@ mod snapshot;
 mod transaction;
 mod transaction_scan;
 mod transport;
-#[cfg(feature = "remote")]
-#[doc(hidden)]
-pub mod upgrade;
 mod watch;
 mod watch_event;
 
@@ -117,6 +97,9 @@ pub use released::{
     Placement, RangeDescriptor, RangeMap, RangeStatus, Refusal, Rejection, Role, ShardStatus,
     StorageStatus, Topology, Write, router,
 };
+#[cfg(feature = "remote")]
+#[doc(hidden)]
+pub use remote::{resolver, upgrade};
 pub use restore::Restore;
 pub use results::{ClientStats, Committed, Versioned};
 pub use rows::{BlockingScan, Rows};

@@ -14,7 +14,7 @@ use palisade_sync::Submission;
 use palisade_wire::{Outcome, ReadKind};
 
 #[cfg(feature = "remote")]
-use crate::remote::{Remote, RemoteCall};
+use crate::remote::handle::{Remote, RemoteCall};
 use crate::{ClientError, InProcess, calls::ScanSpan, fork::Creator, in_process::Command};
 
 /// Reaches a database from the process that has created it. A forked child's calls do nothing.

@@ -24,13 +24,15 @@ use palisade_wire::{
 };
 
 use crate::{
-    framing::PartialFrames,
     inbox::Inbox,
     metrics::ShardReport,
-    network::Network,
-    outbound::{Outbound, QueuedBytes},
+    net::{
+        framing::PartialFrames,
+        network::Network,
+        outbound::{Outbound, QueuedBytes},
+        refusals::{ConnectionError, Refusals, Side},
+    },
     reactor::{kernel_entries, sleep, yield_now},
-    refusals::{ConnectionError, Refusals, Side},
     shard_command::ShardCommand,
     signal::Signal,
     tables::NodeTables,

@@ -11,36 +11,26 @@
 //! - No borrow of a shard's state is held across an await.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "drives the real machine")]
 
-mod client_connections;
 mod config;
-mod discovery;
 mod executor;
-mod framing;
-mod handshake;
 mod health_log;
 mod http;
 mod inbox;
-mod listener;
 mod log_progress;
 mod log_sync;
 mod memory;
 mod metrics;
-mod network;
+mod net;
 mod node;
-mod outbound;
-mod peer_connections;
 mod planted;
 mod process_metrics;
 mod reactor;
-mod refusals;
 mod secrets;
 mod shard_command;
 mod signal;
-mod sockets;
 mod stop_signals;
 mod tables;
 mod time;
-mod tunnel;
 mod versions;
 mod web;
 
@@ -49,7 +39,7 @@ pub use config::{
     ListenConfig, LogBackend, LogConfig, MAX_SHARDS, ModeConfig, NodeConfig, PORT_DISTANCE,
     new_cluster_id,
 };
-pub use network::ListenError;
+pub use net::network::ListenError;
 pub use node::{StartError, run};
 pub use palisade_shard::Compression;
 #[cfg(feature = "planted-faults")]

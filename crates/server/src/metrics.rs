@@ -15,7 +15,7 @@ use prometheus_client::{
     registry::Registry,
 };
 
-use crate::{process_metrics::ProcessMetrics, refusals::Cause};
+use crate::{net::refusals::Cause, process_metrics::ProcessMetrics};
 
 /// What a shard reports for one scrape.
 #[derive(Debug)]

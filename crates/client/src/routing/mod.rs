@@ -21,7 +21,7 @@
 //! - All tries of a commit that may take effect carry the same transaction id and the same expiry.
 //! - If a `Deadline` states that the outcome is known, no try had an effect or will have one.
 //!
-//! Left out: sockets, threads and the clock, which `driver.rs` owns, and the checks of sizes.
+//! Left out: sockets, threads and the clock, which a driver owns, and the checks of sizes.
 #![warn(clippy::disallowed_methods, clippy::disallowed_types, reason = "time is an input here")]
 
 mod links;

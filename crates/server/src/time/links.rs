@@ -20,7 +20,7 @@ use tokio::{
     task::JoinHandle,
 };
 
-use crate::refusals::ConnectionError;
+use crate::net::refusals::ConnectionError;
 
 /// A connection whose questions stay unanswered for this long is replaced. After a partition, TCP
 /// may take minutes to send them again.

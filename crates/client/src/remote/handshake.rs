@@ -16,7 +16,7 @@ use tokio::{
     time::Instant,
 };
 
-use crate::connect_error::ConnectError;
+use super::connect_error::ConnectError;
 
 const READ_BYTES: usize = 64 * 1024;
 

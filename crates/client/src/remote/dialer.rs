@@ -26,7 +26,7 @@ use palisade_control::{Endpoint, Topology};
 use palisade_wire::PeerAddress;
 use tokio::time::{sleep, timeout};
 
-use crate::{
+use super::{
     connect_error::{ConnectError, DialError},
     handshake::{Access, Opened, open},
     resolver::Resolver,

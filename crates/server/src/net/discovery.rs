@@ -23,7 +23,8 @@ use palisade_wire::{
 };
 use thiserror::Error;
 
-use crate::{Config, NodeConfig, handshake::nonce};
+use super::handshake::nonce;
+use crate::{Config, NodeConfig};
 
 /// Time limit for a connection to open, and for the answer on it. It allows for the longest round
 /// trip that a cluster may have.

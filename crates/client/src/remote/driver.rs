@@ -29,12 +29,14 @@ use tokio::{
     time::{MissedTickBehavior, interval, sleep},
 };
 
-use crate::{
-    ClientError, ClientState,
-    calls::CallId,
+use super::{
     connection::{Connection, ConnectionEvent},
     dialer::Dialer,
     discovery::{ask_all, discover},
+};
+use crate::{
+    ClientError, ClientState,
+    calls::CallId,
     entropy::fresh_session,
     in_process::Command,
     routing::{FIRST_WINDOW, Router, RouterConfig, RouterEffect, RouterInput},

@@ -6,12 +6,12 @@ use futures_util::{StreamExt, stream::FuturesUnordered};
 use palisade_control::{Endpoint, Topology};
 use tokio::time::{sleep, timeout};
 
-use crate::{
-    ClientError,
+use super::{
     connect_error::DialError,
     dialer::{Dialer, stagger},
     handshake::Opened,
 };
+use crate::ClientError;
 
 /// Pause after no address has answered.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);

@@ -6,10 +6,8 @@ use futures_lite::FutureExt;
 use palisade_wire::{Frame, FrameDecoder};
 use tokio::sync::Semaphore;
 
-use crate::{
-    reactor::{Reader, sleep},
-    refusals::ConnectionError,
-};
+use super::refusals::ConnectionError;
+use crate::reactor::{Reader, sleep};
 
 /// Frames beyond this length need room before their rest is read, in bytes.
 const LONG_FRAME_BYTES: usize = 64 * 1024;

@@ -21,12 +21,14 @@ use palisade_wire::{
     ClientHello, FrameDecoder, FrameKind, PeerAddress, Refusal, Welcome, decode_exact,
 };
 
-use crate::{
-    executor::Executor,
+use super::{
     handshake::{Gate, Handshake, timeout},
-    reactor::{Connection, Reader, Writer},
     refusals::ConnectionError,
     sockets::prepare,
+};
+use crate::{
+    executor::Executor,
+    reactor::{Connection, Reader, Writer},
 };
 
 /// Time limit until the target has answered the hello.

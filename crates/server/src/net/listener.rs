@@ -4,11 +4,10 @@ use std::{cell::Cell, future::Future, rc::Rc, time::Duration};
 
 use palisade_wire::Refusal;
 
+use super::{refusals::Side, sockets::remote_address};
 use crate::{
     executor::Executor,
     reactor::{Connection, TcpListener, sleep, spawn},
-    refusals::Side,
-    sockets::remote_address,
 };
 
 /// Connections beyond the limit that may be open until their handshake has refused them.

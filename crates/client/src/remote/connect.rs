@@ -5,9 +5,11 @@ use std::{net::SocketAddr, sync::Arc};
 use palisade_control::Endpoint;
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 
+use super::{
+    dialer::Dialer, driver::Driver, handle::Remote, handshake::Access, resolver::Resolver,
+};
 use crate::{
-    Client, ClientBuilder, ClientError, ClientOptions, ClientState, dialer::Dialer, driver::Driver,
-    entropy::fresh_session, handshake::Access, remote::Remote, resolver::Resolver,
+    Client, ClientBuilder, ClientError, ClientOptions, ClientState, entropy::fresh_session,
     transport::Target,
 };
 

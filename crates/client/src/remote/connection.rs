@@ -26,7 +26,7 @@ use tokio::{
     time::{Instant, sleep},
 };
 
-use crate::{
+use super::{
     connect_error::ConnectError,
     dialer::Dialer,
     handshake::{Opened, read},

@@ -11,10 +11,9 @@ use palisade_wire::{
     PeerAddress, Proof, Refusal, Welcome, WireError, decode_exact, write_frame,
 };
 
+use super::{framing::read_frame, refusals::ConnectionError};
 use crate::{
-    framing::read_frame,
     reactor::{Connection, sleep},
-    refusals::ConnectionError,
     signal::Signal,
 };
 

@@ -9,15 +9,14 @@ use palisade_wire::{
     decode_exact,
 };
 
-use crate::{
-    executor::Executor,
+use super::{
     handshake::{Gate, Handshake},
     outbound::Outbound,
-    reactor::Connection,
     refusals::{ConnectionError, Side},
     sockets::{prepare, remote_address},
     tunnel,
 };
+use crate::{executor::Executor, reactor::Connection};
 
 /// Serves one client until it disconnects or sends an invalid frame. Refuses it if the port has no
 /// `room`.

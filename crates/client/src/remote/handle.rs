@@ -9,7 +9,8 @@ use std::{
 use palisade_wire::Outcome;
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 
-use crate::{ClientError, dialer::Dialer, driver::Queued, in_process::Command};
+use super::{dialer::Dialer, driver::Queued};
+use crate::{ClientError, in_process::Command};
 
 /// The handle of the driver: the queue of its calls.
 #[derive(Clone, Debug)]

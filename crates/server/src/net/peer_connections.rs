@@ -12,13 +12,15 @@ use palisade_wire::{
 };
 use tokio::sync::oneshot;
 
-use crate::{
-    executor::Executor,
+use super::{
     handshake::{Gate, Handshake, nonce},
     outbound::Outbound,
-    reactor::{Connection, sleep, spawn},
     refusals::{ConnectionError, Side},
     sockets::{duplicate, prepare_for_peer, remote_address},
+};
+use crate::{
+    executor::Executor,
+    reactor::{Connection, sleep, spawn},
     time::Link,
 };
 

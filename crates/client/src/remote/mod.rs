@@ -1,0 +1,22 @@
+//! The client of a cluster: all code that uses the network.
+//!
+//! ```text
+//! Client ──▶ handle ──▶ driver ──▶ connection ──▶ dialer ──▶ handshake ──▶ a shard
+//!            a queue    runs the   one for each   direct, or
+//!            of calls   router     shard          by a tunnel
+//! ```
+//!
+//! `connect` starts the driver's thread, and `discovery` finds the cluster by its seeds.
+//!
+//! Left out: where a call goes, and when it is retried. [`routing`](crate::routing) decides that.
+
+mod connect;
+mod connect_error;
+mod connection;
+mod dialer;
+mod discovery;
+mod driver;
+pub(crate) mod handle;
+mod handshake;
+pub mod resolver;
+pub mod upgrade;
