@@ -210,8 +210,27 @@ impl<K: Key, V: Value, D> Table<K, V, D> {
     /// assert_eq!(names.row(newest.unwrap()?)?.0, 7);
     /// # Ok::<(), palisade::Error>(())
     /// ```
-    pub fn row(&self, row: impl UntypedRow) -> Result<(K, V), ClientError> {
-        let (key, value) = row.into_key_and_value();
+    pub fn row(&self, row: Row) -> Result<(K, V), ClientError> {
+        self.pair((row.key, row.value))
+    }
+
+    /// Decodes a key and its value, as the untyped scan of a transaction returns them.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Table::row`].
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// let db = palisade::open_blocking("mem:")?;
+    /// let names: palisade::Table<u64, String, _> = palisade::Table::new(&db, "names");
+    /// names.put(7, "ann")?;
+    /// let mut pairs = db.run(|tx| tx.scan(names.span(5..)).all())?;
+    /// assert_eq!(names.pair(pairs.remove(0))?, (7, "ann".to_owned()));
+    /// # Ok::<(), palisade::Error>(())
+    /// ```
+    pub fn pair(&self, (key, value): (Bytes, Bytes)) -> Result<(K, V), ClientError> {
         self.layout.decode_row(&key, value)
     }
 
@@ -232,24 +251,6 @@ impl<K: Key, V: Value, D> Table<K, V, D> {
     pub fn value(&self, found: Option<Bytes>) -> Result<Option<V>, ClientError> {
         let wrong_type = || self.layout.wrong_type(None);
         found.map(|bytes| V::from_bytes(bytes).ok_or_else(wrong_type)).transpose()
-    }
-}
-
-/// A row that an untyped scan returns: a [`Row`], or the key and the value in a transaction.
-pub trait UntypedRow {
-    /// Returns the key and the value.
-    fn into_key_and_value(self) -> (Bytes, Bytes);
-}
-
-impl UntypedRow for Row {
-    fn into_key_and_value(self) -> (Bytes, Bytes) {
-        (self.key, self.value)
-    }
-}
-
-impl UntypedRow for (Bytes, Bytes) {
-    fn into_key_and_value(self) -> (Bytes, Bytes) {
-        self
     }
 }
 

@@ -5,7 +5,7 @@ use std::{ops::RangeBounds, rc::Rc};
 use futures_lite::StreamExt;
 
 use super::*;
-use crate::{Client, KeyFor, Transaction, Value};
+use crate::{Client, KeyFor, Row, Transaction, Value};
 
 #[tokio::test]
 async fn transaction_that_borrows_can_be_spawned() {
@@ -69,7 +69,26 @@ fn row_of_untyped_transaction_scan_is_decoded() -> Outcome {
     names.put(4, "ann")?;
     names.put(5, "bob")?;
     let mut rows = db.run(|tx| tx.scan(names.span(5..)).all())?;
-    assert_eq!(names.row(rows.remove(0))?, (5, "bob".into()));
+    assert_eq!(names.pair(rows.remove(0))?, (5, "bob".into()));
+    Ok(())
+}
+
+/// With a generic parameter, this program of the release `0dc50e9` would not compile.
+#[test]
+fn argument_of_row_is_inferred() -> Outcome {
+    struct Cached(Row);
+
+    impl From<Cached> for Row {
+        fn from(cached: Cached) -> Self {
+            cached.0
+        }
+    }
+
+    let db = database();
+    let names: Table<u64, String, _> = Table::new(&db, "names");
+    names.put(4, "ann")?;
+    let cached = Cached(db.scan(names.span(4..)).all()?.remove(0));
+    assert_eq!(names.row(cached.into())?, (4, "ann".into()));
     Ok(())
 }
 
