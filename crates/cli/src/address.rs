@@ -5,11 +5,13 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use palisade_control::Endpoint;
+
 /// The address of a database.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Address {
-    /// `HOST:PORT` of at least one node.
-    Cluster(Vec<String>),
+    /// At least one node.
+    Cluster(Vec<Endpoint>),
     Directory(PathBuf),
     Memory,
 }
@@ -50,18 +52,18 @@ impl Address {
     }
 }
 
-fn node(name: &str) -> Option<String> {
-    let name = name.trim_start_matches("palisade://").trim_end_matches('/');
-    let (host, port) = name.rsplit_once(':')?;
-    let is_host = !host.is_empty() && !host.contains(['/', ' ']);
-    (is_host && port.parse::<u16>().is_ok()).then(|| name.to_owned())
+fn node(name: &str) -> Option<Endpoint> {
+    name.trim_start_matches("palisade://").trim_end_matches('/').parse().ok()
 }
 
 /// The form that the library takes.
 impl fmt::Display for Address {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Cluster(nodes) => write!(f, "palisade://{}", nodes.join(",")),
+            Self::Cluster(nodes) => {
+                let nodes: Vec<_> = nodes.iter().map(Endpoint::to_string).collect();
+                write!(f, "palisade://{}", nodes.join(","))
+            }
             Self::Directory(path) => write!(f, "file:{}", path.display()),
             Self::Memory => f.write_str("mem:"),
         }
@@ -83,7 +85,7 @@ mod tests {
         assert_eq!(joined.unwrap(), "palisade://a:1,[::1]:2,b:3,c:4");
         assert_eq!(parse(&["file:a,b"]).unwrap(), "file:a,b");
         assert!(parse(&["mem:", "a:1"]).is_err());
-        for text in ["", "data", "file:", "palisade://", "http://a:1", "a:70000", ":1"] {
+        for text in ["", "data", "file:", "palisade://", "http://a:1", "a:70000", ":1", "a?b:1"] {
             assert!(parse(&[text]).is_err(), "{text}");
         }
     }

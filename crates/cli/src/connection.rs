@@ -4,8 +4,8 @@ use std::{env, path::PathBuf, time::Duration};
 
 use clap::Args;
 use palisade::{DatabaseBuilder, Error};
-use palisade_client::{Client, ClientError, ClientOptions, resolver::look_up};
-use palisade_control::Endpoint;
+use palisade_client::{Client, ClientError, ClientOptions, resolver::look_up_any};
+use palisade_control::{Endpoint, Host};
 use palisade_server::DEFAULT_CLIENT_PORT;
 
 use crate::{Failure, address::Address, failed, key};
@@ -54,9 +54,9 @@ impl Connection {
         parsed.map(Some).map_err(|cause| Failure::Usage(format!("{source}: {cause}")))
     }
 
-    fn nodes(&self) -> Result<Vec<String>, Failure> {
+    fn nodes(&self) -> Result<Vec<Endpoint>, Failure> {
         match self.given_address()? {
-            None => Ok(vec![format!("127.0.0.1:{DEFAULT_CLIENT_PORT}")]),
+            None => Ok(vec![Host::LOOPBACK.with_port(DEFAULT_CLIENT_PORT)]),
             Some(Address::Cluster(nodes)) => Ok(nodes),
             Some(other) => Err(Failure::Usage(format!(
                 "this command needs a cluster, and {other} is a database of a single process: use \
@@ -67,15 +67,9 @@ impl Connection {
 
     /// Returns the endpoints of the nodes, of which one at least can be resolved.
     pub(crate) fn endpoints(&self) -> Result<Vec<Endpoint>, Failure> {
-        let endpoints: Result<Vec<Endpoint>, _> =
-            self.nodes()?.iter().map(|it| it.parse()).collect();
-        let endpoints = endpoints.map_err(|error| Failure::Usage(error.to_string()))?;
-        match look_up(&endpoints[0]) {
-            Err(source) if endpoints[1..].iter().all(|other| look_up(other).is_err()) => {
-                Err(failed(Error::Name { name: endpoints[0].to_string(), source }))
-            }
-            _ => Ok(endpoints),
-        }
+        let nodes = self.nodes()?;
+        look_up_any(&nodes).map_err(|(name, source)| failed(Error::Name { name, source }))?;
+        Ok(nodes)
     }
 
     /// Connects for reads and writes, which wait for the connections that they need.

@@ -2,7 +2,7 @@
 
 use palisade_client::{
     Client, ClientBuilder,
-    resolver::{Endpoint, look_up},
+    resolver::{Endpoint, look_up_any},
 };
 
 use crate::Error;
@@ -16,20 +16,16 @@ pub(crate) async fn connect(
     Ok(builder.connect_to(seeds(nodes, address)?).await?)
 }
 
-/// Returns the endpoints of the nodes, if one of them can be resolved. The name of a node that is
-/// down may have been removed.
+/// Returns the endpoints of the nodes, if one of them can be resolved.
 fn seeds(nodes: &str, address: &str) -> Result<Vec<Endpoint>, Error> {
     let invalid = || Error::Address { address: address.to_owned() };
     let seeds = nodes.split(',').filter(|node| !node.is_empty()).map(str::parse);
     let seeds: Vec<Endpoint> = seeds.collect::<Result<_, _>>().map_err(|_| invalid())?;
-    let mut error = invalid();
-    for seed in &seeds {
-        match look_up(seed) {
-            Ok(_) => return Ok(seeds),
-            Err(source) => error = Error::Name { name: seed.to_string(), source },
-        }
+    if seeds.is_empty() {
+        return Err(invalid());
     }
-    Err(error)
+    look_up_any(&seeds).map_err(|(name, source)| Error::Name { name, source })?;
+    Ok(seeds)
 }
 
 #[cfg(test)]
@@ -39,8 +35,11 @@ mod tests {
     #[test]
     fn one_resolved_name_is_enough() {
         // A name with an empty label fails without a query.
-        assert_eq!(seeds("a..invalid:1,127.0.0.1:2", "").unwrap().len(), 2);
-        assert!(matches!(seeds("a..invalid:1", ""), Err(Error::Name { .. })));
+        let both: [Endpoint; 2] = ["a..invalid:1", "127.0.0.1:2"].map(|it| it.parse().unwrap());
+        assert_eq!(seeds("a..invalid:1,127.0.0.1:2", "").unwrap(), both);
+        let unresolved = seeds("a..invalid:1,b..invalid:2", "");
+        assert!(matches!(unresolved, Err(Error::Name { name, .. }) if name == "a..invalid:1"));
+        assert!(matches!(seeds(",", ""), Err(Error::Address { .. })));
         assert!(matches!(seeds("no-port,127.0.0.1:2", ""), Err(Error::Address { .. })));
     }
 }

@@ -113,6 +113,22 @@ pub fn look_up(endpoint: &Endpoint) -> io::Result<Vec<SocketAddr>> {
     Ok(addresses)
 }
 
+/// Looks seeds up until one is resolved. One is enough, because the name of a node that is down may
+/// have been removed. Blocks the calling thread.
+///
+/// # Errors
+///
+/// The first seed and the resolver's error, if the lookup fails for all. Retryable.
+pub fn look_up_any(seeds: &[Endpoint]) -> Result<(), (String, io::Error)> {
+    let Some((first, others)) = seeds.split_first() else { return Ok(()) };
+    match look_up(first) {
+        Err(error) if others.iter().all(|seed| look_up(seed).is_err()) => {
+            Err((first.to_string(), error))
+        }
+        _ => Ok(()),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
