@@ -1,9 +1,7 @@
 //! `palisade init`.
 
 use std::{
-    fs::{self, File},
-    io::{self, Write},
-    os::unix::fs::OpenOptionsExt,
+    fs,
     path::{Path, PathBuf},
     thread,
 };
@@ -11,13 +9,15 @@ use std::{
 use clap::{Args, value_parser};
 use palisade_control::Host;
 use palisade_server::{DEFAULT_CLIENT_PORT, MAX_SHARDS, new_cluster_id};
-use palisade_wire::{AccessRole, ClusterSecret};
+use palisade_wire::AccessRole;
 use serde_json::json;
 
 use crate::{
     Failure,
     bench::ModeArgument,
     failed,
+    key::new_secret,
+    new_files::{NewFile, create_all},
     node_file::{NodeFile, cluster_address},
     output::{Output, print_line},
 };
@@ -59,13 +59,6 @@ pub(crate) struct Arguments {
     output: Output,
 }
 
-/// A file to create.
-struct NewFile {
-    path: PathBuf,
-    text: String,
-    permissions: u32,
-}
-
 pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
     let nodes = arguments.nodes()?;
     let files = files(&arguments.out, &nodes)?;
@@ -82,7 +75,9 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
             file.path.display()
         )));
     }
-    create_all(&arguments.out, &files)?;
+    fs::create_dir_all(&arguments.out)
+        .map_err(|error| failed(format!("cannot create {}: {error}", arguments.out.display())))?;
+    create_all(&files)?;
     let address = cluster_address(&nodes);
     if arguments.output.json {
         let created = json!({ "created": true, "files": paths, "address": address });
@@ -133,35 +128,12 @@ fn files(dir: &Path, nodes: &[NodeFile]) -> Result<Vec<NewFile>, Failure> {
     for node in nodes {
         let text = node.to_text("The manual lists all keys in docs/reference/configuration.md.")?;
         let path = dir.join(format!("node-{}.toml", node.node.0));
-        files.push(NewFile { path, text, permissions: 0o644 });
+        files.push(NewFile::public(path, text));
     }
-    let mut bytes = [0; ClusterSecret::BYTES];
-    getrandom::fill(&mut bytes).map_err(failed)?;
-    let secret = ClusterSecret::from_bytes(bytes);
+    let secret = new_secret()?;
     let [admin, client] = [AccessRole::Admin, AccessRole::Client].map(|it| secret.key(it).expose());
-    for (name, text) in [(SECRET, secret.expose()), (ADMIN_KEY, admin), (CLIENT_KEY, client)] {
-        files.push(NewFile { path: dir.join(name), text: text + "\n", permissions: 0o600 });
+    for (name, key) in [(SECRET, secret.expose()), (ADMIN_KEY, admin), (CLIENT_KEY, client)] {
+        files.push(NewFile::with_key(dir.join(name), &key));
     }
     Ok(files)
-}
-
-/// Creates all files durably, or none.
-fn create_all(dir: &Path, files: &[NewFile]) -> Result<(), Failure> {
-    let mut created = Vec::new();
-    let mut create = || -> io::Result<()> {
-        fs::create_dir_all(dir)?;
-        for NewFile { path, text, permissions } in files {
-            let mut file =
-                File::options().write(true).create_new(true).mode(*permissions).open(path)?;
-            created.push(path);
-            file.write_all(text.as_bytes())?;
-            file.sync_all()?;
-        }
-        File::open(dir)?.sync_all()
-    };
-    create().map_err(|error| {
-        // The next try names a file that remains.
-        created.into_iter().for_each(|path| drop(fs::remove_file(path)));
-        failed(format!("cannot create the files in {}: {error}", dir.display()))
-    })
 }

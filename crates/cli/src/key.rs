@@ -1,9 +1,8 @@
 //! `palisade key`: the secret of a cluster, the keys of its clients, and encryption keys.
 
 use std::{
-    fs::{self, File},
-    io::Write,
-    os::unix::fs::{OpenOptionsExt, PermissionsExt},
+    fs,
+    os::unix::fs::PermissionsExt,
     path::{Path, PathBuf},
 };
 
@@ -16,6 +15,7 @@ use serde_json::json;
 use crate::{
     Failure, failed,
     file_argument::is_stream,
+    new_files::{NewFile, create_all},
     output::{Output, print_error},
 };
 
@@ -85,11 +85,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
         Command::Create { file, encryption: true } => {
             (file, EncryptionKey::random().map_err(failed)?.expose())
         }
-        Command::Create { file, encryption: false } => {
-            let mut bytes = [0; ClusterSecret::BYTES];
-            getrandom::fill(&mut bytes).map_err(failed)?;
-            (file, ClusterSecret::from_bytes(bytes).expose())
-        }
+        Command::Create { file, encryption: false } => (file, new_secret()?.expose()),
         Command::Derive { role, secret, secret_file, key_file } => {
             let role = match role {
                 RoleArgument::Client => AccessRole::Client,
@@ -109,19 +105,15 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
     if is_stream(file) {
         return arguments.output.result(&key, &json!({ "key": key }));
     }
-    create(file, &key)?;
+    create_all(&[NewFile::with_key(file.clone(), &key)])?;
     arguments.output.json_result(&json!({ "file": file.to_string_lossy() }))
 }
 
-/// Creates a file that only its owner may read.
-fn create(path: &Path, text: &str) -> Result<(), Failure> {
-    let written = File::options()
-        .write(true)
-        .create_new(true)
-        .mode(0o600)
-        .open(path)
-        .and_then(|mut file| writeln!(file, "{text}").and_then(|()| file.sync_all()));
-    written.map_err(|error| Failure::Failed(format!("cannot create {}: {error}", path.display())))
+/// Returns a random secret for a cluster.
+pub(crate) fn new_secret() -> Result<ClusterSecret, Failure> {
+    let mut bytes = [0; ClusterSecret::BYTES];
+    getrandom::fill(&mut bytes).map_err(failed)?;
+    Ok(ClusterSecret::from_bytes(bytes))
 }
 
 /// Returns the key in a file, or `None` without a file.

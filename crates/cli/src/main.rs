@@ -24,6 +24,7 @@ mod init;
 mod key;
 mod mode_switch;
 mod moves;
+mod new_files;
 mod node;
 mod node_file;
 mod output;
