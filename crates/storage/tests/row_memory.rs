@@ -1,4 +1,4 @@
-//! Compares what a store allocates for its rows with the limit, and with its own estimate.
+//! Compares what a memtable allocates for its rows with the limit, and with its own estimate.
 
 use std::alloc::System;
 

@@ -11,7 +11,7 @@ use std::{
 };
 
 use palisade_replication::{Planted, ProtocolFault};
-use palisade_shard::{Compression, TableFormat, TestFault};
+use palisade_shard::{Compression, StorageFault, TableFormat, TestFault};
 use palisade_wire::{ClusterVersion, Mode};
 
 use crate::{Failure, FaultKind, Parameters, Trace, parameters::NEVER_COMPARE, simulate};
@@ -295,23 +295,23 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("switch-without-prepared", "", 2, |p| switches(p, TestFault::SwitchWithoutPrepared)),
     fault("switch-without-outcomes", "", 0, |p| switches(p, TestFault::SwitchWithoutOutcomes)),
     fault("name-unsynced-tables", "", 3, |p| {
-        tables(p, TestFault::Storage(StorageFault::NameUnsyncedTables))
+        tables(p, TestFault::Storage(StorageFault::NameUnsyncedTables));
     }),
     fault("reuse-named-slots", "", 2, |p| {
-        tables(p, TestFault::Storage(StorageFault::ReuseNamedSlots))
+        tables(p, TestFault::Storage(StorageFault::ReuseNamedSlots));
     }),
     fault("read-obsolete-rows", "", 2, |p| {
-        tables(p, TestFault::Storage(StorageFault::ReadObsoleteRows))
+        tables(p, TestFault::Storage(StorageFault::ReadObsoleteRows));
     }),
     fault("ignore-deleted-rows", "", 2, |p| {
-        tables(p, TestFault::Storage(StorageFault::IgnoreDeletedRows))
+        tables(p, TestFault::Storage(StorageFault::IgnoreDeletedRows));
     }),
     fault("ignore-deleted-spans", "", 2, |p| {
-        tables(p, TestFault::Storage(StorageFault::IgnoreDeletedSpans))
+        tables(p, TestFault::Storage(StorageFault::IgnoreDeletedSpans));
     }),
     fault("forget-changes", "", 25, |p| tables(p, TestFault::Storage(StorageFault::ForgetChanges))),
     fault("read-tables-early", "", 5, |p| {
-        cold_tables(p, TestFault::Storage(StorageFault::ReadTablesEarly))
+        cold_tables(p, TestFault::Storage(StorageFault::ReadTablesEarly));
     }),
     fault("use-replaced-tables", "", 1, |p| {
         cold_tables(p, TestFault::Storage(StorageFault::UseReplacedTables));

@@ -12,7 +12,7 @@ use std::mem;
 use palisade_clock::Timestamp;
 use palisade_control::MapUpdate;
 use palisade_replication::{After, Append, RECORD_OVERHEAD_BYTES, SnapshotPart};
-use palisade_storage::{Damaged, Disk, Engine, FlushOptions, FlushStep};
+use palisade_storage::{Damaged, Disk, Engine, FlushOptions, FlushStep, StorageFault};
 use palisade_wal::Retained;
 
 use super::{
@@ -23,6 +23,7 @@ use super::{
     transfers::Transfers,
 };
 use crate::{
+    TestFault,
     group::Group,
     protocol::messages::SnapshotMessage,
     snapshot::{Checkpoint, Received, SnapshotInProgress},
@@ -256,7 +257,10 @@ impl Checkpoints {
         }
         let checkpoint = self.in_progress.take().expect("it is in progress");
         let is_durable = match &checkpoint.received {
-            Some(received) => turn.disk.is_durable(received.table_writes),
+            Some(received) => {
+                let fault = TestFault::Storage(StorageFault::NameUnsyncedTables);
+                cx.member.config.planted.is(fault) || turn.disk.is_durable(received.table_writes)
+            }
             None => cx.member.applied.engine.is_flush_durable(turn.disk),
         };
         if is_durable {

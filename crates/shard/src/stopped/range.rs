@@ -138,7 +138,7 @@ impl StoppedRange {
         let (SalvagedSpan { span, rows, damage }, mut found) = (salvaged, Vec::new());
         if let Some(Damaged { slot, what }) = damage {
             let mut lost = KeySpans::default();
-            lost.add(span.clone());
+            lost.add(span);
             for (begin, end) in self.applied.engine.unflushed_range_tombstones().iter().cloned() {
                 lost.remove(&Span { begin, end });
             }

@@ -1,4 +1,4 @@
-//! How a history uses the file, and gives it back: see `shard/src/history`. The simulator checks
+//! How a history uses the file, and gives it back: see `storage/src/history`. The simulator checks
 //! its answers.
 
 use palisade_clock::Timestamp;

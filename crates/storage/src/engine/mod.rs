@@ -54,8 +54,9 @@ const DROPPED_KEYS: usize = 64;
 /// use palisade_wire::Span;
 ///
 /// let (config, all_keys) = (EngineConfig::default(), Span { begin: "".into(), end: None });
-/// let mut engine = Engine::open(StoredData::empty(&config), all_keys, config, Ticket::first(1,
-/// 0)); let ts = Timestamp::from_physical_us;
+/// let data = StoredData::empty(&config);
+/// let mut engine = Engine::open(data, all_keys, config, Ticket::first(1, 0));
+/// let ts = Timestamp::from_physical_us;
 /// for (commit_ts, name) in [(ts(10), "Ann"), (ts(20), "Bob")] {
 ///     engine.begin(commit_ts);
 ///     engine.write(commit_ts, b"user/42", Some(name.into()));

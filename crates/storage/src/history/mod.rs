@@ -14,7 +14,7 @@
 //! Invariants:
 //! - A write that a base lacks is in its first segment or in a later one. Its timestamp may be
 //!   below that of the base, if its transaction was prepared before.
-//! - A flush has the history of all entries up to its index. Replay adds the rest.
+//! - A record has the history of all entries up to its index. Replay adds the rest.
 //! - Nothing is rewritten: the oldest base and its segments are dropped together.
 //!
 //! See `docs/design/retention.md`.
@@ -205,7 +205,7 @@ impl History {
         HistoryFlush::new(self.sealed.clone(), &self.open, base_ts, config.format)
     }
 
-    /// Takes in a flush whose SSTables are durable. `state` are the SSTables of its flush.
+    /// Takes in a flush whose SSTables are durable. `state` is its manifest.
     pub(crate) fn end_flush(&mut self, flush: &mut HistoryFlush, state: &Manifest) {
         let (segments, base_ts) = flush.take_written();
         self.segments.extend(segments);
@@ -221,7 +221,7 @@ impl History {
         self.list_tables();
     }
 
-    /// Returns the items for the record of the flush whose flush has ended.
+    /// Returns the items for the record of a flush that has ended.
     pub(crate) fn to_items(&self, flush: &HistoryFlush) -> Vec<Bytes> {
         self.items_with(flush.open_items())
     }

@@ -5,7 +5,7 @@
 //! - The versions of a key are ordered by timestamp. No version is written below an existing one.
 //! - A read at or above the horizon returns the newest version at its timestamp. A read below the
 //!   horizon is refused, because the version that it needs may have been collected.
-//! - A row that has changed since the SSTables were written is in memory. A row that may be in a
+//! - A row that has changed since the SSTables were written is in memory. A row that may be in an
 //!   SSTable is never taken for absent: the read fails, and the caller loads the row.
 //! - Garbage collection drops only versions that no read at or above the horizon can see, and
 //!   eventually drops all of them.

@@ -50,7 +50,7 @@ impl Memtable {
     }
 
     /// Returns the writes after `after_ts`, in the order of their timestamps. Each transaction has
-    /// written a key once, after it has range tombstones. A delete may be of a key that had no
+    /// written a key once, after its range tombstones. A delete may be of a key that had no
     /// value.
     ///
     /// # Errors
