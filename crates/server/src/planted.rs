@@ -6,7 +6,7 @@ use palisade_shard::TestFault;
 
 use crate::Config;
 
-/// A fault to plant.
+/// A fault to plant. One with a number is a key, which the configuration reads with underscores.
 #[cfg(feature = "planted-faults")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -14,12 +14,14 @@ pub enum FaultConfig {
     /// Reads return the version before the newest.
     StaleReads,
     /// A restart forgets this many of the last entries of every group.
+    #[serde(rename = "forget_on_restart")]
     ForgetOnRestart(usize),
     /// Every lock request is granted, even if other transactions hold the lock.
     IgnoreLocks,
     /// Current reads do not wait for pending writes.
     IgnorePendingWrites,
     /// Every sync of a shard's log after this many fails.
+    #[serde(rename = "fail_sync_after")]
     FailSyncAfter(u64),
 }
 
