@@ -24,12 +24,14 @@ use crate::{
 /// The first of the `keys` encrypts the file, and any of them may have encrypted the backups before
 /// it. Without keys, none of the files is encrypted.
 ///
-/// All rows are read within the time for which a snapshot stays readable: 60 seconds, unless the
-/// cluster is configured with another limit. The thread waits for the disk now and then.
+/// A backup may take longer than `max_snapshot_age_s`: the database keeps the versions that it
+/// reads until it ends. The thread waits for the disk now and then.
 ///
 /// # Errors
 ///
-/// - [`BackupError::Client`] with [`ClientError::SnapshotTooOld`] if reading all rows takes longer.
+/// - [`BackupError::Client`] with [`ClientError::SnapshotTooOld`] if those versions were lost, for
+///   example to a full disk. Also after `max_snapshot_age_s`, if the nodes run the release
+///   `0dc50e9`.
 /// - [`BackupError::Io`] of the kind `AlreadyExists` if there is a file at `path`.
 /// - [`BackupError::Io`] if the file can't be written.
 /// - Those of [`verify`](crate::verify) if `before` can't be read.
@@ -104,6 +106,7 @@ impl<'a> Content<'a> {
         mut self,
         mut write: impl FnMut(&Change) -> Result<(), BackupError>,
     ) -> Result<u64, BackupError> {
+        let _protected = self.client.internal().protect_backup(self.header.at_ts);
         let rows = DatabaseRows::at(self.client, self.snapshot);
         let (from, to) = (Source::Backup(&mut self.earlier), Source::Database(Box::new(rows)));
         let mut changes = Changes::new(from, to).await?;

@@ -5,23 +5,28 @@
 use std::{
     collections::BTreeMap,
     fs,
+    io::{self, Read},
+    os::fd::OwnedFd,
     path::PathBuf,
     pin::pin,
     sync::{
         Arc,
         atomic::{AtomicU64, Ordering::Relaxed},
     },
+    thread,
 };
 
 use futures_lite::future::{block_on, poll_once};
-use palisade_backup::{BackupError, EncryptionKey, create, create_from_rows, restore, verify};
+use palisade_backup::{
+    BackupError, EncryptionKey, create, create_from_rows, create_stream, restore, verify,
+};
 use palisade_client::{
     Client, ClientError, ClientOptions, ClientState, Command, InProcess, Rejection, Timestamp,
-    routing::ScanSpan,
+    routing::{RouterInput, ScanSpan},
 };
 use palisade_embedded::{Database, StorageOptions};
 use palisade_sync::Submission;
-use palisade_wire::{Outcome, ReadKind};
+use palisade_wire::{Outcome, Protection, ReadKind};
 
 type Model = BTreeMap<Vec<u8>, Vec<u8>>;
 
@@ -297,4 +302,30 @@ fn backup_of_given_rows_gets_its_name_only_if_they_are_read_back() {
             .unwrap();
     assert_eq!((summary.rows, summary.at_ts.to_bits()), (2, 7));
     assert_eq!(block_on(verify(&[path], &[])).unwrap(), summary);
+}
+
+#[test]
+fn backup_is_protected_until_it_ends() {
+    let (database, state) = database();
+    let client = client_of(database, &state);
+    // Much more than a pipe holds.
+    for key in 0..4 {
+        let mut value = vec![0; 1 << 20];
+        fastrand::Rng::with_seed(key).fill(&mut value);
+        block_on(client.put(key.to_string(), value)).unwrap();
+    }
+    let protected_ts = || {
+        state.renewals().find_map(|renewal| match renewal {
+            RouterInput::Protect(Protection::Backup { at_ts }) => Some(at_ts),
+            _ => None,
+        })
+    };
+    let (mut output, pipe) = io::pipe().unwrap();
+    let pipe = OwnedFd::from(pipe).into();
+    let backup = thread::spawn(move || block_on(create_stream(&client, &[], pipe, &[])));
+    output.read_exact(&mut [0; 4096]).unwrap();
+    let while_running = protected_ts();
+    io::copy(&mut output, &mut io::sink()).unwrap();
+    assert_eq!(while_running, Some(backup.join().unwrap().unwrap().at_ts));
+    assert_eq!(protected_ts(), None);
 }

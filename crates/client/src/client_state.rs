@@ -6,6 +6,7 @@ use std::sync::{
 };
 
 use palisade_clock::Timestamp;
+use palisade_wire::Protection;
 
 use crate::{
     open_snapshots::OpenSnapshots, open_transactions::OpenTransactions, routing::RouterInput,
@@ -24,6 +25,8 @@ pub struct ClientState {
     /// The highest timestamp that this client has read or written.
     pub(crate) seen_ts: AtomicU64,
     pub(crate) snapshots: Arc<OpenSnapshots>,
+    /// The snapshots that running backups read. They are among `snapshots` too.
+    pub(crate) backups: Arc<OpenSnapshots>,
     pub(crate) transactions: Arc<OpenTransactions>,
 }
 
@@ -39,12 +42,14 @@ impl ClientState {
     pub fn renewals(&self) -> impl Iterator<Item = RouterInput> {
         let claims = self.transactions.take_busy();
         let locks = (!claims.is_empty()).then_some(RouterInput::KeepLocks(claims));
-        self.versions().chain(locks)
+        let backups = self.backups.spaced().into_iter().map(|at_ts| Protection::Backup { at_ts });
+        self.versions().chain(backups.map(RouterInput::Protect)).chain(locks)
     }
 
     /// Returns the renewals of the open snapshots.
     pub(crate) fn versions(&self) -> impl Iterator<Item = RouterInput> {
-        self.snapshots.to_protect().into_iter().map(RouterInput::KeepVersions)
+        let (named, between) = self.snapshots.to_protect();
+        named.into_iter().map(RouterInput::KeepVersions).chain(between.map(RouterInput::Protect))
     }
 
     /// Counts requests that were sent again, for [`Client::stats`](crate::Client::stats).

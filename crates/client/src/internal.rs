@@ -1,6 +1,7 @@
-//! The status and the range map in their internal types, for the program and the tools.
+//! The calls for the program, the backups and the tools, which are no part of the public API.
 
 use futures_util::future::try_join_all;
+use palisade_clock::Timestamp;
 use palisade_control::{Change, NodeAddress, Topology};
 use palisade_wire::{NodeStatus, Outcome, PeerAddress, ShardId, ShardStatus};
 
@@ -31,6 +32,13 @@ impl InternalClient<'_> {
             // Nothing is sent: the channel closes.
             let _ = remote.dialed.clone().changed().await;
         }
+    }
+
+    /// Keeps an open snapshot at `at_ts` readable beyond `max_snapshot_age_s`, until the returned
+    /// guard is dropped. Nodes with a program of version 19 keep their limit.
+    #[must_use]
+    pub fn protect_backup(self, at_ts: Timestamp) -> impl Send + Sync + use<> {
+        self.0.state.backups.open(at_ts)
     }
 
     /// Returns a topology in its released type, which has IP addresses instead of names.

@@ -15,12 +15,13 @@
 //! first read is answered, its timestamp may be behind true time by twice the clocks' error, so the
 //! retention includes that.
 //!
-//! Invariant: a timestamp that was protected less than [`PROTECTED_US`] ago, and is not older than
-//! a snapshot may be, is not below [`Protections::oldest_ts`].
+//! Invariant: a timestamp that was protected less than [`PROTECTED_US`] ago is not below
+//! [`Protections::oldest_ts`], unless it is older than a snapshot may be. A backup has no such age.
 
 use std::collections::BTreeMap;
 
 use palisade_clock::{Now, Timestamp};
+use palisade_wire::Protection;
 
 /// How long a timestamp stays protected after the last read or renewal, in microseconds.
 const PROTECTED_US: u64 = 5_000_000;
@@ -32,15 +33,19 @@ const LAST_READ_US: u64 = 5_000_000;
 /// The first timestamp of a bucket stands for all of it.
 const BUCKET_US: u64 = 100_000;
 
+/// Limit on the buckets of backups, which no age bounds. Beyond it, the newest backups rely on the
+/// protection of the older ones.
+const MAX_BACKUPS: usize = 1024;
+
 /// The protected timestamps of a shard.
 #[derive(Debug)]
 pub(crate) struct Protections {
     /// How long every version is kept after it was replaced, in microseconds.
     retention_us: u64,
-    /// Maximum age of a protected timestamp, in microseconds.
+    /// Maximum age of a snapshot's protected timestamp, in microseconds.
     max_age_us: u64,
-    /// First timestamp of each bucket, and the monotonic time until which the bucket is protected.
-    until_us: BTreeMap<Timestamp, u64>,
+    snapshots: Buckets,
+    backups: Buckets,
 }
 
 impl Protections {
@@ -50,7 +55,12 @@ impl Protections {
     pub(crate) fn new(retention_us: u64, max_offset_us: u64, max_snapshot_age_us: u64) -> Self {
         let retention_us = retention_us.saturating_add(max_offset_us.saturating_mul(2));
         let max_age_us = max_snapshot_age_us.saturating_add(LAST_READ_US);
-        Self { retention_us, max_age_us, until_us: BTreeMap::new() }
+        Self {
+            retention_us,
+            max_age_us,
+            snapshots: Buckets::default(),
+            backups: Buckets::default(),
+        }
     }
 
     /// Protects the versions that a read at `at_ts` sees. Returns false if `at_ts` is too old.
@@ -58,28 +68,90 @@ impl Protections {
         if at_ts < self.oldest_allowed_ts(now) {
             return false;
         }
-        let first_us = at_ts.physical_us() / BUCKET_US * BUCKET_US;
-        let until_us = self.until_us.entry(Timestamp::from_physical_us(first_us)).or_default();
-        *until_us = now.monotonic_us + PROTECTED_US;
+        self.snapshots.renew(at_ts, now);
         true
+    }
+
+    /// Protects the versions that many snapshots or a backup read.
+    pub(crate) fn renew(&mut self, protection: Protection, now: Now) {
+        let latest_ts = Timestamp::from_physical_us(now.wall.latest_us);
+        match protection {
+            Protection::Snapshots { first_ts, last_ts } => {
+                // The bucket outlasts the next renewal, because `LAST_READ_US` is left of its age.
+                let readable_ts = self.oldest_allowed_ts(now).saturating_add_us(LAST_READ_US);
+                self.protect(first_ts.max(readable_ts).min(last_ts).min(latest_ts), now);
+            }
+            Protection::Backup { at_ts } => {
+                self.backups.renew(at_ts.min(latest_ts), now);
+                self.backups.truncate(MAX_BACKUPS);
+            }
+        }
     }
 
     /// Removes buckets that were not renewed in time or are too old.
     pub(crate) fn expire(&mut self, now: Now) {
         // A bucket is as old as its last timestamp.
         let oldest_ts = self.oldest_allowed_ts(now).saturating_sub_us(BUCKET_US);
-        self.until_us.retain(|ts, until_us| *until_us > now.monotonic_us && *ts >= oldest_ts);
+        self.snapshots.expire(oldest_ts, now);
+        self.backups.expire(Timestamp::ZERO, now);
     }
 
     /// Returns the lowest timestamp at which reads must stay possible.
     pub(crate) fn oldest_ts(&self, now: Now) -> Timestamp {
         let earliest_ts = Timestamp::from_physical_us(now.wall.earliest_us);
         let recent_ts = earliest_ts.saturating_sub_us(self.retention_us);
-        self.until_us.first_key_value().map_or(recent_ts, |(ts, _)| recent_ts.min(*ts))
+        self.snapshots
+            .first_ts()
+            .into_iter()
+            .chain(self.backups.first_ts())
+            .fold(recent_ts, Ord::min)
     }
 
     fn oldest_allowed_ts(&self, now: Now) -> Timestamp {
         Timestamp::from_physical_us(now.wall.earliest_us.saturating_sub(self.max_age_us))
+    }
+}
+
+/// Timestamps that stay protected while they are renewed.
+#[derive(Debug, Default)]
+struct Buckets {
+    /// First timestamp of each bucket, and the monotonic time until which the bucket is protected.
+    /// Buckets after the first one may have expired.
+    until_us: BTreeMap<Timestamp, u64>,
+    /// The monotonic time at which all buckets are examined next.
+    sweep_due_us: u64,
+}
+
+impl Buckets {
+    fn renew(&mut self, at_ts: Timestamp, now: Now) {
+        let first_ts = Timestamp::from_physical_us(at_ts.physical_us() / BUCKET_US * BUCKET_US);
+        self.until_us.insert(first_ts, now.monotonic_us + PROTECTED_US);
+    }
+
+    /// Keeps only the oldest `count` buckets.
+    fn truncate(&mut self, count: usize) {
+        while self.until_us.len() > count {
+            self.until_us.pop_last();
+        }
+    }
+
+    /// Removes buckets that were not renewed, or begin below `oldest_ts`. An hour has 36,000
+    /// buckets, so most ticks stop at the first live one.
+    fn expire(&mut self, oldest_ts: Timestamp, now: Now) {
+        let is_live = |ts: Timestamp, until_us: u64| until_us > now.monotonic_us && ts >= oldest_ts;
+        while let Some(first) = self.until_us.first_entry()
+            && !is_live(*first.key(), *first.get())
+        {
+            first.remove();
+        }
+        if self.sweep_due_us <= now.monotonic_us {
+            self.sweep_due_us = now.monotonic_us + PROTECTED_US;
+            self.until_us.retain(|ts, until_us| is_live(*ts, *until_us));
+        }
+    }
+
+    fn first_ts(&self) -> Option<Timestamp> {
+        self.until_us.keys().next().copied()
     }
 }
 
@@ -137,6 +209,45 @@ mod tests {
         for us in (100_000_000..160_000_000).step_by(777) {
             protections.protect(Timestamp::from_physical_us(us), now(160));
         }
-        assert!(protections.until_us.len() <= 601);
+        assert!(protections.snapshots.until_us.len() <= 601);
+        for second in 0..5_000 {
+            protections.renew(Protection::Backup { at_ts: ts(second) }, now(5_000));
+        }
+        assert_eq!(protections.backups.until_us.len(), MAX_BACKUPS);
+        assert!(protections.oldest_ts(now(5_000)) <= ts(0));
+    }
+
+    #[test]
+    fn expired_buckets_do_not_pile_up_behind_a_snapshot_of_an_hour() {
+        let mut protections = Protections::new(RETENTION_US, 1_000, 3_600_000_000);
+        for second in 100..3_700 {
+            assert!(protections.protect(ts(100), now(second)));
+            assert!(protections.protect(ts(second), now(second)));
+            protections.expire(now(second));
+            assert!(protections.oldest_ts(now(second)) <= ts(100), "at {second}");
+            assert!(protections.snapshots.until_us.len() <= 11, "at {second}");
+        }
+    }
+
+    #[test]
+    fn backup_is_protected_at_any_age_while_it_is_renewed() {
+        let mut protections = Protections::new(RETENTION_US, 1_000, MAX_SNAPSHOT_AGE_US);
+        protections.renew(Protection::Backup { at_ts: ts(100) }, now(9_000));
+        protections.expire(now(9_004));
+        assert!((ts(99)..=ts(100)).contains(&protections.oldest_ts(now(9_004))));
+        protections.expire(now(9_005));
+        assert_eq!(protections.oldest_ts(now(9_005)), recent_ts(9_005));
+    }
+
+    #[test]
+    fn many_snapshots_are_protected_as_far_as_their_age_allows() {
+        let mut protections = Protections::new(RETENTION_US, 1_000, MAX_SNAPSHOT_AGE_US);
+        let many = Protection::Snapshots { first_ts: ts(100), last_ts: ts(140) };
+        for (second, oldest) in [(150, 100), (180, 120), (200, 140), (210, 213)] {
+            protections.renew(many, now(second));
+            protections.expire(now(second + 4));
+            let oldest_ts = protections.oldest_ts(now(second + 4));
+            assert!((ts(oldest - 1)..=ts(oldest)).contains(&oldest_ts), "at {second}");
+        }
     }
 }

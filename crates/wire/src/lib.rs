@@ -25,6 +25,7 @@ mod limits;
 mod node_problem;
 mod outcome;
 mod participant;
+mod protection;
 mod read;
 mod rejection;
 mod request;
@@ -61,6 +62,7 @@ pub use limits::{
 pub use node_problem::NodeProblem;
 pub use outcome::{Outcome, Response};
 pub use participant::{CommitProtocol, Participant};
+pub use protection::Protection;
 pub use read::{Basis, LockClaim, LockGrant, LockToken, Locking, ReadKind};
 pub use rejection::Rejection;
 pub use request::{Operation, Request};

@@ -5,8 +5,9 @@ use palisade_clock::Timestamp;
 
 use crate::{
     Commit, CommitProtocol, CommitRequest, Decode, Encode, LockClaim, MAX_COMMIT_BYTES,
-    MAX_COMMIT_PARTS, MAX_KEY_BYTES, MAX_PARTICIPANTS, Participant, PeerAddress, RangeId, ReadKind,
-    Reader, Rejection, RestoreMark, ScanRequest, TxnId, WireError, check_key, codec::put_bytes,
+    MAX_COMMIT_PARTS, MAX_KEY_BYTES, MAX_PARTICIPANTS, Participant, PeerAddress, Protection,
+    RangeId, ReadKind, Reader, Rejection, RestoreMark, ScanRequest, TxnId, WireError, check_key,
+    codec::put_bytes,
 };
 
 /// A client's request.
@@ -137,6 +138,9 @@ pub enum Operation {
     /// A step of a recovery from a lost majority. The control plane defines the encoding. From
     /// version 20 on.
     Recover(Bytes),
+    /// Like [`Operation::KeepVersions`], for many snapshots or for a backup. Only for programs from
+    /// version 20 on. It changes no stored data, so it needs no finalization.
+    Protect(Protection),
 }
 
 impl Operation {
@@ -154,7 +158,7 @@ impl Operation {
             Self::Prepare { part, .. } => Some(part.range),
             Self::Control(_) | Self::Finalize => Some(RangeId::CONTROL),
             Self::KeepVersions { .. } | Self::RangeMap | Self::Status | Self::Versions => None,
-            Self::Recover(_) => None,
+            Self::Recover(_) | Self::Protect(_) => None,
         }
     }
 
@@ -322,6 +326,10 @@ impl Encode for Request {
                 out.put_u8(24);
                 put_bytes(out, request);
             }
+            Operation::Protect(protection) => {
+                out.put_u8(25);
+                protection.encode(out);
+            }
         }
     }
 }
@@ -387,6 +395,7 @@ impl Decode for Request {
             14 => Operation::Versions,
             15 => Operation::Finalize,
             24 => Operation::Recover(reader.bytes()?),
+            25 => Operation::Protect(Protection::decode(reader)?),
             tag => return Err(WireError::UnknownTag { what: "operation", tag }),
         };
         Ok(Self { request_id, limit_us, may_forward, is_restore, operation })
@@ -504,6 +513,11 @@ mod tests {
             rollback,
             keep_locks,
             keep,
+            Operation::Protect(Protection::Backup { at_ts: expires_ts }),
+            Operation::Protect(Protection::Snapshots {
+                first_ts: expires_ts,
+                last_ts: Timestamp::MAX,
+            }),
             prepare,
             Operation::RangeMap,
             Operation::Status,

@@ -18,7 +18,8 @@ use std::{
 use bytes::BytesMut;
 use palisade_control::Endpoint;
 use palisade_wire::{
-    Encode, FrameDecoder, FrameKind, PeerAddress, Request, Response, decode_exact, write_frame,
+    ClusterVersion, Encode, FrameDecoder, FrameKind, Operation, PeerAddress, Request, Response,
+    decode_exact, write_frame,
 };
 use tokio::{
     io::{AsyncRead, AsyncWrite, AsyncWriteExt},
@@ -61,12 +62,19 @@ pub(crate) struct Connection {
     buffer: RefCell<BytesMut>,
     filled: Notify,
     is_open: Cell<bool>,
+    /// True if the node runs a program of version 19, which closes a connection at a request that
+    /// it does not know.
+    is_node_old: Cell<bool>,
     closed: Notify,
 }
 
 impl Connection {
-    /// Adds a request to the buffer. Returns false if the connection is not open.
+    /// Adds a request to the buffer. Returns false if the connection is not open, or if the node
+    /// does not know the request.
     pub(crate) fn push(&self, request: &Request) -> bool {
+        if self.is_node_old.get() && matches!(request.operation, Operation::Protect(_)) {
+            return false;
+        }
         if self.is_open.get() {
             let mut buffer = self.buffer.borrow_mut();
             write_frame(&mut buffer, FrameKind::Request, |out| request.encode(out));
@@ -137,10 +145,12 @@ impl Connection {
     async fn serve(
         &self,
         at: PeerAddress,
-        Opened { stream, mut decoder, round_trip_us, is_tunnel, .. }: Opened,
+        opened: Opened,
         direct: impl Future<Output = Opened>,
         report: impl Fn(ConnectionEvent),
     ) -> Option<Opened> {
+        self.is_node_old.set(opened.node_version() < ClusterVersion::RECORDED_VERSIONS);
+        let Opened { stream, mut decoder, round_trip_us, is_tunnel, .. } = opened;
         let (mut reader, writer) = stream.into_split();
         self.buffer.borrow_mut().clear();
         self.is_open.set(true);
@@ -208,5 +218,29 @@ async fn read_answers(
             report(ConnectionEvent::Progressed);
         }
         read(stream, decoder).await?;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use palisade_clock::Timestamp;
+    use palisade_wire::Protection;
+
+    use super::*;
+
+    #[test]
+    fn old_node_receives_only_the_renewals_that_it_knows() {
+        let at_ts = Timestamp::ZERO;
+        for is_old in [false, true] {
+            let connection = Connection {
+                is_open: true.into(),
+                is_node_old: is_old.into(),
+                ..Default::default()
+            };
+            let push = |operation| connection.push(&Request::new(1, operation));
+            assert_eq!(push(Operation::Protect(Protection::Backup { at_ts })), !is_old);
+            assert_eq!(connection.buffer.borrow().is_empty(), is_old);
+            assert!(push(Operation::KeepVersions { at_ts }));
+        }
     }
 }

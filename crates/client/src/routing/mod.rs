@@ -40,7 +40,8 @@ use std::{mem, time::Duration};
 use palisade_clock::Timestamp;
 use palisade_control::Topology;
 use palisade_wire::{
-    LockClaim, Operation, Outcome, PeerAddress, RangeId, Rejection, Request, Response, SessionId,
+    LockClaim, Operation, Outcome, PeerAddress, Protection, RangeId, Rejection, Request, Response,
+    SessionId,
 };
 
 use crate::{ClientError, sessions::Sessions};
@@ -134,6 +135,9 @@ pub enum RouterInput {
     /// The shards must keep the versions at this timestamp, that of an open snapshot, for
     /// some more seconds.
     KeepVersions(Timestamp),
+    /// The same for many snapshots, or for a backup. The driver reports [`RouterInput::NotSent`]
+    /// for a node whose program does not know the request.
+    Protect(Protection),
     /// The ranges must keep the locks of these claims for some more seconds. Claims without a token
     /// are ignored.
     KeepLocks(Vec<LockClaim>),
@@ -279,7 +283,10 @@ impl Router {
                 self.routes.links.not_sent(to);
                 self.try_elsewhere(request_id, "the shard accepts no request");
             }
-            RouterInput::KeepVersions(at_ts) => self.keep_versions(at_ts),
+            RouterInput::KeepVersions(at_ts) => {
+                self.keep_versions(&Operation::KeepVersions { at_ts });
+            }
+            RouterInput::Protect(protection) => self.keep_versions(&Operation::Protect(protection)),
             RouterInput::KeepLocks(claims) => self.keep_locks(claims),
             RouterInput::Found(topology) => self.learn(*topology),
             RouterInput::Tick => self.tick(),
@@ -536,14 +543,12 @@ impl Router {
         self.send(at, request);
     }
 
-    /// Makes every shard keep the versions at `at_ts`. A shard that is not connected gets the next
-    /// renewal.
-    fn keep_versions(&mut self, at_ts: Timestamp) {
+    /// Sends a renewal of versions to every shard. One that is not connected gets the next renewal.
+    fn keep_versions(&mut self, renewal: &Operation) {
         // Nodes that were added must keep them, too.
         self.refresh();
         for at in self.routes.links.shards().collect::<Vec<_>>() {
-            let operation = Operation::KeepVersions { at_ts };
-            let request = Request::new(self.next_request_id(), operation);
+            let request = Request::new(self.next_request_id(), renewal.clone());
             self.send(at, request);
         }
     }

@@ -195,7 +195,13 @@ impl<T> Default for Queue<T> {
 
 /// Returns true for requests that every shard answers in its next turn.
 fn is_inquiry(operation: &Operation) -> bool {
-    matches!(operation, Operation::RangeMap | Operation::Status | Operation::KeepVersions { .. })
+    matches!(
+        operation,
+        Operation::RangeMap
+            | Operation::Status
+            | Operation::KeepVersions { .. }
+            | Operation::Protect(_)
+    )
 }
 
 /// Returns true if a request is of a transaction that may hold locks.

@@ -15,7 +15,7 @@ pub(crate) mod inbox;
 use palisade_base::Planted;
 use palisade_clock::{Interval, Now, Timestamp};
 use palisade_replication::{Context, Peers};
-use palisade_wire::{Operation, Outcome, PeerAddress, Rejection, Request, Response};
+use palisade_wire::{Operation, Outcome, PeerAddress, Protection, Rejection, Request, Response};
 
 use crate::{
     TestFault,
@@ -139,6 +139,12 @@ impl Requests {
             return Err(Rejection::Collected);
         }
         Ok(Served::Done(Outcome::Kept))
+    }
+
+    /// Protects the versions of many snapshots, or of a backup.
+    pub(crate) fn keep_versions_of(&mut self, readers: Protection, now: Now) -> Served {
+        self.protections.renew(readers, now);
+        Served::Done(Outcome::Kept)
     }
 
     /// Returns the lowest timestamp at which reads must stay possible.

@@ -154,6 +154,7 @@ impl Shard {
             }
             Operation::Recover(request) => return self.recover(&request, now),
             Operation::KeepVersions { at_ts } => return self.requests.keep_versions(at_ts, now),
+            Operation::Protect(readers) => return Ok(self.requests.keep_versions_of(readers, now)),
             _ if !self.cluster.is_admitted() => {
                 return Err(Rejection::NotServing { hint: None });
             }
