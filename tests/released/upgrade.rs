@@ -203,6 +203,25 @@ fn nodes_are_replaced_put_back_replaced_and_finalized_under_load() {
     }
 }
 
+/// The released program closes a connection at an unknown request, so a put would be sent again.
+#[test]
+#[ignore = "needs the released program"]
+fn protection_of_a_backup_does_not_disturb_a_released_node() {
+    run(async {
+        let mut cluster =
+            Cluster::start(ClusterOptions { nodes: 1, ..released_options() }).unwrap();
+        let client = cluster.wait_until_serving().await.unwrap();
+        let at_ts = client.put("key", "value").await.unwrap().commit_ts;
+        let _protected = client.internal().protect_backup(at_ts);
+        let retries = client.stats().retries;
+        // Three renewals.
+        while client.session_token() < at_ts.saturating_add_us(3_000_000) {
+            client.put("key", "value").await.unwrap();
+        }
+        assert_eq!(client.stats().retries, retries, "{}", cluster.last_words(0));
+    });
+}
+
 /// A replica whose checksum differs from that of two others stops its node.
 #[test]
 #[ignore = "needs the released program"]

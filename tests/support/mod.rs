@@ -29,6 +29,7 @@ pub(crate) const LOG: LogConfig = LogConfig {
     limit_bytes: 1 << 30,
     checkpoint_bytes: 1 << 20,
     data_limit_bytes: 1 << 30,
+    history_limit_bytes: None,
     backend: LogBackend::Mapped,
     compression: Compression::None,
     slow_after_syncs: None,

@@ -160,7 +160,8 @@ fn find_table(dir: &Path, is_last: bool) -> [u64; 3] {
 fn flipped_bit_in_each_part_of_a_table_is_found_and_repaired() {
     run(async {
         let few = ClusterOptions { shards: 1, ranges_per_mode: 1, scrub_s: 1, ..options() };
-        let mut cluster = Cluster::start(ClusterOptions { retention_s: 3_600, ..few }).unwrap();
+        let mut cluster =
+            Cluster::start(ClusterOptions { retention_s: Some(3_600), ..few }).unwrap();
         put_all(&cluster.wait_until_serving().await.unwrap(), 1).await;
         let dir = cluster.dir().join(format!("node-{NODE}"));
         // A block has 16 bytes in the index, and a key takes less than two in the filter.

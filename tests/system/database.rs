@@ -14,7 +14,7 @@ use palisade::{
     DataChange, Error, Expected, Index, Prefix, Rejection, Rows, StorageOptions, Table,
     Transaction, WatchEvent,
 };
-use palisade_cluster::Cluster;
+use palisade_cluster::{Cluster, ClusterOptions};
 
 use crate::support::{options, run};
 
@@ -501,7 +501,9 @@ fn database_acknowledged_commits_survive_process_abort() {
 #[test]
 fn database_on_cluster_passes_common_suite() {
     run(async {
-        let mut cluster = Cluster::start(options()).unwrap();
+        // The suite expects old changes to expire, as in an embedded database.
+        let short = ClusterOptions { retention_s: Some(1), ..options() };
+        let mut cluster = Cluster::start(short).unwrap();
         drop(cluster.wait_until_serving().await.unwrap());
         let nodes: Vec<_> = cluster.addresses().iter().map(ToString::to_string).collect();
         let db = palisade::open(&format!("palisade://{}", nodes.join(","))).await.unwrap();

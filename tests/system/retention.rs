@@ -1,8 +1,13 @@
 //! Versions that are kept for long: over restarts, and at replicas that receive snapshots.
 
-use std::time::Duration;
+use std::{
+    io::{self, Read},
+    os::fd::OwnedFd,
+    thread,
+    time::Duration,
+};
 
-use palisade::{EncryptionKey, StorageOptions};
+use palisade::{DatabaseBuilder, EncryptionKey, StorageOptions};
 use palisade_client::{Client, ClientError, ClientOptions, Commit, DataChange, Timestamp};
 use palisade_cluster::{Cluster, ClusterOptions};
 
@@ -52,7 +57,7 @@ async fn check(client: &Client, timestamps: &[Timestamp]) {
 fn history_survives_restarts_and_reaches_a_replica_with_its_snapshot() {
     run(async {
         let long =
-            ClusterOptions { shards: 1, ranges_per_mode: 1, retention_s: 3_600, ..options() };
+            ClusterOptions { shards: 1, ranges_per_mode: 1, retention_s: Some(3_600), ..options() };
         let mut cluster = Cluster::start(long).unwrap();
         let client = cluster.wait_until_serving().await.unwrap();
         let mut timestamps = write(&client, 0..10).await;
@@ -100,7 +105,64 @@ fn embedded_database_keeps_versions_while_its_retention_is_set() {
     });
 }
 
-/// Waits until an embedded database has earlier versions in tables.
+#[test]
+fn new_cluster_resumes_a_watch_after_a_restart_without_any_setting() {
+    run(async {
+        let single = ClusterOptions { nodes: 1, shards: 1, ranges_per_mode: 1, ..options() };
+        let mut cluster = Cluster::start(single).unwrap();
+        let client = cluster.wait_until_serving().await.unwrap();
+        let timestamps = write(&client, 0..12).await;
+        wait_for_history(&client).await;
+        assert!(cluster.stop(0).unwrap());
+        cluster.start_node(0).unwrap();
+        check(&cluster.wait_until_serving().await.unwrap(), &timestamps).await;
+    });
+}
+
+/// Stalls a backup of a database whose snapshots expire after a second, and replaces its rows.
+async fn check_stalled_backup(client: Client) {
+    let replace_rows = async || {
+        for number in 0..KEYS {
+            let mut value = vec![0; 100_000];
+            fastrand::Rng::new().fill(&mut value);
+            client.put(key(number), value).await.unwrap();
+        }
+    };
+    replace_rows().await;
+    let (mut output, pipe) = io::pipe().unwrap();
+    let (reader, pipe) = (client.clone(), OwnedFd::from(pipe).into());
+    let backup =
+        thread::spawn(move || run(palisade_backup::create_stream(&reader, &[], pipe, &[])));
+    output.read_exact(&mut [0; 4096]).unwrap();
+    // A snapshot is protected for five seconds beyond its age.
+    for _ in 0..5 {
+        pause(Duration::from_secs(2)).await;
+        replace_rows().await;
+    }
+    io::copy(&mut output, &mut io::sink()).unwrap();
+    assert_eq!(backup.join().unwrap().unwrap().rows, u64::from(KEYS));
+}
+
+#[test]
+#[ignore = "nightly"]
+fn backup_of_a_cluster_outlasts_the_age_of_snapshots() {
+    let short = ClusterOptions { nodes: 1, retention_s: Some(1), ..options() };
+    let mut cluster = Cluster::prepare(short).unwrap();
+    cluster.change_config(0, |config| config.max_snapshot_age_s = Some(1));
+    cluster.start_node(0).unwrap();
+    run(async { check_stalled_backup(cluster.wait_until_serving().await.unwrap()).await });
+}
+
+#[test]
+#[ignore = "nightly"]
+fn backup_of_a_directory_outlasts_the_age_of_snapshots() {
+    let dir = tempfile::tempdir().unwrap();
+    let storage = StorageOptions { split_keys: vec!["m".into()], ..Default::default() };
+    let builder = DatabaseBuilder::new().storage(storage).max_snapshot_age_s(1);
+    run(check_stalled_backup(builder.open_directory(&dir).unwrap()));
+}
+
+/// Waits until the first shard has earlier versions in tables.
 async fn wait_for_history(client: &Client) {
     for _ in 0..600 {
         if client.status().await.unwrap()[0].shards[0].storage.history_bytes > 0 {

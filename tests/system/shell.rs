@@ -8,6 +8,7 @@ use std::{
 
 use palisade::{BlockingClient, Client, DatabaseBuilder, MAX_VALUE_BYTES, Prefix, StorageOptions};
 use palisade_cluster::{Cluster, ClusterOptions};
+use palisade_embedded::RecordedRetention;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -173,7 +174,7 @@ fn commands_neither_drop_nor_begin_the_history_of_a_directory() {
     let before = history_bytes();
     assert!(before > Some(0));
     shell.ok("scan --count");
-    assert!(text(&shell.feed("put k v", b"", 0)).contains("keeps all of them"));
+    assert_eq!(text(&shell.feed("put k v", b"", 0)), "OK\n");
     assert!(history_bytes() >= before);
 
     let plain = Shell::new("file:db");
@@ -183,7 +184,27 @@ fn commands_neither_drop_nor_begin_the_history_of_a_directory() {
 }
 
 #[test]
-fn read_keeps_versions_that_are_only_in_the_log() {
+fn commands_use_the_retention_that_the_directory_records() {
+    let shell = Shell::new("file:db");
+    let path = shell.dir.path().join("db");
+    let storage = StorageOptions { retention_s: 9_999, ..StorageOptions::default() };
+    let program = DatabaseBuilder::new().storage(storage).history_limit_bytes(5 << 30);
+    drop(program.open_directory(&path).unwrap());
+    let recorded = || {
+        let recorded = RecordedRetention::read(&path).unwrap().unwrap();
+        (recorded.retention_s, recorded.history_limit_bytes)
+    };
+    // Each open records the settings that it uses.
+    for line in ["put k v", "get k"] {
+        shell.ok(line);
+        assert_eq!(recorded(), (9_999, Some(5 << 30)), "{line}");
+    }
+    shell.ok("put k v --retention-s 7");
+    assert_eq!(recorded(), (7, Some(5 << 30)));
+}
+
+#[test]
+fn read_without_a_recorded_retention_keeps_versions_that_are_only_in_the_log() {
     for has_checkpoint in [false, true] {
         let shell = Shell::new("file:db");
         let open = |retention_s| {
@@ -209,8 +230,11 @@ fn read_keeps_versions_that_are_only_in_the_log() {
         }
         let [old_ts, _] =
             ["old", "new"].map(|value| open(9_999).put("k", value).unwrap().commit_ts);
+        let remove_record = || fs::remove_file(shell.dir.path().join("db/retention.toml")).unwrap();
+        remove_record();
         assert_eq!(shell.ok("get k"), "new\n");
         assert_eq!(open(9_999).snapshot_at(old_ts).get("k").unwrap().unwrap().value, "old");
+        remove_record();
         let put = text(&shell.feed("put k v", b"", 0));
         assert_eq!(put.contains("keeps all of them"), has_checkpoint, "{put}");
     }

@@ -484,7 +484,8 @@ fn snapshot_over_ranges_is_consistent_and_includes_acknowledged_writes() {
 #[test]
 fn snapshot_versions_are_kept_while_read_then_collected() {
     run(async {
-        let mut cluster = Cluster::start(options()).unwrap();
+        let mut cluster =
+            Cluster::start(ClusterOptions { retention_s: Some(1), ..options() }).unwrap();
         let client = cluster.wait_until_serving().await.unwrap();
         for mode in BOTH_MODES {
             let key = keys(&client, mode).await.key(0).to_vec();

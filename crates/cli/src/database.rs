@@ -4,8 +4,9 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use palisade::{Client, ClientOptions, DatabaseBuilder, EncryptionKey, StorageOptions};
+use palisade_embedded::RecordedRetention;
 use palisade_salvage::Directory;
-use palisade_shard::stored_ranges;
+use palisade_shard::{history_us_for, stored_ranges};
 use palisade_wal::files::IDENTITY;
 
 use crate::{Failure, address::Address, connection::Connection, failed, key, output::print_error};
@@ -32,7 +33,7 @@ pub(crate) struct Database {
     /// For file:DIRECTORY, the file with its encryption key
     #[arg(long, value_name = "FILE", display_order = 102)]
     storage_key_file: Option<PathBuf>,
-    /// For file:DIRECTORY, how long replaced versions are kept [default: 1, or all if it has some]
+    /// For file:DIRECTORY, how long replaced versions are kept [default: as at its last open]
     #[arg(long, value_name = "SECONDS", display_order = 103)]
     retention_s: Option<u64>,
 }
@@ -74,25 +75,29 @@ impl Database {
             max_snapshot_age_s: UNLIMITED_S,
             ..StorageOptions::default()
         };
-        let has_history = !is_new && has_history(path, &storage.encryption_keys);
-        if has_history || access != Access::Write {
+        let recorded = RecordedRetention::read(path).map_err(failed)?;
+        let last_retention_s = match recorded {
+            Some(recorded) => recorded.retention_s,
+            // The release `0dc50e9` records none, and the default would drop its history.
+            None if !is_new && has_history(path, &storage.encryption_keys) => UNLIMITED_S,
+            None => storage.retention_s,
+        };
+        storage.retention_s = self.retention_s.unwrap_or(last_retention_s);
+        if history_us_for(last_retention_s) > 0 || access != Access::Write {
             // The program may have raised the limit, and a shard near its limit drops history.
             storage.data_limit_bytes = UNLIMITED_BYTES;
         }
-        if let Some(retention_s) = self.retention_s {
-            storage.retention_s = retention_s;
-        } else if has_history {
-            // A directory does not record the retention with which its program opens it. The
-            // default would drop the history of that program.
-            storage.retention_s = UNLIMITED_S;
-            if access != Access::Read {
-                print_error(format_args!(
-                    "warning: {} has replaced versions, and keeps all of them without --retention-s",
-                    path.display()
-                ));
-            }
+        if self.retention_s.is_none() && last_retention_s == UNLIMITED_S && access != Access::Read {
+            print_error(format_args!(
+                "warning: {} has replaced versions, and keeps all of them without --retention-s",
+                path.display()
+            ));
         }
-        DatabaseBuilder::new().storage(storage).open_directory(path).map_err(failed)
+        let mut builder = DatabaseBuilder::new().storage(storage);
+        if let Some(limit_bytes) = recorded.and_then(|recorded| recorded.history_limit_bytes) {
+            builder = builder.history_limit_bytes(limit_bytes);
+        }
+        builder.open_directory(path).map_err(failed)
     }
 }
 

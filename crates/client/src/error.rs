@@ -107,23 +107,20 @@ pub enum ClientError {
         reason: &'static str,
     },
     /// No replica keeps the snapshot's versions any more. The snapshot is older than the database
-    /// is configured for, usually [`MAX_SNAPSHOT_AGE_US`], or its timestamp lay too far in the past
-    /// when it was opened.
-    /// Nothing was changed. Not retryable: open a new snapshot and read from the beginning.
-    ///
-    /// [`MAX_SNAPSHOT_AGE_US`]: crate::MAX_SNAPSHOT_AGE_US
+    /// allows with `max_snapshot_age_s`, or its timestamp lay too far in the past when it was
+    /// opened. Nothing was changed. Not retryable: open a new snapshot and read from the beginning.
     #[error(
         "the snapshot of {at_ts} is too old: open a new one. Replaced versions are kept for \
-         `retention_s` (1 s by default). Only a snapshot that is opened within that time keeps \
-         them longer, up to `max_snapshot_age_s`, and not over a restore"
+         `retention_s`, within `history_limit_bytes`. Only a snapshot that is opened within that \
+         time keeps them longer, up to `max_snapshot_age_s`, and not over a restore"
     )]
     SnapshotTooOld {
         /// The timestamp of the snapshot; zero if no read has set it.
         at_ts: Timestamp,
     },
-    /// The changes after this timestamp are not kept any more: a watch stood still for too long, or
-    /// was begun at too old a timestamp. Nothing was changed. Not retryable: read the present state
-    /// in a snapshot, and begin a new watch after it.
+    /// The changes after this timestamp are not kept any more: a watch lagged by more than
+    /// `max_snapshot_age_s` or `history_limit_bytes`, or was begun at too old a timestamp. Nothing
+    /// was changed. Not retryable: read the present state in a snapshot, and watch after it.
     #[error(
         "the changes after {after_ts} are not kept any more: read the present state in a snapshot, \
          and begin a new watch after it"

@@ -14,7 +14,7 @@
 //! | conditions and writes of a commit or a transaction | [`MAX_COMMIT_PARTS`] |
 //! | their keys and values | [`MAX_COMMIT_BYTES`] bytes |
 //! | page of a scan | [`MAX_PAGE_ROWS`] rows; ends at [`MAX_PAGE_BYTES`] bytes or one row above |
-//! | age of a snapshot | [`MAX_SNAPSHOT_AGE_US`] microseconds |
+//! | age of a snapshot | `max_snapshot_age_s` of the database: see [`Snapshot`] |
 //! | time limit of a call | [`ClientOptions::timeout`], 10 seconds by default |
 //!
 //! Invariants:

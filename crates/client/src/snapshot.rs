@@ -27,8 +27,7 @@ impl Client {
     /// waits until it has passed: about twice the error bound of the clock. Every read waits for
     /// the commits that are ordered before the timestamp in its range.
     ///
-    /// The snapshot stays readable for 60 seconds
-    /// ([`MAX_SNAPSHOT_AGE_US`](crate::MAX_SNAPSHOT_AGE_US)) from its timestamp.
+    /// The snapshot stays readable until it is dropped, up to an age: see [`Snapshot`].
     ///
     /// # Examples
     ///
@@ -46,9 +45,9 @@ impl Client {
     /// Returns a snapshot at a given timestamp. Any replica that has the state at `at_ts` serves
     /// it, without waiting. If `at_ts` is in the future, reads wait for it within their time limit.
     ///
-    /// Replaced versions are kept for `retention_s` of the database, by default one second, and for
-    /// longer while a snapshot of any client needs them. Past that, reads fail with
-    /// [`ClientError::SnapshotTooOld`].
+    /// Replaced versions are kept for `retention_s` of the database: by default five minutes in a
+    /// new cluster, and one second otherwise. They are kept for longer while a snapshot of any
+    /// client needs them. Past that, reads fail with [`ClientError::SnapshotTooOld`].
     ///
     /// # Examples
     ///
@@ -125,11 +124,14 @@ impl Client {
 /// All ranges at one timestamp; see [`Client::snapshot`], [`Client::snapshot_at`] and
 /// [`Client::stale_snapshot`]. The first read sets the timestamp. Clones share it.
 ///
-/// The versions at the timestamp are kept for 60 seconds
-/// ([`MAX_SNAPSHOT_AGE_US`](crate::MAX_SNAPSHOT_AGE_US)) from it, in all ranges, also in ranges
-/// that are not read: the client renews its open snapshots at every node once a second. After
-/// that, reads fail with [`ClientError::SnapshotTooOld`]. Drop a snapshot that is no longer needed:
-/// the cluster keeps every version since the oldest open one.
+/// The versions at the timestamp are kept until the last clone is dropped, also in ranges that are
+/// not read: the client renews its open snapshots at every node once a second. That takes space, so
+/// drop a snapshot that is no longer needed.
+///
+/// Beyond `max_snapshot_age_s` of the database, reads may fail with
+/// [`ClientError::SnapshotTooOld`]. That age is an hour by default. It is 60 seconds
+/// ([`MAX_SNAPSHOT_AGE_US`](crate::MAX_SNAPSHOT_AGE_US)) in memory, and in a database that the
+/// release `0dc50e9` or an earlier one created.
 #[derive(Clone, Debug)]
 pub struct Snapshot {
     client: Client,

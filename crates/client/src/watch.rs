@@ -59,8 +59,9 @@ impl Client {
     /// Watches a span of keys: returns all changes after a timestamp. That is the timestamp of a
     /// snapshot, of a commit, or the [`Watch::seen_ts`] of a watch that has ended.
     ///
-    /// The changes since then must still be there: for `retention_s` of the database, by default
-    /// one second, or for as long as a snapshot or watch of that time is open.
+    /// The changes since then must still be there: for `retention_s` of the database, or for as
+    /// long as a snapshot or watch of that time is open. The default is five minutes in a new
+    /// cluster, and one second otherwise.
     ///
     /// # Errors
     ///
@@ -124,9 +125,10 @@ impl Watch {
     /// before it writes keys.
     ///
     /// Nothing is read before the next call, so a slow caller needs no memory here. The cluster
-    /// keeps the changes for 60 seconds ([`MAX_SNAPSHOT_AGE_US`](crate::MAX_SNAPSHOT_AGE_US))
-    /// between two calls, unless all replicas of a range have restarted or moved meanwhile. A
-    /// future that is dropped loses no change.
+    /// keeps the changes between two calls for as long as a [`Snapshot`](crate::Snapshot) stays
+    /// readable, within its `history_limit_bytes`. With a retention of one second, they may be lost
+    /// once all replicas of a range have restarted or moved. A future that is dropped loses no
+    /// change.
     ///
     /// # Errors
     ///

@@ -25,6 +25,7 @@ use crate::{
     messages::Message,
     migration,
     recovery::recover,
+    retention::RetentionOptions,
     shards::{Shards, SharedShard},
 };
 
@@ -52,7 +53,7 @@ impl Database {
         storage: &StorageOptions,
         client: &Arc<ClientState>,
     ) -> Result<Self, OpenError> {
-        Self::open(None, storage, client)
+        Self::open(None, storage, RetentionOptions::default(), client)
     }
 
     /// Opens the database in a directory, which is created if it does not exist. Only one process
@@ -67,18 +68,22 @@ impl Database {
     pub fn in_directory(
         path: &Path,
         storage: &StorageOptions,
+        retention: RetentionOptions,
         client: &Arc<ClientState>,
     ) -> Result<Self, OpenError> {
-        migration::complete(path, storage, Self::open)?;
-        Self::open(Some(path), storage, client)
+        migration::complete(path, storage, |copy, storage, client| {
+            Self::open(copy, storage, RetentionOptions::default(), client)
+        })?;
+        Self::open(Some(path), storage, retention, client)
     }
 
     fn open(
         directory: Option<&Path>,
         storage: &StorageOptions,
+        retention: RetentionOptions,
         client: &Arc<ClientState>,
     ) -> Result<Self, OpenError> {
-        let shards = recover(directory, storage, client)?;
+        let shards = recover(directory, storage, retention, client)?;
         let mut database =
             Self { shards: shards.clone(), threads: Vec::new(), process_id: process::id() };
         for shard in 0..shards.all.len() {
@@ -273,8 +278,13 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let recover = || {
             let (options, client) = (StorageOptions::default(), Arc::default());
-            let recovered =
-                recover_machines(Some(dir.path()), &options, &client, &Served::default());
+            let recovered = recover_machines(
+                Some(dir.path()),
+                &options,
+                RetentionOptions::default(),
+                &client,
+                &Served::default(),
+            );
             recovered.map(|mut recovered| recovered.machines.remove(0))
         };
         let mut machine = recover().unwrap();
@@ -311,8 +321,14 @@ mod tests {
         let clone = client.clone();
         client.close().unwrap();
         assert_eq!(clone.close(), Ok(()), "closing twice changes nothing");
-        let recovered =
-            recover_machines(None, &options, &Arc::default(), &Served::default()).unwrap();
+        let recovered = recover_machines(
+            None,
+            &options,
+            RetentionOptions::default(),
+            &Arc::default(),
+            &Served::default(),
+        )
+        .unwrap();
         let machines = recovered.machines;
         let shared = GroupCommit::new(machines.into_iter().next().unwrap());
         shared.call(Request::Close).unwrap();

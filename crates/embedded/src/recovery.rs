@@ -11,7 +11,7 @@ use palisade_control::{NodeAddress, RangeDescriptor, RangeMap, Topology, range_m
 use palisade_replication::{Planted, raft};
 use palisade_shard::{
     COMPARE_ENTRIES, IDLE_US, LOG_RESERVE_BYTES, MEMORY_RETENTION_US, Replayed, Runtime,
-    SNAPSHOT_PART_BYTES, ShardConfig, TURN_WORK, TableFormat, history_us_for,
+    SNAPSHOT_PART_BYTES, ShardConfig, TURN_WORK, TableFormat,
 };
 use palisade_wal::{DataDir, Owner, Record};
 use palisade_wire::{ClusterVersion, NodeId};
@@ -24,6 +24,7 @@ use crate::{
     log::{EmbeddedLog, StorageOptions},
     machine::EmbeddedMachine,
     messages::Neighbours,
+    retention::{self, Retention, RetentionOptions},
     shards::{Served, Shards},
     split_keys,
 };
@@ -38,10 +39,11 @@ const CHECKPOINT_BYTES: u64 = 8 << 20;
 pub(crate) fn recover(
     directory: Option<&Path>,
     storage: &StorageOptions,
+    retention: RetentionOptions,
     client: &Arc<ClientState>,
 ) -> Result<Arc<Shards>, OpenError> {
     let served = Served::default();
-    let recovered = recover_machines(directory, storage, client, &served)?;
+    let recovered = recover_machines(directory, storage, retention, client, &served)?;
     let Recovered { ranges, clock, neighbours, machines } = recovered;
     Ok(Shards::share((ranges, clock), machines, &neighbours, &served))
 }
@@ -57,16 +59,19 @@ pub(crate) struct Recovered {
 pub(crate) fn recover_machines(
     directory: Option<&Path>,
     storage: &StorageOptions,
+    retention: RetentionOptions,
     client: &Arc<ClientState>,
     served: &Served,
 ) -> Result<Recovered, OpenError> {
     split_keys::check(&storage.split_keys)?;
+    let mut retention = Retention::new(storage, retention);
     let (mut lock, split_keys) = match directory {
         Some(path) => {
-            DataDir::check_unused(path, &[split_keys::FILE])?;
+            DataDir::check_unused(path, &[split_keys::FILE, retention::FILE])?;
             let lock = DataDir::create(path)?;
             lock.check_constant(split_keys::FILE)?;
             let split_keys = split_keys::record(&storage.split_keys, path, &lock)?;
+            retention.load(path, &lock)?;
             (Some(lock), split_keys)
         }
         None => (None, storage.split_keys.clone()),
@@ -83,11 +88,14 @@ pub(crate) fn recover_machines(
     let mut runtimes = Vec::new();
     for descriptor in keyed {
         let directory = lock.clone().map(|lock| (lock, owner));
-        let (config, served) = (config(descriptor, owner, storage), served.clone());
+        let (config, served) = (config(descriptor, owner, storage, &retention), served.clone());
         let runtime = recover_shard(config, ranges.clone(), directory, storage, clock, served)?;
         runtimes.push(runtime);
     }
-    lock.as_ref().map_or(Ok(()), |lock| lock.begin_monitoring(&[split_keys::FILE]))?;
+    if let Some(lock) = &lock {
+        retention.record(lock)?;
+        lock.begin_monitoring(&[split_keys::FILE])?;
+    }
     let backend =
         lock.as_ref().map_or(storage.log_backend, |it| it.safe_backend(storage.log_backend));
     // All shards use the same clock, so a snapshot includes what was acknowledged before, in each.
@@ -115,7 +123,12 @@ pub(crate) fn recover_machines(
 }
 
 /// Returns the configuration of the shard that holds a range.
-fn config(descriptor: &RangeDescriptor, owner: Owner, storage: &StorageOptions) -> ShardConfig {
+fn config(
+    descriptor: &RangeDescriptor,
+    owner: Owner,
+    storage: &StorageOptions,
+    retention: &Retention,
+) -> ShardConfig {
     ShardConfig {
         at: descriptor.members[0],
         cluster_id: CLUSTER_ID,
@@ -123,9 +136,10 @@ fn config(descriptor: &RangeDescriptor, owner: Owner, storage: &StorageOptions) 
         shape: None,
         max_offset_us: 1,
         round_trip_us: 0,
-        max_snapshot_age_us: storage.max_snapshot_age_s.saturating_mul(1_000_000),
+        max_snapshot_age_us: retention.max_snapshot_age_us(),
         memory_retention_us: MEMORY_RETENTION_US,
-        history_us: history_us_for(storage.retention_s),
+        history_us: retention.history_us(),
+        history_limit_bytes: retention.history_limit_bytes(owner.shards),
         rebuild_after_us: u64::MAX,
         random_seed: fastrand::u64(..),
         checkpoint_bytes: CHECKPOINT_BYTES,

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use palisade_client::{AccessKey, ClientBuilder, ClientOptions, CommitProtocol};
 #[cfg(feature = "embedded")]
-use palisade_embedded::StorageOptions;
+use palisade_embedded::{RetentionOptions, StorageOptions};
 
 /// Opens any kind of database with options. It has all options of [`ClientOptions`] and of
 /// `StorageOptions`, with the same defaults, and those of later releases.
@@ -31,6 +31,8 @@ pub struct DatabaseBuilder {
     pub(crate) client: ClientBuilder,
     #[cfg(feature = "embedded")]
     pub(crate) storage: StorageOptions,
+    #[cfg(feature = "embedded")]
+    pub(crate) retention: RetentionOptions,
 }
 
 impl DatabaseBuilder {
@@ -70,6 +72,49 @@ impl DatabaseBuilder {
         self.storage = storage;
         self
     }
+
+    /// Sets how long an open snapshot of a database in this process stays readable, in seconds.
+    /// It replaces [`StorageOptions::max_snapshot_age_s`], in which 60 stands for the default.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// let db = palisade::DatabaseBuilder::new().max_snapshot_age_s(600).open_blocking("mem:")?;
+    /// # Ok::<(), palisade::Error>(())
+    /// ```
+    #[cfg(feature = "embedded")]
+    pub fn max_snapshot_age_s(mut self, age_s: u64) -> Self {
+        self.retention.max_snapshot_age_s = Some(age_s);
+        self
+    }
+
+    /// Limits the replaced versions that a database in a directory keeps on disk, in bytes. The
+    /// shards share the limit equally. Above it the oldest versions are dropped, except for those
+    /// that an open snapshot reads. A watch that lags further ends with
+    /// [`WatchTooOld`](palisade_client::ClientError::WatchTooOld).
+    ///
+    /// The default is 1 GiB for each shard, and at most an eighth of
+    /// [`StorageOptions::data_limit_bytes`]. If [`StorageOptions::retention_s`] is above 1, the
+    /// default is no limit.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// use palisade::{DatabaseBuilder, StorageOptions};
+    ///
+    /// # let directory = tempfile::tempdir().unwrap();
+    /// // The versions of a day, as far as they fit 4 GiB.
+    /// let db = DatabaseBuilder::new()
+    ///     .storage(StorageOptions { retention_s: 86_400, ..Default::default() })
+    ///     .history_limit_bytes(4 << 30)
+    ///     .open_directory(&directory)?;
+    /// # Ok::<(), palisade::Error>(())
+    /// ```
+    #[cfg(feature = "embedded")]
+    pub fn history_limit_bytes(mut self, limit_bytes: u64) -> Self {
+        self.retention.history_limit_bytes = Some(limit_bytes);
+        self
+    }
 }
 
 impl From<ClientOptions> for DatabaseBuilder {
@@ -78,6 +123,8 @@ impl From<ClientOptions> for DatabaseBuilder {
             client: options.into(),
             #[cfg(feature = "embedded")]
             storage: StorageOptions::default(),
+            #[cfg(feature = "embedded")]
+            retention: RetentionOptions::default(),
         }
     }
 }

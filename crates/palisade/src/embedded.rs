@@ -73,7 +73,9 @@ impl DatabaseBuilder {
     /// # Ok::<(), palisade::Error>(())
     /// ```
     pub fn open_directory(&self, directory: impl AsRef<Path>) -> Result<Client, Error> {
-        self.embed(|state| Database::in_directory(directory.as_ref(), &self.storage, state))
+        self.embed(|state| {
+            Database::in_directory(directory.as_ref(), &self.storage, self.retention, state)
+        })
     }
 
     /// Opens a new database in memory, like [`open_memory`].
@@ -90,7 +92,9 @@ impl DatabaseBuilder {
     /// # Ok::<(), palisade::Error>(())
     /// ```
     pub fn open_memory(&self) -> Result<Client, Error> {
-        self.embed(|state| Database::in_memory(&self.storage, state))
+        let age_s = self.retention.max_snapshot_age_s.unwrap_or(self.storage.max_snapshot_age_s);
+        let storage = StorageOptions { max_snapshot_age_s: age_s, ..self.storage.clone() };
+        self.embed(|state| Database::in_memory(&storage, state))
     }
 
     fn embed(

@@ -57,7 +57,8 @@
 //! # Ok::<(), palisade::Error>(())
 //! ```
 //!
-//! A snapshot stays readable for 60 seconds. [`Table::rows`] is the typed scan.
+//! A snapshot stays readable for an hour by default, and for a minute in memory.
+//! [`Table::rows`] is the typed scan.
 //!
 //! # Watches and statistics
 //!

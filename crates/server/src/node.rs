@@ -18,7 +18,7 @@ use palisade_replication::Planted;
 use palisade_shard::{
     COMPARE_ENTRIES, IDLE_US, Input, LOG_RESERVE_BYTES, MEMORY_RETENTION_US, RecoveryError,
     Replayed, Runtime, SNAPSHOT_PART_BYTES, ShardConfig, ShardError, TICK_US, TURN_WORK,
-    TableFormat, history_us_for,
+    TableFormat,
 };
 use palisade_sync::{Receiver, Sender, Watermark, mailbox};
 use palisade_timekeeping::TimeConfig;
@@ -492,9 +492,10 @@ async fn run_shard(start: ShardThread) -> Result<(), StartError> {
         shape: Some(shape.clone()),
         max_offset_us: config.clock.max_offset_us,
         round_trip_us: u64::from(config.peer_round_trip_ms) * 1_000,
-        max_snapshot_age_us: config.max_snapshot_age_s.saturating_mul(1_000_000),
+        max_snapshot_age_us: config.max_snapshot_age_us(shape),
         memory_retention_us: MEMORY_RETENTION_US,
-        history_us: history_us_for(config.retention_s),
+        history_us: config.history_us(shape),
+        history_limit_bytes: config.history_limit_bytes(),
         rebuild_after_us: config.rebuild_after_us(),
         random_seed: now.wall.latest_us ^ (u64::from(at.node.0) << 32) ^ (u64::from(shard.0) << 48),
         checkpoint_bytes: config.log.checkpoint_bytes,

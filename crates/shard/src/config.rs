@@ -43,14 +43,16 @@ pub struct ShardConfig {
     /// Network round trip between the two most distant nodes, in microseconds. 0 within one data
     /// center.
     pub round_trip_us: u64,
-    /// For how long the versions are kept that an open snapshot reads, in microseconds. Production
-    /// uses [`MAX_SNAPSHOT_AGE_US`](palisade_wire::MAX_SNAPSHOT_AGE_US), or what is configured.
+    /// For how long the versions are kept that an open snapshot reads, in microseconds.
     pub max_snapshot_age_us: u64,
     /// How long replaced versions stay in memory, in microseconds, beyond twice `max_offset_us`.
     /// Production uses [`MEMORY_RETENTION_US`], unless there is no file for tables.
     pub memory_retention_us: u64,
     /// How long replaced versions stay in tables, in microseconds. 0 if they go to none.
     pub history_us: u64,
+    /// Limit on the histories of all replicas, in bytes. Above it the shard drops its oldest
+    /// history, except for the part that an open snapshot reads. `u64::MAX` for none.
+    pub history_limit_bytes: u64,
     /// How long a node may be unavailable before its replicas are rebuilt on others, in
     /// microseconds. Replicas that are uneven for as long move, too. `u64::MAX` for never.
     pub rebuild_after_us: u64,
@@ -113,6 +115,12 @@ pub(crate) struct ReplicaConfig {
 }
 
 impl ShardConfig {
+    /// Returns the default of [`ShardConfig::history_limit_bytes`]: 1 GiB, and at most an eighth of
+    /// the shard's data limit. A retention that the user has set is not cut short by a default.
+    pub fn default_history_limit_bytes(data_limit_bytes: u64, is_retention_set: bool) -> u64 {
+        if is_retention_set { u64::MAX } else { (data_limit_bytes / 8).min(1 << 30) }
+    }
+
     /// Returns the timing of the heartbeats.
     pub(crate) fn peer_timing(&self) -> PeerTiming {
         PeerTiming::for_round_trip(self.round_trip_us)

@@ -41,8 +41,8 @@ pub struct ClusterOptions {
     pub rebuild_after_s: u64,
     /// Time within which the nodes read all data on disk, to find damage, in seconds. 0 for never.
     pub scrub_s: u64,
-    /// How long replaced versions can be read, in seconds.
-    pub retention_s: u64,
+    /// How long replaced versions can be read, in seconds. `None` for the default.
+    pub retention_s: Option<u64>,
     /// Parent of the data directories; the system's temporary directory if `None`. The data
     /// directories are removed when the cluster is dropped.
     pub data_dir: Option<PathBuf>,
@@ -73,7 +73,7 @@ impl ClusterOptions {
             ranges_per_mode: 6,
             rebuild_after_s: 300,
             scrub_s: 0,
-            retention_s: 1,
+            retention_s: None,
             data_dir: None,
             executor: ExecutorConfig::default(),
             log: LogConfig::default(),

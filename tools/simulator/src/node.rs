@@ -283,6 +283,7 @@ fn shard_config(
         max_snapshot_age_us: palisade_wire::MAX_SNAPSHOT_AGE_US,
         memory_retention_us: parameters.memory_retention_us,
         history_us: parameters.history_us,
+        history_limit_bytes: u64::MAX,
         rebuild_after_us: parameters.rebuild_after_us,
         random_seed: stream(parameters.seed, &name).u64(..),
         checkpoint_bytes: parameters.checkpoint_bytes,

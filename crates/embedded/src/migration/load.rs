@@ -34,6 +34,7 @@ use crate::{
     error::OpenError,
     log::{EmbeddedLog, PendingSync, StorageOptions},
     recovery::recover_machines,
+    retention::RetentionOptions,
     shards::Served,
 };
 
@@ -137,7 +138,9 @@ fn append(
 
 /// Opens the database, and runs each shard until its rows have left the log.
 fn run_shards(path: &Path, storage: &StorageOptions) -> Result<(), OpenError> {
-    let recovered = recover_machines(Some(path), storage, &Arc::default(), &Served::default())?;
+    let retention = RetentionOptions::default();
+    let recovered =
+        recover_machines(Some(path), storage, retention, &Arc::default(), &Served::default())?;
     for mut machine in recovered.machines {
         machine.release_log(Instant::now() + ROUND_TIMEOUT).map_err(OpenError::Client)?;
     }

@@ -13,14 +13,14 @@
 mod load;
 mod steps;
 
-use std::{path::Path, sync::Arc, time::Duration};
+use std::{fs, path::Path, sync::Arc, time::Duration};
 
 use palisade_client::{BlockingClient, Cause, Client, ClientOptions, ClientState, InProcess};
 use palisade_legacy::{Contents, Version};
 use palisade_wal::{DataDir, WalError};
 
 use self::steps::Step;
-use crate::{error::OpenError, log::StorageOptions, split_keys};
+use crate::{error::OpenError, log::StorageOptions, retention, split_keys};
 
 /// Time limit for each page of the comparison.
 const READ_TIMEOUT: Duration = Duration::from_secs(600);
@@ -67,7 +67,11 @@ fn copy<D: InProcess + 'static>(
     open: Open<D>,
 ) -> Result<(), Failure> {
     match load::create(new, storage, contents) {
-        Ok(()) => verify(contents, new, storage, open),
+        Ok(()) => {
+            verify(contents, new, storage, open)?;
+            // The copy is no new database, so it keeps the defaults of the releases.
+            Ok(fs::remove_file(new.join(retention::FILE))?)
+        }
         // The log fills up only with rows for which the tables have no room.
         Err(OpenError::Wal(WalError::Full { .. })) => {
             Err("the rows do not fit: free space on the disk, or raise `data_limit_bytes`".into())
@@ -108,17 +112,20 @@ fn verify<D: InProcess + 'static>(
 
 #[cfg(test)]
 mod tests {
-    use std::fs;
-
     use bytes::Bytes;
     use palisade_client::{ClientError, Timestamp};
     use tempfile::TempDir;
 
     use super::*;
-    use crate::Database;
+    use crate::{Database, RetentionOptions};
 
     const OPEN: Open<Database> = |path, storage, state| {
-        Database::in_directory(path.expect("it has a directory"), storage, state)
+        Database::in_directory(
+            path.expect("it has a directory"),
+            storage,
+            RetentionOptions::default(),
+            state,
+        )
     };
 
     /// A timestamp in the year 2100: the clock of the old program was ahead.
@@ -172,6 +179,8 @@ mod tests {
             assert!(!palisade_legacy::is_embedded(dir.path()), "the old release refuses it");
             verify(&contents, dir.path(), &StorageOptions::default(), OPEN).unwrap();
             assert!(!dir.path().join("format-2-migration").exists());
+            let record = fs::read_to_string(dir.path().join(retention::FILE)).unwrap();
+            assert!(record.contains("default_snapshot_age_s = 60\n"), "{record}");
         }
     }
 

@@ -121,8 +121,9 @@ pub(super) fn nonsense(config: &Config) -> Vec<Problem> {
     let floors = [
         ("memory_limit_bytes", config.memory_limit_bytes, MIN_LIMIT_BYTES, "8GiB"),
         ("log.data_limit_bytes", Some(config.log.data_limit_bytes), MIN_LIMIT_BYTES, "64GiB"),
+        ("log.history_limit_bytes", config.log.history_limit_bytes, MIN_LIMIT_BYTES, "1GiB"),
         ("log.checkpoint_bytes", Some(config.log.checkpoint_bytes), MIN_CHECKPOINT_BYTES, "8MiB"),
-        ("max_snapshot_age_s", Some(config.max_snapshot_age_s), 1, "60s"),
+        ("max_snapshot_age_s", config.max_snapshot_age_s, 1, "1h"),
         ("clock.max_offset_us", Some(config.clock.max_offset_us), 1, "500ms"),
     ];
     let too_low = floors.into_iter().filter_map(|(key, value, least, example)| {

@@ -3,9 +3,13 @@
 use std::path::PathBuf;
 
 use palisade_control::{Bootstrap, Endpoint, Host, NodeAddress, NodeLocation, Shape};
-use palisade_shard::{Compression, LOG_AHEAD_BYTES, MEMORY_RETENTION_US};
+use palisade_shard::{
+    Compression, LOG_AHEAD_BYTES, MEMORY_RETENTION_US, ShardConfig, history_us_for,
+};
 use palisade_wal::{Backend, LogOptions};
-use palisade_wire::{ClusterVersion, MAX_SNAPSHOT_AGE_US, Mode, NodeId, PeerAddress, ShardId};
+use palisade_wire::{
+    ClusterVersion, DEFAULT_SNAPSHOT_AGE_S, MAX_SNAPSHOT_AGE_US, Mode, NodeId, PeerAddress, ShardId,
+};
 use serde::{Deserialize, Serialize};
 
 use super::clock::ClockConfig;
@@ -50,13 +54,16 @@ pub struct Config {
     /// How long a node may be unavailable before its replicas are rebuilt on others, in seconds.
     /// Replicas that have been uneven over the nodes for as long move, too. 0 for never.
     pub rebuild_after_s: u64,
-    /// How long a snapshot stays readable, in seconds. A backup must read all data within this
-    /// time. Replaced versions that a snapshot reads stay in memory.
-    pub max_snapshot_age_s: u64,
-    /// How long replaced versions can be read and watched, in seconds. Beyond the default of 1,
-    /// they are kept in tables, which takes up to four times the bytes written in that time. It may
-    /// change at any start, and should be the same on all nodes.
-    pub retention_s: u64,
+    /// How long an open snapshot stays readable, in seconds. `None` means an hour, and 60 in a
+    /// cluster that began at version 19.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_snapshot_age_s: Option<u64>,
+    /// How long replaced versions can be read and watched, in seconds. Beyond 1, they are kept in
+    /// SSTables, which takes up to four times the bytes written in that time. It may change at any
+    /// start, and should be the same on all nodes. `None` means 300, and 1 in a cluster that began
+    /// at version 19.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub retention_s: Option<u64>,
     /// Time within which all data on disk is read and compared with its checksums, in seconds. 0
     /// for never.
     pub scrub_s: u64,
@@ -109,8 +116,8 @@ impl Default for Config {
             mode: None,
             peer_round_trip_ms: 0,
             rebuild_after_s: 300,
-            max_snapshot_age_s: MAX_SNAPSHOT_AGE_US / 1_000_000,
-            retention_s: MEMORY_RETENTION_US / 1_000_000,
+            max_snapshot_age_s: None,
+            retention_s: None,
             scrub_s: 14 * 24 * 60 * 60,
             executor: ExecutorConfig::default(),
             memory_limit_bytes: None,
@@ -210,6 +217,11 @@ pub struct LogConfig {
     /// Limit on the file that holds the data of one shard, in bytes. Once it is reached, the log
     /// takes what it can.
     pub data_limit_bytes: u64,
+    /// Limit on the replaced versions in that file, in bytes. Above it the oldest are dropped,
+    /// except for those that an open snapshot reads. `None` means 1 GiB and at most an eighth of
+    /// `data_limit_bytes`, or no limit if `retention_s` is set.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub history_limit_bytes: Option<u64>,
     /// A range writes a checkpoint to the log once its entries since the last checkpoint take this
     /// many bytes, and at least as many as the last checkpoint took. Older entries then leave
     /// memory. With a larger value, that memory is no longer in the CPU caches when it is reused.
@@ -230,6 +242,7 @@ impl Default for LogConfig {
             segment_bytes: 32 << 20,
             limit_bytes: 8 << 30,
             data_limit_bytes: 64 << 30,
+            history_limit_bytes: None,
             checkpoint_bytes: 8 << 20,
             backend: LogBackend::default(),
             compression: Compression::default(),
@@ -277,6 +290,27 @@ const NEW_CLUSTER: ShapeDefaults = ShapeDefaults {
 const OLDEST_PROGRAM: ShapeDefaults =
     ShapeDefaults { ranges_per_mode: 6, only: None, first_version: ClusterVersion::OLDEST };
 
+/// The values of the keys about replaced versions that a configuration omits.
+struct RetentionDefaults {
+    max_snapshot_age_s: u64,
+    retention_s: u64,
+}
+
+impl RetentionDefaults {
+    /// Returns the defaults of the version at which a cluster began, so that an upgrade changes
+    /// none, and a node that joins has those of its peers.
+    fn of(shape: &Shape) -> Self {
+        if shape.first_version == ClusterVersion::OLDEST {
+            Self {
+                max_snapshot_age_s: MAX_SNAPSHOT_AGE_US / 1_000_000,
+                retention_s: MEMORY_RETENTION_US / 1_000_000,
+            }
+        } else {
+            Self { max_snapshot_age_s: DEFAULT_SNAPSHOT_AGE_S, retention_s: 5 * 60 }
+        }
+    }
+}
+
 /// Returns a time in microseconds.
 fn never_if_zero(seconds: u64) -> u64 {
     if seconds == 0 { u64::MAX } else { seconds.saturating_mul(1_000_000) }
@@ -302,6 +336,22 @@ impl Config {
 
     pub(crate) fn scrub_us(&self) -> u64 {
         never_if_zero(self.scrub_s)
+    }
+
+    pub(crate) fn max_snapshot_age_us(&self, shape: &Shape) -> u64 {
+        let default_s = RetentionDefaults::of(shape).max_snapshot_age_s;
+        self.max_snapshot_age_s.unwrap_or(default_s).saturating_mul(1_000_000)
+    }
+
+    pub(crate) fn history_us(&self, shape: &Shape) -> u64 {
+        history_us_for(self.retention_s.unwrap_or(RetentionDefaults::of(shape).retention_s))
+    }
+
+    pub(crate) fn history_limit_bytes(&self) -> u64 {
+        let LogConfig { history_limit_bytes, data_limit_bytes, .. } = self.log;
+        history_limit_bytes.unwrap_or_else(|| {
+            ShardConfig::default_history_limit_bytes(data_limit_bytes, self.retention_s.is_some())
+        })
     }
 
     /// Returns the configured shape. Omitted keys have the `recorded` values, or without those the

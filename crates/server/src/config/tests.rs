@@ -56,6 +56,32 @@ fn default_is_a_single_raft_node_that_finds_its_directory_again() {
 }
 
 #[test]
+fn only_a_new_cluster_keeps_versions_longer_by_default() {
+    let seconds = |text| {
+        let config = Machine::new().config(text);
+        [None, Some(config.shape_of_oldest_program())].map(|recorded| {
+            let shape = config.shape(recorded.as_ref());
+            (config.max_snapshot_age_us(&shape) / 1_000_000, config.history_us(&shape) / 1_000_000)
+        })
+    };
+    assert_eq!(seconds("[[nodes]]"), [(3_600, 300), (60, 0)]);
+    assert_eq!(seconds("max_snapshot_age_s = 60\nretention_s = 1"), [(60, 0); 2]);
+    assert_eq!(seconds("max_snapshot_age_s = '2h'\nretention_s = 9"), [(7_200, 9); 2]);
+}
+
+#[test]
+fn history_is_limited_unless_only_the_retention_is_set() {
+    for (text, limit_bytes) in [
+        ("[[nodes]]", 1 << 30),
+        ("log.data_limit_bytes = '1GiB'", 128 << 20),
+        ("retention_s = 300", u64::MAX),
+        ("retention_s = 300\nlog.history_limit_bytes = '20GiB'", 20 << 30),
+    ] {
+        assert_eq!(Machine::new().config(text).history_limit_bytes(), limit_bytes, "{text}");
+    }
+}
+
+#[test]
 fn values_are_read_as_people_type_them() {
     let machine = Machine::new();
     let config = machine.config(
@@ -67,7 +93,7 @@ fn values_are_read_as_people_type_them() {
     );
     assert_eq!((config.mode, config.log.backend), (Some(ModeConfig::Chain), LogBackend::Direct));
     assert_eq!((config.memory_limit_bytes, config.log.limit_bytes), (Some(3 << 29), 2_000_000_000));
-    assert_eq!((config.retention_s, config.scrub_s), (604_800, 5_400));
+    assert_eq!((config.retention_s, config.scrub_s), (Some(604_800), 5_400));
     assert_eq!((config.peer_round_trip_ms, config.clock.bound_us, config.shards), (250, 50, 2));
     assert_eq!(config.data_dir, machine.path("home/My Data"));
     assert_eq!((config.own().node, config.own().peer_port), (NodeId(1), 400));
@@ -128,6 +154,7 @@ fn nonsense_is_refused_for_a_new_node_and_only_warned_of_with_data() {
         ("memory_limit_bytes = 0", "with a unit"),
         ("memory_limit_bytes = 8", "with a unit"),
         ("log.data_limit_bytes = 64", "with a unit"),
+        ("log.history_limit_bytes = 4", "with a unit"),
         ("max_snapshot_age_s = 0", "at least 1"),
         ("[[nodes]]\nhost = '0.0.0.0'", "listen.host"),
         ("[[nodes]]\nhost = '10.0.0.256'", "neither"),

@@ -30,6 +30,7 @@ pub(crate) fn config(bootstrap: &Bootstrap) -> ShardConfig {
         max_snapshot_age_us: palisade_wire::MAX_SNAPSHOT_AGE_US,
         memory_retention_us: palisade_shard::MEMORY_RETENTION_US,
         history_us: 0,
+        history_limit_bytes: u64::MAX,
         rebuild_after_us: u64::MAX,
         random_seed: 1,
         checkpoint_bytes: 1 << 20,
