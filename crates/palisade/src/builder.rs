@@ -89,13 +89,10 @@ impl DatabaseBuilder {
     }
 
     /// Limits the replaced versions that a database in a directory keeps on disk, in bytes. The
-    /// shards share the limit equally. Above it the oldest versions are dropped, except for those
-    /// that an open snapshot reads. A watch that lags further ends with
-    /// [`WatchTooOld`](palisade_client::ClientError::WatchTooOld).
+    /// shards share the limit equally. Above it the oldest versions are dropped, unless an open
+    /// snapshot or watch needs them.
     ///
-    /// The default is 1 GiB for each shard, and at most an eighth of
-    /// [`StorageOptions::data_limit_bytes`]. If [`StorageOptions::retention_s`] is above 1, the
-    /// default is no limit.
+    /// It applies if [`StorageOptions::retention_s`] is above 1. The default is no limit.
     ///
     /// # Examples
     ///

@@ -51,7 +51,7 @@ pub struct ShardConfig {
     /// How long replaced versions stay in tables, in microseconds. 0 if they go to none.
     pub history_us: u64,
     /// Limit on the histories of all replicas, in bytes. Above it the shard drops its oldest
-    /// history, except for the part that an open snapshot reads. `u64::MAX` for none.
+    /// history, unless an open snapshot or watch needs it. `u64::MAX` for none.
     pub history_limit_bytes: u64,
     /// How long a node may be unavailable before its replicas are rebuilt on others, in
     /// microseconds. Replicas that are uneven for as long move, too. `u64::MAX` for never.
@@ -100,6 +100,8 @@ pub(crate) struct ReplicaConfig {
     pub(crate) checkpoint_bytes: u64,
     /// See [`ShardConfig::history_us`].
     pub(crate) history_us: u64,
+    /// See [`ShardConfig::recent_us`].
+    pub(crate) recent_us: u64,
     /// See [`ShardConfig::idle_us`].
     pub(crate) idle_us: u64,
     /// Target size of a snapshot part, in bytes.
@@ -119,6 +121,12 @@ impl ShardConfig {
     /// the shard's data limit. A retention that the user has set is not cut short by a default.
     pub fn default_history_limit_bytes(data_limit_bytes: u64, is_retention_set: bool) -> u64 {
         if is_retention_set { u64::MAX } else { (data_limit_bytes / 8).min(1 << 30) }
+    }
+
+    /// Returns how long every replaced version stays in memory, in microseconds. The timestamp of a
+    /// new snapshot may be behind true time by twice the clocks' error.
+    pub(crate) fn recent_us(&self) -> u64 {
+        self.memory_retention_us.saturating_add(self.max_offset_us.saturating_mul(2))
     }
 
     /// Returns the timing of the heartbeats.
@@ -153,6 +161,7 @@ impl ShardConfig {
             round_trip_us: self.round_trip_us,
             checkpoint_bytes: self.checkpoint_bytes,
             history_us: self.history_us,
+            recent_us: self.recent_us(),
             idle_us: self.idle_us,
             part_bytes: self.snapshot_part_bytes,
             tables: self.tables,

@@ -21,6 +21,7 @@
 use std::collections::BTreeMap;
 
 use palisade_clock::{Now, Timestamp};
+use palisade_storage::READER_ROUNDING_US;
 use palisade_wire::Protection;
 
 /// How long a timestamp stays protected after the last read or renewal, in microseconds.
@@ -31,11 +32,16 @@ const LAST_READ_US: u64 = 5_000_000;
 
 /// Timestamps are protected in buckets of this width, in microseconds, so their number is bounded.
 /// The first timestamp of a bucket stands for all of it.
-const BUCKET_US: u64 = 100_000;
+const BUCKET_US: u64 = READER_ROUNDING_US;
 
 /// Limit on the buckets of backups, which no age bounds. Beyond it, the newest backups rely on the
 /// protection of the older ones.
 const MAX_BACKUPS: usize = 1024;
+
+/// Returns the timestamp from which on a retention keeps all versions.
+pub(crate) fn recent_ts(retention_us: u64, now: Now) -> Timestamp {
+    Timestamp::from_physical_us(now.wall.earliest_us).saturating_sub_us(retention_us)
+}
 
 /// The protected timestamps of a shard.
 #[derive(Debug)]
@@ -49,11 +55,9 @@ pub(crate) struct Protections {
 }
 
 impl Protections {
-    /// Creates an empty set. All versions are kept for `retention_us`, and for twice
-    /// `max_offset_us`, which bounds the error of every clock of the cluster. Snapshots stay
-    /// readable for `max_snapshot_age_us`.
-    pub(crate) fn new(retention_us: u64, max_offset_us: u64, max_snapshot_age_us: u64) -> Self {
-        let retention_us = retention_us.saturating_add(max_offset_us.saturating_mul(2));
+    /// Creates an empty set. All versions are kept for `retention_us`. Snapshots stay readable for
+    /// `max_snapshot_age_us`.
+    pub(crate) fn new(retention_us: u64, max_snapshot_age_us: u64) -> Self {
         let max_age_us = max_snapshot_age_us.saturating_add(LAST_READ_US);
         Self {
             retention_us,
@@ -98,8 +102,7 @@ impl Protections {
 
     /// Returns the lowest timestamp at which reads must stay possible.
     pub(crate) fn oldest_ts(&self, now: Now) -> Timestamp {
-        let earliest_ts = Timestamp::from_physical_us(now.wall.earliest_us);
-        let recent_ts = earliest_ts.saturating_sub_us(self.retention_us);
+        let recent_ts = recent_ts(self.retention_us, now);
         self.snapshots
             .first_ts()
             .into_iter()
@@ -181,7 +184,7 @@ mod tests {
 
     #[test]
     fn protection_lasts_while_renewed_up_to_limit() {
-        let mut protections = Protections::new(RETENTION_US, 1_000, MAX_SNAPSHOT_AGE_US);
+        let mut protections = Protections::new(RETENTION_US + 2_000, MAX_SNAPSHOT_AGE_US);
         assert_eq!(protections.oldest_ts(now(100)), recent_ts(100));
         for second in (100..=165).step_by(4) {
             assert!(protections.protect(ts(100), now(second)));
@@ -195,7 +198,7 @@ mod tests {
 
     #[test]
     fn protection_of_oldest_timestamp_ends_without_renewal() {
-        let mut protections = Protections::new(RETENTION_US, 1_000, MAX_SNAPSHOT_AGE_US);
+        let mut protections = Protections::new(RETENTION_US + 2_000, MAX_SNAPSHOT_AGE_US);
         assert!(protections.protect(ts(100), now(101)) && protections.protect(ts(103), now(104)));
         protections.expire(now(105));
         assert!(protections.oldest_ts(now(105)) <= ts(100));
@@ -205,7 +208,7 @@ mod tests {
 
     #[test]
     fn protection_count_is_bounded() {
-        let mut protections = Protections::new(RETENTION_US, 1_000, MAX_SNAPSHOT_AGE_US);
+        let mut protections = Protections::new(RETENTION_US + 2_000, MAX_SNAPSHOT_AGE_US);
         for us in (100_000_000..160_000_000).step_by(777) {
             protections.protect(Timestamp::from_physical_us(us), now(160));
         }
@@ -219,7 +222,7 @@ mod tests {
 
     #[test]
     fn expired_buckets_do_not_pile_up_behind_a_snapshot_of_an_hour() {
-        let mut protections = Protections::new(RETENTION_US, 1_000, 3_600_000_000);
+        let mut protections = Protections::new(RETENTION_US + 2_000, 3_600_000_000);
         for second in 100..3_700 {
             assert!(protections.protect(ts(100), now(second)));
             assert!(protections.protect(ts(second), now(second)));
@@ -231,7 +234,7 @@ mod tests {
 
     #[test]
     fn backup_is_protected_at_any_age_while_it_is_renewed() {
-        let mut protections = Protections::new(RETENTION_US, 1_000, MAX_SNAPSHOT_AGE_US);
+        let mut protections = Protections::new(RETENTION_US + 2_000, MAX_SNAPSHOT_AGE_US);
         protections.renew(Protection::Backup { at_ts: ts(100) }, now(9_000));
         protections.expire(now(9_004));
         assert!((ts(99)..=ts(100)).contains(&protections.oldest_ts(now(9_004))));
@@ -241,7 +244,7 @@ mod tests {
 
     #[test]
     fn many_snapshots_are_protected_as_far_as_their_age_allows() {
-        let mut protections = Protections::new(RETENTION_US, 1_000, MAX_SNAPSHOT_AGE_US);
+        let mut protections = Protections::new(RETENTION_US + 2_000, MAX_SNAPSHOT_AGE_US);
         let many = Protection::Snapshots { first_ts: ts(100), last_ts: ts(140) };
         for (second, oldest) in [(150, 100), (180, 120), (200, 140), (210, 213)] {
             protections.renew(many, now(second));

@@ -36,4 +36,8 @@ pub enum StorageFault {
     ForgetOpenSegment,
     /// Reads of the history miss deletes of spans.
     IgnorePastSpans,
+    /// A history for old readers lacks the keys that changed between its base and the horizon.
+    SpillWithoutChanges,
+    /// A history for old readers lacks the range tombstones of that time.
+    SpillWithoutSpans,
 }

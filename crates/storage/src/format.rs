@@ -28,7 +28,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use palisade_clock::Timestamp;
 use palisade_wire::{Encode, Reader, WireError, check_key, check_value};
 
-use crate::memtable::{AppliedWrite, LiveData};
+use crate::memtable::{AppliedWrite, KeyBounds, LiveData, RecentWrite};
 
 const ROW: u8 = 3;
 const DELETED: u8 = 8;
@@ -234,26 +234,57 @@ pub(crate) fn open_segment_item(number: u64) -> Bytes {
     [&[OPEN_SEGMENT][..], &number.to_le_bytes()].concat().into()
 }
 
-/// Appends a write of the history.
-pub(crate) fn put_write(out: &mut BytesMut, write: &AppliedWrite) {
-    let (tag, key, other) = fields_of(write);
-    out.put_u8(tag);
-    out.put_u64_le(write.ts().to_bits());
-    key.encode(out);
-    out.put_u8(u8::from(other.is_some()));
-    other.iter().for_each(|other| other.encode(out));
+/// A write of the history that borrows its bytes.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct WriteRef<'a> {
+    pub(crate) ts: Timestamp,
+    /// True for a range tombstone from `key` to `value`.
+    pub(crate) is_span: bool,
+    pub(crate) key: &'a [u8],
+    pub(crate) value: Option<&'a [u8]>,
 }
 
-/// Returns how many bytes [`put_write`] appends.
-pub(crate) fn write_bytes(write: &AppliedWrite) -> usize {
-    let (_, key, other) = fields_of(write);
-    KEY_AT + 9 + key.len() + other.as_ref().map_or(0, |other| 4 + other.len())
+impl<'a> WriteRef<'a> {
+    pub(crate) fn key(ts: Timestamp, key: &'a [u8], value: Option<&'a Bytes>) -> Self {
+        Self { ts, is_span: false, key, value: value.map(|value| &value[..]) }
+    }
+
+    pub(crate) fn span(ts: Timestamp, (begin, end): &'a KeyBounds) -> Self {
+        Self { ts, is_span: true, key: begin, value: end.as_deref() }
+    }
+
+    /// Removes the first write from `bytes`. Returns `None` if they begin with none.
+    #[inline]
+    pub(crate) fn take(bytes: &mut &'a [u8]) -> Option<Self> {
+        let tag = bytes.try_get_u8().ok().filter(|tag| matches!(*tag, KEY_WRITE | SPAN_DELETE))?;
+        let ts = Timestamp::from_bits(bytes.try_get_u64_le().ok()?);
+        let key = take_field(bytes)?;
+        let value = if bytes.try_get_u8().ok()? == 0 { None } else { Some(take_field(bytes)?) };
+        Some(Self { ts, is_span: tag == SPAN_DELETE, key, value })
+    }
+
+    /// Appends the item.
+    #[inline]
+    pub(crate) fn put(self, out: &mut BytesMut) {
+        out.put_u8(if self.is_span { SPAN_DELETE } else { KEY_WRITE });
+        out.put_u64_le(self.ts.to_bits());
+        self.key.encode(out);
+        out.put_u8(u8::from(self.value.is_some()));
+        self.value.iter().for_each(|value| value.encode(out));
+    }
+
+    /// Returns how many bytes [`WriteRef::put`] appends.
+    pub(crate) fn bytes(self) -> usize {
+        KEY_AT + 9 + self.key.len() + self.value.map_or(0, |value| 4 + value.len())
+    }
 }
 
-fn fields_of(write: &AppliedWrite) -> (u8, &Bytes, &Option<Bytes>) {
-    match write {
-        AppliedWrite::Key(_, key, value) => (KEY_WRITE, key, value),
-        AppliedWrite::DeletedSpan(_, (begin, end)) => (SPAN_DELETE, begin, end),
+impl<'a> From<RecentWrite<'a>> for WriteRef<'a> {
+    fn from(write: RecentWrite<'a>) -> Self {
+        match write {
+            RecentWrite::Key(key, version) => Self::key(version.ts, key, version.value),
+            RecentWrite::DeletedSpan(ts, bounds) => Self::span(ts, bounds),
+        }
     }
 }
 

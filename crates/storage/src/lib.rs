@@ -41,7 +41,7 @@ pub use engine::{
 };
 pub use fault::StorageFault;
 pub use format::{RecordItem, SharedItem, item, put_row, row_bytes};
-pub use history::Query;
+pub use history::{Query, READER_ROUNDING_US};
 pub use memtable::{
     AppliedWrite, ChangedKeys, ChangedSize, Collected, Evicted, Generation, KeyBounds, LiveData,
     MAX_PREFETCHED_KEYS, Memtable, PageEnd, ReadError, RecentWrite, TableRow, Version,

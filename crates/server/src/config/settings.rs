@@ -218,7 +218,7 @@ pub struct LogConfig {
     /// takes what it can.
     pub data_limit_bytes: u64,
     /// Limit on the replaced versions in that file, in bytes. Above it the oldest are dropped,
-    /// except for those that an open snapshot reads. `None` means 1 GiB and at most an eighth of
+    /// unless an open snapshot or watch needs them. `None` means 1 GiB and at most an eighth of
     /// `data_limit_bytes`, or no limit if `retention_s` is set.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub history_limit_bytes: Option<u64>,

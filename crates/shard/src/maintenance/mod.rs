@@ -47,7 +47,7 @@ impl Maintenance {
             eviction: Eviction::new(memory),
             scrub: Scrub::new(config.scrub_us, ranges, random, now),
             file_size: FileSize::new(config),
-            histories: Histories::new(config.history_us),
+            histories: Histories::new(config),
         }
     }
 

@@ -45,6 +45,7 @@ use palisade_wire::{Outcome, Rejection};
 use crate::{
     config::{ReplicaConfig, UnreadableEntry},
     group::Group,
+    protections::recent_ts,
     protocol::messages::PeerBody,
     state::{Applied, ControlState, Distributed, NotApplied, RangeState, Settling},
     throttle::usage::MemoryUse,
@@ -231,6 +232,9 @@ impl Replica {
         self.seal_if_due(turn);
         self.tick_requests(turn);
         self.tick_comparison(turn);
+        let readers_ts = oldest_ts.min(self.reads.protected_ts());
+        let recent_ts = recent_ts(self.config.recent_us, turn.now);
+        self.applied.engine.serve_readers((readers_ts, recent_ts), turn.disk, turn.work);
         self.applied.engine.tick(self.oldest_ts(oldest_ts), turn.work);
         self.applied.engine.compact_if_idle(
             self.wants_checkpoint(),
@@ -499,11 +503,11 @@ impl Replica {
         self.proposals.applied(range, at, outcome.as_ref(), turn);
     }
 
-    /// Returns the lowest timestamp whose versions this replica keeps. `oldest_ts` is the shard's.
+    /// Returns the lowest timestamp whose versions stay in memory. `oldest_ts` is the shard's.
     fn oldest_ts(&self, oldest_ts: Timestamp) -> Timestamp {
-        let read_ts = self.reads.protected_ts().min(self.comparison.protected_ts());
+        let read_ts = self.engine().memory_ts(oldest_ts.min(self.reads.protected_ts()));
         let snapshot_ts = self.transfers.protected_ts().min(self.checkpoints.protected_ts());
-        oldest_ts.min(read_ts).min(snapshot_ts)
+        read_ts.min(self.comparison.protected_ts()).min(snapshot_ts)
     }
 
     /// Returns the leader, unless another replica sequences the writes. Begins its term if that is

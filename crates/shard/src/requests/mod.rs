@@ -57,11 +57,7 @@ impl Requests {
             me: config.at,
             forwarding: Forwarding::new(id_session, config.round_trip_us),
             early_reads: EarlyReads::new(config.max_offset_us),
-            protections: Protections::new(
-                config.memory_retention_us,
-                config.max_offset_us,
-                config.max_snapshot_age_us,
-            ),
+            protections: Protections::new(config.recent_us(), config.max_snapshot_age_us),
             commit_wait: CommitWait::default(),
             drain: Drain::default(),
             planted: config.planted,

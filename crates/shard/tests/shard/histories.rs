@@ -2,10 +2,11 @@
 //! its answers.
 
 use palisade_clock::Timestamp;
-use palisade_wire::{Commit, RangeId, ReadKind, Rejection};
+use palisade_shard::ShardConfig;
+use palisade_wire::{Commit, Operation, RangeId, ReadKind, Rejection};
 
 use crate::support::{
-    alone::{Alone, VALUE_BYTES, retry, retry_for_timestamp},
+    alone::{Alone, VALUE_BYTES, full_size, retry, retry_for_timestamp, scaled},
     memory_tables::MemoryTables,
 };
 
@@ -103,4 +104,46 @@ fn retention_begins_and_ends_with_a_start() {
     assert_eq!(round_at(&mut alone, kept[0]), Err(Rejection::Collected));
     alone.run_for(10 * SECOND_US);
     assert!(alone.storage().table_bytes < 2 << 20, "{:?}", alone.storage());
+}
+
+/// Inserts 160 MB into 64 MiB of memory, with the sizes of production. Returns the virtual time
+/// that this takes, and the most memory in use.
+fn insert_beside(has_snapshot: bool) -> (u64, u64) {
+    let config = ShardConfig { memory_bytes: 64 << 20, ..full_size(1) };
+    let mut alone = Alone::create(config, Some(MemoryTables::new(10_000)), 1 << 30);
+    let at_ts = overwrite(&mut alone, 2)[1];
+    let (start_us, mut most_bytes) = (alone.now_us, 0);
+    for first in (0..40_000).step_by(100) {
+        if has_snapshot {
+            alone.send(Operation::KeepVersions { at_ts });
+        }
+        retry(|| alone.put(first, 100));
+        most_bytes = most_bytes.max(alone.storage().memory_bytes);
+    }
+    let took_us = alone.now_us - start_us;
+    assert_eq!(
+        round_at(&mut alone, at_ts),
+        if has_snapshot { Ok(1) } else { Err(Rejection::Collected) }
+    );
+    alone.run_for(10 * SECOND_US);
+    assert_eq!(alone.storage().history_bytes, 0, "the history outlives its reader");
+    (took_us, most_bytes)
+}
+
+#[test]
+fn idle_snapshot_causes_no_write_stall() {
+    let ((alone_us, _), (beside_us, most_bytes)) = (insert_beside(false), insert_beside(true));
+    assert!(beside_us * 8 / 10 <= alone_us, "{beside_us} us instead of {alone_us}");
+    assert!(most_bytes < 80 << 20, "{most_bytes} bytes of memory");
+}
+
+#[test]
+fn busy_range_fills_the_limit_of_the_histories() {
+    let config = ShardConfig { history_us: DAY_US, history_limit_bytes: 32 << 20, ..scaled(1) };
+    let mut alone = Alone::create(config, Some(MemoryTables::new(10_000)), 1 << 30);
+    let rounds = overwrite(&mut alone, 80);
+    alone.run_for(5 * SECOND_US);
+    assert!((16 << 20..34 << 20).contains(&alone.storage().table_bytes), "{:?}", alone.storage());
+    assert_eq!(round_at(&mut alone, rounds[0]), Err(Rejection::Collected));
+    assert_eq!(round_at(&mut alone, rounds[72]), Ok(72));
 }

@@ -34,6 +34,10 @@ const COMPACTED_PART: u64 = 8;
 /// With more runs, compaction does not wait: a read searches the SSTables of each.
 const FEW_RUNS: usize = 32;
 
+/// With a retention, flushes append to a run only until it has this many SSTables. Each base in the
+/// record lists a run again that has changed.
+const APPENDED_TABLES: usize = 256;
+
 /// What the owner of an engine needs of a flush.
 #[derive(Clone, Copy, Debug)]
 pub struct FlushOptions {
@@ -144,6 +148,13 @@ impl Engine {
             RowsPlan::Record => self.rows_bytes(),
             _ => self.changed_bytes(),
         };
+        if rows == RowsPlan::Record
+            && self.history.is_spilling()
+            && !self.readable.current().is_empty()
+        {
+            // The memtable forgets how it differs from the base. The next spill needs none.
+            self.end_volatile_history();
+        }
         let history = self.begin_history_flush(record_bytes == 0, now);
         let keeps_much =
             is_much && !rows.flushes_all() || record_bytes > self.config.format.inline_bytes;
@@ -238,8 +249,14 @@ impl Engine {
     }
 
     fn overlap(&self) -> Overlap {
-        // The SSTables of a merge may join the last run too. A base would name the whole run again.
-        let may_append = self.merge.is_none() && !self.keeps_history();
+        // The SSTables of a merge may join the last run too.
+        let may_append = self.merge.is_none()
+            && (self.config.history_us == 0
+                || self
+                    .manifest
+                    .runs()
+                    .last()
+                    .is_none_or(|last| last.tables.len() < APPENDED_TABLES));
         let lowest =
             self.memtable.lowest_changed_key().filter(|_| self.memtable.changed_spans().is_empty());
         if may_append && lowest.is_some_and(|lowest| self.manifest.can_append(lowest)) {
@@ -390,7 +407,10 @@ impl Engine {
 
     /// Returns the SSTables of the record that was just taken.
     pub fn export(&mut self) -> Export {
-        Export::new(self.new_ticket(), self.all_tables())
+        match self.history.is_volatile() {
+            true => Export::new(self.new_ticket(), self.manifest.tables()),
+            false => Export::new(self.new_ticket(), self.all_tables()),
+        }
     }
 
     /// Ends a flush whose record is in the log. `rows` are those of the record.

@@ -100,8 +100,8 @@ impl Engine {
     /// Drops indexes from memory that were not used lately. Looks at a few SSTables from the one
     /// with number `hand` on. Returns the number after them, or `None` at the end.
     fn evict_indexes(&self, hand: usize) -> Option<usize> {
-        let of_history =
-            self.history.tables().iter().skip(hand.saturating_sub(self.manifest.len()));
+        let of_history = self.history.tables().iter().chain(self.history.pinned_tables());
+        let of_history = of_history.skip(hand.saturating_sub(self.manifest.len()));
         let next = self.manifest.tables_after(hand).chain(of_history);
         let seen = next.take(EVICTED_TABLES).inspect(|table| table.index.evict()).count();
         (seen == EVICTED_TABLES).then_some(hand + seen)

@@ -5,6 +5,7 @@ mod flush;
 mod loads;
 mod maintenance;
 mod memory;
+mod old_readers;
 mod reads;
 mod record_size;
 mod retention;
@@ -27,8 +28,8 @@ use crate::{
     config::EngineConfig,
     disk::{Disk, Slot, Ticket},
     fault::StorageFault,
-    format::SharedItem,
-    history::{History, HistoryFlush, HistoryRead},
+    format::{SharedItem, WriteRef},
+    history::{History, HistoryFlush, HistoryRead, Readers},
     manifest::{Manifest, ReadableManifests},
     memtable::{LiveData, Memtable, WrittenChanges},
     read::{Load, RowReader},
@@ -74,6 +75,7 @@ pub struct Engine {
     manifest: Manifest,
     readable: ReadableManifests,
     history: Box<History>,
+    readers: Readers,
     /// Slots of SSTables that the next record does not list.
     obsolete: Vec<Arc<Slot>>,
     flushes: Flushes,
@@ -213,6 +215,7 @@ impl Engine {
             readable: ReadableManifests::new(manifest.clone()),
             manifest,
             history,
+            readers: Readers::default(),
             obsolete: Vec::new(),
             flushes: Flushes::default(),
             idle: IdleCompaction::default(),
@@ -300,13 +303,26 @@ impl Engine {
     /// As [`Memtable::write_at`].
     #[inline]
     pub fn write(&mut self, ts: Timestamp, key: &[u8], value: Option<Bytes>) {
+        self.record(WriteRef::key(ts, key, value.as_ref()));
         self.memtable.write_at(ts, key, value);
     }
 
     /// Writes a range tombstone, after the other writes of its transaction. Those stay. The range
     /// tombstones of one transaction must not overlap.
-    pub fn delete_span(&mut self, ts: Timestamp, Span { begin, end }: Span) {
-        self.memtable.delete_span_at(ts, (begin, end));
+    pub fn delete_span(&mut self, ts: Timestamp, span: Span) {
+        if !span.is_empty() {
+            let bounds = (span.begin, span.end);
+            self.record(WriteRef::span(ts, &bounds));
+            self.memtable.delete_span_at(ts, bounds);
+        }
+    }
+
+    #[inline]
+    fn record(&mut self, write: WriteRef<'_>) {
+        self.readers.count(write);
+        if self.keeps_history() {
+            self.history.record(write);
+        }
     }
 
     /// Ends the writes of a transaction.
@@ -314,13 +330,15 @@ impl Engine {
     pub fn end_writes(&mut self) {
         self.idle.interrupt();
         if self.keeps_history() {
-            self.record_history();
+            self.history.end_transaction(&self.config);
+            self.advance_spill(0);
         }
     }
 
     /// Raises the horizon towards `oldest_ts`, and drops up to `max_steps` versions below it.
     #[inline]
     pub fn collect(&mut self, oldest_ts: Timestamp, max_steps: usize) {
+        let oldest_ts = if self.history.is_spilling() { Timestamp::ZERO } else { oldest_ts };
         let flush = self.flushes.current.as_ref();
         let horizon_ts = flush.map_or(oldest_ts, |flush| flush.protected_ts.min(oldest_ts));
         self.memtable.collect(horizon_ts, max_steps);
@@ -335,15 +353,17 @@ impl Engine {
             // Range tombstones become garbage, key by key.
             work.keys(before.abs_diff(self.memtable.garbage()), 0);
         }
-        self.renew_readable_tables();
-        self.history.free_released();
+        if !self.history.is_spilling() {
+            self.renew_readable_tables();
+        }
     }
 
     /// Returns true if time alone gives the engine work.
     pub fn wants_ticks(&self) -> bool {
         self.memtable.has_garbage()
             || self.readable.has_later()
-            || self.history.has_released()
+            || self.history.is_volatile()
+            || !self.history.pinned_tables().is_empty()
             || self.merge_waits
             || self.has_idle_work()
     }

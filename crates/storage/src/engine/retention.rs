@@ -9,9 +9,8 @@ use crate::{
     compaction::COMPACTION_FACTOR,
     disk::{Disk, SlotRoom, TableReadId, Ticket},
     fault::StorageFault,
-    history::{Cut, HistoryFlush, HistoryRead, HistoryStep, Query},
-    memtable::AppliedWrite,
-    read::{Answer, span_of},
+    history::{Cut, HistoryFlush, HistoryRead, Query},
+    read::{Answer, Step, span_of},
     sst::Damaged,
 };
 
@@ -22,7 +21,7 @@ impl Engine {
     /// Returns true if versions are kept beyond those in memory.
     #[inline]
     pub fn keeps_history(&self) -> bool {
-        self.config.history_us > 0
+        self.config.history_us > 0 || self.history.is_volatile()
     }
 
     /// Returns the timestamp from which on the history has all versions, or `None` if there is
@@ -46,20 +45,20 @@ impl Engine {
         self.history.record_bytes(&self.config)
     }
 
-    /// Makes a new memtable list its writes. Requests a flush if the history lacks its first base,
-    /// or is no longer wanted.
-    pub(super) fn begin_history(&mut self) {
-        if self.keeps_history() {
-            self.memtable.list_applied();
-        }
-        self.flushes.is_requested |= self.keeps_history() != self.history.first_ts().is_some();
+    /// Returns how many SSTables only the history has, as of the last flush.
+    pub fn own_history_tables(&self) -> usize {
+        self.history.own_tables()
     }
 
-    /// Adds the writes of the last transaction.
-    pub(super) fn record_history(&mut self) {
-        let mut writes: Vec<_> = self.memtable.take_applied().collect();
-        keep_last_writes(&mut writes);
-        writes.into_iter().for_each(|write| self.history.record(write, &self.config));
+    /// Limits [`Engine::own_history_tables`]. Beyond the limit, flushes drop the oldest versions
+    /// that no reader needs.
+    pub fn limit_history(&mut self, max_tables: usize) {
+        self.history.set_limit(max_tables);
+    }
+
+    /// Requests a flush if the history lacks its first base, or is no longer wanted.
+    pub(super) fn begin_history(&mut self) {
+        self.flushes.is_requested |= self.keeps_history() != self.history.first_ts().is_some();
     }
 
     /// Returns how many slots the next flush needs for the history, or `None` if the file must
@@ -94,9 +93,9 @@ impl Engine {
     fn cut_history(&mut self, disk: &mut Disk) {
         let Some(cut) = self.history.cut.take() else { return };
         disk.count().shortened_histories += 1;
-        self.obsolete.extend(self.history.shorten());
+        self.obsolete.extend(self.history.shorten(self.readers.oldest_ts()));
         while matches!(cut, Cut::Damaged(slot) if self.history.has_slot(slot)) {
-            self.history.shorten();
+            self.history.shorten(Timestamp::MAX);
         }
     }
 
@@ -108,7 +107,9 @@ impl Engine {
     /// Returns true if the next flush should have all rows in SSTables, for the history.
     pub(super) fn needs_base(&self, now: Now) -> bool {
         let last_ts = self.memtable.last_ts();
-        self.keeps_history() && self.history.needs_base(last_ts, earliest_ts(now), &self.config)
+        self.keeps_history()
+            && !self.history.is_spilling()
+            && self.history.needs_base(last_ts, earliest_ts(now), &self.config)
     }
 
     fn give_up_history(&mut self, disk: &mut Disk) {
@@ -153,6 +154,7 @@ impl Engine {
     pub fn can_expire(&self, protected_ts: Timestamp, now: Now) -> bool {
         let can_add_base = !self.has_kept_changes() && self.health != Health::CanNotCompact;
         self.history.can_expire(self.oldest_kept_ts(protected_ts, now))
+            || self.history.can_enforce_limit(protected_ts)
             || can_add_base
                 && self.history.has_old_base(self.last_ts(), earliest_ts(now), &self.config)
     }
@@ -179,6 +181,7 @@ impl Engine {
         self.history.end_flush(&mut flush, &self.manifest);
         let expired = self.history.expire(self.oldest_kept_ts(protected_ts, now));
         self.obsolete.extend(expired);
+        self.obsolete.extend(self.history.enforce_limit(protected_ts, &self.manifest));
         self.history.to_items(&flush)
     }
 
@@ -194,7 +197,11 @@ impl Engine {
         if is_empty || !self.keeps_history() {
             return None;
         }
-        let read = Box::new(self.history.read(query, &self.config)?);
+        let read = Box::new(self.history.read(
+            query,
+            self.memtable.mean_row_bytes() as usize,
+            &self.config,
+        )?);
         let ticket = self.new_ticket();
         Some(
             self.continue_history_read(ticket, read, disk, work)
@@ -229,12 +236,12 @@ impl Engine {
         work: &mut Work,
     ) -> Option<Result<Answer, Damaged>> {
         match read.advance(work) {
-            Ok(HistoryStep::Read(parts)) => {
+            Ok(Step::Read(parts)) => {
                 disk.read(ticket, parts, true);
                 self.history_reads.insert(ticket, read);
                 None
             }
-            Ok(HistoryStep::Done) => Some(Ok(read.into_answer(&self.bounds, work))),
+            Ok(Step::Done(())) => Some(Ok(read.into_answer(&self.bounds, work))),
             Err(damaged) => Some(Err(damaged)),
         }
     }
@@ -242,18 +249,4 @@ impl Engine {
 
 fn earliest_ts(now: Now) -> Timestamp {
     Timestamp::from_physical_us(now.wall.earliest_us)
-}
-
-/// Removes the writes of a transaction that a later one of the same key replaces. They could end up
-/// in different segments, where nothing shows which is the later one.
-fn keep_last_writes(writes: &mut Vec<AppliedWrite>) {
-    fn key_of(write: &AppliedWrite) -> Option<&Bytes> {
-        match write {
-            AppliedWrite::Key(_, key, _) => Some(key),
-            AppliedWrite::DeletedSpan(..) => None,
-        }
-    }
-    writes.reverse();
-    writes.sort_by(|one, other| key_of(one).cmp(&key_of(other)));
-    writes.dedup_by(|earlier, last| key_of(last).is_some() && key_of(earlier) == key_of(last));
 }

@@ -2,7 +2,6 @@
 
 use std::{collections::VecDeque, sync::Arc};
 
-use bytes::Bytes;
 use palisade_clock::Timestamp;
 use palisade_wire::{MAX_COUNT, WireError};
 
@@ -10,7 +9,11 @@ use super::{
     parts::{Base, Segment},
     writes::{Period, Writes},
 };
-use crate::{manifest::Manifest, memtable::AppliedWrite, sst::SsTable};
+use crate::{
+    manifest::Manifest,
+    memtable::{AppliedWrite, RecentWrite},
+    sst::SsTable,
+};
 
 /// The parts of a history, in the order of a record.
 #[derive(Debug, Default)]
@@ -39,25 +42,17 @@ impl HistoryBuilder {
 
     pub(crate) fn add_segment(&mut self, number: u64, period: [Timestamp; 2], table: Arc<SsTable>) {
         let [first_ts, last_ts] = period;
-        self.segments.push_back(Segment { number, period: Period { first_ts, last_ts }, table });
+        self.segments.push_back(Segment::new(number, Period { first_ts, last_ts }, table));
     }
 
     pub(crate) fn begin_open_segment(&mut self, number: u64) {
-        self.open = Writes::new(number);
+        self.open = Writes::new(number, 0);
     }
 
-    /// Adds a write of the open segment. Copies it: the item may be a part of a long record.
+    /// Adds a write of the open segment.
     pub(crate) fn add_write(&mut self, write: &AppliedWrite) {
-        let copy = |bytes: &Bytes| Bytes::copy_from_slice(bytes);
         self.newest_ts = self.newest_ts.max(write.ts());
-        self.open.add(match write {
-            AppliedWrite::Key(ts, key, value) => {
-                AppliedWrite::Key(*ts, copy(key), value.as_ref().map(copy))
-            }
-            AppliedWrite::DeletedSpan(ts, (begin, end)) => {
-                AppliedWrite::DeletedSpan(*ts, (copy(begin), end.as_ref().map(copy)))
-            }
-        });
+        self.open.add(RecentWrite::from(write).into());
     }
 
     /// Returns the highest timestamp of a base or of a write in the record.

@@ -7,12 +7,10 @@ use palisade_clock::Timestamp;
 
 use super::{
     parts::Segment,
-    writes::{Position, Writes},
+    writes::{SortedWrites, Writes},
 };
 use crate::{
     disk::Disk,
-    format::{put_write, write_bytes},
-    memtable::AppliedWrite,
     sst::{NoSlot, SsTableWriter, TableFormat},
 };
 
@@ -23,8 +21,8 @@ const WRITE_BYTES: usize = 64;
 #[derive(Debug)]
 pub(crate) struct HistoryFlush {
     /// The segments that are not written yet, and how far the first one is.
-    left: VecDeque<Arc<Writes>>,
-    position: Position,
+    left: VecDeque<Arc<SortedWrites>>,
+    position: usize,
     writer: SsTableWriter,
     written: Vec<Segment>,
     /// The number of the open segment, and its items.
@@ -35,14 +33,14 @@ pub(crate) struct HistoryFlush {
 
 impl HistoryFlush {
     pub(super) fn new(
-        sealed: VecDeque<Arc<Writes>>,
+        sealed: VecDeque<Arc<SortedWrites>>,
         open: &Writes,
         base_ts: Option<Timestamp>,
         format: TableFormat,
     ) -> Self {
         Self {
             left: sealed,
-            position: Position::default(),
+            position: 0,
             writer: SsTableWriter::new(format),
             written: Vec::new(),
             open: (open.number, open.to_items()),
@@ -64,29 +62,23 @@ impl HistoryFlush {
     pub(crate) fn advance(&mut self, max_bytes: usize, disk: &mut Disk) -> Result<usize, NoSlot> {
         let mut cost = 0;
         while let Some(segment) = self.left.front() {
-            let mut next = segment.from(&mut self.position);
-            loop {
+            for write in segment.after(self.position) {
                 if cost >= max_bytes {
                     return Ok(cost);
                 }
-                let Some(write) = next.next() else { break };
-                let key = match &write {
-                    AppliedWrite::Key(_, key, _) => &key[..],
-                    AppliedWrite::DeletedSpan(..) => &[],
-                };
-                let bytes = write_bytes(&write);
-                self.writer.push_item(key, (bytes, |out| put_write(out, &write)), disk)?;
-                cost += bytes + WRITE_BYTES;
+                let key = if write.is_span { &[] } else { write.key };
+                self.writer.push_item(key, (write.bytes(), |out| write.put(out)), disk)?;
+                cost += write.bytes() + WRITE_BYTES;
+                self.position += 1;
             }
-            drop(next);
-            let Writes { number, period, .. } = **segment;
+            let SortedWrites { number, period, .. } = **segment;
             for table in self.writer.finish(disk)?.iter() {
                 // Most segments are never read.
                 table.index.clear();
-                self.written.push(Segment { number, period, table: table.clone() });
+                self.written.push(Segment::new(number, period, table.clone()));
             }
             self.left.pop_front();
-            self.position = Position::default();
+            self.position = 0;
         }
         Ok(cost)
     }

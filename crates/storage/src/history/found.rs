@@ -3,21 +3,34 @@
 //! Segments may be taken in any order. A scan keeps only the first keys that it has seen: its
 //! window shrinks, and later segments are read only there.
 
-use std::collections::BTreeMap;
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BinaryHeap},
+    mem,
+    sync::Arc,
+};
 
 use bytes::Bytes;
 use palisade_base::Work;
 use palisade_clock::Timestamp;
 use palisade_wire::{MAX_PAGE_BYTES, Page, Row, ScanRequest, Span};
 
-use super::writes::{Period, Writes};
+use super::{
+    span_index::{SpanIndex, end_order},
+    writes::{Period, SortedWrites},
+};
 use crate::{
-    memtable::{AppliedWrite, KeyBounds, RecentWrite},
+    format::WriteRef,
+    memtable::{AppliedWrite, RecentWrite},
     read::{Answer, FoundValue, max_rows_of, page_of_writes, resume_of, span_of},
 };
 
 /// Keys that a scan keeps beyond the rows of its page. Some have no value.
 const SPARE_KEYS: usize = 32;
+
+/// After a window without a row, the next one has this many times the keys, up to a limit.
+const WINDOW_FACTOR: usize = 8;
+const MAX_WINDOW_KEYS: usize = 8192;
 
 /// A read at a timestamp.
 #[derive(Debug)]
@@ -42,7 +55,11 @@ pub(super) struct Found {
     up_to_ts: Timestamp,
     /// The newest version of each key. A watch has none.
     rows: BTreeMap<Bytes, (Timestamp, Option<Bytes>)>,
-    /// All writes for a watch, and the deletes of spans for other reads.
+    /// Limit on their number.
+    pub(super) max_keys: usize,
+    /// The range tombstones of the segments. A watch has none.
+    spans: Vec<Arc<SpanIndex>>,
+    /// The writes for a watch.
     writes: Vec<AppliedWrite>,
     /// Bytes of the keys and values.
     bytes: usize,
@@ -58,6 +75,8 @@ impl Found {
             Query::Span(scan, at_ts) => (span_of(&scan), Some(scan), at_ts),
         };
         Self {
+            max_keys: scan.as_ref().map_or(1, max_rows_of) + SPARE_KEYS,
+            spans: Vec::new(),
             at_ts,
             scan,
             window,
@@ -87,7 +106,7 @@ impl Found {
         self.scan.as_ref().is_some_and(|scan| scan.backward) && !self.is_watch()
     }
 
-    pub(super) fn max_rows(&self) -> usize {
+    fn max_rows(&self) -> usize {
         self.scan.as_ref().map_or(1, max_rows_of)
     }
 
@@ -125,54 +144,69 @@ impl Found {
         ts <= self.up_to_ts && self.after_ts().is_none_or(|after_ts| after_ts < ts)
     }
 
+    /// Returns true if a write may change the answer.
+    pub(super) fn wants(&self, write: WriteRef<'_>) -> bool {
+        self.is_wanted(write.ts) && (write.is_span || self.window.holds(write.key))
+    }
+
     /// Takes the writes of a segment in memory.
-    pub(super) fn take_all(&mut self, writes: &Writes) {
-        writes.spans().iter().for_each(|(ts, bounds)| self.take_span(*ts, bounds));
+    pub(super) fn take_all(&mut self, writes: &SortedWrites) {
+        self.take_spans(&writes.spans);
         let mut within = writes.within(&self.window);
-        while let Some((ts, key, value)) =
-            if self.is_backward() { within.next_back() } else { within.next() }
-            && self.window.holds(key)
+        while let Some(write) = if self.is_backward() { within.next_back() } else { within.next() }
+            && self.window.holds(write.key)
         {
-            self.take_key(ts, key, value);
+            self.take_key(write);
         }
     }
 
-    /// Takes the delete of a span. Copies it, as [`Found::take_key`] does.
-    pub(super) fn take_span(&mut self, ts: Timestamp, (begin, end): &KeyBounds) {
-        self.looked_at += 1;
-        let span = Span { begin: begin.clone(), end: end.clone() };
-        let within = span.within(&self.window.begin, self.window.end.as_deref());
-        if let Some(span) = within.filter(|_| self.is_wanted(ts)) {
-            let Span { begin, end } = span.detached();
-            self.writes.push(AppliedWrite::DeletedSpan(ts, (begin, end)));
+    /// Takes the range tombstones of a segment.
+    pub(super) fn take_spans(&mut self, spans: &Arc<SpanIndex>) {
+        if !self.is_watch() {
+            return self.spans.extend((spans.len() > 0).then(|| spans.clone()));
+        }
+        self.looked_at += spans.len();
+        for (ts, span) in spans.iter() {
+            if self.is_wanted(*ts)
+                && let Some(Span { begin, end }) =
+                    span.within(&self.window.begin, self.window.end.as_deref())
+            {
+                self.writes.push(AppliedWrite::DeletedSpan(*ts, (begin, end)));
+            }
+        }
+    }
+
+    /// Takes a row of the base, after all segments. A tombstone without a timestamp hides it.
+    pub(super) fn take_row(&mut self, ts: Timestamp, key: &[u8], value: &Bytes) {
+        if self.rows.get(key).is_none_or(|(known_ts, _)| *known_ts > Timestamp::ZERO) {
+            self.take_key(WriteRef::key(ts, key, Some(value)));
         }
     }
 
     /// Takes a version of a key. Copies it, because it may keep all that was read in memory.
-    pub(super) fn take_key(&mut self, ts: Timestamp, key: &[u8], value: Option<&Bytes>) {
+    pub(super) fn take_key(&mut self, write: WriteRef<'_>) {
         self.looked_at += 1;
-        let is_newest = || self.rows.get(key).is_none_or(|(newest_ts, _)| *newest_ts < ts);
-        if !(self.is_wanted(ts) && self.window.holds(key) && is_newest()) {
+        let WriteRef { ts, key, value, .. } = write;
+        if !self.wants(write) || self.rows.get(key).is_some_and(|(known_ts, _)| *known_ts >= ts) {
             return;
         }
-        let size =
-            |key: &[u8], value: &Option<Bytes>| key.len() + value.as_ref().map_or(0, Bytes::len);
-        let value = value.map(|value| Bytes::copy_from_slice(value));
+        let value = value.map(Bytes::copy_from_slice);
         self.bytes += size(key, &value);
         if self.is_watch() {
             return self.writes.push(AppliedWrite::Key(ts, Bytes::copy_from_slice(key), value));
         }
         let replaced = self.rows.insert(Bytes::copy_from_slice(key), (ts, value));
         self.bytes -= replaced.map_or(0, |(_, value)| size(key, &value));
-        while self.rows.len() > self.max_rows() + SPARE_KEYS
-            || self.bytes > MAX_PAGE_BYTES && self.rows.len() > 1
+        while self.rows.len() > self.max_keys || self.bytes > MAX_PAGE_BYTES && self.rows.len() > 1
         {
-            let last =
-                if self.is_backward() { self.rows.pop_first() } else { self.rows.pop_last() };
-            let (key, (_, value)) = last.expect("there are several");
-            self.bytes -= size(&key, &value);
-            self.cut_at(self.bound_before(key));
+            let last = self.last_key().expect("there are several").clone();
+            self.cut_at(self.bound_before(last));
         }
+    }
+
+    /// Returns the last key in the direction of the scan.
+    fn last_key(&self) -> Option<&Bytes> {
+        if self.is_backward() { self.rows.keys().next() } else { self.rows.keys().next_back() }
     }
 
     /// Returns the bound of a window that ends just before a key.
@@ -188,9 +222,61 @@ impl Found {
         } else {
             self.window.end = Some(bound);
         }
+        while self.last_key().is_some_and(|key| !self.window.holds(key)) {
+            let last =
+                if self.is_backward() { self.rows.pop_first() } else { self.rows.pop_last() };
+            self.bytes -= last.map_or(0, |(key, (_, value))| size(&key, &value));
+        }
     }
 
-    /// Returns the answer, once all segments and the base were read.
+    /// Returns a span without its first keys, as far as range tombstones above `rows_ts` hide them.
+    /// `None` if no key is left.
+    pub(super) fn skip_deleted(&mut self, mut span: Span, rows_ts: Timestamp) -> Option<Span> {
+        while !span.is_empty() {
+            self.looked_at += 1;
+            let Some(edge) =
+                (if self.is_backward() { span.end.clone() } else { Some(span.begin.clone()) })
+            else {
+                return Some(span);
+            };
+            let touching = self.spans.iter().flat_map(|spans| spans.touching(&edge, &edge));
+            let hiding =
+                touching.filter(|(ts, _)| rows_ts < *ts && *ts <= self.at_ts).map(|(_, it)| it);
+            if self.is_backward() {
+                let Some(begin) = hiding.map(|it| &it.begin).filter(|it| **it < edge).min() else {
+                    return Some(span);
+                };
+                span.end = Some(begin.clone());
+            } else {
+                let Some(furthest) =
+                    hiding.filter(|it| it.holds(&edge)).max_by_key(|it| end_order(it))
+                else {
+                    return Some(span);
+                };
+                span.begin = furthest.end.clone()?;
+            }
+        }
+        None
+    }
+
+    /// Ends the window, once all segments and the base were read. Returns true if it has no row,
+    /// and they must be read again for a larger one that follows it.
+    pub(super) fn next_window(&mut self) -> bool {
+        self.apply_spans();
+        let is_empty = self.is_cut && self.rows.values().all(|(_, value)| value.is_none());
+        let goes_on = is_empty && self.max_keys < MAX_WINDOW_KEYS;
+        let Some(scan) = self.scan.as_ref().filter(|_| goes_on) else { return false };
+        let (Span { begin, end }, all) = (self.window.clone(), span_of(scan));
+        self.window = match scan.backward {
+            true => Span { end: Some(begin), ..all },
+            false => Span { begin: end.expect("it was cut"), ..all },
+        };
+        self.max_keys = (WINDOW_FACTOR * self.max_keys).min(MAX_WINDOW_KEYS);
+        (self.rows, self.bytes, self.is_cut) = (BTreeMap::new(), 0, false);
+        true
+    }
+
+    /// Returns the answer, after the last window.
     pub(super) fn into_answer(mut self, range: &Span, work: &mut Work) -> Answer {
         let after_ts = self.after_ts();
         if let (Some(scan), Some(after_ts)) = (&self.scan, after_ts) {
@@ -205,13 +291,11 @@ impl Found {
                 work,
             ));
         }
-        self.delete_spans(work);
         let Some(scan) = self.scan.clone() else {
             let (version_ts, value) = self.rows.into_values().next().unwrap_or_default();
             return Answer::Value(FoundValue { version_ts, value });
         };
-        let all =
-            std::mem::take(&mut self.rows).into_iter().filter(|(key, _)| self.window.holds(key));
+        let all = mem::take(&mut self.rows).into_iter();
         let row = |(key, (version_ts, value)): (_, (_, Option<_>))| {
             Some(Row { key, version_ts, value: value? })
         };
@@ -231,17 +315,33 @@ impl Found {
         Answer::Page(Box::new(page))
     }
 
-    /// Deletes the rows that were written before a delete of their span.
-    fn delete_spans(&mut self, work: &mut Work) {
-        for write in &self.writes {
-            let AppliedWrite::DeletedSpan(deleted_ts, (begin, end)) = write else { continue };
-            let span = Span { begin: begin.clone(), end: end.clone() };
-            for (_, row) in self.rows.range_mut::<[u8], _>(span.bounds()) {
-                work.keys(1, 0);
-                if row.0 < *deleted_ts {
-                    *row = (*deleted_ts, None);
-                }
+    /// Deletes the rows that a later range tombstone hides.
+    fn apply_spans(&mut self) {
+        let indexes = mem::take(&mut self.spans);
+        let keys = self.rows.keys();
+        let Some((first, last)) = keys.clone().next().cloned().zip(keys.last().cloned()) else {
+            return;
+        };
+        let touching = indexes.iter().flat_map(|spans| spans.touching(&first, &last));
+        let mut spans: Vec<_> = touching.filter(|(ts, _)| *ts <= self.at_ts).collect();
+        spans.sort_by_key(|(_, span)| Reverse(&span.begin));
+        self.looked_at += spans.len();
+        // Those that have begun, the latest on top.
+        let mut begun = BinaryHeap::new();
+        for (key, row) in &mut self.rows {
+            while let Some((ts, span)) = spans.pop_if(|(_, span)| span.begin <= *key) {
+                begun.push((*ts, span.end.as_ref()));
+            }
+            while begun.peek().is_some_and(|(_, end)| end.is_some_and(|end| end <= key)) {
+                begun.pop();
+            }
+            if let Some((ts, _)) = begun.peek().filter(|(ts, _)| *ts > row.0) {
+                *row = (*ts, None);
             }
         }
     }
+}
+
+fn size(key: &[u8], value: &Option<Bytes>) -> usize {
+    key.len() + value.as_ref().map_or(0, Bytes::len)
 }

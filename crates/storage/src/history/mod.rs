@@ -24,33 +24,48 @@ mod flush;
 mod found;
 mod parts;
 mod read;
+mod segment_read;
+mod span_index;
+mod spill;
+mod write_log;
 mod writes;
 
 pub(crate) use builder::HistoryBuilder;
 pub(crate) use flush::HistoryFlush;
 pub use found::Query;
-pub(crate) use read::{HistoryRead, HistoryStep};
+pub(crate) use read::HistoryRead;
+pub(crate) use spill::Readers;
 
-use std::{collections::VecDeque, mem, sync::Arc};
+use std::{collections::VecDeque, sync::Arc};
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
 
 use crate::{
-    config::EngineConfig, disk::Slot, manifest::Manifest, memtable::AppliedWrite, sst::SsTable,
+    config::EngineConfig, disk::Slot, format::WriteRef, manifest::Manifest, memtable::Memtable,
+    sst::SsTable,
 };
 use found::Found;
-use parts::{Base, Segment, segment_items};
+use parts::{Base, Segment, SlotSet, segment_items};
 use read::Source;
-use writes::Writes;
+use spill::Spill;
+use write_log::WriteLog;
+use writes::{Period, Writes};
 
 /// Between two bases lie the segments of this many times `flush_bytes`. A read may look at
 /// each of them.
-const CHECKPOINTS_PER_BASE: u64 = 8;
+const FLUSHES_PER_BASE: u64 = 8;
 
 /// Time after which a base is due if few writes have followed the last one, in microseconds: at
 /// least this, and the retention.
 const LEAST_BASE_US: u64 = 10_000_000;
+
+/// With a limit on its SSTables, the segments between two bases take at most this part of it. A
+/// base may keep three times as many.
+const BASE_PART: usize = 16;
+
+/// The owner of an engine may round the timestamp of a reader down by this, in microseconds.
+pub const READER_ROUNDING_US: u64 = 100_000;
 
 /// Segments that one page of a watch reads, about.
 const WATCH_SEGMENTS: usize = 64;
@@ -62,20 +77,32 @@ pub(crate) struct History {
     bases: VecDeque<Base>,
     /// Those in SSTables, the oldest first.
     segments: VecDeque<Segment>,
-    /// The segments after them, which the next flush writes to SSTables.
-    sealed: VecDeque<Arc<Writes>>,
-    /// The last segment.
-    open: Writes,
-    /// Segments whose memory is freed one by one.
-    released: Vec<Arc<Writes>>,
-    /// Memory of the sealed and the released segments, in bytes.
-    sealed_bytes: u64,
+    /// The segments after them.
+    log: WriteLog,
+    /// True if it exists only for old readers. It is then in no record.
+    is_volatile: bool,
+    /// Set while the memtable has writes that the history lacks.
+    spill: Option<Spill>,
+    pin: Option<Box<Pin>>,
+    /// Number of SSTables that the last manifest does not have, and its limit if there is one.
+    own_tables: usize,
+    max_own_tables: Option<usize>,
     /// The SSTables of all bases and segments, each once.
     tables: Vec<Arc<SsTable>>,
     /// Bytes that naming them takes.
     record_bytes: u64,
     /// What the next flush drops although it is within the retention.
     pub(crate) cut: Option<Cut>,
+}
+
+/// What the oldest reader needs of a history that has lost its beginning. It is in no record.
+#[derive(Debug)]
+struct Pin {
+    base: Base,
+    /// The segments with all writes from the base up to `until_ts`.
+    sources: Vec<Source>,
+    until_ts: Timestamp,
+    tables: Vec<Arc<SsTable>>,
 }
 
 /// Why a history must lose versions.
@@ -95,11 +122,74 @@ impl History {
     }
 
     /// Returns the history that a record holds.
-    pub(crate) fn from_builder(builder: HistoryBuilder) -> Self {
+    pub(crate) fn from_builder(builder: HistoryBuilder, manifest: &Manifest) -> Self {
         let (bases, segments, open) = builder.finish();
-        let mut history = Self { bases, segments, open, ..Self::default() };
+        let mut history = Self { bases, segments, log: WriteLog::new(open), ..Self::default() };
+        history.list_tables();
+        history.count_own_tables(manifest);
+        history
+    }
+
+    /// Returns a volatile history that reaches back to the horizon once its spill has ended.
+    /// `readable` is the manifest that reads use.
+    pub(crate) fn for_readers(
+        memtable: &Memtable,
+        readable: &Manifest,
+        config: &EngineConfig,
+    ) -> Self {
+        let base = Base::new(memtable.horizon_ts(), 0, readable.clone(), None);
+        let bases = VecDeque::from([Base { rows_ts: memtable.tables_ts(), ..base }]);
+        let mut history = Self { bases, is_volatile: true, ..Self::default() };
+        history.spill = Some(Spill::begin(memtable, &mut history.log, config));
         history.list_tables();
         history
+    }
+
+    #[inline]
+    pub(crate) fn is_volatile(&self) -> bool {
+        self.is_volatile
+    }
+
+    #[inline]
+    pub(crate) fn is_spilling(&self) -> bool {
+        self.spill.is_some()
+    }
+
+    /// Continues the spill: see [`Spill::advance`]. Returns true if this has ended it.
+    pub(crate) fn advance_spill(
+        &mut self,
+        memtable: &Memtable,
+        bytes: usize,
+        config: &EngineConfig,
+    ) -> bool {
+        self.spill.take_if(|spill| spill.advance(memtable, &mut self.log, bytes, config)).is_some()
+    }
+
+    /// Adds the next write of the log.
+    #[inline]
+    pub(crate) fn record(&mut self, write: WriteRef<'_>) {
+        // The outcome of a transaction that was prepared for that long.
+        self.pin.take_if(|pin| write.ts <= pin.until_ts);
+        if !self.spill.as_mut().is_some_and(|spill| spill.takes_over(write)) {
+            self.log.add(write);
+        }
+    }
+
+    /// Ends the writes of a transaction.
+    #[inline]
+    pub(crate) fn end_transaction(&mut self, config: &EngineConfig) {
+        self.log.end_transaction(config);
+    }
+
+    /// Returns at most how many bytes the history takes in the record of a flush.
+    pub(crate) fn record_bytes(&self, config: &EngineConfig) -> u64 {
+        let open_bytes = config.format.inline_bytes.min(self.log.open().bytes() as u64);
+        if self.is_volatile { 0 } else { self.record_bytes + open_bytes }
+    }
+
+    /// Returns how much memory the writes take that are in no SSTable, in bytes, about.
+    pub(crate) fn memory_bytes(&self) -> u64 {
+        self.log.bytes() + self.log.bytes() / 8
     }
 
     /// Returns the lowest timestamp that can be read, or `None` if there is no base yet.
@@ -112,42 +202,6 @@ impl History {
         &self.tables
     }
 
-    /// Returns at most how many bytes the history takes in the record of a flush.
-    pub(crate) fn record_bytes(&self, config: &EngineConfig) -> u64 {
-        self.record_bytes + self.open.bytes().min(config.format.inline_bytes)
-    }
-
-    /// Returns how much memory the writes take that are in no SSTable, in bytes, about.
-    pub(crate) fn memory_bytes(&self) -> u64 {
-        self.sealed_bytes + self.open.memory_bytes()
-    }
-
-    /// Adds the next write of the log.
-    pub(crate) fn record(&mut self, write: AppliedWrite, config: &EngineConfig) {
-        // The rest of a slot is for the index, and for what blocks leave unused.
-        if !self.open.has_room(&write, config.format.table_bytes as u64 / 16 * 15) {
-            self.seal();
-        }
-        self.open.add(write);
-    }
-
-    fn seal(&mut self) {
-        let next = Writes::new(self.open.number + 1);
-        self.sealed_bytes += self.open.memory_bytes();
-        self.sealed.push_back(Arc::new(mem::replace(&mut self.open, next)));
-        self.free_released();
-    }
-
-    /// Returns true if [`History::free_released`] has something to do.
-    pub(crate) fn has_released(&self) -> bool {
-        !self.released.is_empty()
-    }
-
-    /// Frees the memory of one segment that is no longer needed. All at once would take long.
-    pub(crate) fn free_released(&mut self) {
-        self.sealed_bytes -= self.released.pop().map_or(0, |writes| writes.memory_bytes());
-    }
-
     /// Returns true if the next flush should be a base, of a state whose last commit has the
     /// timestamp `last_ts`.
     pub(crate) fn needs_base(
@@ -156,9 +210,10 @@ impl History {
         now_ts: Timestamp,
         config: &EngineConfig,
     ) -> bool {
-        let base_bytes = config.flush_bytes.saturating_mul(CHECKPOINTS_PER_BASE);
-        let segments = (base_bytes / config.format.table_bytes as u64).max(1);
-        self.bases.back().is_none_or(|last| self.open.number - last.first_segment >= segments)
+        let base_bytes = config.flush_bytes.saturating_mul(FLUSHES_PER_BASE);
+        let most_segments = self.max_own_tables.map_or(u64::MAX, |max| (max / BASE_PART) as u64);
+        let segments = (base_bytes / config.format.table_bytes as u64).min(most_segments).max(1);
+        self.bases.back().is_none_or(|last| self.log.open().number - last.first_segment >= segments)
             || self.has_old_base(last_ts, now_ts, config)
     }
 
@@ -185,8 +240,8 @@ impl History {
             return 0;
         }
         // With long keys or large values, a segment may need a second SSTable.
-        let has_many = self.open.bytes() > config.format.inline_bytes;
-        2 * (self.sealed.len() as u64 + u64::from(has_many))
+        let has_many = self.log.open().bytes() as u64 > config.format.inline_bytes;
+        2 * (self.log.sealed().len() as u64 + u64::from(has_many))
     }
 
     /// Begins to write the history as it is now. `base_ts` is the timestamp of the flush, if
@@ -199,20 +254,21 @@ impl History {
         if self.bases.is_empty() {
             // No base will lack these writes.
             self.clear();
-        } else if self.open.bytes() > config.format.inline_bytes {
-            self.seal();
+        } else if self.log.open().bytes() as u64 > config.format.inline_bytes {
+            self.log.seal(0);
         }
-        HistoryFlush::new(self.sealed.clone(), &self.open, base_ts, config.format)
+        HistoryFlush::new(self.log.sealed().clone(), self.log.open(), base_ts, config.format)
     }
 
     /// Takes in a flush whose SSTables are durable. `state` is its manifest.
     pub(crate) fn end_flush(&mut self, flush: &mut HistoryFlush, state: &Manifest) {
         let (segments, base_ts) = flush.take_written();
         self.segments.extend(segments);
-        let is_written = |writes: &mut Arc<Writes>| writes.number < flush.open_number();
-        while let Some(writes) = self.sealed.pop_front_if(is_written) {
-            self.released.push(writes);
-        }
+        self.log.release_below(flush.open_number());
+        // This bounds the memory of the range tombstones that reads have decoded.
+        let decoded =
+            self.segments.iter_mut().filter(|it| it.has_spans() && it.spans.get().is_some());
+        decoded.for_each(|segment| segment.spans = Arc::default());
         if let Some(at_ts) = base_ts {
             let last = self.bases.back();
             let tables = last.map_or_else(|| state.clone(), |last| state.sharing(&last.tables));
@@ -228,12 +284,12 @@ impl History {
 
     /// Returns the items of a history that has no sealed segments.
     pub(crate) fn to_all_items(&self) -> Vec<Bytes> {
-        assert!(self.sealed.is_empty(), "a record leaves out segments");
-        self.items_with(self.open.to_items())
+        assert!(self.log.sealed().is_empty(), "a record leaves out segments");
+        self.items_with(self.log.open().to_items())
     }
 
     fn items_with(&self, open: Vec<Bytes>) -> Vec<Bytes> {
-        if self.bases.is_empty() {
+        if self.bases.is_empty() || self.is_volatile {
             return Vec::new();
         }
         let bases = self.bases.iter().flat_map(|base| base.items.iter().cloned());
@@ -246,23 +302,87 @@ impl History {
         self.drop_bases(needed.saturating_sub(1))
     }
 
-    /// Drops the oldest eighth of the bases, or everything if there is one. Returns the slots that
-    /// may be unused now.
-    pub(crate) fn shorten(&mut self) -> Vec<Arc<Slot>> {
-        match self.bases.len() {
-            0 | 1 => self.clear(),
-            bases => self.drop_bases((bases - 1).div_ceil(8)),
-        }
+    /// Returns the number of SSTables that the last manifest does not have.
+    pub(crate) fn own_tables(&self) -> usize {
+        self.own_tables
     }
 
-    /// Returns true if there are segments in SSTables, or several bases.
-    pub(crate) fn has_more_than_a_base(&self) -> bool {
-        !self.segments.is_empty() || self.bases.len() > 1
+    fn count_own_tables(&mut self, manifest: &Manifest) {
+        let current = SlotSet::of(manifest.tables());
+        self.own_tables = self.tables.iter().filter(|table| !current.contains(table)).count();
+    }
+
+    /// Sets the limit of [`History::own_tables`].
+    pub(crate) fn set_limit(&mut self, max_tables: usize) {
+        self.max_own_tables = Some(max_tables);
+    }
+
+    /// Returns true if [`History::enforce_limit`] would drop something.
+    pub(crate) fn can_enforce_limit(&self, readers_ts: Timestamp) -> bool {
+        self.max_own_tables.is_some_and(|max| self.own_tables > max) && self.can_expire(readers_ts)
+    }
+
+    /// Drops the oldest bases beyond the limit, unless a read at `readers_ts` needs them. Returns
+    /// the slots that may be unused now.
+    pub(crate) fn enforce_limit(
+        &mut self,
+        readers_ts: Timestamp,
+        manifest: &Manifest,
+    ) -> Vec<Arc<Slot>> {
+        let mut slots = None;
+        self.count_own_tables(manifest);
+        while self.can_enforce_limit(readers_ts) {
+            let unused = self.bases.partition_point(|base| base.at_ts <= readers_ts) - 1;
+            let all = self.drop_bases(unused.div_ceil(8));
+            slots.get_or_insert(all);
+            self.count_own_tables(manifest);
+        }
+        slots.unwrap_or_default()
+    }
+
+    /// Drops the oldest eighth of the bases, or everything if there is one. Until then, the state
+    /// at `reader_ts` stays readable. Returns the slots that may be unused now.
+    pub(crate) fn shorten(&mut self, reader_ts: Timestamp) -> Vec<Arc<Slot>> {
+        if self.bases.len() <= 1 {
+            return self.clear();
+        }
+        let count = (self.bases.len() - 1).div_ceil(8);
+        let until_ts = reader_ts.saturating_add_us(READER_ROUNDING_US);
+        if self.pin.is_none()
+            && reader_ts < self.bases[count].at_ts
+            && self.bases[0].at_ts <= until_ts
+        {
+            let base = self.base_of(reader_ts).unwrap_or(&self.bases[0]).clone();
+            let sources = self.sources(&base, |it| it.first_ts <= until_ts, |it| it.ts <= until_ts);
+            let tables = sources
+                .iter()
+                .filter_map(Source::table)
+                .chain(base.tables.tables())
+                .cloned()
+                .collect();
+            self.pin = Some(Box::new(Pin { base, sources, until_ts, tables }));
+        }
+        self.drop_bases(count)
+    }
+
+    /// Returns the SSTables that [`History::shorten`] has kept for a reader.
+    pub(crate) fn pinned_tables(&self) -> &[Arc<SsTable>] {
+        self.pin.as_ref().map_or(&[], |pin| &pin.tables)
+    }
+
+    /// Drops them if no reader is below `readers_ts`, and none above needs them.
+    pub(crate) fn release_pin(&mut self, readers_ts: Timestamp) {
+        self.pin.take_if(|pin| pin.until_ts <= readers_ts);
     }
 
     /// Returns true if a slot holds one of the SSTables.
     pub(crate) fn has_slot(&self, number: u32) -> bool {
         self.tables.iter().any(|table| table.slot.number() == number)
+    }
+
+    /// Returns true if there are segments in SSTables, or several bases.
+    pub(crate) fn has_more_than_a_base(&self) -> bool {
+        !self.segments.is_empty() || self.bases.len() > 1
     }
 
     fn drop_bases(&mut self, count: usize) -> Vec<Arc<Slot>> {
@@ -282,9 +402,9 @@ impl History {
     /// Drops everything. The history begins again with the next base. Returns its slots.
     pub(crate) fn clear(&mut self) -> Vec<Arc<Slot>> {
         let slots = self.slots();
-        self.released.extend(self.sealed.drain(..));
+        (self.spill, self.pin, self.own_tables) = (None, None, 0);
         (self.bases, self.segments) = Default::default();
-        self.open = Writes::new(self.open.number + 1);
+        self.log = WriteLog::new(Writes::new(self.log.open().number + 1, 0));
         self.list_tables();
         slots
     }
@@ -301,28 +421,58 @@ impl History {
         self.record_bytes = of_bases.chain(self.segments.iter().map(Segment::record_bytes)).sum();
     }
 
-    /// Begins a read, or returns `None` if the history does not reach back so far. All writes up to
-    /// the timestamp of the read must have been recorded.
-    pub(crate) fn read(&self, query: Query, config: &EngineConfig) -> Option<HistoryRead> {
-        let mut found = Found::new(query);
-        let later = self.bases.partition_point(|base| base.at_ts <= found.oldest_ts());
-        let base = self.bases.get(later.checked_sub(1)?)?;
+    /// Returns the last base that is not above a timestamp.
+    fn base_of(&self, ts: Timestamp) -> Option<&Base> {
+        self.bases.get(self.bases.partition_point(|base| base.at_ts <= ts).checked_sub(1)?)
+    }
+
+    /// Returns the needed segments after a base, the oldest first. Copies the wanted writes of the
+    /// open one.
+    fn sources(
+        &self,
+        base: &Base,
+        is_needed: impl Fn(Period) -> bool,
+        is_wanted: impl Fn(WriteRef<'_>) -> bool,
+    ) -> Vec<Source> {
         let first = self.segments.partition_point(|segment| segment.number < base.first_segment);
-        let in_tables = self.segments.range(first..).filter(|segment| found.needs(segment.period));
-        let sealed = self.sealed.iter().filter(|writes| found.needs(writes.period));
-        let sources =
-            in_tables.cloned().map(Source::SsTable).chain(sealed.cloned().map(Source::Memory));
-        let mut sources: VecDeque<_> = sources.collect();
-        if let Some(last) = sources.get(WATCH_SEGMENTS) {
-            found.end_watch_at(last.period().last_ts);
+        let in_tables = self.segments.range(first..).filter(|segment| is_needed(segment.period));
+        let sealed = self.log.sealed().iter().filter(|writes| is_needed(writes.period)).cloned();
+        let open =
+            is_needed(self.log.open().period).then(|| Arc::new(self.log.open().select(is_wanted)));
+        in_tables
+            .cloned()
+            .map(Source::SsTable)
+            .chain(sealed.chain(open).map(Source::Memory))
+            .collect()
+    }
+
+    /// Begins a read, or returns `None` if the history does not reach back so far. All writes up to
+    /// the timestamp of the read must have been recorded. `row_bytes` is the mean size of a row.
+    pub(crate) fn read(
+        &self,
+        query: Query,
+        row_bytes: usize,
+        config: &EngineConfig,
+    ) -> Option<HistoryRead> {
+        let mut found = Found::new(query);
+        let (base, mut sources) = match self.base_of(found.oldest_ts()) {
+            _ if self.is_spilling() => return None,
+            Some(base) => (base, self.sources(base, |it| found.needs(it), |it| found.wants(it))),
+            None if found.is_watch() => return None,
+            None => {
+                let has_it =
+                    |pin: &&Pin| (pin.base.at_ts..=pin.until_ts).contains(&found.oldest_ts());
+                let pin = self.pin.as_deref().filter(has_it)?;
+                (&pin.base, pin.sources.clone())
+            }
+        };
+        if let Some(Source::SsTable(last)) = sources.get(WATCH_SEGMENTS) {
+            found.end_watch_at(last.period.last_ts);
         }
         if !found.is_watch() {
             // The newest first, because these make older ones unnecessary.
-            sources.make_contiguous().reverse();
+            sources.reverse();
         }
-        if found.needs(self.open.period) {
-            found.take_all(&self.open);
-        }
-        Some(HistoryRead::new(found, sources, base.tables.clone(), config.planted))
+        Some(HistoryRead::new(found, sources, base, row_bytes, config.planted))
     }
 }

@@ -1,38 +1,43 @@
-//! Reads the history: one segment after the other, then the base.
+//! Reads the history: the segments, then the base.
 //!
-//! Nothing that a read uses changes, and the slots of its SSTables stay in use until it ends.
+//! The first segments shrink the window of a scan, or end the search for a key. So few are read at
+//! once at first, and then more and more. Nothing that a read uses changes, and the slots of its
+//! SSTables stay in use until it ends.
 
-use std::{collections::VecDeque, mem, ops::Range, sync::Arc};
+use std::{mem, sync::Arc};
 
 use bytes::Bytes;
 use palisade_base::{Planted, Work};
-use palisade_wire::Span;
+use palisade_clock::Timestamp;
+use palisade_wire::{MAX_PAGE_BYTES, Span};
 
 use super::{
     found::Found,
-    parts::Segment,
-    writes::{Period, Writes},
+    parts::{Base, Segment},
+    segment_read::SegmentRead,
+    writes::{Period, SortedWrites},
 };
 use crate::{
     disk::Part,
     fault::StorageFault,
-    format::Item,
     manifest::Manifest,
-    memtable::AppliedWrite,
     read::{Answer, Load, Loaded, Step, Wanted},
-    sst::{Damaged, SsTableIndex, UNREADABLE},
+    sst::{Damaged, SsTable},
 };
 
 /// Loads from the base after which a page ends, although it may have no row.
 const MAX_BASE_LOADS: usize = 32;
 
-/// Bytes that are loaded from each run of the base for each row of a page, about.
-const BYTES_PER_ROW: u64 = 128;
+/// Segments that are read at once, at most.
+const MAX_BATCH: usize = 32;
+
+/// The size of a row that a scan assumes, at least, in bytes.
+const LEAST_ROW_BYTES: usize = 32;
 
 /// A segment that a read may need.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) enum Source {
-    Memory(Arc<Writes>),
+    Memory(Arc<SortedWrites>),
     SsTable(Segment),
 }
 
@@ -40,34 +45,28 @@ pub(super) enum Source {
 #[derive(Debug)]
 pub(crate) struct HistoryRead {
     found: Found,
-    /// The segments that are left, the next one first.
-    sources: VecDeque<Source>,
+    /// The segments in the order in which they are read, and the index of the next one.
+    sources: Vec<Source>,
+    next_source: usize,
+    /// The segments that are being read, and how many of their parts are pending.
+    batch: Vec<SegmentRead>,
+    pending_parts: usize,
+    /// Number of SSTables of segments that this window has begun to read.
+    segment_reads: usize,
     base: Arc<Manifest>,
-    stage: Stage,
+    /// See [`Base::rows_ts`].
+    rows_ts: Timestamp,
+    base_load: Option<Load>,
     base_loads: usize,
+    row_bytes: usize,
     planted: Planted<StorageFault>,
 }
 
-#[derive(Debug)]
-enum Stage {
-    NextSegment,
-    /// The index of the segment is being read.
-    Index(Segment),
-    /// These blocks of the segment are left. The last ones are being read.
-    Blocks(Segment, Arc<SsTableIndex>, Vec<Range<usize>>),
-    Base(Box<Load>),
-}
-
-/// What a read does next.
-#[derive(Debug)]
-pub(crate) enum HistoryStep {
-    /// It waits for these parts.
-    Read(Vec<Part>),
-    /// [`HistoryRead::into_answer`] returns the answer.
-    Done,
-}
-
 impl Source {
+    pub(super) fn table(&self) -> Option<&Arc<SsTable>> {
+        if let Self::SsTable(segment) = self { Some(&segment.table) } else { None }
+    }
+
     pub(super) fn period(&self) -> Period {
         match self {
             Self::Memory(writes) => writes.period,
@@ -77,13 +76,28 @@ impl Source {
 }
 
 impl HistoryRead {
+    /// Begins a read. `row_bytes` is the mean size of a row.
     pub(super) fn new(
         found: Found,
-        sources: VecDeque<Source>,
-        base: Arc<Manifest>,
+        sources: Vec<Source>,
+        base: &Base,
+        row_bytes: usize,
         planted: Planted<StorageFault>,
     ) -> Self {
-        Self { found, sources, base, stage: Stage::NextSegment, base_loads: 0, planted }
+        Self {
+            found,
+            sources,
+            next_source: 0,
+            batch: Vec::new(),
+            pending_parts: 0,
+            segment_reads: 0,
+            base: base.tables.clone(),
+            rows_ts: base.rows_ts,
+            base_load: None,
+            base_loads: 0,
+            row_bytes: row_bytes.max(LEAST_ROW_BYTES),
+            planted,
+        }
     }
 
     /// Continues, at first and when all parts were read.
@@ -91,122 +105,106 @@ impl HistoryRead {
     /// # Errors
     ///
     /// [`Damaged`] if the checksum of a block is wrong.
-    pub(crate) fn advance(&mut self, work: &mut Work) -> Result<HistoryStep, Damaged> {
+    pub(crate) fn advance(&mut self, work: &mut Work) -> Result<Step<()>, Damaged> {
         let step = self.next_step();
         work.keys(mem::take(&mut self.found.looked_at), 0);
         step
     }
 
-    fn next_step(&mut self) -> Result<HistoryStep, Damaged> {
+    fn next_step(&mut self) -> Result<Step<()>, Damaged> {
         loop {
-            let part = match &mut self.stage {
-                Stage::NextSegment => {
-                    match self.sources.pop_front() {
-                        Some(source) => self.begin_segment(source),
-                        None if self.found.needs_base() => {
-                            self.load_base(self.found.window.clone());
-                        }
-                        None => return Ok(HistoryStep::Done),
-                    }
-                    continue;
+            if let Some(load) = &mut self.base_load {
+                match load.advance()? {
+                    Step::Read(parts) => return Ok(Step::Read(parts)),
+                    Step::Done(loaded) => self.base_load = self.take_loaded(&loaded),
                 }
-                Stage::Index(segment) => segment.table.index_part(0),
-                Stage::Blocks(segment, index, left) => match left.last() {
-                    Some(blocks) => segment.table.blocks_part(0, index, blocks),
-                    None => {
-                        self.found.end_segment(segment.period);
-                        self.stage = Stage::NextSegment;
-                        continue;
-                    }
-                },
-                Stage::Base(load) => match load.advance()? {
-                    Step::Read(parts) => return Ok(HistoryStep::Read(parts)),
-                    Step::Done(loaded) if self.take_loaded(&loaded) => {
-                        return Ok(HistoryStep::Done);
-                    }
-                    Step::Done(_) => continue,
-                },
-            };
-            return Ok(HistoryStep::Read(vec![part]));
-        }
-    }
-
-    fn begin_segment(&mut self, source: Source) {
-        match source {
-            source if !self.found.needs(source.period()) => {}
-            Source::Memory(writes) => {
-                self.found.take_all(&writes);
-                self.found.end_segment(writes.period);
+            } else if let Some(parts) = self.next_parts() {
+                return Ok(Step::Read(parts));
+            } else if self.found.needs_base() {
+                self.base_load = self.load_base(self.found.window.clone());
             }
-            Source::SsTable(segment) if !segment.has_spans() && !self.overlaps(&segment) => {}
-            Source::SsTable(segment) => match segment.table.index.get() {
-                Some(index) => self.choose_blocks(segment, index),
-                None => self.stage = Stage::Index(segment),
-            },
+            if self.base_load.is_none() {
+                if !self.found.next_window() {
+                    return Ok(Step::Done(()));
+                }
+                (self.next_source, self.segment_reads, self.base_loads) = (0, 0, 0);
+            }
         }
     }
 
-    /// Returns true if a segment may have keys of the window.
-    fn overlaps(&self, Segment { table, .. }: &Segment) -> bool {
-        let Span { begin, end } = &self.found.window;
-        *begin <= table.last_key && end.as_ref().is_none_or(|end| table.first_key < *end)
+    /// Returns about how many bytes of one SSTable fill the window.
+    fn window_bytes(&self) -> usize {
+        (self.found.max_keys * self.row_bytes).min(MAX_PAGE_BYTES)
     }
 
-    fn choose_blocks(&mut self, segment: Segment, index: Arc<SsTableIndex>) {
-        let Span { begin, end } = &self.found.window;
-        let mut left = Vec::new();
-        if self.overlaps(&segment) && self.found.key().is_none_or(|key| index.may_contain(key)) {
-            let last = end.as_ref().map_or(index.blocks(), |end| index.blocks_before(end));
-            left.push(index.block_of(begin)..last);
-            left.retain(|blocks| !blocks.is_empty());
+    /// Returns the next parts of segments, or `None` after the last segment.
+    fn next_parts(&mut self) -> Option<Vec<Part>> {
+        let (mut parts, max_bytes) = (Vec::new(), self.window_bytes());
+        let mut request = |read: &mut SegmentRead, found: &mut Found| {
+            let part = read.next_part(parts.len() as u32, found, max_bytes);
+            parts.extend(part);
+            part.is_some()
+        };
+        self.batch.retain_mut(|read| request(read, &mut self.found));
+        // A watch reads whole segments, and one usually fills its page.
+        let ended = if self.found.is_watch() { 0 } else { self.segment_reads - self.batch.len() };
+        while self.batch.len() < ended.clamp(1, MAX_BATCH)
+            && let Some(source) = self.sources.get(self.next_source)
+        {
+            self.next_source += 1;
+            match source {
+                _ if !self.found.needs(source.period()) => {}
+                Source::Memory(writes) => {
+                    self.found.take_all(writes);
+                    self.found.end_segment(writes.period);
+                }
+                Source::SsTable(segment) => {
+                    let mut read = SegmentRead::new(segment.clone(), self.planted);
+                    if request(&mut read, &mut self.found) {
+                        self.batch.push(read);
+                        self.segment_reads += 1;
+                    }
+                }
+            }
         }
-        let has_spans = segment.has_spans() && !self.planted.is(StorageFault::IgnorePastSpans);
-        if has_spans && left.first().is_none_or(|blocks| blocks.start > 0) {
-            left.push(0..1);
-        }
-        self.stage = Stage::Blocks(segment, index, left);
+        self.pending_parts = parts.len();
+        (!parts.is_empty()).then_some(parts)
     }
 
-    fn load_base(&mut self, Span { begin, end }: Span) {
+    /// Returns the load of the first rows of a span, or `None` if range tombstones hide all of it.
+    fn load_base(&mut self, span: Span) -> Option<Load> {
         let wanted = match self.found.key() {
             Some(key) => Wanted::Key(key.clone()),
             None => {
-                let bytes = BYTES_PER_ROW * self.found.max_rows() as u64;
-                Wanted::Span { begin, end, backward: self.found.is_backward(), bytes }
+                let Span { begin, end } = self.found.skip_deleted(span, self.rows_ts)?;
+                let (backward, bytes) = (self.found.is_backward(), self.window_bytes() as u64);
+                Wanted::Span { begin, end, backward, bytes }
             }
         };
         self.base_loads += 1;
-        self.stage = Stage::Base(Box::new(Load::new(self.base.clone(), wanted, self.planted)));
+        Some(Load::new(self.base.clone(), wanted, self.planted))
     }
 
-    /// Takes rows of the base. Returns true if they are the last ones, or loads the next.
-    fn take_loaded(&mut self, loaded: &Loaded) -> bool {
+    /// Takes rows of the base. Returns the next load, unless they are the last ones of the window.
+    fn take_loaded(&mut self, loaded: &Loaded) -> Option<Load> {
         let (begin, end, rows) = match loaded {
             Loaded::Key { key, row } => {
-                row.iter().for_each(|(ts, value)| self.found.take_key(*ts, key, Some(value)));
-                return true;
+                row.iter().for_each(|(ts, value)| self.found.take_row(*ts, key, value));
+                return None;
             }
             Loaded::Span { begin, end, rows } => (begin, end, rows),
         };
-        rows.iter().for_each(|(key, ts, value)| self.found.take_key(*ts, key, Some(value)));
-        let Span { begin: first, end: last } = self.found.window.clone();
-        let (bound, rest) = if self.found.is_backward() {
-            let bound = Some(begin.clone()).filter(|begin| first < *begin);
-            (bound, Span { begin: first, end: Some(begin.clone()) })
-        } else {
-            let is_within = |end: &Bytes| last.as_ref().is_none_or(|last| end < last);
-            let bound = end.clone().filter(is_within);
-            (bound, Span { begin: end.clone().unwrap_or_default(), end: last })
+        rows.iter().for_each(|(key, ts, value)| self.found.take_row(*ts, key, value));
+        let window = self.found.window.clone();
+        let (bound, rest) = match self.found.is_backward() {
+            true => (begin, Span { end: Some(begin.clone()), ..window }),
+            false => (end.as_ref()?, Span { begin: end.clone()?, ..window }),
         };
-        match bound {
-            Some(bound) if self.base_loads >= MAX_BASE_LOADS => self.found.cut_at(bound),
-            Some(_) => {
-                self.load_base(rest);
-                return false;
-            }
-            None => {}
+        if !rest.is_empty() && self.base_loads >= MAX_BASE_LOADS {
+            self.found.cut_at(bound.clone());
+            return None;
         }
-        true
+        self.load_base(rest)
     }
 
     /// Takes in a part that was read, or `None` if the disk can't read it. Returns true once all
@@ -216,33 +214,12 @@ impl HistoryRead {
     ///
     /// [`Damaged`] if it can't be read, or if a checksum is wrong.
     pub(crate) fn read(&mut self, table: u32, read: Option<Bytes>) -> Result<bool, Damaged> {
-        match &mut self.stage {
-            Stage::NextSegment => unreachable!("nothing was requested"),
-            Stage::Base(load) => return load.read(table, read),
-            Stage::Index(segment) => {
-                let (index, segment) =
-                    (Arc::new(segment.table.decode_index(read)?), segment.clone());
-                segment.table.index.set(index.clone());
-                self.choose_blocks(segment, index);
-            }
-            Stage::Blocks(Segment { table, .. }, index, left) => {
-                let blocks = left.pop().expect("they were requested");
-                let read = read.ok_or(table.damaged(UNREADABLE))?;
-                table.items(index, blocks, &read, self.planted, |item| {
-                    match &item {
-                        Item::Write(AppliedWrite::Key(ts, key, value)) => {
-                            self.found.take_key(*ts, key, value.as_ref());
-                        }
-                        Item::Write(AppliedWrite::DeletedSpan(ts, bounds)) => {
-                            self.found.take_span(*ts, bounds);
-                        }
-                        _ => return false,
-                    }
-                    true
-                })?;
-            }
+        if let Some(load) = &mut self.base_load {
+            return load.read(table, read);
         }
-        Ok(true)
+        self.batch[table as usize].read(read, &mut self.found)?;
+        self.pending_parts -= 1;
+        Ok(self.pending_parts == 0)
     }
 
     /// Returns the answer of a read that is done.

@@ -3,9 +3,7 @@
 use bytes::Bytes;
 use palisade_clock::Timestamp;
 
-use super::{
-    Memtable, Version, applied_write::AppliedWrite, key::KeyBounds, slots::SlotId, versions::Dated,
-};
+use super::{Memtable, Version, key::KeyBounds, slots::SlotId, versions::Dated};
 
 /// A span with so few keys is deleted key by key.
 const FEW_KEYS: usize = 4;
@@ -17,11 +15,6 @@ impl Memtable {
     ///
     /// [`Memtable::collect`] then deletes the rows in memory one by one, which no read notices.
     pub fn delete_span_at(&mut self, ts: Timestamp, bounds: KeyBounds) {
-        if let Some(applied) = &mut self.applied
-            && bounds.1.as_ref().is_none_or(|end| bounds.0 < *end)
-        {
-            applied.push(AppliedWrite::DeletedSpan(ts, bounds.clone()));
-        }
         self.recent.push_span(ts, bounds.clone());
         if let Some(keys) = self.few_keys(&bounds.0, bounds.1.as_deref()) {
             for id in keys {

@@ -96,7 +96,7 @@ impl Memtable {
     }
 
     /// Returns the timestamp of the SSTables that reads use: no row in them is above it.
-    pub(super) fn tables_ts(&self) -> Timestamp {
+    pub(crate) fn tables_ts(&self) -> Timestamp {
         let written = self.tables.as_ref().and_then(|tables| tables.written);
         written.map_or(Timestamp::ZERO, |written| written.at_ts)
     }

@@ -33,6 +33,7 @@ mod read_error;
 mod recent_writes;
 mod restore;
 mod slots;
+mod spill;
 mod versions;
 mod watch;
 
@@ -98,8 +99,6 @@ pub struct Memtable {
     coverage: Coverage,
     /// Number of the slot that [`Memtable::evict`] looks at next.
     hand: u64,
-    /// The writes since they were last taken. `None` unless they are listed.
-    applied: Option<Vec<AppliedWrite>>,
 }
 
 /// What a memtable knows of the SSTables that hold its rows.
@@ -134,7 +133,6 @@ impl Default for Memtable {
             tables: None,
             coverage: Coverage::all(),
             hand: 0,
-            applied: None,
         }
     }
 }
@@ -223,9 +221,6 @@ impl Memtable {
     /// Panics if the key has a version above `ts`, unless `ts` lies below the horizon. Panics if
     /// `ts` lies below the horizon, and the memtable does not know the key.
     pub fn write_at(&mut self, ts: Timestamp, key: &[u8], value: Option<Bytes>) {
-        if let Some(applied) = &mut self.applied {
-            applied.push(AppliedWrite::Key(ts, Bytes::copy_from_slice(key), value.clone()));
-        }
         let deletes = value.is_none();
         let hash = self.index.hash(key);
         let Some(id) = self.find(hash, key) else {

@@ -111,6 +111,13 @@ impl LastDeletes {
 }
 
 impl RangeTombstones {
+    /// Returns all range tombstones that were not dropped yet, in no order.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (Timestamp, &KeyBounds)> {
+        let ending = self.ending.iter().map(|(_, span)| span);
+        let all = self.waiting.iter().chain(&self.sweeping).chain(&self.swept).chain(ending);
+        all.map(|span| (span.ts, &span.bounds))
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.last.0.is_empty()
     }

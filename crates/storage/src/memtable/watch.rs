@@ -39,16 +39,6 @@ impl<'a> From<&'a AppliedWrite> for RecentWrite<'a> {
 }
 
 impl Memtable {
-    /// Lists all writes from now on, for [`Memtable::take_applied`].
-    pub fn list_applied(&mut self) {
-        self.applied.get_or_insert_default();
-    }
-
-    /// Returns the writes that were listed since the last call, in their order.
-    pub fn take_applied(&mut self) -> impl Iterator<Item = AppliedWrite> {
-        self.applied.iter_mut().flat_map(|applied| applied.drain(..))
-    }
-
     /// Returns the writes after `after_ts`, in the order of their timestamps. Each transaction has
     /// written a key once, after its range tombstones. A delete may be of a key that had no
     /// value.

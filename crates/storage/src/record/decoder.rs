@@ -67,7 +67,8 @@ impl RecordDecoder {
             return Err(WireError::Invalid("a snapshot has timestamps above its last commit"));
         }
         memtable.restored(last_ts);
-        Ok(StoredData { memtable, manifest, history: Box::new(History::from_builder(history)) })
+        let history = Box::new(History::from_builder(history, &manifest));
+        Ok(StoredData { memtable, manifest, history })
     }
 
     /// Takes the next item. `claim` returns the slot that holds an SSTable.

@@ -17,8 +17,8 @@ use super::{
 };
 use crate::{
     disk::{Disk, TableProgress},
-    format::{Item, Items, put_write},
-    memtable::AppliedWrite,
+    format::{Item, Items, WriteRef},
+    memtable::{AppliedWrite, RecentWrite},
 };
 
 const CHANGED: &str = "a released format has changed. Stored tables and running nodes depend on \
@@ -157,7 +157,7 @@ fn writes_in_the_history_keep_their_bytes() {
     for (write, tag, end) in writes {
         let released = joined(&[tag, &TS.to_le_bytes(), b"\x01\0\0\0k", end]);
         let mut written = BytesMut::new();
-        put_write(&mut written, &write);
+        WriteRef::from(RecentWrite::from(&write)).put(&mut written);
         assert_eq!(written, released, "{CHANGED}");
         let (read, _) = Items::new(released).next().unwrap().expect(CHANGED);
         assert!(matches!(read, Item::Write(read) if read == write), "{CHANGED}");

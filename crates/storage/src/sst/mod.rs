@@ -20,7 +20,7 @@ mod writer;
 pub use compression::Compression;
 pub(crate) use filter::{KeyBits, filter_hash};
 pub use format::{INLINE_BYTES, TABLE_BYTES, TableFormat};
-pub(crate) use index::SsTableIndex;
+pub(crate) use index::{SsTableIndex, common_prefix};
 pub(crate) use scrub::Scrub;
 pub use table::Damaged;
 pub(crate) use table::{SsTable, SsTableRecord, UNREADABLE};

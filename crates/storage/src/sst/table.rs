@@ -10,7 +10,7 @@ use super::{cached_index::CachedIndex, compression, index::SsTableIndex};
 use crate::{
     disk::{Part, Slot},
     fault::StorageFault,
-    format::{EncodedRow, Item, Items, take_row},
+    format::{EncodedRow, Item, Items, WriteRef, take_row},
 };
 
 /// Why a part that the disk can't read is damaged.
@@ -153,6 +153,18 @@ impl SsTable {
         iter::from_fn(move || {
             let row = (!block.is_empty()).then(|| take_row(&mut block).ok_or(damaged))?;
             Some(row.inspect_err(|_| block = &[]))
+        })
+    }
+
+    /// Decodes a block of the history, like [`SsTable::rows`].
+    pub(crate) fn writes<'a>(
+        &self,
+        mut block: &'a [u8],
+    ) -> impl Iterator<Item = Result<WriteRef<'a>, Damaged>> + use<'a> {
+        let damaged = self.damaged(WRONG_ITEM);
+        iter::from_fn(move || {
+            let write = (!block.is_empty()).then(|| WriteRef::take(&mut block).ok_or(damaged))?;
+            Some(write.inspect_err(|_| block = &[]))
         })
     }
 

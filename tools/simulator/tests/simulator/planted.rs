@@ -55,6 +55,8 @@ fn planted_faults_of_the_storage_are_detected() {
         (TestFault::Storage(StorageFault::MergeKeepsObsolete), ""),
         (TestFault::Storage(StorageFault::ForgetOpenSegment), answers),
         (TestFault::Storage(StorageFault::IgnorePastSpans), answers),
+        (TestFault::Storage(StorageFault::SpillWithoutChanges), answers),
+        (TestFault::Storage(StorageFault::SpillWithoutSpans), answers),
     ];
     let is_missed = |(fault, invariant): &(TestFault, &str)| {
         let mut found =

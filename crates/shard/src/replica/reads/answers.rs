@@ -179,12 +179,12 @@ impl ReadContext<'_> {
 
     pub(super) fn answer_from_history(
         &mut self,
-        (origin, at_ts): (RequestOrigin, Timestamp),
+        (origin, as_of): (RequestOrigin, Option<Timestamp>),
         answer: Result<Answer, Damaged>,
         turn: &mut Turn<'_>,
     ) {
         match answer {
-            Ok(answer) => self.reply_to_read(origin, outcome_of(answer, Some(at_ts)), turn),
+            Ok(answer) => self.reply_to_read(origin, outcome_of(answer, as_of), turn),
             Err(damaged) => {
                 self.repair.repair_if_named(damaged, &mut self.member, turn);
                 turn.reject(origin, self.member.rejection_for_damage());

@@ -60,8 +60,8 @@ pub(super) struct Reads {
     pending: PendingReads,
     /// The reads that wait for rows of SSTables.
     loading: BTreeMap<Ticket, PendingRead>,
-    /// The requests that read the history, with their timestamps.
-    of_history: BTreeMap<Ticket, (RequestOrigin, Timestamp)>,
+    /// The requests that read the history, with the timestamps that they have asked for.
+    of_history: BTreeMap<Ticket, (RequestOrigin, Option<Timestamp>)>,
     safe_time: SafeTime,
     dirty_keys: DirtyKeys,
     /// The lowest timestamp read at in this turn.
@@ -263,8 +263,8 @@ impl Reads {
             return turn.reject(*origin, Rejection::Damaged);
         }
         match (outcome, level) {
-            (Ok(Outcome::Rejected(Rejection::Collected)), Level::AsOf(at_ts))
-                if self.read_history(*origin, (read, *at_ts), cx, turn) => {}
+            (Ok(Outcome::Rejected(Rejection::Collected)), level)
+                if self.read_history(*origin, (read, level), cx, turn) => {}
             (Ok(outcome), _) => cx.reply_to_read(*origin, outcome, turn),
             (Err(wanted), _) => self.load_for_read(wanted, pending, cx, turn),
         }
@@ -317,22 +317,27 @@ impl Reads {
     }
 
     /// Begins a read whose versions have left the memory. Returns false if the history does not
-    /// have them either. All commits up to `at_ts` must be applied that write what it reads.
+    /// have them either. All commits up to its timestamp must be applied that write what it reads.
     fn read_history(
         &mut self,
         origin: RequestOrigin,
-        (read, at_ts): (&Read, Timestamp),
+        (read, level): (&Read, &Level),
         cx: &mut ReadContext<'_>,
         turn: &mut Turn<'_>,
     ) -> bool {
+        let (at_ts, as_of) = match *level {
+            Level::AsOf(at_ts) => (at_ts, Some(at_ts)),
+            Level::LatestAt(at_ts) => (at_ts, None),
+            Level::Latest | Level::Locked(_) => return false,
+        };
         let query = match read {
             Read::Key(key) => Query::Key(key.clone(), at_ts),
             Read::Span(scan) => Query::Span((**scan).clone(), at_ts),
         };
         match cx.member.applied.engine.read_history(query, turn.disk, turn.work) {
-            Some(Started::Done(answer)) => cx.answer_from_history((origin, at_ts), answer, turn),
+            Some(Started::Done(answer)) => cx.answer_from_history((origin, as_of), answer, turn),
             Some(Started::Pending(ticket)) => {
-                self.of_history.insert(ticket, (origin, at_ts));
+                self.of_history.insert(ticket, (origin, as_of));
             }
             None => return false,
         }

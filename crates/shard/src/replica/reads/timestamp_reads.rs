@@ -66,7 +66,7 @@ impl Reads {
             };
             return match self.read_as_of(&pending.read, at_ts, &pending.rows, turn.work, cx) {
                 Ok(Outcome::Rejected(Rejection::Collected))
-                    if self.read_history(origin, (&pending.read, at_ts), cx, turn) =>
+                    if self.read_history(origin, (&pending.read, &pending.level), cx, turn) =>
                 {
                     Ok(Served::Pending)
                 }

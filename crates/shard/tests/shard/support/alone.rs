@@ -70,7 +70,11 @@ impl Alone {
         Self::start(config, 0, Some(MemoryTables::new(100_000)), |_| log)
     }
 
-    fn create(config: ShardConfig, tables: Option<MemoryTables>, limit_bytes: u64) -> Self {
+    pub(crate) fn create(
+        config: ShardConfig,
+        tables: Option<MemoryTables>,
+        limit_bytes: u64,
+    ) -> Self {
         Self::start(config, 0, tables, |_| BoundedLog::new(SEGMENT_BYTES, limit_bytes))
     }
 

@@ -1,0 +1,68 @@
+//! Keeps open snapshots, watches and backups from holding memory that writers need.
+
+use palisade_base::Work;
+use palisade_clock::Timestamp;
+
+use super::Engine;
+use crate::{disk::Disk, history::History};
+
+/// Old readers may hold this part of an engine's memory, and at least this many times
+/// `flush_bytes`. Their reads are faster there than in the history.
+const HELD_PART: u64 = 8;
+const HELD_FLUSHES: u64 = 2;
+
+/// A tick gives a spill this part of its work.
+const SPILL_PART: u64 = 4;
+
+impl Engine {
+    /// Returns the lowest timestamp that the memtable must serve if no reader is below
+    /// `readers_ts`. The history serves earlier ones.
+    #[inline]
+    pub fn memory_ts(&self, readers_ts: Timestamp) -> Timestamp {
+        readers_ts.max(self.readers.released_ts())
+    }
+
+    /// Moves what old readers need to the history once they hold much memory, and drops it after
+    /// the last one. No reader is below `readers_ts`. Versions above `recent_ts` stay in memory for
+    /// readers that are not known yet. Call it before each [`Engine::tick`].
+    pub fn serve_readers(
+        &mut self,
+        (readers_ts, recent_ts): (Timestamp, Timestamp),
+        disk: &Disk,
+        work: &mut Work,
+    ) {
+        let least_bytes = self.config.flush_bytes.saturating_mul(HELD_FLUSHES);
+        let budget_bytes = (self.memory_share_bytes / HELD_PART).max(least_bytes);
+        self.readers.update(readers_ts, self.last_ts(), budget_bytes);
+        self.history.release_pin(readers_ts);
+        let hold_much = disk.max_slots() > 0 && self.readers.held_bytes(recent_ts) > budget_bytes;
+        if self.history.is_spilling() {
+            let bytes = (work.left_bytes() / SPILL_PART) as usize;
+            work.keys(0, bytes);
+            self.advance_spill(bytes);
+        } else if self.keeps_history() && (hold_much || self.readers.are_passed()) {
+            self.readers.release(recent_ts.min(self.last_ts()));
+        } else if hold_much {
+            self.obsolete.extend(self.history.clear());
+            *self.history =
+                History::for_readers(&self.memtable, self.readable.current(), &self.config);
+        } else if self.history.is_volatile() {
+            self.end_volatile_history();
+        }
+    }
+
+    pub(super) fn advance_spill(&mut self, bytes: usize) {
+        // The copy leaves the memory with the next flush.
+        self.flushes.is_requested |=
+            self.history.advance_spill(&self.memtable, bytes, &self.config);
+    }
+
+    /// Drops the history at once. No record lists its own SSTables, and those that it shares with a
+    /// record are in the manifest, or among the obsolete ones.
+    pub(super) fn end_volatile_history(&mut self) {
+        *self.history = History::default();
+        if let Some(flush) = &mut self.flushes.current {
+            flush.history = None;
+        }
+    }
+}

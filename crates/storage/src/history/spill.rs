@@ -1,0 +1,161 @@
+//! Moves the versions that only old readers need from the memtable to the history.
+//!
+//! A reader holds back the horizon, so every later write stays in memory. Once these writes exceed
+//! a budget, the horizon passes the reader, and the history serves it. An engine without a history
+//! first creates one that reaches back to the horizon:
+//!
+//! ```text
+//!          last readable flush        horizon                 last write
+//! time  ───────────┼─────────────────────┼─────────────────────────┼──────────▶
+//!                 base     1. each changed key,     2. all writes      3. writes as
+//!                             as of the horizon        in their order     they come
+//! ```
+//!
+//! Invariants, until step 2 ends:
+//! - Neither the horizon nor the readable manifest changes.
+//! - Each write above the horizon reaches the history once. The outcome of a prepared transaction
+//!   may lie below the position of step 2, and is then added as it comes.
+
+use std::{collections::VecDeque, mem};
+
+use palisade_clock::Timestamp;
+
+use super::write_log::WriteLog;
+use crate::{config::EngineConfig, fault::StorageFault, format::WriteRef, memtable::Memtable};
+
+/// Memory that a write holds beside its key and value, about.
+const HELD_WRITE_BYTES: u64 = 200;
+
+/// The held memory is known to within this part of its budget.
+const SAMPLE_PART: u64 = 16;
+
+/// Passing over a key takes about as long as copying this many bytes. Copying a write takes as long
+/// as this, and its own bytes.
+const PASSED_KEY_BYTES: usize = 16;
+const COPIED_WRITE_BYTES: usize = 128;
+
+/// A spill copies this many bytes for each byte that is written meanwhile, so that it catches up.
+const CATCH_UP_FACTOR: usize = 4;
+
+/// The old readers of an engine, and the memory that they hold.
+#[derive(Debug, Default)]
+pub(crate) struct Readers {
+    /// No reader is below this, as of the last tick.
+    oldest_ts: Timestamp,
+    /// The horizon may rise to this, although readers are below it.
+    released_ts: Timestamp,
+    /// The memory of all writes so far, and of those that no reader holds, in bytes.
+    written_bytes: u64,
+    free_bytes: u64,
+    /// Values of `written_bytes`, each with the last timestamp at that time.
+    samples: VecDeque<(Timestamp, u64)>,
+}
+
+impl Readers {
+    #[inline]
+    pub(crate) fn count(&mut self, write: WriteRef<'_>) {
+        self.written_bytes += write.bytes() as u64 + HELD_WRITE_BYTES;
+    }
+
+    pub(crate) fn oldest_ts(&self) -> Timestamp {
+        self.oldest_ts
+    }
+
+    pub(crate) fn released_ts(&self) -> Timestamp {
+        self.released_ts
+    }
+
+    /// Takes in the oldest reader, and the timestamp of the last write.
+    pub(crate) fn update(&mut self, oldest_ts: Timestamp, last_ts: Timestamp, budget_bytes: u64) {
+        self.oldest_ts = oldest_ts;
+        let sampled_bytes = self.samples.back().map_or(self.free_bytes, |(_, bytes)| *bytes);
+        if self.written_bytes - sampled_bytes > budget_bytes / SAMPLE_PART {
+            self.samples.push_back((last_ts, self.written_bytes));
+        }
+        let free_ts = oldest_ts.max(self.released_ts);
+        while let Some((_, bytes)) = self.samples.pop_front_if(|(ts, _)| *ts <= free_ts) {
+            self.free_bytes = bytes;
+        }
+    }
+
+    /// Returns the memory that readers hold. Writes above `recent_ts` stay in memory anyway.
+    pub(crate) fn held_bytes(&self, recent_ts: Timestamp) -> u64 {
+        let held = self.samples.partition_point(|(ts, _)| *ts <= recent_ts);
+        held.checked_sub(1).map_or(0, |last| self.samples[last].1 - self.free_bytes)
+    }
+
+    /// Returns true if the horizon may have passed a reader.
+    pub(crate) fn are_passed(&self) -> bool {
+        self.oldest_ts < self.released_ts
+    }
+
+    /// Lets the horizon rise to a timestamp.
+    pub(crate) fn release(&mut self, ts: Timestamp) {
+        self.released_ts = self.released_ts.max(ts);
+    }
+}
+
+/// The progress of a history that is being filled from the memtable.
+#[derive(Debug)]
+pub(crate) struct Spill {
+    /// The number of the next key of step 1. `None` in step 2.
+    next_key: Option<u64>,
+    /// Step 2 has copied the writes up to this timestamp.
+    copied_ts: Timestamp,
+    /// Work that is due because of later writes, in bytes that are copied.
+    due_bytes: usize,
+}
+
+impl Spill {
+    /// Begins to fill `log` from the horizon on.
+    pub(super) fn begin(memtable: &Memtable, log: &mut WriteLog, config: &EngineConfig) -> Self {
+        if !config.planted.is(StorageFault::SpillWithoutSpans) {
+            memtable.spans_at_horizon().for_each(|(ts, it)| log.add(WriteRef::span(ts, it)));
+        }
+        log.end_transaction(config);
+        let next_key = (!config.planted.is(StorageFault::SpillWithoutChanges)).then_some(0);
+        Self { next_key, copied_ts: memtable.horizon_ts(), due_bytes: 0 }
+    }
+
+    /// Returns true if the spill is going to copy a new write.
+    pub(super) fn takes_over(&mut self, write: WriteRef<'_>) -> bool {
+        self.due_bytes += CATCH_UP_FACTOR * (write.bytes() + COPIED_WRITE_BYTES);
+        write.ts > self.copied_ts
+    }
+
+    /// Does the work that is due, and about as much as copying `bytes` more. Returns true at the
+    /// end.
+    pub(super) fn advance(
+        &mut self,
+        memtable: &Memtable,
+        log: &mut WriteLog,
+        bytes: usize,
+        config: &EngineConfig,
+    ) -> bool {
+        let (max_bytes, mut cost) = (bytes + mem::take(&mut self.due_bytes), 0);
+        let mut copy = |write: WriteRef<'_>| {
+            log.add(write);
+            log.end_transaction(config);
+            write.bytes() + COPIED_WRITE_BYTES
+        };
+        while let Some(number) = self.next_key {
+            if cost >= max_bytes {
+                return false;
+            }
+            cost += match memtable.change_at_horizon(number) {
+                Some((key, version)) => copy(WriteRef::key(version.ts, key, version.value)),
+                None => PASSED_KEY_BYTES,
+            };
+            self.next_key = Some(number + 1).filter(|next| memtable.has_key_number(*next));
+        }
+        for write in memtable.writes_after(self.copied_ts).expect("the horizon waits for the spill")
+        {
+            if cost >= max_bytes && write.ts() > self.copied_ts {
+                return false;
+            }
+            self.copied_ts = write.ts();
+            cost += copy(write.into());
+        }
+        true
+    }
+}

@@ -1,0 +1,30 @@
+//! Lists how the state at the horizon differs from the SSTables that reads use.
+
+use palisade_clock::Timestamp;
+
+use super::{KeyBounds, Memtable, Version};
+
+impl Memtable {
+    /// Returns range tombstones up to the horizon. They include all that the SSTables lack.
+    pub(crate) fn spans_at_horizon(&self) -> impl Iterator<Item = (Timestamp, &KeyBounds)> {
+        self.range_tombstones.iter().filter(|(ts, _)| *ts <= self.horizon_ts)
+    }
+
+    /// Returns true if a key has, or has had, this number. A key keeps its number while it is in
+    /// memory.
+    pub(crate) fn has_key_number(&self, number: u64) -> bool {
+        self.slots.id(number).is_some()
+    }
+
+    /// Returns the key with a number and its version at the horizon, if the SSTables may lack that.
+    /// A tombstone whose timestamp is unknown has the timestamp zero.
+    pub(crate) fn change_at_horizon(&self, number: u64) -> Option<(&[u8], Version<'_>)> {
+        let slot = self.slots.get(self.slots.id(number)?)?;
+        if self.tables.is_some() && self.is_written(slot) {
+            return None;
+        }
+        let newest = Some(&slot.newest).filter(|(ts, _)| *ts <= self.horizon_ts);
+        let (ts, value) = newest.or_else(|| self.replaced.at(slot.previous, self.horizon_ts))?;
+        Some((&slot.key, Version { ts: *ts, value: value.as_ref() }))
+    }
+}

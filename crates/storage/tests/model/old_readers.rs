@@ -1,0 +1,137 @@
+//! What old snapshots cost in memory, on disk and in reads, with production's SSTables.
+
+use std::ops::Range;
+
+use bytes::Bytes;
+use palisade_clock::Timestamp;
+use palisade_storage::EngineConfig;
+use palisade_wire::Span;
+
+use crate::owner::{Owner, Transaction, all_keys, key, scan_of};
+
+const MIB: u64 = 1 << 20;
+
+fn owner(history_us: u64) -> Owner {
+    let config =
+        EngineConfig { flush_bytes: MIB, history_us, idle_us: u64::MAX, ..EngineConfig::default() };
+    Owner::new(config, 1)
+}
+
+fn settle(owner: &mut Owner, steps: usize) {
+    (0..steps).for_each(|_| owner.step(400_000));
+}
+
+/// Writes 50 keys in each millisecond. Returns the most memory that the engine has taken.
+fn write(owner: &mut Owner, keys: Range<u32>, value: &[u8]) -> u64 {
+    let (value, mut most_bytes) = (Bytes::copy_from_slice(value), 0);
+    for first in keys.step_by(50) {
+        let writes = (first..first + 50).map(|it| (key(it), Some(value.clone()))).collect();
+        let ts = owner.next_ts();
+        owner.commit(Transaction { ts, writes, deleted: None });
+        settle(owner, 30);
+        most_bytes = most_bytes.max(owner.engine.memory(0).all_bytes);
+    }
+    most_bytes
+}
+
+fn open_snapshot(owner: &mut Owner) -> Timestamp {
+    owner.snapshots.push(owner.engine.last_ts());
+    owner.engine.last_ts()
+}
+
+/// Writes the same 2 MB in each round.
+fn overwrite(owner: &mut Owner, rounds: Range<u8>) {
+    for round in rounds {
+        write(owner, 0..2_000, &[round; 1_000]);
+    }
+}
+
+/// Returns the round that a scan finds.
+fn round_at(owner: &mut Owner, at_ts: Timestamp) -> Option<u8> {
+    let rows = owner.scan(scan_of(all_keys(), 1_000), at_ts)?;
+    assert!(rows.len() == 2_000 && rows.iter().all(|row| row.value == rows[0].value));
+    Some(rows[0].value[0])
+}
+
+#[test]
+fn idle_snapshot_holds_disk_instead_of_memory_until_it_ends() {
+    let owner = &mut owner(0);
+    overwrite(owner, 0..2);
+    let at_ts = open_snapshot(owner);
+    let most_bytes = write(owner, 0..60_000, &[2; 1_000]);
+    assert!(most_bytes < 16 * MIB, "{most_bytes} bytes of memory");
+    assert_eq!(round_at(owner, at_ts), Some(1));
+    assert_eq!(owner.engine.history_record_bytes(), 0);
+    let used = owner.disk.used();
+    owner.snapshots.clear();
+    settle(owner, 200);
+    assert!(!owner.engine.keeps_history() && owner.disk.used() + 50 < used);
+    assert_eq!(round_at(owner, at_ts), None);
+}
+
+#[test]
+fn limit_shortens_the_retention_but_spares_an_open_snapshot() {
+    let owner = &mut owner(u64::MAX);
+    owner.engine.limit_history(40);
+    overwrite(owner, 0..2);
+    let at_ts = open_snapshot(owner);
+    overwrite(owner, 2..25);
+    assert!(owner.engine.own_history_tables() > 80);
+    assert_eq!(round_at(owner, at_ts), Some(1));
+    let later_ts = owner.engine.last_ts();
+    owner.snapshots.clear();
+    overwrite(owner, 25..27);
+    assert!(owner.engine.own_history_tables() <= 40 && owner.disk.used() < 60);
+    assert_eq!((round_at(owner, at_ts), round_at(owner, later_ts)), (None, Some(24)));
+}
+
+#[test]
+fn oldest_snapshot_outlasts_a_history_that_gives_way() {
+    let owner = &mut owner(0);
+    overwrite(owner, 0..2);
+    let at_ts = open_snapshot(owner);
+    overwrite(owner, 2..10);
+    let between_ts = owner.engine.last_ts();
+    overwrite(owner, 10..30);
+    let used = owner.disk.used();
+    for _ in 0..4 {
+        owner.engine.shorten_history();
+        settle(owner, 500);
+    }
+    assert!(owner.disk.used() < used / 4 * 3, "{} of {used} slots", owner.disk.used());
+    assert_eq!((round_at(owner, at_ts), round_at(owner, between_ts)), (Some(1), None));
+}
+
+/// Returns the bytes that a scan of the history reads, after `deleted` of every `stride` rows were
+/// deleted by span.
+fn scanned_bytes(rows: u32, (deleted, stride): (u32, u32)) -> u64 {
+    let owner = &mut owner(0);
+    write(owner, 0..rows, &[1; 100]);
+    owner.engine.request_flush();
+    settle(owner, 500);
+    for first in (0..rows).step_by(stride as usize) {
+        let deleted = Some(Span { begin: key(first), end: Some(key(first + deleted)) });
+        let ts = owner.next_ts();
+        owner.commit(Transaction { ts, writes: Vec::new(), deleted });
+    }
+    let at_ts = open_snapshot(owner);
+    write(owner, rows..rows + 6_000, &[2; 1_000]);
+    settle(owner, 2_000);
+    assert!(at_ts < owner.engine.horizon_ts());
+    owner.read_bytes = 0;
+    let found = owner.scan(scan_of(Span { begin: key(0), end: Some(key(rows)) }, 200), at_ts);
+    assert_eq!(found.unwrap().len() as u32, rows / stride * (stride - deleted));
+    owner.read_bytes
+}
+
+#[test]
+fn scan_of_the_history_reads_range_tombstones_once() {
+    let [few, many] = [10_000, 100_000].map(|rows| scanned_bytes(rows, (5, 10)));
+    assert!(many < 12 * few, "{few} and {many} bytes");
+}
+
+#[test]
+fn scan_of_the_history_skips_a_deleted_span() {
+    let bytes = scanned_bytes(50_000, (49_900, 50_000));
+    assert!(bytes < 100_000, "{bytes} bytes");
+}
