@@ -14,16 +14,20 @@ const MAX_ITEM_SPANS: usize = 128;
 ///
 /// They are in order, and no two of them overlap or touch.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct RangeTombstones(Arc<[KeyBounds]>);
+pub(crate) struct RangeTombstones(Arc<Vec<KeyBounds>>);
 
 impl RangeTombstones {
     pub(crate) fn new(spans: Vec<KeyBounds>) -> Self {
         Self(merged_spans(spans).into())
     }
 
-    /// Returns these and other spans together.
-    pub(crate) fn with(&self, others: &Self) -> Self {
-        Self::new(self.0.iter().chain(&*others.0).cloned().collect())
+    /// Adds other spans. If they follow these, as in a record, these are not visited.
+    pub(crate) fn extend(&mut self, others: &Self) {
+        let Some((first, _)) = others.0.first() else { return };
+        let spans = Arc::make_mut(&mut self.0);
+        let below = spans.partition_point(|(_, end)| end.as_ref().is_some_and(|end| end < first));
+        let rest = spans.drain(below..).chain(others.0.iter().cloned()).collect();
+        spans.extend(merged_spans(rest));
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -43,8 +47,7 @@ impl RangeTombstones {
 
     /// Returns true if all keys from `first` to `last` are deleted.
     pub(crate) fn hold(&self, first: &[u8], last: &[u8]) -> bool {
-        let Some((begin, end)) = self.next(first) else { return false };
-        **begin <= *first && end.as_ref().is_none_or(|end| *last < **end)
+        self.around(first).is_some_and(|(_, end)| end.as_ref().is_none_or(|end| *last < **end))
     }
 
     /// Returns the first key above another from which on this changes.
@@ -53,12 +56,16 @@ impl RangeTombstones {
         if **begin > *key { Some(begin) } else { end.as_ref() }
     }
 
-    /// Returns the last key below `end` from which on this changes.
-    pub(crate) fn border_below(&self, limit: Option<&Bytes>) -> Option<&Bytes> {
-        let is_below = |key: &Bytes| limit.is_none_or(|limit| *key < *limit);
-        let at = self.0.partition_point(|(begin, _)| is_below(begin)).checked_sub(1)?;
-        let (begin, end) = &self.0[at];
-        Some(end.as_ref().filter(|end| is_below(end)).unwrap_or(begin))
+    /// Returns the span that holds a key.
+    pub(crate) fn around(&self, key: &[u8]) -> Option<&KeyBounds> {
+        self.next(key).filter(|(begin, _)| **begin <= *key)
+    }
+
+    /// Returns where the span begins that holds the keys just below `limit`.
+    pub(crate) fn begin_before(&self, limit: Option<&[u8]>) -> Option<&Bytes> {
+        let is_below = |key: &Bytes| limit.is_none_or(|limit| **key < *limit);
+        let (begin, end) = self.0[..self.0.partition_point(|(begin, _)| is_below(begin))].last()?;
+        (!end.as_ref().is_some_and(is_below)).then_some(begin)
     }
 
     /// Returns the encodings of these spans, some in each.
@@ -116,7 +123,8 @@ mod tests {
                 spans.push((key(begin), (end <= KEYS).then(|| key(end))));
             }
             let half = spans.split_off(spans.len() / 2);
-            let spans = RangeTombstones::new(spans).with(&RangeTombstones::new(half));
+            let mut spans = RangeTombstones::new(spans);
+            spans.extend(&RangeTombstones::new(half));
             let mut encoded = BytesMut::new();
             spans.encode().for_each(|item| encoded.extend_from_slice(&item));
             assert!(spans.record_bytes() >= encoded.len() as u64);
@@ -132,14 +140,15 @@ mod tests {
                 };
                 let above = (at + 1..=KEYS).find(changes).map(key);
                 assert_eq!(spans.border_above(&key(at)), above.as_ref());
-                let below = (0..at).rev().find(changes).map(key);
-                assert_eq!(spans.border_below(Some(&key(at))), below.as_ref());
+                let below = (0..at).rev().find(changes).filter(|at| model[usize::from(*at)]);
+                assert_eq!(spans.begin_before(Some(&[at])), below.map(key).as_ref());
             }
             let last = (0..=KEYS).rev().find(|at| {
                 let before = at.checked_sub(1).is_some_and(|at| model[usize::from(at)]);
                 model[usize::from(*at)] != before
             });
-            assert_eq!(spans.border_below(None), last.map(key).as_ref());
+            let last = last.filter(|at| model[usize::from(*at)]);
+            assert_eq!(spans.begin_before(None), last.map(key).as_ref());
         }
     }
 }

@@ -55,6 +55,13 @@ impl Run {
         Self { written, range_tombstones: RangeTombstones::default(), tables }
     }
 
+    /// Returns the range tombstones that reads must apply to earlier runs, if there are some.
+    pub(crate) fn hiding(&self, planted: Planted<StorageFault>) -> Option<&RangeTombstones> {
+        let is_ignored = planted.is(StorageFault::IgnoreDeletedSpans)
+            || planted.is(StorageFault::ReadObsoleteRows);
+        Some(&self.range_tombstones).filter(|spans| !spans.is_empty() && !is_ignored)
+    }
+
     /// Returns about how many bytes of log it takes to name the SSTables and the range tombstones.
     fn record_bytes(&self) -> u64 {
         self.range_tombstones.record_bytes() + self.tables.name_bytes()
@@ -120,11 +127,20 @@ impl Manifest {
         planted: Planted<StorageFault>,
     ) -> impl Iterator<Item = &Run> {
         let mut is_deleted = false;
+        self.current_runs(key, planted).take_while(move |run| {
+            let deletes = run.hiding(planted).is_some_and(|spans| spans.hold(key, key));
+            !std::mem::replace(&mut is_deleted, deletes)
+        })
+    }
+
+    /// Returns the runs that compaction has not passed at a key, the latest first.
+    pub(crate) fn current_runs(
+        &self,
+        key: &Bytes,
+        planted: Planted<StorageFault>,
+    ) -> impl Iterator<Item = &Run> {
         self.runs.iter().rev().take_while(move |run| {
-            let is_obsolete = is_deleted || run.written.has_passed(key, &self.cursor);
-            let deletes = run.range_tombstones.hold(key, key);
-            is_deleted |= deletes && !planted.is(StorageFault::IgnoreDeletedSpans);
-            !is_obsolete || planted.is(StorageFault::ReadObsoleteRows)
+            !run.written.has_passed(key, &self.cursor) || planted.is(StorageFault::ReadObsoleteRows)
         })
     }
 
@@ -327,7 +343,7 @@ impl Manifest {
         match self.runs.last_mut() {
             // Deleted spans do not hide the SSTables of their own run.
             Some(last) if last.written == run.written && (last.tables.is_empty() || !has_spans) => {
-                last.range_tombstones = last.range_tombstones.with(&run.range_tombstones);
+                last.range_tombstones.extend(&run.range_tombstones);
                 if last.tables.is_empty() {
                     last.tables = run.tables;
                 } else {

@@ -18,10 +18,12 @@ mod changes;
 mod collection;
 mod coverage;
 mod delete_span;
+mod empty_spans;
 mod eviction;
 mod index;
 mod key;
 mod key_hash;
+mod last_deletes;
 mod live;
 mod memory;
 mod ordered_keys;
@@ -30,8 +32,10 @@ mod prefetch;
 mod range_tombstones;
 mod read;
 mod read_error;
+mod recent_deletes;
 mod recent_writes;
 mod restore;
+mod seen;
 mod slots;
 mod spill;
 mod versions;
@@ -39,12 +43,14 @@ mod watch;
 
 pub use applied_write::AppliedWrite;
 pub use changes::{ChangedKeys, ChangedSize, Generation};
+pub(crate) use empty_spans::FoundEmpty;
 pub use eviction::Evicted;
 pub use key::{KeyBounds, MAX_PREFETCHED_KEYS, merged_spans, span_bytes};
 pub use live::LiveData;
 pub use memory::WrittenChanges;
 pub use page::TableRow;
 pub use read_error::{Collected, ReadError};
+pub(crate) use seen::Seen;
 pub use watch::RecentWrite;
 
 use std::{collections::VecDeque, sync::atomic::AtomicBool};
@@ -55,6 +61,7 @@ use palisade_clock::Timestamp;
 use self::{
     changes::Changes,
     coverage::Coverage,
+    empty_spans::EmptySpans,
     index::KeyIndex,
     key::Key,
     key_hash::KeyHash,
@@ -89,6 +96,7 @@ pub struct Memtable {
     /// for the reads that have asked. An entry may be stale.
     absent: VecDeque<SlotId>,
     range_tombstones: RangeTombstones,
+    empty_spans: EmptySpans,
     last_ts: Timestamp,
     horizon_ts: Timestamp,
     /// The rows in memory.
@@ -126,6 +134,7 @@ impl Default for Memtable {
             written_deletes: VecDeque::new(),
             absent: VecDeque::new(),
             range_tombstones: RangeTombstones::default(),
+            empty_spans: EmptySpans::default(),
             last_ts: Timestamp::ZERO,
             horizon_ts: Timestamp::ZERO,
             live: LiveData::default(),
@@ -234,6 +243,8 @@ impl Memtable {
                 self.recent.push(ts, id);
                 if deletes {
                     self.deleted.push_back((ts, id));
+                } else {
+                    self.split_empty_span(key);
                 }
                 if let Some(tables) = self.tables.as_mut().filter(|_| !is_based) {
                     tables.stale_rows += 1;
@@ -253,7 +264,27 @@ impl Memtable {
         if slot.newest.0 < ts {
             self.recent.push(ts, id);
         }
+        // Until its sweep, a range tombstone may hide the value in a slot.
+        if !deletes && (slot.newest.1.is_none() || self.range_tombstones.are_unswept()) {
+            self.split_empty_span(key);
+        }
         self.replace(id, (ts, value));
+    }
+
+    /// Keeps scans from skipping a key that gets a value.
+    fn split_empty_span(&mut self, key: &[u8]) {
+        if self.empty_spans.is_empty() {
+            return;
+        }
+        let has_tombstones = !self.deleted.is_empty()
+            || !self.written_deletes.is_empty()
+            || !self.range_tombstones.is_empty();
+        if has_tombstones || !self.coverage.is_all() {
+            self.empty_spans.remove(key);
+        } else {
+            // Nothing is left to skip.
+            self.empty_spans = EmptySpans::default();
+        }
     }
 
     /// Replaces the newest version of a key, which must not be above the new one.

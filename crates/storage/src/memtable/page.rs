@@ -6,8 +6,11 @@ use palisade_clock::Timestamp;
 
 use super::{
     Memtable, PageEnd, Version,
+    empty_spans::EmptySpans,
     ordered_keys::Entry,
     read_error::{Collected, ReadError},
+    seen::Seen,
+    slots::Slot,
 };
 
 /// A row of an SSTable: its key, and its version there.
@@ -23,6 +26,11 @@ const CACHE_LINE_BYTES: usize = 64;
 const MAX_LINES: usize = 8;
 
 impl Memtable {
+    /// Returns the spans that scans can skip.
+    pub(crate) fn empty_spans(&self) -> &EmptySpans {
+        &self.empty_spans
+    }
+
     /// Reads a page of a span at `at_ts`. Passes rows to `take` in order, or in reverse order if
     /// `backward`, until `take` returns false or `max_keys` keys were read. A row for which
     /// `take` returns false is not in the page. The page also ends before the first row that may
@@ -33,11 +41,25 @@ impl Memtable {
     /// SSTable. Retryable.
     pub fn page<'a>(
         &'a self,
-        (begin, end): (&[u8], Option<&[u8]>),
+        span: (&[u8], Option<&[u8]>),
         at_ts: Timestamp,
         backward: bool,
         max_keys: usize,
         mut take: impl FnMut(&'a [u8], Timestamp, &'a Bytes) -> bool,
+    ) -> Result<PageEnd, ReadError> {
+        self.visit(span, at_ts, backward, max_keys, |key, seen| {
+            seen.row().is_none_or(|(ts, value)| take(key, ts, value))
+        })
+    }
+
+    /// Like [`Memtable::page`], but passes the keys without a value to `take` too.
+    pub(crate) fn visit<'a>(
+        &'a self,
+        (begin, end): (&[u8], Option<&[u8]>),
+        at_ts: Timestamp,
+        backward: bool,
+        max_keys: usize,
+        mut take: impl FnMut(&'a [u8], Seen<'a>) -> bool,
     ) -> Result<PageEnd, ReadError> {
         self.check(at_ts)?;
         if end.is_some_and(|end| begin >= end) {
@@ -75,15 +97,17 @@ impl Memtable {
                     leaf.split_at(len)
                 };
                 self.load(chunk);
+                let may_be_hidden = self.may_be_hidden(chunk);
                 for at in 0..len {
                     let slot = &self.slots[chunk[if backward { len - 1 - at } else { at }].id];
                     let key = &slot.key[..];
                     read += 1;
-                    let found = self.version_at(slot, at_ts);
-                    let found = found.expect("all rows of the span are in memory");
-                    if let Some((ts, value)) = found.and_then(Version::row)
-                        && !take(key, ts, value)
-                    {
+                    let found = if slot.newest.0 <= at_ts && !may_be_hidden {
+                        Some(self.version(&slot.newest))
+                    } else {
+                        self.version_at(slot, at_ts).expect("all rows of the span are in memory")
+                    };
+                    if !take(key, self.seen(Some(slot), found.and_then(Version::row), at_ts)) {
                         return Ok(PageEnd { next: Some(bound_at(key, backward)), keys: read });
                     }
                 }
@@ -107,12 +131,27 @@ impl Memtable {
     /// [`Collected`] if `at_ts` is below the horizon. Retryable at a later timestamp.
     pub fn page_with(
         &self,
-        (begin, end): (&[u8], Option<&[u8]>),
+        span: (&[u8], Option<&[u8]>),
         rows: &[TableRow],
         at_ts: Timestamp,
         backward: bool,
         max_keys: usize,
         mut take: impl FnMut(&[u8], Timestamp, &Bytes) -> bool,
+    ) -> Result<PageEnd, Collected> {
+        self.visit_with(span, rows, at_ts, backward, max_keys, |key, seen| {
+            seen.row().is_none_or(|(ts, value)| take(key, ts, value))
+        })
+    }
+
+    /// Like [`Memtable::page_with`], but passes the keys without a value to `take` too.
+    pub(crate) fn visit_with(
+        &self,
+        (begin, end): (&[u8], Option<&[u8]>),
+        rows: &[TableRow],
+        at_ts: Timestamp,
+        backward: bool,
+        max_keys: usize,
+        mut take: impl FnMut(&[u8], Seen<'_>) -> bool,
     ) -> Result<PageEnd, Collected> {
         self.check(at_ts)?;
         if end.is_some_and(|end| begin >= end) {
@@ -140,18 +179,43 @@ impl Memtable {
             let row = rows.next_if(|(row_key, ..)| row_key == key);
             let row = row.map(|(_, ts, value)| (*ts, value));
             let row = row.filter(|(ts, _)| !self.is_deleted(key, *ts, at_ts));
-            let found = match known.next_if(|slot| slot.key[..] == *key) {
+            let slot = known.next_if(|slot| slot.key[..] == *key);
+            let found = match slot {
                 None => row,
                 Some(slot) => match self.version_at(slot, at_ts) {
                     Ok(found) => found.and_then(Version::row),
                     Err(_) => row,
                 },
             };
-            if let Some((ts, value)) = found
-                && !take(key, ts, value)
-            {
+            if !take(key, self.seen(slot, found, at_ts)) {
                 return Ok(PageEnd { next: Some(bound_at(key, backward)), keys: read });
             }
+        }
+    }
+
+    /// Returns true if a range tombstone lies among some keys. One search serves all of them.
+    fn may_be_hidden(&self, keys: &[Entry]) -> bool {
+        let (spans, key) = (&self.range_tombstones, |at: usize| &self.slots[keys[at].id].key);
+        !spans.is_empty() && spans.overlap(key(0), key(keys.len() - 1))
+    }
+
+    /// Classifies a key, whose row at `at_ts` is `row`. A key without a slot has no later version.
+    #[inline]
+    fn seen<'a>(
+        &self,
+        slot: Option<&Slot>,
+        row: Option<(Timestamp, &'a Bytes)>,
+        at_ts: Timestamp,
+    ) -> Seen<'a> {
+        // A sweep deletes a key as of its last range tombstone, which may not be its first one.
+        let is_deleted_again = |slot: &Slot| {
+            let previous = || self.replaced.at(slot.previous, Timestamp::MAX);
+            slot.newest.1.is_none() && previous().is_some_and(|(ts, _)| *ts <= at_ts)
+        };
+        match (row, slot) {
+            (Some((ts, value)), _) => Seen::Row(ts, value),
+            (None, Some(slot)) if slot.newest.0 > at_ts && !is_deleted_again(slot) => Seen::Later,
+            (None, _) => Seen::Tombstone,
         }
     }
 

@@ -8,18 +8,20 @@
 //! A range tombstone is dropped once its span was swept, the SSTables that reads use know the span,
 //! and no read can see a version that the range tombstone still hides.
 
-use std::{
-    collections::{BTreeMap, VecDeque},
-    ops::Bound,
-};
+use std::{collections::VecDeque, ops::Bound};
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
 
 use super::{
     changes::Generation,
-    key::{Key, KeyBounds, as_range, merged_spans},
+    key::{KeyBounds, merged_spans},
+    last_deletes::LastDeletes,
+    recent_deletes::RecentDeletes,
 };
+
+/// Adjacent range tombstones that one step of a scan follows, at most.
+const MAX_STEP_PIECES: usize = 64;
 
 /// The range tombstones of a memtable.
 #[derive(Debug, Default)]
@@ -29,7 +31,7 @@ pub(crate) struct RangeTombstones {
     /// The last one at or below the horizon.
     before_horizon: LastDeletes,
     /// The range tombstones above the horizon, about in the order of their timestamps.
-    above_horizon: VecDeque<(Timestamp, KeyBounds)>,
+    above_horizon: RecentDeletes,
     /// The range tombstones whose spans the next sweep goes over.
     waiting: VecDeque<RangeTombstone>,
     /// The range tombstones of the sweep in progress, and the spans that are left, the first one
@@ -50,66 +52,6 @@ struct RangeTombstone {
     changed_in: Generation,
 }
 
-/// When keys were deleted last, by pieces of the key space. A piece reaches to the next one. Keys
-/// before the first piece were not deleted.
-#[derive(Debug, Default)]
-struct LastDeletes(BTreeMap<Key, Option<Timestamp>>);
-
-impl LastDeletes {
-    /// Adds a delete. Those with the same timestamp must not overlap.
-    fn add(&mut self, ts: Timestamp, (begin, end): &KeyBounds) {
-        self.cut(begin, end.as_deref());
-        let inside = self.0.range::<[u8], _>(as_range(begin, end.as_deref()));
-        let earlier = inside.filter(|(_, last)| last.is_none_or(|last| last < ts));
-        let earlier: Vec<_> = earlier.map(|(piece, _)| (piece.clone(), Some(ts))).collect();
-        self.0.extend(earlier);
-        self.merge(begin, end.as_deref());
-    }
-
-    /// Removes a delete. Earlier ones in its span must be gone.
-    fn remove(&mut self, ts: Timestamp, (begin, end): &KeyBounds) {
-        // A neighbour may have the same timestamp.
-        self.cut(begin, end.as_deref());
-        for (_, last) in self.0.range_mut::<[u8], _>(as_range(begin, end.as_deref())) {
-            *last = last.filter(|last| *last != ts);
-        }
-        self.merge(begin, end.as_deref());
-    }
-
-    /// Makes a piece begin at each end of a span.
-    fn cut(&mut self, begin: &[u8], end: Option<&[u8]>) {
-        for at in [Some(begin), end].into_iter().flatten() {
-            if !self.0.contains_key(at) {
-                self.0.insert(Key::from_slice(at), self.of(at));
-            }
-        }
-    }
-
-    /// Merges neighbouring pieces of a span, and those around it, if their keys were deleted at the
-    /// same time.
-    fn merge(&mut self, begin: &[u8], end: Option<&[u8]>) {
-        let below = (Bound::Unbounded, Bound::Excluded(begin));
-        let before = self.0.range::<[u8], _>(below).next_back();
-        let mut before = before.and_then(|(_, last)| *last);
-        let up_to = end.map_or(Bound::Unbounded, Bound::Included);
-        let mut needless = Vec::new();
-        for (piece, last) in self.0.range::<[u8], _>((Bound::Included(begin), up_to)) {
-            if before == *last {
-                needless.push(piece.clone());
-            }
-            before = *last;
-        }
-        for piece in needless {
-            self.0.remove(&piece);
-        }
-    }
-
-    fn of(&self, key: &[u8]) -> Option<Timestamp> {
-        let up_to = (Bound::Unbounded, Bound::Included(key));
-        self.0.range::<[u8], _>(up_to).next_back().and_then(|(_, last)| *last)
-    }
-}
-
 impl RangeTombstones {
     /// Returns all range tombstones that were not dropped yet, in no order.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (Timestamp, &KeyBounds)> {
@@ -119,13 +61,18 @@ impl RangeTombstones {
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.last.0.is_empty()
+        self.last.is_empty()
+    }
+
+    /// Returns true if the newest version of a key in memory may be a value that is hidden.
+    pub(crate) fn are_unswept(&self) -> bool {
+        !self.waiting.is_empty() || !self.sweeping.is_empty()
     }
 
     /// Adds a span that is not empty. Spans with the same timestamp must not overlap.
     pub(crate) fn add(&mut self, ts: Timestamp, bounds: KeyBounds, changed_in: Generation) {
         self.last.add(ts, &bounds);
-        self.above_horizon.push_back((ts, bounds.clone()));
+        self.above_horizon.push(ts, bounds.clone());
         self.waiting.push_back(RangeTombstone { ts, bounds, changed_in });
     }
 
@@ -135,15 +82,18 @@ impl RangeTombstones {
         if last <= at_ts {
             return Some(last);
         }
-        let holds = |(begin, end): &KeyBounds| {
-            **begin <= *key && end.as_ref().is_none_or(|end| *key < **end)
-        };
-        let above = self.above_horizon.iter().filter(|(ts, bounds)| *ts <= at_ts && holds(bounds));
-        above.map(|(ts, _)| *ts).chain(self.before_horizon.of(key)).max()
+        self.above_horizon.last_delete(key, at_ts).max(self.before_horizon.of(key))
+    }
+
+    /// Returns true if a range tombstone holds one of the keys from `first` to `last`.
+    pub(crate) fn overlap(&self, first: &[u8], last: &[u8]) -> bool {
+        let piece = self.last.pieces((Bound::Unbounded, Bound::Included(last))).next_back();
+        // A piece without a delete follows one with a delete.
+        piece.is_some_and(|(begin, deleted_ts)| deleted_ts.is_some() || first < begin)
     }
 
     /// Returns where the keys from `key` on end whose last delete is above `after_ts` and not above
-    /// `at_ts`. Returns `None` if that of `key` is not.
+    /// `at_ts`, or a bound among them. Returns `None` if that of `key` is not.
     pub(crate) fn end_after(
         &self,
         key: &[u8],
@@ -155,8 +105,9 @@ impl RangeTombstones {
         if !is_between(self.last.of(key)) {
             return None;
         }
-        let mut next = self.last.0.range::<[u8], _>((Bound::Excluded(key), Bound::Unbounded));
-        Some(next.find(|(_, last)| !is_between(**last)).map(|(end, _)| &end[..]))
+        let mut next = self.last.pieces((Bound::Excluded(key), Bound::Unbounded)).zip(1..);
+        let end = next.find(|((_, last), count)| !is_between(*last) || *count == MAX_STEP_PIECES);
+        Some(end.map(|((end, _), _)| end))
     }
 
     /// Returns where the keys below `end` begin, under the same condition.
@@ -167,10 +118,10 @@ impl RangeTombstones {
         at_ts: Timestamp,
     ) -> Option<&[u8]> {
         let below = (Bound::Unbounded, end.map_or(Bound::Unbounded, Bound::Excluded));
-        let pieces = self.last.0.range::<[u8], _>(below).rev();
+        let pieces = self.last.pieces(below).rev().take(MAX_STEP_PIECES);
         let between = pieces
             .take_while(|(_, last)| last.is_some_and(|last| last > after_ts && last <= at_ts));
-        between.last().map(|(begin, _)| &begin[..])
+        between.last().map(|(begin, _)| begin)
     }
 
     /// Returns the next part of the key space to sweep.
@@ -195,7 +146,7 @@ impl RangeTombstones {
         last_ts: Timestamp,
         horizon_ts: Timestamp,
     ) -> bool {
-        if !self.sweeping.is_empty() || !self.waiting.is_empty() {
+        if self.are_unswept() {
             self.swept.append(&mut self.sweeping);
             self.sweeping.append(&mut self.waiting);
             let spans = self.sweeping.iter().map(|span| span.bounds.clone());
@@ -203,7 +154,7 @@ impl RangeTombstones {
             self.to_sweep.reverse();
             return true;
         }
-        if let Some((ts, bounds)) = self.above_horizon.pop_front_if(|(ts, _)| *ts <= horizon_ts) {
+        if let Some((ts, bounds)) = self.above_horizon.pop_due(horizon_ts) {
             self.before_horizon.add(ts, &bounds);
             return true;
         }
@@ -224,12 +175,10 @@ impl RangeTombstones {
     /// do.
     pub(crate) fn can_advance(&self, written: Option<Generation>, horizon_ts: Timestamp) -> bool {
         let is_known = |span: &RangeTombstone| written.is_none_or(|last| span.changed_in <= last);
-        let is_due = |ts: &Timestamp| *ts <= horizon_ts;
-        !self.waiting.is_empty()
-            || !self.sweeping.is_empty()
-            || self.above_horizon.front().is_some_and(|(ts, _)| is_due(ts))
+        self.are_unswept()
+            || self.above_horizon.is_due(horizon_ts)
             || self.swept.front().is_some_and(is_known)
-            || self.ending.front().is_some_and(|(last_ts, _)| is_due(last_ts))
+            || self.ending.front().is_some_and(|(last_ts, _)| *last_ts <= horizon_ts)
     }
 }
 
@@ -281,6 +230,9 @@ mod tests {
                     let at = random.u64(horizon..45);
                     let last = deletes(key).filter(|us| *us <= at).max();
                     assert_eq!(spans.last_delete(&[key], ts(at)), last.map(ts));
+                    let up_to = random.u8(key..=KEYS);
+                    let overlaps = (key..=up_to).any(|key| deletes(key).next().is_some());
+                    assert_eq!(spans.overlap(&[key], &[up_to]), overlaps);
                     let after = random.u64(0..45);
                     let is_between =
                         |key: u8| deletes(key).max().is_some_and(|last| last > after && last <= at);

@@ -3,6 +3,9 @@
 //! First the indexes of the SSTables are read that may have the rows, unless they are in memory.
 //! Then a key is looked up in one SSTable after the other, the latest first: filters rule out most
 //! of those without it. Of a span, the blocks of all runs are read at once, and merged.
+//!
+//! Range tombstones do not end the load of a span. Each run is read from its first key that they do
+//! not hide, and the hidden rows after that are dropped.
 
 use std::{iter, ops::Range, sync::Arc};
 
@@ -10,10 +13,12 @@ use bytes::Bytes;
 use palisade_base::Planted;
 use palisade_clock::Timestamp;
 
+use super::hidden_keys::HiddenKeys;
 use crate::{
     disk::Part,
     fault::StorageFault,
-    manifest::{Manifest, Run},
+    manifest::{Manifest, RangeTombstones, Run},
+    memtable::KeyBounds,
     sst::{Damaged, SsTable, SsTableIndex, UNREADABLE, filter_hash},
 };
 
@@ -85,8 +90,8 @@ pub(crate) struct Load {
     wanted: Wanted,
     /// The hash of the key for filters. 0 for a span.
     key_hash: u64,
-    /// Where a span ends at the latest, or begins if it is read backward.
-    border: Option<Bytes>,
+    /// The range tombstones of the runs that have some, the latest first. Empty for a key.
+    range_tombstones: Vec<RangeTombstones>,
     /// The SSTables that may have the rows, one of each run, the latest first.
     candidates: Vec<Candidate>,
     /// Number of parts that are being read.
@@ -103,6 +108,10 @@ struct Candidate {
     /// The key from which on the next SSTable of the run may have rows. For a span that is read
     /// backward, the last key of the SSTable before.
     neighbour: Option<Bytes>,
+    /// Number of later runs that have range tombstones.
+    later_runs: usize,
+    /// The part of a span in which the rows of this run may count.
+    visible: KeyBounds,
     /// The blocks that were read.
     blocks: Range<usize>,
     read: Bytes,
@@ -110,7 +119,8 @@ struct Candidate {
 
 #[derive(Clone, Debug)]
 enum Stage {
-    Indexes,
+    /// Indexes are being read. The rows of a span are loaded within these bounds.
+    Indexes(KeyBounds),
     /// The key is being looked up in this SSTable.
     Key(usize),
     /// The rows of this span are being read.
@@ -124,40 +134,44 @@ impl Load {
         wanted: Wanted,
         planted: Planted<StorageFault>,
     ) -> Self {
-        let runs = |key| tables.runs_with(key, planted);
-        // Between two of these keys, a run is obsolete for all keys or for none.
-        let borders = tables.runs().iter().map(|run| &run.written.key);
-        let borders = borders.chain(iter::once(&tables.cursor().key));
-        let deleted = tables.runs().iter().map(|run| &run.range_tombstones);
         let key_hash = if let Wanted::Key(key) = &wanted { filter_hash(key) } else { 0 };
-        let (border, mut candidates): (_, Vec<_>) = match &wanted {
+        let (mut candidates, mut range_tombstones) = (Vec::new(), Vec::new());
+        let bounds = match &wanted {
             Wanted::Key(key) => {
-                let mut found: Vec<_> = runs(key).filter_map(|run| run.tables.find(key)).collect();
+                let runs = tables.runs_with(key, planted);
+                let mut found: Vec<_> = runs.filter_map(|run| run.tables.find(key)).collect();
                 found.iter().for_each(|table| table.index.prefetch(key_hash));
                 found.retain(|table| !table.index.rules_out(key_hash));
-                (None, found.into_iter().map(|table| Candidate::new(table, None)).collect())
+                candidates.reserve_exact(found.len());
+                candidates.extend(found.into_iter().map(|table| Candidate::new(table, None)));
+                KeyBounds::default()
             }
-            Wanted::Span { begin, backward: false, .. } => {
-                let deleted = deleted.filter_map(|spans| spans.border_above(begin));
-                let borders = borders.filter(|border| *border > begin).chain(deleted);
-                let candidates = runs(begin).filter_map(|run| Candidate::from(run, begin));
-                (borders.min().cloned(), candidates.collect())
-            }
-            Wanted::Span { end, backward: true, .. } => {
-                let is_below = |border: &&Bytes| end.as_ref().is_none_or(|end| *border < end);
-                let deleted = deleted.filter_map(|spans| spans.border_below(end.as_ref()));
-                let border = borders.filter(is_below).chain(deleted).max().cloned();
-                let border = border.unwrap_or_default();
-                let runs = runs(&border);
-                let candidates = runs.filter_map(|run| Candidate::before(run, end.as_ref()));
-                (Some(border.clone()), candidates.collect())
+            Wanted::Span { begin, end, backward, .. } => {
+                let (begin, end) = with_same_runs(&tables, begin, end.as_ref(), *backward);
+                for run in tables.current_runs(begin, planted) {
+                    let Some(visible) = HiddenKeys(&range_tombstones).trim(begin, end) else {
+                        break;
+                    };
+                    let first = match backward {
+                        true => Candidate::before(run, visible.1.as_ref()),
+                        false => Candidate::from(run, &visible.0),
+                    };
+                    let later_runs = range_tombstones.len();
+                    candidates.extend(first.map(|first| Candidate {
+                        later_runs,
+                        visible,
+                        ..first
+                    }));
+                    range_tombstones.extend(run.hiding(planted).cloned());
+                }
+                (begin.clone(), end.cloned())
             }
         };
         if planted.is(StorageFault::MissingIsAbsent) {
             candidates.retain(|candidate| candidate.index.is_some());
         }
-        let (reading, stage) = (0, Stage::Indexes);
-        Self { tables, wanted, key_hash, border, candidates, reading, stage, planted }
+        let (reading, stage) = (0, Stage::Indexes(bounds));
+        Self { tables, wanted, key_hash, range_tombstones, candidates, reading, stage, planted }
     }
 
     /// Returns true if these are the SSTables that are read.
@@ -184,7 +198,7 @@ impl Load {
     pub(crate) fn read(&mut self, table: u32, read: Option<Bytes>) -> Result<bool, Damaged> {
         self.reading -= 1;
         let candidate = &mut self.candidates[table as usize];
-        if matches!(self.stage, Stage::Indexes) {
+        if matches!(self.stage, Stage::Indexes(_)) {
             let index = Arc::new(candidate.table.decode_index(read)?);
             candidate.table.index.set(index.clone());
             candidate.index = Some(index);
@@ -239,11 +253,13 @@ impl Load {
     /// Continues the load of a span, like [`Load::advance`]. The rows include deleted keys.
     pub(crate) fn advance_with_deletes(&mut self) -> Result<Step<LatestRows>, Damaged> {
         let mut parts = self.missing_indexes();
-        if parts.is_empty() && matches!(self.stage, Stage::Indexes) {
-            let Wanted::Span { begin, end, backward, bytes } = self.wanted.clone() else {
+        if parts.is_empty()
+            && let Stage::Indexes(widest) = &self.stage
+        {
+            let Wanted::Span { backward, bytes, .. } = self.wanted else {
                 unreachable!("a span is wanted")
             };
-            let (begin, end) = self.bounds(begin, end, backward, bytes);
+            let (begin, end) = self.bounds(widest.clone(), backward, bytes);
             parts = self.blocks_in(&begin, end.as_ref());
             self.stage = Stage::Span(begin, end);
         }
@@ -305,28 +321,21 @@ impl Load {
     }
 
     /// Returns the part of a span to read: as much as keeps what is read of each run in bounds.
-    fn bounds(
-        &self,
-        begin: Bytes,
-        end: Option<Bytes>,
-        backward: bool,
-        bytes: u64,
-    ) -> (Bytes, Option<Bytes>) {
-        let (candidates, border) = (self.candidates.iter(), self.border.clone());
+    fn bounds(&self, (begin, end): KeyBounds, backward: bool, bytes: u64) -> KeyBounds {
+        let candidates = self.candidates.iter();
         if backward {
-            let limits = candidates.map(|candidate| candidate.begin_before(end.as_ref(), bytes));
-            (limits.chain(border).max().unwrap_or_default().max(begin), end)
+            (candidates.map(|candidate| candidate.begin_for(bytes)).fold(begin, Bytes::max), end)
         } else {
-            let limits = candidates.filter_map(|candidate| candidate.end_after(&begin, bytes));
-            let end = limits.chain(border).chain(end).min();
-            (begin, end)
+            (begin, candidates.filter_map(|candidate| candidate.end_for(bytes)).chain(end).min())
         }
     }
 
     fn blocks_in(&mut self, begin: &Bytes, end: Option<&Bytes>) -> Vec<Part> {
         let mut parts = Vec::new();
         for (candidate, at) in self.candidates.iter_mut().zip(0..) {
-            let table = &candidate.table;
+            let hidden = HiddenKeys(&self.range_tombstones[..candidate.later_runs]);
+            let Some((begin, end)) = &hidden.trim(begin, end) else { continue };
+            let (table, end) = (&candidate.table, end.as_ref());
             if table.last_key < *begin || end.is_some_and(|end| table.first_key >= *end) {
                 continue;
             }
@@ -342,14 +351,17 @@ impl Load {
     fn merged(&self, begin: &Bytes, end: Option<&Bytes>) -> Result<Vec<LatestRow>, Damaged> {
         let mut rows = Vec::new();
         for candidate in &self.candidates {
-            for block in candidate.blocks.clone() {
+            let hidden = HiddenKeys(&self.range_tombstones[..candidate.later_runs]);
+            let mut is_hidden = hidden.ascending();
+            // Damage in a hidden block is harmless.
+            for block in candidate.blocks.clone().filter(|it| !candidate.is_hidden(*it, hidden)) {
                 let block = candidate.block(block, self.planted)?;
                 for row in candidate.table.rows(&block) {
                     let (key, row) = row?;
                     let lies_in = key >= *begin && end.is_none_or(|end| key < *end);
                     let is_ignored =
                         row.is_none() && self.planted.is(StorageFault::IgnoreDeletedRows);
-                    if lies_in && !is_ignored {
+                    if lies_in && !is_ignored && !is_hidden(key) {
                         let row = row.map(|(ts, value)| (ts, block.slice_ref(value)));
                         rows.push((block.slice_ref(key), row));
                     }
@@ -363,10 +375,25 @@ impl Load {
     }
 }
 
+/// Returns the first part of a span, or the last one, in which compaction has passed each run at
+/// all keys or at none.
+fn with_same_runs<'a>(
+    tables: &'a Manifest,
+    begin: &'a Bytes,
+    end: Option<&'a Bytes>,
+    backward: bool,
+) -> (&'a Bytes, Option<&'a Bytes>) {
+    let cursors = tables.runs().iter().map(|run| &run.written).chain(iter::once(tables.cursor()));
+    let is_inside = |key: &&Bytes| begin < *key && end.is_none_or(|end| *key < end);
+    let borders = cursors.map(|cursor| &cursor.key).filter(is_inside);
+    if backward { (borders.max().unwrap_or(begin), end) } else { (begin, borders.min().or(end)) }
+}
+
 impl Candidate {
     fn new(table: &Arc<SsTable>, neighbour: Option<Bytes>) -> Self {
         let (index, table) = (table.index.get(), table.clone());
-        Self { index, table, neighbour, blocks: 0..0, read: Bytes::new() }
+        let (later_runs, visible) = (0, KeyBounds::default());
+        Self { index, table, neighbour, later_runs, visible, blocks: 0..0, read: Bytes::new() }
     }
 
     /// Returns the first SSTable of a run with rows from a key on.
@@ -393,10 +420,20 @@ impl Candidate {
         self.table.blocks_part(number, self.index(), &self.blocks)
     }
 
-    /// Returns where a span that begins with `begin` must end so that about `bytes` bytes of this
-    /// run are in it. `None` if all rows of the run are.
-    fn end_after(&self, begin: &Bytes, bytes: u64) -> Option<Bytes> {
-        let index = self.index();
+    /// Returns true if all keys that a block may have are hidden.
+    fn is_hidden(&self, block: usize, hidden: HiddenKeys<'_>) -> bool {
+        let bound = |block| match block {
+            0 => self.table.first_key.clone(),
+            _ if block < self.index().blocks() => self.index().separator(block),
+            _ => [&self.table.last_key[..], b"\0"].concat().into(),
+        };
+        !hidden.is_empty() && hidden.trim(&bound(block), Some(&bound(block + 1))).is_none()
+    }
+
+    /// Returns where the span must end so that about `bytes` bytes of this run are read. `None` if
+    /// all rows of the run are.
+    fn end_for(&self, bytes: u64) -> Option<Bytes> {
+        let (index, begin) = (self.index(), &self.visible.0);
         // Most rows of the first block may be below the span.
         let after = index.block_of(begin) + 1;
         let is_enough = |block: &usize| index.extent(&(after..*block)).len() as u64 >= bytes;
@@ -406,10 +443,10 @@ impl Candidate {
         }
     }
 
-    /// Returns where a span that ends with `end` must begin so that about `bytes` bytes of this
-    /// run are in it.
-    fn begin_before(&self, end: Option<&Bytes>, bytes: u64) -> Bytes {
-        let index = self.index();
+    /// Returns where a span that is read backward must begin so that about `bytes` bytes of this
+    /// run are read.
+    fn begin_for(&self, bytes: u64) -> Bytes {
+        let (index, end) = (self.index(), self.visible.1.as_ref());
         // Most rows of the last block may be above the span.
         let last = end.map_or(index.blocks(), |end| index.blocks_before(end)).saturating_sub(1);
         let is_enough = |block: &usize| index.extent(&(*block..last)).len() as u64 >= bytes;

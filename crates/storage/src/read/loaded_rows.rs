@@ -11,7 +11,7 @@ use palisade_clock::Timestamp;
 use super::load::Loaded;
 use crate::{
     manifest::Manifest,
-    memtable::{Memtable, PageEnd, ReadError},
+    memtable::{Memtable, PageEnd, ReadError, Seen},
 };
 
 /// Rows of one reader that may replace others in memory, at most.
@@ -94,14 +94,16 @@ impl LoadedRows {
         tables: &Arc<Manifest>,
         at_ts: Timestamp,
         max_keys: usize,
-        take: impl FnMut(&[u8], Timestamp, &Bytes) -> bool,
+        mut take: impl FnMut(&[u8], Timestamp, &Bytes) -> bool,
     ) -> Result<PageEnd, ReadError> {
         let (loaded, span) = (self.of(tables), (&begin[..], None));
-        page_with_loaded(memtable, loaded, span, at_ts, false, max_keys, take)
+        page_with_loaded(memtable, loaded, span, at_ts, false, max_keys, |key, seen| {
+            seen.row().is_none_or(|(ts, value)| take(key, ts, value))
+        })
     }
 }
 
-/// Reads a page like [`Memtable::page`], with rows that were loaded for it.
+/// Reads a page like [`Memtable::visit`], with rows that were loaded for it.
 ///
 /// # Errors
 ///
@@ -113,9 +115,9 @@ pub(crate) fn page_with_loaded(
     at_ts: Timestamp,
     backward: bool,
     max_keys: usize,
-    mut take: impl FnMut(&[u8], Timestamp, &Bytes) -> bool,
+    mut take: impl FnMut(&[u8], Seen<'_>) -> bool,
 ) -> Result<PageEnd, ReadError> {
-    let page = memtable.page((begin, end), at_ts, backward, max_keys, &mut take);
+    let page = memtable.visit((begin, end), at_ts, backward, max_keys, &mut take);
     if page != Err(ReadError::NotInMemory) {
         return page;
     }
@@ -129,7 +131,7 @@ pub(crate) fn page_with_loaded(
         };
         if has_next {
             let read = (begin.max(from), [end, to].into_iter().flatten().min());
-            let mut page = memtable.page_with(read, rows, at_ts, backward, max_keys, take)?;
+            let mut page = memtable.visit_with(read, rows, at_ts, backward, max_keys, take)?;
             let left = if backward {
                 (read.0 > begin).then_some(read.0)
             } else {

@@ -2,12 +2,14 @@
 
 mod answer;
 mod cold_read;
+mod hidden_keys;
 mod load;
 mod loaded_rows;
 mod packed_rows;
 mod pages;
 mod row_reader;
 mod salvage;
+mod tombstone_run;
 
 pub use answer::{Answer, FoundValue, Miss};
 pub use cold_read::{ColdKey, ColdSpan, KEPT_READS};
@@ -21,3 +23,4 @@ pub(crate) use pages::{MAX_PAGE_KEYS, max_rows_of, page_of_writes, resume_of};
 pub use row_reader::RowReader;
 pub(crate) use salvage::SalvagedSpans;
 pub use salvage::{ReadTable, SalvagedSpan};
+pub(crate) use tombstone_run::TombstoneRun;
