@@ -89,7 +89,9 @@ impl Database {
 }
 
 fn count<T>(rows: impl IntoIterator<Item = Result<T, palisade::ClientError>>) -> usize {
-    rows.into_iter().map(|row| black_box(row.expect("the row is readable"))).count()
+    rows.into_iter()
+        .try_fold(0, |count, row| black_box(row).map(|_| count + 1))
+        .expect("the rows are readable")
 }
 
 /// Measures `run`. Calls `prepare` once, unless a filter leaves the benchmark out.

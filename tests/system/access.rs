@@ -63,6 +63,7 @@ fn only_holders_of_a_key_are_served() {
         let change = Change::RemoveFromChain { range: chain.range, epoch: chain.epoch, node };
         let refused = client.change_ranges(&change).await.unwrap_err();
         assert_eq!(refused, ClientError::Rejected(Rejection::NotPermitted));
+        assert_eq!(client.compact().await, Err(refused));
         // A removed member must be stopped.
         cluster.kill(node.0).unwrap();
         let admin = connect(&cluster, Some((&own, AccessRole::Admin))).await.unwrap();

@@ -17,6 +17,7 @@ mod cluster_time;
 mod commits;
 mod damage;
 mod database;
+mod disk_space;
 mod distance;
 mod doctor;
 mod dropped_futures;

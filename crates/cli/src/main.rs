@@ -9,6 +9,7 @@ mod backup;
 mod backup_files;
 mod bench;
 mod check;
+mod compact;
 mod compare;
 mod completion;
 mod connection;
@@ -110,7 +111,7 @@ enum Command {
     Upgrade(upgrade::Arguments),
     /// Continue a cluster whose majority is lost for good; may lose data
     Recover(recover::Arguments),
-    /// Inspect or repair the data of a stopped node
+    /// Return unused disk space, or inspect or repair the data of a stopped node
     Storage(storage::Arguments),
     /// Inspect a log on disk
     Wal(wal::Arguments),

@@ -1,4 +1,4 @@
-//! `palisade storage`: inspects or repairs the data of a stopped node.
+//! `palisade storage`: compacts a database, or inspects or repairs the data of a stopped node.
 
 use std::path::PathBuf;
 
@@ -9,9 +9,10 @@ use palisade_shard::{StoredRange, StoredTable, stored_ranges};
 use serde_json::{Value, json};
 
 use crate::{
-    Failure,
+    Failure, compact,
+    database::Database,
     escape::escape,
-    failed,
+    failed, interruptible,
     key::EncryptionKeys,
     output::{Output, print_line},
     repair,
@@ -29,6 +30,9 @@ pub(crate) struct Arguments {
 
 #[derive(Debug, Subcommand)]
 enum Command {
+    /// Return the disk space of deleted rows now, in a running cluster or in file:DIRECTORY; exit
+    /// status 1 if a node was left out
+    Compact(Database),
     /// Print the ranges and tables of a stopped node, without changing them
     Inspect {
         /// The node's data directory
@@ -47,6 +51,10 @@ enum Command {
 pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
     let keys = arguments.keys.read()?;
     match &arguments.command {
+        Command::Compact(_) if !keys.is_empty() => Err(Failure::Usage(
+            "this command takes the key of file:DIRECTORY from --storage-key-file".to_owned(),
+        )),
+        Command::Compact(database) => interruptible(compact::run(database, arguments.output)),
         Command::Inspect { dir, verify, tables } => inspect(
             &Directory::read(dir, &keys).map_err(failed)?,
             *verify,

@@ -82,6 +82,13 @@ pub enum Call {
     },
     /// Fetches the status of one shard.
     Status(PeerAddress),
+    /// Begins a compaction of one shard, or waits briefly for its end.
+    Compact {
+        /// The shard.
+        at: PeerAddress,
+        /// 0, or the ticket of the shard's last reply.
+        ticket: u64,
+    },
     /// Changes the range map. The control plane defines the encoding.
     Control(Bytes),
 }
@@ -101,6 +108,7 @@ impl Call {
             | Self::FetchTopology
             | Self::Transfer { .. }
             | Self::MarkRestore { .. }
+            | Self::Compact { .. }
             | Self::Status(_) => 0,
         };
         bytes + OVERHEAD_BYTES
@@ -122,6 +130,7 @@ impl Call {
             | Self::Transfer { .. }
             | Self::MarkRestore { .. }
             | Self::Status(_)
+            | Self::Compact { .. }
             | Self::Control(_) => true,
         }
     }

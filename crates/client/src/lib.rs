@@ -50,6 +50,7 @@ mod calls;
 mod client;
 mod client_state;
 mod cluster_status;
+mod compaction;
 mod entropy;
 mod error;
 mod fork;
@@ -81,6 +82,7 @@ pub use bytes::Bytes;
 pub use client::Client;
 pub use client_state::ClientState;
 pub use cluster_status::ClusterStatus;
+pub use compaction::{Compaction, NodeCompaction};
 pub use error::{Cause, ClientError};
 pub use in_process::{Command, InProcess};
 #[doc(hidden)]

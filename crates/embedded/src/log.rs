@@ -8,8 +8,8 @@ use palisade_shard::{
     Compression, LOG_AHEAD_BYTES, LogSpace, MEMORY_RETENTION_US, ShardLog, TABLE_BYTES, TableReadId,
 };
 use palisade_wal::{
-    Backend, BlockingSync, DataDir, Log, LogOptions, Owner, Position, Record, Retained, SlotLayout,
-    SyncPlan, TableFile, WalError,
+    Backend, BlockingSync, DataDir, FileSize, Log, LogOptions, Owner, Position, Record, Retained,
+    SlotLayout, SyncPlan, TableFile, WalError,
 };
 use palisade_wire::MAX_SNAPSHOT_AGE_US;
 
@@ -221,6 +221,19 @@ impl ShardLog for EmbeddedLog {
     fn reserve(&mut self, bytes: u64) {
         if let Self::Directory { log, .. } = self {
             log.reserve(bytes);
+        }
+    }
+
+    fn shrink(&mut self, kept_bytes: u64) {
+        if let Self::Directory { log, .. } = self {
+            log.shrink(kept_bytes);
+        }
+    }
+
+    fn size(&self) -> FileSize {
+        match self {
+            Self::Memory { .. } => FileSize::default(),
+            Self::Directory { log, .. } => log.size(),
         }
     }
 

@@ -151,9 +151,9 @@ pub use palisade_client::{
 
 // The state of a cluster.
 pub use palisade_client::{
-    AccessKey, Admission, BoundSource, Change, ClusterStatus, CommitProtocol, Mode, NodeAddress,
-    NodeId, NodeProblem, NodeStatus, PeerAddress, RangeDescriptor, RangeId, RangeMap, RangeStatus,
-    Refusal, Role, ShardId, ShardStatus, StorageStatus, Topology,
+    AccessKey, Admission, BoundSource, Change, ClusterStatus, CommitProtocol, Compaction, Mode,
+    NodeAddress, NodeCompaction, NodeId, NodeProblem, NodeStatus, PeerAddress, RangeDescriptor,
+    RangeId, RangeMap, RangeStatus, Refusal, Role, ShardId, ShardStatus, StorageStatus, Topology,
 };
 
 // Limits.

@@ -242,6 +242,8 @@ impl Executor {
     fn maintain_log(&self) {
         let now_us = self.now_us();
         let Some(prepared) = self.runtime.borrow_mut().maintain(now_us) else { return };
+        // A log that shrinks needs a sync without an append.
+        self.appended.raise();
         if let Err(error) = prepared
             && now_us >= self.report_failure_us.get()
         {

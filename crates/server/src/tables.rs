@@ -10,7 +10,7 @@ use std::{cell::RefCell, collections::VecDeque, io, mem, path::PathBuf, rc::Rc};
 
 use bytes::Bytes;
 use palisade_shard::{ShardTables, TABLE_BYTES, TableProgress, TableRead, TableReadId, TableWrite};
-use palisade_wal::{DataDir, SlotLayout, TableFile, WalError};
+use palisade_wal::{DataDir, FileSize, SlotLayout, TableFile, WalError};
 use tokio::sync::OnceCell;
 
 use crate::reactor::{DirectFile, spawn};
@@ -134,6 +134,10 @@ impl ShardTables for NodeTables {
 
     fn shrink(&mut self, slots: u32) {
         self.file.shrink(slots);
+    }
+
+    fn size(&self) -> FileSize {
+        self.file.size()
     }
 
     fn retry(&mut self) {

@@ -22,12 +22,13 @@ use palisade_clock::Now;
 use palisade_control::RangeMap;
 use palisade_replication::Append;
 use palisade_storage::{ShardTables, TableProgress};
-use palisade_wal::{Log, Position, Record, Retained, SyncPlan, WalError};
+use palisade_wal::{FileSize, Log, Position, Record, Retained, SyncPlan, WalError};
 use palisade_wire::RangeId;
 use thiserror::Error;
 
 use crate::{
     config::{DamagedTable, LogCounters, ShardConfig, ShardError, StopError},
+    maintenance::space::{Files, LogOrder},
     replay::{ReplayError, Replayed, record_of},
     requests::inbox::Inbox,
     shard::Shard,
@@ -43,7 +44,7 @@ use crate::{
 pub const LOG_AHEAD_BYTES: u64 = LOG_RESERVE_BYTES + LogReserve(LOG_RESERVE_BYTES).turn_bytes();
 
 /// Time between two checks of the log's length and spare segments, in microseconds. The second is
-/// for a log with little room.
+/// for a log with little room, and while the files shrink.
 const MAINTAIN_US: u64 = 1_000_000;
 const MAINTAIN_SLOW_US: u64 = TICK_US;
 
@@ -97,6 +98,13 @@ pub trait ShardLog {
 
     /// Keeps at least `bytes` beyond the end of the log free on the disk.
     fn reserve(&mut self, bytes: u64);
+
+    /// Starts to remove files that are neither needed nor reserved, down to `kept_bytes`. This may
+    /// need a sync without an append.
+    fn shrink(&mut self, kept_bytes: u64);
+
+    /// Returns the size of the files.
+    fn size(&self) -> FileSize;
 
     /// Raises the limit to at least `bytes`, if the log can grow.
     fn raise_limit(&mut self, _bytes: u64) {}
@@ -155,6 +163,14 @@ impl ShardLog for Log {
         self.reserve(bytes);
     }
 
+    fn shrink(&mut self, kept_bytes: u64) {
+        self.shrink(kept_bytes);
+    }
+
+    fn size(&self) -> FileSize {
+        self.size()
+    }
+
     fn raise_limit(&mut self, bytes: u64) {
         self.raise_limit(bytes);
     }
@@ -202,6 +218,8 @@ pub struct Runtime<L, T> {
     first_limit_bytes: u64,
     syncs: u64,
     maintain_due_us: u64,
+    /// Bytes of the entries that were written since the log was last maintained.
+    entry_bytes: u64,
     /// Bytes beyond the end of the log that were last asked for.
     reserved_bytes: u64,
     /// When the state may be rewritten again to make room for values.
@@ -272,6 +290,7 @@ impl<L: ShardLog, T: ShardTables> Runtime<L, T> {
             first_limit_bytes,
             syncs: 0,
             maintain_due_us: 0,
+            entry_bytes: 0,
             reserved_bytes: 0,
             empty_due_us: 0,
             backlog: VecDeque::new(),
@@ -339,9 +358,6 @@ impl<L: ShardLog, T: ShardTables> Runtime<L, T> {
         effects.table_writes.drain(..).for_each(|write| self.tables.write(write));
         if self.shard.wants_table_sync() {
             self.tables.sync();
-        }
-        if let Some(slots) = self.shard.kept_table_slots() {
-            self.tables.shrink(slots);
         }
         self.tables.reserve(self.shard.needed_table_slots());
         effects
@@ -427,7 +443,9 @@ impl<L: ShardLog, T: ShardTables> Runtime<L, T> {
                 Err(WalError::NotReady) => return Ok(()),
                 Err(error) => return Err(error),
             }
-            self.backlog_bytes -= self.log_bytes(append);
+            let bytes = self.log_bytes(append);
+            self.backlog_bytes -= bytes;
+            self.entry_bytes += if matches!(append, Append::Entry(_)) { bytes } else { 0 };
             self.backlog.pop_front();
         }
         Ok(())
@@ -453,7 +471,8 @@ impl<L: ShardLog, T: ShardTables> Runtime<L, T> {
 
     /// Maintains the log, about once per second, or more often if it has little room or the state
     /// grows fast: prepares segments. If the log is long, makes the groups that pin its oldest
-    /// segment rewrite their state. Returns `None` if nothing was due.
+    /// segment rewrite their state. Shrinks the files, after which a sync may be due. Returns
+    /// `None` if nothing was due.
     ///
     /// # Errors
     ///
@@ -461,13 +480,16 @@ impl<L: ShardLog, T: ShardTables> Runtime<L, T> {
     /// log is full.
     pub fn maintain(&mut self, now_us: u64) -> Option<Result<(), WalError>> {
         let reserve = self.shard.log_reserve();
+        if self.shard.is_reclaiming_space() {
+            self.maintain_due_us = self.maintain_due_us.min(now_us + MAINTAIN_SLOW_US);
+        }
         if now_us < self.maintain_due_us {
             // The disk may fill up within less than a second.
             let grows_fast = self.needed_log_bytes() > self.reserved_bytes + reserve.0 / 4;
             let lacks_segments = self.allowance_bytes().is_some();
             return (grows_fast || lacks_segments).then(|| self.prepare_log());
         }
-        let is_slow = self.room.is_some();
+        let is_slow = self.room.is_some() || self.shard.is_reclaiming_space();
         self.maintain_due_us = now_us + if is_slow { MAINTAIN_SLOW_US } else { MAINTAIN_US };
         self.shard.measure_largest();
         self.log.raise_limit(log_bytes_for_state(self.shard.resident_state(), reserve));
@@ -486,11 +508,34 @@ impl<L: ShardLog, T: ShardTables> Runtime<L, T> {
                 || self.shard.needs_release(self.log.space(), room)
         });
         if gains || self.log.is_long(state.total_bytes) {
-            let retained: Vec<_> =
-                self.log.retained(|group| self.shard.applied_index(group)).collect();
-            self.shard.compact(&retained);
+            self.shard.compact(&self.retained());
         }
+        self.reclaim_space(now_us);
         Some(prepared)
+    }
+
+    fn retained(&self) -> Vec<Retained> {
+        self.log.retained(|group| self.shard.applied_index(group)).collect()
+    }
+
+    fn reclaim_space(&mut self, now_us: u64) {
+        let files = Files {
+            log: self.log.size(),
+            sstables: self.tables.size(),
+            space: self.log.space(),
+            reserved_bytes: self.reserved_bytes,
+            entry_bytes: std::mem::take(&mut self.entry_bytes),
+        };
+        match self.shard.reclaim_space(&files, now_us) {
+            Some(LogOrder::ReleaseBefore(position)) => {
+                self.shard.release_log_before(position, &self.retained());
+            }
+            Some(LogOrder::Shrink { kept_bytes }) => self.log.shrink(kept_bytes),
+            None => {}
+        }
+        if let Some(slots) = self.shard.kept_table_slots() {
+            self.tables.shrink(slots);
+        }
     }
 
     fn prepare_log(&mut self) -> Result<(), WalError> {

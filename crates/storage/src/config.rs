@@ -13,7 +13,7 @@ pub struct EngineConfig {
     pub flush_bytes: u64,
     /// How long replaced versions stay in SSTables, in microseconds. 0 if they go to none.
     pub history_us: u64,
-    /// Time without a write after which all SSTables are compacted, in microseconds.
+    /// Time without a write after which an engine is [idle](crate::Pace), in microseconds.
     pub idle_us: u64,
     /// A rule to break, in tests.
     pub planted: Planted<StorageFault>,

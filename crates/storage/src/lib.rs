@@ -30,6 +30,7 @@ mod read;
 mod record;
 mod sst;
 
+pub use compaction::{Activity, Pace};
 pub use config::EngineConfig;
 pub use disk::{
     AwaitedProgress, Disk, MAX_PENDING_TABLES, ShardTables, StorageCounters, TableProgress,

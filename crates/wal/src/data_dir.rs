@@ -290,7 +290,7 @@ impl DataDir {
 
     fn follow_format(&self, format_version: u32) {
         if let Some(monitor) = &self.monitor {
-            monitor.set_marks_tables(format_version >= MANIFEST_FORMAT);
+            monitor.set_refuses_format_9(format_version >= MANIFEST_FORMAT);
         }
     }
 

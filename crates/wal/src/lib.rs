@@ -16,7 +16,7 @@
 //!   durable, or it fails.
 //! - A mapped file has no holes: every byte of a segment is allocated before it is mapped.
 //! - [`Log::append`] never blocks: another thread prepares the segments.
-//! - A file is reused only when no later restart can need any record in it.
+//! - A file is reused or removed only when no later restart can need any record in it.
 //! - After a failed sync, nothing is appended and nothing is reported durable.
 //!
 //! The log does not interpret payloads and does not depend on the executor. Its driver takes a
@@ -31,12 +31,14 @@
 //! Left out: repair of damaged records from peers. A damaged log is refused as a whole.
 #![allow(clippy::disallowed_methods, reason = "this crate is the disk that is handed to others")]
 
+mod amendment;
 mod blocking_sync;
 mod data_dir;
 mod data_dir_error;
 mod directory;
 mod encrypted_records;
 mod error;
+mod file_size;
 mod file_system;
 pub mod files;
 mod identity;
@@ -67,6 +69,7 @@ pub use data_dir::DataDir;
 pub use data_dir_error::DataDirError;
 pub use encrypted_records::RecordDecryptor;
 pub use error::WalError;
+pub use file_size::FileSize;
 pub use identity::{NEWEST_FORMAT, Owner};
 pub use inspect::{
     InspectedRecord, InspectedSegment, Inspection, SegmentRole, check_log_in, inspect,

@@ -1,7 +1,7 @@
-//! The log: appends records, plans syncs, and reuses segments.
+//! The log: appends records, plans syncs, and reuses or removes segments.
 
 use std::{
-    collections::VecDeque,
+    collections::{BTreeSet, VecDeque},
     path::{Path, PathBuf},
     sync::Weak,
 };
@@ -9,11 +9,11 @@ use std::{
 use palisade_encryption::{Cipher, TRAILER_BYTES};
 
 use crate::{
-    DataDir, LogOptions, OpenProgress, Position, Record, RecordKind, SyncPlan, WalError,
+    DataDir, FileSize, LogOptions, OpenProgress, Position, Record, RecordKind, SyncPlan, WalError,
     encrypted_records::{RecordDecryptor, RecordEncryptor},
     manifest::LogMark,
     monitor::ShardMonitor,
-    open::{End, Live, Opened, open_directory, refuse_if_missing, slot_path},
+    open::{End, Live, Opened, add_path, open_directory, refuse_if_missing},
     options::PAGE_BYTES,
     record::{MAX_PAYLOAD_BYTES, Place, RECORD_HEADER_BYTES, encode, record_bytes},
     retention::{Note, Retained, Retention},
@@ -36,10 +36,21 @@ struct Sealed {
 /// The source of the segment that is being prepared: a new file or an old one.
 #[derive(Debug)]
 enum Preparing {
-    New,
+    New(PathBuf),
     Old(PathBuf),
     /// A new file that is not needed yet, so that the disk can't be full when it is.
-    Reserve,
+    Reserve(PathBuf),
+}
+
+/// The progress of [`Log::shrink`].
+#[derive(Debug, Default)]
+struct Shrinking {
+    /// The number of files to keep, until the removal of the others is ordered.
+    kept_files: Option<u64>,
+    /// The first segment of the log according to an amended header that is not durable yet.
+    amendment: Option<u64>,
+    /// Number of files that are being removed.
+    removals: u64,
 }
 
 /// The write-ahead log of a shard.
@@ -87,8 +98,9 @@ pub struct Log {
     has_failed: bool,
     /// Number of files to keep beyond those of the log, for [`Log::reserve`].
     reserved_files: u64,
-    /// Number of files that exist or are ordered; also the number of the next file.
-    slots: u64,
+    /// The files that exist or are ordered, except those that are being removed.
+    paths: BTreeSet<PathBuf>,
+    shrinking: Shrinking,
     /// No file is created beyond this number. A log whose limit was lowered may have more.
     max_slots: u64,
     poisoned: bool,
@@ -164,7 +176,7 @@ impl Log {
         let decryptor = RecordDecryptor::new(cipher, options.shard);
         let durable = monitor.as_ref().map(ShardMonitor::log_mark).unwrap_or_default();
         let opened = open_directory(dir, &options, durable, decryptor, progress, visit)?;
-        let Opened { end, mut live, released, claimed, mut idle, mut slots, retention } = opened;
+        let Opened { end, mut live, released, claimed, mut idle, mut paths, retention } = opened;
         if let Some(monitor) = &monitor {
             for path in live.iter().chain(&released).map(|live| &live.path).chain(&idle) {
                 monitor.watch(path, Weak::new(), Some(options.segment_bytes));
@@ -178,10 +190,7 @@ impl Log {
                 let filling =
                     if options.waits_for_ahead { Filling::Written } else { Filling::Allocated };
                 let order = idle.pop().map_or_else(
-                    || {
-                        slots += 1;
-                        Order::Create(slot_path(dir, slots - 1), filling)
-                    },
+                    || Order::Create(add_path(dir, &mut paths), filling),
                     Order::Recycle,
                 );
                 spares.order(order);
@@ -226,7 +235,8 @@ impl Log {
             reserve_failure: None,
             has_failed: false,
             reserved_files: 0,
-            slots,
+            paths,
+            shrinking: Shrinking::default(),
             max_slots: options.max_segments(),
             poisoned: false,
             monitor,
@@ -301,8 +311,14 @@ impl Log {
 
     /// Returns the next sync, or `None` if everything is durable or a sync has failed.
     pub fn sync_plan(&self) -> Option<SyncPlan> {
-        if self.durable == self.end() || self.poisoned {
+        let is_amended = self.shrinking.amendment.is_some();
+        if self.durable == self.end() && !is_amended || self.poisoned {
             return None;
+        }
+        if is_amended {
+            let (path, pages) = (self.syncing().path.clone(), 0..SEGMENT_HEADER_BYTES as u64);
+            let appends = self.appends - self.unsynced.len() as u64;
+            return Some(SyncPlan { path, pages, seals: false, up_to: self.durable, appends });
         }
         let plan = |sequence, segment: &Segment, up_to: Position, appends| {
             let base = segment_position(sequence, self.options.segment_bytes);
@@ -320,14 +336,27 @@ impl Log {
         })
     }
 
+    /// Returns the segment that is synced next.
+    fn syncing(&self) -> &Segment {
+        self.sealing.front().map_or(&self.active, |sealed| &sealed.segment)
+    }
+
+    /// Returns true if the next plan, or the one in progress, syncs an amended header.
+    fn is_for_header(&self, plan: &SyncPlan) -> bool {
+        self.shrinking.amendment.is_some() && plan.up_to == self.durable
+    }
+
     /// Returns the current content of the plan's pages. They may include the beginning of records
     /// appended since the plan was made.
     ///
     /// # Panics
     /// Panics if the plan is for another segment than the one to be synced next.
     pub fn pages(&self, plan: &SyncPlan) -> &[u8] {
-        let segment = self.sealing.front().map_or(&self.active, |sealed| &sealed.segment);
+        let segment = self.syncing();
         assert_eq!(segment.path, plan.path, "the pages of another plan were asked for");
+        if self.is_for_header(plan) {
+            return segment.header_page();
+        }
         segment.bytes(in_memory(plan.pages.start)..in_memory(plan.pages.end))
     }
 
@@ -341,6 +370,9 @@ impl Log {
         assert!(!self.poisoned, "a sync was reported after one had failed");
         assert!(up_to <= self.end(), "a sync was reported beyond the end of the log");
         assert!(up_to >= self.durable, "the durable position went back");
+        if self.is_for_header(plan) {
+            self.claimed = self.shrinking.amendment.take().expect("it was synced");
+        }
         self.durable = up_to;
         self.active.synced(in_memory(up_to.saturating_sub(self.base())));
         while let Some(sealed) = self.sealing.pop_front_if(|sealed| sealed.end <= up_to) {
@@ -359,6 +391,7 @@ impl Log {
         }
         self.release();
         self.recycle();
+        self.continue_shrinking();
     }
 
     /// Reports to the log that a sync has failed. Records appended since the last successful sync
@@ -371,7 +404,16 @@ impl Log {
     /// Returns the bytes that can still be appended before the limit is reached or the disk is
     /// full.
     pub fn left_bytes(&self) -> u64 {
+        if self.needs_last_spare() {
+            return self.bytes_with(self.blanks.len() as u64);
+        }
         self.bytes_with((self.spare_files() + self.released.len() as u64).saturating_sub(1))
+    }
+
+    /// Returns true if a full disk has left the log with two files. It then fills both, and amends
+    /// a header to reuse one.
+    fn needs_last_spare(&self) -> bool {
+        self.has_failed && self.live.len() as u64 + self.free_files() <= 2 && self.may_shrink()
     }
 
     /// Returns the bytes that can be appended to files that exist, if [`Log::left_bytes`] also
@@ -437,6 +479,68 @@ impl Log {
     pub fn reserve(&mut self, bytes: u64) {
         let usable = self.options.segment_bytes - SEGMENT_HEADER_BYTES as u64;
         self.reserved_files = bytes.div_ceil(usable);
+    }
+
+    /// Starts to remove files that hold nothing needed, while the log has more than `kept_bytes`.
+    /// Those that are prepared or [reserved](Log::reserve) stay, and on a full disk all stay. This
+    /// may need a sync without an append. Does nothing in a [`DataDir`] below format 10.
+    pub fn shrink(&mut self, kept_bytes: u64) {
+        if self.may_shrink() {
+            self.shrinking.kept_files = Some(kept_bytes.div_ceil(self.options.segment_bytes));
+            self.continue_shrinking();
+        }
+    }
+
+    /// Returns the size of all files. [`Log::prepare`] takes in the end of a removal.
+    pub fn size(&self) -> FileSize {
+        let Shrinking { kept_files, removals, .. } = self.shrinking;
+        let bytes = (self.files() + removals) * self.options.segment_bytes;
+        FileSize { bytes, is_shrinking: kept_files.is_some() || removals > 0 }
+    }
+
+    fn files(&self) -> u64 {
+        self.paths.len() as u64
+    }
+
+    fn may_shrink(&self) -> bool {
+        self.monitor.as_ref().is_none_or(ShardMonitor::refuses_format_9)
+    }
+
+    fn continue_shrinking(&mut self) {
+        let Some(kept_files) = self.shrinking.kept_files else { return };
+        // The segment that is being prepared counts as free only afterwards.
+        if self.preparing.is_some() && !self.has_failed {
+            return;
+        }
+        while !self.has_failed
+            && self.files() > kept_files
+            && self.free_files() > self.reserved_files
+        {
+            if let Some(path) = self.idle.pop() {
+                self.paths.remove(&path);
+                self.shrinking.removals += 1;
+                self.spares.order(Order::Remove(path));
+            } else if self.exclude_released() {
+                return;
+            } else {
+                break;
+            }
+        }
+        self.shrinking.kept_files = None;
+    }
+
+    /// Amends the active header so that it excludes the released segments. Returns true if they
+    /// wait for the sync of a header.
+    fn exclude_released(&mut self) -> bool {
+        if self.released.is_empty() || self.sealed {
+            return false;
+        }
+        if self.shrinking.amendment.is_some() || !self.claims.is_empty() {
+            return true;
+        }
+        let first = self.live.front().map_or(self.sequence, |first| first.sequence);
+        self.shrinking.amendment = self.active.amend_header(first).then_some(first);
+        self.shrinking.amendment.is_some()
     }
 
     /// Returns the groups that pin the oldest segment. It can be reused once they have rewritten or
@@ -544,10 +648,18 @@ impl Log {
     ///
     /// # Errors
     /// The reason why a segment could not be prepared, such as [`WalError::Io`] on a full disk. It
-    /// is tried again.
+    /// is tried again. Or why a file could not be removed: the next start reuses it.
     pub fn prepare(&mut self) -> Result<(), WalError> {
         self.take_in_spare();
-        let failure = self.failure.take().or(self.reserve_failure.take());
+        let mut failure = self.failure.take().or(self.reserve_failure.take());
+        while let Some(removed) = self.spares.take_removed() {
+            self.shrinking.removals -= 1;
+            failure = failure.or(removed.err());
+        }
+        if self.needs_last_spare() {
+            self.exclude_released();
+        }
+        self.continue_shrinking();
         self.keep_spare();
         self.keep_reserve();
         failure.map_or(Ok(()), Err)
@@ -559,7 +671,7 @@ impl Log {
         if self.has_failed {
             return at_hand;
         }
-        let can_be_made = self.max_slots.saturating_sub(self.slots);
+        let can_be_made = self.max_slots.saturating_sub(self.files());
         at_hand + u64::from(self.preparing.is_some()) + can_be_made
     }
 
@@ -599,13 +711,15 @@ impl Log {
             Err(error) => {
                 self.has_failed = true;
                 match preparing {
-                    Preparing::Reserve => {
+                    Preparing::Reserve(path) => {
                         // Appends do not need it: only `prepare` reports it.
-                        self.slots -= 1;
+                        self.paths.remove(&path);
                         self.reserve_failure = Some(error);
                         return;
                     }
-                    Preparing::New => self.slots -= 1,
+                    Preparing::New(path) => {
+                        self.paths.remove(&path);
+                    }
                     // The others come first: this one may be damaged.
                     Preparing::Old(path) => self.idle.insert(0, path),
                 }
@@ -623,10 +737,8 @@ impl Log {
         if let Some(path) = self.idle.pop() {
             self.spares.order(Order::Recycle(path.clone()));
             self.preparing = Some(Preparing::Old(path));
-        } else if self.failure.is_none() && self.slots < self.max_slots {
-            self.spares.order(Order::Create(slot_path(&self.dir, self.slots), Filling::Written));
-            self.slots += 1;
-            self.preparing = Some(Preparing::New);
+        } else if self.failure.is_none() && self.files() < self.max_slots {
+            self.preparing = Some(Preparing::New(self.order_file()));
         }
     }
 
@@ -635,11 +747,15 @@ impl Log {
     fn keep_reserve(&mut self) {
         let is_wanted = self.free_files() < self.reserved_files || self.has_failed;
         let idle = self.preparing.is_none() && self.failure.is_none();
-        if idle && is_wanted && self.slots < self.max_slots {
-            self.spares.order(Order::Create(slot_path(&self.dir, self.slots), Filling::Written));
-            self.slots += 1;
-            self.preparing = Some(Preparing::Reserve);
+        if idle && is_wanted && self.files() < self.max_slots {
+            self.preparing = Some(Preparing::Reserve(self.order_file()));
         }
+    }
+
+    fn order_file(&mut self) -> PathBuf {
+        let path = add_path(&self.dir, &mut self.paths);
+        self.spares.order(Order::Create(path.clone(), Filling::Written));
+        path
     }
 }
 

@@ -44,8 +44,9 @@ pub(crate) struct Monitor {
     /// By shard. Its thread sets the mark, and must not wait for a write of the manifest.
     logs: Vec<AtomicCell<LogMark>>,
     recorded: Mutex<Recorded>,
-    /// False while a program that keeps no manifest may open the directory and overwrite tables.
-    marks_tables: AtomicBool,
+    /// False while a program of format 9 may open the directory. It overwrites tables without a
+    /// manifest, and expects all files of a log.
+    refuses_format_9: AtomicBool,
     files: Mutex<BTreeMap<PathBuf, Expected>>,
     /// The first file that was found changed, and how.
     changed: OnceLock<(PathBuf, &'static str)>,
@@ -61,7 +62,7 @@ struct Recorded {
 }
 
 /// What must hold for a path.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 struct Expected {
     /// The path names this file while it is open. Only then is its inode number stable on all file
     /// systems.
@@ -95,7 +96,7 @@ impl Monitor {
             path,
             logs,
             recorded: Mutex::new(Recorded { clock, tables, manifest, file: None }),
-            marks_tables: AtomicBool::new(false),
+            refuses_format_9: AtomicBool::new(false),
             files: Mutex::default(),
             changed: OnceLock::new(),
         }
@@ -108,10 +109,10 @@ impl Monitor {
         ShardMonitor { monitor: self.clone(), shard: shard.into() }
     }
 
-    /// Sets whether tables are recorded: only once no program without a manifest may open the
-    /// directory.
-    pub(crate) fn set_marks_tables(&self, marks_tables: bool) {
-        self.marks_tables.store(marks_tables, Ordering::Relaxed);
+    /// Sets whether the directory refuses programs of format 9. Only then are tables recorded, and
+    /// files of a log removed.
+    pub(crate) fn set_refuses_format_9(&self, refuses: bool) {
+        self.refuses_format_9.store(refuses, Ordering::Relaxed);
     }
 
     /// Creates the manifest with the permissions in `mode`, unless it exists, and opens it:
@@ -196,11 +197,12 @@ impl Monitor {
     }
 
     fn check_files(&self) {
-        let files = self.files.lock().clone();
-        let change = |(path, expected): (PathBuf, Expected)| {
-            expected.change_of(&path).map(|change| (path, change))
+        // Locked throughout, so that no file is unwatched and removed in between.
+        let files = self.files.lock();
+        let change = |(path, expected): (&PathBuf, &Expected)| {
+            expected.change_of(path).map(|change| (path.clone(), change))
         };
-        if let Some(changed) = files.into_iter().find_map(change) {
+        if let Some(changed) = files.iter().find_map(change) {
             self.changed.get_or_init(|| changed);
         }
     }
@@ -241,7 +243,7 @@ impl ShardMonitor {
 
     /// Reports that a table is durable.
     pub(crate) fn table_synced(&self, mark: TableMark) {
-        if self.monitor.marks_tables.load(Ordering::Relaxed) {
+        if self.refuses_format_9() {
             self.monitor.recorded.lock().tables[self.shard] = Some(mark);
         }
     }
@@ -262,6 +264,16 @@ impl ShardMonitor {
     /// See [`Monitor::watch`].
     pub(crate) fn watch(&self, path: &Path, file: Weak<File>, bytes: Option<u64>) {
         self.monitor.watch(path, file, bytes);
+    }
+
+    /// Stops expecting a path, before its file is removed.
+    pub(crate) fn unwatch(&self, path: &Path) {
+        self.monitor.files.lock().remove(path);
+    }
+
+    /// See [`Monitor::set_refuses_format_9`].
+    pub(crate) fn refuses_format_9(&self) -> bool {
+        self.monitor.refuses_format_9.load(Ordering::Relaxed)
     }
 
     /// Looks at all files of the directory, and fails if one has changed.

@@ -5,11 +5,11 @@
 //! and replayed in order. No file is changed before every reason to refuse the log was checked.
 //!
 //! The header of each segment holds the first segment that was needed when it was started. A file
-//! is reused only after a header that excludes it is durable. So the newest such header is always
-//! found, and a segment missing after the beginning that it names is damage.
+//! is reused or removed only after a header that excludes it is durable. So the newest such header
+//! is always found, and a segment missing after the beginning that it names is damage.
 
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     fs,
     io::{self, ErrorKind},
     os::unix::fs::FileExt,
@@ -19,7 +19,7 @@ use std::{
 };
 
 use crate::{
-    LogOptions, OpenProgress, Position, Record, WalError,
+    LogOptions, OpenProgress, Position, Record, WalError, amendment,
     directory::create_durably,
     encrypted_records::RecordDecryptor,
     error::REMEDY,
@@ -49,8 +49,8 @@ pub(crate) struct Opened {
     pub(crate) claimed: u64,
     /// Files to reuse.
     pub(crate) idle: Vec<PathBuf>,
-    /// Number of the next file.
-    pub(crate) slots: u64,
+    /// All files.
+    pub(crate) paths: BTreeSet<PathBuf>,
     /// The records that the groups need.
     pub(crate) retention: Retention,
 }
@@ -71,9 +71,13 @@ pub(crate) struct End {
     pub(crate) sealed: bool,
 }
 
-/// Returns the path of a slot's file.
-pub(crate) fn slot_path(dir: &Path, slot: u64) -> PathBuf {
-    dir.join(format!("{slot:08}.{SEGMENT_EXTENSION}"))
+/// Adds the path of a slot without a file to `paths`, and returns it.
+pub(crate) fn add_path(dir: &Path, paths: &mut BTreeSet<PathBuf>) -> PathBuf {
+    let path_of = |slot: usize| dir.join(format!("{slot:08}.{SEGMENT_EXTENSION}"));
+    let vacant = (0..=paths.len()).rev().map(path_of).find(|path| !paths.contains(path));
+    let path = vacant.expect("there are more slots than files");
+    paths.insert(path.clone());
+    path
 }
 
 /// Reads a directory, replays its log, and prepares its files for appends. The log must reach
@@ -87,7 +91,6 @@ pub(crate) fn open_directory(
     mut visit: impl FnMut(Record<'_>),
 ) -> Result<Opened, WalError> {
     let Listed { slots: listed, unfinished } = list_if_present(dir)?;
-    let slots = listed.iter().map(|(slot, _)| slot + 1).max().unwrap_or(0);
     let paths: Vec<_> = listed.into_iter().map(|(_, path)| path).collect();
     let files = verify_all(&paths, options, progress)?;
     let chain = Chain::find(&files, options)?;
@@ -100,7 +103,7 @@ pub(crate) fn open_directory(
         released: VecDeque::new(),
         claimed: chain.claimed,
         idle: Vec::new(),
-        slots,
+        paths: paths.into_iter().collect(),
         retention: Retention::default(),
     };
     for file in chain.segments.iter().map(|at| &files[*at]) {
@@ -409,6 +412,11 @@ impl Verified {
             let bytes = segment.bytes[from..scan.end].to_vec();
             let again = file.write_all_at(&bytes, from as u64);
             again.map_err(WalError::io("write", &path))?;
+        }
+        let header = segment.bytes[..SEGMENT_HEADER_BYTES].to_vec();
+        if amendment::read(&header).next().is_some() {
+            // The sync of the last amendment may have failed too.
+            file.write_all_at(&header, 0).map_err(WalError::io("write", &path))?;
         }
         drop(segment);
         if start.sequence == chain.last && !scan.sealed {

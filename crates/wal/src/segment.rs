@@ -12,6 +12,7 @@
 //!     32      8  sequence: 0 for the log's first segment
 //!     40      8  size of a segment in bytes
 //!     48      8  sequence of the first segment that was still needed when this one was started
+//!    512      …  later beginnings of the log: see `amendment`
 //!   4096      …  records
 //! ```
 //! A file whose header page is all zero is a spare. Files are named by slot, not by sequence, so
@@ -38,7 +39,7 @@ use zerocopy::{
 };
 
 use crate::{
-    Backend, LogOptions, Position, WalError, directory, file_system,
+    Backend, LogOptions, Position, WalError, amendment, directory, file_system,
     monitor::ShardMonitor,
     options::PAGE_BYTES,
     tail::{Tail, page_of},
@@ -79,6 +80,8 @@ struct SegmentHeader {
 pub(crate) struct Segment {
     pub(crate) path: Arc<Path>,
     memory: Memory,
+    /// The header page, once the segment was started.
+    header: Vec<u8>,
     file: Arc<File>,
 }
 
@@ -194,6 +197,8 @@ impl Segment {
         used: usize,
         options: &LogOptions,
     ) -> Result<Self, WalError> {
+        let mut header = vec![0; used.min(SEGMENT_HEADER_BYTES)];
+        file.read_exact_at(&mut header, 0).map_err(WalError::io("read", path))?;
         let memory = match options.backend {
             Backend::Mapped => Memory::Mapped(Self::map(&file, path)?),
             Backend::Direct => {
@@ -205,7 +210,7 @@ impl Segment {
                 Memory::Direct(tail)
             }
         };
-        Ok(Self { path: path.into(), memory, file: Arc::new(file) })
+        Ok(Self { path: path.into(), memory, header, file: Arc::new(file) })
     }
 
     /// Lets a monitor notice if the file is removed, replaced or truncated.
@@ -264,13 +269,29 @@ impl Segment {
             first_needed: U64::new(start.first_needed),
         };
         header.crc = U32::new(crc32fast::hash(header.as_bytes()));
-        self.bytes_mut(0..size_of::<SegmentHeader>()).copy_from_slice(header.as_bytes());
+        let mut page = header.as_bytes().to_vec();
+        page.resize(SEGMENT_HEADER_BYTES, 0);
+        self.bytes_mut(0..SEGMENT_HEADER_BYTES).copy_from_slice(&page);
+        self.header = page;
+    }
+
+    /// Names a later beginning of the log in a durable header, which then needs a sync of its own.
+    /// Returns false if the page has no room.
+    pub(crate) fn amend_header(&mut self, first_needed: u64) -> bool {
+        let is_amended = amendment::append(&mut self.header, first_needed);
+        if is_amended && let Memory::Mapped(map) = &mut self.memory {
+            map[..SEGMENT_HEADER_BYTES].copy_from_slice(&self.header);
+        }
+        is_amended
+    }
+
+    pub(crate) fn header_page(&self) -> &[u8] {
+        &self.header
     }
 
     /// Makes the header durable before the first record is written.
     pub(crate) fn sync_header(&self) -> Result<(), WalError> {
-        let header = self.bytes(0..SEGMENT_HEADER_BYTES).to_vec();
-        self.file.write_all_at(&header, 0).map_err(WalError::io("write", &self.path))?;
+        self.file.write_all_at(&self.header, 0).map_err(WalError::io("write", &self.path))?;
         self.file.sync_data().map_err(WalError::io("sync", &self.path))
     }
 }
@@ -423,7 +444,7 @@ enum Unread {
     Damaged,
 }
 
-/// Returns the header, or `None` if the page is all zero.
+/// Returns the header with its amendments applied, or `None` if the page is all zero.
 fn read_header(bytes: &[u8]) -> Result<Option<SegmentHeader>, Unread> {
     let page = bytes.get(..SEGMENT_HEADER_BYTES).ok_or(Unread::NotOurs)?;
     if page.iter().all(|byte| *byte == 0) {
@@ -440,7 +461,8 @@ fn read_header(bytes: &[u8]) -> Result<Option<SegmentHeader>, Unread> {
     if crc32fast::hash(unsigned.as_bytes()) != header.crc.get() {
         return Err(Unread::Damaged);
     }
-    Ok(Some(header))
+    let first_needed = amendment::read(page).fold(header.first_needed.get(), u64::max);
+    Ok(Some(SegmentHeader { first_needed: first_needed.into(), ..header }))
 }
 
 fn check_length(file: &File, path: &Path, segment_bytes: u64) -> Result<(), WalError> {

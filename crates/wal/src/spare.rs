@@ -1,4 +1,4 @@
-//! Prepares new segments and closes old ones on a thread of its own.
+//! Prepares new segments, and closes and removes old ones, on a thread of its own.
 //!
 //! The shard's thread can't wait for any of this. Pre-writing takes tens of milliseconds of disk
 //! time, and reading a reused file back into the page cache may take as long. Unmapping a file
@@ -24,6 +24,7 @@ pub(crate) struct SpareSegments {
     orders: Option<Sender<Order>>,
     thread: Option<JoinHandle<()>>,
     ready: Receiver<Result<Segment, WalError>>,
+    removed: Receiver<Result<(), WalError>>,
 }
 
 /// A task for the thread.
@@ -35,6 +36,8 @@ pub(crate) enum Order {
     Recycle(PathBuf),
     /// Close a segment that is sealed and durable.
     Close(Segment),
+    /// Remove a file that a durable header excludes. It does no harm if a crash brings it back.
+    Remove(PathBuf),
 }
 
 impl SpareSegments {
@@ -49,6 +52,7 @@ impl SpareSegments {
         // meanwhile.
         let (orders, incoming) = unbounded();
         let (outgoing, ready) = bounded(1);
+        let (removals, removed) = unbounded();
         let (dir, options) = (dir.to_owned(), *options);
         let spawned_in = dir.clone();
         let thread = thread::Builder::new()
@@ -58,6 +62,13 @@ impl SpareSegments {
                     let prepared = match order {
                         Order::Create(path, filling) => create(&dir, &path, &options, filling),
                         Order::Recycle(path) => Segment::open(&path, 0, &options),
+                        Order::Remove(path) => {
+                            monitor.iter().for_each(|monitor| monitor.unwatch(&path));
+                            let result =
+                                std::fs::remove_file(&path).map_err(WalError::io("remove", &path));
+                            removals.send(result).expect("the log waits for this thread");
+                            continue;
+                        }
                         Order::Close(segment) => {
                             drop(segment);
                             continue;
@@ -72,7 +83,7 @@ impl SpareSegments {
                 }
             })
             .map_err(WalError::io("start the segment thread for", &spawned_in))?;
-        Ok(Self { orders: Some(orders), thread: Some(thread), ready })
+        Ok(Self { orders: Some(orders), thread: Some(thread), ready, removed })
     }
 
     /// Sends an order to the thread. At most one segment may be pending at a time.
@@ -89,6 +100,11 @@ impl SpareSegments {
             Err(TryRecvError::Empty) => Err(WalError::NotReady),
             Err(TryRecvError::Disconnected) => unreachable!("the thread outlives the log"),
         }
+    }
+
+    /// Returns the result of a removal that has ended.
+    pub(crate) fn take_removed(&self) -> Option<Result<(), WalError>> {
+        self.removed.try_recv().ok()
     }
 
     /// Waits for the segment that was ordered. Blocks: used only while the log is being opened.

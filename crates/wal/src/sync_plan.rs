@@ -5,7 +5,8 @@ use std::{ops::Range, path::Path, sync::Arc};
 use crate::Position;
 
 /// The next sync, which makes the log durable up to a position. Another plan may follow: a sealed
-/// segment is synced by itself, before its successor.
+/// segment is synced by itself, before its successor. So is an amended header, which leaves the
+/// durable position as it is.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SyncPlan {
     /// The file to sync.

@@ -28,7 +28,7 @@ use rustix::{
 };
 
 use crate::{
-    DataDir, WalError, directory, file_system,
+    DataDir, FileSize, WalError, directory, file_system,
     manifest::TableMark,
     monitor::ShardMonitor,
     options::PAGE_BYTES,
@@ -87,6 +87,10 @@ struct Done {
     slots: AtomicU32,
     /// Growths that were tried.
     growths: AtomicU64,
+    /// Truncations that were ordered and have not ended.
+    truncations: AtomicU32,
+    /// The length of the file, in bytes.
+    bytes: AtomicU64,
     /// True if the file could not grow when that was last tried.
     cannot_grow: AtomicBool,
     /// True once the file is no longer needed: what was ordered is not carried out.
@@ -143,6 +147,7 @@ impl<I: Send + 'static> TableFile<I> {
         let slots = |bytes| u32::try_from(bytes / slot_bytes).unwrap_or(u32::MAX);
         let done = Arc::new(Done::default());
         done.slots.store(slots(file_bytes), Ordering::Relaxed);
+        done.bytes.store(file_bytes, Ordering::Relaxed);
         let file = Arc::new(ReadFile::new(path.into(), layout));
         Ok(Self {
             readers: TableReaders::new(file.clone(), wake),
@@ -276,8 +281,15 @@ impl<I: Send + 'static> TableFile<I> {
             self.ordered_slots = slots;
             done.slots.store(slots, Ordering::Relaxed);
             done.cannot_grow.store(false, Ordering::Relaxed);
+            done.truncations.fetch_add(1, Ordering::Relaxed);
             self.order(Order::Shrink { slots });
         }
+    }
+
+    /// Returns the size of the file.
+    pub fn size(&self) -> FileSize {
+        let is_shrinking = self.done.truncations.load(Ordering::Acquire) > 0;
+        FileSize { bytes: self.done.bytes.load(Ordering::Relaxed), is_shrinking }
     }
 
     /// Lets the next reservation try again what has failed: the disk may have room by now.
@@ -394,6 +406,7 @@ fn carry_out(
                         .map_err(WalError::io("extend", path))?,
                 };
                 done.cannot_grow.store(has < slots, Ordering::Relaxed);
+                done.bytes.fetch_max(layout.slot_at(has), Ordering::Relaxed);
                 done.slots.store(has, Ordering::Release);
                 done.growths.fetch_add(1, Ordering::Release);
             }
@@ -406,6 +419,9 @@ fn carry_out(
                     Err(WalError::Io { source, .. }) if lacks_space(&source) => {}
                     Err(error) => return Err(error),
                 }
+                let bytes = file.metadata().map_err(WalError::io("inspect", path))?.len();
+                done.bytes.store(bytes, Ordering::Relaxed);
+                done.truncations.fetch_sub(1, Ordering::Release);
             }
         }
     }
@@ -555,6 +571,7 @@ mod tests {
         assert_eq!(file.progress().unwrap().1, 10);
         write(&mut file, 9, 2);
         assert_eq!(fs::metadata(&path).unwrap().len(), 10 * slot_bytes);
+        assert_eq!(file.size(), FileSize { bytes: 10 * slot_bytes, is_shrinking: false });
         file.reserve(30);
         wait(&mut file, |(_, slots, _)| slots == 30);
         write(&mut file, 29, 3);

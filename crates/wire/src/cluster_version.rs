@@ -52,6 +52,7 @@ pub const VERSIONS: &[VersionInfo] = &[
             "`palisade recover` continues a cluster whose majority is lost",
             "`clock.source = \"cluster\"` lets the cluster keep its own time",
             "`palisade node add` takes host names",
+            "the log removes the files that it no longer needs",
         ],
     },
 ];

@@ -15,6 +15,7 @@ mod clock_status;
 mod cluster_version;
 mod codec;
 mod commit;
+mod compaction;
 mod durations;
 mod frame;
 mod generation;
@@ -43,6 +44,7 @@ pub use clock_status::{ClockProblem, ClockState, ClockStatus, ControlLease};
 pub use cluster_version::{ClusterVersion, NodeVersions, VERSIONS, VersionInfo};
 pub use codec::{Decode, Encode, Reader, WireError, decode_cold, decode_exact};
 pub use commit::{Commit, CommitRequest, Condition, Expected, NewValue, Write, Writes};
+pub use compaction::{CompactionProgress, CompactionState};
 pub use durations::{DURATION_BUCKETS, Durations};
 pub use frame::{
     FRAME_HEADER_BYTES, Frame, FrameDecoder, FrameKind, PROTOCOL_VERSION, write_frame,

@@ -4,8 +4,8 @@ use bytes::{BufMut, Bytes, BytesMut};
 use palisade_clock::Timestamp;
 
 use crate::{
-    Basis, ClusterVersion, Decode, Encode, NodeVersions, Page, Reader, Rejection, ShardStatus,
-    WireError, codec::put_bytes,
+    Basis, ClusterVersion, CompactionProgress, Decode, Encode, NodeVersions, Page, Reader,
+    Rejection, ShardStatus, WireError, codec::put_bytes,
 };
 
 /// The response to a [`Request`](crate::Request).
@@ -68,6 +68,8 @@ pub enum Outcome {
     Versions(NodeVersions),
     /// The shard's state for a recovery, encoded by the control plane. From version 20 on.
     Survey(Bytes),
+    /// Only answers [`Operation::Compact`](crate::Operation::Compact).
+    Compaction(CompactionProgress),
     /// The request was rejected.
     Rejected(Rejection),
 }
@@ -143,6 +145,10 @@ impl Encode for Response {
                 out.put_u8(24);
                 put_bytes(out, survey);
             }
+            Outcome::Compaction(progress) => {
+                out.put_u8(25);
+                progress.encode(out);
+            }
             Outcome::ControlDone => out.put_u8(6),
             Outcome::Versions(versions) => {
                 out.put_u8(11);
@@ -183,6 +189,7 @@ impl Decode for Response {
             5 => Outcome::Status(reader.bytes()?),
             6 => Outcome::ControlDone,
             24 => Outcome::Survey(reader.bytes()?),
+            25 => Outcome::Compaction(CompactionProgress::decode(reader)?),
             11 => Outcome::Versions(NodeVersions::decode(reader)?),
             7 => Outcome::Rejected(Rejection::decode(reader)?),
             tag => return Err(WireError::UnknownTag { what: "outcome", tag }),
@@ -195,7 +202,8 @@ impl Decode for Response {
 mod tests {
     use super::*;
     use crate::{
-        LockGrant, LockToken, NodeId, PeerAddress, RangeId, Row, ShardId, Span, decode_exact,
+        CompactionState, LockGrant, LockToken, NodeId, PeerAddress, RangeId, Row, ShardId, Span,
+        decode_exact,
     };
 
     #[test]
@@ -262,6 +270,12 @@ mod tests {
             Outcome::RangeMap(Bytes::from_static(b"m")),
             Outcome::Status(Bytes::from_static(b"s")),
             Outcome::ControlDone,
+            Outcome::Compaction(CompactionProgress {
+                ticket: 1,
+                state: CompactionState::Incomplete,
+                file_bytes: 9,
+                retained_bytes: 4,
+            }),
         ];
         for outcome in outcomes.into_iter().chain(rejections.map(Outcome::Rejected)) {
             let response = Response { request_id: 1, outcome };

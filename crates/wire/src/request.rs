@@ -141,6 +141,12 @@ pub enum Operation {
     /// Like [`Operation::KeepVersions`], for many snapshots or for a backup. Only for programs from
     /// version 20 on. It changes no stored data, so it needs no finalization.
     Protect(Protection),
+    /// Makes this shard return unused disk space, or waits briefly for the end of that. From
+    /// version 20 on.
+    Compact {
+        /// 0 begins a compaction. Later requests repeat the ticket of the last reply.
+        ticket: u64,
+    },
 }
 
 impl Operation {
@@ -158,7 +164,7 @@ impl Operation {
             Self::Prepare { part, .. } => Some(part.range),
             Self::Control(_) | Self::Finalize => Some(RangeId::CONTROL),
             Self::KeepVersions { .. } | Self::RangeMap | Self::Status | Self::Versions => None,
-            Self::Recover(_) | Self::Protect(_) => None,
+            Self::Recover(_) | Self::Protect(_) | Self::Compact { .. } => None,
         }
     }
 
@@ -218,6 +224,7 @@ impl Operation {
                 | Self::MarkRestore { .. }
                 | Self::Finalize
                 | Self::Recover(_)
+                | Self::Compact { .. }
         )
     }
 }
@@ -322,6 +329,10 @@ impl Encode for Request {
             }
             Operation::Versions => out.put_u8(14),
             Operation::Finalize => out.put_u8(15),
+            Operation::Compact { ticket } => {
+                out.put_u8(26);
+                out.put_u64_le(*ticket);
+            }
             Operation::Recover(request) => {
                 out.put_u8(24);
                 put_bytes(out, request);
@@ -396,6 +407,7 @@ impl Decode for Request {
             15 => Operation::Finalize,
             24 => Operation::Recover(reader.bytes()?),
             25 => Operation::Protect(Protection::decode(reader)?),
+            26 => Operation::Compact { ticket: reader.u64()? },
             tag => return Err(WireError::UnknownTag { what: "operation", tag }),
         };
         Ok(Self { request_id, limit_us, may_forward, is_restore, operation })
@@ -521,6 +533,7 @@ mod tests {
             prepare,
             Operation::RangeMap,
             Operation::Status,
+            Operation::Compact { ticket: 7 },
             control,
             transfer,
         ];

@@ -4,6 +4,7 @@ use palisade_wire::{Mode, NodeId};
 
 use crate::{
     World,
+    compactor::Compactor,
     copies::Restorer,
     node::Node,
     operator::Operator,
@@ -30,6 +31,7 @@ pub(crate) struct Faults {
     unsure: Vec<(usize, u64)>,
     operator: Operator,
     administrator: Administrator,
+    compactor: Compactor,
     restorer: Restorer,
 }
 
@@ -48,6 +50,7 @@ impl Faults {
             unsure: Vec::new(),
             operator: Operator::default(),
             administrator: Administrator::new(parameters),
+            compactor: Compactor::new(parameters),
             restorer: Restorer::new(parameters),
         }
     }
@@ -74,6 +77,7 @@ impl Faults {
                 self.operator.change_something(world, &mut self.random);
             }
             self.administrator.act(world);
+            self.compactor.act(world);
             self.restorer.act(world, Self::may_lose);
             world.look_whether_all_have_met();
             let next_us = self.next_us.min(self.next_change_us);

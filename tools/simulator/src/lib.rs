@@ -19,6 +19,7 @@
 
 mod clients;
 mod clock;
+mod compactor;
 mod copies;
 mod faults;
 mod installation;

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 
 use palisade_shard::{LogSpace, ShardLog};
 use palisade_wal::{
-    LengthRule, MemoryLog, MemoryLogDamage, Position, Record, Remains, Retained, WalError,
+    FileSize, LengthRule, MemoryLog, MemoryLogDamage, Position, Record, Remains, Retained, WalError,
 };
 
 /// Bytes that a record takes beside its payload, at most.
@@ -244,6 +244,17 @@ impl ShardLog for SimulatedLog {
 
     fn reserve(&mut self, bytes: u64) {
         self.reserved_bytes = bytes;
+    }
+
+    fn shrink(&mut self, kept_bytes: u64) {
+        if !self.is_full {
+            self.file_bytes = self.file_bytes.min(kept_bytes);
+            self.make_files();
+        }
+    }
+
+    fn size(&self) -> FileSize {
+        FileSize { bytes: self.file_bytes, is_shrinking: false }
     }
 
     fn is_long(&self, state_bytes: u64) -> bool {

@@ -9,7 +9,7 @@ use std::{
 
 use bytes::Bytes;
 use palisade_shard::{ShardTables, TableProgress, TableRead, TableReadId, TableWrite};
-use palisade_wal::WalError;
+use palisade_wal::{FileSize, WalError};
 
 /// Time after which a turn looks again for what was read, in microseconds.
 const READ_US: u64 = 100;
@@ -204,6 +204,11 @@ impl ShardTables for SimulatedTables {
         self.durable.unreadable.split_off(&slots);
         self.durable.file_slots = slots;
         self.wrong_slot.take_if(|slot| *slot >= slots);
+    }
+
+    fn size(&self) -> FileSize {
+        let bytes = self.durable.slots.values().map(|table| table.len() as u64).sum();
+        FileSize { bytes, is_shrinking: false }
     }
 
     fn retry(&mut self) {}

@@ -171,6 +171,7 @@ impl Pending {
             Call::Transfer { range, to } => Operation::Transfer { range: *range, to: *to },
             &Call::MarkRestore { range, mark } => Operation::MarkRestore { range, mark },
             Call::Status(_) => Operation::Status,
+            &Call::Compact { ticket, .. } => Operation::Compact { ticket },
             Call::Control(change) => Operation::Control(change.clone()),
         }
     }

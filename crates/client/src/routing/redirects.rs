@@ -56,7 +56,7 @@ impl Router {
     /// Tries the next member of the range, after a pause.
     pub(super) fn try_elsewhere(&mut self, request_id: u64, reason: &'static str) {
         let Some(pending) = self.requests.get_mut(request_id) else { return };
-        if let Call::Status(_) = pending.call {
+        if let Call::Status(_) | Call::Compact { .. } = pending.call {
             return self.finish(request_id, Err(ClientError::NodeDown));
         }
         if pending.call.read_at_sequencer() {

@@ -86,7 +86,7 @@ impl Routes {
             Call::Control(_) => Some(RangeId::CONTROL),
             // The router names a commit with its range, and makes several calls of a rollback.
             Call::Commit { .. } | Call::Rollback(_) => None,
-            Call::Topology | Call::FetchTopology | Call::Status(_) => None,
+            Call::Topology | Call::FetchTopology | Call::Status(_) | Call::Compact { .. } => None,
         }
     }
 
@@ -166,7 +166,7 @@ impl Routes {
     /// Returns the shard to which a call goes next. `range` is that of the call. `None` for
     /// [`Call::Topology`], which is not sent.
     pub(super) fn target(&mut self, call: &Call, range: Option<RangeId>) -> Option<PeerAddress> {
-        if let Call::Status(at) = call {
+        if let Call::Status(at) | Call::Compact { at, .. } = call {
             return Some(*at);
         }
         if let Call::FetchTopology = call {

@@ -2,9 +2,10 @@
 
 pub(crate) mod checkpoints;
 mod eviction;
-mod file_size;
+mod file_growth;
 mod histories;
 mod scrub;
+pub(crate) mod space;
 mod sstable_writes;
 
 use palisade_clock::{Now, Timestamp};
@@ -15,12 +16,13 @@ use crate::{
     config::ShardConfig,
     replicas::Replicas,
     throttle::{Throttle, thresholds::MemoryLimits},
-    turn::Turn,
+    turn::{TICK_US, Turn},
 };
 use eviction::Eviction;
-use file_size::FileSize;
+use file_growth::FileGrowth;
 use histories::Histories;
 use scrub::Scrub;
+use space::DiskSpace;
 use sstable_writes::{SsTableWrites, begin_waiting_merges};
 
 /// The schedules of a shard's background work.
@@ -29,7 +31,8 @@ pub(crate) struct Maintenance {
     writes: SsTableWrites,
     eviction: Eviction,
     scrub: Scrub,
-    file_size: FileSize,
+    growth: FileGrowth,
+    space: DiskSpace,
     histories: Histories,
 }
 
@@ -46,7 +49,8 @@ impl Maintenance {
             writes: SsTableWrites::new(config.planted),
             eviction: Eviction::new(memory),
             scrub: Scrub::new(config.scrub_us, ranges, random, now),
-            file_size: FileSize::new(config),
+            growth: FileGrowth::default(),
+            space: DiskSpace::new(config),
             histories: Histories::new(config),
         }
     }
@@ -63,9 +67,8 @@ impl Maintenance {
     ) {
         self.scrub.advance(replicas, turn.disk, random, turn.now);
         begin_waiting_merges(replicas, turn.disk);
-        self.file_size.shrink(replicas, turn.disk, turn.now);
         self.histories.release(replicas, throttle, protected_ts, durable_appends, turn);
-        self.file_size.retry_growth(turn.growth, turn.disk, turn.now);
+        self.growth.retry(turn.growth, turn.disk, turn.now);
     }
 
     /// Writes this turn's share of the flush and of the merge in progress.
@@ -83,14 +86,23 @@ impl Maintenance {
         self.writes.queue_merge(range);
     }
 
-    /// Returns the microseconds until more rows can be written to SSTables, or `None` if none can.
+    /// Returns the microseconds until more work can be done, or `None` if none is in progress.
     pub(crate) fn next_us(
         &self,
         replicas: &Replicas,
         disk: &Disk,
         throttle: &Throttle,
     ) -> Option<u64> {
-        self.writes.next_us(replicas, throttle.stalls_writes(replicas, disk))
+        let writes_us = self.writes.next_us(replicas, throttle.stalls_writes(replicas, disk));
+        writes_us.or(self.space.is_working().then_some(TICK_US))
+    }
+
+    pub(crate) fn space(&self) -> &DiskSpace {
+        &self.space
+    }
+
+    pub(crate) fn space_mut(&mut self) -> &mut DiskSpace {
+        &mut self.space
     }
 
     /// Evicts rows at the end of a turn, if they exceed their limit.

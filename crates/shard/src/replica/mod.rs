@@ -236,11 +236,7 @@ impl Replica {
         let recent_ts = recent_ts(self.config.recent_us, turn.now);
         self.applied.engine.serve_readers((readers_ts, recent_ts), turn.disk, turn.work);
         self.applied.engine.tick(self.oldest_ts(oldest_ts), turn.work);
-        self.applied.engine.compact_if_idle(
-            self.wants_checkpoint(),
-            turn.now.monotonic_us,
-            turn.disk,
-        );
+        self.applied.engine.reclaim_space(turn.now.monotonic_us, turn.disk);
         self.fill_memory(turn);
         self.continue_repair(turn);
         self.tick_snapshots(turn);

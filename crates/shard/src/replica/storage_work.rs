@@ -36,8 +36,8 @@ impl Replica {
 
     /// Returns true if free slots of the file are about to be used.
     pub(crate) fn needs_slots(&self) -> bool {
-        let is_replaced = self.transfers.is_receiving() || self.repair.is_in_progress();
-        self.wants_checkpoint() || self.engine().merge_waits() || is_replaced
+        let is_replaced = self.transfers.is_receiving() || self.repair.awaits_snapshot(&self.group);
+        self.engine().is_flushing() || self.engine().merge_waits() || is_replaced
     }
 
     /// Returns true if a checkpoint is in progress.

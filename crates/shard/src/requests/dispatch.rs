@@ -77,6 +77,7 @@ pub(crate) fn dispatch(
         | Operation::Versions
         | Operation::Recover(_)
         | Operation::Protect(_)
+        | Operation::Compact { .. }
         | Operation::KeepVersions { .. } => unreachable!("the shard serves them itself"),
     };
     turn.metrics.reads += u64::from(is_read && served.is_ok());

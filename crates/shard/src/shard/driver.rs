@@ -5,7 +5,7 @@ use palisade_clock::{Now, Timestamp};
 use palisade_control::{NodeAddress, NodeDescriptor};
 use palisade_replication::Append;
 use palisade_storage::{TableProgress, TableReadId};
-use palisade_wal::Retained;
+use palisade_wal::{Position, Retained};
 use palisade_wire::{
     ClusterVersion, ControlLease, NodeId, NodeVersions, PeerAddress, RangeId, Response, ShardId,
 };
@@ -15,8 +15,10 @@ use crate::{
     clock_health::ClockReport,
     cluster::refusal::RefusalCause,
     config::{DamagedTable, LogCounters},
+    maintenance::space::{Files, LogOrder},
     outbox::reuse,
     protocol::messages::PeerMessage,
+    replay::SHARD_RECORD,
     requests::drain::Drain,
     throttle::{
         log_room::{LogRoom, LogSpace},
@@ -145,6 +147,36 @@ impl Shard {
         self.with_replica(RangeId(id.engine()), now, |replica, turn| {
             replica.table_was_read(id, read, turn);
         });
+    }
+}
+
+/// Disk space.
+impl Shard {
+    /// Takes the next steps towards smaller files. Returns what the log must do.
+    pub(crate) fn reclaim_space(&mut self, files: &Files, now_us: u64) -> Option<LogOrder> {
+        let Self { maintenance, replicas, disk, effects, cluster, .. } = self;
+        if !cluster.is_admitted() {
+            return None;
+        }
+        maintenance.space_mut().advance(files, replicas, disk, effects, now_us)
+    }
+
+    /// Returns true if [`Shard::reclaim_space`] is due at each tick.
+    pub(crate) fn is_reclaiming_space(&self) -> bool {
+        self.maintenance.space().is_working()
+    }
+
+    /// Requests the checkpoints that release the log before a position.
+    pub(crate) fn release_log_before(&mut self, position: Position, retained: &[Retained]) {
+        let gains =
+            |it: &&Retained| it.from < position && it.unapplied.is_none_or(|at| at >= position);
+        for range in retained.iter().filter(gains).map(|retained| RangeId(retained.group)) {
+            if range == SHARD_RECORD {
+                self.cluster.rewrite_record();
+            } else if let Some(replica) = self.replicas.activate(range) {
+                replica.compact(self.outbox.durable_appends());
+            }
+        }
     }
 }
 

@@ -158,6 +158,9 @@ impl Shard {
             _ if !self.cluster.is_admitted() => {
                 return Err(Rejection::NotServing { hint: None });
             }
+            Operation::Compact { ticket } => {
+                return self.maintenance.space_mut().request(origin, ticket);
+            }
             _ => {}
         }
         check_sequencer(&operation, &self.replicas)?;

@@ -1,6 +1,6 @@
 //! A log that fills up empties itself, and an idle one is not written to.
 
-use palisade_shard::ShardLog;
+use palisade_shard::{IDLE_US, ShardLog};
 use palisade_wire::{Commit, Outcome, RangeId, Rejection};
 
 use crate::support::alone::{Alone, LIMIT_BYTES, VALUE_BYTES, is_committed};
@@ -26,7 +26,7 @@ fn idle_log_is_not_written_to() {
             let written = (0..10).any(|_| is_committed(&alone.put(key, 1)));
             assert!(written, "{state_bytes}: {key}");
         }
-        alone.run_for(10_000_000);
+        alone.run_for(IDLE_US);
         let end = alone.end();
         alone.run_for(60_000_000);
         assert_eq!(alone.end(), end, "{state_bytes} bytes of state are rewritten while idle");

@@ -4,6 +4,7 @@
 mod compaction;
 mod cut_logs;
 mod damaged_rows;
+mod disk_space;
 mod histories;
 mod log_room;
 mod memory;

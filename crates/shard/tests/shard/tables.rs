@@ -471,6 +471,9 @@ fn neighbouring_keys_take_one_read_of_their_block() {
     }
     alone.run_for(60_000_000);
     let mut alone = alone.restart();
+    // A start samples the SSTables for garbage.
+    alone.run_for(60_000_000);
+    alone.tables().reads = 0;
     assert!((0..1_000).all(|key| alone.get(key).unwrap()[0] == key as u8));
     // A block has 31 rows.
     assert!((32..50).contains(&alone.tables().reads), "{}", alone.tables().reads);

@@ -11,15 +11,22 @@
 //! ```
 //!
 //! A merge combines the changed rows of neighbouring runs, so that a read looks at few.
+//! A full compaction removes the garbage of deletes, and a relocation lets the file shrink.
 
+mod activity;
 mod backlog;
 mod flush;
-mod idle;
+mod full;
 mod merge;
 mod plan;
+mod relocation;
+mod sample;
 
+pub use activity::{Activity, Pace};
 pub(crate) use backlog::FlushBacklog;
 pub(crate) use flush::{Flush, Flushed, Progress, Slice, Stop};
-pub(crate) use idle::{IdleCompaction, IdleEngine};
+pub(crate) use full::{FullCompaction, ReviewStep, ReviewedEngine};
 pub(crate) use merge::{Merge, NoMerge};
 pub(crate) use plan::{COMPACTION_FACTOR, ChangedRows, Overlap, RowsPlan, RowsToPlace};
+pub(crate) use relocation::Relocation;
+pub(crate) use sample::GarbageSample;

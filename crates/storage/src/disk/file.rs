@@ -1,7 +1,7 @@
 //! The file that holds the SSTables of a shard, as its driver provides it.
 
 use bytes::Bytes;
-use palisade_wal::{TableFile, WalError};
+use palisade_wal::{FileSize, TableFile, WalError};
 
 /// An SSTable that is to be written to the file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -120,6 +120,9 @@ pub trait ShardTables {
     /// Cuts the file to `slots` slots, unless it is growing. The others must be free.
     fn shrink(&mut self, slots: u32);
 
+    /// Returns the size of the file.
+    fn size(&self) -> FileSize;
+
     /// Lets the next reservation try again what has failed.
     fn retry(&mut self);
 
@@ -167,6 +170,10 @@ impl<T: ShardTables> ShardTables for Option<T> {
         self.as_mut().expect("there are no slots").shrink(slots);
     }
 
+    fn size(&self) -> FileSize {
+        self.as_ref().map(T::size).unwrap_or_default()
+    }
+
     fn retry(&mut self) {
         if let Some(file) = self {
             file.retry();
@@ -210,6 +217,10 @@ impl ShardTables for TableFile<TableReadId> {
 
     fn shrink(&mut self, slots: u32) {
         Self::shrink(self, slots);
+    }
+
+    fn size(&self) -> FileSize {
+        Self::size(self)
     }
 
     fn retry(&mut self) {

@@ -30,9 +30,10 @@ pub const MAX_PENDING_TABLES: u64 = 16;
 const BLOCK_CACHE_PART: u64 = 16;
 const MAX_BLOCK_CACHE_BYTES: u64 = 256 << 20;
 
-/// A file that shrinks keeps this many free slots, and this part of those in use.
-const SPARE_SLOTS: u32 = 16;
-const SPARE_PART: u32 = 16;
+/// A file that shrinks keeps this part of the slots in use free, and at least this many. So
+/// compaction can begin on a disk that is full by then.
+const SPARE_PART: u32 = 12;
+const SPARE_SLOTS: u32 = 8;
 
 /// Whether the file has room for some SSTables.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,6 +71,8 @@ pub struct Disk {
     needed: u32,
     /// The same by the last request, also of an earlier turn.
     last_needed: u32,
+    /// The most slots that were requested at once, since [`Disk::take_demand`].
+    demand: u32,
     /// Slots that the file should keep, if this turn has given up the others.
     shrinks_to: Option<u32>,
     /// True if something waits until all writes are durable.
@@ -209,24 +212,33 @@ impl Disk {
         std::mem::take(&mut self.needed)
     }
 
-    /// Gives up the free slots at the end of the file, if they are many. Keeps `ahead` more than
-    /// are needed. No checkpoint or snapshot may be in progress: it counts on them.
-    pub fn release_surplus(&mut self, ahead: u32) {
+    /// Returns the most slots that were requested at once, since the last call.
+    pub fn take_demand(&mut self) -> u32 {
+        std::mem::take(&mut self.demand)
+    }
+
+    /// Returns how many slots the file keeps while little is written: those in use, and a reserve.
+    pub fn least_slots(&self) -> u32 {
+        self.used() + SPARE_SLOTS.max(self.used() / SPARE_PART)
+    }
+
+    /// Returns how many slots the file has.
+    pub fn file_slots(&self) -> u32 {
+        self.file.slots
+    }
+
+    /// Gives up the free slots at the end of the file, down to `kept_slots`. No flush or import may
+    /// be in progress: it counts on them.
+    pub fn truncate(&mut self, kept_slots: u32) {
         self.take_returned();
         while self.free.last().is_some_and(|last| last + 1 == self.end) {
             self.free.pop_last();
             self.end -= 1;
         }
-        let kept = self.end.max(self.needed_when_idle() + ahead);
-        if self.file.slots > kept + kept / SPARE_PART + SPARE_SLOTS {
+        let kept = self.end.max(kept_slots);
+        if kept < self.file.slots {
             (self.file.slots, self.shrinks_to, self.last_needed) = (kept, Some(kept), 0);
         }
-    }
-
-    /// Returns how many slots the file keeps while nothing is written: those in use, and enough
-    /// for compaction on a disk that is full by then.
-    pub(crate) fn needed_when_idle(&self) -> u32 {
-        self.used() + self.used() / SPARE_PART + SPARE_SLOTS
     }
 
     /// Returns once how many slots the file should keep, after others were given up.
@@ -239,6 +251,7 @@ impl Disk {
         self.take_returned();
         let free = u32::try_from(self.free.len()).expect("slots have 32-bit numbers");
         let needed = self.end.saturating_add(slots.saturating_sub(free));
+        self.demand = self.demand.max(slots);
         (self.needed, self.last_needed) = (self.needed.max(needed), needed);
         if needed <= self.file.slots {
             SlotRoom::Ready
@@ -356,6 +369,11 @@ impl Disk {
     /// Takes in that the shard's first `appends` writes to the log are durable.
     pub fn log_durable(&mut self, appends: u64) {
         while self.obsolete.pop_front_if(|(after, _)| *after <= appends).is_some() {}
+    }
+
+    /// Returns true if some slots become free with a sync of the log.
+    pub fn awaits_log(&self) -> bool {
+        !self.obsolete.is_empty()
     }
 
     /// Returns how many slots the file can have at present.

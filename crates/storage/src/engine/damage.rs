@@ -58,9 +58,10 @@ impl Engine {
         }
     }
 
-    /// Suspends optional work, and ends the merge: an import may need its slots.
+    /// Suspends optional work, and ends the merge and the relocation: an import may need their
+    /// slots.
     pub fn begin_repair(&mut self) {
-        self.merge = None;
+        (self.merge, self.space.relocation) = (None, None);
         self.health = self.health.max(Health::InRepair);
     }
 

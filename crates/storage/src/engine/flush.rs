@@ -155,6 +155,7 @@ impl Engine {
             // The memtable forgets how it differs from the base. The next spill needs none.
             self.end_volatile_history();
         }
+        self.install_relocation(disk);
         let history = self.begin_history_flush(record_bytes == 0, now);
         let keeps_much =
             is_much && !rows.flushes_all() || record_bytes > self.config.format.inline_bytes;
@@ -228,7 +229,7 @@ impl Engine {
         let slice_bytes = COMPACTION_FACTOR.saturating_mul(self.flush_bytes());
         let idle_slice_bytes = match self.flushes.is_compaction_requested {
             true => slice_bytes.max(memtable.rows_bytes() / COMPACTED_PART).max(1),
-            false if self.idle.is_compacting() => slice_bytes,
+            false if self.space.compaction.is_compacting() => slice_bytes,
             false => 0,
         };
         let rows = RowsToPlace {
@@ -416,6 +417,7 @@ impl Engine {
     /// Ends a flush whose record is in the log. `rows` are those of the record.
     pub fn end_flush(&mut self, rows: RowReader) {
         self.flushes.current = None;
+        self.space.compaction.flushed();
         if let Some(changed) = rows.into_changed() {
             self.memtable.put_back(changed);
         }

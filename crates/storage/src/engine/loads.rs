@@ -34,7 +34,7 @@ pub enum Completion {
     History(Ticket, Result<Answer, Damaged>),
     /// A flush needs a damaged row. Call [`Engine::stop_compacting`].
     FlushDamaged(Damaged),
-    /// A scrub or a merge has found damage, and has ended.
+    /// Background work has found damage, and has ended.
     Damaged(Damaged),
 }
 
@@ -117,6 +117,12 @@ impl Engine {
         }
         if self.merge.as_ref().is_some_and(|(ticket, _)| *ticket == id.ticket) {
             return self.merge_was_read(id.table, content, disk).err().map(Completion::Damaged);
+        }
+        if self.space.sample.as_ref().is_some_and(|(ticket, _)| *ticket == id.ticket) {
+            return self.sample_was_read(id, content, disk).err().map(Completion::Damaged);
+        }
+        if self.space.relocation.as_ref().is_some_and(|(ticket, _)| *ticket == id.ticket) {
+            return self.relocation_was_read(content, disk).err().map(Completion::Damaged);
         }
         let Some((load, _)) = self.loads.get_mut(&id.ticket) else {
             return Some(Completion::History(

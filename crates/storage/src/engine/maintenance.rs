@@ -1,21 +1,25 @@
-//! Runs the background work beside flushes: merges, idle compaction and scrubs.
+//! Runs the background work beside flushes: merges and scrubs.
 
 use bytes::Bytes;
 
 use super::{Engine, Health};
 use crate::{
-    compaction::{COMPACTION_FACTOR, IdleEngine, Merge, NoMerge},
+    compaction::{COMPACTION_FACTOR, Merge, NoMerge},
     disk::{Disk, Part},
     sst::{Damaged, Scrub},
 };
 
 impl Engine {
     /// Begins a merge if one is due. The SSTables must be durable. While all rows are in memory, no
-    /// read looks at them. Idle compaction replaces them anyway.
+    /// read looks at them. A full compaction replaces them anyway.
     pub(super) fn begin_merge(&mut self, disk: &mut Disk) {
         self.merge_waits = false;
-        let is_useful = !self.memtable.is_in_memory() && !self.idle.is_compacting();
-        if is_useful && self.merge.is_none() && self.health == Health::Sound {
+        let is_useful = !self.memtable.is_in_memory() && !self.space.compaction.is_compacting();
+        if is_useful
+            && self.merge.is_none()
+            && !self.is_relocating()
+            && self.health == Health::Sound
+        {
             let (format, planted) = (self.config.format, self.config.planted);
             match Merge::begin(&self.manifest, format, disk, planted) {
                 Ok(merge) => self.merge = Some((self.new_ticket(), Box::new(merge))),
@@ -101,32 +105,6 @@ impl Engine {
     /// Returns how many runs may have the row of a key, at most.
     pub fn depth(&self) -> usize {
         self.manifest.depth()
-    }
-
-    /// Returns true until the engine has done all that it does without writes.
-    pub(super) fn has_idle_work(&self) -> bool {
-        self.has_tables() && !self.idle.is_done() || self.merge.is_some()
-    }
-
-    /// Requests the next flush of idle compaction, unless `is_flush_due` anyway or in progress.
-    /// Call it after each [`Engine::tick`], with the time of the monotonic clock.
-    pub fn compact_if_idle(&mut self, is_flush_due: bool, now_us: u64, disk: &Disk) {
-        let idle_us = self.idle.tick(now_us);
-        if is_flush_due || self.is_merging() || self.readable.has_later() || !self.has_idle_work() {
-            return;
-        }
-        let engine = IdleEngine {
-            config: &self.config,
-            manifest: &self.manifest,
-            range_tombstones: self.memtable.changed_spans(),
-            rows_bytes: self.memtable.kept_rows_bytes(),
-            has_merged: self.merge.is_some(),
-            // A history keeps the old SSTables, and a full file has its own rules.
-            can_compact: !self.keeps_history()
-                && self.flushes.kept_changes.is_none()
-                && self.health == Health::Sound,
-        };
-        self.flushes.is_requested |= self.idle.advance(idle_us, &engine, disk);
     }
 
     /// Returns the number of SSTables that can be read as a whole. The file holds all of them.

@@ -10,6 +10,7 @@ mod reads;
 mod record_size;
 mod retention;
 mod scan;
+mod space;
 
 pub use damage::SlotUse;
 pub use flush::{FlushOptions, FlushPlan, FlushStep};
@@ -24,7 +25,7 @@ use palisade_clock::Timestamp;
 use palisade_wire::Span;
 
 use crate::{
-    compaction::{Flush, FlushBacklog, IdleCompaction, Merge},
+    compaction::{Flush, FlushBacklog, FullCompaction, GarbageSample, Merge, Relocation},
     config::EngineConfig,
     disk::{Disk, Slot, Ticket},
     fault::StorageFault,
@@ -79,7 +80,7 @@ pub struct Engine {
     /// Slots of SSTables that the next record does not list.
     obsolete: Vec<Arc<Slot>>,
     flushes: Flushes,
-    idle: IdleCompaction,
+    space: SpaceWork,
     /// The merge whose SSTables no flush has taken yet.
     merge: Option<(Ticket, Box<Merge>)>,
     /// True if a merge waits until the file has grown.
@@ -112,6 +113,15 @@ struct Flushes {
     was_underestimated: bool,
     /// Number of loads in progress for flushes, also for an abandoned one.
     loads: usize,
+}
+
+/// The work that returns disk space.
+#[derive(Debug, Default)]
+struct SpaceWork {
+    compaction: FullCompaction,
+    sample: Option<(Ticket, Box<GarbageSample>)>,
+    /// The relocation whose copies no flush has taken yet. There is no merge meanwhile.
+    relocation: Option<(Ticket, Box<Relocation>)>,
 }
 
 /// A flush, from its plan to the end of its record.
@@ -218,7 +228,7 @@ impl Engine {
             readers: Readers::default(),
             obsolete: Vec::new(),
             flushes: Flushes::default(),
-            idle: IdleCompaction::default(),
+            space: SpaceWork::default(),
             merge: None,
             merge_waits: false,
             scrub: None,
@@ -248,7 +258,8 @@ impl Engine {
         self.obsolete.extend(mem::replace(&mut self.history, history).clear());
         (self.merge, self.flushes.counted_rows) = (None, None);
         self.health = self.health.min(Health::InRepair);
-        self.idle.interrupt();
+        (self.space.sample, self.space.relocation) = (None, None);
+        self.space.compaction.reset();
         if self.has_tables() {
             disk.count().flushed_bytes += self.rows_bytes();
         }
@@ -319,6 +330,7 @@ impl Engine {
 
     #[inline]
     fn record(&mut self, write: WriteRef<'_>) {
+        self.space.compaction.wrote(write.key.len().max(1) + write.value.map_or(0, <[u8]>::len));
         self.readers.count(write);
         if self.keeps_history() {
             self.history.record(write);
@@ -328,7 +340,6 @@ impl Engine {
     /// Ends the writes of a transaction.
     #[inline]
     pub fn end_writes(&mut self) {
-        self.idle.interrupt();
         if self.keeps_history() {
             self.history.end_transaction(&self.config);
             self.advance_spill(0);
@@ -365,7 +376,7 @@ impl Engine {
             || self.history.is_volatile()
             || !self.history.pinned_tables().is_empty()
             || self.merge_waits
-            || self.has_idle_work()
+            || self.has_space_work()
     }
 
     /// Returns true if [`Engine::drop_replaced`] has something to do.

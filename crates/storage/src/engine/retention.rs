@@ -107,9 +107,10 @@ impl Engine {
     /// Returns true if the next flush should have all rows in SSTables, for the history.
     pub(super) fn needs_base(&self, now: Now) -> bool {
         let last_ts = self.memtable.last_ts();
+        let is_due = || self.history.needs_base(last_ts, earliest_ts(now), &self.config);
         self.keeps_history()
             && !self.history.is_spilling()
-            && self.history.needs_base(last_ts, earliest_ts(now), &self.config)
+            && (self.space.compaction.wants_base() || is_due())
     }
 
     fn give_up_history(&mut self, disk: &mut Disk) {

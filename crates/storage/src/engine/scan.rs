@@ -476,9 +476,9 @@ mod tests {
                 state[keys.start as usize..keys.end as usize].fill(kind == 0);
                 states.push(state);
                 if kind == 2 {
-                    store.delete_span(keys)
+                    store.delete_span(keys);
                 } else {
-                    store.write(keys, kind == 0)
+                    store.write(keys, kind == 0);
                 }
                 horizon_us = horizon_us.max(store.now_us.saturating_sub(random.u64(seed..99)));
                 match random.u8(..8) {

@@ -36,14 +36,18 @@ pub use found::Query;
 pub(crate) use read::HistoryRead;
 pub(crate) use spill::Readers;
 
-use std::{collections::VecDeque, sync::Arc};
+use std::{collections::VecDeque, mem, sync::Arc};
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
 
 use crate::{
-    config::EngineConfig, disk::Slot, format::WriteRef, manifest::Manifest, memtable::Memtable,
-    sst::SsTable,
+    config::EngineConfig,
+    disk::Slot,
+    format::WriteRef,
+    manifest::Manifest,
+    memtable::Memtable,
+    sst::{Copies, SsTable},
 };
 use found::Found;
 use parts::{Base, Segment, SlotSet, segment_items};
@@ -383,6 +387,25 @@ impl History {
     /// Returns true if there are segments in SSTables, or several bases.
     pub(crate) fn has_more_than_a_base(&self) -> bool {
         !self.segments.is_empty() || self.bases.len() > 1
+    }
+
+    /// Returns the numbers of the last base's SSTables, and of the complete segments since. They
+    /// expire only after another base.
+    pub(crate) fn since_last_base(&self) -> (usize, usize) {
+        let count =
+            |it: &Base| (it.tables.len(), (self.log.open().number - it.first_segment) as usize);
+        self.bases.back().map(count).unwrap_or_default()
+    }
+
+    /// Replaces SSTables by their copies, which must be durable. No flush may be in progress.
+    pub(crate) fn use_copies(&mut self, copies: &mut Copies) {
+        for Base { at_ts, rows_ts, first_segment, tables, .. } in mem::take(&mut self.bases) {
+            let tables = tables.with_copies(copies);
+            let base = Base::new(at_ts, first_segment, tables, self.bases.back());
+            self.bases.push_back(Base { rows_ts, ..base });
+        }
+        self.segments.iter_mut().for_each(|it| it.table = copies.of_table(&it.table));
+        self.list_tables();
     }
 
     fn drop_bases(&mut self, count: usize) -> Vec<Arc<Slot>> {

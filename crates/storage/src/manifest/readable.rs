@@ -9,7 +9,7 @@ use std::{collections::VecDeque, sync::Arc};
 use palisade_clock::Timestamp;
 
 use super::runs::Manifest;
-use crate::memtable::WrittenChanges;
+use crate::{memtable::WrittenChanges, sst::Copies};
 
 /// The SSTables that reads use, and those that they will use.
 #[derive(Debug, Default)]
@@ -38,6 +38,13 @@ impl ReadableManifests {
     /// Adds the SSTables of a flush, and what they have. They must be durable.
     pub(crate) fn add(&mut self, written: WrittenChanges, tables: Manifest) {
         self.later.push_back(Later { written, tables: Arc::new(tables) });
+    }
+
+    /// Replaces SSTables by their copies, which must be durable.
+    pub(crate) fn use_copies(&mut self, copies: &mut Copies) {
+        for tables in self.later.iter_mut().map(|it| &mut it.tables).chain([&mut self.current]) {
+            *tables = Arc::new(tables.with_copies(copies));
+        }
     }
 
     /// Returns true if there are later SSTables.

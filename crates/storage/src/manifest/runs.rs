@@ -12,11 +12,14 @@ use crate::{
     fault::StorageFault,
     format::{CURSOR, RANGE_TOMBSTONES, SHARED_RUN, SharedItem, TABLES, live_item},
     memtable::{KeyBounds, LiveData},
-    sst::{CHUNK_TABLES, SsTable, SsTableList},
+    sst::{CHUNK_TABLES, Copies, SsTable, SsTableList},
 };
 
 /// SSTables that one item of a record names, at most.
 pub(crate) const MAX_ITEM_TABLES: usize = 128;
+
+/// Shared runs may add this part to the SSTables of a manifest.
+const SHARED_PART: usize = 16;
 
 /// The SSTables that one flush wrote, or a merge in their place, in the order of their keys. No
 /// two of them overlap.
@@ -356,6 +359,13 @@ impl Manifest {
         }
     }
 
+    /// Returns this manifest with copies in the place of their originals.
+    pub(crate) fn with_copies(&self, copies: &mut Copies) -> Self {
+        let mut changed = self.clone();
+        changed.runs.iter_mut().for_each(|run| copies.replace_in(&mut run.tables));
+        changed
+    }
+
     /// Returns true if a slot holds one of these SSTables.
     pub(crate) fn has_slot(&self, number: u32) -> bool {
         self.tables().any(|table| table.slot.number() == number)
@@ -400,7 +410,8 @@ impl Manifest {
     }
 
     /// Returns the same rows in runs that are shared with an earlier state where possible. A shared
-    /// run may have SSTables that are obsolete here, which reads ignore.
+    /// run may have SSTables that are obsolete here, which reads ignore. If they would be many,
+    /// nothing is shared, so that their slots are freed with the earlier state.
     pub(crate) fn sharing(&self, earlier: &Self) -> Self {
         let mut shared = self.clone();
         for run in &mut shared.runs {
@@ -408,7 +419,7 @@ impl Manifest {
                 run.tables = tables.clone();
             }
         }
-        shared
+        if shared.len() > self.len() + self.len() / SHARED_PART { self.clone() } else { shared }
     }
 
     /// Returns the items of a record whose rows are in these SSTables. `live` counts the rows.

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use bytes::{Bytes, BytesMut};
 
 use crate::{
-    disk::{Disk, Part, TableReadId, Ticket},
+    disk::{Disk, TableReadId, Ticket},
     format::{SharedItem, TABLE},
     sst::{Damaged, SsTable, UNREADABLE},
 };
@@ -28,8 +28,7 @@ impl Export {
     /// Begins to read the next SSTable. Returns false if none is left.
     pub fn read_next(&mut self, disk: &mut Disk) -> bool {
         let Some((slot, table)) = self.left.pop_first() else { return false };
-        let bytes = u32::try_from(table.extent.bytes()).expect("it fits its slot");
-        disk.read(self.ticket, [Part { table: slot, slot, offset: 0, bytes }], false);
+        disk.read(self.ticket, [table.whole_part(slot)], false);
         self.reading.insert(slot, table);
         true
     }

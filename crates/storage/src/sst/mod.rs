@@ -7,6 +7,7 @@
 
 mod cached_index;
 mod compression;
+mod copies;
 mod filter;
 mod format;
 #[cfg(test)]
@@ -18,6 +19,7 @@ mod table_list;
 mod writer;
 
 pub use compression::Compression;
+pub(crate) use copies::Copies;
 pub(crate) use filter::{KeyBits, filter_hash};
 pub use format::{INLINE_BYTES, TABLE_BYTES, TableFormat};
 pub(crate) use index::{SsTableIndex, common_prefix};

@@ -89,6 +89,12 @@ impl SsTable {
         Part { table: number, slot: self.slot.number(), offset: start, bytes: end - start }
     }
 
+    /// Returns the part with the blocks and the index.
+    pub(crate) fn whole_part(&self, number: u32) -> Part {
+        let bytes = u32::try_from(self.extent.bytes()).expect("it fits its slot");
+        Part { table: number, slot: self.slot.number(), offset: 0, bytes }
+    }
+
     /// Decodes the index, as it was read from the file. `None` is what the disk can't read.
     ///
     /// # Errors

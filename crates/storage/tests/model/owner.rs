@@ -146,7 +146,7 @@ impl Owner {
         let for_spill = &mut Work::new(bytes as u32 / 128);
         self.engine.serve_readers((readers_ts, self.recent_ts()), &self.disk, for_spill);
         self.engine.tick(self.engine.memory_ts(readers_ts), &mut work());
-        self.engine.compact_if_idle(self.flushing.is_some(), self.now_us, &self.disk);
+        self.engine.reclaim_space(self.now_us, &mut self.disk);
         self.engine.drop_replaced(&mut work());
         if self.flushing.is_none() && self.engine.can_expire(readers_ts, now) {
             self.engine.request_flush();

@@ -106,6 +106,28 @@ fn full_disk_returns_error_and_loses_nothing() {
     assert_eq!(next, index + 2);
 }
 
+/// A log that has shrunk may have only two files when the disk fills up.
+#[test]
+fn two_files_take_turns_on_a_full_disk() {
+    let Some(dir) = small_disk() else { return };
+    fs::write(dir.join("ballast"), vec![1; 20 << 20]).unwrap();
+    let mut log = Log::open(&dir.join("log"), options(), &|_| {}, |_| {}).unwrap();
+    log.reserve(32 << 20);
+    let deadline = Instant::now() + Duration::from_secs(60);
+    for index in 1..30 {
+        while log.prepare().is_ok() || log.left_bytes() < 4 << 20 {
+            assert!(Instant::now() < deadline, "no room for entry {index}");
+            thread::yield_now();
+        }
+        append(&mut log, index).unwrap();
+        let kind = RecordKind::SnapshotEnd;
+        log.append(&Record { kind, group: 1, term: 1, index, part: 0, payload: &[] }).unwrap();
+        while let Some(plan) = log.sync_plan() {
+            log.synced(&plan);
+        }
+    }
+}
+
 /// The file that failed was only to be kept, and the log wants it no longer.
 #[test]
 fn room_is_noticed_although_no_file_is_wanted() {

@@ -6,3 +6,4 @@ mod encrypted;
 mod fixtures;
 mod full_disk;
 mod recovery;
+mod shrinking;

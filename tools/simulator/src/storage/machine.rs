@@ -119,6 +119,10 @@ impl Machine {
         if self.fills_disk && self.random.u8(0..64) == 0 {
             self.node.full_disk_until_us = self.now_us + self.random.u64(..10_000_000);
         }
+        if self.random.u8(0..64) == 0 {
+            // Only its ticket is awaited, so it runs beside the next calls.
+            self.request(&Operation::Compact { ticket: 0 })?;
+        }
         let until_us = self.now_us + think_us;
         while self.now_us < until_us {
             self.turn(TICK_US)?;

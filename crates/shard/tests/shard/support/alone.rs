@@ -70,6 +70,13 @@ impl Alone {
         Self::start(config, 0, Some(MemoryTables::new(100_000)), |_| log)
     }
 
+    /// Starts a shard whose files have the proportions of a node's, and no near limit.
+    pub(crate) fn with_growing_files(config: ShardConfig) -> Self {
+        let log = BoundedLog::new(2 * config.log_reserve_bytes, 512 * config.log_reserve_bytes);
+        let tables = MemoryTables::growing(config.tables.table_bytes as u64);
+        Self::start(config, 0, Some(tables), |_| log)
+    }
+
     pub(crate) fn create(
         config: ShardConfig,
         tables: Option<MemoryTables>,

@@ -1,13 +1,15 @@
 //! A log in memory with a limit.
 
 use palisade_shard::{LogSpace, Replayed, ShardLog};
-use palisade_wal::{LengthRule, MemoryLog, Position, Record, Retained, WalError};
+use palisade_wal::{FileSize, LengthRule, MemoryLog, Position, Record, Retained, WalError};
 
 pub(crate) struct BoundedLog {
     log: MemoryLog,
     segment_bytes: u64,
     limit_bytes: u64,
     appends: u64,
+    /// The size of its files: the most that it has needed since it has shrunk.
+    file_bytes: u64,
     pub(crate) reserved_bytes: u64,
     /// What the log can have: its limit, or what it had when the disk became full.
     pub(crate) capacity_bytes: u64,
@@ -22,6 +24,7 @@ impl BoundedLog {
             segment_bytes,
             limit_bytes,
             appends: 0,
+            file_bytes: 0,
             reserved_bytes: 0,
             capacity_bytes: limit_bytes,
             files_end: None,
@@ -75,11 +78,23 @@ impl ShardLog for BoundedLog {
     }
 
     fn prepare(&mut self) -> Result<(), WalError> {
+        let live_bytes = self.log.live_segments() as u64 * self.segment_bytes;
+        let spare_bytes = self.reserved_bytes.next_multiple_of(self.segment_bytes);
+        self.file_bytes = self.file_bytes.max(live_bytes + spare_bytes);
         Ok(())
     }
 
     fn reserve(&mut self, bytes: u64) {
         self.reserved_bytes = bytes;
+    }
+
+    fn shrink(&mut self, kept_bytes: u64) {
+        self.file_bytes = self.file_bytes.min(kept_bytes.next_multiple_of(self.segment_bytes));
+        self.prepare().unwrap();
+    }
+
+    fn size(&self) -> FileSize {
+        FileSize { bytes: self.file_bytes, is_shrinking: false }
     }
 
     fn raise_limit(&mut self, bytes: u64) {

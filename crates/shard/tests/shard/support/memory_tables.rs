@@ -4,13 +4,16 @@ use std::{collections::BTreeMap, ops::Range};
 
 use bytes::Bytes;
 use palisade_shard::{ShardTables, TableProgress, TableRead, TableReadId, TableWrite};
-use palisade_wal::WalError;
+use palisade_wal::{FileSize, WalError};
 
 #[derive(Clone, Default)]
 pub(crate) struct MemoryTables {
     slots: BTreeMap<u32, Bytes>,
     /// Number of slots that the file can have.
     pub(crate) limit_slots: u32,
+    /// Number of slots that it has, unless it always has all.
+    file_slots: Option<u32>,
+    slot_bytes: u64,
     pub(crate) writes: u64,
     pub(crate) written_bytes: u64,
     /// Parts that were read.
@@ -27,6 +30,15 @@ pub(crate) struct MemoryTables {
 impl MemoryTables {
     pub(crate) fn new(limit_slots: u32) -> Self {
         Self { limit_slots, ..Self::default() }
+    }
+
+    /// Returns an empty file without a limit, which grows and shrinks as a real one does.
+    pub(crate) fn growing(slot_bytes: u64) -> Self {
+        Self { file_slots: Some(0), slot_bytes, ..Self::new(u32::MAX) }
+    }
+
+    fn file_slots(&self) -> u32 {
+        self.file_slots.unwrap_or(self.limit_slots)
     }
 
     /// Returns the file as a restart finds it.
@@ -81,7 +93,7 @@ impl ShardTables for MemoryTables {
     }
 
     fn write(&mut self, TableWrite { slot, table }: TableWrite) {
-        assert!(slot < self.limit_slots, "the file has no slot {slot}");
+        assert!(slot < self.file_slots(), "the file has no slot {slot}");
         self.writes += 1;
         self.written_bytes += table.len() as u64;
         self.slots.insert(slot, table);
@@ -94,15 +106,24 @@ impl ShardTables for MemoryTables {
             let (path, source) = ("tables".into(), std::io::Error::from_raw_os_error(5));
             return Err(WalError::Io { action: "write", path, source });
         }
-        let slots = self.limit_slots;
+        let slots = self.file_slots();
         let durable_writes = self.stalled_at.unwrap_or(self.writes);
-        Ok(TableProgress { durable_writes, slots, max_slots: slots })
+        Ok(TableProgress { durable_writes, slots, max_slots: self.limit_slots })
     }
 
-    fn reserve(&mut self, _: u32) {}
+    fn reserve(&mut self, needed: u32) {
+        if let Some(slots) = self.file_slots.as_mut().filter(|slots| **slots < needed) {
+            *slots = needed.max(*slots + (*slots / 8).max(8));
+        }
+    }
 
     fn shrink(&mut self, slots: u32) {
         self.slots.split_off(&slots);
+        self.file_slots = self.file_slots.and(Some(slots));
+    }
+
+    fn size(&self) -> FileSize {
+        FileSize { bytes: u64::from(self.file_slots()) * self.slot_bytes, is_shrinking: false }
     }
 
     fn retry(&mut self) {}

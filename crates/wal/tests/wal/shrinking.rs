@@ -1,0 +1,148 @@
+//! A log removes the files that it no longer needs.
+
+use std::{fs, os::unix::fs::FileExt, path::Path, thread};
+
+use palisade_wal::{
+    Backend, BlockingSync, DataDir, Log, LogOptions, NEWEST_FORMAT, Owner, Record, RecordKind,
+    WalError,
+};
+
+const SEGMENT_BYTES: u64 = LogOptions::MIN_SEGMENT_BYTES;
+
+/// Entries that fill two segments, and begin a third.
+const ENTRIES: u64 = 15;
+
+/// A log of one group in a data directory.
+struct Opened {
+    log: Log,
+    sync: BlockingSync,
+    /// The indexes of the records that were recovered.
+    found: Vec<u64>,
+    dir: DataDir,
+}
+
+impl Opened {
+    fn at(path: &Path, backend: Backend) -> Result<Self, WalError> {
+        let mut dir = DataDir::create(path).unwrap();
+        dir.claim(Owner { cluster_id: 7, node: 1, shards: 1 }, &[]).unwrap();
+        let options = LogOptions {
+            cluster_id: 7,
+            node: 1,
+            shard: 0,
+            segment_bytes: SEGMENT_BYTES,
+            limit_bytes: 4 * SEGMENT_BYTES,
+            ahead_bytes: 0,
+            waits_for_ahead: true,
+            backend,
+        };
+        let mut found = Vec::new();
+        let log = Log::open_in(&dir, options, &|_| {}, |record| found.push(record.index))?;
+        dir.begin_monitoring(&[]).unwrap();
+        Ok(Self { log, sync: BlockingSync::new(backend), found, dir })
+    }
+
+    /// Returns a log with two released segments, an active one and a spare.
+    fn released(path: &Path, backend: Backend) -> Self {
+        let mut opened = Self::at(path, backend).unwrap();
+        (1..=ENTRIES).for_each(|index| opened.append(RecordKind::Entry, index, 1 << 20));
+        opened.append(RecordKind::SnapshotEnd, ENTRIES, 1);
+        opened.sync();
+        drop(opened);
+        Self::at(path, backend).unwrap()
+    }
+
+    fn append(&mut self, kind: RecordKind, index: u64, bytes: usize) {
+        let record = Record { kind, group: 3, term: 2, index, part: 0, payload: &vec![1; bytes] };
+        while let Err(error) = self.log.append(&record) {
+            assert!(matches!(error, WalError::NotReady), "{error}");
+            thread::yield_now();
+        }
+    }
+
+    fn sync(&mut self) {
+        while let Some(plan) = self.log.sync_plan() {
+            self.sync.copy_pages(&self.log, &plan);
+            self.sync.carry_out(&plan).unwrap();
+            self.log.synced(&plan);
+        }
+    }
+
+    /// Shrinks the log as far as possible, and returns the number of its files.
+    fn shrink(&mut self, kept_bytes: u64) -> usize {
+        self.log.shrink(kept_bytes);
+        while self.log.size().is_shrinking {
+            self.sync();
+            self.log.prepare().unwrap();
+            thread::yield_now();
+        }
+        self.log.check_files().unwrap();
+        assert_eq!(self.log.size().bytes, self.files() as u64 * SEGMENT_BYTES);
+        self.files()
+    }
+
+    fn files(&self) -> usize {
+        fs::read_dir(self.dir.log_dir(0)).unwrap().count()
+    }
+}
+
+#[test]
+fn log_shrinks_to_its_reserve_and_grows_to_its_limit_again() {
+    for backend in [Backend::Mapped, Backend::Direct] {
+        let dir = tempfile::tempdir().unwrap();
+        let mut opened = Opened::released(dir.path(), backend);
+        assert_eq!(opened.shrink(0), 4, "a program of format 9 may open the directory");
+        opened.dir.set_format(NEWEST_FORMAT).unwrap();
+        assert_eq!(opened.shrink(3 * SEGMENT_BYTES), 3);
+        opened.log.reserve(SEGMENT_BYTES);
+        assert_eq!(opened.shrink(0), 3);
+        opened.log.reserve(0);
+        assert_eq!(opened.shrink(0), 2);
+        drop(opened);
+
+        let mut opened = Opened::at(dir.path(), backend).unwrap();
+        assert_eq!(opened.found, [ENTRIES; 2]);
+        (1..=ENTRIES).for_each(|more| opened.append(RecordKind::Entry, ENTRIES + more, 1 << 20));
+        opened.sync();
+        let first = opened.dir.log_dir(0).join("00000002.seg");
+        drop(opened);
+        assert_eq!(Opened::at(dir.path(), backend).unwrap().found.last(), Some(&(2 * ENTRIES)));
+        fs::remove_file(first).unwrap();
+        assert!(matches!(Opened::at(dir.path(), backend), Err(WalError::Corrupt { .. })));
+    }
+}
+
+#[test]
+fn crash_before_the_header_is_durable_loses_no_file() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut opened = Opened::released(dir.path(), Backend::Direct);
+    opened.dir.set_format(NEWEST_FORMAT).unwrap();
+    for (written_bytes, records) in [(0, ENTRIES + 1), (521, ENTRIES + 1), (4096, 2)] {
+        opened.log.shrink(0);
+        opened.log.prepare().unwrap();
+        let plan = opened.log.sync_plan().unwrap();
+        let file = fs::File::options().write(true).open(&plan.path).unwrap();
+        file.write_all_at(&opened.log.pages(&plan)[..written_bytes], plan.pages.start).unwrap();
+        drop(opened);
+        opened = Opened::at(dir.path(), Backend::Direct).unwrap();
+        assert_eq!((opened.files(), opened.found.len() as u64), (4, records));
+    }
+    assert_eq!(opened.shrink(0), 2);
+}
+
+#[test]
+fn header_is_amended_beside_a_sync_and_a_new_segment() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut opened = Opened::released(dir.path(), Backend::Direct);
+    opened.dir.set_format(NEWEST_FORMAT).unwrap();
+    opened.append(RecordKind::Entry, ENTRIES + 1, 1);
+    let running = opened.log.sync_plan().unwrap();
+    opened.log.shrink(0);
+    (2..10).for_each(|more| opened.append(RecordKind::Entry, ENTRIES + more, 1 << 20));
+    opened.sync.copy_pages(&opened.log, &running);
+    opened.sync.carry_out(&running).unwrap();
+    opened.log.synced(&running);
+    assert_eq!(opened.log.sync_plan().unwrap().appends, 1, "the header makes no record durable");
+    assert_eq!(opened.shrink(0), 3);
+    drop(opened);
+    assert_eq!(Opened::at(dir.path(), Backend::Direct).unwrap().found.len(), 11);
+}
