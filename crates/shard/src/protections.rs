@@ -52,6 +52,8 @@ pub(crate) struct Protections {
     max_age_us: u64,
     snapshots: Buckets,
     backups: Buckets,
+    /// The monotonic time by which the readers from before the start have renewed.
+    known_us: u64,
 }
 
 impl Protections {
@@ -64,7 +66,18 @@ impl Protections {
             max_age_us,
             snapshots: Buckets::default(),
             backups: Buckets::default(),
+            known_us: 0,
         }
+    }
+
+    /// Sets whether readers may have begun before this shard started.
+    pub(crate) fn with_earlier_readers(self, may_exist: bool) -> Self {
+        Self { known_us: if may_exist { u64::MAX } else { 0 }, ..self }
+    }
+
+    /// Begins the time in which those readers must renew. Only the first call counts.
+    pub(crate) fn begin_serving(&mut self, now: Now) {
+        self.known_us = self.known_us.min(now.monotonic_us + PROTECTED_US);
     }
 
     /// Protects the versions that a read at `at_ts` sees. Returns false if `at_ts` is too old.
@@ -108,6 +121,16 @@ impl Protections {
             .into_iter()
             .chain(self.backups.first_ts())
             .fold(recent_ts, Ord::min)
+    }
+
+    /// Like [`Protections::oldest_ts`], for the versions that survive a restart.
+    pub(crate) fn history_ts(&self, now: Now) -> Timestamp {
+        if now.monotonic_us < self.known_us { Timestamp::ZERO } else { self.oldest_ts(now) }
+    }
+
+    /// Returns the timestamp of the oldest backup in progress.
+    pub(crate) fn backup_ts(&self) -> Option<Timestamp> {
+        self.backups.first_ts()
     }
 
     fn oldest_allowed_ts(&self, now: Now) -> Timestamp {

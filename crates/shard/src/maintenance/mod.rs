@@ -8,12 +8,13 @@ mod scrub;
 pub(crate) mod space;
 mod sstable_writes;
 
-use palisade_clock::{Now, Timestamp};
+use palisade_clock::Now;
 use palisade_storage::{Disk, LoadedRows};
 use palisade_wire::RangeId;
 
 use crate::{
     config::ShardConfig,
+    protections::Protections,
     replicas::Replicas,
     throttle::{Throttle, thresholds::MemoryLimits},
     turn::{TICK_US, Turn},
@@ -55,19 +56,19 @@ impl Maintenance {
         }
     }
 
-    /// Begins the work that is due at a tick. Versions that a read at `protected_ts` sees are kept.
+    /// Begins the work that is due at a tick.
     pub(crate) fn tick(
         &mut self,
         replicas: &mut Replicas,
         throttle: &Throttle,
-        protected_ts: Timestamp,
+        protections: &Protections,
         durable_appends: u64,
         random: &mut fastrand::Rng,
         turn: &mut Turn<'_>,
     ) {
         self.scrub.advance(replicas, turn.disk, random, turn.now);
         begin_waiting_merges(replicas, turn.disk);
-        self.histories.release(replicas, throttle, protected_ts, durable_appends, turn);
+        self.histories.release(replicas, throttle, protections, durable_appends, turn);
         self.growth.retry(turn.growth, turn.disk, turn.now);
     }
 

@@ -57,7 +57,9 @@ impl Requests {
             me: config.at,
             forwarding: Forwarding::new(id_session, config.round_trip_us),
             early_reads: EarlyReads::new(config.max_offset_us),
-            protections: Protections::new(config.recent_us(), config.max_snapshot_age_us),
+            protections: Protections::new(config.recent_us(), config.max_snapshot_age_us)
+                // Only a node has a shape. The clients of an embedded database end with it.
+                .with_earlier_readers(config.shape.is_some()),
             commit_wait: CommitWait::default(),
             drain: Drain::default(),
             planted: config.planted,
@@ -143,9 +145,8 @@ impl Requests {
         Served::Done(Outcome::Kept)
     }
 
-    /// Returns the lowest timestamp at which reads must stay possible.
-    pub(crate) fn oldest_ts(&self, now: Now) -> Timestamp {
-        self.protections.oldest_ts(now)
+    pub(crate) fn protections(&self) -> &Protections {
+        &self.protections
     }
 
     /// Lends the protections to replicas, whose reads open snapshots.

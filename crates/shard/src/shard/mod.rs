@@ -209,9 +209,11 @@ impl Shard {
         if !parts.cluster.is_admitted() {
             return;
         }
-        let (oldest_ts, durable_appends) = (requests.oldest_ts(now), outbox.durable_appends());
+        requests.protections_mut().begin_serving(now);
+        let (protections, durable_appends) = (requests.protections(), outbox.durable_appends());
+        let oldest_ts = protections.oldest_ts(now);
         replicas.tick(has_changed || requests.drain().hands_over(), oldest_ts, &mut turn);
-        maintenance.tick(replicas, throttle, oldest_ts, durable_appends, random, &mut turn);
+        maintenance.tick(replicas, throttle, protections, durable_appends, random, &mut turn);
         self.tick_control_plane(disk_waits_since_us, now);
     }
 
@@ -266,7 +268,12 @@ impl Shard {
         maintenance.write_sstables(replicas, throttle, &mut turn);
         if ticked && cluster.is_admitted() {
             release_memory(replicas, throttle.memory_limits(), &turn);
-            advance_checkpoints(replicas, throttle, requests.oldest_ts(now), &mut turn);
+            advance_checkpoints(
+                replicas,
+                throttle,
+                requests.protections().history_ts(now),
+                &mut turn,
+            );
         }
     }
 

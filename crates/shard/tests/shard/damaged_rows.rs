@@ -2,12 +2,12 @@
 
 use palisade_clock::Timestamp;
 use palisade_wire::{
-    Arithmetic, Commit, CommitRequest, Expected, Operation, Outcome, RangeId, Rejection, SessionId,
-    TxnId,
+    Arithmetic, Commit, CommitRequest, Expected, Operation, Outcome, RangeId, ReadKind, Rejection,
+    SessionId, TxnId,
 };
 
 use crate::support::{
-    alone::{Alone, is_committed, retry},
+    alone::{Alone, is_committed, retry, retry_for_timestamp},
     memory_tables::MemoryTables,
 };
 
@@ -92,4 +92,18 @@ fn retry_of_a_commit_in_doubt_does_not_run_again() {
     retry(|| alone.commit(Commit::new().put(key(damaged), old.clone())));
     assert_eq!(alone.request(operation), Outcome::Rejected(Rejection::Unknown));
     assert_eq!(alone.get(damaged), Some(old));
+}
+
+#[test]
+fn snapshot_does_not_return_the_stale_value_of_a_key_in_doubt() {
+    let (mut alone, damaged, slot) = cold();
+    // This row is in memory after the restart.
+    retry(|| alone.commit(Commit::new().put(key(1), "old")));
+    let expected = Expected::Value(alone.get(damaged).unwrap());
+    retry(|| alone.commit(Commit::new().expect(key(damaged), expected.clone()).put(key(1), "new")));
+    alone.tables().unreadable = Some(slot);
+    let mut alone = alone.restart();
+    let at_ts = retry_for_timestamp(|| alone.commit(Commit::new().put(key(2), "later")));
+    assert_eq!(alone.read(1, ReadKind::AsOf(at_ts)), Err(Rejection::Damaged));
+    assert_eq!(alone.read(2, ReadKind::AsOf(at_ts)), Ok(Some("later".into())));
 }

@@ -3,7 +3,7 @@
 
 use palisade_clock::Timestamp;
 use palisade_shard::ShardConfig;
-use palisade_wire::{Commit, Operation, RangeId, ReadKind, Rejection};
+use palisade_wire::{Commit, Operation, Protection, RangeId, ReadKind, Rejection};
 
 use crate::support::{
     alone::{Alone, VALUE_BYTES, full_size, retry, retry_for_timestamp, scaled},
@@ -134,7 +134,8 @@ fn insert_beside(has_snapshot: bool) -> (u64, u64) {
 fn idle_snapshot_causes_no_write_stall() {
     let ((alone_us, _), (beside_us, most_bytes)) = (insert_beside(false), insert_beside(true));
     assert!(beside_us * 8 / 10 <= alone_us, "{beside_us} us instead of {alone_us}");
-    assert!(most_bytes < 80 << 20, "{most_bytes} bytes of memory");
+    // The writes of the last second take 45 MB, and twice that until the spill is flushed.
+    assert!(most_bytes < 100 << 20, "{most_bytes} bytes of memory");
 }
 
 #[test]
@@ -146,4 +147,60 @@ fn busy_range_fills_the_limit_of_the_histories() {
     assert!((16 << 20..34 << 20).contains(&alone.storage().table_bytes), "{:?}", alone.storage());
     assert_eq!(round_at(&mut alone, rounds[0]), Err(Rejection::Collected));
     assert_eq!(round_at(&mut alone, rounds[72]), Ok(72));
+}
+
+/// Overwrites all keys while a backup at `at_ts`, and perhaps a snapshot, renew their protection.
+fn overwrite_beside(alone: &mut Alone, rounds: u8, at_ts: Timestamp, snapshot: Option<Timestamp>) {
+    for _ in 0..rounds {
+        alone.send(Operation::Protect(Protection::Backup { at_ts }));
+        snapshot.map(|at_ts| alone.send(Operation::KeepVersions { at_ts }));
+        overwrite(alone, 1);
+    }
+}
+
+#[test]
+fn restart_waits_for_a_backup_that_is_older_than_the_retention() {
+    let mut alone = Alone::with_history(MemoryTables::new(10_000), 1, 2 * SECOND_US);
+    let at_ts = overwrite(&mut alone, 3)[2];
+    overwrite_beside(&mut alone, 40, at_ts, None);
+    let mut alone = alone.restart();
+    alone.run_for(2 * SECOND_US);
+    overwrite_beside(&mut alone, 20, at_ts, None);
+    assert_eq!(round_at(&mut alone, at_ts), Ok(2));
+    alone.run_for(10 * SECOND_US);
+    assert_eq!(round_at(&mut alone, at_ts), Err(Rejection::Collected));
+}
+
+#[test]
+fn almost_full_file_spares_a_backup_before_an_older_snapshot() {
+    let config = ShardConfig {
+        history_us: DAY_US,
+        max_snapshot_age_us: DAY_US,
+        memory_bytes: 64 << 20,
+        ..scaled(1)
+    };
+    let mut alone = Alone::create(config, Some(MemoryTables::new(1_500)), 1 << 30);
+    let rounds = overwrite(&mut alone, 30);
+    overwrite_beside(&mut alone, 130, rounds[25], Some(rounds[1]));
+    assert_eq!(round_at(&mut alone, rounds[29]), Err(Rejection::Collected));
+    assert_eq!(round_at(&mut alone, rounds[25]), Ok(25));
+}
+
+#[test]
+fn large_range_does_not_hide_the_history_that_fills_the_file() {
+    let mut alone = Alone::with_tables(MemoryTables::new(1_500), 32 << 20);
+    for number in 0..2_000_u32 {
+        let key = [&[0xff][..], &number.to_be_bytes()].concat();
+        retry(|| alone.commit_in(RangeId(2), Commit::new().put(key.clone(), vec![1; 30_000])));
+    }
+    alone.run_for(60 * SECOND_US);
+    alone.history_us = DAY_US;
+    let mut alone = alone.restart();
+    let mut rounds = Vec::new();
+    for _ in 0..20 {
+        rounds.push(overwrite(&mut alone, 4)[3]);
+        alone.run_for(2 * SECOND_US);
+        assert_eq!(round_at(&mut alone, rounds[rounds.len().saturating_sub(2)]), Ok(3));
+    }
+    assert_eq!(round_at(&mut alone, rounds[0]), Err(Rejection::Collected));
 }

@@ -6,10 +6,9 @@ use palisade_clock::Timestamp;
 use super::Engine;
 use crate::{disk::Disk, history::History};
 
-/// Old readers may hold this part of an engine's memory, and at least this many times
-/// `flush_bytes`. Their reads are faster there than in the history.
+/// Old readers may hold this part of an engine's memory. Their reads are faster there than in the
+/// history.
 const HELD_PART: u64 = 8;
-const HELD_FLUSHES: u64 = 2;
 
 /// A tick gives a spill this part of its work.
 const SPILL_PART: u64 = 4;
@@ -31,22 +30,21 @@ impl Engine {
         disk: &Disk,
         work: &mut Work,
     ) {
-        let least_bytes = self.config.flush_bytes.saturating_mul(HELD_FLUSHES);
-        let budget_bytes = (self.memory_share_bytes / HELD_PART).max(least_bytes);
-        self.readers.update(readers_ts, self.last_ts(), budget_bytes);
+        let budget_bytes = (self.memory_share_bytes / HELD_PART).max(self.least_released_bytes());
+        self.readers.update(readers_ts, &self.memtable, budget_bytes);
         self.history.release_pin(readers_ts);
         let hold_much = disk.max_slots() > 0 && self.readers.held_bytes(recent_ts) > budget_bytes;
         if self.history.is_spilling() {
             let bytes = (work.left_bytes() / SPILL_PART) as usize;
             work.keys(0, bytes);
             self.advance_spill(bytes);
-        } else if self.keeps_history() && (hold_much || self.readers.are_passed()) {
+        } else if hold_much && self.keeps_history() {
             self.readers.release(recent_ts.min(self.last_ts()));
         } else if hold_much {
             self.obsolete.extend(self.history.clear());
             *self.history =
                 History::for_readers(&self.memtable, self.readable.current(), &self.config);
-        } else if self.history.is_volatile() {
+        } else if self.history.is_volatile() && !self.readers.are_passed() {
             self.end_volatile_history();
         }
     }

@@ -40,6 +40,11 @@ impl Engine {
         self.history.has_more_than_a_base() || self.history_tables() > self.manifest.len()
     }
 
+    /// Returns true if [`Engine::shorten_history`] would leave a part of the history.
+    pub fn has_several_bases(&self) -> bool {
+        self.history.has_several_bases()
+    }
+
     /// Returns how many bytes the history takes in the record of a flush.
     pub fn history_record_bytes(&self) -> u64 {
         self.history.record_bytes(&self.config)
@@ -93,9 +98,11 @@ impl Engine {
     fn cut_history(&mut self, disk: &mut Disk) {
         let Some(cut) = self.history.cut.take() else { return };
         disk.count().shortened_histories += 1;
-        self.obsolete.extend(self.history.shorten(self.readers.oldest_ts()));
+        let backup_ts = if let Cut::Oldest { backup_ts } = cut { backup_ts } else { None };
+        let readers = backup_ts.into_iter().chain([self.readers.oldest_ts()]);
+        self.obsolete.extend(self.history.shorten(readers));
         while matches!(cut, Cut::Damaged(slot) if self.history.has_slot(slot)) {
-            self.history.shorten(Timestamp::MAX);
+            self.history.shorten(None);
         }
     }
 
@@ -106,11 +113,18 @@ impl Engine {
 
     /// Returns true if the next flush should have all rows in SSTables, for the history.
     pub(super) fn needs_base(&self, now: Now) -> bool {
-        let last_ts = self.memtable.last_ts();
-        let is_due = || self.history.needs_base(last_ts, earliest_ts(now), &self.config);
+        let is_due = || {
+            self.history.needs_base(&self.config)
+                || self.has_old_base(self.readers.oldest_ts(), now)
+        };
         self.keeps_history()
             && !self.history.is_spilling()
             && (self.space.compaction.wants_base() || is_due())
+    }
+
+    /// Returns true if a base is due by age. Beside a reader below the last one, it frees nothing.
+    fn has_old_base(&self, readers_ts: Timestamp, now: Now) -> bool {
+        self.history.has_old_base(self.last_ts().min(readers_ts), earliest_ts(now), &self.config)
     }
 
     fn give_up_history(&mut self, disk: &mut Disk) {
@@ -135,8 +149,9 @@ impl Engine {
     }
 
     /// Requests a flush that drops the oldest versions, because the present rows need their room.
-    pub fn shorten_history(&mut self) {
-        self.history.cut.get_or_insert(Cut::Oldest);
+    /// The state at `backup_ts`, or else that of the oldest reader, is dropped last.
+    pub fn shorten_history(&mut self, backup_ts: Option<Timestamp>) {
+        self.history.cut.get_or_insert(Cut::Oldest { backup_ts });
         self.request_flush();
     }
 
@@ -156,8 +171,7 @@ impl Engine {
         let can_add_base = !self.has_kept_changes() && self.health != Health::CanNotCompact;
         self.history.can_expire(self.oldest_kept_ts(protected_ts, now))
             || self.history.can_enforce_limit(protected_ts)
-            || can_add_base
-                && self.history.has_old_base(self.last_ts(), earliest_ts(now), &self.config)
+            || can_add_base && self.has_old_base(protected_ts, now)
     }
 
     /// Writes segments to SSTables, about `max_bytes` bytes of them. Returns what that has cost.

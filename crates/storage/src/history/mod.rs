@@ -74,6 +74,9 @@ pub const READER_ROUNDING_US: u64 = 100_000;
 /// Segments that one page of a watch reads, about.
 const WATCH_SEGMENTS: usize = 64;
 
+/// Searching this many bytes of the open segment costs as much as reading a key.
+const SEARCHED_BYTES: usize = 1024;
+
 /// The history of a range.
 #[derive(Debug, Default)]
 pub(crate) struct History {
@@ -99,7 +102,7 @@ pub(crate) struct History {
     pub(crate) cut: Option<Cut>,
 }
 
-/// What the oldest reader needs of a history that has lost its beginning. It is in no record.
+/// What one reader needs of a history that has lost its beginning. It is in no record.
 #[derive(Debug)]
 struct Pin {
     base: Base,
@@ -112,8 +115,8 @@ struct Pin {
 /// Why a history must lose versions.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Cut {
-    /// The present rows need the room.
-    Oldest,
+    /// The present rows need the room. The oldest backup in progress reads at `backup_ts`.
+    Oldest { backup_ts: Option<Timestamp> },
     /// The SSTable in this slot is damaged, and no other replica has it.
     Damaged(u32),
 }
@@ -206,22 +209,16 @@ impl History {
         &self.tables
     }
 
-    /// Returns true if the next flush should be a base, of a state whose last commit has the
-    /// timestamp `last_ts`.
-    pub(crate) fn needs_base(
-        &self,
-        last_ts: Timestamp,
-        now_ts: Timestamp,
-        config: &EngineConfig,
-    ) -> bool {
+    /// Returns true if there is no base, or if many segments follow the last one.
+    pub(crate) fn needs_base(&self, config: &EngineConfig) -> bool {
         let base_bytes = config.flush_bytes.saturating_mul(FLUSHES_PER_BASE);
         let most_segments = self.max_own_tables.map_or(u64::MAX, |max| (max / BASE_PART) as u64);
         let segments = (base_bytes / config.format.table_bytes as u64).min(most_segments).max(1);
         self.bases.back().is_none_or(|last| self.log.open().number - last.first_segment >= segments)
-            || self.has_old_base(last_ts, now_ts, config)
     }
 
-    /// Returns true if only another base lets the writes after the last one expire.
+    /// Returns true if only another base lets the writes after the last one expire. Only writes
+    /// up to `last_ts` count.
     pub(crate) fn has_old_base(
         &self,
         last_ts: Timestamp,
@@ -345,28 +342,34 @@ impl History {
     }
 
     /// Drops the oldest eighth of the bases, or everything if there is one. Until then, the state
-    /// at `reader_ts` stays readable. Returns the slots that may be unused now.
-    pub(crate) fn shorten(&mut self, reader_ts: Timestamp) -> Vec<Arc<Slot>> {
-        if self.bases.len() <= 1 {
+    /// at one timestamp stays readable: that of the first of `readers` that would lose it.
+    /// Returns the slots that may be unused now.
+    pub(crate) fn shorten(
+        &mut self,
+        readers: impl IntoIterator<Item = Timestamp>,
+    ) -> Vec<Arc<Slot>> {
+        if !self.has_several_bases() {
             return self.clear();
         }
         let count = (self.bases.len() - 1).div_ceil(8);
-        let until_ts = reader_ts.saturating_add_us(READER_ROUNDING_US);
-        if self.pin.is_none()
-            && reader_ts < self.bases[count].at_ts
-            && self.bases[0].at_ts <= until_ts
-        {
-            let base = self.base_of(reader_ts).unwrap_or(&self.bases[0]).clone();
-            let sources = self.sources(&base, |it| it.first_ts <= until_ts, |it| it.ts <= until_ts);
-            let tables = sources
-                .iter()
-                .filter_map(Source::table)
-                .chain(base.tables.tables())
-                .cloned()
-                .collect();
-            self.pin = Some(Box::new(Pin { base, sources, until_ts, tables }));
+        for reader_ts in readers {
+            let until_ts = reader_ts.saturating_add_us(READER_ROUNDING_US);
+            if self.pin.as_ref().is_some_and(|pin| pin.until_ts == until_ts) {
+                break;
+            }
+            if reader_ts < self.bases[count].at_ts && self.bases[0].at_ts <= until_ts {
+                let base = self.base_of(reader_ts).unwrap_or(&self.bases[0]);
+                self.pin = Some(Box::new(self.pin_of(base.clone(), until_ts)));
+                break;
+            }
         }
         self.drop_bases(count)
+    }
+
+    fn pin_of(&self, base: Base, until_ts: Timestamp) -> Pin {
+        let sources = self.sources(&base, |it| it.first_ts <= until_ts, |it| it.ts <= until_ts);
+        let tables = sources.iter().filter_map(Source::table).chain(base.tables.tables());
+        Pin { tables: tables.cloned().collect(), base, sources, until_ts }
     }
 
     /// Returns the SSTables that [`History::shorten`] has kept for a reader.
@@ -384,9 +387,13 @@ impl History {
         self.tables.iter().any(|table| table.slot.number() == number)
     }
 
-    /// Returns true if there are segments in SSTables, or several bases.
+    /// Returns true if there are segments in SSTables, several bases, or a pin.
     pub(crate) fn has_more_than_a_base(&self) -> bool {
-        !self.segments.is_empty() || self.bases.len() > 1
+        !self.segments.is_empty() || self.has_several_bases() || self.pin.is_some()
+    }
+
+    pub(crate) fn has_several_bases(&self) -> bool {
+        self.bases.len() > 1
     }
 
     /// Returns the numbers of the last base's SSTables, and of the complete segments since. They
@@ -489,6 +496,9 @@ impl History {
                 (&pin.base, pin.sources.clone())
             }
         };
+        if found.needs(self.log.open().period) {
+            found.looked_at += self.log.open().bytes() / SEARCHED_BYTES;
+        }
         if let Some(Source::SsTable(last)) = sources.get(WATCH_SEGMENTS) {
             found.end_watch_at(last.period.last_ts);
         }

@@ -47,6 +47,8 @@ pub(crate) struct Readers {
     /// The memory of all writes so far, and of those that no reader holds, in bytes.
     written_bytes: u64,
     free_bytes: u64,
+    /// [`Memtable::replaced_bytes`] at the last update, and `written_bytes` after it.
+    updated_bytes: (u64, u64),
     /// Values of `written_bytes`, each with the last timestamp at that time.
     samples: VecDeque<(Timestamp, u64)>,
 }
@@ -65,12 +67,16 @@ impl Readers {
         self.released_ts
     }
 
-    /// Takes in the oldest reader, and the timestamp of the last write.
-    pub(crate) fn update(&mut self, oldest_ts: Timestamp, last_ts: Timestamp, budget_bytes: u64) {
+    /// Takes in the oldest reader, and the writes since the last update.
+    pub(crate) fn update(&mut self, oldest_ts: Timestamp, memtable: &Memtable, budget_bytes: u64) {
         self.oldest_ts = oldest_ts;
+        // A delete holds the value that it replaces, however small it is itself.
+        let replaced_bytes = memtable.replaced_bytes().saturating_sub(self.updated_bytes.0);
+        self.written_bytes = self.written_bytes.max(self.updated_bytes.1 + replaced_bytes);
+        self.updated_bytes = (memtable.replaced_bytes(), self.written_bytes);
         let sampled_bytes = self.samples.back().map_or(self.free_bytes, |(_, bytes)| *bytes);
         if self.written_bytes - sampled_bytes > budget_bytes / SAMPLE_PART {
-            self.samples.push_back((last_ts, self.written_bytes));
+            self.samples.push_back((memtable.last_ts(), self.written_bytes));
         }
         let free_ts = oldest_ts.max(self.released_ts);
         while let Some((_, bytes)) = self.samples.pop_front_if(|(ts, _)| *ts <= free_ts) {

@@ -5,6 +5,11 @@ use palisade_clock::Timestamp;
 use super::{KeyBounds, Memtable, Version};
 
 impl Memtable {
+    /// Returns the bytes of all values in memory that were ever replaced or deleted.
+    pub(crate) fn replaced_bytes(&self) -> u64 {
+        self.replaced.added_bytes()
+    }
+
     /// Returns range tombstones up to the horizon. They include all that the SSTables lack.
     pub(crate) fn spans_at_horizon(&self) -> impl Iterator<Item = (Timestamp, &KeyBounds)> {
         self.range_tombstones.iter().filter(|(ts, _)| *ts <= self.horizon_ts)

@@ -77,8 +77,9 @@ impl LastReplaced {
 #[derive(Debug, Default)]
 pub(crate) struct ReplacedVersions {
     past: Sequence<Past>,
-    /// Bytes of their values.
-    value_bytes: u64,
+    /// Bytes of the values of all versions that were added, and of those that were dropped.
+    added_bytes: u64,
+    dropped_bytes: u64,
 }
 
 impl ReplacedVersions {
@@ -95,7 +96,7 @@ impl ReplacedVersions {
             RUN => (previous, 0),
             in_run => (last.run_before(), in_run),
         };
-        self.value_bytes += value_bytes(&version);
+        self.added_bytes += value_bytes(&version);
         let number = self.past.push(Past { version, replaced_ts, previous, run_before });
         LastReplaced::new(number, run_before, in_run)
     }
@@ -108,7 +109,7 @@ impl ReplacedVersions {
         replaced_ts: Timestamp,
         last: &mut LastReplaced,
     ) {
-        self.value_bytes += value_bytes(&version);
+        self.added_bytes += value_bytes(&version);
         let past = Past { version, replaced_ts, previous: NONE, run_before: NONE };
         let number = self.past.push(past);
         if last.number == NONE {
@@ -163,7 +164,7 @@ impl ReplacedVersions {
             prefetch_before(value);
         }
         if let Some(first) = self.past.pop_front() {
-            self.value_bytes -= value_bytes(&first.version);
+            self.dropped_bytes += value_bytes(&first.version);
         }
     }
 
@@ -174,7 +175,12 @@ impl ReplacedVersions {
 
     /// Returns the bytes of their values.
     pub(crate) fn value_bytes(&self) -> u64 {
-        self.value_bytes
+        self.added_bytes - self.dropped_bytes
+    }
+
+    /// Returns the bytes of the values of all versions that were ever added.
+    pub(crate) fn added_bytes(&self) -> u64 {
+        self.added_bytes
     }
 }
 

@@ -125,7 +125,9 @@ impl SsTableIndex {
             block.separator_end = separators.len() as u32;
         }
         let filter = &rest[filter_at..];
-        (last_end <= data_bytes && filter::is_length(filter.len())).then(|| Self {
+        let is_valid =
+            last_end <= data_bytes && filter::is_length(filter.len()) && whole[1..].is_sorted();
+        is_valid.then(|| Self {
             blocks: blocks.into(),
             separators: separators.into(),
             filter: filter.into(),
@@ -283,6 +285,16 @@ mod tests {
             let below = separators.iter().filter(|separator| **separator < key).count();
             assert_eq!(index.blocks_before(key.as_bytes()), below, "{key}");
         }
+    }
+
+    #[test]
+    fn unordered_separators_are_refused() {
+        let mut builder = IndexBuilder::default();
+        for (block, separator) in ["", "b", "a"].iter().enumerate() {
+            builder.begin_block(separator.as_bytes());
+            builder.end_block(block, b"-");
+        }
+        assert!(SsTableIndex::decode(&builder.finish(), 3).is_none());
     }
 
     #[test]

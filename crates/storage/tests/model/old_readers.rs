@@ -70,6 +70,54 @@ fn idle_snapshot_holds_disk_instead_of_memory_until_it_ends() {
 }
 
 #[test]
+fn rows_that_are_deleted_beside_a_snapshot_leave_the_memory() {
+    let owner = &mut owner(0);
+    let value = Bytes::from(vec![1; 100_000]);
+    let commit = |owner: &mut Owner, value: Option<Bytes>| {
+        let (ts, writes) = (owner.next_ts(), (0..100).map(|it| (key(it), value.clone())).collect());
+        owner.commit(Transaction { ts, writes, deleted: None });
+    };
+    commit(owner, Some(value.clone()));
+    owner.now_us += 1_000_000;
+    owner.tick(1);
+    let at_ts = open_snapshot(owner);
+    commit(owner, None);
+    owner.now_us += 1_000_000;
+    settle(owner, 5_000);
+    assert!(owner.engine.memory(0).all_bytes < 2 * MIB, "{:?}", owner.engine.memory(0));
+    let rows = owner.scan(scan_of(all_keys(), 1_000), at_ts).unwrap();
+    assert!(rows.len() == 100 && rows.iter().all(|row| row.value == value));
+}
+
+#[test]
+fn history_ends_beside_a_reader_that_keeps_up() {
+    let owner = &mut owner(0);
+    open_snapshot(owner);
+    overwrite(owner, 0..4);
+    assert!(owner.engine.keeps_history());
+    for _ in 0..200 {
+        owner.snapshots = vec![owner.engine.last_ts().saturating_sub_us(50_000)];
+        write(owner, 0..50, b"little");
+    }
+    assert!(!owner.engine.keeps_history());
+}
+
+#[test]
+fn few_writes_beside_an_idle_snapshot_take_no_more_slots() {
+    let owner = &mut owner(0);
+    open_snapshot(owner);
+    overwrite(owner, 0..8);
+    settle(owner, 1_000);
+    let used = owner.disk.used();
+    for _ in 0..40 {
+        owner.now_us += 20_000_000;
+        write(owner, 0..50, b"little");
+        settle(owner, 200);
+    }
+    assert!(owner.disk.used() < used + 10, "{} slots after {used}", owner.disk.used());
+}
+
+#[test]
 fn limit_shortens_the_retention_but_spares_an_open_snapshot() {
     let owner = &mut owner(u64::MAX);
     owner.engine.limit_history(40);
@@ -95,7 +143,7 @@ fn oldest_snapshot_outlasts_a_history_that_gives_way() {
     overwrite(owner, 10..30);
     let used = owner.disk.used();
     for _ in 0..4 {
-        owner.engine.shorten_history();
+        owner.engine.shorten_history(None);
         settle(owner, 500);
     }
     assert!(owner.disk.used() < used / 4 * 3, "{} of {used} slots", owner.disk.used());

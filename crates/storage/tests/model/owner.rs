@@ -141,8 +141,9 @@ impl Owner {
         }
     }
 
-    fn tick(&mut self, bytes: usize) {
+    pub(crate) fn tick(&mut self, bytes: usize) {
         let (readers_ts, now) = (self.readers_ts(), self.now());
+        self.engine.set_memory_share(16 * self.engine.config().flush_bytes);
         let for_spill = &mut Work::new(bytes as u32 / 128);
         self.engine.serve_readers((readers_ts, self.recent_ts()), &self.disk, for_spill);
         self.engine.tick(self.engine.memory_ts(readers_ts), &mut work());

@@ -239,13 +239,13 @@ impl Reads {
         }
     }
 
-    fn answer_decided_read(
+    /// Returns the outcome of a read that waits for no decision, or the rows to load first.
+    fn evaluate(
         &mut self,
-        pending: PendingRead,
-        cx: &mut ReadContext<'_>,
+        PendingRead { read, level, rows: loaded, .. }: &PendingRead,
+        cx: &ReadContext<'_>,
         turn: &mut Turn<'_>,
-    ) {
-        let PendingRead { origin, read, level, rows: loaded } = &pending;
+    ) -> Result<Outcome, Wanted> {
         let outcome = match level {
             Level::Latest => cx.read_newest(read, loaded, turn.work),
             Level::AsOf(at_ts) => self.read_as_of(read, *at_ts, loaded, turn.work, cx),
@@ -260,13 +260,22 @@ impl Reads {
             Level::Locked(locked) => cx.read_locked_span(read, locked, loaded, turn.work),
         };
         if cx.reads_doubtful_key((read, level), outcome.as_ref().ok()) {
-            return turn.reject(*origin, Rejection::Damaged);
+            return Ok(Outcome::Rejected(Rejection::Damaged));
         }
-        match (outcome, level) {
-            (Ok(Outcome::Rejected(Rejection::Collected)), level)
-                if self.read_history(*origin, (read, level), cx, turn) => {}
-            (Ok(outcome), _) => cx.reply_to_read(*origin, outcome, turn),
-            (Err(wanted), _) => self.load_for_read(wanted, pending, cx, turn),
+        outcome
+    }
+
+    fn answer_decided_read(
+        &mut self,
+        pending: PendingRead,
+        cx: &mut ReadContext<'_>,
+        turn: &mut Turn<'_>,
+    ) {
+        match self.evaluate(&pending, cx, turn) {
+            Ok(Outcome::Rejected(Rejection::Collected))
+                if self.read_history(&pending, cx, turn) => {}
+            Ok(outcome) => cx.reply_to_read(pending.origin, outcome, turn),
+            Err(wanted) => self.load_for_read(wanted, pending, cx, turn),
         }
     }
 
@@ -320,8 +329,7 @@ impl Reads {
     /// have them either. All commits up to its timestamp must be applied that write what it reads.
     fn read_history(
         &mut self,
-        origin: RequestOrigin,
-        (read, level): (&Read, &Level),
+        &PendingRead { origin, ref read, ref level, .. }: &PendingRead,
         cx: &mut ReadContext<'_>,
         turn: &mut Turn<'_>,
     ) -> bool {

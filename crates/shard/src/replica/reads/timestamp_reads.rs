@@ -64,9 +64,9 @@ impl Reads {
             let Some(pending) = self.wait_for_decisions(pending, now, cx) else {
                 return Ok(Served::Pending);
             };
-            return match self.read_as_of(&pending.read, at_ts, &pending.rows, turn.work, cx) {
+            return match self.evaluate(&pending, cx, turn) {
                 Ok(Outcome::Rejected(Rejection::Collected))
-                    if self.read_history(origin, (&pending.read, &pending.level), cx, turn) =>
+                    if self.read_history(&pending, cx, turn) =>
                 {
                     Ok(Served::Pending)
                 }
