@@ -219,6 +219,16 @@ impl<'a> Turn<'a> {
         self.effects.replies.push((connection, Response { request_id, outcome }));
     }
 
+    /// Replies to a request, unless it is pending.
+    #[inline]
+    pub(crate) fn answer(&mut self, origin: RequestOrigin, served: Result<Served, Rejection>) {
+        match served {
+            Ok(Served::Pending) => {}
+            Ok(Served::Done(outcome)) => self.reply(origin, outcome),
+            Err(rejection) => self.reject(origin, rejection),
+        }
+    }
+
     pub(crate) fn reject(&mut self, origin: RequestOrigin, rejection: Rejection) {
         self.reply(origin, Outcome::Rejected(rejection));
     }

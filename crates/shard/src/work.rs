@@ -39,3 +39,26 @@ const _: () = assert!(
         && REQUESTS_EIGHTHS < WAITING_EIGHTHS
         && WAITING_EIGHTHS < 8
 );
+
+#[cfg(test)]
+mod tests {
+    use palisade_base::Work;
+
+    use super::*;
+
+    #[test]
+    fn requests_leave_work_for_what_they_cause() {
+        let mut work = Work::new(400);
+        assert!(work.is_below_eighths(MESSAGES_EIGHTHS));
+        work.input(190 * 128);
+        assert!(
+            !work.is_below_eighths(MESSAGES_EIGHTHS) && work.is_below_eighths(REQUESTS_EIGHTHS)
+        );
+        work.keys(50, 0);
+        assert!(!work.is_below_eighths(REQUESTS_EIGHTHS) && work.is_left());
+        work.apply(usize::MAX);
+        assert!(!work.is_left());
+        work.renew();
+        assert!(work.is_below_eighths(MESSAGES_EIGHTHS));
+    }
+}

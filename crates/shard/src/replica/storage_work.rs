@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use palisade_clock::{Now, Timestamp};
 use palisade_storage::{Completion, Damaged, LoadedRows, TableReadId, Ticket, Wanted};
-use palisade_wire::{PeerAddress, Rejection};
+use palisade_wire::PeerAddress;
 
 use super::{
     Parts, Replica, checkpoint::CheckpointContext, checkpoint_schedule::Urgency, loading::Waiter,
@@ -12,7 +12,7 @@ use super::{
 use crate::{
     config::DamagedTable,
     protocol::messages::{SnapshotMessage, StateSum},
-    turn::{RequestOrigin, Served, Turn},
+    turn::Turn,
 };
 
 impl Replica {
@@ -279,7 +279,8 @@ impl Replica {
             (waiter, Err(damaged)) => self.load_failed(damaged, &waiter, turn),
             (Waiter::LockedScan(origin, scan, locking), Ok(rows)) => {
                 self.applied.engine.keep(&rows);
-                answer(origin, self.locked_scan(origin, *scan, locking, turn), turn);
+                let served = self.locked_scan(origin, *scan, locking, turn);
+                turn.answer(origin, served);
             }
             (Waiter::Commit(ticket), Ok(rows)) => {
                 self.applied.engine.keep(&rows);
@@ -324,15 +325,7 @@ impl Replica {
     fn row_was_checked(&mut self, ticket: Ticket, turn: &mut Turn<'_>) {
         let Some(commit) = self.checked_commits.count_row(ticket) else { return };
         let CheckedCommit { origin, request, claim, .. } = commit;
-        answer(origin, self.commit_readable(origin, request, claim, turn), turn);
-    }
-}
-
-/// Replies to a request that has waited, unless it waits again.
-fn answer(origin: RequestOrigin, served: Result<Served, Rejection>, turn: &mut Turn<'_>) {
-    match served {
-        Ok(Served::Pending) => {}
-        Ok(Served::Done(outcome)) => turn.reply(origin, outcome),
-        Err(rejection) => turn.reject(origin, rejection),
+        let served = self.commit_readable(origin, request, claim, turn);
+        turn.answer(origin, served);
     }
 }

@@ -116,13 +116,7 @@ impl Shard {
     }
 
     fn answer(&mut self, origin: RequestOrigin, served: Result<Served, Rejection>, now: Now) {
-        let outcome = match served {
-            Ok(Served::Pending) => return,
-            Ok(Served::Done(outcome)) => outcome,
-            Err(rejection) => Outcome::Rejected(rejection),
-        };
-        let (mut turn, _) = self.lend(now);
-        turn.reply(origin, outcome);
+        self.lend(now).0.answer(origin, served);
     }
 
     fn serve(

@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use super::block_cache::BlockCache;
 
 /// A place for one SSTable in the file. It is free again once all its users have dropped it: the
-/// flushes that name the SSTable, and reads of it.
+/// records that name the SSTable, and reads of it.
 #[derive(Debug)]
 pub(crate) struct Slot {
     pub(super) number: u32,

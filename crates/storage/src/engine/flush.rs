@@ -85,7 +85,7 @@ impl Engine {
     /// more than the log has grown by.
     pub fn has_many_changes(&self) -> bool {
         self.has_tables()
-            && self.flushes.kept_changes.is_none()
+            && !self.has_kept_changes()
             && self.changed_bytes() > self.flush_bytes().max(self.config.format.inline_bytes)
     }
 

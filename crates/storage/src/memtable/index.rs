@@ -27,11 +27,11 @@ pub(crate) struct KeyIndex {
     /// Indexes of tables, by the last log2(length) bits of a hash. Empty while there is at most one
     /// table.
     directory: Vec<u32>,
-    tables: Vec<SsTable>,
+    tables: Vec<Table>,
 }
 
 #[derive(Debug, Default)]
-struct SsTable {
+struct Table {
     /// Number of the last bits that are equal in the hashes of all keys of the table.
     bits: u32,
     slots: HashTable<(KeyHash, SlotId)>,
@@ -60,7 +60,7 @@ impl KeyIndex {
     /// Adds a key that is not in the index.
     pub(crate) fn insert(&mut self, hash: KeyHash, id: SlotId) {
         if self.tables.is_empty() {
-            self.tables.push(SsTable::default());
+            self.tables.push(Table::default());
         }
         let mut at = self.table_of(hash);
         if self.tables[at].slots.len() >= TABLE_KEYS && self.tables[at].bits < MAX_BITS {
@@ -108,7 +108,7 @@ impl KeyIndex {
         }
         table.bits = bit + 1;
         let new = u32::try_from(self.tables.len()).expect("there are fewer tables than keys");
-        self.tables.push(SsTable { bits: bit + 1, slots: moved });
+        self.tables.push(Table { bits: bit + 1, slots: moved });
         let first = (hash.0 & (upper - 1) | upper) as usize;
         for bits in (first..self.directory.len()).step_by(2 << bit) {
             self.directory[bits] = new;

@@ -67,7 +67,7 @@ impl Memtable {
         }
         let (mut from, mut to) = (begin, end);
         if !self.coverage.is_all() {
-            // What SSTables have of some range tombstones is not needed either.
+            // Rows of SSTables that a range tombstone hides are not needed either.
             let (spans, tables_ts) = (&self.range_tombstones, self.tables_ts());
             if backward {
                 let deleted = || spans.begin_before(end, tables_ts, at_ts);

@@ -66,8 +66,10 @@ impl BulkWriter {
             put_row(few, key, row);
             return Ok(());
         }
-        for (key, row) in decoded_rows(self.few_rows.take().unwrap_or_default().freeze()) {
-            self.writer.push(&key, row.as_ref().map(|(ts, value)| (*ts, value)), disk)?;
+        if let Some(few) = self.few_rows.take() {
+            for (key, row) in decoded_rows(few.freeze()) {
+                self.writer.push(&key, row.as_ref().map(|(ts, value)| (*ts, value)), disk)?;
+            }
         }
         self.writer.push(key, row, disk).map(drop)
     }
