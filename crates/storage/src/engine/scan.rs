@@ -196,6 +196,8 @@ mod tests {
         engine: Engine,
         disk: Disk,
         file: BTreeMap<u32, Bytes>,
+        /// A slot, and bytes in it that the disk can't read.
+        unreadable: (u32, Range<u32>),
         now_us: u64,
     }
 
@@ -221,7 +223,8 @@ mod tests {
             let config = EngineConfig { format, ..EngineConfig::default() };
             let all = Span { begin: Bytes::new(), end: None };
             let engine = Engine::open(StoredData::empty(&config), all, config, Ticket::first(1, 0));
-            Self { engine, disk: Disk::default(), file: BTreeMap::new(), now_us: 0 }
+            let (disk, file, unreadable) = Default::default();
+            Self { engine, disk, file, unreadable, now_us: 0 }
         }
 
         fn with_rows(rows: u32) -> Self {
@@ -238,17 +241,38 @@ mod tests {
         }
 
         fn write(&mut self, keys: Range<u32>, has_value: bool) {
-            let (ts, value) = (self.begin(), has_value.then_some(Bytes::from_static(&[7; 40])));
+            let ts = self.begin();
+            self.write_at(ts, keys, has_value);
+        }
+
+        fn write_at(&mut self, ts: Timestamp, keys: Range<u32>, has_value: bool) {
+            let value = has_value.then_some(Bytes::from_static(&[7; 40]));
             keys.for_each(|number| self.engine.write(ts, &key(number), value.clone()));
         }
 
         fn delete_span(&mut self, keys: Range<u32>) {
             let ts = self.begin();
+            self.delete_span_at(ts, keys);
+        }
+
+        fn delete_span_at(&mut self, ts: Timestamp, keys: Range<u32>) {
             self.engine.delete_span(ts, Span { begin: key(keys.start), end: Some(key(keys.end)) });
         }
 
         fn read(&self, slot: u32, part: Range<u32>) -> Option<Bytes> {
-            Some(self.file[&slot].slice(part.start as usize..part.end as usize))
+            let (bad_slot, bad) = &self.unreadable;
+            let fails = slot == *bad_slot && part.start < bad.end && bad.start < part.end;
+            (!fails).then(|| self.file[&slot].slice(part.start as usize..part.end as usize))
+        }
+
+        /// Loads the first rows of a span into memory. Returns `None` if they are damaged.
+        fn load(&mut self, keys: Range<u32>) -> Option<()> {
+            let (begin, end) = (key(keys.start), Some(key(keys.end)));
+            let wanted = Wanted::Span { begin, end, backward: false, bytes: LEAST_LOAD_BYTES };
+            let (load, mut rows) = (self.engine.cold_span(wanted), LoadedRows::default());
+            load.carry_out(|slot, part| self.read(slot, part), &mut rows)?;
+            self.engine.keep(&rows);
+            Some(())
         }
 
         fn run_disk(&mut self) {
@@ -460,31 +484,78 @@ mod tests {
     }
 
     #[test]
+    fn unreadable_block_fails_no_scan_once_its_rows_are_deleted() {
+        let mut store = Store::with_rows(10_000);
+        store.make_cold();
+        let offset = store.engine.manifest.tables().next().unwrap().extent.data_bytes / 2;
+        store.unreadable = (0, offset..offset + 1);
+        store.delete_span(4_950..4_960);
+        store.make_cold();
+        assert_eq!(store.load(4_990..5_010), None);
+        store.delete_span(4_980..5_020);
+        store.make_cold();
+        let mut expected: Vec<_> = (0..4_950).chain(4_960..4_980).chain(5_020..10_000).collect();
+        for backward in [false, true] {
+            assert_eq!(store.scan(ALL, backward, u32::MAX, store.now_us).0, expected);
+            expected.reverse();
+        }
+    }
+
+    #[test]
+    fn unreadable_index_fails_no_scan_once_its_rows_are_deleted() {
+        let mut store = Store::new(4_096);
+        (0..2_000).step_by(2).for_each(|even| store.write(even..even + 1, true));
+        store.make_cold();
+        let table = store.engine.manifest.tables().nth(5).unwrap().clone();
+        let [first, last] = [&table.first_key, &table.last_key]
+            .map(|key| u32::from_be_bytes(key[..].try_into().unwrap()));
+        // A flush drops only the SSTables that its own range tombstones cover.
+        for part in [first..first + 9, first + 9..last + 1] {
+            store.delete_span(part);
+            store.make_cold();
+        }
+        assert!(store.engine.reads_slot(table.slot.number()) && table.index.get().is_none());
+        store.unreadable = (table.slot.number(), ALL);
+        assert_eq!(store.load(first - 1..2_000), Some(()), "it begins between two SSTables");
+        assert_eq!(store.scan(first - 1..2_000, false, 1, store.now_us).0, [last + 2]);
+        assert_eq!(store.scan(0..last + 2, true, 1, store.now_us).0, [first - 2]);
+    }
+
+    #[test]
     fn scans_among_many_deletes_match_a_model() {
         const KEYS: u32 = 600;
         for seed in 0..40 {
             let (mut random, mut store) = (Rng::with_seed(seed), Store::new(4_096));
             // The keys that have a value, at each timestamp.
             let (mut states, mut horizon_us) = (vec![[false; KEYS as usize]], 0);
+            let mut written_us = [0; KEYS as usize];
             let span = |random: &mut Rng| {
                 let (first, most) = (random.u32(..KEYS), [1, 8, 80, KEYS][random.usize(..4)]);
                 first..KEYS.min(first + random.u32(1..=most))
             };
             for _ in 0..200 {
                 let (keys, kind) = (span(&mut random), random.u8(..3));
-                let mut state = states[states.len() - 1];
-                state[keys.start as usize..keys.end as usize].fill(kind == 0);
-                states.push(state);
+                let indexes = keys.start as usize..keys.end as usize;
+                store.begin();
+                states.push(states[states.len() - 1]);
+                // The outcome of a prepared transaction is applied after later ones of other keys.
+                let locked_us =
+                    written_us[indexes.clone()].iter().fold(horizon_us, |a, b| a.max(*b));
+                let first_us = if random.bool() { locked_us + 1 } else { store.now_us };
+                let us = random.u64(first_us..=store.now_us);
+                written_us[indexes.clone()].fill(us);
+                states[us as usize..].iter_mut().for_each(|it| it[indexes.clone()].fill(kind == 0));
                 if kind == 2 {
-                    store.delete_span(keys);
+                    store.delete_span_at(ts(us), keys);
                 } else {
-                    store.write(keys, kind == 0);
+                    store.write_at(ts(us), keys, kind == 0);
                 }
                 horizon_us = horizon_us.max(store.now_us.saturating_sub(random.u64(seed..99)));
                 match random.u8(..8) {
                     0 => store.flush(),
                     1 => store.engine.tick(ts(horizon_us), &mut Work::new(1)),
                     2 | 3 if seed % 4 > 0 => drop(store.engine.evict(KEYS as usize)),
+                    4 if !store.engine.is_in_memory() => store.load(span(&mut random)).unwrap(),
                     _ => store.engine.collect(ts(horizon_us), random.usize(..200)),
                 }
                 for at_us in [store.now_us, random.u64(horizon_us..=store.now_us), horizon_us] {

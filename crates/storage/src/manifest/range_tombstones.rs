@@ -56,6 +56,14 @@ impl RangeTombstones {
         if **begin > *key { Some(begin) } else { end.as_ref() }
     }
 
+    /// Returns the last key below `limit` from which on this changes.
+    pub(crate) fn border_below(&self, limit: Option<&Bytes>) -> Option<&Bytes> {
+        let is_below = |key: &&Bytes| limit.is_none_or(|limit| *key < limit);
+        let (begin, end) =
+            self.0[..self.0.partition_point(|(begin, _)| is_below(&begin))].last()?;
+        Some(end.as_ref().filter(is_below).unwrap_or(begin))
+    }
+
     /// Returns the span that holds a key.
     pub(crate) fn around(&self, key: &[u8]) -> Option<&KeyBounds> {
         self.next(key).filter(|(begin, _)| **begin <= *key)
@@ -140,7 +148,9 @@ mod tests {
                 };
                 let above = (at + 1..=KEYS).find(changes).map(key);
                 assert_eq!(spans.border_above(&key(at)), above.as_ref());
-                let below = (0..at).rev().find(changes).filter(|at| model[usize::from(*at)]);
+                let below = (0..at).rev().find(changes);
+                assert_eq!(spans.border_below(Some(&key(at))), below.map(key).as_ref());
+                let below = below.filter(|at| model[usize::from(*at)]);
                 assert_eq!(spans.begin_before(Some(&[at])), below.map(key).as_ref());
             }
             let last = (0..=KEYS).rev().find(|at| {

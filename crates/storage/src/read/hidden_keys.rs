@@ -39,6 +39,20 @@ impl<'a> HiddenKeys<'a> {
         end.is_none_or(|end| begin < end).then(|| (begin.clone(), end.cloned()))
     }
 
+    /// Returns the first part of a span, or the last one, up to a bound of a range tombstone.
+    /// Returns `None` if the span holds no such bound.
+    pub(super) fn first_part(self, (begin, end): &KeyBounds, backward: bool) -> Option<KeyBounds> {
+        if backward {
+            let border =
+                self.0.iter().filter_map(|spans| spans.border_below(end.as_ref())).max()?;
+            (begin < border).then(|| (border.clone(), end.clone()))
+        } else {
+            let border = self.0.iter().filter_map(|spans| spans.border_above(begin)).min()?;
+            let is_inside = end.as_ref().is_none_or(|end| border < end);
+            is_inside.then(|| (begin.clone(), Some(border.clone())))
+        }
+    }
+
     /// Returns a function that tests whether a key is hidden. The keys must ascend: it searches
     /// only when they pass a bound of a range tombstone.
     pub(super) fn ascending(self) -> impl FnMut(&[u8]) -> bool {

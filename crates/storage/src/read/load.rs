@@ -5,7 +5,8 @@
 //! of those without it. Of a span, the blocks of all runs are read at once, and merged.
 //!
 //! Range tombstones do not end the load of a span. Each run is read from its first key that they do
-//! not hide, and the hidden rows after that are dropped.
+//! not hide, and the hidden rows after that are dropped. Damage among hidden rows fails no load: if
+//! a part can't be read, the load starts again and ends at the next bound of a range tombstone.
 
 use std::{iter, ops::Range, sync::Arc};
 
@@ -124,7 +125,9 @@ enum Stage {
     /// The key is being looked up in this SSTable.
     Key(usize),
     /// The rows of this span are being read.
-    Span(Bytes, Option<Bytes>),
+    Span(KeyBounds),
+    /// A part could not be read. Once the others have arrived, this shorter span is loaded.
+    Retry(Wanted),
 }
 
 impl Load {
@@ -156,6 +159,7 @@ impl Load {
                         true => Candidate::before(run, visible.1.as_ref()),
                         false => Candidate::from(run, &visible.0),
                     };
+                    let first = first.filter(|first| first.overlaps(&visible));
                     let later_runs = range_tombstones.len();
                     candidates.extend(first.map(|first| Candidate {
                         later_runs,
@@ -198,14 +202,26 @@ impl Load {
     pub(crate) fn read(&mut self, table: u32, read: Option<Bytes>) -> Result<bool, Damaged> {
         self.reading -= 1;
         let candidate = &mut self.candidates[table as usize];
-        if matches!(self.stage, Stage::Indexes(_)) {
-            let index = Arc::new(candidate.table.decode_index(read)?);
-            candidate.table.index.set(index.clone());
-            candidate.index = Some(index);
-        } else {
-            candidate.read = read.ok_or(candidate.table.damaged(UNREADABLE))?;
+        let taken = match self.stage {
+            Stage::Indexes(_) => candidate.take_index(read),
+            Stage::Key(_) | Stage::Span(_) => candidate.take_blocks(read),
+            Stage::Retry(_) => Ok(()),
+        };
+        if let Err(damaged) = taken {
+            self.stage = Stage::Retry(self.shorter_span(table).ok_or(damaged)?);
         }
         Ok(self.reading == 0)
+    }
+
+    /// Returns the part of the span in which a damaged candidate is hidden at all keys or at none.
+    /// Returns `None` if that is the whole load.
+    fn shorter_span(&self, table: u32) -> Option<Wanted> {
+        let Wanted::Span { backward, bytes, .. } = self.wanted else { return None };
+        let (Stage::Indexes(bounds) | Stage::Span(bounds)) = &self.stage else { return None };
+        let later_runs = self.candidates[table as usize].later_runs;
+        let hidden = HiddenKeys(&self.range_tombstones[..later_runs]);
+        let (begin, end) = hidden.first_part(bounds, backward)?;
+        Some(Wanted::Span { begin, end, backward, bytes })
     }
 
     /// Continues when all parts were read.
@@ -252,6 +268,9 @@ impl Load {
 
     /// Continues the load of a span, like [`Load::advance`]. The rows include deleted keys.
     pub(crate) fn advance_with_deletes(&mut self) -> Result<Step<LatestRows>, Damaged> {
+        if let Stage::Retry(shorter) = &self.stage {
+            *self = Self::new(self.tables.clone(), shorter.clone(), self.planted);
+        }
         let mut parts = self.missing_indexes();
         if parts.is_empty()
             && let Stage::Indexes(widest) = &self.stage
@@ -261,10 +280,10 @@ impl Load {
             };
             let (begin, end) = self.bounds(widest.clone(), backward, bytes);
             parts = self.blocks_in(&begin, end.as_ref());
-            self.stage = Stage::Span(begin, end);
+            self.stage = Stage::Span((begin, end));
         }
         match self.stage.clone() {
-            Stage::Span(begin, end) if parts.is_empty() => {
+            Stage::Span((begin, end)) if parts.is_empty() => {
                 let rows = self.merged(&begin, end.as_ref())?;
                 Ok(Step::Done(LatestRows { begin, end, rows }))
             }
@@ -334,12 +353,9 @@ impl Load {
         let mut parts = Vec::new();
         for (candidate, at) in self.candidates.iter_mut().zip(0..) {
             let hidden = HiddenKeys(&self.range_tombstones[..candidate.later_runs]);
-            let Some((begin, end)) = &hidden.trim(begin, end) else { continue };
-            let (table, end) = (&candidate.table, end.as_ref());
-            if table.last_key < *begin || end.is_some_and(|end| table.first_key >= *end) {
-                continue;
-            }
-            let index = candidate.index();
+            let visible = hidden.trim(begin, end).filter(|visible| candidate.overlaps(visible));
+            let Some((begin, end)) = &visible else { continue };
+            let (index, end) = (candidate.index(), end.as_ref());
             let last = end.map_or(index.blocks(), |end| index.blocks_before(end));
             let blocks = index.block_of(begin)..last;
             parts.push(candidate.blocks_part(at, blocks));
@@ -409,6 +425,22 @@ impl Candidate {
         let at = run.tables.partition_point(0..run.tables.len(), is_below).checked_sub(1)?;
         let before = at.checked_sub(1).and_then(|before| run.tables.get(before));
         Some(Self::new(run.tables.get(at)?, before.map(|before| before.last_key.clone())))
+    }
+
+    fn overlaps(&self, (begin, end): &KeyBounds) -> bool {
+        *begin <= self.table.last_key && end.as_ref().is_none_or(|end| self.table.first_key < *end)
+    }
+
+    fn take_index(&mut self, read: Option<Bytes>) -> Result<(), Damaged> {
+        let index = Arc::new(self.table.decode_index(read)?);
+        self.table.index.set(index.clone());
+        self.index = Some(index);
+        Ok(())
+    }
+
+    fn take_blocks(&mut self, read: Option<Bytes>) -> Result<(), Damaged> {
+        self.read = read.ok_or(self.table.damaged(UNREADABLE))?;
+        Ok(())
     }
 
     fn index(&self) -> &SsTableIndex {
