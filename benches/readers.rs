@@ -4,7 +4,7 @@
 
 use std::{ops::Range, time::Instant};
 
-use palisade::{BlockingClient, ClientOptions, Commit, StorageOptions};
+use palisade::{BlockingClient, Commit, DatabaseBuilder};
 
 const ROUNDS: usize = 5;
 const VALUE_BYTES: usize = 1_000;
@@ -42,8 +42,7 @@ fn insert(client: &BlockingClient, rows: Range<usize>, key_of: KeyOf) {
 fn run(reader: Reader, rows: usize, key_of: KeyOf) -> f64 {
     let directory = tempfile::tempdir().expect("a directory can be created");
     let path = directory.path().join("db");
-    let client =
-        palisade::open_directory(path, StorageOptions::default(), ClientOptions::default());
+    let client = DatabaseBuilder::new().open_directory(path);
     let client = BlockingClient::from(client.expect("the directory is usable"));
     insert(&client, 0..FIRST_ROWS, key_of);
     let snapshot = (reader == Reader::Snapshot).then(|| client.snapshot());

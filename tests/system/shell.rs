@@ -194,8 +194,7 @@ fn commands_use_the_retention_that_the_directory_records() {
         let recorded = RecordedRetention::read(&path).unwrap().unwrap();
         (recorded.retention_s, recorded.history_limit_bytes)
     };
-    // Each open records the settings that it uses.
-    for line in ["put k v", "get k"] {
+    for line in ["put k v", "get k", "get k --retention-s 1"] {
         shell.ok(line);
         assert_eq!(recorded(), (9_999, Some(5 << 30)), "{line}");
     }
@@ -230,13 +229,15 @@ fn read_without_a_recorded_retention_keeps_versions_that_are_only_in_the_log() {
         }
         let [old_ts, _] =
             ["old", "new"].map(|value| open(9_999).put("k", value).unwrap().commit_ts);
-        let remove_record = || fs::remove_file(shell.dir.path().join("db/retention.toml")).unwrap();
-        remove_record();
+        let record = shell.dir.path().join("db/retention.toml");
+        fs::remove_file(&record).unwrap();
         assert_eq!(shell.ok("get k"), "new\n");
+        assert!(!record.exists(), "a read has recorded its guess");
         assert_eq!(open(9_999).snapshot_at(old_ts).get("k").unwrap().unwrap().value, "old");
-        remove_record();
+        fs::remove_file(&record).unwrap();
         let put = text(&shell.feed("put k v", b"", 0));
         assert_eq!(put.contains("keeps all of them"), has_checkpoint, "{put}");
+        assert!(!record.exists(), "a write has recorded its guess");
     }
 }
 

@@ -1,10 +1,13 @@
 //! How a command reaches data: in a cluster, in a directory, or in memory.
 
-use std::path::{Path, PathBuf};
+use std::{
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 
 use clap::Args;
 use palisade::{Client, ClientOptions, DatabaseBuilder, EncryptionKey, StorageOptions};
-use palisade_embedded::RecordedRetention;
+use palisade_embedded::{Database as Embedded, RecordedRetention, RetentionOptions};
 use palisade_salvage::Directory;
 use palisade_shard::{history_us_for, stored_ranges};
 use palisade_wal::files::IDENTITY;
@@ -33,7 +36,7 @@ pub(crate) struct Database {
     /// For file:DIRECTORY, the file with its encryption key
     #[arg(long, value_name = "FILE", display_order = 102)]
     storage_key_file: Option<PathBuf>,
-    /// For file:DIRECTORY, how long replaced versions are kept [default: as at its last open]
+    /// For file:DIRECTORY, how long replaced versions are kept [default: as set last]
     #[arg(long, value_name = "SECONDS", display_order = 103)]
     retention_s: Option<u64>,
 }
@@ -93,11 +96,15 @@ impl Database {
                 path.display()
             ));
         }
-        let mut builder = DatabaseBuilder::new().storage(storage);
-        if let Some(limit_bytes) = recorded.and_then(|recorded| recorded.history_limit_bytes) {
-            builder = builder.history_limit_bytes(limit_bytes);
-        }
-        builder.open_directory(path).map_err(failed)
+        let retention = RetentionOptions {
+            history_limit_bytes: recorded.and_then(|recorded| recorded.history_limit_bytes),
+            // Later commands trust the record, so neither a guess nor a read changes it.
+            is_temporary: self.retention_s.is_none() || access == Access::Read,
+            ..RetentionOptions::of(&storage)
+        };
+        let state = Arc::default();
+        let database = Embedded::in_directory(path, &storage, retention, &state).map_err(failed)?;
+        Client::in_process(Arc::new(database), state, ClientOptions::default()).map_err(failed)
     }
 }
 

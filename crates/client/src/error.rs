@@ -119,8 +119,8 @@ pub enum ClientError {
         at_ts: Timestamp,
     },
     /// The changes after this timestamp are not kept any more: a watch lagged by more than
-    /// `max_snapshot_age_s`, or was begun at too old a timestamp. Nothing
-    /// was changed. Not retryable: read the present state in a snapshot, and watch after it.
+    /// `max_snapshot_age_s`, or was begun at too old a timestamp. Nothing was changed. Not
+    /// retryable: read the present state in a snapshot, and watch after it.
     #[error(
         "the changes after {after_ts} are not kept any more: read the present state in a snapshot, \
          and begin a new watch after it"

@@ -53,7 +53,7 @@ impl Database {
         storage: &StorageOptions,
         client: &Arc<ClientState>,
     ) -> Result<Self, OpenError> {
-        Self::open(None, storage, RetentionOptions::default(), client)
+        Self::open(None, storage, RetentionOptions::of(storage), client)
     }
 
     /// Opens the database in a directory, which is created if it does not exist. Only one process
@@ -72,7 +72,7 @@ impl Database {
         client: &Arc<ClientState>,
     ) -> Result<Self, OpenError> {
         migration::complete(path, storage, |copy, storage, client| {
-            Self::open(copy, storage, RetentionOptions::default(), client)
+            Self::open(copy, storage, RetentionOptions::of(storage), client)
         })?;
         Self::open(Some(path), storage, retention, client)
     }

@@ -52,10 +52,8 @@ pub struct StorageOptions {
     /// and needs the first one from then on. None by default: the database is not encrypted, and
     /// can't be encrypted later. The split keys are never encrypted.
     pub encryption_keys: Vec<EncryptionKey>,
-    /// How long an open snapshot stays readable, in seconds. The default value, 60, stands for the
-    /// default of the database: an hour in a directory, and 60 seconds in memory or in a directory
-    /// that the release `0dc50e9` or an earlier one created. `DatabaseBuilder::max_snapshot_age_s`
-    /// sets 60 seconds for any database. A backup is not limited by this age.
+    /// How long an open snapshot stays readable, in seconds: 60 by default. A new directory that is
+    /// opened without `StorageOptions` allows an hour. A backup is not limited by this age.
     pub max_snapshot_age_s: u64,
     /// How long replaced versions can be read and watched, in seconds: 1 by default. With more, a
     /// database in a directory keeps them in tables, also over restarts. That takes up to four

@@ -3,11 +3,11 @@
 //! A program's options always apply. The file has two other uses:
 //! - It holds the default age of snapshots, which is fixed when the database is created. A new
 //!   directory gets the file before its owner, so a database without it is from an older release.
-//! - It holds the retention of the last open, for tools that must not drop the program's history.
+//! - It holds the retention that was set last, so that tools do not drop the program's history.
 
 use std::{fs, io::ErrorKind, path::Path};
 
-use palisade_shard::{ShardConfig, history_us_for};
+use palisade_shard::history_us_for;
 use palisade_wal::{DataDir, DataDirError};
 use palisade_wire::{DEFAULT_SNAPSHOT_AGE_S, MAX_SNAPSHOT_AGE_US};
 use serde::{Deserialize, Serialize};
@@ -17,16 +17,25 @@ use crate::log::StorageOptions;
 /// The file in the directory of the database.
 pub(crate) const FILE: &str = "retention.toml";
 
-/// The age in [`StorageOptions::default`], where it stands for the default of the database.
+/// The default age of snapshots in a database without a record.
 const RELEASED_AGE_S: u64 = MAX_SNAPSHOT_AGE_US / 1_000_000;
 
 /// The options about replaced versions that the frozen [`StorageOptions`] can't express.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct RetentionOptions {
-    /// Replaces [`StorageOptions::max_snapshot_age_s`]. Here, 60 means 60 seconds in any database.
+    /// Replaces [`StorageOptions::max_snapshot_age_s`]. `None` for the default of the database.
     pub max_snapshot_age_s: Option<u64>,
-    /// Limit on the history in bytes, which the shards share equally. `None` for the default.
+    /// Limit on the history in bytes, which the shards share equally. `None` for no limit.
     pub history_limit_bytes: Option<u64>,
+    /// True if the settings apply to this open only, so that an existing database keeps its record.
+    pub is_temporary: bool,
+}
+
+impl RetentionOptions {
+    /// Returns the options that `storage` implies.
+    pub fn of(storage: &StorageOptions) -> Self {
+        Self { max_snapshot_age_s: Some(storage.max_snapshot_age_s), ..Self::default() }
+    }
 }
 
 /// The settings about replaced versions that a directory records.
@@ -34,9 +43,9 @@ pub struct RetentionOptions {
 pub struct RecordedRetention {
     /// Never changes.
     default_snapshot_age_s: u64,
-    /// [`StorageOptions::retention_s`] of the last open.
+    /// [`StorageOptions::retention_s`], as it was set last.
     pub retention_s: u64,
-    /// [`RetentionOptions::history_limit_bytes`] of the last open.
+    /// [`RetentionOptions::history_limit_bytes`], as it was set last.
     pub history_limit_bytes: Option<u64>,
 }
 
@@ -79,7 +88,7 @@ impl RecordedRetention {
 pub(crate) struct Retention {
     /// `None` for the default of the database.
     max_snapshot_age_s: Option<u64>,
-    data_limit_bytes: u64,
+    is_temporary: bool,
     wanted: RecordedRetention,
     recorded: Option<RecordedRetention>,
 }
@@ -87,10 +96,9 @@ pub(crate) struct Retention {
 impl Retention {
     /// Returns the retention of a database without a record.
     pub(crate) fn new(storage: &StorageOptions, options: RetentionOptions) -> Self {
-        let age_s = Some(storage.max_snapshot_age_s).filter(|age_s| *age_s != RELEASED_AGE_S);
         Self {
-            max_snapshot_age_s: options.max_snapshot_age_s.or(age_s),
-            data_limit_bytes: storage.data_limit_bytes,
+            max_snapshot_age_s: options.max_snapshot_age_s,
+            is_temporary: options.is_temporary,
             wanted: RecordedRetention {
                 default_snapshot_age_s: RELEASED_AGE_S,
                 retention_s: storage.retention_s,
@@ -117,6 +125,7 @@ impl Retention {
     /// write is left to the next open, unless the old record would make a tool drop history.
     pub(crate) fn record(&self, lock: &DataDir) -> Result<(), DataDirError> {
         match self.recorded {
+            _ if self.is_temporary => Ok(()),
             Some(recorded) if recorded == self.wanted => Ok(()),
             Some(recorded) if !recorded.keeps_as_much_as(&self.wanted) => self.wanted.write(lock),
             _ => self.wanted.write(lock).or(Ok(())),
@@ -134,11 +143,7 @@ impl Retention {
 
     /// Returns the limit on the history of each of the `shards`.
     pub(crate) fn history_limit_bytes(&self, shards: u16) -> u64 {
-        let share = |bytes| bytes / u64::from(shards);
-        let is_set = self.history_us() > 0;
-        let default_bytes =
-            ShardConfig::default_history_limit_bytes(share(self.data_limit_bytes), is_set);
-        self.wanted.history_limit_bytes.map_or(default_bytes, share)
+        self.wanted.history_limit_bytes.map_or(u64::MAX, |bytes| bytes / u64::from(shards))
     }
 }
 
@@ -157,8 +162,8 @@ mod tests {
         retention.record(&lock).map(|()| retention)
     }
 
-    fn with_age(in_storage_s: u64, max_snapshot_age_s: Option<u64>) -> Retention {
-        let storage = StorageOptions { max_snapshot_age_s: in_storage_s, ..Default::default() };
+    fn with_age(max_snapshot_age_s: Option<u64>) -> Retention {
+        let storage = StorageOptions::default();
         Retention::new(&storage, RetentionOptions { max_snapshot_age_s, ..Default::default() })
     }
 
@@ -173,17 +178,14 @@ mod tests {
         DataDir::open(released.path(), OWNER, &[]).unwrap();
         for (dir, default_s) in [(new, 3_600), (released, 60)] {
             let age_s = |it| open(dir.path(), it).unwrap().max_snapshot_age_us() / 1_000_000;
-            assert_eq!(age_s(with_age(7, None)), 7);
-            assert_eq!(age_s(with_age(7, Some(60))), 60);
-            assert_eq!(age_s(with_age(60, None)), default_s);
+            assert_eq!(age_s(with_age(Some(7))), 7);
+            assert_eq!(age_s(with_age(Some(60))), 60);
+            assert_eq!(age_s(with_age(None)), default_s);
         }
-        assert_eq!(with_age(60, None).max_snapshot_age_us(), 60_000_000, "in memory");
     }
 
     #[test]
-    fn history_is_limited_unless_only_the_retention_is_set() {
-        assert_eq!(with_history(1, None).history_limit_bytes(2), 1 << 30);
-        assert_eq!(with_history(1, None).history_limit_bytes(16), 512 << 20);
+    fn shards_share_the_limit_of_the_history() {
         assert_eq!(with_history(2, None).history_limit_bytes(2), u64::MAX);
         assert_eq!(with_history(2, Some(100)).history_limit_bytes(2), 50);
     }

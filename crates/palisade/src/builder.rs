@@ -7,7 +7,8 @@ use palisade_client::{AccessKey, ClientBuilder, ClientOptions, CommitProtocol};
 use palisade_embedded::{RetentionOptions, StorageOptions};
 
 /// Opens any kind of database with options. It has all options of [`ClientOptions`] and of
-/// `StorageOptions`, with the same defaults, and those of later releases.
+/// `StorageOptions`, and those of later releases. The defaults are the same, except that a snapshot
+/// of a new directory stays readable for an hour.
 ///
 /// A database ignores the options of other kinds, so one builder serves for all addresses.
 ///
@@ -30,9 +31,9 @@ use palisade_embedded::{RetentionOptions, StorageOptions};
 pub struct DatabaseBuilder {
     pub(crate) client: ClientBuilder,
     #[cfg(feature = "embedded")]
-    pub(crate) storage: StorageOptions,
+    storage: Option<StorageOptions>,
     #[cfg(feature = "embedded")]
-    pub(crate) retention: RetentionOptions,
+    retention: RetentionOptions,
 }
 
 impl DatabaseBuilder {
@@ -67,14 +68,18 @@ impl DatabaseBuilder {
 
     /// Sets how a database in this process is stored. In memory, only `split_keys`,
     /// `max_snapshot_age_s` and `retention_s` apply.
+    ///
+    /// [`StorageOptions::default`] limits snapshots to 60 seconds, also in a new directory.
     #[cfg(feature = "embedded")]
     pub fn storage(mut self, storage: StorageOptions) -> Self {
-        self.storage = storage;
+        self.storage = Some(storage);
         self
     }
 
     /// Sets how long an open snapshot of a database in this process stays readable, in seconds.
-    /// It replaces [`StorageOptions::max_snapshot_age_s`], in which 60 stands for the default.
+    /// It replaces [`StorageOptions::max_snapshot_age_s`]. Without either, the age is an hour in a
+    /// directory. It is 60 seconds in memory, and if the release `0dc50e9` or an earlier one
+    /// created the directory.
     ///
     /// # Examples
     ///
@@ -112,6 +117,16 @@ impl DatabaseBuilder {
         self.retention.history_limit_bytes = Some(limit_bytes);
         self
     }
+
+    /// Returns the options of a database in this process. Both have the age of snapshots, if set.
+    #[cfg(feature = "embedded")]
+    pub(crate) fn embedded_options(&self) -> (StorageOptions, RetentionOptions) {
+        let in_storage_s = self.storage.as_ref().map(|storage| storage.max_snapshot_age_s);
+        let max_snapshot_age_s = self.retention.max_snapshot_age_s.or(in_storage_s);
+        let mut storage = self.storage.clone().unwrap_or_default();
+        storage.max_snapshot_age_s = max_snapshot_age_s.unwrap_or(storage.max_snapshot_age_s);
+        (storage, RetentionOptions { max_snapshot_age_s, ..self.retention })
+    }
 }
 
 impl From<ClientOptions> for DatabaseBuilder {
@@ -119,9 +134,28 @@ impl From<ClientOptions> for DatabaseBuilder {
         Self {
             client: options.into(),
             #[cfg(feature = "embedded")]
-            storage: StorageOptions::default(),
+            storage: None,
             #[cfg(feature = "embedded")]
             retention: RetentionOptions::default(),
+        }
+    }
+}
+
+#[cfg(all(test, feature = "embedded"))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn default_age_of_a_directory_applies_only_if_none_is_given() {
+        let minute = || StorageOptions { max_snapshot_age_s: 60, ..StorageOptions::default() };
+        for (builder, in_memory_s, in_directory_s) in [
+            (DatabaseBuilder::new(), 60, None),
+            (DatabaseBuilder::new().storage(minute()), 60, Some(60)),
+            (DatabaseBuilder::new().max_snapshot_age_s(7).storage(minute()), 7, Some(7)),
+        ] {
+            let (storage, retention) = builder.embedded_options();
+            assert_eq!(storage.max_snapshot_age_s, in_memory_s);
+            assert_eq!(retention.max_snapshot_age_s, in_directory_s);
         }
     }
 }

@@ -73,9 +73,8 @@ impl DatabaseBuilder {
     /// # Ok::<(), palisade::Error>(())
     /// ```
     pub fn open_directory(&self, directory: impl AsRef<Path>) -> Result<Client, Error> {
-        self.embed(|state| {
-            Database::in_directory(directory.as_ref(), &self.storage, self.retention, state)
-        })
+        let (storage, retention) = self.embedded_options();
+        self.embed(|state| Database::in_directory(directory.as_ref(), &storage, retention, state))
     }
 
     /// Opens a new database in memory, like [`open_memory`].
@@ -92,8 +91,7 @@ impl DatabaseBuilder {
     /// # Ok::<(), palisade::Error>(())
     /// ```
     pub fn open_memory(&self) -> Result<Client, Error> {
-        let age_s = self.retention.max_snapshot_age_s.unwrap_or(self.storage.max_snapshot_age_s);
-        let storage = StorageOptions { max_snapshot_age_s: age_s, ..self.storage.clone() };
+        let (storage, _) = self.embedded_options();
         self.embed(|state| Database::in_memory(&storage, state))
     }
 

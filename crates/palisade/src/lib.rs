@@ -57,7 +57,7 @@
 //! # Ok::<(), palisade::Error>(())
 //! ```
 //!
-//! A snapshot stays readable for an hour by default, and for a minute in memory.
+//! A snapshot stays readable for an hour by default: [`Snapshot`] lists the exceptions.
 //! [`Table::rows`] is the typed scan.
 //!
 //! # Watches and statistics

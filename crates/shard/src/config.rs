@@ -117,12 +117,6 @@ pub(crate) struct ReplicaConfig {
 }
 
 impl ShardConfig {
-    /// Returns the default of [`ShardConfig::history_limit_bytes`]: 1 GiB, and at most an eighth of
-    /// the shard's data limit. A retention that the user has set is not cut short by a default.
-    pub fn default_history_limit_bytes(data_limit_bytes: u64, is_retention_set: bool) -> u64 {
-        if is_retention_set { u64::MAX } else { (data_limit_bytes / 8).min(1 << 30) }
-    }
-
     /// Returns how long every replaced version stays in memory, in microseconds. The timestamp of a
     /// new snapshot may be behind true time by twice the clocks' error.
     pub(crate) fn recent_us(&self) -> u64 {

@@ -38,8 +38,8 @@ pub const MAX_FRAME_BYTES: usize = 4 * 1024 * 1024;
 
 /// How long a snapshot stays readable while its client renews it, in microseconds (one minute).
 ///
-/// This is the default of `max_snapshot_age_s` in memory, and for databases that the release
-/// `0dc50e9` or an earlier one created. All other databases default to an hour.
+/// This is the default of `max_snapshot_age_s` in memory, in `StorageOptions`, and for databases
+/// that the release `0dc50e9` or an earlier one created. All other databases default to an hour.
 pub const MAX_SNAPSHOT_AGE_US: u64 = 60 * 1_000_000;
 
 /// The default of `max_snapshot_age_s` in a new cluster or directory, in seconds (one hour).

@@ -3,9 +3,7 @@
 use std::path::PathBuf;
 
 use palisade_control::{Bootstrap, Endpoint, Host, NodeAddress, NodeLocation, Shape};
-use palisade_shard::{
-    Compression, LOG_AHEAD_BYTES, MEMORY_RETENTION_US, ShardConfig, history_us_for,
-};
+use palisade_shard::{Compression, LOG_AHEAD_BYTES, MEMORY_RETENTION_US, history_us_for};
 use palisade_wal::{Backend, LogOptions};
 use palisade_wire::{
     ClusterVersion, DEFAULT_SNAPSHOT_AGE_S, MAX_SNAPSHOT_AGE_US, Mode, NodeId, PeerAddress, ShardId,
@@ -349,8 +347,10 @@ impl Config {
 
     pub(crate) fn history_limit_bytes(&self) -> u64 {
         let LogConfig { history_limit_bytes, data_limit_bytes, .. } = self.log;
-        history_limit_bytes.unwrap_or_else(|| {
-            ShardConfig::default_history_limit_bytes(data_limit_bytes, self.retention_s.is_some())
+        history_limit_bytes.unwrap_or(match self.retention_s {
+            // A default does not shorten a retention that the operator has set.
+            Some(_) => u64::MAX,
+            None => (data_limit_bytes / 8).min(1 << 30),
         })
     }
 
