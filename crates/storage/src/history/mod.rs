@@ -485,7 +485,7 @@ impl History {
         config: &EngineConfig,
     ) -> Option<HistoryRead> {
         let mut found = Found::new(query);
-        let (base, mut sources) = match self.base_of(found.oldest_ts()) {
+        let (base, sources) = match self.base_of(found.oldest_ts()) {
             _ if self.is_spilling() => return None,
             Some(base) => (base, self.sources(base, |it| found.needs(it), |it| found.wants(it))),
             None if found.is_watch() => return None,
@@ -501,10 +501,6 @@ impl History {
         }
         if let Some(Source::SsTable(last)) = sources.get(WATCH_SEGMENTS) {
             found.end_watch_at(last.period.last_ts);
-        }
-        if !found.is_watch() {
-            // The newest first, because these make older ones unnecessary.
-            sources.reverse();
         }
         Some(HistoryRead::new(found, sources, base, row_bytes, config.planted))
     }

@@ -4,7 +4,7 @@
 //! once at first, and then more and more. Nothing that a read uses changes, and the slots of its
 //! SSTables stay in use until it ends.
 
-use std::{mem, sync::Arc};
+use std::{cmp::Reverse, mem, sync::Arc};
 
 use bytes::Bytes;
 use palisade_base::{Planted, Work};
@@ -76,14 +76,15 @@ impl Source {
 }
 
 impl HistoryRead {
-    /// Begins a read. `row_bytes` is the mean size of a row.
+    /// Begins a read of `sources`, the oldest first. `row_bytes` is the mean size of a row.
     pub(super) fn new(
         found: Found,
-        sources: Vec<Source>,
+        mut sources: Vec<Source>,
         base: &Base,
         row_bytes: usize,
         planted: Planted<StorageFault>,
     ) -> Self {
+        order(&mut sources, &found);
         Self {
             found,
             sources,
@@ -225,5 +226,16 @@ impl HistoryRead {
     /// Returns the answer of a read that is done.
     pub(crate) fn into_answer(self, range: &Span, work: &mut Work) -> Answer {
         self.found.into_answer(range, work)
+    }
+}
+
+/// Puts the segments first that are most likely to make others unnecessary.
+fn order(sources: &mut [Source], found: &Found) {
+    if found.key().is_some() {
+        sources.reverse();
+    } else if found.is_backward() {
+        sources.sort_by_cached_key(|it| it.table().map(|table| Reverse(table.last_key.clone())));
+    } else if !found.is_watch() {
+        sources.sort_by_cached_key(|it| it.table().map(|table| table.first_key.clone()));
     }
 }

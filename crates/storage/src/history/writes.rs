@@ -5,6 +5,7 @@
 use std::{cmp::Reverse, iter, sync::Arc};
 
 use bytes::{Bytes, BytesMut};
+use palisade_base::prefetch;
 use palisade_clock::Timestamp;
 use palisade_wire::Span;
 
@@ -16,6 +17,9 @@ use crate::{
 
 /// Bytes after which writes go to the next piece of a record.
 const PIECE_BYTES: usize = 32 * 1024;
+
+/// Distance from a write that is read to the one that is prefetched.
+const PREFETCH_WRITES: usize = 4;
 
 /// The lowest and the highest timestamp of some writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -149,7 +153,12 @@ impl SortedWrites {
 
     /// Returns all writes but the first `skipped`.
     pub(super) fn after(&self, skipped: usize) -> impl Iterator<Item = WriteRef<'_>> {
-        self.offsets[skipped..].iter().map(|offset| write_at(&self.encoded, *offset))
+        (skipped..self.offsets.len()).map(|at| {
+            if let Some(later) = self.offsets.get(at + PREFETCH_WRITES) {
+                prefetch(&self.encoded[*later as usize..]);
+            }
+            write_at(&self.encoded, self.offsets[at])
+        })
     }
 
     /// Returns the writes of the keys of a span that is not empty.

@@ -5,7 +5,7 @@ use std::ops::Range;
 use bytes::Bytes;
 use palisade_clock::Timestamp;
 use palisade_storage::EngineConfig;
-use palisade_wire::Span;
+use palisade_wire::{ScanRequest, Span};
 
 use crate::owner::{Owner, Transaction, all_keys, key, scan_of};
 
@@ -182,4 +182,18 @@ fn scan_of_the_history_reads_range_tombstones_once() {
 fn scan_of_the_history_skips_a_deleted_span() {
     let bytes = scanned_bytes(50_000, (49_900, 50_000));
     assert!(bytes < 100_000, "{bytes} bytes");
+}
+
+#[test]
+fn scan_of_the_history_reads_segments_of_ascending_keys_about_once() {
+    let owner = &mut owner(u64::MAX);
+    write(owner, 0..7_000, &[1; 1_000]);
+    let at_ts = owner.engine.last_ts();
+    write(owner, 7_000..10_000, &[2; 1_000]);
+    for backward in [false, true] {
+        owner.read_bytes = 0;
+        let rows = owner.scan(ScanRequest { backward, ..scan_of(all_keys(), 200) }, at_ts);
+        assert_eq!(rows.unwrap().len(), 7_000);
+        assert!((6 * MIB..12 * MIB).contains(&owner.read_bytes), "{} bytes", owner.read_bytes);
+    }
 }
