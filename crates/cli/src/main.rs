@@ -5,6 +5,7 @@
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "drives the real machine")]
 
 mod address;
+mod allocator;
 mod backup;
 mod backup_files;
 mod bench;
@@ -49,13 +50,6 @@ mod wal;
 use std::process::ExitCode;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
-use tikv_jemallocator::Jemalloc;
-
-/// Under glibc's allocator, a thread's heap grows by one page and one system call at a time, and
-/// mixes long-lived memory of a shard with short-lived memory. Each put cost a node a fifth more.
-/// A thread of jemalloc returns free memory to the system: in a turn, that took up to 7 ms.
-#[global_allocator]
-static ALLOCATOR: Jemalloc = Jemalloc;
 
 const FIRST_STEPS: &str = "\
 First steps:
