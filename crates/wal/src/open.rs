@@ -24,6 +24,7 @@ use crate::{
     encrypted_records::RecordDecryptor,
     error::REMEDY,
     manifest::LogMark,
+    record::find_sequence,
     recovery::{Records, Scan, was_durable_beyond},
     retention::{Note, Retention},
     segment::{
@@ -233,8 +234,14 @@ impl Chain {
                 Header::Started(start) if start.sequence > self.last => {
                     (start.sequence, SEGMENT_HEADER_BYTES)
                 }
-                // It may be the next segment, with a damaged header.
-                Header::Unreadable if self.sealed => (self.last + 1, SEGMENT_HEADER_BYTES),
+                // It may be a later segment with a damaged header. After a shrink, it need not be
+                // the next one: a spare keeps its old header.
+                Header::Unreadable | Header::Blank if self.sealed => {
+                    file.segment.load()?;
+                    let (bytes, from) = (&file.segment.bytes, SEGMENT_HEADER_BYTES);
+                    let found = find_sequence(bytes, from, options.segment_bytes);
+                    (found.unwrap_or(0).max(self.last + 1), from)
+                }
                 _ => continue,
             };
             let base = segment_position(sequence, options.segment_bytes);

@@ -41,6 +41,9 @@ pub const MAX_PAYLOAD_BYTES: usize = 2 * 1024 * 1024;
 const CRC_BYTES: usize = 4;
 const ALIGNMENT: usize = 8;
 
+/// [`find_sequence`] assumes that a sync lags by at most this many segments.
+const MAX_UNSYNCED_SEGMENTS: usize = 1024;
+
 /// The kind of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
@@ -182,6 +185,25 @@ pub(crate) struct Decoded<'a> {
     pub(crate) previous_crc: u32,
     pub(crate) durable: Position,
     pub(crate) bytes: usize,
+}
+
+/// Returns the sequence of a segment without its header, by the first record that verifies.
+/// `bytes` is at most one segment, whose records begin at `first_offset`.
+///
+/// A record stores the durable position, which lies in its own segment or a little before it. Its
+/// checksum covers the sequence, and so confirms a guess.
+pub(crate) fn find_sequence(bytes: &[u8], first_offset: usize, segment_bytes: u64) -> Option<u64> {
+    (first_offset..bytes.len()).step_by(ALIGNMENT).find_map(|at| {
+        let (header, _) = RecordHeader::ref_from_prefix(&bytes[at..]).ok()?;
+        RecordKind::from_tag(header.kind)?;
+        let durable = header.durable.get().checked_div(segment_bytes)?;
+        // Further on, most bytes that resemble a header belong to a payload.
+        let unsynced = if at == first_offset { MAX_UNSYNCED_SEGMENTS } else { 1 };
+        (durable..u64::MAX / segment_bytes).take(unsynced + 1).find(|sequence| {
+            let position = sequence * segment_bytes + at as u64;
+            decode(&bytes[at..], *sequence, position).is_some()
+        })
+    })
 }
 
 /// Returns the record at the front of `bytes`, or `None` if it is incomplete or does not verify.

@@ -7,7 +7,7 @@
 
 use std::{
     collections::BTreeMap,
-    fs::File,
+    fs::{self, File},
     os::unix::fs::FileExt,
     path::{Path, PathBuf},
 };
@@ -15,10 +15,11 @@ use std::{
 use rustix::io::Errno;
 
 use crate::{
-    DataDir, Owner, Position, Record, RecordDecryptor, RecordKind, WalError,
+    DataDir, LogOptions, Owner, Position, Record, RecordDecryptor, RecordKind, WalError,
     manifest::LogMark,
     open::list_if_present,
-    record::{Decoded, RECORD_HEADER_BYTES, decode},
+    options::PAGE_BYTES,
+    record::{Decoded, RECORD_HEADER_BYTES, decode, find_sequence},
     segment::{SEGMENT_HEADER_BYTES, read_owner, read_start, segment_position},
 };
 
@@ -53,7 +54,7 @@ enum Met<'a> {
 }
 
 /// Passes the records and the holes of a shard's log to `visit`, in order. Returns the size of its
-/// segments, unless no header is left. Unless the manifest was read, the log ends with a hole.
+/// segments, unless none is left. Unless the manifest was read, the log ends with a hole.
 ///
 /// # Errors
 ///
@@ -118,23 +119,21 @@ impl Segments {
                 None => unplaced.push(path),
             }
         }
-        let Some(segment_bytes) = segment_bytes else { return Ok(None) };
-        let mut paths = paths.split_off(&first);
-        // The checksum of a record covers the sequence, so it replaces a damaged header.
+        let longest = || unplaced.iter().filter_map(|it| Some(fs::metadata(it).ok()?.len())).max();
+        let is_possible = |bytes: &u64| {
+            *bytes >= LogOptions::MIN_SEGMENT_BYTES && bytes.is_multiple_of(PAGE_BYTES)
+        };
+        let Some(segment_bytes) = segment_bytes.or_else(|| longest().filter(is_possible)) else {
+            return Ok(None);
+        };
         for path in unplaced {
             let bytes = read(&path, segment_bytes)?;
-            let records = bytes.get(SEGMENT_HEADER_BYTES..).unwrap_or_default();
-            let next = paths.last_key_value().map_or(first, |(last, _)| last + 1);
-            let fits = |sequence: &u64| {
-                let base = segment_position(*sequence, segment_bytes);
-                !paths.contains_key(sequence)
-                    && decode(records, *sequence, base + SEGMENT_HEADER_BYTES as u64).is_some()
-            };
-            if let Some(sequence) = (first..=next).find(fits) {
-                paths.insert(sequence, path);
+            if let Some(sequence) = find_sequence(&bytes, SEGMENT_HEADER_BYTES, segment_bytes) {
+                paths.entry(sequence).or_insert(path);
             }
         }
-        Ok(Some(Self { paths, first, segment_bytes }))
+        let paths = paths.split_off(&first);
+        Ok((!paths.is_empty()).then_some(Self { paths, first, segment_bytes }))
     }
 
     /// Returns true if a record lies where the marked one has ended, and is another one.
@@ -149,14 +148,16 @@ impl Segments {
 
     fn walk(&self, mut meet: impl FnMut(Position, Met<'_>)) -> Result<(), WalError> {
         let last = self.paths.last_key_value().map_or(self.first, |(last, _)| *last);
-        let mut last_crc = None;
-        for sequence in self.first..=last {
-            let base = segment_position(sequence, self.segment_bytes);
-            let Some(path) = self.paths.get(&sequence) else {
-                meet(base, Met::LostEnd(format!("segment {sequence} is missing")));
+        let (mut next, mut last_crc) = (self.first, None);
+        for (&sequence, path) in &self.paths {
+            if next < sequence {
+                let missing = sequence - 1;
+                let position = segment_position(missing, self.segment_bytes);
+                meet(position, Met::LostEnd(format!("segment {missing} is missing")));
                 last_crc = None;
-                continue;
-            };
+            }
+            next = sequence.saturating_add(1);
+            let base = segment_position(sequence, self.segment_bytes);
             let (bytes, name) = (read(path, self.segment_bytes)?, path.display());
             let (mut offset, mut is_broken, mut is_sealed) = (SEGMENT_HEADER_BYTES, false, false);
             while !is_sealed && offset as u64 + RECORD_HEADER_BYTES as u64 <= self.segment_bytes {

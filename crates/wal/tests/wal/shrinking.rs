@@ -1,12 +1,19 @@
 //! A log removes the files that it no longer needs.
 
-use std::{fs, os::unix::fs::FileExt, path::Path, thread};
+use std::{
+    fs,
+    ops::Range,
+    os::unix::fs::FileExt,
+    path::{Path, PathBuf},
+    thread,
+};
 
 use palisade_wal::{
     Backend, BlockingSync, DataDir, Log, LogOptions, NEWEST_FORMAT, Owner, Record, RecordKind,
-    WalError,
+    Salvaged, WalError, inspect, salvage,
 };
 
+const OWNER: Owner = Owner { cluster_id: 7, node: 1, shards: 1 };
 const SEGMENT_BYTES: u64 = LogOptions::MIN_SEGMENT_BYTES;
 
 /// Entries that fill two segments, and begin a third.
@@ -24,7 +31,7 @@ struct Opened {
 impl Opened {
     fn at(path: &Path, backend: Backend) -> Result<Self, WalError> {
         let mut dir = DataDir::create(path).unwrap();
-        dir.claim(Owner { cluster_id: 7, node: 1, shards: 1 }, &[]).unwrap();
+        dir.claim(OWNER, &[]).unwrap();
         let options = LogOptions {
             cluster_id: 7,
             node: 1,
@@ -145,4 +152,55 @@ fn header_is_amended_beside_a_sync_and_a_new_segment() {
     assert_eq!(opened.shrink(0), 3);
     drop(opened);
     assert_eq!(Opened::at(dir.path(), Backend::Direct).unwrap().found.len(), 11);
+}
+
+/// Leaves a log that has shrunk to its third segment, and zeroes some bytes of that file.
+/// The first segment may stay: as a spare, or because a crash has undone its removal. Returns the
+/// directory of the log.
+fn shrink_and_damage(path: &Path, zeroed: Range<usize>, keeps_first: bool) -> PathBuf {
+    let mut opened = Opened::released(path, Backend::Direct);
+    opened.dir.set_format(NEWEST_FORMAT).unwrap();
+    let log_dir = opened.dir.log_dir(0);
+    let [first, active] = [0, 2].map(|slot| log_dir.join(format!("{slot:08}.seg")));
+    let old = keeps_first.then(|| fs::read(&first).unwrap());
+    opened.append(RecordKind::Entry, ENTRIES + 1, 1);
+    opened.sync();
+    assert_eq!(opened.shrink(0), 2);
+    drop(opened);
+    if let Some(old) = old {
+        fs::write(first, old).unwrap();
+    }
+    let file = fs::File::options().write(true).open(active).unwrap();
+    file.write_all_at(&vec![0; zeroed.len()], zeroed.start as u64).unwrap();
+    log_dir
+}
+
+#[test]
+fn salvage_places_a_segment_without_its_header_and_its_neighbours() {
+    for (zeroed, keeps_first) in [(32..40, false), (0..8192, true)] {
+        let dir = tempfile::tempdir().unwrap();
+        shrink_and_damage(dir.path(), zeroed, keeps_first);
+        let mut dir = DataDir::create(dir.path()).unwrap();
+        dir.claim(OWNER, &[]).unwrap();
+        let (mut last, mut has_hole) = (None, false);
+        let segment_bytes = salvage((&dir, OWNER), 0, |part| match part {
+            Salvaged::Record(record) => last = Some(record.index),
+            Salvaged::Hole(_) => (last, has_hole) = (None, true),
+            Salvaged::Foreign(cause) => panic!("{cause}"),
+        });
+        assert_eq!(last, Some(ENTRIES + 1));
+        assert_eq!(segment_bytes.unwrap(), Some(SEGMENT_BYTES));
+        assert!(has_hole, "only the header shows that the removed segments were not needed");
+    }
+}
+
+#[test]
+fn old_segment_is_not_taken_for_a_log_whose_header_is_damaged() {
+    for zeroed in [32..40, 0..4096] {
+        let dir = tempfile::tempdir().unwrap();
+        let log_dir = shrink_and_damage(dir.path(), zeroed, true);
+        // Without the manifest, whose mark may lag behind the log.
+        let end = inspect(&log_dir, |_, _| {}).unwrap().end;
+        assert!(matches!(end, Err(WalError::Corrupt { .. })), "{end:?}");
+    }
 }
