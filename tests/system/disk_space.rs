@@ -15,12 +15,19 @@ const ROW_BYTES: u64 = 1_000;
 /// The keys have this many prefixes, one in each range of a node with the default settings.
 const PREFIXES: u64 = 12;
 
+/// How the oldest rows are deleted.
+#[derive(Clone, Copy, Debug)]
+enum Delete {
+    BySpan,
+    ByKey,
+}
+
 fn key(prefix: u64, number: u64) -> Vec<u8> {
     [&[(prefix * 256 / PREFIXES + 1) as u8][..], &number.to_be_bytes()].concat()
 }
 
 /// Writes about `bytes`, and deletes the oldest nine tenths. Returns the number of the other rows.
-async fn load_and_delete(client: &Client, bytes: u64) -> u64 {
+async fn load_and_delete(client: &Client, bytes: u64, delete: Delete) -> u64 {
     let (client, rows) =
         (client.with_timeout(Duration::from_secs(60)), bytes / ROW_BYTES / PREFIXES);
     let value = vec![7; ROW_BYTES as usize - key(0, 0).len()];
@@ -30,8 +37,16 @@ async fn load_and_delete(client: &Client, bytes: u64) -> u64 {
             client.commit((first..rows.min(first + 500)).fold(Commit::new(), put)).await.unwrap();
         }
     }
+    let end = rows - rows / 10;
     for prefix in 0..PREFIXES {
-        client.delete_span(key(prefix, 0)..key(prefix, rows - rows / 10)).await.unwrap();
+        if let Delete::BySpan = delete {
+            client.delete_span(key(prefix, 0)..key(prefix, end)).await.unwrap();
+            continue;
+        }
+        for first in (0..end).step_by(500) {
+            let delete = |commit: Commit, number| commit.delete(key(prefix, number));
+            client.commit((first..end.min(first + 500)).fold(Commit::new(), delete)).await.unwrap();
+        }
     }
     rows / 10 * PREFIXES
 }
@@ -49,11 +64,12 @@ fn command_shrinks_a_directory_and_reports_its_size() {
     run(async {
         let dir = tempfile::tempdir().unwrap();
         let open = || DatabaseBuilder::new().open_directory(dir.path().join("db")).unwrap();
-        let rows = load_and_delete(&open(), 30_000_000).await;
+        let rows = load_and_delete(&open(), 30_000_000, Delete::BySpan).await;
         let (is_done, output) = program(dir.path(), "storage compact --connect file:db --json");
         assert!(is_done, "{output}");
         let report: Value = serde_json::from_str(&output).unwrap();
         let after_bytes = size_bytes(&dir.path().join("db/shard-000"));
+        // Three spare segments of 8 MiB, one or two in use, and about 12 slots.
         assert!(report["after_bytes"] == after_bytes && after_bytes < 56 << 20, "{report}");
         assert_eq!(open().scan(..).all().await.unwrap().len() as u64, rows);
     });
@@ -77,8 +93,14 @@ fn command_compacts_the_live_nodes_and_names_the_others() {
 /// Prints the size of a directory a minute after the retention of the deletes, beside one put a
 /// second. Returns by how many bytes it exceeds twice the live data.
 #[expect(clippy::print_stdout, reason = "reports the measurement")]
-async fn measure(name: &str, client: &Client, dir: &Path, (bytes, retention_s): (u64, u64)) -> u64 {
-    let live_bytes = load_and_delete(client, bytes).await * ROW_BYTES;
+async fn measure(
+    name: &str,
+    client: &Client,
+    dir: &Path,
+    (bytes, delete): (u64, Delete),
+    retention_s: u64,
+) -> u64 {
+    let live_bytes = load_and_delete(client, bytes, delete).await * ROW_BYTES;
     let before_bytes = size_bytes(dir);
     let mut seconds = tokio::time::interval(Duration::from_secs(1));
     for second in 0..=retention_s + 60 {
@@ -86,26 +108,29 @@ async fn measure(name: &str, client: &Client, dir: &Path, (bytes, retention_s): 
         client.put(key(second % PREFIXES, u64::MAX - second), "trickle").await.unwrap();
     }
     let after_bytes = size_bytes(dir);
-    println!("{name}, {bytes} bytes loaded: {live_bytes} live, {before_bytes} to {after_bytes}");
+    println!(
+        "{name}, {bytes} bytes, {delete:?}: {live_bytes} live, {before_bytes} to {after_bytes}"
+    );
     after_bytes.saturating_sub(2 * live_bytes)
 }
 
 #[test]
 #[ignore = "nightly"]
 fn embedded_database_returns_space_within_a_minute() {
-    let check = async |bytes| {
+    let check = async |load| {
         let dir = tempfile::tempdir().unwrap();
         let client = DatabaseBuilder::new().open_directory(dir.path()).unwrap();
-        assert!(measure("embedded", &client, dir.path(), (bytes, 1)).await <= 64 << 20);
+        assert!(measure("embedded", &client, dir.path(), load, 1).await <= 64 << 20);
     };
-    run(zip(check(40_000_000), check(400_000_000)));
+    let both = |bytes| zip(check((bytes, Delete::BySpan)), check((bytes, Delete::ByKey)));
+    run(zip(both(40_000_000), both(400_000_000)));
 }
 
-/// Two segments take 64 MiB. With little data, the last SSTables of the ranges are mostly empty.
+/// Two segments take 64 MiB. With little data, the 16 free slots and one for each range add 30 MiB.
 #[test]
 #[ignore = "nightly"]
 fn node_returns_space_within_a_minute_after_its_retention() {
-    let check = async |bytes, most_bytes| {
+    let check = async |load, most_bytes| {
         let (log, retention_s) = (LogConfig::default(), 300);
         let single = ClusterOptions { nodes: 1, shards: 1, ranges_per_mode: 6, ..options() };
         let mut cluster =
@@ -113,7 +138,10 @@ fn node_returns_space_within_a_minute_after_its_retention() {
                 .unwrap();
         let client = cluster.wait_until_serving().await.unwrap();
         let dir = cluster.dir().join("node-0");
-        assert!(measure("node", &client, &dir, (bytes, retention_s)).await <= most_bytes);
+        assert!(measure("node", &client, &dir, load, retention_s).await <= most_bytes);
     };
-    run(zip(check(40_000_000, 96 << 20), check(400_000_000, 64 << 20)));
+    let both = |bytes, most_bytes| {
+        zip(check((bytes, Delete::BySpan), most_bytes), check((bytes, Delete::ByKey), most_bytes))
+    };
+    run(zip(both(40_000_000, 96 << 20), both(400_000_000, 64 << 20)));
 }

@@ -526,12 +526,12 @@ impl<L: ShardLog, T: ShardTables> Runtime<L, T> {
             reserved_bytes: self.reserved_bytes,
             entry_bytes: std::mem::take(&mut self.entry_bytes),
         };
-        match self.shard.reclaim_space(&files, now_us) {
-            Some(LogOrder::ReleaseBefore(position)) => {
-                self.shard.release_log_before(position, &self.retained());
-            }
-            Some(LogOrder::Shrink { kept_bytes }) => self.log.shrink(kept_bytes),
-            None => {}
+        let LogOrder { release_before, kept_bytes } = self.shard.reclaim_space(&files, now_us);
+        if let Some(position) = release_before {
+            self.shard.release_log_before(position, &self.retained());
+        }
+        if let Some(kept_bytes) = kept_bytes {
+            self.log.shrink(kept_bytes);
         }
         if let Some(slots) = self.shard.kept_table_slots() {
             self.tables.shrink(slots);

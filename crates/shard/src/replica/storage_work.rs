@@ -34,12 +34,6 @@ impl Replica {
             && self.applied.doubts.is_empty()
     }
 
-    /// Returns true if free slots of the file are about to be used.
-    pub(crate) fn needs_slots(&self) -> bool {
-        let is_replaced = self.transfers.is_receiving() || self.repair.awaits_snapshot(&self.group);
-        self.engine().is_flushing() || self.engine().merge_waits() || is_replaced
-    }
-
     /// Returns true if a checkpoint is in progress.
     pub(crate) fn is_taking_checkpoint(&self) -> bool {
         self.checkpoints.is_taking()

@@ -153,10 +153,10 @@ impl Shard {
 /// Disk space.
 impl Shard {
     /// Takes the next steps towards smaller files. Returns what the log must do.
-    pub(crate) fn reclaim_space(&mut self, files: &Files, now_us: u64) -> Option<LogOrder> {
+    pub(crate) fn reclaim_space(&mut self, files: &Files, now_us: u64) -> LogOrder {
         let Self { maintenance, replicas, disk, effects, cluster, .. } = self;
         if !cluster.is_admitted() {
-            return None;
+            return LogOrder::default();
         }
         maintenance.space_mut().advance(files, replicas, disk, effects, now_us)
     }

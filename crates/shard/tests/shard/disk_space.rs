@@ -4,7 +4,7 @@ use bytes::Bytes;
 use palisade_clock::Timestamp;
 use palisade_shard::{Compression, IDLE_US, ShardConfig, ShardLog, ShardTables, TableFormat};
 use palisade_wire::{
-    Commit, CompactionProgress, CompactionState, Operation, Outcome, RangeId, ReadKind,
+    Commit, CompactionProgress, CompactionState, Expected, Operation, Outcome, RangeId, ReadKind,
 };
 
 use crate::support::alone::{Alone, full_size, retry_for_timestamp};
@@ -46,6 +46,7 @@ const WARM: Setting = Setting {
 };
 const COLD: Setting = Setting { memory_bytes: 64 << 20, ..WARM };
 const CLUSTER: Setting = Setting { ranges: 12, history_us: 300 * SECOND_US, ..WARM };
+const BRIEF: Setting = Setting { history_us: 30 * SECOND_US, ..WARM };
 
 struct Node {
     alone: Alone,
@@ -347,4 +348,93 @@ fn request_ends_although_sstables_are_damaged_or_the_disk_hangs() {
         }
         assert_eq!(node.compact(|_| {}).state, CompactionState::Incomplete);
     }
+}
+
+#[test]
+fn reads_of_clients_do_not_prolong_a_stalled_request() {
+    let mut node = Node::loaded(COLD);
+    node.remove(Removal::ScatteredSpans);
+    node.alone.tables().stalls_only_writes = true;
+    node.alone.tables().stall(true);
+    let mut rows = (0..node.rows).step_by(10).cycle();
+    let ended = node.compact(|node| {
+        let key = key(0, rows.next().unwrap());
+        node.alone.request(Operation::Get { range: RangeId(1), key, kind: ReadKind::Latest });
+    });
+    assert_eq!(ended.state, CompactionState::Incomplete);
+}
+
+#[test]
+fn request_during_a_checkpoint_releases_the_log() {
+    let mut node = Node::loaded(WARM);
+    node.compact(|_| {});
+    node.alone.tables().stall(true);
+    for first in (0..2_000).step_by(20) {
+        let put = |commit: Commit, row| commit.put(key(0, row), value(row));
+        node.commit(0, &(first..first + 20).fold(Commit::new(), put));
+    }
+    let ended = node.compact(|node| node.alone.tables().stall(false));
+    assert_eq!((ended.state, node.sizes()[0]), (CompactionState::Complete, 64 << 20));
+}
+
+#[test]
+fn log_shrinks_beside_a_replica_that_can_take_no_checkpoint() {
+    let mut node = Node::loaded(Setting { ranges: 2, ..COLD });
+    node.alone.run_for(IDLE_US);
+    let overwrite = |node: &mut Node, rows| {
+        for first in (0..rows).step_by(20) {
+            let put = |commit: Commit, row| commit.put(key(2, row % 20), value(row));
+            node.commit(2, &(first..first + 20).fold(Commit::new(), put));
+        }
+    };
+    overwrite(&mut node, 10_000);
+    // After the restart, this entry needs a row that can't be read.
+    let commit = Commit::new().expect(key(0, 0), Expected::Value(value(0).into()));
+    node.commit(0, &commit.put(key(0, 1), "in doubt"));
+    let first_row = [&[3, 9, 0, 0, 0], &key(0, 0)[..]].concat();
+    let slot = node.alone.tables().beginning_with(&first_row).last();
+    node.alone.tables().unreadable = slot;
+    node = node.restart();
+    overwrite(&mut node, 1_100);
+    let [before_bytes, _] = node.sizes();
+    node.alone.run_for(IDLE_US);
+    let space = node.alone.runtime.log().space();
+    assert!(space.first < space.active, "the entry in doubt was released");
+    assert!(node.sizes()[0] < before_bytes, "{before_bytes} to {:?}", node.sizes());
+}
+
+#[test]
+fn history_survives_a_disk_that_fills_up_after_a_truncation() {
+    let mut node = Node::loaded(BRIEF);
+    node.remove(Removal::OldestSpan);
+    node.trickle(3 * BRIEF.history_us);
+    node.check_size(Removal::OldestSpan);
+    node.alone.tables().fill_disk();
+    let at_ts = node.last_ts;
+    let put = |commit: Commit, row| commit.put(key(0, row), value(row));
+    node.commit(0, &(0..32).fold(Commit::new(), put));
+    let writes = node.alone.tables().writes;
+    node.trickle(BRIEF.history_us * 2 / 3);
+    assert!(node.alone.tables().writes > writes, "no flush has needed a slot");
+    node.check_rows(ReadKind::AsOf(at_ts), |row, rows| Removal::OldestSpan.value_bytes(row, rows));
+}
+
+#[test]
+fn relocation_on_a_full_disk_shortens_no_history() {
+    let mut node = Node::loaded(BRIEF);
+    node.alone.run_for(3 * BRIEF.history_us);
+    node.commit(0, &Commit::new().delete_span(key(0, 0)..key(0, node.rows / 3)));
+    node.alone.tables().fill_disk();
+    let [_, before_bytes] = node.sizes();
+    node.trickle(3 * BRIEF.history_us);
+    assert!(node.sizes()[1] < before_bytes / 4 * 3, "{before_bytes} to {:?}", node.sizes());
+    assert_eq!(node.alone.storage().shortened_histories, 0);
+}
+
+#[test]
+fn few_writes_take_no_slot_in_each_retention() {
+    let mut node = check_target(BRIEF, Removal::OldestSpan, false);
+    let sizes = node.sizes();
+    node.trickle(2 * BRIEF.history_us);
+    assert_eq!((node.sizes(), node.alone.tables().writes), (sizes, 0));
 }

@@ -119,7 +119,11 @@ fn check_full_file(memory_bytes: u64) {
 fn scan_over_deleted_rows_returns_in_time() {
     let mut alone = Alone::with_tables(MemoryTables::new(10_000), 0);
     (0..KEYS).step_by(8).for_each(|key| retry(|| alone.put(key, 8)));
-    (0..KEYS - 8).for_each(|key| retry(|| alone.delete(key)));
+    // In few commits, so that no review removes the rows meanwhile.
+    let delete = |commit: Commit, key| commit.delete(format!("key {key:08}"));
+    for first in (0..KEYS - 8).step_by(500) {
+        retry(|| alone.commit((first..(first + 500).min(KEYS - 8)).fold(Commit::new(), delete)));
+    }
     let mut alone = alone.restart();
     let (mut begin, end) = (Some(Bytes::from("key")), Bytes::from("l"));
     let (mut rows, mut empty_pages) = (0, 0);

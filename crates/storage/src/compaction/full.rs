@@ -99,6 +99,8 @@ pub(crate) struct ReviewedEngine<'a> {
     pub(crate) later_segments: usize,
     /// True if a finished merge waits for a flush.
     pub(crate) has_merged: bool,
+    /// True if a flush would move rows from the log to SSTables.
+    pub(crate) has_dirty_rows: bool,
     pub(crate) can_compact: bool,
 }
 
@@ -192,7 +194,9 @@ impl FullCompaction {
                 Stage::Due => {
                     self.peak_bytes = self.peak_bytes.max(engine.manifest.bytes());
                     let installs_merge = engine.has_merged && !self.is_busy();
-                    (Stage::Dropping, installs_merge || engine.has_deleted_tables())
+                    let moves_rows =
+                        self.is_requested && engine.has_dirty_rows && engine.can_compact;
+                    (Stage::Dropping, installs_merge || moves_rows || engine.has_deleted_tables())
                 }
                 _ if !engine.can_compact => (self.end(false), false),
                 Stage::Dropping if self.sample_pause == 0 && self.needs_sample(engine) => {
@@ -270,20 +274,32 @@ impl FullCompaction {
         let (part, least_bytes) = match self.is_requested {
             true => (REQUESTED_PART, table_bytes),
             false if self.is_busy() => (BUSY_PART, FEW_TABLES * table_bytes),
-            // The deletes have already freed more than this rewrites.
-            false if 2 * engine.manifest.bytes() < self.peak_bytes => {
-                (SHRUNK_PART, table_bytes / 4)
-            }
+            false if self.has_shrunk(engine) => (SHRUNK_PART, table_bytes / 4),
             false => (CALM_PART, table_bytes),
         };
-        // The last slot of a run is half empty on average.
-        let new_runs = engine.manifest.runs().len().saturating_sub(self.compacted_runs.max(1));
-        // With a history, the rewrite first takes more slots than a few runs waste.
-        let are_few = engine.base_tables > 0 && new_runs <= FEW_TABLES as usize;
-        let empty_bytes =
-            if self.is_busy() || are_few { 0 } else { new_runs as u64 * table_bytes / 2 };
+        let empty_bytes = if self.is_busy() { 0 } else { self.empty_bytes(engine) };
         garbage_bytes + empty_bytes
             > least_bytes.max((engine.manifest.bytes() + empty_bytes) / part)
+    }
+
+    /// Returns true if deletes have just freed more than a full compaction rewrites.
+    fn has_shrunk(&self, engine: &ReviewedEngine<'_>) -> bool {
+        2 * engine.manifest.bytes() < self.peak_bytes
+    }
+
+    /// Returns about how many bytes a full compaction gains by filling slots.
+    fn empty_bytes(&self, engine: &ReviewedEngine<'_>) -> u64 {
+        let (manifest, table_bytes) = (engine.manifest, engine.config.format.table_bytes as u64);
+        // Large rows never fill their slots, so this estimate must not apply again and again.
+        if self.has_shrunk(engine) {
+            let needed = manifest.bytes().div_ceil(table_bytes);
+            return (manifest.len() as u64).saturating_sub(needed) * table_bytes;
+        }
+        // The last slot of a run is half empty on average.
+        let new_runs = manifest.runs().len().saturating_sub(self.compacted_runs.max(1)) as u64;
+        // With a history, the rewrite first takes more slots than a few runs waste.
+        let are_few = engine.base_tables > 0 && new_runs <= FEW_TABLES;
+        if are_few { 0 } else { new_runs * table_bytes / 2 }
     }
 
     /// Returns true if the history has many SSTables that expire only after the next base.

@@ -128,7 +128,8 @@ impl RowsToPlace {
             SlotRoom::Full if self.tables == 0 && self.is_in_memory => RowsPlan::Record,
             // All rows were deleted. Soon, no read will use the old SSTables.
             SlotRoom::Full if self.tables == 0 => RowsPlan::Wait,
-            SlotRoom::Full => self.plan_in_full_file(u64::from(disk.available())),
+            SlotRoom::Full => self
+                .plan_in_full_file(u64::from(disk.available()).saturating_sub(self.history_slots)),
         }
     }
 

@@ -8,6 +8,7 @@
 //! Invariants:
 //! - A copy is read or listed only once it is durable.
 //! - The slot of an original is free only once a durable record lists the copy instead.
+//! - Copies leave the reserve of free slots to flushes.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -43,7 +44,8 @@ impl Relocation {
         let numbered = tables.map(|table| (table.slot.number(), table));
         let beyond: BTreeMap<_, _> = numbered.filter(|(slot, _)| *slot >= kept_slots).collect();
         let with_slot = |table: &Arc<SsTable>| {
-            Some((table.clone(), disk.take().filter(|slot| slot.number() < kept_slots)?))
+            let slot = if disk.has_surplus() { disk.take() } else { None };
+            Some((table.clone(), slot.filter(|slot| slot.number() < kept_slots)?))
         };
         let left: Vec<_> =
             beyond.into_values().rev().take(MAX_MOVED_TABLES).map_while(with_slot).collect();
@@ -74,6 +76,7 @@ impl Relocation {
         let content = read.ok_or(table.damaged(UNREADABLE))?;
         table.verify_checksums(&content)?;
         disk.write(&slot, content);
+        disk.count().compaction_steps += 1;
         (self.is_reading, self.table_writes) = (false, disk.last_write());
         self.copies.add(&table, slot);
         Ok(())

@@ -35,6 +35,16 @@ const MAX_BLOCK_CACHE_BYTES: u64 = 256 << 20;
 const SPARE_PART: u32 = 12;
 const SPARE_SLOTS: u32 = 8;
 
+/// A flush drops a history unless this many slots are free, beyond those for its bytes.
+pub(crate) const HISTORY_SPARE_SLOTS: u32 = SPARE_SLOTS + 1;
+
+/// Slots for the rows and the segments of a calm shard's flush, at most.
+const CALM_FLUSH_SLOTS: u32 = 7;
+
+/// With a history, this part of the slots in use stays free too. That is an eighth of the file, and
+/// a full file with less has its histories shortened.
+const HISTORY_SPARE_PART: u32 = 7;
+
 /// Whether the file has room for some SSTables.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SlotRoom {
@@ -73,6 +83,8 @@ pub struct Disk {
     last_needed: u32,
     /// The most slots that were requested at once, since [`Disk::take_demand`].
     demand: u32,
+    /// True if some engine keeps a history.
+    has_history: bool,
     /// Slots that the file should keep, if this turn has given up the others.
     shrinks_to: Option<u32>,
     /// True if something waits until all writes are durable.
@@ -99,6 +111,8 @@ pub struct StorageCounters {
     pub scrubbed_tables: u64,
     /// How often a history has lost versions before their time.
     pub shortened_histories: u64,
+    /// Steps that requested compactions and relocations have taken. Other work does not count.
+    pub compaction_steps: u64,
 }
 
 /// The progress of the SSTable file in the kind of work that the shard waits for.
@@ -217,9 +231,23 @@ impl Disk {
         std::mem::take(&mut self.demand)
     }
 
+    /// Takes in whether some engine keeps a history, which needs a larger reserve of free slots.
+    pub fn set_has_history(&mut self, has_history: bool) {
+        self.has_history = has_history;
+    }
+
     /// Returns how many slots the file keeps while little is written: those in use, and a reserve.
     pub fn least_slots(&self) -> u32 {
-        self.used() + SPARE_SLOTS.max(self.used() / SPARE_PART)
+        let used = self.used();
+        match self.has_history {
+            true => used + HISTORY_SPARE_SLOTS + CALM_FLUSH_SLOTS.max(used / HISTORY_SPARE_PART),
+            false => used + SPARE_SLOTS.max(used / SPARE_PART),
+        }
+    }
+
+    /// Returns true if the file has more free slots than the reserve of [`Disk::least_slots`].
+    pub(crate) fn has_surplus(&self) -> bool {
+        self.least_slots() < self.file.slots
     }
 
     /// Returns how many slots the file has.
@@ -227,8 +255,8 @@ impl Disk {
         self.file.slots
     }
 
-    /// Gives up the free slots at the end of the file, down to `kept_slots`. No flush or import may
-    /// be in progress: it counts on them.
+    /// Gives up the free slots at the end of the file, down to `kept_slots`. No flush may be in
+    /// progress: it counts on them.
     pub fn truncate(&mut self, kept_slots: u32) {
         self.take_returned();
         while self.free.last().is_some_and(|last| last + 1 == self.end) {

@@ -286,6 +286,7 @@ impl Engine {
         if !self.can_flush() {
             return (0, FlushStep::Continues);
         }
+        self.count_compaction_step(disk);
         let flush = self.flushes.current.as_mut().expect("it is in progress");
         if flush.writes_history() {
             return (self.advance_history_flush(max_bytes, disk), FlushStep::Continues);

@@ -7,15 +7,12 @@ use palisade_clock::{Now, Timestamp};
 use super::{Engine, Health, loads::Started};
 use crate::{
     compaction::COMPACTION_FACTOR,
-    disk::{Disk, SlotRoom, TableReadId, Ticket},
+    disk::{Disk, HISTORY_SPARE_SLOTS, SlotRoom, TableReadId, Ticket},
     fault::StorageFault,
     history::{Cut, HistoryFlush, HistoryRead, Query},
     read::{Answer, Step, span_of},
     sst::Damaged,
 };
-
-/// Slots that a flush needs beyond those for its bytes, about.
-const SPARE_SLOTS: u64 = 16;
 
 impl Engine {
     /// Returns true if versions are kept beyond those in memory.
@@ -79,8 +76,8 @@ impl Engine {
             return Some(0);
         }
         let rows_bytes = (1 + COMPACTION_FACTOR) * self.memtable.changed_bytes();
-        let all = slots + rows_bytes / self.config.format.table_bytes as u64 + SPARE_SLOTS;
-        let all = u32::try_from(all).unwrap_or(u32::MAX);
+        let all = slots + rows_bytes / self.config.format.table_bytes as u64;
+        let all = u32::try_from(all).unwrap_or(u32::MAX).saturating_add(HISTORY_SPARE_SLOTS);
         // Grows the file early, so that a full disk shows while the history can still be shortened.
         disk.room_for(all.saturating_add(disk.used() / 8));
         match disk.room_for(all) {

@@ -48,6 +48,7 @@ impl Engine {
             base_tables,
             later_segments,
             has_merged: self.merge.is_some() && !self.is_merging(),
+            has_dirty_rows: self.releasable_bytes(disk) > 0,
             can_compact: self.can_compact(),
         };
         match self.space.compaction.advance(&engine) {
@@ -79,6 +80,7 @@ impl Engine {
         read: Option<Bytes>,
         disk: &mut Disk,
     ) -> Result<(), Damaged> {
+        self.count_compaction_step(disk);
         let (_, sample) = self.space.sample.as_mut().expect("it has requested the part");
         let step = sample.read(id.table, read, &self.memtable);
         let step = step.inspect_err(|_| self.space.sample = None)?;
@@ -102,6 +104,11 @@ impl Engine {
         self.space.compaction.is_requested()
     }
 
+    /// Counts a step of a flush or of a sample, if a requested compaction waits for it.
+    pub(super) fn count_compaction_step(&self, disk: &mut Disk) {
+        disk.count().compaction_steps += u64::from(self.is_compaction_requested());
+    }
+
     /// Returns true while reads use the SSTables of an earlier flush, and so keep their slots.
     pub fn reads_earlier_tables(&self) -> bool {
         self.readable.has_later()
@@ -113,7 +120,7 @@ impl Engine {
     }
 
     /// Begins to move SSTables into the first `kept_slots` slots of the file, and returns how many.
-    /// No flush or import on the same disk may be in progress: it counts on the free slots.
+    /// No flush on the same disk may be in progress: it counts on the free slots.
     pub fn begin_relocation(&mut self, kept_slots: u32, disk: &mut Disk) -> usize {
         if !self.can_compact() || self.is_relocating() || self.flushes.current.is_some() {
             return 0;

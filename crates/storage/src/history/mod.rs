@@ -45,7 +45,7 @@ use crate::{
     config::EngineConfig,
     disk::Slot,
     format::WriteRef,
-    manifest::Manifest,
+    manifest::{Manifest, SHARED_PART},
     memtable::Memtable,
     sst::{Copies, SsTable},
 };
@@ -227,7 +227,14 @@ impl History {
     ) -> bool {
         let old_ts = now_ts.saturating_sub_us(config.history_us.max(LEAST_BASE_US));
         let is_old = |last: &Base| last.at_ts < last_ts.min(old_ts);
-        !self.tables.is_empty() && self.bases.back().is_some_and(is_old)
+        !self.tables.is_empty() && self.bases.back().is_some_and(is_old) && self.gains_by_base()
+    }
+
+    /// Returns true if SSTables would expire after another base, which takes a slot even for one
+    /// row. A base may share a few obsolete SSTables with the one before it.
+    fn gains_by_base(&self) -> bool {
+        let (base_tables, later_segments) = self.since_last_base();
+        later_segments > 0 || self.bases.len() == 1 && self.own_tables > base_tables / SHARED_PART
     }
 
     /// Returns true if [`History::expire`] would drop something.

@@ -12,4 +12,4 @@ mod runs;
 pub(crate) use cursor::Cursor;
 pub(crate) use range_tombstones::RangeTombstones;
 pub(crate) use readable::ReadableManifests;
-pub(crate) use runs::{MAX_ITEM_TABLES, Manifest, Obsolete, Run};
+pub(crate) use runs::{MAX_ITEM_TABLES, Manifest, Obsolete, Run, SHARED_PART};

@@ -19,7 +19,7 @@ use crate::{
 pub(crate) const MAX_ITEM_TABLES: usize = 128;
 
 /// Shared runs may add this part to the SSTables of a manifest.
-const SHARED_PART: usize = 16;
+pub(crate) const SHARED_PART: usize = 16;
 
 /// The SSTables that one flush wrote, or a merge in their place, in the order of their keys. No
 /// two of them overlap.

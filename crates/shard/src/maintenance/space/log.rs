@@ -17,13 +17,13 @@ pub(crate) struct Files {
     pub(crate) entry_bytes: u64,
 }
 
-/// A step towards a smaller log.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum LogOrder {
-    /// The groups that need the log before a position take checkpoints.
-    ReleaseBefore(Position),
+/// The next steps towards a smaller log. Neither waits for the other.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct LogOrder {
+    /// The groups that need the log before this position take checkpoints.
+    pub(crate) release_before: Option<Position>,
     /// The log removes the files that it does not need, down to this size.
-    Shrink { kept_bytes: u64 },
+    pub(crate) kept_bytes: Option<u64>,
 }
 
 /// What a busy log has used of its files, while it has written as many bytes as they hold.
@@ -39,22 +39,16 @@ impl LogShrinking {
         self.peak_bytes = self.peak_bytes.max(space.end - space.first + reserved_bytes);
     }
 
-    /// Keeps twice the peak of a whole cycle, so that steady writes never create a file again.
-    pub(super) fn order_while_busy(&mut self, files: &Files) -> Option<LogOrder> {
+    /// Returns twice the peak after a whole cycle, so that steady writes never create a file again.
+    pub(super) fn kept_bytes(&mut self, files: &Files) -> Option<u64> {
         self.since.filter(|since| files.space.end - since >= files.log.bytes)?;
-        Some(LogOrder::Shrink { kept_bytes: 2 * std::mem::take(self).peak_bytes })
+        Some(2 * std::mem::take(self).peak_bytes)
     }
 }
 
 /// Returns the beginning of the active segment, if checkpoints release over twice what they write.
 /// That does not hold again after them, unless they have crossed into a new segment.
-pub(super) fn releasable_position(
-    files: &Files,
-    replicas: &Replicas,
-    disk: &Disk,
-) -> Option<Position> {
-    let written_bytes =
-        replicas.state_size().total_bytes.saturating_sub(dirty_bytes(replicas, disk));
+pub(super) fn releasable_position(files: &Files, written_bytes: u64) -> Option<Position> {
     (files.space.active - files.space.first > 2 * written_bytes).then_some(files.space.active)
 }
 
@@ -71,7 +65,8 @@ pub(super) fn flush_dirty_rows(least_bytes: u64, replicas: &mut Replicas, disk: 
     }
 }
 
-fn dirty_bytes(replicas: &Replicas, disk: &Disk) -> u64 {
+/// Returns the bytes that flushes can move out of the log, unless they are in progress.
+pub(super) fn dirty_bytes(replicas: &Replicas, disk: &Disk) -> u64 {
     replicas.values().map(|replica| flushable_bytes(replica, disk)).sum()
 }
 

@@ -75,7 +75,8 @@ impl DiskSpace {
         disk: &mut Disk,
         effects: &mut ShardEffects,
         now_us: u64,
-    ) -> Option<LogOrder> {
+    ) -> LogOrder {
+        disk.set_has_history(replicas.values().any(|it| it.engine().keeps_history()));
         self.activity.wrote(files.entry_bytes);
         self.log.observe(files);
         if !self.requested.is_empty() {
@@ -85,16 +86,18 @@ impl DiskSpace {
         }
         self.truncation.take_if(|truncation| truncation.advance(replicas, disk));
         if !self.activity.end_period(now_us, &self.config) {
-            return None;
+            return LogOrder::default();
         }
         let is_calm = self.activity.pace() != Pace::Busy;
         self.plan_truncation(is_calm, disk);
         if !is_calm {
-            return self.log.order_while_busy(files);
+            return LogOrder { release_before: None, kept_bytes: self.log.kept_bytes(files) };
         }
         log::flush_dirty_rows(self.config.flush_bytes / DIRTY_PART, replicas, disk);
-        let position = log::releasable_position(files, replicas, disk);
-        Some(position.map_or(LogOrder::Shrink { kept_bytes: 0 }, LogOrder::ReleaseBefore))
+        let written_bytes =
+            replicas.state_size().total_bytes.saturating_sub(log::dirty_bytes(replicas, disk));
+        let release_before = log::releasable_position(files, written_bytes);
+        LogOrder { release_before, kept_bytes: Some(0) }
     }
 
     fn plan_truncation(&mut self, is_calm: bool, disk: &mut Disk) {

@@ -53,16 +53,17 @@ struct Compaction {
     stage: Stage,
     /// When the stage has begun or last made progress, on the monotonic clock.
     since_us: u64,
-    /// The disk's reads and writes until then.
-    disk_operations: u64,
+    /// The stage's measure of its progress at that time.
+    progress: u64,
     is_complete: bool,
 }
 
 /// The stages, in their order.
 #[derive(Debug)]
 enum Stage {
-    ReleasingLog(Position),
     Compacting,
+    /// The dirty rows are flushed by now, so small checkpoints release the log before a position.
+    ReleasingLog(Position),
     /// Reads change to the new SSTables, which frees the old ones.
     Settling,
     Truncating(Truncation),
@@ -113,41 +114,47 @@ impl RequestedCompactions {
         replicas: &mut Replicas,
         disk: &mut Disk,
         now_us: u64,
-    ) -> Option<LogOrder> {
-        let ticket = Some(self.ended_ticket() + 1).filter(|next| *next <= self.last_ticket)?;
-        let compaction =
-            self.running.get_or_insert_with(|| Compaction::begin(files, replicas, disk, now_us));
+    ) -> LogOrder {
+        let (ticket, mut order) = (self.ended_ticket() + 1, LogOrder::default());
+        if ticket > self.last_ticket {
+            return order;
+        }
+        let compaction = self.running.get_or_insert_with(|| Compaction::begin(replicas, now_us));
         if !compaction.has_ended_stage(files, replicas, disk, now_us) {
-            let Stage::ReleasingLog(position) = compaction.stage else { return None };
-            return Some(LogOrder::ReleaseBefore(position));
+            if let Stage::ReleasingLog(position) = compaction.stage {
+                order.release_before = Some(position);
+            }
+            return order;
         }
         compaction.since_us = now_us;
         compaction.stage = match compaction.stage {
-            Stage::ReleasingLog(_) => {
-                replicas.activate_if(|replica| {
-                    replica.engine_mut().request_compaction();
-                    true
-                });
-                Stage::Compacting
+            Stage::Compacting => {
+                flush_dirty_rows(0, replicas, disk);
+                let written_bytes = replicas.values().map(|it| it.log_share(disk).lasting_bytes);
+                Stage::ReleasingLog(releasable_position(files, written_bytes.sum()).unwrap_or(0))
             }
-            Stage::Compacting => Stage::Settling,
+            Stage::ReleasingLog(_) => Stage::Settling,
             Stage::Settling => Stage::Truncating(Truncation::new(0, disk)),
-            Stage::Truncating(_) => Stage::ShrinkingLog,
+            Stage::Truncating(_) => {
+                order.kept_bytes = Some(0);
+                Stage::ShrinkingLog
+            }
             Stage::ShrinkingLog => {
                 self.ended = self.running.take().map(|it| it.end(ticket, files, replicas, disk));
-                return None;
+                return order;
             }
         };
-        matches!(compaction.stage, Stage::ShrinkingLog)
-            .then_some(LogOrder::Shrink { kept_bytes: 0 })
+        order
     }
 }
 
 impl Compaction {
-    fn begin(files: &Files, replicas: &mut Replicas, disk: &Disk, now_us: u64) -> Self {
-        flush_dirty_rows(0, replicas, disk);
-        let stage = Stage::ReleasingLog(releasable_position(files, replicas, disk).unwrap_or(0));
-        Self { stage, since_us: now_us, disk_operations: 0, is_complete: true }
+    fn begin(replicas: &mut Replicas, now_us: u64) -> Self {
+        replicas.activate_if(|replica| {
+            replica.engine_mut().request_compaction();
+            true
+        });
+        Self { stage: Stage::Compacting, since_us: now_us, progress: 0, is_complete: true }
     }
 
     /// Returns true if the stage is done, or is given up.
@@ -172,13 +179,11 @@ impl Compaction {
             Stage::ShrinkingLog => !files.log.is_shrinking && !files.sstables.is_shrinking,
         };
         // The disk also works for clients, which must not keep a stalled stage alive.
-        let uses_disk = |replica: &Replica| match self.stage {
-            Stage::ReleasingLog(_) => replica.engine().is_flush_requested(),
-            _ => replica.engine().is_compaction_requested() || replica.engine().is_relocating(),
+        let progress = match self.stage {
+            Stage::ReleasingLog(_) => files.space.first,
+            _ => disk.counters().compaction_steps,
         };
-        let operations = disk.last_write() + disk.counters().reads;
-        let has_worked = std::mem::replace(&mut self.disk_operations, operations) < operations;
-        if has_worked && replicas.values().any(|it| uses_disk(it) && can_compact(it)) {
+        if std::mem::replace(&mut self.progress, progress) != progress {
             self.since_us = now_us;
         }
         let has_stalled = !is_done && now_us - self.since_us >= STALL_US;

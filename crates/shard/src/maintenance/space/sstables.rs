@@ -26,7 +26,9 @@ impl Truncation {
 
     /// Takes the next step. Returns true once the truncation is ordered.
     pub(super) fn advance(&mut self, replicas: &mut Replicas, disk: &mut Disk) -> bool {
-        if replicas.values().any(Replica::needs_slots) || disk.is_growing() {
+        // A snapshot may never arrive, and requests the slots for each of its parts itself.
+        let needs_slots = |it: &Replica| it.engine().is_flushing() || it.engine().merge_waits();
+        if replicas.values().any(needs_slots) || disk.is_growing() || disk.awaits_log() {
             return false;
         }
         let needed_slots = disk.least_slots().saturating_add(self.spare_slots);
@@ -46,9 +48,6 @@ impl Truncation {
                 return false;
             }
             self.range = RangeId(range.0 + 1);
-        }
-        if disk.awaits_log() {
-            return false;
         }
         disk.truncate(needed_slots);
         true

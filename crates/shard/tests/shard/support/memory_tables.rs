@@ -21,6 +21,8 @@ pub(crate) struct MemoryTables {
     read: Vec<(TableReadId, Option<Bytes>)>,
     /// The number of writes when the disk stalled, until it continues.
     stalled_at: Option<u64>,
+    /// True if reads end during a stall.
+    pub(crate) stalls_only_writes: bool,
     /// The disk can't read the first block of this slot.
     pub(crate) unreadable: Option<u32>,
     /// True once a write or a sync has failed.
@@ -39,6 +41,11 @@ impl MemoryTables {
 
     fn file_slots(&self) -> u32 {
         self.file_slots.unwrap_or(self.limit_slots)
+    }
+
+    /// Lets other files take the rest of the disk, so that this one can't grow.
+    pub(crate) fn fill_disk(&mut self) {
+        self.limit_slots = self.file_slots();
     }
 
     /// Returns the file as a restart finds it.
@@ -85,7 +92,7 @@ impl ShardTables for MemoryTables {
     }
 
     fn take_read(&mut self) -> Result<Option<(TableReadId, Option<Bytes>)>, WalError> {
-        Ok(self.read.pop_if(|_| self.stalled_at.is_none()))
+        Ok(self.read.pop_if(|_| self.stalled_at.is_none() || self.stalls_only_writes))
     }
 
     fn read_due_us(&self) -> Option<u64> {
@@ -113,7 +120,7 @@ impl ShardTables for MemoryTables {
 
     fn reserve(&mut self, needed: u32) {
         if let Some(slots) = self.file_slots.as_mut().filter(|slots| **slots < needed) {
-            *slots = needed.max(*slots + (*slots / 8).max(8));
+            *slots = needed.max(*slots + (*slots / 8).max(8)).min(self.limit_slots);
         }
     }
 
