@@ -2,6 +2,8 @@
 //! present rows of any range need. Divides the limit of all histories among the ranges.
 
 use palisade_clock::{Now, Timestamp};
+use palisade_storage::Disk;
+use palisade_wire::RangeId;
 
 use crate::{
     config::ShardConfig, protections::Protections, replica::Replica, replicas::Replicas,
@@ -22,8 +24,9 @@ pub(super) struct Histories {
     max_tables: Option<u64>,
     /// When the histories are looked at next, on the monotonic clock.
     due_us: u64,
-    /// False until the next look, once no history had anything to drop.
-    may_shorten: bool,
+    /// The range of the last cut, and the time from which on the next one waits for nothing.
+    cut_range: Option<RangeId>,
+    cut_due_us: u64,
 }
 
 impl Histories {
@@ -31,7 +34,7 @@ impl Histories {
         let is_limited = config.history_us > 0 && config.history_limit_bytes < u64::MAX;
         let max_tables =
             is_limited.then(|| config.history_limit_bytes / config.tables.table_bytes as u64);
-        Self { max_tables, due_us: 0, may_shorten: true }
+        Self { max_tables, due_us: 0, cut_range: None, cut_due_us: 0 }
     }
 
     /// Requests the checkpoints that drop old versions.
@@ -46,13 +49,45 @@ impl Histories {
         let (now, disk) = (turn.now, &*turn.disk);
         let is_due = self.due_us <= now.monotonic_us;
         if is_due {
-            (self.due_us, self.may_shorten) = (now.monotonic_us + LOOK_US, true);
+            self.due_us = now.monotonic_us + LOOK_US;
             self.expire(replicas, protections.history_ts(now), now);
         }
         // Fast writes fill the last eighth of a file before the next look.
-        let lacks_slots = self.may_shorten && disk.used() > disk.max_slots() / 8 * 7;
-        if lacks_slots || is_due && throttle.history_fills_log(replicas, disk) {
-            self.may_shorten = shorten_largest(replicas, protections.backup_ts(), durable_appends);
+        let lacks_slots = disk.used() > disk.max_slots() / 8 * 7;
+        let lacks_room = lacks_slots || is_due && throttle.history_fills_log(replicas, disk);
+        if lacks_room && self.may_cut(replicas, disk, now) {
+            self.cut_largest(replicas, protections.backup_ts(), durable_appends, now);
+        }
+    }
+
+    /// Returns true once the last cut has freed its room, or has made no progress for a while.
+    fn may_cut(&mut self, replicas: &Replicas, disk: &Disk, now: Now) -> bool {
+        let last = self.cut_range.and_then(|range| replicas.get(range));
+        if last.is_some_and(|it| it.engine().is_shortening_history() && it.is_taking_checkpoint()) {
+            self.cut_due_us = now.monotonic_us + LOOK_US;
+        }
+        self.cut_due_us <= now.monotonic_us
+            || last.is_some_and(|it| !it.engine().is_shortening_history() && !disk.awaits_log())
+    }
+
+    fn cut_largest(
+        &mut self,
+        replicas: &mut Replicas,
+        backup_ts: Option<Timestamp>,
+        durable_appends: u64,
+        now: Now,
+    ) {
+        // The last base of a history goes last, because its readers end with it.
+        let histories = replicas.iter().filter(|(_, it)| it.engine().has_earlier_tables());
+        let largest = histories.max_by_key(|(_, it)| (it.engine().has_several_bases(), weight(it)));
+        // Its checkpoint may free enough.
+        if largest.is_some_and(|(_, it)| !it.is_checkpoint_durable(durable_appends)) {
+            return;
+        }
+        self.cut_range = largest.map(|(range, _)| range);
+        self.cut_due_us = now.monotonic_us + LOOK_US;
+        if let Some(replica) = self.cut_range.and_then(|range| replicas.activate(range)) {
+            replica.engine_mut().shorten_history(backup_ts);
         }
     }
 
@@ -70,22 +105,4 @@ impl Histories {
 
 fn weight(replica: &Replica) -> u64 {
     replica.engine().own_history_tables() as u64 + LEAST_WEIGHT
-}
-
-/// Requests a cut of the largest history. Returns false if no history has anything to drop.
-fn shorten_largest(
-    replicas: &mut Replicas,
-    backup_ts: Option<Timestamp>,
-    durable_appends: u64,
-) -> bool {
-    // The last base of a history goes last, because its readers end with it.
-    let histories = replicas.iter().filter(|(_, it)| it.engine().has_earlier_tables());
-    let largest = histories.max_by_key(|(_, it)| (it.engine().has_several_bases(), weight(it)));
-    let Some((range, replica)) = largest else { return false };
-    // The last cut frees its room only once its checkpoint is durable.
-    if replica.is_checkpoint_durable(durable_appends) {
-        let replica = replicas.activate(range).expect("it was just found");
-        replica.engine_mut().shorten_history(backup_ts);
-    }
-    true
 }

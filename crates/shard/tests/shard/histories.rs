@@ -6,7 +6,7 @@ use palisade_shard::ShardConfig;
 use palisade_wire::{Commit, Operation, Protection, RangeId, ReadKind, Rejection};
 
 use crate::support::{
-    alone::{Alone, VALUE_BYTES, full_size, retry, retry_for_timestamp, scaled},
+    alone::{Alone, TABLE_BYTES, VALUE_BYTES, full_size, retry, retry_for_timestamp, scaled},
     memory_tables::MemoryTables,
 };
 
@@ -203,4 +203,23 @@ fn large_range_does_not_hide_the_history_that_fills_the_file() {
         assert_eq!(round_at(&mut alone, rounds[rounds.len().saturating_sub(2)]), Ok(3));
     }
     assert_eq!(round_at(&mut alone, rounds[0]), Err(Rejection::Collected));
+}
+
+#[test]
+fn one_cut_frees_its_slots_before_the_next_one_begins() {
+    // Neither range gets a second base, so a cut drops all of its history.
+    let config = ShardConfig { history_us: DAY_US, checkpoint_bytes: 8 << 20, ..scaled(1) };
+    let mut alone = Alone::create(config, Some(MemoryTables::new(1_500)), 1 << 30);
+    for first in (0..6_000).step_by(12) {
+        retry(|| alone.put(first % 1_200, 12));
+        retry(|| alone.commit_in(RangeId(2), Commit::new().put(vec![0xff], vec![1; 30_000])));
+    }
+    alone.run_for(SECOND_US);
+    let used_slots = alone.storage().table_bytes / TABLE_BYTES as u64;
+    alone.tables().limit_slots = used_slots as u32 / 15 * 17;
+    alone.tables().stall(true);
+    alone.run_for(SECOND_US / 2);
+    alone.tables().stall(false);
+    alone.run_for(5 * SECOND_US);
+    assert_eq!(alone.storage().shortened_histories, 1);
 }

@@ -417,7 +417,7 @@ impl Engine {
 
     /// Ends a flush whose record is in the log. `rows` are those of the record.
     pub fn end_flush(&mut self, rows: RowReader) {
-        self.flushes.current = None;
+        (self.flushes.current, self.flushes.has_cut) = (None, false);
         self.space.compaction.flushed();
         if let Some(changed) = rows.into_changed() {
             self.memtable.put_back(changed);

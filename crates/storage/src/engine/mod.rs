@@ -111,6 +111,8 @@ struct Flushes {
     kept_changes: Option<KeptChanges>,
     /// True if the last one needed more slots than were planned.
     was_underestimated: bool,
+    /// True if the history was cut, and no record shows that yet.
+    has_cut: bool,
     /// Number of loads in progress for flushes, also for an abandoned one.
     loads: usize,
 }

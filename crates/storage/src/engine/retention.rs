@@ -94,6 +94,7 @@ impl Engine {
     /// name SSTables whose slots are released.
     fn cut_history(&mut self, disk: &mut Disk) {
         let Some(cut) = self.history.cut.take() else { return };
+        self.flushes.has_cut = true;
         disk.count().shortened_histories += 1;
         let backup_ts = if let Cut::Oldest { backup_ts } = cut { backup_ts } else { None };
         let readers = backup_ts.into_iter().chain([self.readers.oldest_ts()]);
@@ -150,6 +151,11 @@ impl Engine {
     pub fn shorten_history(&mut self, backup_ts: Option<Timestamp>) {
         self.history.cut.get_or_insert(Cut::Oldest { backup_ts });
         self.request_flush();
+    }
+
+    /// Returns true until the flush for [`Engine::shorten_history`] has ended.
+    pub fn is_shortening_history(&self) -> bool {
+        self.history.cut.is_some() || self.flushes.has_cut
     }
 
     /// Requests a flush that drops the history up to the damaged SSTable in a slot. Returns false
