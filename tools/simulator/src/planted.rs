@@ -164,27 +164,27 @@ const fn fault(
 /// All faults that the checks must catch.
 pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("count-learners", "", 20, |p| protocol(p, ProtocolFault::CountLearners)),
-    fault("unsynced-vote", "", 107, |p| protocol(p, ProtocolFault::UnsyncedVote)),
+    fault("unsynced-vote", "", 244, |p| protocol(p, ProtocolFault::UnsyncedVote)),
     fault("unsynced-confirmation", "", 0, |p| protocol(p, ProtocolFault::UnsyncedConfirmation)),
     fault("commit-by-counting", "", 1, |p| protocol(p, ProtocolFault::CommitByCounting)),
     fault("endless-lease", "", 2, |p| protocol(p, ProtocolFault::EndlessLease)),
     fault("break-promises", "", 18, |p| protocol(p, ProtocolFault::BreakPromises)),
     fault("early-reads", "", 26, |p| protocol(p, ProtocolFault::EarlyReads)),
     // Only groups that grow or shrink replace several voters at once.
-    fault("no-joint-consensus", "", 54, |p| {
+    fault("no-joint-consensus", "", 11, |p| {
         protocol(p, ProtocolFault::NoJointConsensus);
         p.nodes = 5;
         p.only = Some(Mode::Raft);
         p.faults = vec![FaultKind::Partition, FaultKind::Pause, FaultKind::Operator];
         p.operator_interval_us = 300_000;
     }),
-    fault("incomplete-leader", "", 7, |p| protocol(p, ProtocolFault::IncompleteLeader)),
+    fault("incomplete-leader", "", 2, |p| protocol(p, ProtocolFault::IncompleteLeader)),
     fault("eager-tail", "", 2, |p| protocol(p, ProtocolFault::EagerTail)),
     fault("hasty-epoch", "", 3, |p| removals(p, ProtocolFault::HastyEpoch)),
-    fault("any-epoch", "", 2, |p| removals(p, ProtocolFault::AnyEpoch)),
+    fault("any-epoch", "", 3, |p| removals(p, ProtocolFault::AnyEpoch)),
     fault("endless-lease-of-chain", "", 2, |p| removals(p, ProtocolFault::EndlessLease)),
-    fault("unfed-tail", "", 163, |p| removals(p, ProtocolFault::UnfedTail)),
-    fault("hasty-tail", "", 2, |p| removals(p, ProtocolFault::HastyTail)),
+    fault("unfed-tail", "", 26, |p| removals(p, ProtocolFault::UnfedTail)),
+    fault("hasty-tail", "", 27, |p| removals(p, ProtocolFault::HastyTail)),
     // A leader with a longer timing outlasts a silence in which its followers begin pre-votes. Lost
     // heartbeats let one of them renew its promise before the other.
     fault("stand-unlooked", LEASES, 1, |p| {
@@ -237,11 +237,11 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         (p.ranges_per_mode, p.sync_us) = (2, 5_000);
         (p.transaction_percent, p.callers, p.think_us) = (90, 8, 2_000);
     }),
-    fault("eager-votes", TRANSACTIONS, 62, |p| plant(p, TestFault::EagerVotes)),
+    fault("eager-votes", TRANSACTIONS, 114, |p| plant(p, TestFault::EagerVotes)),
     fault("skip-participant", "", 2, |p| plant(p, TestFault::SkipParticipant)),
-    fault("forget-decisions", "", 5, |p| plant(p, TestFault::ForgetDecisions)),
+    fault("forget-decisions", "", 26, |p| plant(p, TestFault::ForgetDecisions)),
     // A chain with a prepared part changes its epoch while another part is delayed.
-    fault("forget-read-locks", "", 0, |p| {
+    fault("forget-read-locks", "", 13, |p| {
         let faults = [FaultKind::OneWay, FaultKind::CutClients];
         focused(p, TestFault::ForgetReadLocks, Some(Mode::Chain), &faults);
         (p.nodes, p.ranges_per_mode, p.delay_us) = (5, 3, 10_000);
@@ -259,16 +259,16 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("floors-without-clock", "", 2, |p| plant(p, TestFault::FloorsWithoutClock)),
     fault("low-decisions", "", 2, |p| plant(p, TestFault::LowDecisions)),
     fault("answer-floor", "", 1, |p| plant(p, TestFault::AnswerFloor)),
-    fault("ignore-pending-writes-raft", "", 8, |p| {
+    fault("ignore-pending-writes-raft", "", 2, |p| {
         plant(p, TestFault::IgnorePendingWrites);
         p.only = Some(Mode::Raft);
     }),
-    fault("ignore-pending-writes-chain", "", 2, |p| {
+    fault("ignore-pending-writes-chain", "", 3, |p| {
         plant(p, TestFault::IgnorePendingWrites);
         p.only = Some(Mode::Chain);
     }),
     fault("early-immediate-reads", "", 0, |p| plant(p, TestFault::EarlyImmediateReads)),
-    fault("ignore-dirty-keys", "", 58, |p| {
+    fault("ignore-dirty-keys", "", 7, |p| {
         plant(p, TestFault::IgnoreDirtyKeys);
         p.only = Some(Mode::Chain);
     }),
@@ -279,20 +279,20 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         (p.fault_us, p.fault_interval_us, p.operator_interval_us) = (40_000_000, 400_000, 100_000);
         (p.max_message_bytes, p.delay_us, p.think_us) = (1, 5_000, 200_000);
     }),
-    fault("forget-departures", "", 10, |p| {
+    fault("forget-departures", "", 21, |p| {
         plant(p, TestFault::ForgetDepartures);
         p.only = Some(Mode::Raft);
         p.faults = vec![FaultKind::Pause, FaultKind::Partition, FaultKind::Operator];
         p.operator_interval_us = 300_000;
         p.max_message_bytes = 1;
     }),
-    fault("sealed-reads", "", 28, |p| {
+    fault("sealed-reads", "", 25, |p| {
         switches(p, TestFault::Protocol(ProtocolFault::SealedReads));
     }),
     fault("eager-founders", "", 0, |p| {
         switches(p, TestFault::Protocol(ProtocolFault::EagerFounders));
     }),
-    fault("switch-without-prepared", "", 2, |p| switches(p, TestFault::SwitchWithoutPrepared)),
+    fault("switch-without-prepared", "", 3, |p| switches(p, TestFault::SwitchWithoutPrepared)),
     fault("switch-without-outcomes", "", 0, |p| switches(p, TestFault::SwitchWithoutOutcomes)),
     fault("name-unsynced-tables", "", 3, |p| {
         tables(p, TestFault::Storage(StorageFault::NameUnsyncedTables));
@@ -306,19 +306,19 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("ignore-deleted-rows", "", 2, |p| {
         tables(p, TestFault::Storage(StorageFault::IgnoreDeletedRows));
     }),
-    fault("ignore-deleted-spans", "", 2, |p| {
+    fault("ignore-deleted-spans", "", 13, |p| {
         tables(p, TestFault::Storage(StorageFault::IgnoreDeletedSpans));
     }),
     fault("forget-changes", "", 25, |p| tables(p, TestFault::Storage(StorageFault::ForgetChanges))),
     fault("read-tables-early", "", 5, |p| {
         cold_tables(p, TestFault::Storage(StorageFault::ReadTablesEarly));
     }),
-    fault("use-replaced-tables", "", 1, |p| {
+    fault("use-replaced-tables", "", 0, |p| {
         cold_tables(p, TestFault::Storage(StorageFault::UseReplacedTables));
         p.slow_tables = true;
     }),
     // Rows are rarely overwritten, and no scrub finds the damage before a read does.
-    fault("trust-damaged-tables", "", 8, |p| {
+    fault("trust-damaged-tables", "", 13, |p| {
         focused(p, TestFault::Storage(StorageFault::TrustDamagedTables), None, &[]);
         cold_tables(p, TestFault::Storage(StorageFault::TrustDamagedTables));
         (p.faults, p.fault_interval_us) =
@@ -326,7 +326,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         (p.callers, p.keys, p.value_bytes, p.read_percent) = (4, 300, 300, 90);
         (p.transaction_percent, p.snapshot_percent, p.pair_percent) = (0, 0, 0);
     }),
-    fault("install-older-state", "", 2, |p| damaged_tables(p, TestFault::InstallOlderState)),
+    fault("install-older-state", "", 17, |p| damaged_tables(p, TestFault::InstallOlderState)),
     // Reads go far back, at replicas that restart and receive snapshots.
     fault("forget-open-segment", "", 2, |p| {
         tables(p, TestFault::Storage(StorageFault::ForgetOpenSegment));
@@ -346,9 +346,9 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         (p.nodes, p.first_version) = (3, ClusterVersion::OLDEST);
     }),
     fault("run-expired", "", 3, |p| plant(p, TestFault::RunExpired)),
-    fault("forget-forwarded", "", 7, |p| plant(p, TestFault::ForgetForwarded)),
+    fault("forget-forwarded", "", 69, |p| plant(p, TestFault::ForgetForwarded)),
     // Stale responses reach a restarted shard while the commits that it has passed on wait long.
-    fault("reuse-forward-ids", "", 0, |p| {
+    fault("reuse-forward-ids", "", 3, |p| {
         focused(p, TestFault::ReuseForwardIds, Some(Mode::Raft), &[FaultKind::Crash]);
         p.faults.extend([FaultKind::CutClients; 3]);
         (p.fault_us, p.fault_interval_us, p.fault_length_us) = (60_000_000, 1_000_000, 1_500_000);
@@ -357,7 +357,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         (p.transaction_percent, p.read_percent) = (0, 20);
     }),
     // Nodes pause often, and clients retry at another replica soon.
-    fault("unconfirmed-aborts", "", 13, |p| {
+    fault("unconfirmed-aborts", "", 78, |p| {
         plant(p, TestFault::UnconfirmedAborts);
         p.nodes = 3;
         p.only = Some(Mode::Raft);
@@ -383,7 +383,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         p.stopped_turns = 256;
         p.snapshot_percent = 30;
     }),
-    fault("trust-damage", "", 3, |p| p.trust_damage = true),
+    fault("trust-damage", "", 1, |p| p.trust_damage = true),
     fault("cut-early", "", 2, |p| p.cut_early = true),
     // `docs/operating/assumptions.md` excludes this case. The run shows which invariant breaks.
     fault("suspended-clocks", "", 1, |p| {
