@@ -1,15 +1,17 @@
 //! The changes of the range map.
 
-use std::mem;
+use std::{mem, slice};
 
 use bytes::Bytes;
 use palisade_wire::{
-    Generation, Mode, NodeId, Origin, PeerAddress, RangeId, WireError, decode_cold,
+    Generation, Mode, NodeId, Origin, PeerAddress, RangeId, ShardId, WireError, decode_cold,
 };
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use crate::{MapUpdate, NodeLocation, Placement, RangeDescriptor, RangeMap};
+use crate::{
+    LayoutStep, MapUpdate, NodeLocation, Placement, Predecessor, RangeDescriptor, RangeMap,
+};
 
 /// A change of the map.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -104,6 +106,60 @@ pub enum Change {
     },
     /// Replaces a range or a node by the later one of a recovery. From cluster version 20 on.
     Recover(Box<MapUpdate>),
+    /// Plans to split a range. This and all following changes need cluster version 20.
+    Split {
+        /// The range.
+        range: RangeId,
+        /// The version in which the proposer saw the range. It must still be the present version.
+        version: u64,
+        /// The first key of the upper half.
+        key: Vec<u8>,
+        /// The shards of the lower and the upper half.
+        shards: [ShardId; 2],
+        /// True if no automatic merge may cross the key. If the range begins at the key, only this
+        /// is recorded.
+        is_chosen: bool,
+    },
+    /// Plans to merge two neighbours that have the same mode and the same nodes.
+    Merge {
+        /// The lower and the upper range, in their present versions.
+        ranges: [Predecessor; 2],
+        /// The shard of the merged range.
+        shard: ShardId,
+    },
+    /// Plans to move a range to another shard of its nodes, under a new id.
+    ChangeShard {
+        /// The range.
+        range: RangeId,
+        /// The version in which the proposer saw the range. It must still be the present version.
+        version: u64,
+        /// The new shard.
+        shard: ShardId,
+    },
+    /// Makes another member the head of a chain. Its log is sealed first.
+    SetHead {
+        /// The range.
+        range: RangeId,
+        /// The version in which the proposer saw the range. It must still be the present version.
+        version: u64,
+        /// The node of the next head.
+        head: NodeId,
+    },
+    /// Switches automatic splits, merges and moves by load on or off.
+    SetAutomatic(bool),
+    /// Makes the predecessors of the plan with this id seal their logs.
+    SealPlan(RangeId),
+    /// Replaces the sealed predecessors of a plan by its successors.
+    Succeed {
+        /// The id of the plan.
+        plan: RangeId,
+        /// The index of the seal that all shadows hold durably.
+        seal_index: u64,
+        /// The node that leads the first successor at first.
+        leader: NodeId,
+    },
+    /// Ends the plan with this id. Its predecessors continue.
+    CancelPlan(RangeId),
 }
 
 /// The reason why a change was refused. Deterministic: every replica refuses the same changes.
@@ -151,6 +207,13 @@ pub enum InvalidChange {
     /// The name of a zone is too long, or has control characters. Not retryable.
     #[error("invalid zone name: use at most 64 bytes, and no control characters")]
     InvalidZone,
+    /// The key of a split is outside the range, or the ranges of a merge are no neighbours. Not
+    /// retryable.
+    #[error("the key does not divide the range, or the ranges are no neighbours")]
+    InvalidKey,
+    /// The ranges of a merge are on different nodes. Retryable after a move.
+    #[error("the ranges are on different nodes: move one to the nodes of the other")]
+    OtherNodes,
 }
 
 impl RangeMap {
@@ -160,7 +223,7 @@ impl RangeMap {
     ///
     /// [`InvalidChange`], which says if it is retryable. The map is unchanged then.
     pub fn apply(&mut self, change: &Change) -> Result<MapUpdate, InvalidChange> {
-        let descriptor = match *change {
+        let mut descriptor = match *change {
             Change::RemoveFromChain { range, epoch, node } => {
                 self.in_epoch(range, Mode::Chain, epoch)?.remove(node)?
             }
@@ -176,23 +239,13 @@ impl RangeMap {
                 if !placement.nodes().all(is_known) {
                     return Err(InvalidChange::NoSuchNode);
                 }
-                let descriptor = self.get_mut(range).ok_or(InvalidChange::NoSuchRange)?;
-                if descriptor.version != version {
-                    return Err(InvalidChange::Outdated);
-                }
-                descriptor.place(placement)?
+                self.in_version(range, version)?.clone().place(placement)?
             }
             Change::SetMode { range, version, mode } => {
-                let descriptor = self.get_mut(range).ok_or(InvalidChange::NoSuchRange)?;
-                if descriptor.version != version {
-                    return Err(InvalidChange::Outdated);
-                }
-                descriptor.set_mode(mode)?
+                self.in_version(range, version)?.clone().set_mode(mode)?
             }
             Change::BeginGeneration { range, epoch, ref origin } => {
-                let descriptor = self.get_mut(range).ok_or(InvalidChange::NoSuchRange)?;
-                let mode = descriptor.mode;
-                self.in_epoch(range, mode, epoch)?.begin_generation(origin)?
+                self.next_generation(range, epoch, origin)?
             }
             Change::AddNode { node, ref location } => {
                 return self.add(node, location.clone()).map(MapUpdate::Node);
@@ -203,6 +256,24 @@ impl RangeMap {
                     .then(|| (**update).clone())
                     .ok_or(InvalidChange::Done);
             }
+            Change::Split { range, version, ref key, shards, is_chosen } => {
+                return self.split(Predecessor { range, version }, key, shards, is_chosen);
+            }
+            Change::Merge { ranges, shard } => return self.merge(ranges, shard),
+            Change::ChangeShard { range, version, shard } => {
+                return self.change_shard(Predecessor { range, version }, shard);
+            }
+            Change::SetHead { range, version, head } => {
+                return self.set_head(Predecessor { range, version }, head);
+            }
+            Change::SetAutomatic(is_on) => {
+                return Ok(self.step(LayoutStep::Automatic(is_on), Vec::new()));
+            }
+            Change::SealPlan(plan) => return self.seal_plan(plan),
+            Change::Succeed { plan, seal_index, leader } => {
+                return self.succeed(plan, seal_index, leader);
+            }
+            Change::CancelPlan(plan) => return self.cancel_plan(plan),
             Change::RemoveNode { node } => return self.remove_node(node).map(MapUpdate::Node),
             Change::Drain { node, is_drained } => {
                 return self.drain(node, is_drained).map(MapUpdate::Node);
@@ -213,29 +284,61 @@ impl RangeMap {
         };
         descriptor.keep_replaced();
         descriptor.version += 1;
-        Ok(MapUpdate::Range(descriptor.clone()))
+        if self.layout().is_resuming(descriptor.range) && !descriptor.is_switching {
+            return Ok(self.step(LayoutStep::Resumed(descriptor.range), vec![descriptor]));
+        }
+        self.put(&descriptor);
+        Ok(MapUpdate::Range(descriptor))
+    }
+
+    /// Returns a sealed range as it continues.
+    fn next_generation(
+        &self,
+        range: RangeId,
+        epoch: u64,
+        origin: &Origin,
+    ) -> Result<RangeDescriptor, InvalidChange> {
+        let mode = self.get(range).ok_or(InvalidChange::NoSuchRange)?.mode;
+        let (known, layout) = (self.in_epoch(range, mode, epoch)?, self.layout());
+        if layout.plan_of(range).is_some_and(|plan| plan.is_sealing) {
+            return Err(InvalidChange::NotNow);
+        }
+        let (mut origin, head) = (origin.clone(), layout.next_head(range));
+        let first = origin.founders.iter().position(|founder| Some(founder.node) == head);
+        origin.founders.rotate_left(first.unwrap_or(0));
+        known.begin_generation(&origin, if layout.is_resuming(range) { mode } else { mode.other() })
+    }
+
+    /// Returns a range that is in this version.
+    pub(crate) fn in_version(
+        &self,
+        range: RangeId,
+        version: u64,
+    ) -> Result<&RangeDescriptor, InvalidChange> {
+        let known = self.get(range).ok_or(InvalidChange::NoSuchRange)?;
+        (known.version == version).then_some(known).ok_or(InvalidChange::Outdated)
     }
 
     /// Returns a range that has this mode and is in this epoch.
     fn in_epoch(
-        &mut self,
+        &self,
         range: RangeId,
         mode: Mode,
         epoch: u64,
-    ) -> Result<&mut RangeDescriptor, InvalidChange> {
-        let descriptor = self.get_mut(range).ok_or(InvalidChange::NoSuchRange)?;
+    ) -> Result<RangeDescriptor, InvalidChange> {
+        let descriptor = self.get(range).ok_or(InvalidChange::NoSuchRange)?;
         if descriptor.mode != mode {
             return Err(InvalidChange::OtherMode);
         }
         if descriptor.epoch != epoch {
             return Err(InvalidChange::Outdated);
         }
-        Ok(descriptor)
+        Ok(descriptor.clone())
     }
 }
 
 impl RangeDescriptor {
-    fn remove(&mut self, node: NodeId) -> Result<&mut Self, InvalidChange> {
+    fn remove(mut self, node: NodeId) -> Result<Self, InvalidChange> {
         let place = self.members.iter().position(|member| member.node == node);
         let place = place.ok_or(InvalidChange::NotAMember)?;
         if !self.may_remove(self.members[place]) {
@@ -247,7 +350,7 @@ impl RangeDescriptor {
         Ok(self)
     }
 
-    fn append(&mut self, replica: PeerAddress) -> Result<&mut Self, InvalidChange> {
+    fn append(mut self, replica: PeerAddress) -> Result<Self, InvalidChange> {
         if self.members.contains(&replica) {
             return Err(InvalidChange::Done);
         }
@@ -263,7 +366,7 @@ impl RangeDescriptor {
         Ok(self)
     }
 
-    fn complete_tail(&mut self) -> Result<&mut Self, InvalidChange> {
+    fn complete_tail(mut self) -> Result<Self, InvalidChange> {
         if !self.is_tail_new {
             return Err(InvalidChange::Done);
         }
@@ -271,7 +374,7 @@ impl RangeDescriptor {
         Ok(self)
     }
 
-    fn settle(&mut self) -> Result<&mut Self, InvalidChange> {
+    fn settle(mut self) -> Result<Self, InvalidChange> {
         if !self.is_moving {
             return Err(InvalidChange::Done);
         }
@@ -280,7 +383,7 @@ impl RangeDescriptor {
         Ok(self)
     }
 
-    fn set_mode(&mut self, mode: Mode) -> Result<&mut Self, InvalidChange> {
+    fn set_mode(mut self, mode: Mode) -> Result<Self, InvalidChange> {
         // The members of a short chain would be the only voters of the Raft group. One of them
         // could go on alone before, but not after.
         if !self.is_in_place() || !self.holds_placement() {
@@ -296,7 +399,7 @@ impl RangeDescriptor {
         Ok(self)
     }
 
-    fn begin_generation(&mut self, origin: &Origin) -> Result<&mut Self, InvalidChange> {
+    fn begin_generation(mut self, origin: &Origin, mode: Mode) -> Result<Self, InvalidChange> {
         if !self.is_switching {
             return Err(InvalidChange::Done);
         }
@@ -304,9 +407,9 @@ impl RangeDescriptor {
         if origin.founders.is_empty() || !has_founders {
             return Err(InvalidChange::NotAMember);
         }
-        let before = Generation::of(self.epoch);
-        let generation = before.next().ok_or(InvalidChange::FixedMode)?;
-        self.mode = generation.mode((before, self.mode));
+        let generation =
+            self.generation_after(self.generation(), mode).ok_or(InvalidChange::FixedMode)?;
+        self.mode = mode;
         self.epoch = generation.first_epoch();
         self.members.clone_from(&origin.founders);
         self.origin = Some(origin.clone());
@@ -319,7 +422,7 @@ impl RangeDescriptor {
         Ok(self)
     }
 
-    fn place(&mut self, placement: &Placement) -> Result<&mut Self, InvalidChange> {
+    fn place(mut self, placement: &Placement) -> Result<Self, InvalidChange> {
         if self.is_switching {
             return Err(InvalidChange::NotNow);
         }
@@ -363,12 +466,33 @@ impl Change {
             | Self::AddNode { .. }
             | Self::RemoveNode { .. }
             | Self::SetZone { .. }
+            | Self::Split { .. }
+            | Self::Merge { .. }
+            | Self::ChangeShard { .. }
+            | Self::SetHead { .. }
+            | Self::SetAutomatic(_)
             | Self::Drain { .. } => true,
             Self::AppendToChain { .. }
             | Self::CompleteTail { .. }
             | Self::BeginGeneration { .. }
             | Self::Recover(_)
+            | Self::SealPlan(_)
+            | Self::Succeed { .. }
+            | Self::CancelPlan(_)
             | Self::Settle { .. } => false,
+        }
+    }
+
+    /// Returns the shards that an administrator's change of the layout names, or `None` for other
+    /// changes.
+    pub fn layout_shards(&self) -> Option<&[ShardId]> {
+        match self {
+            Self::Split { shards, .. } => Some(shards),
+            Self::Merge { shard, .. } | Self::ChangeShard { shard, .. } => {
+                Some(slice::from_ref(shard))
+            }
+            Self::SetHead { .. } | Self::SetAutomatic(_) => Some(&[]),
+            _ => None,
         }
     }
 

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use palisade_wire::{NodeId, NodeProblem, WireError, decode_cold};
 use serde::{Deserialize, Serialize};
 
-use crate::{Change, MapUpdate};
+use crate::{Change, MapUpdate, PlanFailure};
 
 /// A change of the range map, why it is made, and when.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -38,6 +38,8 @@ pub enum Reason {
     StepDone,
     /// The range has fewer replicas than a new one would have.
     FewReplicas,
+    /// A split, a merge or a change of shard can't be completed. From cluster version 20 on.
+    PlanFailed(PlanFailure),
 }
 
 impl Decision {
@@ -66,6 +68,7 @@ impl fmt::Display for Reason {
             Self::Unbalanced => write!(f, "some nodes have more replicas than others"),
             Self::SharedZone => write!(f, "its replicas share a zone"),
             Self::FewReplicas => write!(f, "it has fewer than three replicas"),
+            Self::PlanFailed(failure) => failure.fmt(f),
             Self::StepDone => write!(f, "the previous step is complete"),
         }
     }
@@ -88,7 +91,7 @@ impl fmt::Display for Change {
                 placement.nodes().try_for_each(|node| write!(f, " {node}"))
             }
             Self::SetMode { range, mode, .. } => write!(f, "{range}: changes to {mode} mode"),
-            Self::BeginGeneration { range, .. } => write!(f, "{range}: continues in its new mode"),
+            Self::BeginGeneration { range, .. } => write!(f, "{range}: continues after its seal"),
             Self::AddNode { node, location } => {
                 write!(f, "{node} joins the cluster at {}", location.host)
             }
@@ -99,9 +102,25 @@ impl fmt::Display for Change {
             Self::SetZone { node, zone } => write!(f, "{node} is in zone {zone}"),
             Self::Recover(update) => match &**update {
                 MapUpdate::Range(known) => write!(f, "{}: is recovered", known.range),
+                MapUpdate::Layout(_) | MapUpdate::Whole(_) => write!(f, "the ranges are recovered"),
                 MapUpdate::Node(known) if known.is_removed => write!(f, "{} is lost", known.node),
                 MapUpdate::Node(known) => write!(f, "{} survives", known.node),
             },
+            Self::Split { range, key, .. } => {
+                write!(f, "{range}: splits at \"{}\"", key.escape_ascii())
+            }
+            Self::Merge { ranges: [lower, upper], .. } => {
+                write!(f, "{}: merges with {}", lower.range, upper.range)
+            }
+            Self::ChangeShard { range, shard, .. } => {
+                write!(f, "{range}: moves to shard {}", shard.0)
+            }
+            Self::SetHead { range, head, .. } => write!(f, "{range}: {head} becomes the head"),
+            Self::SetAutomatic(true) => write!(f, "ranges split, merge and move by themselves"),
+            Self::SetAutomatic(false) => write!(f, "automatic splits and merges pause"),
+            Self::SealPlan(plan) => write!(f, "{plan}: is ready to begin"),
+            Self::Succeed { plan, .. } => write!(f, "{plan}: begins"),
+            Self::CancelPlan(plan) => write!(f, "{plan}: does not begin"),
             Self::Settle { range, .. } => write!(f, "{range}: has moved"),
         }
     }

@@ -9,8 +9,6 @@
 //! The map is replicated by a Raft group of its own, range 0. This crate knows nothing of that
 //! replication. The replicas report what they miss and what is done, and [`Repairs`] decides what
 //! to change. [`Balance`] chooses other nodes for replicas.
-//!
-//! Left out so far: splits.
 
 mod balance;
 mod bootstrap;
@@ -18,11 +16,15 @@ mod change;
 mod clock_verdict;
 mod command;
 mod decision;
+mod descriptor;
 mod endpoint;
 mod health;
+mod layout;
+mod layout_changes;
 mod membership;
 mod node;
 mod placement;
+mod plan;
 mod range_map;
 mod recovery;
 mod repair;
@@ -38,11 +40,14 @@ pub use change::{Change, InvalidChange};
 pub use clock_verdict::ClockVerdict;
 pub use command::ControlCommand;
 pub use decision::{Decision, Reason};
+pub use descriptor::RangeDescriptor;
 pub use endpoint::{Endpoint, Host, InvalidAddress};
 pub use health::Health;
+pub use layout::{Layout, LayoutStep, LayoutUpdate, MAX_PLANS};
 pub use node::{NodeDescriptor, NodeLocation};
 pub use placement::Placement;
-pub use range_map::{RangeDescriptor, RangeMap};
+pub use plan::{Plan, PlanFailure, Predecessor, SHADOW_TERM, Successor};
+pub use range_map::RangeMap;
 pub use recovery::{
     Loss, PreparedPart, RECOVERY_PAUSE_US, RangePlan, Recovery, RecoveryError, RecoveryPlan,
     RecoveryRequest, ReplicaSurvey, Survey,

@@ -1,177 +1,27 @@
 //! The map of all ranges.
 
-use std::collections::BTreeSet;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt, ops,
+};
 
 use bytes::Bytes;
-use palisade_wire::{
-    Commit, Generation, MAX_COUNT, Mode, NodeId, Origin, PeerAddress, RangeId, Span, WireError,
-    decode_cold,
-};
-use serde::{Deserialize, Serialize};
+use palisade_wire::{NodeId, RangeId, WireError, decode_cold};
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
-use crate::{
-    NodeDescriptor, NodeLocation, Placement,
-    version::{FIRST_EPOCH, VERSIONS},
-};
-
-/// A range: its keys, its replication mode and its replicas.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RangeDescriptor {
-    /// The id of the range.
-    pub range: RangeId,
-    /// The replication mode.
-    pub mode: Mode,
-    /// Rises by one with every change of this descriptor.
-    pub version: u64,
-    /// Rises by one with every change of a chain's members, and with every [`Placement`] of a Raft
-    /// group. Its high part is the [`Generation`]: a change of the mode begins another one.
-    pub epoch: u64,
-    /// The first key of the range.
-    pub start: Vec<u8>,
-    /// The first key after the range, or `None` for the last range. The control plane's own range
-    /// holds no keys: its end equals its start.
-    pub end: Option<Vec<u8>>,
-    /// The voters of a Raft group, or the members of a chain from head to tail. While a Raft group
-    /// moves, its log has the current voters.
-    pub members: Vec<PeerAddress>,
-    /// Where the replicas should be.
-    pub placement: Placement,
-    /// Replicas of a chain that its placement replaces. Those that were removed may join again
-    /// until the chain has reached its placement, so that it does not run short of copies.
-    pub replaced: Vec<PeerAddress>,
-    /// True until a Raft group has reached its placement. A chain does so member by member.
-    pub is_moving: bool,
-    /// True if the last member of a chain has joined, and may lack committed entries. It is no full
-    /// copy then.
-    pub is_tail_new: bool,
-    /// True until a change of the replication mode has taken effect. The range stops for it.
-    pub is_switching: bool,
-    /// How the present generation began. `None` in the first one.
-    pub origin: Option<Origin>,
-}
-
-impl RangeDescriptor {
-    /// Returns a range of the cluster's first map.
-    pub(crate) fn first(
-        (range, mode): (RangeId, Mode),
-        (start, end): (Vec<u8>, Option<Vec<u8>>),
-        members: Vec<PeerAddress>,
-    ) -> Self {
-        let placement = Placement { replicas: members.clone(), learners: Vec::new() };
-        let (version, epoch) = (FIRST_EPOCH, FIRST_EPOCH);
-        let (is_moving, is_tail_new) = (false, false);
-        let replaced = Vec::new();
-        let (is_switching, origin) = (false, None);
-        Self {
-            range,
-            mode,
-            version,
-            epoch,
-            start,
-            end,
-            members,
-            placement,
-            replaced,
-            is_moving,
-            is_tail_new,
-            is_switching,
-            origin,
-        }
-    }
-
-    /// Returns the generation: how often the range has changed its replication mode.
-    pub fn generation(&self) -> Generation {
-        Generation::of(self.epoch)
-    }
-
-    /// Returns the replication mode that the range has in a generation.
-    pub fn mode_in(&self, generation: Generation) -> Mode {
-        generation.mode((self.generation(), self.mode))
-    }
-
-    /// Returns true if a key belongs to the range.
-    pub fn holds(&self, key: &[u8]) -> bool {
-        *self.start <= *key && self.end.as_ref().is_none_or(|end| *key < **end)
-    }
-
-    /// Returns true if all keys of a commit belong to the range.
-    pub fn holds_all_of(&self, commit: &Commit) -> bool {
-        let mut spans = commit.deleted_spans().iter();
-        let holds_end = |span: &Span| match (&self.end, &span.end) {
-            (Some(end), Some(other)) => other[..] <= end[..],
-            (end, _) => end.is_none(),
-        };
-        // No key lies below `[0]`.
-        let holds_begin = |span: &Span| self.start[..] <= span.begin[..] || self.start[..] == [0];
-        commit.keys().all(|key| self.holds(key))
-            && spans.all(|span| holds_begin(span) && holds_end(span))
-    }
-
-    /// Returns the members that hold all committed entries. Any one of them can continue a chain.
-    pub fn full_copies(&self) -> &[PeerAddress] {
-        &self.members[..self.members.len() - usize::from(self.is_tail_new)]
-    }
-
-    /// Returns true if the range has a replica at this address, or may have one.
-    pub fn is_at(&self, at: PeerAddress) -> bool {
-        self.members.contains(&at) || self.placement.contains(at) || self.replaced.contains(&at)
-    }
-
-    /// Returns true if a replica may become a member of the chain.
-    pub fn may_join(&self, replica: PeerAddress) -> bool {
-        let is_wanted = self.placement.replicas.contains(&replica);
-        (is_wanted || self.replaced.contains(&replica)) && !self.members.contains(&replica)
-    }
-
-    /// Returns a member of a chain that is not needed any more, once all others hold the data.
-    pub fn surplus_member(&self) -> Option<PeerAddress> {
-        let mut members = self.members.iter();
-        let surplus = members.find(|member| !self.placement.replicas.contains(member));
-        surplus.copied().filter(|_| self.mode == Mode::Chain && self.holds_placement())
-    }
-
-    /// Returns true if the range has a replica on a node, or may need it.
-    pub fn is_on(&self, node: NodeId) -> bool {
-        self.is_at(PeerAddress { node, shard: self.members[0].shard })
-    }
-
-    /// Returns true if the range has reached its placement, and does not change its replication
-    /// mode. Some of its replicas may be down.
-    pub fn is_in_place(&self) -> bool {
-        !self.is_switching
-            && !self.is_moving
-            && self.replaced.is_empty()
-            && self.surplus_member().is_none()
-    }
-
-    /// Returns true if enough members are live to copy the range: a majority of Raft's voters, or a
-    /// full copy of a chain.
-    pub fn can_move(&self, is_live: impl Fn(NodeId) -> bool) -> bool {
-        let live = self.full_copies().iter().filter(|member| is_live(member.node)).count();
-        match self.mode {
-            Mode::Raft => 2 * live > self.members.len(),
-            Mode::Chain => live > 0,
-        }
-    }
-
-    /// Returns true if all replicas of the placement are full copies.
-    pub(crate) fn holds_placement(&self) -> bool {
-        let mut wanted = self.placement.replicas.iter();
-        wanted.all(|replica| self.full_copies().contains(replica))
-    }
-
-    /// Returns true if a full copy is left without this member.
-    pub(crate) fn may_remove(&self, member: PeerAddress) -> bool {
-        self.full_copies().iter().any(|other| *other != member)
-    }
-}
+use crate::{Layout, NodeDescriptor, NodeLocation, RangeDescriptor, version::FIRST_EPOCH};
 
 /// All ranges of a cluster, and its nodes.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RangeMap {
-    /// Sorted by range id and by first key. The first is range 0, the control plane's own.
+    /// Sorted by first key, after range 0, the control plane's own.
     ranges: Vec<RangeDescriptor>,
     nodes: Vec<NodeDescriptor>,
+    layout: Layout,
+    /// The first key of each range. Unlike a position, it stays when other ranges split.
+    starts: BTreeMap<RangeId, Vec<u8>>,
+    /// Always `changes_of(&ranges)`.
+    range_changes: u64,
 }
 
 impl RangeMap {
@@ -186,7 +36,40 @@ impl RangeMap {
             location: None,
             registrars: nodes.iter().copied().filter(|other| other != node).collect(),
         };
-        Self { ranges, nodes: nodes.iter().map(first).collect() }
+        Self::of(Layout::first(&ranges), ranges, nodes.iter().map(first).collect())
+    }
+
+    pub(crate) fn of(
+        layout: Layout,
+        ranges: Vec<RangeDescriptor>,
+        nodes: Vec<NodeDescriptor>,
+    ) -> Self {
+        let starts = ranges.iter().map(|known| (known.range, known.start.clone())).collect();
+        Self { range_changes: changes_of(&ranges), ranges, nodes, layout, starts }
+    }
+
+    /// Returns the number of changes in this map. Of two maps of a cluster, the one with more
+    /// changes has one that the other lacks.
+    pub fn version(&self) -> u64 {
+        let of_nodes: u64 = self.nodes.iter().map(|node| node.version - FIRST_EPOCH).sum();
+        (self.range_changes + of_nodes).wrapping_add(self.layout.version_offset)
+    }
+
+    /// Returns the splits and merges in progress, and the settings for them.
+    pub fn layout(&self) -> &Layout {
+        &self.layout
+    }
+
+    pub(crate) fn layout_mut(&mut self) -> &mut Layout {
+        &mut self.layout
+    }
+
+    /// Returns true if a range was replaced by others, or was planned and will never begin. False
+    /// for an id that only later maps know.
+    pub fn is_retired(&self, range: RangeId) -> bool {
+        range < self.layout.next_id()
+            && self.get(range).is_none()
+            && self.layout.plan_of(range).is_none()
     }
 
     /// Returns all nodes.
@@ -211,7 +94,7 @@ impl RangeMap {
         self.nodes.iter_mut().find(|known| known.node == node)
     }
 
-    /// Returns all ranges, the control plane's own first.
+    /// Returns the control plane's own range, and then all others in the order of their keys.
     pub fn ranges(&self) -> &[RangeDescriptor] {
         &self.ranges
     }
@@ -222,19 +105,50 @@ impl RangeMap {
     }
 
     fn index_of(&self, range: RangeId) -> Option<usize> {
-        self.ranges.binary_search_by_key(&range, |descriptor| descriptor.range).ok()
+        // The first map has each range at the position of its id.
+        if self.ranges.get(range.0 as usize).is_some_and(|known| known.range == range) {
+            return Some(range.0 as usize);
+        }
+        self.starts.get(&range).map(|start| self.index_of_key(start))
     }
 
-    pub(crate) fn get_mut(&mut self, range: RangeId) -> Option<&mut RangeDescriptor> {
-        let at = self.index_of(range)?;
-        Some(&mut self.ranges[at])
+    fn index_of_key(&self, key: &[u8]) -> usize {
+        self.ranges[1..].partition_point(|descriptor| *descriptor.start <= *key)
+    }
+
+    fn indexes_of(&self, begin: &[u8], end: Option<&[u8]>) -> ops::Range<usize> {
+        let first = self.index_of_key(begin);
+        let is_within = |it: &RangeDescriptor| end.is_none_or(|end| begin.max(&it.start) < end);
+        first..first + self.ranges[first..].partition_point(is_within)
+    }
+
+    /// Returns the ranges with keys from `begin` on and below `end`, in order.
+    pub fn overlapping(&self, begin: &[u8], end: Option<&[u8]>) -> &[RangeDescriptor] {
+        &self.ranges[self.indexes_of(begin, end)]
+    }
+
+    /// Replaces the descriptor of a range that exists, by one with the same keys.
+    pub(crate) fn put(&mut self, later: &RangeDescriptor) {
+        let at = self.index_of(later.range).expect("the range exists");
+        self.range_changes = self.range_changes + later.version - self.ranges[at].version;
+        self.ranges[at].clone_from(later);
+    }
+
+    /// Replaces neighbouring ranges by others that hold the same keys.
+    pub(crate) fn splice(&mut self, successors: &[RangeDescriptor]) {
+        let (first, last) = (&successors[0], &successors[successors.len() - 1]);
+        let replaced = self.indexes_of(&first.start, last.end.as_deref());
+        self.range_changes += changes_of(successors);
+        self.range_changes -= changes_of(&self.ranges[replaced.clone()]);
+        for retired in self.ranges.splice(replaced, successors.iter().cloned()) {
+            self.starts.remove(&retired.range);
+        }
+        self.starts.extend(successors.iter().map(|known| (known.range, known.start.clone())));
     }
 
     /// Returns the range that holds a key.
     pub fn find(&self, key: &[u8]) -> &RangeDescriptor {
-        let keyed = &self.ranges[1..];
-        let after = keyed.partition_point(|descriptor| *descriptor.start <= *key);
-        &keyed[after - 1]
+        &self.ranges[self.index_of_key(key)]
     }
 
     /// Returns the range with the last keys below `end`, or the last range if `end` is `None`.
@@ -273,74 +187,69 @@ impl RangeMap {
         if distinct.len() < self.nodes.len() {
             return Err(WireError::Invalid("a range map has a node twice"));
         }
-        let rises = self.ranges.windows(2).all(|pair| pair[0].range < pair[1].range);
+        let has_valid_ids = self.starts.len() == self.ranges.len()
+            && self.ranges.iter().all(|known| known.range < self.layout.next_id());
         let [control, keyed @ ..] = &self.ranges[..] else {
             return Err(WireError::Invalid("a range map is empty"));
         };
         let is_control =
             control.range == RangeId::CONTROL && control.end.as_deref() == Some(&control.start[..]);
-        let adjoin = keyed.windows(2).all(|pair| pair[0].end.as_ref() == Some(&pair[1].start));
+        let adjoin = keyed.windows(2).all(|pair| {
+            pair[0].end.as_ref() == Some(&pair[1].start) && pair[0].start < pair[1].start
+        });
         let begins = keyed.first().is_some_and(|first| first.start.is_empty());
         let ends = keyed.last().is_some_and(|last| last.end.is_none());
-        if rises && is_control && adjoin && begins && ends {
-            Ok(())
+        if has_valid_ids && is_control && adjoin && begins && ends {
+            self.layout.check(|range| self.get(range))
         } else {
             Err(WireError::Invalid("the ranges of a map do not cover the keys, each once"))
         }
     }
 }
 
-impl RangeDescriptor {
-    /// Returns true if changes lead from this descriptor to `later`.
-    pub(crate) fn may_become(&self, later: &Self) -> bool {
-        let (before, after) = (self.generation(), later.generation());
-        let is_same =
-            self.start == later.start && self.end == later.end && self.mode_in(after) == later.mode;
-        if before != after {
-            return is_same && before < after;
+/// Version 19 encodes the ranges and the nodes. Once the layout has changed, an empty list stands
+/// in place of the ranges, and they follow the nodes together with the layout.
+impl Serialize for RangeMap {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let Self { ranges, nodes, layout, .. } = self;
+        if layout.number() == 0 {
+            (ranges, nodes).serialize(serializer)
+        } else {
+            (&ranges[..0], nodes, (ranges, layout)).serialize(serializer)
         }
-        if self.mode == Mode::Raft {
-            return is_same && self.epoch <= later.epoch;
-        }
-        // Members are removed anywhere and added at the end. So some of the first members were
-        // kept, in their order, and the others were added.
-        let mut before = self.members.iter();
-        let kept =
-            later.members.iter().take_while(|kept| before.any(|member| member == *kept)).count();
-        let fewest = (self.members.len() - kept + later.members.len() - kept) as u64;
-        let Some(changes) = later.epoch.checked_sub(self.epoch) else { return false };
-        // Beyond the fewest, each member that was added was removed again.
-        is_same
-            && changes >= fewest
-            && (changes - fewest).is_multiple_of(2)
-            && later.version - self.version >= changes
+    }
+}
+
+impl<'de> Deserialize<'de> for RangeMap {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_tuple(3, MapVisitor)
+    }
+}
+
+struct MapVisitor;
+
+impl<'de> de::Visitor<'de> for MapVisitor {
+    type Value = RangeMap;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a range map")
     }
 
-    pub(crate) fn check(&self) -> Result<(), WireError> {
-        let mut distinct = self.members.clone();
-        distinct.sort_unstable();
-        distinct.dedup();
-        if distinct.len() <= usize::from(self.is_tail_new) || distinct.len() < self.members.len() {
-            return Err(WireError::Invalid("a range has no member, or one twice"));
+    fn visit_seq<A: de::SeqAccess<'de>>(self, mut fields: A) -> Result<RangeMap, A::Error> {
+        let lacks = de::Error::missing_field;
+        let ranges: Vec<_> = fields.next_element()?.ok_or_else(|| lacks("ranges"))?;
+        let nodes = fields.next_element()?.ok_or_else(|| lacks("nodes"))?;
+        if !ranges.is_empty() {
+            return Ok(RangeMap::of(Layout::first(&ranges), ranges, nodes));
         }
-        let shard = self.members[0].shard;
-        if self.members.iter().any(|member| member.shard != shard)
-            || !self.placement.is_sound(shard)
-        {
-            return Err(WireError::Invalid(
-                "a range has no placement, or replicas on other shards",
-            ));
-        }
-        let number = Generation::number_of(self.epoch);
-        if !VERSIONS.contains(&self.version) || !(FIRST_EPOCH..=self.version).contains(&number) {
-            return Err(WireError::Invalid("a range has an impossible epoch"));
-        }
-        let is_first = self.generation() == Generation::default();
-        if self.epoch >= MAX_COUNT || is_first != self.origin.is_none() {
-            return Err(WireError::Invalid("a range has an impossible generation"));
-        }
-        Ok(())
+        let (ranges, layout) = fields.next_element()?.ok_or_else(|| lacks("layout"))?;
+        Ok(RangeMap::of(layout, ranges, nodes))
     }
+}
+
+/// Returns how often some ranges have changed. It wraps, because the versions may be unchecked.
+fn changes_of(ranges: &[RangeDescriptor]) -> u64 {
+    ranges.iter().map(|range| range.version.wrapping_sub(FIRST_EPOCH)).fold(0, u64::wrapping_add)
 }
 
 #[cfg(test)]
@@ -349,6 +258,7 @@ mod tests {
 
     use super::*;
     use crate::{Bootstrap, MapUpdate};
+    use palisade_wire::{Mode, PeerAddress};
 
     fn map() -> RangeMap {
         Bootstrap { nodes: (0..3).map(NodeId).collect(), shards: 2, ranges_per_mode: 3, only: None }

@@ -1,18 +1,28 @@
 //! The parts of a range map that have changed, for the shards that lack them.
 
+use std::mem;
+
 use bytes::Bytes;
 use palisade_wire::{WireError, decode_cold};
 use serde::{Deserialize, Serialize};
 
-use crate::{NodeDescriptor, RangeDescriptor, RangeMap, version::FIRST_EPOCH};
+use crate::{
+    LayoutStep, LayoutUpdate, NodeDescriptor, RangeDescriptor, RangeMap, version::FIRST_EPOCH,
+};
 
-/// A range or a node that has changed since the cluster's first map.
+/// A part of the map that has changed since the cluster's first map.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MapUpdate {
     /// A range.
     Range(RangeDescriptor),
     /// A node.
     Node(NodeDescriptor),
+    /// A step of the layout. Only a map that has all earlier steps takes it. From cluster version
+    /// 20 on.
+    Layout(Box<LayoutUpdate>),
+    /// The layout with all ranges, for a map that lacks steps. Its nodes are ignored. From cluster
+    /// version 20 on.
+    Whole(Box<RangeMap>),
 }
 
 impl MapUpdate {
@@ -31,6 +41,8 @@ impl MapUpdate {
         all.iter().try_for_each(|update| match update {
             Self::Range(descriptor) => descriptor.check(),
             Self::Node(descriptor) => descriptor.check(),
+            Self::Layout(update) => update.ranges.iter().try_for_each(RangeDescriptor::check),
+            Self::Whole(map) => map.check(),
         })?;
         Ok(all)
     }
@@ -41,30 +53,54 @@ impl RangeMap {
     pub fn updates(&self) -> Vec<MapUpdate> {
         let ranges = self.ranges().iter().filter(|range| range.version > FIRST_EPOCH);
         let nodes = self.nodes().iter().filter(|node| node.version > FIRST_EPOCH);
-        ranges.cloned().map(MapUpdate::Range).chain(nodes.cloned().map(MapUpdate::Node)).collect()
-    }
-
-    /// Returns the number of changes in this map. Of two maps of a cluster, the one with more
-    /// changes has one that the other lacks.
-    pub fn version(&self) -> u64 {
-        let ranges = self.ranges().iter().map(|range| range.version);
-        let nodes = self.nodes().iter().map(|node| node.version);
-        ranges.chain(nodes).map(|version| version - FIRST_EPOCH).sum()
+        let nodes = nodes.cloned().map(MapUpdate::Node);
+        if self.layout().number() == 0 {
+            return ranges.cloned().map(MapUpdate::Range).chain(nodes).collect();
+        }
+        nodes.chain([MapUpdate::Whole(Box::new(self.clone()))]).collect()
     }
 
     /// Returns true if an update is later than what is known, and changes can lead to it from
     /// there.
     pub fn lacks(&self, update: &MapUpdate) -> bool {
         match update {
-            MapUpdate::Range(later) => self
-                .get(later.range)
-                .is_some_and(|known| known.version < later.version && known.may_become(later)),
+            MapUpdate::Range(later) => self.lacks_range(later),
+            MapUpdate::Layout(update) => self.is_next(update),
+            MapUpdate::Whole(other) => {
+                other.layout().number() > self.layout().number()
+                    || other.ranges().iter().any(|later| self.lacks_range(later))
+            }
             MapUpdate::Node(later) => {
                 let known = self.node(later.node);
                 // Only nodes with a location are added.
                 known.map_or(later.location.is_some(), |known| known.version < later.version)
             }
         }
+    }
+
+    fn lacks_range(&self, later: &RangeDescriptor) -> bool {
+        self.get(later.range)
+            .is_some_and(|known| known.version < later.version && known.may_become(later))
+    }
+
+    /// Returns true if an update is the next step of the layout, and fits this map.
+    fn is_next(&self, update: &LayoutUpdate) -> bool {
+        let layout = self.layout();
+        let fits = match update.step {
+            LayoutStep::Planned(ref plan) => {
+                plan.fits(|range| self.get(range)) && layout.admits(plan)
+            }
+            LayoutStep::Sealing(id) | LayoutStep::Cancelled(id) => layout.plan(id).is_some(),
+            LayoutStep::Succeeded(id) => layout.plan(id).is_some_and(|plan| {
+                let planned = plan.successors.iter().map(|it| (it.range, &it.start, &it.end));
+                planned.eq(update.ranges.iter().map(|it| (it.range, &it.start, &it.end)))
+            }),
+            LayoutStep::Reordering(..)
+            | LayoutStep::Resumed(_)
+            | LayoutStep::Chosen(_)
+            | LayoutStep::Automatic(_) => true,
+        };
+        fits && update.number == layout.number() + 1
     }
 
     /// Replaces a range or a node by one of a later version, even if no changes lead there. Returns
@@ -75,26 +111,55 @@ impl RangeMap {
             self.install(update);
             return is_later;
         };
-        let known = self.get_mut(later.range).filter(|known| {
+        let is_later = self.get(later.range).is_some_and(|known| {
             known.version < later.version
                 && (&known.start, &known.end) == (&later.start, &later.end)
         });
-        known.map(|known| known.clone_from(later)).is_some()
+        if is_later {
+            self.put(later);
+        }
+        is_later
     }
 
-    /// Replaces a range or a node by a later one from another shard. Ignores an update that the map
-    /// does not [lack](Self::lacks).
+    /// Takes in an update from another shard, unless the map does not [lack](Self::lacks) it.
     pub fn install(&mut self, update: &MapUpdate) {
         if !self.lacks(update) {
             return;
         }
-        let known = "the map lacks a later version of it";
         match update {
-            MapUpdate::Range(later) => self.get_mut(later.range).expect(known).clone_from(later),
+            MapUpdate::Range(later) => self.put(later),
+            MapUpdate::Layout(update) => self.install_step(update),
+            MapUpdate::Whole(other) if other.layout().number() > self.layout().number() => {
+                let later = Self::of(
+                    other.layout().clone(),
+                    other.ranges().to_vec(),
+                    self.nodes().to_vec(),
+                );
+                let earlier = mem::replace(self, later);
+                self.install_ranges(earlier.ranges());
+            }
+            MapUpdate::Whole(other) => self.install_ranges(other.ranges()),
             MapUpdate::Node(later) => match self.node_mut(later.node) {
                 Some(known) => known.clone_from(later),
                 None => self.add_node(later.clone()),
             },
+        }
+    }
+
+    pub(crate) fn install_step(&mut self, update: &LayoutUpdate) {
+        self.layout_mut().take(&update.step);
+        self.layout_mut().version_offset = update.version_offset;
+        match update.step {
+            LayoutStep::Succeeded(_) => self.splice(&update.ranges),
+            _ => self.install_ranges(&update.ranges),
+        }
+    }
+
+    fn install_ranges(&mut self, ranges: &[RangeDescriptor]) {
+        for later in ranges {
+            if self.lacks_range(later) {
+                self.put(later);
+            }
         }
     }
 }

@@ -361,7 +361,7 @@ impl Executor {
                 outbound.inspect(|outbound| outbound.end());
             }
             MapUpdate::Node(node) => self.add_peer(node),
-            MapUpdate::Range(_) => {}
+            MapUpdate::Range(_) | MapUpdate::Layout(_) | MapUpdate::Whole(_) => {}
         }
         self.inbox.push(Input::Install(update));
     }

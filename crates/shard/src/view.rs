@@ -2,7 +2,7 @@
 
 use palisade_clock::Timestamp;
 use palisade_replication::Entry;
-use palisade_wire::{Mode, PeerAddress, RangeId, Role};
+use palisade_wire::{Mode, PeerAddress, RangeId, Role, Span};
 
 use crate::replica::Replica;
 
@@ -20,6 +20,17 @@ impl<'a> ReplicaView<'a> {
     /// Returns the range.
     pub fn range(&self) -> RangeId {
         self.replica.descriptor.range
+    }
+
+    /// Returns the keys of the range.
+    pub fn bounds(&self) -> Span {
+        self.replica.descriptor.bounds()
+    }
+
+    /// Returns true in a successor that has not applied all that it inherits. Its entries and its
+    /// digest may differ from those on other nodes.
+    pub fn is_shadow(&self) -> bool {
+        self.replica.is_shadow()
     }
 
     /// Returns the replication mode of the replica.

@@ -129,6 +129,16 @@ pub enum Operation {
         /// Refused with [`Rejection::Restoring`] if a later restore has begun.
         mark: RestoreMark,
     },
+    /// Asks a range for the outcome of a commit that was sent to a retired range with some of its
+    /// keys. [`Rejection::Aborted`] means that the commit never takes effect. From version 20 on.
+    FindOutcome {
+        /// The live range.
+        range: RangeId,
+        /// The id of the commit.
+        txn: TxnId,
+        /// Its expiry.
+        expires_ts: Timestamp,
+    },
     /// Fetches the versions of this shard. From version 20 on.
     Versions,
     /// Begins to raise the cluster version to that of its programs, at the leader of the control
@@ -159,6 +169,7 @@ impl Operation {
             | Self::Rollback { range, .. }
             | Self::KeepLocks { range, .. }
             | Self::MarkRestore { range, .. }
+            | Self::FindOutcome { range, .. }
             | Self::Transfer { range, .. } => Some(*range),
             Self::Scan { scan, .. } => Some(scan.range),
             Self::Prepare { part, .. } => Some(part.range),
@@ -327,6 +338,12 @@ impl Encode for Request {
                 out.put_u32_le(range.0);
                 mark.encode(out);
             }
+            Operation::FindOutcome { range, txn, expires_ts } => {
+                out.put_u8(27);
+                out.put_u32_le(range.0);
+                txn.encode(out);
+                out.put_u64_le(expires_ts.to_bits());
+            }
             Operation::Versions => out.put_u8(14),
             Operation::Finalize => out.put_u8(15),
             Operation::Compact { ticket } => {
@@ -405,6 +422,11 @@ impl Decode for Request {
             },
             14 => Operation::Versions,
             15 => Operation::Finalize,
+            27 => Operation::FindOutcome {
+                range: RangeId(reader.u32()?),
+                txn: TxnId::decode(reader)?,
+                expires_ts: Timestamp::from_bits(reader.u64()?),
+            },
             24 => Operation::Recover(reader.bytes()?),
             25 => Operation::Protect(Protection::decode(reader)?),
             26 => Operation::Compact { ticket: reader.u64()? },

@@ -185,6 +185,11 @@ impl Replica {
         self.applied.state.control()
     }
 
+    /// Returns true in a successor that has not applied all that it inherits.
+    pub(crate) fn is_shadow(&self) -> bool {
+        self.applied.state.is_shadow()
+    }
+
     /// Returns a digest of all applied entries, in order.
     pub(crate) fn digest(&self) -> u32 {
         self.applied.digest

@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use palisade_clock::Timestamp;
 use palisade_storage::{LoadedRows, Miss};
-use palisade_txn::Command;
+use palisade_txn::{Command, Verdict};
 use palisade_wire::{
     CommitProtocol, CommitRequest, LockClaim, Locking, MAX_LIFETIME_US, MAX_PAGE_ROWS, Outcome,
     Participant, PeerAddress, RangeId, ReadKind, Rejection, RestoreMark, Role, ScanRequest, TxnId,
@@ -22,6 +22,7 @@ use crate::{
         messages::SafeTimeMessage,
         range_messages::{Ballot, PrepareRequest, RangeMessage},
     },
+    state::settled,
     turn::{RequestOrigin, Served, Turn},
 };
 
@@ -115,6 +116,24 @@ impl Replica {
         self.distributed().is_some_and(|state| state.prepared.get(request.txn).is_some())
             || self.applied.state.outcome_of(request.txn).is_some()
             || self.leader.as_deref().is_some_and(|leader| leader.is_preparing(request))
+    }
+
+    /// Returns the outcome of a commit that was sent to an ancestor of this range. That outcome
+    /// can't change any more, so the leadership needs no confirmation.
+    pub(crate) fn find_outcome(
+        &mut self,
+        txn: TxnId,
+        expires_ts: Timestamp,
+        turn: &mut Turn<'_>,
+    ) -> Result<Served, Rejection> {
+        self.lead(turn)?;
+        let found = self.applied.state.outcome_of(txn).map(Verdict::Settled).and_then(settled);
+        let may_be_forgotten = expires_ts < self.engine().last_ts();
+        found.map(Served::Done).ok_or(if may_be_forgotten {
+            Rejection::Expired
+        } else {
+            Rejection::Aborted
+        })
     }
 
     /// Releases the locks of a transaction that commits nothing.

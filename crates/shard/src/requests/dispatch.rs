@@ -67,6 +67,9 @@ pub(crate) fn dispatch(
         Operation::Rollback { range, claim } => serving(replicas, range)?.rollback(claim, turn),
         Operation::KeepLocks { range, claim } => serving(replicas, range)?.keep_locks(claim, turn),
         Operation::Transfer { range, to } => serving(replicas, range)?.transfer(to, turn),
+        Operation::FindOutcome { range, txn, expires_ts } => {
+            serving(replicas, range)?.find_outcome(txn, expires_ts, turn)
+        }
         Operation::MarkRestore { range, mark } => {
             serving(replicas, range)?.mark_restore(origin, mark, turn)
         }

@@ -45,7 +45,7 @@ impl ContentSum {
         sum.add_numbers(HEAD, [applied.digest.into(), applied.engine.last_ts().to_bits()]);
         let outcomes = match &applied.state {
             RangeState::Data(data) => {
-                let DataState { outcomes, distributed, restore } = &**data;
+                let DataState { outcomes, distributed, restore, .. } = &**data;
                 let RestoreMark { begun_ts, ended_ts } = restore;
                 sum.add_numbers(RESTORE, [begun_ts.to_bits()]);
                 add_list(&mut sum, ended_ts.map(|ts| [ts.to_bits()]));

@@ -44,7 +44,7 @@ impl StateReader {
         let mut pieces = OutcomePieces::default();
         match &applied.state {
             RangeState::Data(data) => {
-                let DataState { outcomes, distributed, restore } = &**data;
+                let DataState { outcomes, distributed, restore, .. } = &**data;
                 items.extend((*restore != RestoreMark::NONE).then(|| restore_item(*restore)));
                 if !planted.is(TestFault::ForgetPrepared) {
                     items.extend(distributed.prepared.to_pieces().map(|it| item(PREPARED, &it)));

@@ -93,6 +93,11 @@ impl RangeState {
         self.control().map(|control| control.map.updates()).unwrap_or_default()
     }
 
+    /// See [`DataState::is_shadow`].
+    pub(crate) fn is_shadow(&self) -> bool {
+        self.data().is_some_and(|data| data.is_shadow)
+    }
+
     /// Returns the timestamp from which on the rows are whole, or `None` during a restore.
     pub(crate) fn restored_ts(&self) -> Option<Timestamp> {
         self.data().map_or(Some(Timestamp::ZERO), |data| data.restore.ended_ts)

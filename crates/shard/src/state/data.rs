@@ -30,6 +30,8 @@ pub(crate) struct DataState {
     pub(crate) outcomes: OutcomeTable,
     pub(crate) distributed: Distributed,
     pub(crate) restore: RestoreMark,
+    /// True in a successor until it has applied all that it inherits. It serves nothing until then.
+    pub(crate) is_shadow: bool,
 }
 
 impl Default for DataState {
@@ -38,6 +40,7 @@ impl Default for DataState {
             outcomes: OutcomeTable::new(),
             distributed: Distributed::default(),
             restore: RestoreMark::NONE,
+            is_shadow: false,
         }
     }
 }
@@ -57,7 +60,7 @@ impl DataState {
         planted: Planted<TestFault>,
         work: &mut Work,
     ) -> Result<Effect, NotApplied> {
-        let Self { outcomes, distributed, restore } = self;
+        let Self { outcomes, distributed, restore, .. } = self;
         let payload_bytes = payload.len();
         let parts = Parts { engine, outcomes, distributed, oldest_ts, planted };
         let mut command = match Command::from_payload(payload)? {

@@ -1,0 +1,191 @@
+//! The part of the range map that records splits and merges.
+//!
+//! Invariants:
+//! - Each step raises the number by one, and every map takes the steps in that order.
+//! - An id is used once. One below `next_id` that is neither live nor planned is retired.
+//! - A range is in at most one plan.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use palisade_wire::{MAX_COUNT, NodeId, RangeId, WireError};
+use serde::{Deserialize, Serialize};
+
+use crate::{Plan, RangeDescriptor};
+
+/// Limit on the plans in progress in a cluster.
+pub const MAX_PLANS: usize = 256;
+
+/// The plans in progress, and what administrators have decided about splits and merges.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Layout {
+    number: u64,
+    next_id: RangeId,
+    /// Added to the versions of ranges and nodes with wrapping, so that a step counts as one change
+    /// of the map, however many ranges it replaces.
+    pub(crate) version_offset: u64,
+    plans: Vec<Plan>,
+    /// The ranges that continue in their mode after their seal, each with its next head if one was
+    /// chosen.
+    resuming: BTreeMap<RangeId, Option<NodeId>>,
+    /// The bounds that administrators have chosen.
+    chosen_keys: BTreeSet<Vec<u8>>,
+    is_automatic: bool,
+}
+
+/// A change of the layout. Plans are named by their [ids](Plan::id).
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum LayoutStep {
+    /// A plan begins.
+    Planned(Plan),
+    /// The predecessors of a plan are to seal their logs.
+    Sealing(RangeId),
+    /// The successors of a plan replace its predecessors.
+    Succeeded(RangeId),
+    /// A plan has failed.
+    Cancelled(RangeId),
+    /// A chain is to continue with this node as its head.
+    Reordering(RangeId, NodeId),
+    /// A sealed range continues in its mode.
+    Resumed(RangeId),
+    /// An administrator has chosen a key at which a range begins already.
+    Chosen(Vec<u8>),
+    /// Automatic changes are switched on or off.
+    Automatic(bool),
+}
+
+/// A step of the layout, with the ranges that it changes or adds.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LayoutUpdate {
+    /// The number of the layout after the step.
+    pub number: u64,
+    pub(crate) version_offset: u64,
+    /// The step.
+    pub step: LayoutStep,
+    /// The descriptors after the step.
+    pub ranges: Vec<RangeDescriptor>,
+}
+
+impl Layout {
+    /// Returns the layout of a cluster's first ranges.
+    pub(crate) fn first(ranges: &[RangeDescriptor]) -> Self {
+        let highest = ranges.iter().map(|known| known.range.0).max().unwrap_or_default();
+        Self { next_id: RangeId(highest.saturating_add(1)), ..Self::default() }
+    }
+
+    /// Returns the number of steps so far. It is 0 at cluster version 19.
+    pub fn number(&self) -> u64 {
+        self.number
+    }
+
+    /// Returns the lowest id that no range or plan has had.
+    pub fn next_id(&self) -> RangeId {
+        self.next_id
+    }
+
+    /// Returns the plans in progress, the oldest first.
+    pub fn plans(&self) -> &[Plan] {
+        &self.plans
+    }
+
+    /// Returns the plan in which a range is a predecessor or a successor.
+    pub fn plan_of(&self, range: RangeId) -> Option<&Plan> {
+        self.plans.iter().find(|plan| plan.ranges().any(|other| other == range))
+    }
+
+    /// Returns a plan by its id.
+    pub fn plan(&self, id: RangeId) -> Option<&Plan> {
+        self.plans.iter().find(|plan| plan.id() == id)
+    }
+
+    /// Returns true if an administrator has split at a key. No automatic merge crosses it.
+    pub fn is_chosen(&self, key: &[u8]) -> bool {
+        self.chosen_keys.contains(key)
+    }
+
+    /// Returns true if ranges split, merge and change their shards by themselves.
+    pub fn is_automatic(&self) -> bool {
+        self.is_automatic
+    }
+
+    /// Returns true if a range that is switching will keep its replication mode.
+    pub fn is_resuming(&self, range: RangeId) -> bool {
+        self.resuming.contains_key(&range)
+    }
+
+    pub(crate) fn next_head(&self, range: RangeId) -> Option<NodeId> {
+        *self.resuming.get(&range)?
+    }
+
+    /// Returns true if a plan can be the next one.
+    pub(crate) fn admits(&self, plan: &Plan) -> bool {
+        // The last id names the records of a shard.
+        let is_free = |range: RangeId| self.plan_of(range).is_none() && range.0 < u32::MAX;
+        self.plans.len() < MAX_PLANS && plan.id() == self.next_id && plan.ranges().all(is_free)
+    }
+
+    /// Takes the next step. The plan that it names must exist.
+    pub(crate) fn take(&mut self, step: &LayoutStep) {
+        self.number += 1;
+        match *step {
+            LayoutStep::Planned(ref plan) => {
+                self.next_id.0 += plan.successors.len() as u32;
+                self.plans.push(plan.clone());
+            }
+            LayoutStep::Sealing(id) => {
+                let at = self.position(id);
+                self.plans[at].is_sealing = true;
+                self.plans[at]
+                    .predecessors
+                    .iter_mut()
+                    .for_each(|it| it.version = it.version.saturating_add(1));
+            }
+            LayoutStep::Succeeded(id) => {
+                let plan = self.plans.remove(self.position(id));
+                self.update_chosen_keys(&plan);
+            }
+            LayoutStep::Cancelled(id) => {
+                let plan = self.plans.remove(self.position(id));
+                if plan.is_sealing {
+                    self.resuming.extend(plan.predecessors.iter().map(|it| (it.range, None)));
+                }
+            }
+            LayoutStep::Reordering(range, head) => drop(self.resuming.insert(range, Some(head))),
+            LayoutStep::Resumed(range) => drop(self.resuming.remove(&range)),
+            LayoutStep::Chosen(ref key) => drop(self.chosen_keys.insert(key.clone())),
+            LayoutStep::Automatic(is_automatic) => self.is_automatic = is_automatic,
+        }
+    }
+
+    fn position(&self, id: RangeId) -> usize {
+        self.plans.iter().position(|plan| plan.id() == id).expect("the plan exists")
+    }
+
+    /// Remembers the key of a split that was chosen, and forgets the one that a merge has removed.
+    fn update_chosen_keys(&mut self, plan: &Plan) {
+        match &plan.successors[..] {
+            [_, upper] if plan.is_chosen => drop(self.chosen_keys.insert(upper.start.clone())),
+            [only] => {
+                let above =
+                    self.chosen_keys.range(only.start.clone()..).find(|key| **key > only.start);
+                if let Some(key) = above.filter(|key| only.bounds().holds(key)).cloned() {
+                    self.chosen_keys.remove(&key);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Checks a decoded layout against the ranges that `get` returns.
+    pub(crate) fn check<'a>(
+        &self,
+        get: impl Fn(RangeId) -> Option<&'a RangeDescriptor>,
+    ) -> Result<(), WireError> {
+        let mut seen = BTreeSet::new();
+        let mut planned = self.plans.iter().flat_map(Plan::ranges);
+        let is_valid = self.number < MAX_COUNT
+            && self.plans.len() <= MAX_PLANS
+            && planned.all(|range| range < self.next_id && seen.insert(range))
+            && self.plans.iter().all(|plan| plan.fits(&get));
+        is_valid.then_some(()).ok_or(WireError::Invalid("the plans of a map do not fit its ranges"))
+    }
+}

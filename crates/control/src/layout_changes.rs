@@ -1,0 +1,163 @@
+//! The changes of the range map that split and merge ranges. See `docs/design/splits.md`.
+
+use std::collections::BTreeSet;
+
+use palisade_wire::{MAX_KEY_BYTES, Mode, NodeId, RangeId, ShardId};
+
+use crate::{
+    InvalidChange, LayoutStep, LayoutUpdate, MapUpdate, Plan, Predecessor, RangeDescriptor,
+    RangeMap, Successor,
+};
+
+type Applied = Result<MapUpdate, InvalidChange>;
+
+impl RangeMap {
+    /// Returns true if no predecessor of a plan has changed since it was made.
+    pub fn is_current(&self, plan: &Plan) -> bool {
+        plan.predecessors.iter().all(|it| self.in_version(it.range, it.version).is_ok())
+    }
+
+    pub(crate) fn split(
+        &mut self,
+        range: Predecessor,
+        key: &[u8],
+        shards: [ShardId; 2],
+        is_chosen: bool,
+    ) -> Applied {
+        let known = self.in_version(range.range, range.version)?;
+        // No key lies below `[0]`.
+        if !known.holds(key) || key <= &[0][..] || key.len() > MAX_KEY_BYTES {
+            return Err(InvalidChange::InvalidKey);
+        }
+        if known.start != key {
+            let parts = [(known.start.clone(), shards[0]), (key.to_vec(), shards[1])];
+            self.plan(&[range], &parts, is_chosen)
+        } else if is_chosen && !self.layout().is_chosen(key) {
+            self.at_rest(range)?;
+            Ok(self.step(LayoutStep::Chosen(key.to_vec()), Vec::new()))
+        } else {
+            Err(InvalidChange::Done)
+        }
+    }
+
+    pub(crate) fn merge(&mut self, ranges: [Predecessor; 2], shard: ShardId) -> Applied {
+        let (lower, upper) = (self.at_rest(ranges[0])?, self.at_rest(ranges[1])?);
+        let nodes =
+            |it: &RangeDescriptor| it.members.iter().map(|at| at.node).collect::<BTreeSet<_>>();
+        if lower.end.as_ref() != Some(&upper.start) {
+            return Err(InvalidChange::InvalidKey);
+        }
+        if lower.mode != upper.mode {
+            return Err(InvalidChange::OtherMode);
+        }
+        if nodes(lower) != nodes(upper) {
+            return Err(InvalidChange::OtherNodes);
+        }
+        self.plan(&ranges, &[(lower.start.clone(), shard)], false)
+    }
+
+    pub(crate) fn change_shard(&mut self, range: Predecessor, shard: ShardId) -> Applied {
+        let known = self.at_rest(range)?;
+        if known.shard() == shard {
+            return Err(InvalidChange::Done);
+        }
+        self.plan(&[range], &[(known.start.clone(), shard)], false)
+    }
+
+    pub(crate) fn set_head(&mut self, range: Predecessor, head: NodeId) -> Applied {
+        let chain = self.at_rest(range)?;
+        match chain.members.iter().position(|member| member.node == head) {
+            _ if chain.mode != Mode::Chain => Err(InvalidChange::OtherMode),
+            None => Err(InvalidChange::NotAMember),
+            Some(0) => Err(InvalidChange::Done),
+            Some(_) => {
+                Ok(self.step(LayoutStep::Reordering(range.range, head), vec![switching(chain)]))
+            }
+        }
+    }
+
+    /// Records a plan whose successors begin at the keys of `parts`, on their shards.
+    fn plan(
+        &mut self,
+        predecessors: &[Predecessor],
+        parts: &[(Vec<u8>, ShardId)],
+        is_chosen: bool,
+    ) -> Applied {
+        let known = predecessors.iter().map(|it| self.at_rest(*it).cloned());
+        let known: Vec<_> = known.collect::<Result<_, _>>()?;
+        let ends = parts[1..].iter().map(|(start, _)| Some(start.clone()));
+        let ends = ends.chain(known.last().map(|last| last.end.clone()));
+        let ids = (0..).map(|number| RangeId(self.layout().next_id().0.saturating_add(number)));
+        let parts = parts.iter().cloned().zip(ends).zip(ids);
+        let successors =
+            parts.map(|(((start, shard), end), range)| Successor { range, shard, start, end });
+        let (predecessors, successors) = (predecessors.to_vec(), successors.collect());
+        let plan = Plan { predecessors, successors, is_chosen, is_sealing: false };
+        if !self.layout().admits(&plan) {
+            return Err(InvalidChange::NotNow);
+        }
+        Ok(self.step(LayoutStep::Planned(plan), known))
+    }
+
+    pub(crate) fn seal_plan(&mut self, id: RangeId) -> Applied {
+        let (_, predecessors) = self.current_plan(id, false)?;
+        Ok(self.step(LayoutStep::Sealing(id), predecessors.into_iter().map(switching).collect()))
+    }
+
+    pub(crate) fn succeed(&mut self, id: RangeId, seal_index: u64, leader: NodeId) -> Applied {
+        let (plan, predecessors) = self.current_plan(id, true)?;
+        // The second half of a split begins at the next node, which spreads the leaderships.
+        let first = predecessors[0].members.iter().position(|member| member.node == leader);
+        let numbered = plan.successors.iter().zip(first.unwrap_or(0)..);
+        let begun = numbered.map(|(it, first)| it.begun(predecessors[0], first, seal_index));
+        Ok(self.step(LayoutStep::Succeeded(id), begun.collect()))
+    }
+
+    pub(crate) fn cancel_plan(&mut self, id: RangeId) -> Applied {
+        self.layout().plan(id).ok_or(InvalidChange::Done)?;
+        Ok(self.step(LayoutStep::Cancelled(id), Vec::new()))
+    }
+
+    /// Returns a plan that is in a stage, with its predecessors.
+    fn current_plan(
+        &self,
+        id: RangeId,
+        is_sealing: bool,
+    ) -> Result<(&Plan, Vec<&RangeDescriptor>), InvalidChange> {
+        let plan = self.layout().plan(id).filter(|plan| plan.is_sealing == is_sealing);
+        let plan = plan.ok_or(InvalidChange::Done)?;
+        let known = plan.predecessors.iter().map(|it| self.in_version(it.range, it.version));
+        Ok((plan, known.collect::<Result<_, _>>()?))
+    }
+
+    /// Returns a range that can be sealed: it has all replicas, and no change is in progress.
+    fn at_rest(
+        &self,
+        Predecessor { range, version }: Predecessor,
+    ) -> Result<&RangeDescriptor, InvalidChange> {
+        let known = self.in_version(range, version)?;
+        if range == RangeId::CONTROL
+            || known.generation_after(known.generation(), known.mode).is_none()
+        {
+            return Err(InvalidChange::FixedMode);
+        }
+        let is_free = self.layout().plan_of(range).is_none();
+        (is_free && known.is_in_place() && known.holds_placement())
+            .then_some(known)
+            .ok_or(InvalidChange::NotNow)
+    }
+
+    /// Takes a step of the layout, as one change of the map.
+    pub(crate) fn step(&mut self, step: LayoutStep, ranges: Vec<RangeDescriptor>) -> MapUpdate {
+        let (version, number) = (self.version() + 1, self.layout().number() + 1);
+        let mut update = LayoutUpdate { number, version_offset: 0, step, ranges };
+        self.install_step(&update);
+        update.version_offset = version.wrapping_sub(self.version());
+        self.layout_mut().version_offset = update.version_offset;
+        MapUpdate::Layout(Box::new(update))
+    }
+}
+
+fn switching(range: &RangeDescriptor) -> RangeDescriptor {
+    RangeDescriptor { is_switching: true, version: range.version + 1, ..range.clone() }
+}

@@ -1,0 +1,146 @@
+//! A split, a merge or a change of shard that is in progress.
+
+use palisade_wire::{Generation, Mode, Origin, PeerAddress, RangeId, ShardId, Span};
+use serde::{Deserialize, Serialize};
+use thiserror::Error;
+
+use crate::{Placement, RangeDescriptor};
+
+/// The term of all entries in the log of a shadow.
+pub const SHADOW_TERM: u64 = 1;
+
+/// Replaces one or two ranges by others with the same keys, on the same nodes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Plan {
+    /// The ranges that retire, in the order of their keys.
+    pub predecessors: Vec<Predecessor>,
+    /// The ranges that replace them, in the order of their keys. Their ids are consecutive.
+    pub successors: Vec<Successor>,
+    /// True if an administrator has chosen the key between the successors.
+    pub is_chosen: bool,
+    /// True once the predecessors are to seal their logs.
+    pub is_sealing: bool,
+}
+
+/// A range that is to retire.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Predecessor {
+    /// The id of the range.
+    pub range: RangeId,
+    /// The plan fails if the range gets another version.
+    pub version: u64,
+}
+
+/// A range that is to begin.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Successor {
+    /// The id of the range, above those of all earlier ranges.
+    pub range: RangeId,
+    /// The number of the shards that hold it.
+    pub shard: ShardId,
+    /// Its first key.
+    pub start: Vec<u8>,
+    /// The first key after it, or `None` for the last range.
+    pub end: Option<Vec<u8>>,
+}
+
+/// Why a plan is cancelled. Each is retryable.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
+pub enum PlanFailure {
+    /// A predecessor has moved, lost a member or changed its mode.
+    #[error("its predecessor has changed meanwhile")]
+    Outdated,
+    /// A replica has not reported in time.
+    #[error("a replica is down or slow")]
+    Late,
+    /// A node has restarted, or its replica has received a snapshot.
+    #[error("a replica has restarted or lagged")]
+    Interrupted,
+    /// A replica can't read or write the data.
+    #[error("a replica has damaged data or lacks disk space")]
+    Storage,
+    /// The writes that wait for a shadow take too much memory.
+    #[error("writes arrive faster than the data is copied")]
+    Overloaded,
+    /// A predecessor was sealed with an undecided transaction.
+    #[error("a transaction over several ranges has not ended in time")]
+    Undecided,
+}
+
+impl Plan {
+    /// Returns the id of the first successor, which names the plan.
+    pub fn id(&self) -> RangeId {
+        self.successors[0].range
+    }
+
+    /// Returns the ids of the predecessors, and then those of the successors.
+    pub fn ranges(&self) -> impl Iterator<Item = RangeId> {
+        let successors = self.successors.iter().map(|it| it.range);
+        self.predecessors.iter().map(|it| it.range).chain(successors)
+    }
+
+    /// Returns true if the predecessors exist, and the successors are new and hold the same keys.
+    pub(crate) fn fits<'a>(&self, get: impl Fn(RangeId) -> Option<&'a RangeDescriptor>) -> bool {
+        let known: Option<Vec<_>> = self.predecessors.iter().map(|it| get(it.range)).collect();
+        let known = known.unwrap_or_default();
+        let before = joined(known.iter().map(|it| (&it.start[..], it.end.as_deref())));
+        let after = joined(self.successors.iter().map(|it| (&it.start[..], it.end.as_deref())));
+        let follows =
+            |one: &Successor, next: &Successor| one.range.0.checked_add(1) == Some(next.range.0);
+        before.is_some()
+            && before == after
+            && self.ranges().count() <= 3
+            && self.successors.is_sorted_by(follows)
+            && self.successors.iter().all(|it| get(it.range).is_none())
+    }
+}
+
+type Bounds<'a> = (&'a [u8], Option<&'a [u8]>);
+
+/// Returns the span that adjoining spans form. `None` if one is empty, or if they do not adjoin.
+fn joined<'a>(spans: impl Iterator<Item = Bounds<'a>>) -> Option<Bounds<'a>> {
+    let mut spans = spans.peekable();
+    let (first, _) = *spans.peek()?;
+    spans.try_fold((first, Some(first)), |(_, reached), (start, end)| {
+        (reached == Some(start) && end.is_none_or(|end| start < end)).then_some((first, end))
+    })
+}
+
+impl Successor {
+    /// Returns the keys of the range.
+    pub fn bounds(&self) -> Span {
+        Span { begin: self.start.clone().into(), end: self.end.clone().map(Into::into) }
+    }
+
+    /// Returns the range as it begins after the seal at `seal_index` of its shadows. It has the
+    /// mode and the nodes of `predecessor`, whose member with the number `first` leads it first.
+    pub(crate) fn begun(
+        &self,
+        predecessor: &RangeDescriptor,
+        first: usize,
+        seal_index: u64,
+    ) -> RangeDescriptor {
+        let on_shard = |all: &[PeerAddress]| -> Vec<_> {
+            all.iter().map(|at| PeerAddress { shard: self.shard, ..*at }).collect()
+        };
+        let RangeDescriptor { mode, version, ref members, ref placement, .. } = *predecessor;
+        let mut founders = on_shard(members);
+        founders.rotate_left(first % members.len());
+        let shadow = RangeDescriptor::of_shadow(self.range, &self.bounds(), founders[0]);
+        let generation = shadow.generation_after(Generation::default(), mode);
+        RangeDescriptor {
+            mode,
+            // Versions show which recovery a range has been through.
+            version: version + 1,
+            epoch: generation.expect("there are thousands").first_epoch(),
+            members: founders.clone(),
+            placement: Placement {
+                replicas: on_shard(&placement.replicas),
+                learners: on_shard(&placement.learners),
+            },
+            is_moving: mode == Mode::Raft && !placement.learners.is_empty(),
+            origin: Some(Origin { index: seal_index, term: SHADOW_TERM, founders }),
+            ..shadow
+        }
+    }
+}
