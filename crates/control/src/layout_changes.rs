@@ -161,3 +161,117 @@ impl RangeMap {
 fn switching(range: &RangeDescriptor) -> RangeDescriptor {
     RangeDescriptor { is_switching: true, version: range.version + 1, ..range.clone() }
 }
+
+#[cfg(test)]
+mod tests {
+    use palisade_wire::Origin;
+
+    use super::*;
+    use crate::{Bootstrap, Change};
+
+    fn first_map() -> RangeMap {
+        let nodes = (0..3).map(NodeId).collect();
+        Bootstrap { nodes, shards: 2, ranges_per_mode: 2, only: Some(Mode::Chain) }.range_map()
+    }
+
+    fn split(map: &RangeMap, key: &[u8]) -> Change {
+        let RangeDescriptor { range, version, .. } = *map.find(key);
+        Change::Split {
+            range,
+            version,
+            key: key.to_vec(),
+            shards: [ShardId(0), ShardId(1)],
+            is_chosen: true,
+        }
+    }
+
+    fn merge(map: &RangeMap, key: &[u8]) -> Change {
+        let both = [map.find_before(Some(key)), map.find(key)];
+        Change::Merge {
+            ranges: both.map(|it| Predecessor { range: it.range, version: it.version }),
+            shard: ShardId(0),
+        }
+    }
+
+    fn resume(known: &RangeDescriptor) -> Change {
+        let origin = Origin { index: 9, term: known.epoch, founders: known.members.clone() };
+        Change::BeginGeneration { range: known.range, epoch: known.epoch, origin }
+    }
+
+    fn succeed(plan: RangeId) -> Change {
+        Change::Succeed { plan, seal_index: 9, leader: NodeId(1) }
+    }
+
+    fn complete(map: &mut RangeMap, change: fn(&RangeMap, &[u8]) -> Change, key: &[u8]) {
+        let plan = map.layout().next_id();
+        for change in [change(map, key), Change::SealPlan(plan), succeed(plan)] {
+            map.apply(&change).unwrap();
+        }
+    }
+
+    #[test]
+    fn split_and_merge_retire_their_ranges() {
+        let mut map = first_map();
+        let first = map.find(b"user/5").clone();
+        complete(&mut map, split, b"user/5");
+        let halves = map.overlapping(&first.start, first.end.as_deref());
+        let heads: Vec<_> =
+            halves.iter().map(|it| format!("{} {}", it.range, it.members[0])).collect();
+        assert_eq!(heads, ["r5 n1.0", "r6 n2.1"]);
+        assert!(map.is_retired(first.range) && map.layout().is_chosen(b"user/5"));
+        complete(&mut map, merge, b"user/5");
+        assert_eq!(map.get(RangeId(7)).unwrap().bounds(), first.bounds());
+        assert!(!map.layout().is_chosen(b"user/5") && !map.is_retired(RangeId(8)));
+    }
+
+    #[test]
+    fn cancelled_plan_never_succeeds_and_its_range_keeps_its_mode() {
+        let (mut map, plan) = (first_map(), RangeId(5));
+        map.apply(&split(&map, b"user/5")).unwrap();
+        assert_eq!(map.apply(&split(&map, b"user/6")), Err(InvalidChange::NotNow));
+        assert_eq!(map.apply(&succeed(plan)), Err(InvalidChange::Done));
+        map.apply(&Change::SealPlan(plan)).unwrap();
+        assert_eq!(map.apply(&resume(map.find(b"user/5"))), Err(InvalidChange::NotNow));
+        map.apply(&Change::CancelPlan(plan)).unwrap();
+        assert_eq!(map.apply(&succeed(plan)), Err(InvalidChange::Done));
+        map.apply(&resume(map.find(b"user/5"))).unwrap();
+        let resumed = map.find(b"user/5");
+        assert!(resumed.is_in_place() && resumed.mode == Mode::Chain && map.is_retired(plan));
+    }
+
+    #[test]
+    fn maps_stay_valid_and_converge_in_any_order_of_updates() {
+        let mut random = fastrand::Rng::with_seed(1);
+        let (mut map, mut in_order, mut at_random) = (first_map(), first_map(), first_map());
+        let mut updates = Vec::new();
+        while updates.len() < 600 {
+            let key = [8 * random.u8(1..32)];
+            let known @ &RangeDescriptor { range, version, mode, .. } = map.find(&key);
+            let plan = map.layout().plan_of(range).map_or(range, Plan::id);
+            let change = match random.u8(..9) {
+                0 => split(&map, &key),
+                1 => merge(&map, &key),
+                2 => Change::SetMode { range, version, mode: mode.other() },
+                3 => Change::SetHead { range, version, head: NodeId(0) },
+                4 => Change::CancelPlan(plan),
+                5 => Change::SealPlan(plan),
+                6 => succeed(plan),
+                _ => resume(known),
+            };
+            let Ok(update) = map.apply(&change) else { continue };
+            in_order.install(&update);
+            updates.push(update);
+            assert_eq!((map.version(), &map), (updates.len() as u64, &in_order));
+            let before = at_random.version();
+            at_random
+                .install(&updates[random.usize(updates.len().saturating_sub(3)..updates.len())]);
+            assert!((before..=map.version()).contains(&at_random.version()));
+            assert_eq!(RangeMap::from_bytes(&at_random.to_bytes()).unwrap(), at_random);
+            if random.u8(..8) == 0 {
+                map.updates().iter().for_each(|update| at_random.install(update));
+                assert_eq!(at_random, map);
+            }
+        }
+        assert!(map.ranges().len() > first_map().ranges().len());
+    }
+}

@@ -25,6 +25,7 @@ mod membership;
 mod node;
 mod placement;
 mod plan;
+mod plan_progress;
 mod range_map;
 mod recovery;
 mod repair;
@@ -47,6 +48,7 @@ pub use layout::{Layout, LayoutStep, LayoutUpdate, MAX_PLANS};
 pub use node::{NodeDescriptor, NodeLocation};
 pub use placement::Placement;
 pub use plan::{Plan, PlanFailure, Predecessor, SHADOW_TERM, Successor};
+pub use plan_progress::{FeedProgress, PlanProgress};
 pub use range_map::RangeMap;
 pub use recovery::{
     Loss, PreparedPart, RECOVERY_PAUSE_US, RangePlan, Recovery, RecoveryError, RecoveryPlan,

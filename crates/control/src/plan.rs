@@ -6,8 +6,9 @@ use thiserror::Error;
 
 use crate::{Placement, RangeDescriptor};
 
-/// The term of all entries in the log of a shadow.
-pub const SHADOW_TERM: u64 = 1;
+/// The term of a shadow's seal. Its earlier entries differ from node to node, so their term is the
+/// number of the node.
+pub const SHADOW_TERM: u64 = 1 << 16;
 
 /// Replaces one or two ranges by others with the same keys, on the same nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

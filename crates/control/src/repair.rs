@@ -16,7 +16,7 @@ use palisade_wire::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::{Change, RangeDescriptor, RangeMap, Reason};
+use crate::{Change, FeedProgress, RangeDescriptor, RangeMap, Reason};
 
 /// How long reports of missing members are gathered, in microseconds. One network round trip is
 /// added. Heartbeats of different members cease at different times.
@@ -91,6 +91,8 @@ pub enum Finding {
     IsPlaced,
     /// The log of the range is sealed, and another mode can continue it so.
     IsSealed(Origin),
+    /// The replica feeds the successors of the plan with this id. From cluster version 20 on.
+    Feeds(RangeId, FeedProgress),
 }
 
 /// The ranges that are to be changed, as the leader of the control plane's range knows them.
@@ -154,7 +156,10 @@ impl Repairs {
         let valid_us = REPORT_VALID_US + 2 * self.round_trip_us;
         self.ranges.retain(|range, reports| {
             reports.findings.retain(|_, (at_us, _)| *at_us + valid_us > now_us);
+            // Such a plan succeeds or is cancelled first.
+            let is_sealing = ranges.layout().plan_of(*range).is_some_and(|plan| plan.is_sealing);
             if now_us >= reports.wait_until_us
+                && !is_sealing
                 && let Some(known) = ranges.get(*range).filter(|known| known.epoch == reports.epoch)
                 && let Some(change) = reports.next_change(known)
             {

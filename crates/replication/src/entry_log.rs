@@ -85,6 +85,12 @@ impl EntryLog {
         }
     }
 
+    /// Lets a log without any write begin after `base`, which is durable with the next write.
+    pub(crate) fn begin_after(&mut self, base: (u64, u64)) {
+        assert!(self.last_index() == 0 && self.pending.is_empty(), "{}: has a log", self.name);
+        (self.base, self.entries) = (base, Sequence::starting_at(base.0 + 1));
+    }
+
     /// Takes the log, and leaves an empty one.
     pub(crate) fn take(&mut self) -> Self {
         let empty = Self::new(self.name, (0, 0), Vec::new());

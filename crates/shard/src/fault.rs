@@ -113,6 +113,18 @@ pub enum TestFault {
     SurveyOnlyCommitted,
     /// A restart forgets which nodes were removed.
     ForgetFence,
+    /// A shadow does not receive the last write of each commit.
+    ShadowMissesWrite,
+    /// Successors do not inherit the outcomes of commits.
+    SucceedWithoutOutcomes,
+    /// A range retires although it has prepared transactions.
+    RetirePrepared,
+    /// A range retires although participants may lack its decisions.
+    RetireDecided,
+    /// A shadow acknowledges its seal before that is durable.
+    UnsyncedShadow,
+    /// A restart forgets which replicas have retired.
+    ReviveRetired,
     /// A replication protocol breaks one of its rules.
     Protocol(ProtocolFault),
     /// The storage engine breaks one of its rules.

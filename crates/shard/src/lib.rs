@@ -23,6 +23,7 @@ mod metrics;
 mod outbox;
 mod protections;
 mod protocol;
+mod recorded_bounds;
 mod recovery;
 mod replay;
 mod replica;
@@ -57,6 +58,7 @@ pub use palisade_storage::{
     TableWrite,
 };
 pub use protocol::{
+    feed_messages::{FeedItem, FeedMessage},
     messages::{Hello, PeerBody, PeerMessage, SafeTimeMessage, SnapshotMessage, StateSum, SumOf},
     range_messages::{Ballot, PrepareRequest, Promise, RangeEnvelope, RangeMessage, Vote},
 };

@@ -3,7 +3,7 @@
 use palisade_control::{RangeDescriptor, RangeMap};
 use palisade_replication::{Departure, Entry, RecoveredGroup};
 use palisade_storage::Disk;
-use palisade_wire::RangeId;
+use palisade_wire::{Generation, RangeId};
 
 use crate::{
     ShardError,
@@ -11,7 +11,7 @@ use crate::{
     group::{Group, GroupSetup},
     replica::{CheckpointSchedule, Replica, Start, last_proposed_ts},
     snapshot::{record_bytes, restore},
-    state::{Applied, Built},
+    state::{Applied, Built, RangeState},
 };
 
 /// A replica that is to be created.
@@ -26,6 +26,8 @@ pub(crate) struct Recovery<'a> {
     pub(crate) departure: Option<Departure>,
     /// True if the replica may have been there when the cluster was created.
     pub(crate) is_first: bool,
+    /// True if the first map lacks the range.
+    pub(crate) is_successor: bool,
 }
 
 impl Recovery<'_> {
@@ -41,15 +43,19 @@ impl Recovery<'_> {
         random: &mut fastrand::Rng,
         now_us: u64,
     ) -> Result<Box<Replica>, ShardError> {
-        let Self { descriptor, ranges, recovered, departure, is_first } = self;
+        let Self { descriptor, ranges, recovered, departure, is_first, is_successor } = self;
         let mut recovered = recovered.unwrap_or_default();
         let is_control = descriptor.range == RangeId::CONTROL;
         let of_engine = config.of_engine(descriptor.range);
         let snapshot_bytes = recovered.snapshot.as_ref().map_or(0, record_bytes);
-        let built = match &mut recovered.snapshot {
+        let mut built = match &mut recovered.snapshot {
             Some(snapshot) => restore(descriptor.range, snapshot, disk)?,
             None => Built::initial(descriptor.range, ranges, &of_engine),
         };
+        if let RangeState::Data(data) = &mut built.state {
+            let generation = descriptor.generation().max(recovered.generation());
+            data.is_shadow |= is_successor && generation == Generation::default();
+        }
         let mut logged_ts = built.last_ts;
         if !is_control {
             logged_ts = logged_ts.max(last_proposed_ts(recovered.entries.iter()));
@@ -68,6 +74,7 @@ impl Recovery<'_> {
             first_stream,
             first_token,
             logged_ts,
+            is_successor,
         };
         Ok(Box::new(Replica::new(start, config)))
     }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use palisade_control::Shape;
 use palisade_replication::{Append, Entry, EntryKind, RecoveredGroup, RecoveredSnapshot};
 use palisade_wal::{Record, RecordKind};
-use palisade_wire::{RangeId, WireError};
+use palisade_wire::{RangeId, Span, WireError};
 use thiserror::Error;
 
 use crate::{
@@ -15,6 +15,7 @@ use crate::{
         admission::{Admission, ShardRecord},
         lineage::RecordedMarks,
     },
+    recorded_bounds::take_bounds,
 };
 
 /// The group number of the shard's own records.
@@ -24,6 +25,7 @@ pub(crate) const SHARD_RECORD: RangeId = RangeId(u32::MAX);
 #[derive(Debug, Default)]
 pub struct Replayed {
     groups: BTreeMap<RangeId, ReplayedGroup>,
+    bounds: BTreeMap<RangeId, Span>,
     shard: Option<ShardRecord>,
 }
 
@@ -51,6 +53,8 @@ struct Missing {
 #[derive(Debug, Default)]
 pub struct Recovered {
     pub(crate) groups: BTreeMap<RangeId, RecoveredGroup>,
+    /// The keys of the groups that the cluster's first map lacks.
+    pub(crate) bounds: BTreeMap<RangeId, Span>,
     pub(crate) shard: Option<ShardRecord>,
 }
 
@@ -106,7 +110,7 @@ impl Replayed {
     /// Adds the next record of the log.
     pub fn visit(&mut self, record: Record<'_>) {
         let range = RangeId(record.group);
-        let payload = Bytes::copy_from_slice(record.payload);
+        let mut payload = Bytes::copy_from_slice(record.payload);
         if range == SHARD_RECORD && record.kind == RecordKind::State {
             self.shard = Some(ShardRecord { session: record.term, payload, later_writes: 0 });
             return;
@@ -121,6 +125,7 @@ impl Replayed {
             RecordKind::Members => EntryKind::Members,
             RecordKind::GroupSeal => EntryKind::Seal,
             RecordKind::State => {
+                self.bounds.extend(take_bounds(&mut payload).map(|bounds| (range, bounds)));
                 group.recovered.state = Some((term, payload));
                 return;
             }
@@ -134,6 +139,7 @@ impl Replayed {
             }
             RecordKind::Removal => {
                 self.groups.remove(&range);
+                self.bounds.remove(&range);
                 return;
             }
             RecordKind::Seal => return,
@@ -174,7 +180,7 @@ impl Replayed {
             }
             recovered.groups.insert(range, group.recovered);
         }
-        recovered.shard = self.shard;
+        (recovered.bounds, recovered.shard) = (self.bounds, self.shard);
         Ok(recovered)
     }
 

@@ -371,17 +371,25 @@ impl Replicas {
                 continue;
             }
             record_departure(range, replica.group.departure());
-            let replica = self.replicas.remove(&range).expect("it was looked at just now");
-            for ranges in [&mut self.touched, &mut self.active, &mut self.unfinished] {
-                ranges.remove(&range);
-            }
-            self.state.replace(replica.counted_bytes, 0);
-            self.memory.replace(replica.counted_memory, MemoryUse::default());
-            self.removals.push(range);
-            replica.close(disk, &mut self.dropped);
+            self.remove(range, disk);
         }
         // At least one step, or an overloaded shard would never free the memory.
         while self.dropped.drop_some(work) && work.is_left() {}
+    }
+
+    /// Drops a replica at once, with the effects that it has not passed on. Returns its departure.
+    pub(crate) fn remove(&mut self, range: RangeId, disk: &mut Disk) -> Option<Departure> {
+        let replica = self.replicas.remove(&range)?;
+        let departure = replica.group.departure();
+        for ranges in [&mut self.touched, &mut self.active, &mut self.unfinished] {
+            ranges.remove(&range);
+        }
+        self.state.replace(replica.counted_bytes, 0);
+        self.memory.replace(replica.counted_memory, MemoryUse::default());
+        self.removals.push(range);
+        replica.close(disk, &mut self.dropped);
+        self.leaderships = None;
+        Some(departure)
     }
 
     /// Frees the log of the replicas that were dropped. The record with their departures must be

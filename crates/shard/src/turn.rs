@@ -7,10 +7,11 @@ use palisade_control::{Decision, MapUpdate};
 use palisade_replication::{Append, Context, InvalidMessage, Peers};
 use palisade_storage::{Disk, TableRead, TableWrite};
 use palisade_wire::{
-    ClusterVersion, Commit, Outcome, PeerAddress, RangeId, Rejection, Request, Response,
+    ClusterVersion, Commit, Outcome, PeerAddress, RangeId, Rejection, Request, Response, ShardId,
 };
 
 use crate::{
+    FeedMessage,
     config::{DamagedTable, StopError, UnreadableEntry},
     metrics::{Metrics, RejectionStorm, SlowRequest},
     protocol::{
@@ -201,6 +202,24 @@ impl<'a> Turn<'a> {
         message: RangeMessage,
     ) {
         self.effects.addressed.push(Addressed { from_range, to_range, tries, message });
+    }
+
+    /// Sends a message of a feed to the replica of a range on a shard of this node.
+    pub(crate) fn send_feed(
+        &mut self,
+        (from_range, from): (RangeId, PeerAddress),
+        (to_range, shard): (RangeId, ShardId),
+        message: FeedMessage,
+    ) {
+        let (to, message) = (PeerAddress { shard, ..from }, RangeMessage::Feed(message));
+        self.effects.relays.push(RangeEnvelope {
+            from,
+            from_range,
+            to,
+            to_range,
+            redirects: 0,
+            message,
+        });
     }
 
     /// Counts a message that was ignored because no correct peer sends it, and reports it.

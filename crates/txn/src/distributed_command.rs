@@ -61,6 +61,15 @@ pub enum Command {
     Forget(Vec<TxnId>),
     /// Begins or ends a restore of the range.
     MarkRestore(RestoreMark),
+    /// Applies writes of a predecessor to a range that has not begun. From cluster version 20 on.
+    InheritWrites {
+        /// The timestamp of the writes. It may be below that of earlier entries.
+        commit_ts: Timestamp,
+        /// The writes, without conditions.
+        writes: Commit,
+    },
+    /// The same for outcomes: see [`OutcomeTable::inherit`](crate::OutcomeTable::inherit).
+    InheritOutcomes(Vec<Bytes>),
 }
 
 /// The part of a transaction in one of its ranges.
@@ -114,6 +123,8 @@ const RESOLVE: u8 = 3;
 const FORGET: u8 = 4;
 const PREVENT: u8 = 5;
 const MARK_RESTORE: u8 = 6;
+const INHERIT_WRITES: u8 = 16;
+const INHERIT_OUTCOMES: u8 = 17;
 
 fn put_ranges(out: &mut BytesMut, ranges: &[RangeId]) {
     out.put_u8(u8::try_from(ranges.len()).expect("participants are few"));
@@ -145,6 +156,7 @@ impl Command {
                 64 + 4 * prepare.participants.len() + reads + encoded_bytes(&prepare.writes)
             }
             Self::Decide(decide) => encoded_bytes(&decide.request.commit),
+            Self::InheritWrites { writes, .. } => encoded_bytes(writes),
             _ => 0,
         };
         let mut out = BytesMut::with_capacity(64 + bytes);
@@ -190,6 +202,15 @@ impl Command {
                 begin(&mut out, FORGET, Timestamp::ZERO);
                 out.put_u16_le(count(txns.len()));
                 txns.iter().for_each(|txn| txn.encode(&mut out));
+            }
+            Self::InheritWrites { commit_ts, writes } => {
+                begin(&mut out, INHERIT_WRITES, *commit_ts);
+                writes.encode(&mut out);
+            }
+            Self::InheritOutcomes(pieces) => {
+                begin(&mut out, INHERIT_OUTCOMES, Timestamp::ZERO);
+                out.put_u16_le(count(pieces.len()));
+                pieces.iter().for_each(|piece| piece.encode(&mut out));
             }
             Self::MarkRestore(mark) => {
                 begin(&mut out, MARK_RESTORE, Timestamp::ZERO);
@@ -272,6 +293,20 @@ impl Command {
                 let count = reader.u16()?;
                 let txns = (0..count).map(|_| TxnId::decode(&mut reader)).collect::<Result<_, _>>();
                 Self::Forget(txns?)
+            }
+            INHERIT_WRITES => match Commit::decode(&mut reader)? {
+                // Spans that were cut at long bounds may exceed the limits of a commit.
+                writes if !writes.depends_on_state() => {
+                    Self::InheritWrites { commit_ts: ts, writes }
+                }
+                _ => return Err(WireError::Invalid("inherited writes have conditions")),
+            },
+            INHERIT_OUTCOMES => {
+                has_no_ts = true;
+                let count = reader.u16()?;
+                Self::InheritOutcomes(
+                    (0..count).map(|_| reader.payload()).collect::<Result<_, _>>()?,
+                )
             }
             MARK_RESTORE => {
                 has_no_ts = true;

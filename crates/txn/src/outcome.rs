@@ -269,39 +269,40 @@ impl OutcomeTable {
     /// [`WireError`] if the piece is cut short or too long, if its outcomes are not sorted, or if
     /// the table has the session already. Not retryable.
     pub fn restore(&mut self, piece: Bytes) -> Result<(), WireError> {
-        let outcomes = piece.len().saturating_sub(HEAD_BYTES) / OUTCOME_BYTES;
-        let mut reader = Reader::new(piece);
-        let id = SessionId(reader.u64()?);
-        let settled_below = reader.u64()?;
-        let expires_ts = Timestamp::from_bits(reader.u64()?);
-        let queued_ts = Timestamp::from_bits(reader.u64()?);
-        let outcome = |_| {
-            let (sequence, fingerprint) = (reader.u64()?, reader.u32()?);
-            let (condition, ts) = (reader.u16()?, Timestamp::from_bits(reader.u64()?));
-            let settled = match condition {
-                COMMITTED => Settled::Committed(ts),
-                ABORTED if ts == Timestamp::ZERO => Settled::Aborted,
-                ABORTED => {
-                    return Err(WireError::Invalid("an aborted transaction has a timestamp"));
-                }
-                condition => Settled::Failed { condition, as_of_ts: ts },
-            };
-            Ok(Remembered { sequence, fingerprint, settled })
-        };
-        let outcomes = (0..outcomes).map(outcome).collect::<Result<VecDeque<_>, WireError>>()?;
-        reader.finish()?;
+        let (id, session) = SessionOutcomes::from_piece(piece)?;
         if self.sessions.get(id).is_some() {
             return Err(WireError::Invalid("a snapshot has a session twice"));
         }
-        let sequences = outcomes.iter().map(|outcome| outcome.sequence);
-        if !sequences.is_sorted_by(|one, next| one < next) {
-            return Err(WireError::Invalid("the outcomes of a session are not sorted"));
-        }
-        self.entries += 1 + outcomes.len();
-        self.queue.insert((queued_ts, id));
-        let session = SessionOutcomes { settled_below, outcomes, expires_ts, queued_ts };
-        self.sessions.insert(id, session);
+        self.insert(id, session);
         Ok(())
+    }
+
+    /// Adds the session in a piece of a predecessor's table. If another predecessor has the session
+    /// too, the result has the outcomes of both, and does not depend on their order.
+    ///
+    /// # Errors
+    ///
+    /// [`WireError`] if the piece is not from [`OutcomeTable::to_pieces`]. Not retryable.
+    pub fn inherit(&mut self, piece: Bytes) -> Result<(), WireError> {
+        let (id, mut session) = SessionOutcomes::from_piece(piece)?;
+        if let Some(known) = self.sessions.get(id) {
+            self.entries -= 1 + known.outcomes.len();
+            self.queue.remove(&(known.queued_ts, id));
+            session.unite(known);
+        }
+        self.insert(id, session);
+        Ok(())
+    }
+
+    /// Returns true if the session in a piece fits a table together with another such piece.
+    pub fn can_unite(piece: &[u8]) -> bool {
+        piece.len() <= HEAD_BYTES + MAX_OUTCOMES / 2 * OUTCOME_BYTES
+    }
+
+    fn insert(&mut self, id: SessionId, session: SessionOutcomes) {
+        self.entries += 1 + session.outcomes.len();
+        self.queue.insert((session.queued_ts, id));
+        self.sessions.insert(id, session);
     }
 }
 
@@ -343,6 +344,51 @@ impl Iterator for OutcomePieces {
 }
 
 impl SessionOutcomes {
+    fn from_piece(piece: Bytes) -> Result<(SessionId, Self), WireError> {
+        let outcomes = piece.len().saturating_sub(HEAD_BYTES) / OUTCOME_BYTES;
+        let mut reader = Reader::new(piece);
+        let id = SessionId(reader.u64()?);
+        let settled_below = reader.u64()?;
+        let expires_ts = Timestamp::from_bits(reader.u64()?);
+        let queued_ts = Timestamp::from_bits(reader.u64()?);
+        let outcome = |_| {
+            let (sequence, fingerprint) = (reader.u64()?, reader.u32()?);
+            let (condition, ts) = (reader.u16()?, Timestamp::from_bits(reader.u64()?));
+            let settled = match condition {
+                COMMITTED => Settled::Committed(ts),
+                ABORTED if ts == Timestamp::ZERO => Settled::Aborted,
+                ABORTED => {
+                    return Err(WireError::Invalid("an aborted transaction has a timestamp"));
+                }
+                condition => Settled::Failed { condition, as_of_ts: ts },
+            };
+            Ok(Remembered { sequence, fingerprint, settled })
+        };
+        let outcomes = (0..outcomes).map(outcome).collect::<Result<VecDeque<_>, WireError>>()?;
+        reader.finish()?;
+        let sequences = outcomes.iter().map(|outcome| outcome.sequence);
+        if !sequences.is_sorted_by(|one, next| one < next) {
+            return Err(WireError::Invalid("the outcomes of a session are not sorted"));
+        }
+        Ok((id, Self { settled_below, outcomes, expires_ts, queued_ts }))
+    }
+
+    fn unite(&mut self, other: &Self) {
+        self.settled_below = self.settled_below.min(other.settled_below);
+        self.expires_ts = self.expires_ts.max(other.expires_ts);
+        self.queued_ts = self.queued_ts.min(other.queued_ts);
+        // A participant records an abort for a late copy of a transaction that has committed.
+        let rank = |settled| match settled {
+            Settled::Committed(commit_ts) => (0, commit_ts, 0),
+            Settled::Failed { condition, as_of_ts } => (1, as_of_ts, condition),
+            Settled::Aborted => (2, Timestamp::ZERO, 0),
+        };
+        let mut all: Vec<_> = self.outcomes.iter().chain(&other.outcomes).copied().collect();
+        all.sort_by_key(|it| (it.sequence, rank(it.settled), it.fingerprint));
+        all.dedup_by_key(|it| it.sequence);
+        self.outcomes = all.into();
+    }
+
     fn to_piece(&self, id: SessionId) -> Bytes {
         let mut out = BytesMut::new();
         out.put_u64_le(id.0);

@@ -53,6 +53,7 @@ pub const VERSIONS: &[VersionInfo] = &[
             "`clock.source = \"cluster\"` lets the cluster keep its own time",
             "`palisade node add` takes host names",
             "the log removes the files that it no longer needs",
+            "ranges split, merge and change their shards",
         ],
     },
 ];

@@ -167,7 +167,8 @@ impl Chain {
     ) {
         let (previous_index, previous_term) = previous;
         if self.log.term_at(previous_index) != Some(previous_term) {
-            if previous_index < self.log.first_index() {
+            // Committed entries differ only before the group began, where each node has its own.
+            if previous_index < self.log.first_index().max(self.commit_index) {
                 effects.lagging.push(to);
             }
             return;

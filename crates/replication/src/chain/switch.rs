@@ -21,7 +21,7 @@ pub(super) fn first_membership(
 
 impl Chain {
     /// Returns index and term of the seal of the present generation, if the log holds it.
-    pub(super) fn seal_at(&self) -> Option<(u64, u64)> {
+    pub fn seal_at(&self) -> Option<(u64, u64)> {
         let generation = Generation::of(self.membership.epoch);
         self.log.seal().filter(|(_, term)| Generation::of(*term) == generation)
     }

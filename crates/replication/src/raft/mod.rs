@@ -22,7 +22,7 @@
 //! - `lease`: reads under a lease or after a round, and a leader that has lost its majority;
 //! - `change`: learners, and voters by joint consensus;
 //! - `switch`: the end and the beginning of a generation, if the group changes its replication
-//!   mode.
+//!   mode; `shadow`: the log of a successor before its group begins.
 //!
 //! An idle replica runs no timers. [`Peers`](crate::Peers) detects, for all groups at once, whether
 //! the shards of a leader or of followers are live, so an idle group gets no ticks and sends
@@ -37,6 +37,7 @@ mod message;
 mod progress;
 mod removal;
 mod replicate;
+mod shadow;
 mod state;
 mod switch;
 mod timing;

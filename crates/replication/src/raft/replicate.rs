@@ -183,8 +183,13 @@ impl Raft {
         let of_this_term = self.log.term_at(index) == Some(self.term)
             || self.planted.is(ProtocolFault::CommitByCounting);
         if index > self.commit_index && of_this_term {
+            let before = self.commit_index;
             self.commit_to(index, effects);
             self.settle_members(cx, effects);
+            if self.commit_index > before && self.seal_at().is_some() {
+                // No further entry carries the commit index, and a split waits for the followers.
+                self.send_to_all(EvenEmpty::Unsettled, cx, effects);
+            }
         }
         self.release_reads(effects);
     }

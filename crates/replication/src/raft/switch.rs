@@ -34,7 +34,7 @@ impl Raft {
     }
 
     /// Returns index and term of the seal of the present generation, if the log holds it.
-    pub(super) fn seal_at(&self) -> Option<(u64, u64)> {
+    pub fn seal_at(&self) -> Option<(u64, u64)> {
         self.log.seal().filter(|(_, term)| self.is_current(*term))
     }
 

@@ -32,7 +32,7 @@ use palisade_control::{MapUpdate, NodeDescriptor, Shape};
 use palisade_replication::{Append, Departure};
 use palisade_wire::{
     Admission as Stage, ClusterVersion, Decode, Encode, NodeId, PeerAddress, RangeId, Reader,
-    ShardId, WireError, decode_exact,
+    ShardId, WireError,
 };
 
 use crate::cluster::{
@@ -65,6 +65,9 @@ pub(crate) struct Admission {
     /// The [`Departure`] of each replica that was dropped here, and whether the range has a later
     /// replica.
     departures: BTreeMap<RangeId, (Departure, bool)>,
+    /// The number of a layout in which all ranges are retired whose departures were forgotten. No
+    /// replica may be created from an earlier one.
+    layout_floor: u64,
     /// The nodes that register this shard's incarnation. `None` until a node that joins the running
     /// cluster has learned them.
     registrars: Option<Vec<NodeId>>,
@@ -126,6 +129,7 @@ impl Admission {
             registry: BTreeMap::new(),
             registered_at: BTreeSet::new(),
             departures: BTreeMap::new(),
+            layout_floor: 0,
             registrars,
             is_registered: false,
             trust_empty_log,
@@ -191,6 +195,9 @@ impl Admission {
         self.version.encode_last(&mut payload);
         if self.version >= ClusterVersion::RECORDED_VERSIONS {
             self.lineage.record(shard_appends + 1, &mut payload);
+            if self.layout_floor > 0 {
+                payload.put_u64_le(self.layout_floor);
+            }
             self.marks_written.get_or_insert(shard_appends + 1);
         }
         Some(Append::State { term: self.session, payload: payload.freeze() })
@@ -239,7 +246,12 @@ impl Admission {
         if rest.is_empty() {
             return Ok(None);
         }
-        let mut marks: RecordedMarks = decode_exact(rest)?;
+        let mut reader = Reader::new(rest);
+        let mut marks = RecordedMarks::decode(&mut reader)?;
+        if reader.remaining() > 0 {
+            self.layout_floor = reader.u64()?;
+        }
+        reader.finish()?;
         if let Some(last) = marks.starts.back_mut() {
             last.writes = last.writes.saturating_add(record.later_writes);
         }
@@ -269,6 +281,21 @@ impl Admission {
     pub(crate) fn left(&mut self, range: RangeId, departure: Departure) {
         self.departures.insert(range, (departure, false));
         self.written = None;
+    }
+
+    /// Returns the number of the earliest layout from which replicas may be created.
+    pub(crate) fn layout_floor(&self) -> u64 {
+        self.layout_floor
+    }
+
+    /// Records that a replica has retired in a layout.
+    pub(crate) fn raise_layout_floor(&mut self, number: u64) {
+        self.layout_floor = self.layout_floor.max(number);
+    }
+
+    /// Leaves the departure of a retired range out of later records.
+    pub(crate) fn forget_departure(&mut self, range: RangeId) {
+        self.departures.remove(&range);
     }
 
     /// Records that a range has a replica again. Returns what an earlier one has left.

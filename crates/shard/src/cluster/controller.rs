@@ -3,9 +3,11 @@
 
 use std::collections::VecDeque;
 
-use palisade_control::{Balance, Change, Decision, RangeReport, Repairs, ShardReport};
+use palisade_control::{
+    Balance, Change, Decision, Finding, PlanProgress, RangeReport, Reason, Repairs, ShardReport,
+};
 use palisade_replication::InvalidMessage;
-use palisade_wire::{PeerAddress, RangeId, Rejection};
+use palisade_wire::{ClusterVersion, PeerAddress, RangeId, Rejection};
 
 use super::Cluster;
 use crate::{
@@ -35,6 +37,8 @@ pub(crate) struct Controller {
     rebuild_after_us: u64,
     /// Reports of replicas, if this shard leads the control plane's range.
     repairs: Repairs,
+    /// The same for splits and merges.
+    plans: PlanProgress,
     /// What is known of nodes that are lost, if this shard leads the control plane's range.
     balance: Balance,
     /// The latest changes of the range map, if this shard has a replica of the control plane's
@@ -50,6 +54,7 @@ impl Controller {
             me: config.at,
             rebuild_after_us: config.rebuild_after_us,
             repairs: Repairs::new(config.round_trip_us),
+            plans: PlanProgress::new(config.round_trip_us),
             balance: Balance::default(),
             decisions: VecDeque::new(),
             next_report: (0, 0),
@@ -109,7 +114,13 @@ impl Controller {
             ranges.retain(|report| !is_missing || !report.blames());
             lost.retain(|node| !is_missing || *node == from.node);
             for report in ranges {
-                self.repairs.report(from, report, turn.now.monotonic_us);
+                let now_us = turn.now.monotonic_us;
+                match report.finding {
+                    Finding::Feeds(plan, progress) => {
+                        self.plans.report(plan, (report.range, from.node), progress, now_us)
+                    }
+                    _ => self.repairs.report(from, report, now_us),
+                }
             }
             lost.into_iter().for_each(|node| self.repairs.report_lost(node, turn.now.monotonic_us));
         }
@@ -141,12 +152,23 @@ impl Controller {
         let patience_us = self.rebuild_after_us;
         let mut changes = self.balance.next_changes(ranges, is_live, patience_us, now_us);
         changes.extend(self.repairs.next_changes(ranges, now_us));
-        for (change, reason) in changes {
-            let decision = Decision { change, reason, proposed_us };
-            // A change that is refused now is proposed again.
-            let control = replicas.touch(RangeId::CONTROL).expect("it is led here");
-            let _ = control.group.propose(decision.to_bytes(), turn.context());
+        propose(changes, proposed_us, replicas, turn);
+    }
+
+    /// Proposes the next steps of splits and merges, if the control plane's range is led here.
+    pub(crate) fn advance_plans(
+        &mut self,
+        cluster: &Cluster,
+        replicas: &mut Replicas,
+        proposed_us: u64,
+        turn: &Turn<'_>,
+    ) {
+        if !replicas.sequences(RangeId::CONTROL) {
+            return self.plans.clear();
         }
+        let is_live = |node| !turn.peers.is_silent(node);
+        let changes = self.plans.next_changes(cluster.ranges(), is_live, turn.now.monotonic_us);
+        propose(changes, proposed_us, replicas, turn);
     }
 
     /// Remembers the changes of the range map that were applied in this turn. Only the leader
@@ -169,6 +191,20 @@ impl Controller {
     }
 }
 
+fn propose(
+    changes: Vec<(Change, Reason)>,
+    proposed_us: u64,
+    replicas: &mut Replicas,
+    turn: &Turn<'_>,
+) {
+    for (change, reason) in changes {
+        let decision = Decision { change, reason, proposed_us };
+        // A change that is refused now is proposed again.
+        let control = replicas.touch(RangeId::CONTROL).expect("it is led here");
+        let _ = control.group.propose(decision.to_bytes(), turn.context());
+    }
+}
+
 /// Decodes an administrator's change of the range map, and checks that it may be proposed.
 pub(crate) fn check_change(
     change: &[u8],
@@ -179,6 +215,15 @@ pub(crate) fn check_change(
     let change = Change::from_bytes(change).map_err(|_| Rejection::InvalidChange)?;
     if !change.is_for_administrators() {
         return Err(Rejection::InvalidChange);
+    }
+    if let Some(shards) = change.layout_shards() {
+        // An embedded database has no shape, and keeps its first ranges.
+        let shape = cluster.admission().shape();
+        let has_shards =
+            shape.is_some_and(|shape| shards.iter().all(|it| it.0 < shape.bootstrap.shards));
+        if !has_shards || cluster.versions().cluster < ClusterVersion::RECORDED_VERSIONS {
+            return Err(Rejection::InvalidChange);
+        }
     }
     if let Change::AddNode { location, .. } = &change {
         if replicas.sequences(RangeId::CONTROL) && !may_add_nodes(config, cluster) {

@@ -31,6 +31,12 @@ impl Courier {
         self.sequencers.insert(range, from);
     }
 
+    /// Forgets a range that has retired.
+    pub(super) fn forget(&mut self, range: RangeId) {
+        self.sequencers.remove(&range);
+        self.searches.remove(&range);
+    }
+
     /// Returns the shard that probably sequences the writes of a range, or after `tries` without an
     /// answer another one that may know it.
     pub(super) fn sequencer_of(

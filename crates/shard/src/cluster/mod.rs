@@ -52,6 +52,10 @@ pub(crate) struct Cluster {
     ranges: RangeMap,
     /// The cached [`RangeMap::version`] of `ranges`, which every heartbeat carries.
     ranges_version: u64,
+    /// The lowest id that the cluster's first map lacks.
+    first_successor: RangeId,
+    /// The ranges that have retired in this turn.
+    retired: Vec<RangeId>,
     admission: Admission,
     /// True from the first tick after the admission on.
     was_admitted: bool,
@@ -111,6 +115,8 @@ impl Cluster {
         }
         Ok(Self {
             me: config.at,
+            first_successor: ranges.layout().next_id(),
+            retired: Vec::new(),
             ranges_version: ranges.version(),
             ranges,
             upgrade: Upgrade::new(admission.version()),
@@ -258,7 +264,7 @@ impl Cluster {
         self.admission.lineage_mut().group_write_durable(written);
     }
 
-    /// Sends the messages that replicas have addressed to ranges.
+    /// Sends the messages that replicas have addressed to ranges, and answers for retired ranges.
     pub(crate) fn address_messages(
         &mut self,
         config: &ShardConfig,
@@ -268,7 +274,23 @@ impl Cluster {
     ) {
         for addressed in mem::take(&mut effects.addressed) {
             let Addressed { from_range, to_range, tries, message } = addressed;
-            let Some(range) = self.ranges.get(to_range) else { continue };
+            let Some(range) = self.ranges.get(to_range) else {
+                if self.ranges.is_retired(to_range)
+                    && let Some(message) = message.answer_of_retired()
+                {
+                    let (from, to, (from_range, to_range)) =
+                        (self.me, self.me, (to_range, from_range));
+                    effects.relays.push(RangeEnvelope {
+                        from,
+                        from_range,
+                        to,
+                        to_range,
+                        redirects: 0,
+                        message,
+                    });
+                }
+                continue;
+            };
             if let Some(to) = self.courier.sequencer_of(range, tries, config, &self.peers, replicas)
             {
                 let from = self.me;
@@ -305,10 +327,11 @@ impl Cluster {
     ) -> Option<RangeEnvelope> {
         let RangeEnvelope { from, from_range, to_range, redirects, .. } = envelope;
         let replica = replicas.get(to_range)?;
-        if !self.admission.is_admitted() || self.ranges.get(from_range).is_none() {
+        let is_live = self.ranges.get(from_range).is_some();
+        if !self.admission.is_admitted() || !is_live && !self.ranges.is_retired(from_range) {
             return None;
         }
-        if !matches!(envelope.message, RangeMessage::Reports(_)) {
+        if is_live && !matches!(envelope.message, RangeMessage::Reports(_)) {
             self.courier.record_sequencer(from_range, from);
         }
         if !replica.group.orders_writes() {

@@ -5,14 +5,16 @@
 //! same address could vote twice in a term, or for a candidate that lacks entries which the earlier
 //! replica has confirmed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use palisade_base::Work;
 use palisade_clock::Now;
-use palisade_control::{MapUpdate, NodeDescriptor, RangeDescriptor};
-use palisade_replication::{Context, RecoveredGroup, raft};
+use palisade_control::{LayoutStep, MapUpdate, NodeDescriptor, Plan, RangeDescriptor, RangeMap};
+use palisade_replication::{Context, Departure, RecoveredGroup, raft};
 use palisade_storage::Disk;
-use palisade_wire::{ClusterVersion, Generation, Mode, NodeId, PeerAddress, RangeId};
+use palisade_wire::{
+    ClusterVersion, Generation, Mode, NodeId, PeerAddress, RangeId, ShardId, Span,
+};
 
 use super::Cluster;
 use crate::{
@@ -28,13 +30,19 @@ impl Cluster {
     pub(crate) fn recover_replicas(
         &self,
         mut groups: BTreeMap<RangeId, RecoveredGroup>,
+        bounds: &BTreeMap<RangeId, Span>,
         config: &ShardConfig,
         disk: &mut Disk,
         random: &mut fastrand::Rng,
         now: Now,
     ) -> Result<Replicas, ShardError> {
         let (mut replicas, mut removals, ranges) = (BTreeMap::new(), Vec::new(), &self.ranges);
-        for descriptor in ranges.ranges() {
+        let successors = bounds.range(self.first_successor..);
+        let successors: Vec<_> = successors
+            .map(|(range, bounds)| RangeDescriptor::of_shadow(*range, bounds, self.me))
+            .collect();
+        for descriptor in ranges.ranges().iter().chain(&successors) {
+            let is_successor = descriptor.range >= self.first_successor;
             let recovered = groups.remove(&descriptor.range);
             let departure = match self.admission.departure(descriptor.range) {
                 Some((_, false)) => {
@@ -45,9 +53,11 @@ impl Cluster {
                 departure => departure.map(|(departure, _)| departure),
             };
             // Replicas that were added later have written something. Others are created on request.
-            let is_first = departure.is_none() && descriptor.members.contains(&config.at);
+            let is_first =
+                !is_successor && departure.is_none() && descriptor.members.contains(&config.at);
             if is_first || recovered.is_some() {
-                let recovery = Recovery { descriptor, ranges, recovered, departure, is_first };
+                let recovery =
+                    Recovery { descriptor, ranges, recovered, departure, is_first, is_successor };
                 let (of_replicas, now_us) = (config.of_replicas(), now.monotonic_us);
                 let replica = recovery.replica(of_replicas, disk, random, now_us)?;
                 replicas.insert(descriptor.range, replica);
@@ -63,6 +73,97 @@ impl Cluster {
         if matches!(update, MapUpdate::Node(_)) {
             self.apply_node_changes(config);
         }
+    }
+
+    /// Returns the ranges whose replicas an update may concern. Call it before it is installed.
+    pub(crate) fn concerned_by(
+        &self,
+        update: &MapUpdate,
+        replicas: &Replicas,
+    ) -> BTreeSet<RangeId> {
+        let ids =
+            |ranges: &[RangeDescriptor]| -> Vec<_> { ranges.iter().map(|it| it.range).collect() };
+        let all = |map: &RangeMap| -> BTreeSet<_> {
+            let planned = map.layout().plans().iter().flat_map(Plan::ranges);
+            let here = replicas.ranges().chain(self.admission.departures().map(|(range, _)| range));
+            planned.chain(here).chain(ids(map.ranges())).chain(ids(self.ranges.ranges())).collect()
+        };
+        match update {
+            // The replica may lag behind the map.
+            MapUpdate::Range(later) if self.ranges.get(later.range) == Some(later) => {
+                [later.range].into()
+            }
+            _ if !self.ranges.lacks(update) => BTreeSet::new(),
+            MapUpdate::Node(_) => BTreeSet::new(),
+            MapUpdate::Range(later) => [later.range].into(),
+            MapUpdate::Whole(map) => all(map),
+            MapUpdate::Layout(update) => {
+                let plan = match &update.step {
+                    LayoutStep::Planned(plan) => Some(plan),
+                    LayoutStep::Succeeded(id) | LayoutStep::Cancelled(id) => {
+                        self.ranges.layout().plan(*id)
+                    }
+                    _ => None,
+                };
+                // No replica was created before the floor.
+                let at_floor =
+                    (update.number == self.admission.layout_floor()).then(|| all(&self.ranges));
+                let planned = plan.into_iter().flat_map(Plan::ranges);
+                planned.chain(ids(&update.ranges)).chain(at_floor.unwrap_or_default()).collect()
+            }
+        }
+    }
+
+    /// Returns false while the map of a restarted shard has ranges whose replicas have retired here.
+    /// An empty replica of such a range could help an old leader to a majority.
+    fn knows_retirements(&self) -> bool {
+        self.ranges.layout().number() >= self.admission.layout_floor()
+    }
+
+    /// Returns the plan of a range if it can still succeed, and this node has a part in it.
+    pub(crate) fn local_plan(&self, range: RangeId) -> Option<&Plan> {
+        let plan =
+            self.ranges.layout().plan_of(range).filter(|plan| self.ranges.is_current(plan))?;
+        let members = &self.ranges.get(plan.predecessors[0].range)?.members;
+        (self.knows_retirements() && members.iter().any(|at| at.node == self.me.node))
+            .then_some(plan)
+    }
+
+    /// Returns the descriptor and the predecessors of a planned range that needs a shadow here.
+    pub(crate) fn wanted_shadow(
+        &self,
+        range: RangeId,
+        replicas: &Replicas,
+    ) -> Option<(RangeDescriptor, Vec<(RangeId, ShardId)>)> {
+        // After a restart, the range may have begun long ago, and may have moved away.
+        let is_new = !replicas.contains(range) && self.admission.departure(range).is_none();
+        let plan = self.local_plan(range).filter(|_| is_new)?;
+        let successor =
+            plan.successors.iter().find(|it| (it.range, it.shard) == (range, self.me.shard))?;
+        let predecessors = plan.predecessors.iter().filter_map(|it| self.ranges.get(it.range));
+        let descriptor = RangeDescriptor::of_shadow(range, &successor.bounds(), self.me);
+        Some((descriptor, predecessors.map(|it| (it.range, it.shard())).collect()))
+    }
+
+    /// Records that a range has retired. `departure` is that of its replica here, if it had one.
+    pub(crate) fn retire(&mut self, range: RangeId, departure: Option<Departure>) {
+        self.courier.forget(range);
+        if self.planted.is(TestFault::ReviveRetired) {
+            return;
+        }
+        if let Some(departure) = departure {
+            self.admission.left(range, departure);
+        }
+        if self.admission.departure(range).is_some() {
+            self.admission.raise_layout_floor(self.ranges.layout().number());
+            // A start creates the replicas of the first map, unless they have departed.
+            self.retired.extend((range >= self.first_successor).then_some(range));
+        }
+    }
+
+    /// Forgets the departures of retired ranges. Call it once their removals are written.
+    pub(crate) fn forget_retired(&mut self) {
+        self.retired.drain(..).for_each(|range| self.admission.forget_departure(range));
     }
 
     /// Applies the node list of the range map: connects to added nodes and forgets removed ones.
@@ -105,7 +206,7 @@ impl Cluster {
         if exists && !is_placed {
             replicas.mark_leaving(descriptor.range);
         }
-        !exists && is_placed && self.may_begin(descriptor)
+        !exists && is_placed && self.knows_retirements() && self.may_begin(descriptor)
     }
 
     /// Returns true if a chain may have an empty replica here. After a start, the changes of the
@@ -127,7 +228,10 @@ impl Cluster {
         replicas: &Replicas,
     ) -> Option<RangeDescriptor> {
         let asked = matches!(body, raft::Body::Append { .. });
-        if !asked || replicas.contains(range) {
+        if !asked
+            || replicas.contains(range)
+            || range != RangeId::CONTROL && !self.knows_retirements()
+        {
             return None;
         }
         let left_in = self.admission.departure(range).map_or(0, |(departure, _)| departure.term);
@@ -156,13 +260,23 @@ impl Cluster {
         let shape = self.admission.shape().filter(|_| range == RangeId::CONTROL);
         let first = shape.map(|shape| shape.bootstrap.range_map());
         let ranges = first.as_ref().unwrap_or(&self.ranges);
-        let recovery = Recovery { descriptor, ranges, recovered: None, departure, is_first: false };
+        let recovery = Recovery {
+            descriptor,
+            ranges,
+            recovered: None,
+            departure,
+            is_first: false,
+            is_successor: range >= self.first_successor,
+        };
         let (config, now_us) = (config.of_replicas(), now.monotonic_us);
         let replica = recovery.replica(config, disk, random, now_us);
         let mut replica = replica.expect("nothing recovered, nothing to misread");
         // Without its epoch, a member of a chain would begin in the first one after a restart.
         let cx = Context { now_us: now.monotonic_us, peers: &self.peers };
-        replica.group.write_state(cx);
+        // A shadow writes nothing before its first checkpoint: it could not release the log.
+        if !replica.is_shadow() {
+            replica.group.write_state(cx);
+        }
         replica
     }
 

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use palisade_control::RangeDescriptor;
 use palisade_replication::{
-    Context, Effects, GroupLog, Members, Protocol, RecoveredGroup, Refusal,
+    Context, Effects, Entry, EntryKind, GroupLog, Members, Protocol, RecoveredGroup, Refusal,
     chain::{self, Chain},
     raft::{self, Raft},
 };
@@ -26,13 +26,40 @@ impl Group {
         matches!(self, Self::Raft(running) if running.protocol.is_halted())
     }
 
+    /// Returns the seal of the present generation, if the log holds it.
+    pub(crate) fn held_seal(&self) -> Option<&Entry> {
+        let (index, _) = either!(self, running => running.protocol.seal_at())?;
+        self.entry(index)
+    }
+
+    /// Lets the log of a shadow begin after an index.
+    pub(crate) fn begin_after(&mut self, index: u64, term: u64) {
+        self.of_shadow().protocol.begin_after(index, term);
+    }
+
+    /// Appends an entry of a kind and a term to the log of a shadow.
+    pub(crate) fn append_alone(
+        &mut self,
+        entry: (EntryKind, u64),
+        payload: Bytes,
+        cx: Context<'_>,
+    ) {
+        let Running { protocol, effects } = self.of_shadow();
+        protocol.append_alone(entry, payload, cx, effects);
+    }
+
+    fn of_shadow(&mut self) -> &mut Running<Raft> {
+        let Self::Raft(running) = self else { unreachable!("a shadow is a Raft replica") };
+        running
+    }
+
     /// Ends the log in the present mode.
     pub(crate) fn seal(&mut self, payload: Bytes, cx: Context<'_>) -> Result<(), Refusal> {
         either!(self, running => running.protocol.seal(payload, cx, &mut running.effects))
     }
 
     /// Returns how the next generation can begin, if the log is sealed and this replica knows that.
-    pub(super) fn next_origin(&self, cx: Context<'_>) -> Option<Origin> {
+    pub(crate) fn next_origin(&self, cx: Context<'_>) -> Option<Origin> {
         match self {
             Self::Raft(running) => running.protocol.next_origin(cx),
             Self::Chain(running) => running.protocol.next_origin(),

@@ -1,4 +1,5 @@
 //! The messages between shards and between ranges, and their encodings.
 
+pub(crate) mod feed_messages;
 pub(crate) mod messages;
 pub(crate) mod range_messages;

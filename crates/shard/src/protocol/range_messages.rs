@@ -30,6 +30,8 @@ use palisade_wire::{
     Decode, Encode, Participant, PeerAddress, RangeId, Reader, Rejection, TxnId, WireError,
 };
 
+use super::feed_messages::FeedMessage;
+
 /// A message from one range to another.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RangeEnvelope {
@@ -95,6 +97,8 @@ pub enum RangeMessage {
     /// To the control plane's range: what a shard has found out about its ranges, as encoded by
     /// [`ShardReport::to_bytes`](palisade_control::ShardReport::to_bytes).
     Reports(Bytes),
+    /// Between a predecessor and a shadow on the same node. It has no encoding.
+    Feed(FeedMessage),
 }
 
 /// Identifies a count of votes. Of two for one transaction, the later one is greater.
@@ -156,6 +160,28 @@ impl Vote {
 }
 
 impl RangeMessage {
+    /// Returns the answer of a retired range. It had no prepared transaction and no decision that a
+    /// participant lacked, and it never orders another entry.
+    pub(crate) fn answer_of_retired(&self) -> Option<Self> {
+        match *self {
+            Self::Prepare(ref request) => Some(Self::Vote(Vote::new(
+                request.txn,
+                request.expires_ts,
+                Err(Rejection::WrongRange),
+            ))),
+            Self::Prevent { txn, expires_ts } => Some(Self::Prevented { txn, expires_ts }),
+            Self::Decision { txn, commit_ts: Some(_), .. } => Some(Self::Done { txn }),
+            // The transaction may have committed, at the end of the promise at the latest.
+            Self::Vote(Vote { txn, promise: Some(Promise { ballot, until_ts }), .. }) => {
+                Some(Self::Release { txn, ballot, commit_ts: until_ts })
+            }
+            Self::Vote(Vote { txn, expires_ts, vote: Ok(_), .. }) => {
+                Some(Self::Decision { txn, expires_ts, commit_ts: None })
+            }
+            _ => None,
+        }
+    }
+
     /// Returns the timestamp that the message proposes for a commit, or [`Timestamp::ZERO`].
     pub(crate) fn proposed_ts(&self) -> Timestamp {
         let proposed = match self {
@@ -165,6 +191,7 @@ impl RangeMessage {
             Self::Prepare(_)
             | Self::Done { .. }
             | Self::Reports(_)
+            | Self::Feed(_)
             | Self::Prevent { .. }
             | Self::Prevented { .. } => None,
         };
@@ -264,6 +291,7 @@ impl Encode for RangeEnvelope {
                 ballot.encode(out);
                 out.put_u64_le(commit_ts.to_bits());
             }
+            RangeMessage::Feed(_) => unreachable!("a feed never leaves its node"),
             RangeMessage::Reports(reports) => {
                 out.put_u8(8);
                 reports.encode(out);

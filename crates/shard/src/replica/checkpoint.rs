@@ -58,6 +58,8 @@ pub(super) struct CheckpointContext<'a> {
     pub(super) other_record_bytes: u64,
     /// Memory of the entries that a checkpoint can drop.
     pub(super) entries_bytes: u64,
+    /// True if shadows wait for a flush, even of an empty range.
+    pub(super) feeds: bool,
 }
 
 impl Checkpoints {
@@ -247,7 +249,7 @@ impl Checkpoints {
         if !self.is_taking() {
             // An earlier checkpoint may be there, of when the group had removed its entries.
             let is_new = cx.member.applied.index == 0 && self.schedule.written_bytes() == 0;
-            if is_new && !cx.member.group.has_removed_entries() {
+            if is_new && !cx.feeds && !cx.member.group.has_removed_entries() {
                 cx.member.applied.engine.withdraw_flush_request();
                 cx.member.group.write_state(turn.context());
                 return RECORD_OVERHEAD_BYTES;

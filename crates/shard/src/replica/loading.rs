@@ -57,6 +57,14 @@ impl Loads {
         self.requests
     }
 
+    /// Returns the scans that wait.
+    pub(super) fn origins(&self) -> impl Iterator<Item = RequestOrigin> {
+        self.in_progress.values().filter_map(|waiter| match waiter {
+            Waiter::LockedScan(origin, ..) => Some(*origin),
+            _ => None,
+        })
+    }
+
     pub(super) fn is_loading_for_entry(&self) -> bool {
         self.for_entry > 0
     }

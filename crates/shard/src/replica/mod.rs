@@ -29,24 +29,28 @@ mod requests;
 mod restoring;
 mod row_checks;
 mod storage_work;
+mod succession;
 mod survey;
 mod transfers;
 mod usage;
 
 use std::mem;
 
+use bytes::Bytes;
 use palisade_clock::Timestamp;
-use palisade_control::{MapUpdate, RangeDescriptor, RangeMap, ReplicaSurvey};
+use palisade_control::{MapUpdate, Plan, RangeDescriptor, RangeMap, ReplicaSurvey};
 use palisade_replication::{Effects, Entry, InvalidMessage, Outgoing};
 use palisade_storage::{Discarded, Disk, Engine};
 use palisade_txn::Prepared;
-use palisade_wire::{Outcome, Rejection};
+use palisade_wire::{Outcome, PeerAddress, RangeId, Rejection, ShardId};
 
 use crate::{
+    FeedMessage,
     config::{ReplicaConfig, UnreadableEntry},
     group::Group,
     protections::recent_ts,
     protocol::messages::PeerBody,
+    recorded_bounds::{bounds_prefix, prefix_states},
     state::{Applied, ControlState, Distributed, NotApplied, RangeState, Settling},
     throttle::usage::MemoryUse,
     turn::Turn,
@@ -61,6 +65,7 @@ use member::Member;
 use proposals::Proposals;
 use reads::{Reads, answers::ReadContext};
 use row_checks::CheckedCommits;
+use succession::PlanRole;
 use survey::{logged_map, survey};
 use transfers::Transfers;
 
@@ -87,6 +92,10 @@ pub(crate) struct Replica {
     transfers: Transfers,
     comparison: Comparison,
     repair: Repair,
+    plan_role: PlanRole,
+    /// What precedes the protocol's state in the log: see [`bounds_prefix`]. Empty for a range of
+    /// the first map.
+    state_prefix: Bytes,
     /// Index of the last entry that the log held when the replica was made.
     recovered_index: u64,
     /// The size of the state that the shard's total counts.
@@ -111,6 +120,8 @@ pub(crate) struct Start {
     pub(crate) first_stream: u64,
     pub(crate) first_token: u64,
     pub(crate) logged_ts: Timestamp,
+    /// False for a range of the first map.
+    pub(crate) is_successor: bool,
 }
 
 /// The components of a replica, borrowed separately, so that one can be lent to another.
@@ -125,6 +136,7 @@ struct Parts<'a> {
     transfers: &'a mut Transfers,
     comparison: &'a mut Comparison,
     repair: &'a mut Repair,
+    plan_role: &'a mut PlanRole,
     map_updates: &'a mut Vec<MapUpdate>,
 }
 
@@ -141,6 +153,7 @@ impl Replica {
         let Start { descriptor, group, applied, schedule, .. } = start;
         let Start { first_stream, first_token, logged_ts, unapplied_bytes, .. } = start;
         let (range, recovered_index) = (descriptor.range, group.last_index());
+        let state_prefix = start.is_successor.then(|| bounds_prefix(&descriptor.bounds()));
         Self {
             descriptor,
             group,
@@ -158,6 +171,8 @@ impl Replica {
             transfers: Transfers::new(range, first_stream, config),
             comparison: Comparison::default(),
             repair: Repair::new(config.planted),
+            plan_role: PlanRole::None,
+            state_prefix: state_prefix.unwrap_or_default(),
             recovered_index,
             counted_bytes: 0,
             counted_memory: MemoryUse::default(),
@@ -275,6 +290,7 @@ impl Replica {
     /// Returns true if this replica needs ticks.
     pub(crate) fn wants_ticks(&self, turn: &Turn<'_>) -> bool {
         self.wants_checkpoint()
+            || !self.plan_role.is_none()
             || self.repair.is_in_progress()
             || self.comparison.wants_ticks()
             || self.transfers.is_sending()
@@ -296,13 +312,68 @@ impl Replica {
             if !self.switch_mode(turn) {
                 self.group.install(descriptor, turn.context());
             }
+            if let Some(early) = self.plan_role.end_shadow() {
+                // The keys are not served until the group has a leader, so nothing waits for a tick.
+                self.group.tick(turn.context());
+                early.into_iter().for_each(|(from, body)| self.receive_of_group(from, body, turn));
+            }
         }
     }
 
-    /// Seals the log if the range is to change its mode, and this replica sequences the writes.
+    /// Handles a message of Raft or of the chain.
+    #[inline]
+    pub(crate) fn receive_of_group(&mut self, from: PeerAddress, body: PeerBody, turn: &Turn<'_>) {
+        match self.plan_role.pass(from, body) {
+            Some(PeerBody::Raft { message, .. }) => {
+                self.group.receive_raft(from, message, turn.context())
+            }
+            Some(PeerBody::Chain { message, .. }) => {
+                self.group.receive_chain(from, message, turn.context())
+            }
+            _ => {}
+        }
+    }
+
+    /// Makes a new replica the shadow that some predecessors on this node feed.
+    pub(crate) fn begin_shadow(&mut self, predecessors: &[(RangeId, ShardId)]) {
+        self.plan_role = PlanRole::shadow(predecessors, &mut self.applied.engine);
+    }
+
+    /// Feeds the successors of a plan, or stops feeding.
+    pub(crate) fn feed(&mut self, plan: Option<&Plan>, turn: &Turn<'_>) {
+        // After a restart, the log may be ahead of the map.
+        let plan = plan.filter(|_| self.group.is_current(self.descriptor.epoch));
+        let Parts { mut member, plan_role, .. } = self.parts();
+        plan_role.feed(plan, &mut member, turn.now.monotonic_us);
+    }
+
+    /// Handles a message of a predecessor or of a shadow on this node.
+    pub(crate) fn receive_feed(
+        &mut self,
+        from: (RangeId, ShardId),
+        message: FeedMessage,
+        turn: &mut Turn<'_>,
+    ) {
+        let Parts { mut member, plan_role, .. } = self.parts();
+        plan_role.receive(from, message, &mut member, turn);
+    }
+
+    /// Rejects all requests that wait, because the range has retired. Drop the replica next.
+    pub(crate) fn retire(&mut self, turn: &mut Turn<'_>) {
+        self.stop_leading(turn);
+        self.proposals.lost(turn);
+        let waiting =
+            self.reads.origins().chain(self.loads.origins()).chain(self.checked_commits.origins());
+        waiting.for_each(|origin| turn.reject(origin, Rejection::NotHere));
+    }
+
+    /// Seals the log if the range is to retire or to switch, and this replica sequences the writes.
     fn seal_if_due(&mut self, turn: &mut Turn<'_>) {
         let is_due = self.descriptor.is_switching && self.group.is_current(self.descriptor.epoch);
-        if is_due && self.lead(turn).is_ok_and(|mut leading| leading.seal(turn)) {
+        let drains = self.plan_role.feeds();
+        if is_due
+            && self.lead(turn).is_ok_and(|mut it| (!drains || it.drain(turn)) && it.seal(turn))
+        {
             self.stop_leading(turn);
         }
     }
@@ -326,6 +397,8 @@ impl Replica {
     /// A halted replica is in a Raft generation without members. It keeps its whole log, also over
     /// a restart, and ignores messages of earlier generations. It resumes as after a mode switch.
     pub(crate) fn halt(&mut self, halted: &RangeDescriptor, turn: &mut Turn<'_>) {
+        self.feed(None, turn);
+        self.plan_role.end_shadow();
         if self.group.switch(halted, self.config, turn.context()) {
             self.end_transfers();
         }
@@ -358,7 +431,10 @@ impl Replica {
         {
             leading.decide_ready(turn);
         }
+        let Parts { mut member, plan_role, repair, checkpoints, .. } = self.parts();
+        plan_role.before_entries((repair, checkpoints), &mut member, turn);
         self.group.end_turn(range, written, turn.context(), effects);
+        prefix_states(&self.state_prefix, &mut effects.appends);
         let Effects { appends, sends, committed, reads, refused_reads, .. } = effects;
         effects.invalid.drain(..).for_each(|message| turn.invalid(range, message));
         // Do this before applying entries of a later leader, which ignored the locks held here.
@@ -370,7 +446,8 @@ impl Replica {
         if !self.group.holds_proposals() {
             self.proposals.lost(turn);
         }
-        let Parts { mut member, transfers, repair, .. } = self.parts();
+        let Parts { mut member, transfers, repair, plan_role, .. } = self.parts();
+        plan_role.after_entries(repair, &mut member, turn);
         transfers.send_snapshots(mem::take(&mut effects.lagging), repair, &mut member, turn);
         sends.append(&mut self.outgoing);
         self.checkpoints.wrote(appends, written, &mut self.applied.engine, turn.disk);
@@ -427,7 +504,7 @@ impl Replica {
             && !self.loads.is_loading_for_entry()
             && !self.backlog.is_blocked(&self.repair, &self.group);
         let has_entries = can_apply || self.applied.engine.has_replaced();
-        has_entries || self.owes_reads() || self.can_decide()
+        has_entries || self.owes_reads() || self.can_decide() || self.plan_role.is_unfinished()
     }
 
     /// Returns the number of committed entries for which the shard takes in fewer messages. None
@@ -499,7 +576,8 @@ impl Replica {
             }
         }
         turn.metrics.applied += 1;
-        let Parts { member, comparison, .. } = self.parts();
+        let Parts { mut member, comparison, plan_role, .. } = self.parts();
+        plan_role.applied(&mut member);
         comparison.compare_if_due(turn.version, &member);
         self.proposals.applied(range, at, outcome.as_ref(), turn);
     }
@@ -518,6 +596,9 @@ impl Replica {
             return Err(Rejection::NotServing { hint: self.group.leader() });
         }
         if self.current_leader().is_none() {
+            if self.is_shadow() {
+                return Err(Rejection::NotServing { hint: None });
+            }
             self.stop_leading(turn);
             let succession = self.succession;
             let (leader, cx) = self.parts().for_leader();
@@ -576,6 +657,7 @@ impl Replica {
             transfers: &mut self.transfers,
             comparison: &mut self.comparison,
             repair: &mut self.repair,
+            plan_role: &mut self.plan_role,
             map_updates: &mut self.map_updates,
         }
     }

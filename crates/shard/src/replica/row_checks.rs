@@ -29,6 +29,10 @@ pub(super) struct CheckedCommits {
 }
 
 impl CheckedCommits {
+    pub(super) fn origins(&self) -> impl Iterator<Item = RequestOrigin> {
+        self.waiting.values().map(|commit| commit.origin)
+    }
+
     /// Returns their size. The log keeps room for them, because all may continue in one turn.
     pub(super) fn bytes(&self) -> usize {
         self.bytes

@@ -29,7 +29,9 @@ impl Replica {
     /// Returns false while a snapshot is to replace the state, or while keys are in doubt: only the
     /// entries show that.
     pub(crate) fn can_take_checkpoint(&self) -> bool {
+        let is_unseeded = self.applied.index == 0 && self.is_shadow();
         !self.transfers.is_receiving()
+            && !is_unseeded
             && !self.repair.awaits_snapshot(&self.group)
             && self.applied.doubts.is_empty()
     }
@@ -81,6 +83,7 @@ impl Replica {
         }
         let (other_record_bytes, entries_bytes) =
             (self.other_record_bytes(), self.counted_memory.entries_bytes);
+        let feeds = self.plan_role.feeds();
         let Parts { member, checkpoints, transfers, repair, comparison, map_updates, .. } =
             self.parts();
         let mut cx = CheckpointContext {
@@ -91,6 +94,7 @@ impl Replica {
             map_updates,
             other_record_bytes,
             entries_bytes,
+            feeds,
         };
         checkpoints.write_next(protected_ts, &mut cx, turn)
     }
@@ -118,6 +122,10 @@ impl Replica {
         message: SnapshotMessage,
         turn: &mut Turn<'_>,
     ) {
+        if self.is_shadow() && self.group.is_current(0) {
+            // The group has begun elsewhere. The sender repeats its parts.
+            return;
+        }
         let Parts { mut member, transfers, checkpoints, repair, .. } = self.parts();
         match message {
             SnapshotMessage::Part { stream, part } => {

@@ -348,8 +348,8 @@ impl Transfers {
         member: &mut Member<'_>,
         turn: &Turn<'_>,
     ) {
-        // The receiver would serve the keys in doubt.
-        if !member.applied.doubts.is_empty() {
+        // The receiver would serve the keys in doubt. The entries that a shadow lacks are only here.
+        if !member.applied.doubts.is_empty() || member.applied.state.is_shadow() {
             return;
         }
         let to: Vec<_> = to.into_iter().filter(|to| self.can_send_to(*to)).collect();

@@ -68,7 +68,9 @@ impl Replica {
     pub(super) fn other_record_bytes(&self) -> u64 {
         let held_bytes =
             self.leader.as_deref().map_or(0, Leader::held_bytes) + self.checked_commits.bytes();
-        self.applied.state.bytes() + self.backlog.unapplied_bytes() + held_bytes as u64
+        self.applied.state.bytes()
+            + self.backlog.unapplied_bytes()
+            + (held_bytes + self.state_prefix.len()) as u64
     }
 
     /// Returns how the state divides, with the disk as it is.

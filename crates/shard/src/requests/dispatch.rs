@@ -40,8 +40,8 @@ pub(crate) fn dispatch(
             serving(replicas, range)?.commit(origin, request, claim, turn)
         }
         Operation::CommitDistributed { range, request, claim, participants, protocol } => {
-            // A range that does not exist would never vote.
-            let exists = |range| range != RangeId::CONTROL && ranges.get(range).is_some();
+            // An unknown range would never vote. With a retired one, the commit may have an outcome.
+            let exists = |range| range != RangeId::CONTROL && range < ranges.layout().next_id();
             if !participants.iter().all(|participant| exists(participant.range)) {
                 return Err(Rejection::WrongRange);
             }
@@ -88,7 +88,8 @@ pub(crate) fn dispatch(
 }
 
 fn serving(replicas: &mut Replicas, range: RangeId) -> Result<&mut Replica, Rejection> {
-    replicas.touch(range).ok_or(Rejection::NotHere)
+    let replica = replicas.touch(range).ok_or(Rejection::NotHere)?;
+    if replica.is_shadow() { Err(Rejection::NotServing { hint: None }) } else { Ok(replica) }
 }
 
 /// Returns the protocol of a commit if only one is sensible. Where a transaction has only read,

@@ -99,11 +99,12 @@ impl Shard {
         if let Some(fault) = config.planted.get() {
             recovered.break_promises(fault);
         }
-        let Recovered { groups, shard } = recovered;
+        let Recovered { groups, bounds, shard } = recovered;
         let mut random = fastrand::Rng::with_seed(config.random_seed);
         let mut cluster = Cluster::new(&mut config, ranges, shard, &mut random, now)?;
         let mut disk = Disk::new(config.memory_bytes, config.tables.block_bytes);
-        let replicas = cluster.recover_replicas(groups, &config, &mut disk, &mut random, now)?;
+        let replicas =
+            cluster.recover_replicas(groups, &bounds, &config, &mut disk, &mut random, now)?;
         let throttle = Throttle::new(&config);
         let maintenance =
             Maintenance::new(&config, throttle.memory_limits(), replicas.len(), &mut random, now);
@@ -172,17 +173,29 @@ impl Shard {
     }
 
     fn install(&mut self, update: &MapUpdate, now: Now) {
+        let concerned = self.cluster.concerned_by(update, &self.replicas);
         self.cluster.install(update, &mut self.config);
-        // The replica may lag behind the map: it is checked against what the map has.
-        if let MapUpdate::Range(descriptor) = update
-            && self.cluster.ranges().get(descriptor.range) == Some(descriptor)
-        {
-            self.with_replica(descriptor.range, now, |replica, turn| {
-                replica.install(descriptor, turn);
-            });
-            if self.cluster.follow_placement(descriptor, &mut self.replicas) {
-                self.add_replica(descriptor, now);
+        concerned.into_iter().for_each(|range| self.follow_map(range, now));
+    }
+
+    /// Updates, creates or drops the replica of a range, as the map has it now.
+    fn follow_map(&mut self, range: RangeId, now: Now) {
+        let (mut turn, Parts { cluster, replicas, .. }) = self.lend(now);
+        if let Some(descriptor) = cluster.ranges().get(range) {
+            if let Some(replica) = replicas.touch(range) {
+                replica.install(descriptor, &mut turn);
+                replica.feed(cluster.local_plan(range), &turn);
             }
+            if cluster.follow_placement(descriptor, replicas) {
+                let descriptor = descriptor.clone();
+                self.add_replica(&descriptor, now);
+            }
+        } else if cluster.ranges().is_retired(range) {
+            self.with_replica(range, now, Replica::retire);
+            self.cluster.retire(range, self.replicas.remove(range, &mut self.disk));
+        } else if let Some((descriptor, predecessors)) = cluster.wanted_shadow(range, replicas) {
+            self.add_replica(&descriptor, now);
+            self.with_replica(range, now, |shadow, _| shadow.begin_shadow(&predecessors));
         }
     }
 
@@ -221,6 +234,7 @@ impl Shard {
         let (mut turn, Parts { controller, cluster, replicas, clock, .. }) = self.lend(now);
         controller.report_ranges(cluster, replicas, disk_waits_since_us, &mut turn);
         controller.change_ranges(cluster, replicas, clock.wall_us(now), &turn);
+        controller.advance_plans(cluster, replicas, clock.wall_us(now), &turn);
         if let Some(command) = self.cluster.advance_finalization(&self.replicas) {
             self.with_replica(RangeId::CONTROL, now, |replica, turn| {
                 let _ = replica.group.propose(command.to_bytes(), turn.context());
@@ -239,6 +253,7 @@ impl Shard {
         self.write_storage(ticked, now);
         self.cluster.write_record(&mut self.outbox, &mut self.effects);
         self.replicas.write_removals(&mut self.outbox, &mut self.disk, &mut self.effects);
+        self.cluster.forget_retired();
         self.end_replica_turns(now);
         self.end_cluster_turn(ticked, now);
         self.maintenance.evict(&mut self.replicas, &self.disk);

@@ -63,18 +63,15 @@ impl Shard {
             }
             // Drop it like a lost message. The peer sends it again, and there may be room then.
             _ if !fits => {}
-            PeerBody::Raft { range, message } => {
-                let new = self.cluster.requested_replica(range, &message.body, &self.replicas);
-                if let Some(descriptor) = new {
-                    self.add_replica(&descriptor, now);
+            PeerBody::Raft { range, .. } | PeerBody::Chain { range, .. } => {
+                if let PeerBody::Raft { message, .. } = &body
+                    && let Some(new) =
+                        self.cluster.requested_replica(range, &message.body, &self.replicas)
+                {
+                    self.add_replica(&new, now);
                 }
                 self.with_replica(range, now, |replica, turn| {
-                    replica.group.receive_raft(from, message, turn.context());
-                });
-            }
-            PeerBody::Chain { range, message } => {
-                self.with_replica(range, now, |replica, turn| {
-                    replica.group.receive_chain(from, message, turn.context());
+                    replica.receive_of_group(from, body, turn)
                 });
             }
             PeerBody::Snapshot { range, message } => {
@@ -105,6 +102,13 @@ impl Shard {
 
     /// Passes a message for this shard to the replica that it is for.
     pub(super) fn receive_envelope(&mut self, envelope: RangeEnvelope, now: Now) {
+        if let RangeMessage::Feed(message) = envelope.message {
+            let from = (envelope.from_range, envelope.from.shard);
+            self.with_replica(envelope.to_range, now, |it, turn| {
+                it.receive_feed(from, message, turn)
+            });
+            return;
+        }
         let Self { cluster, replicas, outbox, effects, .. } = self;
         let Some(envelope) = cluster.route(envelope, replicas, outbox, effects) else { return };
         let RangeEnvelope { from, from_range, to_range, message, .. } = envelope;
@@ -113,8 +117,10 @@ impl Shard {
         }
         match message {
             RangeMessage::Reports(reports) => {
-                let (mut turn, Parts { controller, .. }) = self.lend(now);
+                let (mut turn, Parts { controller, cluster, replicas, clock, .. }) = self.lend(now);
                 controller.receive_reports(from, to_range, &reports, &mut turn);
+                // Sealed ranges wait for this, so it does not wait for a tick.
+                controller.advance_plans(cluster, replicas, clock.wall_us(now), &turn);
             }
             RangeMessage::Prepare(request) if !replicas[to_range].has_part(&request) => {
                 if let Some(verdict) = self.throttle.pass_part((from_range, to_range), request, now)

@@ -105,6 +105,7 @@ impl StateBuilder {
             (StateItem::Outcomes(piece), false) => self.data.outcomes.restore(piece)?,
             (StateItem::Prepared(piece), false) => self.data.distributed.prepared.restore(piece)?,
             (StateItem::Decided(piece), false) => self.data.distributed.restore_decided(piece)?,
+            (StateItem::Shadow, false) => self.data.is_shadow = true,
             (StateItem::Restore(mark), false) => self.data.restore = mark,
             (StateItem::RangeMap(map), true) => self.map = Some(RangeMap::from_bytes(&map)?),
             (StateItem::ClusterVersion(version), true) => self.version = version,

@@ -10,6 +10,7 @@
 //! | 4 | range map | bytes |
 //! | 5 | timestamp of the last commit | `u64` |
 //! | 6 | prepared transaction | bytes |
+//! | 40 | the range has not applied all that it inherits, from version 20 on | |
 //! | 7 | decided transaction | bytes |
 //! | 20 | the last restore: when it began, and when it ended | `u64`, 0 or 1 and `u64` |
 //! | 21 | cluster version, from version 20 on | bytes |
@@ -29,6 +30,7 @@ pub(crate) const PREPARED: u8 = 6;
 pub(crate) const DECIDED: u8 = 7;
 const RESTORE: u8 = 20;
 const CLUSTER_VERSION: u8 = 21;
+pub(crate) const SHADOW: u8 = 40;
 
 /// An item of a snapshot or a checkpoint.
 #[derive(Debug)]
@@ -48,6 +50,7 @@ pub(crate) enum StateItem {
     Decided(Bytes),
     RangeMap(Bytes),
     Restore(RestoreMark),
+    Shadow,
     ClusterVersion(ClusterVersion),
 }
 
@@ -67,6 +70,7 @@ fn take_item(part: &mut Bytes) -> Result<Item, WireError> {
         PREPARED => StateItem::Prepared(reader.payload()?),
         DECIDED => StateItem::Decided(reader.bytes()?),
         RANGE_MAP => StateItem::RangeMap(reader.bytes()?),
+        SHADOW => StateItem::Shadow,
         RESTORE => StateItem::Restore(RestoreMark::decode(reader)?),
         CLUSTER_VERSION => {
             StateItem::ClusterVersion(ClusterVersion::decode_last(&reader.bytes()?)?)

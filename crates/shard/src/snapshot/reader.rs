@@ -17,7 +17,7 @@ use palisade_txn::OutcomePieces;
 use palisade_wire::{Encode, RestoreMark};
 
 use super::items::{
-    DECIDED, OUTCOMES, PREPARED, RANGE_MAP, first_items, restore_item, version_item,
+    DECIDED, OUTCOMES, PREPARED, RANGE_MAP, SHADOW, first_items, restore_item, version_item,
 };
 use crate::{
     fault::TestFault,
@@ -44,7 +44,8 @@ impl StateReader {
         let mut pieces = OutcomePieces::default();
         match &applied.state {
             RangeState::Data(data) => {
-                let DataState { outcomes, distributed, restore, .. } = &**data;
+                let DataState { outcomes, distributed, restore, is_shadow } = &**data;
+                items.extend(is_shadow.then(|| Bytes::from_static(&[SHADOW])));
                 items.extend((*restore != RestoreMark::NONE).then(|| restore_item(*restore)));
                 if !planted.is(TestFault::ForgetPrepared) {
                     items.extend(distributed.prepared.to_pieces().map(|it| item(PREPARED, &it)));

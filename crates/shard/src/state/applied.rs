@@ -1,6 +1,6 @@
 //! The state of a range after the entries up to an index.
 
-use std::collections::VecDeque;
+use std::{collections::VecDeque, mem};
 
 use bytes::Bytes;
 use palisade_base::{Planted, Work};
@@ -181,7 +181,11 @@ impl Applied {
                 Ok(Some(control.apply(ControlCommand::from_bytes(payload)?)))
             }
             (EntryKind::Members, _) => Ok(Some(Effect::done())),
-            (EntryKind::Seal, RangeState::Data(_)) => {
+            (EntryKind::Seal, RangeState::Data(data)) => {
+                if mem::take(&mut data.is_shadow) {
+                    // The entries so far differ from node to node.
+                    self.digest = 0;
+                }
                 self.engine.raise(Command::proposed_ts_of(payload));
                 Ok(None)
             }

@@ -60,7 +60,7 @@ impl DataState {
         planted: Planted<TestFault>,
         work: &mut Work,
     ) -> Result<Effect, NotApplied> {
-        let Self { outcomes, distributed, restore, .. } = self;
+        let Self { outcomes, distributed, restore, is_shadow } = self;
         let payload_bytes = payload.len();
         let parts = Parts { engine, outcomes, distributed, oldest_ts, planted };
         let mut command = match Command::from_payload(payload)? {
@@ -85,6 +85,20 @@ impl DataState {
                     let outcome = Outcome::Rejected(Rejection::Restoring);
                     return Ok(Effect { outcome, ..Effect::done() });
                 }
+                return Ok(Effect::done());
+            }
+            Command::InheritWrites { .. } | Command::InheritOutcomes(_) if !*is_shadow => {
+                return Err(NotApplied::Contradiction("a range inherits after it has begun"));
+            }
+            Command::InheritWrites { commit_ts, mut writes } => {
+                keep(&mut writes, payload_bytes, work);
+                engine.raise(commit_ts);
+                write(engine, commit_ts, writes, oldest_ts);
+                return Ok(Effect::done());
+            }
+            Command::InheritOutcomes(pieces) => {
+                work.keys(WRITE_KEYS * pieces.len(), 0);
+                pieces.into_iter().try_for_each(|piece| outcomes.inherit(piece))?;
                 return Ok(Effect::done());
             }
             Command::Forget(txns) => {
@@ -122,6 +136,11 @@ impl DataState {
                 let writes = prepared.iter().flat_map(|prepared| &prepared.prepare.writes.writes);
                 let keys = writes.map(|write| &write.key);
                 keys.filter(|key| !engine.knows(key)).cloned().collect()
+            }
+            Ok(Command::InheritWrites { commit_ts, writes })
+                if commit_ts <= engine.horizon_ts() =>
+            {
+                writes.keys().filter(|key| !engine.knows(key)).cloned().collect()
             }
             _ => Vec::new(),
         }

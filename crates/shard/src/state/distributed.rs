@@ -60,6 +60,12 @@ impl Distributed {
         self.prepared.get(txn).filter(|prepared| prepared.prepare.is_coordinators())
     }
 
+    /// Returns true if no transaction needs this range any more, so that it may retire.
+    pub(crate) fn is_drained(&self, planted: Planted<TestFault>) -> bool {
+        (self.prepared.is_empty() || planted.is(TestFault::RetirePrepared))
+            && (self.decided.is_empty() || planted.is(TestFault::RetireDecided))
+    }
+
     /// Returns an error if a prepared transaction writes a key that a commit checks or writes. Its
     /// locks prevent that.
     pub(super) fn check_free(&self, commit: &Commit) -> Result<(), NotApplied> {

@@ -110,6 +110,11 @@ impl Doubts {
                 let prepared = distributed.prepared.get(txn).filter(|it| it.floor_ts <= commit_ts);
                 prepared.map(|prepared| prepared.prepare.writes.clone()).unwrap_or_default()
             }
+            Command::InheritWrites { commit_ts, writes } => {
+                missing.iter().for_each(|key| engine.assume_absent(key));
+                resolved_ts = Some(commit_ts);
+                writes
+            }
             _ => Commit::new(),
         };
         let effect = apply(state, engine)?;

@@ -111,7 +111,7 @@ impl StoppedLog {
 
     /// Returns the groups for [`stored_ranges`](crate::stored_ranges).
     pub fn recovered(&self) -> Recovered {
-        Recovered { groups: self.groups.clone(), shard: None }
+        Recovered { bounds: BTreeMap::new(), groups: self.groups.clone(), shard: None }
     }
 }
 

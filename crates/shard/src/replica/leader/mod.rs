@@ -22,7 +22,7 @@ mod transactions;
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
-use palisade_txn::{LockTable, Prepare};
+use palisade_txn::{Command, LockTable, Prepare};
 use palisade_wire::{RangeId, Rejection, TxnId};
 
 use super::{
@@ -52,6 +52,10 @@ use promises::earlier_promises_end_us;
 use sequencer::Sequencer;
 use transactions::Transactions;
 
+/// How long a range that is to retire waits for transactions over several ranges, in microseconds.
+/// Six network round trips are added.
+const DRAIN_US: u64 = 200_000;
+
 /// The locks, timestamps and distributed transactions of one term.
 #[derive(Debug)]
 pub(super) struct Leader {
@@ -63,6 +67,8 @@ pub(super) struct Leader {
     participation: Participation,
     /// Index of the last mark of a restore that was unapplied during this term, or 0.
     restore_index: u64,
+    /// Since when transactions over several ranges are refused, because the range is to retire.
+    drains_since_us: Option<u64>,
 }
 
 /// The counters that a term passes to the next one at the same replica.
@@ -112,6 +118,7 @@ impl Leader {
             coordinator: Coordinator::default(),
             participation: Participation::default(),
             restore_index: find_unapplied_mark(applied, group),
+            drains_since_us: None,
         });
         let Leading { coordinator, participation, mut sequencer } = leader.with(cx);
         if let Some(state) = sequencer.applied.state.distributed() {
@@ -136,6 +143,7 @@ impl Leader {
             transactions: &mut self.transactions,
             commit_timestamps: &mut self.commit_timestamps,
             restore_index: self.restore_index,
+            drains_since_us: &mut self.drains_since_us,
             descriptor,
             config,
             group,
@@ -258,7 +266,7 @@ impl Leading<'_> {
                 coordinator.receive_prevented((txn, expires_ts), participation, sequencer, turn);
             }
             // The shard takes these.
-            RangeMessage::Reports(_) => {}
+            RangeMessage::Reports(_) | RangeMessage::Feed(_) => {}
         }
         self.continue_locked(turn);
     }
@@ -335,8 +343,21 @@ impl Leading<'_> {
         self.sequencer.send_to_range(coordinator, tries, RangeMessage::Vote(vote), turn);
     }
 
-    /// Seals the log for a change of the replication mode. Returns true if it has: the term must
-    /// end then.
+    /// Refuses further transactions over several ranges. Returns true once none is left, or once
+    /// the time for them is up: the seal then fails the plan.
+    pub(super) fn drain(&mut self, turn: &Turn<'_>) -> bool {
+        let Sequencer { applied, group, config, drains_since_us, .. } = &mut self.sequencer;
+        let now_us = turn.now.monotonic_us;
+        let until_us = *drains_since_us.get_or_insert(now_us) + DRAIN_US + 6 * config.round_trip_us;
+        let unapplied = (applied.index + 1..=group.last_index()).filter_map(|at| group.entry(at));
+        let mut commands = unapplied.filter_map(|entry| Command::of_distributed(&entry.payload));
+        until_us <= now_us
+            || self.coordinator.is_idle()
+                && applied.state.distributed().is_none_or(|state| state.is_drained(config.planted))
+                && !commands.any(|it| matches!(it, Command::Prepare(_) | Command::Decide(_)))
+    }
+
+    /// Seals the log. Returns true if it has: the term must end then.
     ///
     /// The seal has a timestamp above all that was read or promised here, so the next leader needs
     /// to know nothing of that. Prepared transactions and outcomes are part of the state.

@@ -251,6 +251,7 @@ impl Participation {
         if state.is_some_and(|state| state.prepared.len() >= MAX_PREPARED) {
             return Err(Rejection::Overloaded);
         }
+        sequencer.check_not_draining()?;
         turn.check_log_room(&request.commit)?;
         let CommitRequest { txn, settled_below, expires_ts, commit: writes } = request;
         let reads = sequencer.read_spans(owner, &writes);

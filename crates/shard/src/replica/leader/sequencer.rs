@@ -40,6 +40,7 @@ pub(super) struct Sequencer<'a> {
     pub(super) commit_timestamps: &'a mut CommitTimestamps,
     /// Index of the last mark of a restore.
     pub(super) restore_index: u64,
+    pub(super) drains_since_us: &'a mut Option<u64>,
     pub(super) descriptor: &'a RangeDescriptor,
     pub(super) config: &'a ReplicaConfig,
     pub(super) group: &'a mut Group,
@@ -137,6 +138,11 @@ impl Sequencer<'_> {
             return Err(Rejection::Overloaded);
         }
         check_restored(origin, None, self.applied, self.group, self.config.me, turn)
+    }
+
+    /// Refuses a transaction over several ranges while the range waits for the last ones.
+    pub(super) fn check_not_draining(&self) -> Result<(), Rejection> {
+        self.drains_since_us.map_or(Ok(()), |_| Err(Rejection::NotServing { hint: None }))
     }
 
     /// Returns `Overloaded` if too many reads wait.

@@ -74,6 +74,15 @@ impl Reads {
         self.pending.is_empty() && self.loading.is_empty() && self.of_history.is_empty()
     }
 
+    /// Returns all requests of clients that wait.
+    pub(super) fn origins(&self) -> impl Iterator<Item = RequestOrigin> {
+        let of_history = self.of_history.values().map(|(origin, _)| *origin);
+        self.pending
+            .origins()
+            .chain(self.loading.values().map(|read| read.origin))
+            .chain(of_history)
+    }
+
     /// Returns true if a read with a deadline waits.
     pub(super) fn wants_ticks(&self) -> bool {
         self.pending.wait_for_decision() || self.pending.wait_for_safe_time()

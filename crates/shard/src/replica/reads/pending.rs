@@ -130,6 +130,17 @@ impl PendingReads {
         self.confirming.is_empty() && self.waiting.is_empty() && self.undecided.is_empty()
     }
 
+    /// Returns the requests of clients that wait.
+    pub(super) fn origins(&self) -> impl Iterator<Item = RequestOrigin> {
+        let confirming = self.confirming.iter().flatten().filter_map(|request| match request {
+            Confirmation::Read { read: PendingRead { origin, .. }, .. }
+            | Confirmation::Abort { origin, .. } => Some(*origin),
+            Confirmation::SafeTime { .. } | Confirmation::Done { .. } => None,
+        });
+        let undecided = self.undecided.values().flatten().map(|it| it.read.origin);
+        confirming.chain(self.waiting.values().map(|(read, _)| read.origin)).chain(undecided)
+    }
+
     /// Returns the number of requests that wait.
     pub(super) fn len(&self) -> usize {
         self.confirming_count + self.waiting.len() + self.undecided_count

@@ -247,6 +247,7 @@ impl Coordinator {
         if is_in_progress {
             return Err(Rejection::Unknown);
         }
+        sequencer.check_not_draining()?;
         let has_room = self.voting_bytes < MAX_VOTING_BYTES;
         if !has_room || self.voting.len() >= MAX_VOTING {
             return Err(Rejection::Overloaded);

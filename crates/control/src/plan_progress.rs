@@ -1,0 +1,221 @@
+//! Takes the plans of splits and merges to their end, by what their predecessors report.
+//!
+//! Only the leader of the control plane's range keeps this state. Reports are repeated, so a new
+//! leader continues where the last one stopped.
+
+use std::collections::BTreeMap;
+
+use palisade_wire::{NodeId, RangeId};
+use serde::{Deserialize, Serialize};
+
+use crate::{Change, Plan, PlanFailure, RangeMap, Reason};
+
+/// A plan fails if one of its replicas does not report for this long, in microseconds.
+const SILENCE_US: u64 = 3_000_000;
+
+/// A plan fails if its predecessors take this long to drain and to seal, in microseconds. Sealed
+/// ranges serve nothing meanwhile.
+const SEALING_US: u64 = 600_000;
+
+/// Network round trips that are added to both limits.
+const ROUND_TRIPS: u64 = 12;
+
+/// Interval between two proposals of the same change, in microseconds.
+const PROPOSAL_US: u64 = 100_000;
+
+/// How far the shadows have come that one replica of a predecessor feeds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum FeedProgress {
+    /// They lack data.
+    Copying,
+    /// They follow the predecessor closely.
+    Following,
+    /// They durably hold everything up to a seal of the predecessor.
+    Sealed {
+        /// The index and the term of that seal.
+        seal: (u64, u64),
+        /// The index of the shadows' own seal.
+        shadow_index: u64,
+        /// True if this replica knows that no leader can replace the predecessor's seal.
+        is_final: bool,
+        /// True at the leader or the head.
+        leads: bool,
+    },
+    /// They will never be complete.
+    Failed(PlanFailure),
+}
+
+/// The reports about all plans in progress.
+#[derive(Debug, Default)]
+pub struct PlanProgress {
+    round_trip_us: u64,
+    plans: BTreeMap<RangeId, Reports>,
+}
+
+/// The reports about one plan.
+#[derive(Debug, Default)]
+struct Reports {
+    /// Whether the plan was sealing at the last look, and since when it has been in that stage.
+    stage: Option<(bool, u64)>,
+    /// The last report of each predecessor on each node, with its arrival time.
+    feeds: BTreeMap<(RangeId, NodeId), (u64, FeedProgress)>,
+    /// The last proposal, with its time.
+    proposed: Option<(Change, u64)>,
+}
+
+impl PlanProgress {
+    /// Creates the state for a cluster whose nodes are up to `round_trip_us` apart.
+    pub fn new(round_trip_us: u64) -> Self {
+        Self { round_trip_us, ..Self::default() }
+    }
+
+    /// Takes in what the replica of a predecessor on a node reports about a plan.
+    pub fn report(
+        &mut self,
+        plan: RangeId,
+        from: (RangeId, NodeId),
+        progress: FeedProgress,
+        now_us: u64,
+    ) {
+        self.plans.entry(plan).or_default().feeds.insert(from, (now_us, progress));
+    }
+
+    /// Returns the changes to propose now: at most one for each plan.
+    pub fn next_changes(
+        &mut self,
+        map: &RangeMap,
+        is_live: impl Fn(NodeId) -> bool,
+        now_us: u64,
+    ) -> Vec<(Change, Reason)> {
+        self.plans.retain(|id, _| map.layout().plan(*id).is_some());
+        let next = |plan: &Plan| {
+            let reports = self.plans.entry(plan.id()).or_default();
+            let slack_us = ROUND_TRIPS * self.round_trip_us;
+            let (change, reason) = match reports.next_step(plan, map, &is_live, (now_us, slack_us))
+            {
+                Ok(change) => (change?, Reason::StepDone),
+                Err(failure) => (Change::CancelPlan(plan.id()), Reason::PlanFailed(failure)),
+            };
+            reports.may_propose(&change, now_us).then_some((change, reason))
+        };
+        map.layout().plans().iter().filter_map(next).collect()
+    }
+
+    /// Forgets all reports: this replica does not lead the control plane's range.
+    pub fn clear(&mut self) {
+        self.plans.clear();
+    }
+}
+
+impl Reports {
+    fn next_step(
+        &mut self,
+        plan: &Plan,
+        map: &RangeMap,
+        is_live: impl Fn(NodeId) -> bool,
+        (now_us, slack_us): (u64, u64),
+    ) -> Result<Option<Change>, PlanFailure> {
+        if !map.is_current(plan) {
+            return Err(PlanFailure::Outdated);
+        }
+        self.stage.take_if(|(is_sealing, _)| *is_sealing != plan.is_sealing);
+        let (_, since_us) = *self.stage.get_or_insert((plan.is_sealing, now_us));
+        let mut feeds = Vec::new();
+        for known in plan.predecessors.iter().filter_map(|it| map.get(it.range)) {
+            for node in known.members.iter().map(|member| member.node) {
+                let last = self.feeds.get(&(known.range, node)).copied();
+                match last.unwrap_or((since_us, FeedProgress::Copying)) {
+                    (_, FeedProgress::Failed(failure)) => return Err(failure),
+                    (at_us, progress)
+                        if is_live(node) && now_us < at_us + SILENCE_US + slack_us =>
+                    {
+                        feeds.push((known.range, node, progress));
+                    }
+                    _ => return Err(PlanFailure::Late),
+                }
+            }
+        }
+        if !plan.is_sealing {
+            let all_follow =
+                feeds.iter().all(|(.., progress)| *progress == FeedProgress::Following);
+            return Ok(all_follow.then_some(Change::SealPlan(plan.id())));
+        }
+        match succession(plan, &feeds) {
+            None if since_us + SEALING_US + slack_us <= now_us => Err(PlanFailure::Late),
+            change => Ok(change),
+        }
+    }
+
+    fn may_propose(&mut self, change: &Change, now_us: u64) -> bool {
+        self.proposed.take_if(|(last, at_us)| last != change || *at_us + PROPOSAL_US <= now_us);
+        let is_new = self.proposed.is_none();
+        self.proposed.get_or_insert_with(|| (change.clone(), now_us));
+        is_new
+    }
+}
+
+/// Returns the change that completes a plan, if all its feeds have ended at final seals.
+fn succession(plan: &Plan, feeds: &[(RangeId, NodeId, FeedProgress)]) -> Option<Change> {
+    let (mut seals, mut seal_index, mut leader) = (BTreeMap::new(), None, None);
+    for &(range, node, progress) in feeds {
+        let FeedProgress::Sealed { seal, shadow_index, is_final, leads } = progress else {
+            return None;
+        };
+        let (first_seal, is_any_final) = seals.entry(range).or_insert((seal, false));
+        if *first_seal != seal || *seal_index.get_or_insert(shadow_index) != shadow_index {
+            return None;
+        }
+        *is_any_final |= is_final;
+        leader = leader.or(leads.then_some(node));
+    }
+    let change = Change::Succeed { plan: plan.id(), seal_index: seal_index?, leader: leader? };
+    seals.values().all(|(_, is_final)| *is_final).then_some(change)
+}
+
+#[cfg(test)]
+mod tests {
+    use palisade_wire::ShardId;
+
+    use super::*;
+    use crate::Bootstrap;
+
+    const PLAN: RangeId = RangeId(3);
+
+    /// Returns the decision about a sealing plan, `after_us` after its three replicas reported.
+    fn decision(reports: [FeedProgress; 3], after_us: u64) -> Option<Change> {
+        let nodes = (0..3).map(NodeId).collect();
+        let mut map = Bootstrap { nodes, shards: 2, ranges_per_mode: 1, only: None }.range_map();
+        map.apply(&Change::ChangeShard { range: RangeId(1), version: 1, shard: ShardId(1) })
+            .unwrap();
+        map.apply(&Change::SealPlan(PLAN)).unwrap();
+        let mut progress = PlanProgress::new(0);
+        assert_eq!(progress.next_changes(&map, |_| true, 0), []);
+        for (report, node) in reports.into_iter().zip(0..) {
+            progress.report(PLAN, (RangeId(1), NodeId(node)), report, 0);
+        }
+        progress.next_changes(&map, |_| true, after_us).pop().map(|(change, _)| change)
+    }
+
+    #[test]
+    fn plan_succeeds_only_if_all_replicas_end_at_one_final_seal() {
+        let sealed = |term, is_final| FeedProgress::Sealed {
+            seal: (7, term),
+            shadow_index: 11,
+            is_final,
+            leads: true,
+        };
+        let (leader, follower) = (sealed(2, true), sealed(2, false));
+        let success = Change::Succeed { plan: PLAN, seal_index: 11, leader: NodeId(0) };
+        assert_eq!(decision([leader, follower, follower], 0), Some(success));
+        for reports in [
+            [follower; 3],
+            [leader, follower, sealed(1, false)],
+            [leader, follower, FeedProgress::Following],
+        ] {
+            assert_eq!(decision(reports, 0), None);
+            assert_eq!(decision(reports, SEALING_US), Some(Change::CancelPlan(PLAN)));
+        }
+        let failed = FeedProgress::Failed(PlanFailure::Undecided);
+        assert_eq!(decision([leader, follower, failed], 0), Some(Change::CancelPlan(PLAN)));
+    }
+}

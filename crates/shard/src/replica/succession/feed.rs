@@ -1,0 +1,360 @@
+//! Passes the state of a predecessor to the shadows of its successors on the same node.
+//!
+//! ```text
+//! predecessor   … 41 ─ flush ─ 42 ─ 43 ────────────────────────── seal
+//! each shadow         seed ─ ∅ ─ 42'─ 43'─ outcomes ─ restore mark ─ end
+//! ```
+//!
+//! Invariant: each entry after the seed gives each shadow one entry, even if that is empty. So the
+//! shadows of all nodes end at the same index, wherever their seeds were taken.
+
+use bytes::Bytes;
+use palisade_control::{FeedProgress, Finding, Plan, PlanFailure, RangeReport, ShardReport};
+use palisade_storage::{AppliedWrite, Engine, SeedPart, SeedTarget};
+use palisade_txn::{Command, OutcomePieces, OutcomeTable};
+use palisade_wire::{Commit, NewValue, RangeId, ShardId, Span, Write};
+
+use super::stream::{ItemQueue, Window};
+use crate::{FeedItem, FeedMessage, RangeMessage, TestFault, replica::member::Member, turn::Turn};
+
+/// Interval between two reports of the same progress, in microseconds.
+const REPORT_US: u64 = 50_000;
+
+/// A feed fails if no shadow takes an item for this long, in microseconds.
+const STALLED_US: u64 = 120_000_000;
+
+/// The entries that wait for shadows may take this part of the shard's memory for rows.
+const MEMORY_PART: u64 = 4;
+
+/// A shadow follows closely if it lacks no more than this, in bytes. The pause includes them.
+const CLOSE_BYTES: u64 = 256 * 1024;
+
+/// What one replica of a predecessor passes on for one plan.
+#[derive(Debug)]
+pub(crate) struct Feed {
+    plan: RangeId,
+    targets: Vec<Target>,
+    /// Index of the last entry in the seed, and of the last one that was fed. `None` until the
+    /// flush of the seed begins.
+    indexes: Option<(u64, u64)>,
+    ending: Option<Ending>,
+    failure: Option<PlanFailure>,
+    /// When a shadow last took an item, or lacked none.
+    advanced_us: u64,
+    /// The last report, when it was sent, and how often before.
+    reported: Option<(FeedProgress, u64, u32)>,
+}
+
+/// The feed of one shadow.
+#[derive(Debug)]
+struct Target {
+    at: (RangeId, ShardId),
+    bounds: Span,
+    window: Window,
+    /// The items after the seed that are not in the window yet.
+    waiting: ItemQueue,
+    /// Number of the seed's items, once the last one is in the window.
+    seed_items: Option<u64>,
+    /// Index of the shadow's seal, once that is durable.
+    seal_index: Option<u64>,
+}
+
+/// The last items of a feed.
+#[derive(Debug)]
+struct Ending {
+    /// Index and term of the predecessor's seal.
+    seal: (u64, u64),
+    outcomes: OutcomePieces,
+    /// The items after the outcomes, until they are queued.
+    last: Vec<FeedItem>,
+}
+
+impl Feed {
+    pub(super) fn begin(plan: &Plan, member: &mut Member<'_>, now_us: u64) -> Self {
+        let successors = plan.successors.iter();
+        let targets: Vec<_> =
+            successors.map(|it| Target::new((it.range, it.shard), it.bounds())).collect();
+        let of_seed = |it: &Target| SeedTarget {
+            bounds: it.bounds.clone(),
+            shares_tables: it.at.1 == member.config.me.shard,
+        };
+        member.applied.engine.begin_feed(targets.iter().map(of_seed).collect());
+        Self {
+            plan: plan.id(),
+            targets,
+            indexes: None,
+            ending: None,
+            failure: None,
+            advanced_us: now_us,
+            reported: None,
+        }
+    }
+
+    pub(super) fn plan(&self) -> RangeId {
+        self.plan
+    }
+
+    /// Returns true if items are left that only the work of a turn holds back.
+    pub(super) fn is_unfinished(&self) -> bool {
+        self.ending.as_ref().is_some_and(|ending| !ending.last.is_empty())
+    }
+
+    /// Notices the flush of the seed, and a state that was replaced since. Call it before entries
+    /// are applied.
+    pub(super) fn check_state(&mut self, is_damaged: bool, member: &mut Member<'_>) {
+        let (index, engine) = (member.applied.index, &mut member.applied.engine);
+        match self.indexes {
+            _ if self.failure.is_some() => {}
+            _ if is_damaged || !member.applied.doubts.were_none() => {
+                self.fail(PlanFailure::Storage, engine)
+            }
+            None => self.indexes = engine.is_feeding().then_some((index, index)),
+            Some((_, fed_index)) if fed_index == index && engine.is_feeding() => {}
+            Some(_) => self.fail(PlanFailure::Interrupted, engine),
+        }
+    }
+
+    /// Queues the writes of the entry that was just applied.
+    pub(super) fn applied(&mut self, member: &mut Member<'_>) {
+        let Some((_, fed_index)) = &mut self.indexes else { return };
+        if self.ending.is_some() {
+            // A later leader has replaced the seal.
+            return self.fail(PlanFailure::Interrupted, &mut member.applied.engine);
+        }
+        *fed_index += 1;
+        let mut writes = member.applied.engine.take_fed_writes();
+        if member.config.planted.is(TestFault::ShadowMissesWrite) {
+            writes.pop();
+        }
+        for target in &mut self.targets {
+            target.waiting.push(FeedItem::Entry(entry_of(&writes, &target.bounds)));
+        }
+    }
+
+    /// Handles the answer of a shadow.
+    pub(super) fn receive(
+        &mut self,
+        from: RangeId,
+        message: &FeedMessage,
+        engine: &mut Engine,
+        now_us: u64,
+    ) {
+        let Some(target) = self.targets.iter_mut().find(|target| target.at.0 == from) else {
+            return;
+        };
+        match *message {
+            FeedMessage::Taken(taken) if target.window.acknowledge(taken, now_us) => {
+                self.advanced_us = now_us;
+                if self.targets.iter().all(Target::is_seeded) {
+                    engine.release_seed();
+                }
+            }
+            FeedMessage::Sealed(index) => {
+                target.seal_index = Some(index);
+                target.window.acknowledge(u64::MAX, now_us);
+            }
+            FeedMessage::Failed(failure) => self.fail(failure, engine),
+            FeedMessage::Taken(_) | FeedMessage::Items { .. } => {}
+        }
+    }
+
+    /// Sends the next items, and reports to the control plane.
+    pub(super) fn advance(&mut self, member: &mut Member<'_>, turn: &mut Turn<'_>) {
+        if self.failure.is_none()
+            && let Err(failure) = self.send_items(member, turn)
+        {
+            self.fail(failure, &mut member.applied.engine);
+        }
+        self.report(member, turn);
+    }
+
+    fn send_items(
+        &mut self,
+        member: &mut Member<'_>,
+        turn: &mut Turn<'_>,
+    ) -> Result<(), PlanFailure> {
+        let now_us = turn.now.monotonic_us;
+        if self.follow_closely() {
+            self.advanced_us = now_us;
+        } else if self.advanced_us + STALLED_US <= now_us {
+            return Err(PlanFailure::Late);
+        }
+        let waiting_bytes: u64 = self.targets.iter().map(|target| target.waiting.bytes()).sum();
+        if waiting_bytes > (member.config.memory_bytes / MEMORY_PART).max(CLOSE_BYTES) {
+            return Err(PlanFailure::Overloaded);
+        }
+        if self.indexes.is_some() && self.ending.is_none() {
+            self.ending = Ending::if_sealed(member)?;
+        }
+        self.queue_ending(member, turn)?;
+        let seed_index = self.indexes.map(|(seed_index, _)| seed_index);
+        for (number, target) in self.targets.iter_mut().enumerate() {
+            target.fill_window(number, seed_index, &mut member.applied.engine, turn)?;
+            if let Some(message) = target.window.next_message(now_us) {
+                turn.send_feed((member.descriptor.range, member.config.me), target.at, message);
+            }
+        }
+        Ok(())
+    }
+
+    /// Queues the next entry with outcomes, and the last items after the last one.
+    fn queue_ending(
+        &mut self,
+        member: &Member<'_>,
+        turn: &mut Turn<'_>,
+    ) -> Result<(), PlanFailure> {
+        let Some(ending) = self.ending.as_mut().filter(|it| !it.last.is_empty()) else {
+            return Ok(());
+        };
+        let (mut pieces, mut bytes) = (Vec::new(), 0);
+        while bytes < member.config.part_bytes
+            && let Some(piece) = ending.outcomes.next()
+        {
+            if !OutcomeTable::can_unite(&piece) {
+                return Err(PlanFailure::Overloaded);
+            }
+            bytes += piece.len();
+            pieces.push(piece);
+        }
+        turn.work.keys(pieces.len(), bytes);
+        let mut items = vec![FeedItem::Entry(Command::InheritOutcomes(pieces).to_payload())];
+        if bytes < member.config.part_bytes {
+            items.append(&mut ending.last);
+        }
+        if member.config.planted.is(TestFault::SucceedWithoutOutcomes) {
+            items[0] = FeedItem::Entry(Bytes::new());
+        }
+        for target in &mut self.targets {
+            items.iter().for_each(|item| target.waiting.push(item.clone()));
+        }
+        Ok(())
+    }
+
+    fn fail(&mut self, failure: PlanFailure, engine: &mut Engine) {
+        (self.failure, self.indexes, self.ending) = (Some(failure), None, None);
+        self.targets.clear();
+        engine.end_feed();
+    }
+
+    fn follow_closely(&self) -> bool {
+        let is_close = |it: &Target| it.waiting.bytes() + it.window.queue().bytes() <= CLOSE_BYTES;
+        self.targets.iter().all(|target| target.is_seeded() && is_close(target))
+    }
+
+    fn progress(&self, member: &Member<'_>, turn: &Turn<'_>) -> FeedProgress {
+        if let Some(failure) = self.failure {
+            return FeedProgress::Failed(failure);
+        }
+        if let Some(Ending { seal, .. }) = self.ending
+            && let Some(shadow_index) = self.targets[0].seal_index
+            && self.targets.iter().all(|target| target.seal_index == Some(shadow_index))
+        {
+            let origin = member.group.next_origin(turn.context());
+            let is_final = origin.is_some_and(|origin| (origin.index, origin.term) == seal);
+            return FeedProgress::Sealed {
+                seal,
+                shadow_index,
+                is_final,
+                leads: member.group.holds_proposals(),
+            };
+        }
+        if self.follow_closely() { FeedProgress::Following } else { FeedProgress::Copying }
+    }
+
+    fn report(&mut self, member: &Member<'_>, turn: &mut Turn<'_>) {
+        let (progress, now_us) = (self.progress(member, turn), turn.now.monotonic_us);
+        let tries = match self.reported {
+            Some((last, at_us, _)) if last == progress && now_us < at_us + REPORT_US => return,
+            Some((last, _, tries)) if last == progress => tries + 1,
+            _ => 0,
+        };
+        self.reported = Some((progress, now_us, tries));
+        let (range, epoch) = (member.descriptor.range, member.descriptor.epoch);
+        let ranges =
+            vec![RangeReport { range, epoch, finding: Finding::Feeds(self.plan, progress) }];
+        let message =
+            RangeMessage::Reports(ShardReport { ranges, ..ShardReport::default() }.to_bytes());
+        turn.send_to_range(RangeId::CONTROL, RangeId::CONTROL, tries, message);
+    }
+}
+
+impl Target {
+    fn new(at: (RangeId, ShardId), bounds: Span) -> Self {
+        // A shadow takes entries only after its first checkpoint, so this one shows when that is.
+        let mut waiting = ItemQueue::default();
+        waiting.push(FeedItem::Entry(Bytes::new()));
+        Self { at, bounds, window: Window::default(), waiting, seed_items: None, seal_index: None }
+    }
+
+    fn is_seeded(&self) -> bool {
+        self.seed_items.is_some_and(|items| self.window.queue().popped() > items)
+    }
+
+    fn fill_window(
+        &mut self,
+        number: usize,
+        seed_index: Option<u64>,
+        engine: &mut Engine,
+        turn: &mut Turn<'_>,
+    ) -> Result<(), PlanFailure> {
+        while self.seed_items.is_none() && self.window.has_room() && turn.work.is_left() {
+            match engine.next_seed_part(number, turn.disk).map_err(|_| PlanFailure::Storage)? {
+                SeedPart::Wait => break,
+                SeedPart::Part(part) => {
+                    turn.work.keys(1, part.len());
+                    self.window.push(FeedItem::Seed(part));
+                }
+                SeedPart::End => {
+                    self.window.push(FeedItem::SeedEnd(seed_index.expect("the seed was flushed")));
+                    self.seed_items = Some(self.window.queue().pushed());
+                }
+            }
+        }
+        while self.seed_items.is_some()
+            && self.window.has_room()
+            && let Some(item) = self.waiting.pop()
+        {
+            self.window.push(item);
+        }
+        Ok(())
+    }
+}
+
+impl Ending {
+    /// Returns the end of the feed once all entries before a seal are applied.
+    fn if_sealed(member: &Member<'_>) -> Result<Option<Self>, PlanFailure> {
+        let Member { applied, group, config, .. } = member;
+        let seal = group.held_seal().filter(|seal| seal.index == applied.index + 1);
+        let Some((seal, data)) = seal.zip(applied.state.data()) else { return Ok(None) };
+        if !data.distributed.is_drained(config.planted) {
+            return Err(PlanFailure::Undecided);
+        }
+        let end_ts = Command::proposed_ts_of(&seal.payload).max(applied.engine.last_ts());
+        let mark = FeedItem::Entry(Command::MarkRestore(data.restore).to_payload());
+        let (outcomes, last) = (data.outcomes.to_pieces(), vec![mark, FeedItem::End(end_ts)]);
+        Ok(Some(Self { seal: (seal.index, seal.term), outcomes, last }))
+    }
+}
+
+/// Returns the payload with those writes of one commit that lie within some bounds.
+fn entry_of(applied: &[AppliedWrite], bounds: &Span) -> Bytes {
+    let mut writes = Commit::new();
+    for write in applied {
+        match write {
+            AppliedWrite::Key(_, key, value) if bounds.holds(key) => {
+                let value = value.clone().map_or(NewValue::Deleted, NewValue::Bytes);
+                writes.writes.push(Write { key: key.clone(), value });
+            }
+            AppliedWrite::Key(..) => {}
+            AppliedWrite::DeletedSpan(_, (begin, end)) => {
+                if let Some(part) = bounds.within(begin, end.as_deref()) {
+                    writes.add_deleted_span(part);
+                }
+            }
+        }
+    }
+    if writes.is_empty() {
+        return Bytes::new();
+    }
+    Command::InheritWrites { commit_ts: applied[0].ts(), writes }.to_payload()
+}

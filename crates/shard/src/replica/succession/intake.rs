@@ -1,0 +1,213 @@
+//! Builds a shadow from the feeds of its predecessors.
+//!
+//! Invariants:
+//! - The log has no entry before the checkpoint of the seeds.
+//! - A seal is acknowledged only once it is durable. The predecessors may be dropped from then on.
+
+use std::mem;
+
+use bytes::Bytes;
+use palisade_clock::Timestamp;
+use palisade_control::{PlanFailure, SHADOW_TERM};
+use palisade_replication::EntryKind;
+use palisade_storage::{Engine, SeedError};
+use palisade_wire::{PeerAddress, RangeId, ShardId};
+
+use super::stream::ItemQueue;
+use crate::{FeedItem, FeedMessage, PeerBody, TestFault, replica::member::Member, turn::Turn};
+
+/// Entries in the log of a shadow that are not applied, at most.
+const MAX_UNAPPLIED: u64 = 1024;
+
+/// Messages of the group that wait for this replica to begin, at most.
+const MAX_EARLY_MESSAGES: usize = 16;
+
+/// The feeds of a shadow. It is lost with a restart, which fails the plan.
+#[derive(Debug)]
+pub(crate) struct Intake {
+    /// In the order of their keys.
+    sources: Vec<Source>,
+    stage: Stage,
+    /// True if the last turn had no work left for the items.
+    is_unfinished: bool,
+    /// Messages of founders that have begun a moment earlier. Without them, the pause would last
+    /// until they are repeated.
+    early: Vec<(PeerAddress, PeerBody)>,
+}
+
+#[derive(Debug)]
+struct Source {
+    at: (RangeId, ShardId),
+    items: ItemQueue,
+    /// Index of the last entry in its seed, once that is complete.
+    seed_index: Option<u64>,
+    /// The last answer, unless items have arrived since.
+    answered: Option<FeedMessage>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Stage {
+    /// The engine takes in the seeds.
+    Seeding,
+    /// The first checkpoint is written.
+    Recording,
+    /// Items become entries.
+    Following,
+    /// The log ends with a seal.
+    Sealed,
+    Failed(PlanFailure),
+}
+
+impl Intake {
+    pub(super) fn begin(predecessors: &[(RangeId, ShardId)], engine: &mut Engine) -> Self {
+        engine.begin_seeding(predecessors.len());
+        let source =
+            |&at| Source { at, items: ItemQueue::default(), seed_index: None, answered: None };
+        let sources = predecessors.iter().map(source).collect();
+        Self { sources, stage: Stage::Seeding, is_unfinished: false, early: Vec::new() }
+    }
+
+    pub(super) fn is_unfinished(&self) -> bool {
+        self.is_unfinished
+    }
+
+    pub(super) fn receive(&mut self, from: RangeId, first: u64, items: Vec<FeedItem>) {
+        if let Some(source) = self.sources.iter_mut().find(|source| source.at.0 == from) {
+            source.items.receive(first, items);
+            source.answered = None;
+        }
+    }
+
+    pub(super) fn keep_early(&mut self, from: PeerAddress, body: PeerBody) {
+        if self.early.len() < MAX_EARLY_MESSAGES && !body.is_to_be_written() {
+            self.early.push((from, body));
+        }
+    }
+
+    pub(super) fn take_early(&mut self) -> Vec<(PeerAddress, PeerBody)> {
+        mem::take(&mut self.early)
+    }
+
+    pub(super) fn fail(&mut self, failure: PlanFailure) {
+        self.stage = Stage::Failed(failure);
+    }
+
+    /// Uses the items that have arrived, as far as the turn's work allows, and acknowledges them.
+    pub(super) fn advance(
+        &mut self,
+        takes_checkpoint: bool,
+        member: &mut Member<'_>,
+        turn: &mut Turn<'_>,
+    ) {
+        self.is_unfinished = false;
+        if self.stage == Stage::Seeding && self.take_seeds(member, turn).is_err() {
+            self.fail(PlanFailure::Storage);
+        }
+        if self.stage == Stage::Recording
+            && !takes_checkpoint
+            && !member.applied.engine.is_flush_requested()
+        {
+            self.stage = Stage::Following;
+        }
+        if self.stage == Stage::Following {
+            self.take_entries(member, turn);
+            self.seal_if_complete(member, turn);
+        }
+        self.answer(member, turn);
+    }
+
+    fn take_seeds(
+        &mut self,
+        member: &mut Member<'_>,
+        turn: &mut Turn<'_>,
+    ) -> Result<(), SeedError> {
+        let engine = &mut member.applied.engine;
+        for (number, source) in self.sources.iter_mut().enumerate() {
+            while turn.work.is_left() {
+                match source.items.front() {
+                    Some(FeedItem::Seed(part))
+                        if engine.add_seed_part(number, part.clone(), turn.disk)? =>
+                    {
+                        turn.work.keys(1, part.len());
+                    }
+                    Some(&FeedItem::SeedEnd(index)) => {
+                        engine.end_seed(number);
+                        source.seed_index = Some(index);
+                    }
+                    _ => break,
+                }
+                source.items.pop();
+            }
+        }
+        if engine.advance_seeding(turn.disk, turn.work)? {
+            engine.request_flush();
+            // Index 0 stands for a replica without data.
+            let indexes = self.sources.iter().map(|it| it.seed_index.expect("its seed has ended"));
+            member.applied.index = indexes.sum::<u64>() + 1;
+            member.group.begin_after(member.applied.index, member.config.me.node.0.into());
+            self.stage = Stage::Recording;
+        }
+        self.is_unfinished = !turn.work.is_left();
+        Ok(())
+    }
+
+    /// Appends entries, each time of the source that has most waiting.
+    fn take_entries(&mut self, member: &mut Member<'_>, turn: &mut Turn<'_>) {
+        let mut logged_bytes: u64 = turn.effects.appends.iter().map(|(_, it)| it.bytes()).sum();
+        // The other half is for applying them.
+        let kept_work = turn.work.left() / 2;
+        let has_entry = |it: &&mut Source| matches!(it.items.front(), Some(FeedItem::Entry(_)));
+        while let Some(source) =
+            self.sources.iter_mut().filter(has_entry).max_by_key(|it| it.items.bytes())
+            && turn.log_room.without(logged_bytes).accepts_peers(turn.log_reserve)
+        {
+            let unapplied = member.group.last_index() - member.applied.index;
+            if turn.work.left() <= kept_work || unapplied >= MAX_UNAPPLIED {
+                self.is_unfinished = true;
+                return;
+            }
+            let item = source.items.pop().expect("it was looked at just now");
+            logged_bytes += item.bytes();
+            turn.work.input(item.bytes());
+            if let FeedItem::Entry(payload) = item {
+                member.group.append_alone(
+                    (EntryKind::Command, member.group.term()),
+                    payload,
+                    turn.context(),
+                );
+            }
+        }
+    }
+
+    /// Seals the log above the ends of all feeds. Those stay unacknowledged, so they are repeated
+    /// until the predecessors know of the seal.
+    fn seal_if_complete(&mut self, member: &mut Member<'_>, turn: &Turn<'_>) {
+        let highest = self.sources.iter().try_fold(Timestamp::ZERO, |ts, source| {
+            match source.items.front() {
+                Some(FeedItem::End(end_ts)) => Some(ts.max(*end_ts)),
+                _ => None,
+            }
+        });
+        if let Some(seal_ts) = highest {
+            let payload = Bytes::copy_from_slice(&seal_ts.to_bits().to_le_bytes());
+            member.group.append_alone((EntryKind::Seal, SHADOW_TERM), payload, turn.context());
+            self.stage = Stage::Sealed;
+        }
+    }
+
+    fn answer(&mut self, member: &Member<'_>, turn: &mut Turn<'_>) {
+        let last_index = member.group.last_index();
+        let is_durable = member.group.durable_index() == last_index
+            || member.config.planted.is(TestFault::UnsyncedShadow);
+        for source in &mut self.sources {
+            let answer = match self.stage {
+                Stage::Failed(failure) => FeedMessage::Failed(failure),
+                Stage::Sealed if is_durable => FeedMessage::Sealed(last_index),
+                _ => FeedMessage::Taken(source.items.popped()),
+            };
+            if source.answered.replace(answer.clone()).as_ref() != Some(&answer) {
+                turn.send_feed((member.descriptor.range, member.config.me), source.at, answer);
+            }
+        }
+    }
+}
