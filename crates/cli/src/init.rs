@@ -3,7 +3,6 @@
 use std::{
     fs,
     path::{Path, PathBuf},
-    thread,
 };
 
 use clap::{Args, value_parser};
@@ -18,7 +17,7 @@ use crate::{
     failed,
     key::new_secret,
     new_files::{NewFile, create_all},
-    node_file::{NodeFile, cluster_address},
+    node_file::{NodeFile, cluster_address, shards_by_cores},
     output::{Output, print_line},
 };
 
@@ -26,8 +25,8 @@ const SECRET: &str = "cluster.secret";
 const ADMIN_KEY: &str = "admin.key";
 const CLIENT_KEY: &str = "client.key";
 
-/// The ranges of a new cluster. More shards than these would have nothing to do.
-const MAX_DEFAULT_SHARDS: u16 = 12;
+/// Each shard takes about 100 MB of disk, and a connection of each client.
+const MAX_DEFAULT_SHARDS: u16 = 32;
 
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
@@ -37,12 +36,15 @@ pub(crate) struct Arguments {
     /// Directory for the files
     #[arg(long, value_name = "DIR", default_value = ".")]
     out: PathBuf,
-    /// Shards of each node, which can't be changed later [default: the cores here, up to 12]
+    /// Shards of each node, which can't be changed later [default: the cores here, up to 32]
     #[arg(long, value_parser = value_parser!(u16).range(1..=i64::from(MAX_SHARDS)))]
     shards: Option<u16>,
     /// Replication mode of the ranges
     #[arg(long, value_enum, default_value = "raft")]
     mode: ModeArgument,
+    /// Keys between the first ranges, comma-separated and ascending [default: one range]
+    #[arg(long, value_delimiter = ',', value_name = "KEYS")]
+    split_keys: Option<Vec<String>>,
     /// Data directory on each host [default: data-N beside the config file]
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
@@ -106,13 +108,12 @@ impl Arguments {
         }
         let nodes_on = |host| hosts.iter().filter(|other| *other == host).count();
         let most_nodes = hosts.iter().map(nodes_on).max().unwrap_or(1);
-        let cores = thread::available_parallelism().map_or(1, usize::from) / most_nodes;
-        let cores = u16::try_from(cores).unwrap_or(u16::MAX);
-        let shards = self.shards.unwrap_or(cores.clamp(1, MAX_DEFAULT_SHARDS));
+        let shards = self.shards.unwrap_or(shards_by_cores(most_nodes, MAX_DEFAULT_SHARDS));
         let (cluster_id, listen) = (new_cluster_id().map_err(failed)?, self.listen.as_ref());
         let mut nodes = NodeFile::of_cluster(cluster_id, hosts, shards, (listen, self.port))?;
         for node in &mut nodes {
             (node.mode, node.secret_file) = (Some(self.mode.into()), Some(SECRET));
+            node.split_keys.clone_from(&self.split_keys);
             if let Some(dir) = &self.data_dir {
                 let own = dir.join(format!("data-{}", node.node.0));
                 node.data_dir = Some(if most_nodes > 1 { own } else { dir.clone() });

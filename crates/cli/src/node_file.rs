@@ -16,6 +16,7 @@ pub(crate) struct NodeFile {
     pub(crate) node: NodeId,
     pub(crate) data_dir: Option<PathBuf>,
     pub(crate) shards: u16,
+    pub(crate) split_keys: Option<Vec<String>>,
     pub(crate) mode: Option<ModeConfig>,
     pub(crate) memory_limit_bytes: Option<&'static str>,
     pub(crate) secret_file: Option<&'static str>,
@@ -60,6 +61,7 @@ impl NodeFile {
             node: own.node,
             data_dir: None,
             shards,
+            split_keys: None,
             mode: None,
             memory_limit_bytes: None,
             secret_file: None,
@@ -88,6 +90,12 @@ impl NodeFile {
         ConfigFile::check_new(&keys).map_err(Failure::Usage)?;
         Ok(format!("# {comment}\n{keys}"))
     }
+}
+
+/// Returns the cores of this machine that each of `nodes` nodes can have, from 1 to `most`.
+pub(crate) fn shards_by_cores(nodes: usize, most: u16) -> u16 {
+    let cores = std::thread::available_parallelism().map_or(1, usize::from) / nodes;
+    u16::try_from(cores).unwrap_or(most).clamp(1, most)
 }
 
 /// Returns the address of a whole cluster, for `--connect` and for the library.

@@ -23,9 +23,10 @@ pub struct Bootstrap {
     pub nodes: Vec<NodeId>,
     /// Number of shards of each node.
     pub shards: u16,
-    /// Number of ranges of each mode.
+    /// Number of ranges of each mode, cut evenly by two bytes. 0 if the cluster begins with the
+    /// ranges between its [split keys](crate::Shape::split_keys).
     pub ranges_per_mode: u16,
-    /// If set, all `2 * ranges_per_mode` ranges use this mode.
+    /// If set, all ranges use this mode. Otherwise the modes alternate.
     pub only: Option<Mode>,
 }
 
@@ -70,7 +71,7 @@ pub fn range_map_of_one_node(node: NodeId, split_keys: &[Bytes]) -> RangeMap {
 }
 
 impl Bootstrap {
-    /// Computes the first range map: splits the key space evenly by the first two bytes of the key.
+    /// Computes a first range map that splits the key space evenly by the first two bytes of the key.
     /// Modes alternate, and the first member of the ranges rotates over the nodes.
     ///
     /// # Panics
@@ -79,20 +80,26 @@ impl Bootstrap {
     pub fn range_map(&self) -> RangeMap {
         let ranges = 2 * usize::from(self.ranges_per_mode);
         assert!((2..=MAX_RANGES).contains(&ranges), "{ranges} ranges can't be made");
+        let split = |at: usize| {
+            let prefix = u16::try_from((at << 16) / ranges).expect("a range follows the split");
+            prefix.to_be_bytes().to_vec()
+        };
+        self.cut_at(&(1..ranges).map(split).collect::<Vec<_>>(), |number| number)
+    }
+
+    /// Returns the map with the ranges between some keys. `shard_of` returns the shard of a mode's
+    /// range with a number, modulo the shards.
+    pub(crate) fn cut_at(&self, keys: &[Vec<u8>], shard_of: impl Fn(usize) -> usize) -> RangeMap {
         let no_keys = (Vec::new(), Some(Vec::new()));
         let members = self.members(0, ShardId(0));
         let control = RangeDescriptor::first((RangeId::CONTROL, Mode::Raft), no_keys, members);
-        let split = |at: usize| {
-            let prefix = u16::try_from((at << 16) / ranges).expect("a range follows the split");
-            if at == 0 { Vec::new() } else { prefix.to_be_bytes().to_vec() }
-        };
-        let keyed = (0..ranges).map(|at| {
+        let keyed = (0..=keys.len()).map(|at| {
             let of_its_mode = if self.only.is_some() { at } else { at / 2 };
-            let shard = of_its_mode % usize::from(self.shards);
+            let shard = shard_of(of_its_mode) % usize::from(self.shards);
             let shard = ShardId(u16::try_from(shard).expect("it is below a u16"));
             let alternating = if at % 2 == 0 { Mode::Raft } else { Mode::Chain };
             let range = RangeId(u32::try_from(at + 1).expect("ranges are few"));
-            let keys = (split(at), (at + 1 < ranges).then(|| split(at + 1)));
+            let keys = (keys[..at].last().cloned().unwrap_or_default(), keys.get(at).cloned());
             let mode = self.only.unwrap_or(alternating);
             RangeDescriptor::first((range, mode), keys, self.members(of_its_mode, shard))
         });
@@ -104,20 +111,20 @@ impl Bootstrap {
     /// # Errors
     ///
     /// [`ShapeChanged`] with the first setting that differs. Not retryable.
-    pub fn check_unchanged(&self, recorded: &Self) -> Result<(), ShapeChanged> {
+    pub(crate) fn check_unchanged(&self, recorded: &Self) -> Result<(), ShapeChanged> {
         let nodes = |shape: &Self| {
             let numbers: Vec<_> = shape.nodes.iter().map(|node| node.0.to_string()).collect();
             format!("[{}]", numbers.join(", "))
         };
         let mode = |shape: &Self| shape.only.map_or("mixed".to_owned(), |mode| mode.to_string());
+        let count = |shape: &Self| match shape.ranges_per_mode {
+            0 => "(not set)".to_owned(),
+            count => count.to_string(),
+        };
         let settings = [
             ("node numbers", nodes(recorded), nodes(self)),
             ("shards", recorded.shards.to_string(), self.shards.to_string()),
-            (
-                "ranges_per_mode",
-                recorded.ranges_per_mode.to_string(),
-                self.ranges_per_mode.to_string(),
-            ),
+            ("ranges_per_mode", count(recorded), count(self)),
             ("mode", mode(recorded), mode(self)),
         ];
         match settings.into_iter().find(|(_, recorded, configured)| recorded != configured) {

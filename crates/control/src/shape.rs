@@ -1,9 +1,12 @@
 //! Everything that is fixed when a cluster is created.
 
 use bytes::Bytes;
-use palisade_wire::{ClusterVersion, Mode, WireError};
+use palisade_wire::{ClusterVersion, MAX_KEY_BYTES, Mode, WireError};
 
-use crate::{Bootstrap, MAX_RANGES};
+use crate::{Bootstrap, LayoutStep, MAX_RANGES, RangeMap, ShapeChanged};
+
+/// Limit on the bytes of all split keys. Each record of a shard repeats them.
+const MAX_SPLIT_BYTES: usize = 16 * 1024;
 
 /// The settings and the version with which a cluster was created. Each shard records them at its
 /// first start, and ignores peers that have others.
@@ -11,6 +14,8 @@ use crate::{Bootstrap, MAX_RANGES};
 pub struct Shape {
     /// The settings from which the first range map is computed.
     pub bootstrap: Bootstrap,
+    /// The keys between the first ranges. Empty unless `bootstrap.ranges_per_mode` is 0.
+    pub split_keys: Vec<Vec<u8>>,
     /// The version at which the cluster began. It is part of the shape, so that a node which takes
     /// itself for a founder can't pass its newer version to a running cluster.
     pub first_version: ClusterVersion,
@@ -19,15 +24,67 @@ pub struct Shape {
 impl Shape {
     /// Returns the shape of a cluster that this build creates.
     pub fn new(bootstrap: Bootstrap) -> Self {
-        Self { bootstrap, first_version: ClusterVersion::NEWEST }
+        Self { bootstrap, split_keys: Vec::new(), first_version: ClusterVersion::NEWEST }
+    }
+
+    /// Checks the split keys of a new cluster.
+    ///
+    /// # Errors
+    ///
+    /// The rule that they break. Not retryable.
+    pub fn check_split_keys(keys: &[impl AsRef<[u8]>]) -> Result<(), &'static str> {
+        let keys = || keys.iter().map(AsRef::as_ref);
+        if keys().any(|key| key <= &[0][..] || key.len() > MAX_KEY_BYTES) {
+            Err("each of split_keys must have 1 to 4096 bytes, and keys below it")
+        } else if !keys().is_sorted_by(|one, next| one < next) {
+            Err("split_keys must ascend by their bytes, without duplicates")
+        } else if keys().map(<[u8]>::len).sum::<usize>() > MAX_SPLIT_BYTES {
+            Err("split_keys may have 16 KiB in all: add more with `palisade range split`")
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Computes the first range map. Without `ranges_per_mode`, its ranges split by themselves.
+    pub fn range_map(&self) -> RangeMap {
+        if self.bootstrap.ranges_per_mode > 0 {
+            return self.bootstrap.range_map();
+        }
+        // Each shard of each node leads one range before any leads two.
+        let nodes = self.bootstrap.nodes.len();
+        let mut map = self.bootstrap.cut_at(&self.split_keys, |at| at / nodes + at % nodes);
+        let chosen = self.split_keys.iter().cloned().map(LayoutStep::Chosen);
+        for step in chosen.chain([LayoutStep::Automatic(true)]) {
+            map.step(step, Vec::new());
+        }
+        map
+    }
+
+    /// Compares this configuration with the shape in which the cluster was created.
+    ///
+    /// # Errors
+    ///
+    /// [`ShapeChanged`] with the first setting that differs. Not retryable.
+    pub fn check_unchanged(&self, recorded: &Self) -> Result<(), ShapeChanged> {
+        if self.split_keys == recorded.split_keys {
+            return self.bootstrap.check_unchanged(&recorded.bootstrap);
+        }
+        let [configured, recorded] = [self, recorded].map(|shape| {
+            let keys = shape.split_keys.iter().map(|key| String::from_utf8_lossy(key));
+            format!("{:?}", keys.collect::<Vec<_>>())
+        });
+        Err(ShapeChanged { setting: "split_keys", recorded, configured })
     }
 
     /// Returns the checksum by which peers compare shapes. It is computed from the values, so it
     /// stays when their encoding changes. It never changes for an existing cluster: a later
     /// setting counts only in clusters that begin at its version.
     pub fn checksum(&self) -> u32 {
-        let Self { bootstrap: Bootstrap { nodes, shards, ranges_per_mode, only }, first_version } =
-            self;
+        let Self {
+            bootstrap: Bootstrap { nodes, shards, ranges_per_mode, only },
+            split_keys,
+            first_version,
+        } = self;
         let mut numbers = vec![nodes.len()];
         numbers.extend(nodes.iter().map(|node| usize::from(node.0)));
         numbers.extend([shards, ranges_per_mode].map(|count| usize::from(*count)));
@@ -38,6 +95,10 @@ impl Shape {
         });
         if *first_version > ClusterVersion::OLDEST {
             numbers.push(first_version.0.into());
+        }
+        for key in split_keys {
+            numbers.push(key.len());
+            numbers.extend(key.iter().copied().map(usize::from));
         }
         // Seven bits at a time, lowest first, as programs of version 19 compute it.
         let mut hasher = crc32fast::Hasher::new();
@@ -54,6 +115,9 @@ impl Shape {
     /// Encodes the shape for a shard's log, and for a node that asks for it.
     pub fn to_bytes(&self) -> Bytes {
         let mut out = Vec::from(self.bootstrap.to_bytes());
+        if self.bootstrap.ranges_per_mode == 0 {
+            out = postcard::to_extend(&self.split_keys, out).expect("keys always encode");
+        }
         self.first_version.encode_last(&mut out);
         out.into()
     }
@@ -65,10 +129,15 @@ impl Shape {
     /// [`WireError`] if the bytes are no shape that this build knows. Not retryable.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, WireError> {
         let (bootstrap, rest) = postcard::take_from_bytes::<Bootstrap>(bytes)?;
-        if !(1..=MAX_RANGES / 2).contains(&bootstrap.ranges_per_mode.into()) {
+        if usize::from(bootstrap.ranges_per_mode) > MAX_RANGES / 2 {
             return Err(WireError::Invalid("a shape has an impossible number of ranges"));
         }
-        Ok(Self { bootstrap, first_version: ClusterVersion::decode_last(rest)? })
+        let (split_keys, rest) = match bootstrap.ranges_per_mode {
+            0 => postcard::take_from_bytes(rest)?,
+            _ => (Vec::<Vec<u8>>::new(), rest),
+        };
+        Self::check_split_keys(&split_keys).map_err(WireError::Invalid)?;
+        Ok(Self { bootstrap, split_keys, first_version: ClusterVersion::decode_last(rest)? })
     }
 }
 
@@ -81,7 +150,23 @@ mod tests {
     fn shape(only: Option<Mode>, first_version: u8) -> Shape {
         let nodes = [0, 127, 128, u16::MAX].map(NodeId).to_vec();
         let bootstrap = Bootstrap { nodes, shards: 256, ranges_per_mode: 6, only };
-        Shape { bootstrap, first_version: ClusterVersion(first_version) }
+        Shape { first_version: ClusterVersion(first_version), ..Shape::new(bootstrap) }
+    }
+
+    #[test]
+    fn split_keys_give_each_shard_a_range_to_lead() {
+        let (nodes, only) = ((0..8).map(palisade_wire::NodeId).collect(), Some(Mode::Raft));
+        let whole = Shape::new(Bootstrap { nodes, shards: 8, ranges_per_mode: 0, only });
+        assert_eq!(whole.range_map().ranges().len(), 2);
+        let shape =
+            Shape { split_keys: (1..64).map(|at| vec![b'k', at]).collect(), ..whole.clone() };
+        let map = Shape::from_bytes(&shape.to_bytes()).unwrap().range_map();
+        let leaders: std::collections::BTreeSet<_> =
+            map.ranges()[1..].iter().map(|it| it.members[0]).collect();
+        assert_eq!(leaders.len(), 64);
+        assert!(map.layout().is_automatic() && map.layout().is_chosen(&[b'k', 1]));
+        assert_ne!(shape.checksum(), whole.checksum());
+        assert_eq!(shape.check_unchanged(&whole).unwrap_err().setting, "split_keys");
     }
 
     #[test]

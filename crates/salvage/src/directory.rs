@@ -68,8 +68,7 @@ impl Directory {
     ///
     /// [`SalvageError::SplitKeys`].
     pub fn first_map(&self) -> Result<Option<RangeMap>, SalvageError> {
-        let recorded =
-            || Some(self.records().find_map(|it| it.shape.as_ref())?.bootstrap.range_map());
+        let recorded = || Some(self.records().find_map(|it| it.shape.as_ref())?.range_map());
         Ok(palisade_embedded::stored_range_map(&self.path, self.owner)?.or_else(recorded))
     }
 

@@ -81,7 +81,7 @@ impl Repair {
         }
         let recorded = directory.first_map()?;
         let is_guessed = recorded.is_none();
-        let first = recorded.or_else(|| Some(settings?.shape.as_ref()?.bootstrap.range_map()));
+        let first = recorded.or_else(|| Some(settings?.shape.as_ref()?.range_map()));
         let first = first.ok_or_else(|| SalvageError::NoShape(path.to_owned()))?;
         let has_others = is_guessed && settings.is_some_and(|settings| settings.has_others);
         if has_others || !is_only_copy(&directory, &first)? {

@@ -517,7 +517,7 @@ async fn run_shard(start: ShardThread) -> Result<(), StartError> {
         .filter(|node| node.node != config.node)
         .map(|node| (PeerAddress { node: node.node, shard }, Outbound::unconnected()))
         .collect();
-    let ranges = shape.bootstrap.range_map();
+    let ranges = shape.range_map();
     let mut runtime = Runtime::from_replayed(shard_config, ranges, replayed, files, clock.now())?;
     runtime.shard_mut().set_executor(choice.status());
     times.logged.advance(runtime.shard().logged_ts().to_bits());

@@ -35,8 +35,10 @@ pub struct ClusterOptions {
     pub shards: u16,
     /// How the ranges are replicated.
     pub mode: ModeConfig,
-    /// Number of ranges in each mode.
+    /// Number of ranges in each mode, unless there are `split_keys`.
     pub ranges_per_mode: u16,
+    /// The keys between the first ranges. With `Some`, ranges split by themselves.
+    pub split_keys: Option<Vec<String>>,
     /// How long a node may be down before its replicas are rebuilt on others, in seconds.
     pub rebuild_after_s: u64,
     /// Time within which the nodes read all data on disk, to find damage, in seconds. 0 for never.
@@ -71,6 +73,7 @@ impl ClusterOptions {
             shards: 1,
             mode: ModeConfig::Mixed,
             ranges_per_mode: 6,
+            split_keys: None,
             rebuild_after_s: 300,
             scrub_s: 0,
             retention_s: None,
@@ -177,7 +180,8 @@ impl Cluster {
             node: NodeId(number),
             data_dir: dir.path().join(format!("node-{number}")),
             shards: options.shards,
-            ranges_per_mode: Some(options.ranges_per_mode),
+            ranges_per_mode: options.split_keys.is_none().then_some(options.ranges_per_mode),
+            split_keys: options.split_keys.clone(),
             rebuild_after_s: options.rebuild_after_s,
             scrub_s: options.scrub_s,
             retention_s: options.retention_s,

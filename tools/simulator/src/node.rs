@@ -276,7 +276,7 @@ fn shard_config(
         at,
         cluster_id: 1,
         nodes: (0..parameters.nodes).filter(is_known).map(address).collect(),
-        shape: Some(Shape { bootstrap: shape.clone(), first_version: parameters.first_version }),
+        shape: Some(Shape { first_version: parameters.first_version, ..Shape::new(shape.clone()) }),
         // In runs with `clock_lie_us`, a clock that is wrong beyond its bound must be accepted.
         max_offset_us: parameters.max_offset_us + 2 * parameters.clock_lie_us,
         round_trip_us: round_trip_us(at, parameters, life),

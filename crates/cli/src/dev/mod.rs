@@ -18,7 +18,7 @@ use crate::{
     Failure,
     bench::ModeArgument,
     failed,
-    node_file::{NodeFile, cluster_address},
+    node_file::{NodeFile, cluster_address, shards_by_cores},
     output::{Output, print_line},
 };
 
@@ -26,6 +26,9 @@ const DEFAULT_NODES: u16 = 3;
 
 /// The memory for the rows of a node. By default, each would take half of the machine.
 const NODE_MEMORY: &str = "512MiB";
+
+/// The shards of a node share its memory.
+const MAX_DEFAULT_SHARDS: u16 = 4;
 
 /// Interval at which signals, processes and the health of a starting cluster are checked.
 const LOOK: Duration = Duration::from_millis(25);
@@ -38,7 +41,7 @@ pub(crate) struct Arguments {
     /// Number of nodes [default: 3, or those in the data directory]
     #[arg(long, value_parser = value_parser!(u16).range(1..=9))]
     nodes: Option<u16>,
-    /// Shards of each node [default: 1, or those in the data directory]
+    /// Shards of each node [default: by the cores, up to 4, or those in the data directory]
     #[arg(long, value_parser = value_parser!(u16).range(1..=i64::from(MAX_SHARDS)))]
     shards: Option<u16>,
     /// Replication mode of the ranges [default: raft, or that in the data directory]
@@ -126,7 +129,8 @@ impl Arguments {
             Some(config) => (config.cluster_id, config.nodes.len(), config.shards, config.mode),
             None => {
                 let nodes = self.nodes.unwrap_or(DEFAULT_NODES).into();
-                (new_cluster_id().map_err(failed)?, nodes, self.shards.unwrap_or(1), wanted_mode)
+                let shards = self.shards.unwrap_or(shards_by_cores(nodes, MAX_DEFAULT_SHARDS));
+                (new_cluster_id().map_err(failed)?, nodes, shards, wanted_mode)
             }
         };
         let mode = mode.unwrap_or_default();

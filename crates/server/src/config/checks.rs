@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use palisade_control::{Host, MAX_RANGES};
+use palisade_control::{Host, MAX_RANGES, Shape};
 use palisade_wire::ShardId;
 
 use super::{
@@ -51,6 +51,7 @@ pub(super) fn check(config: &Config) -> Result<(), Problem> {
             return Err(Problem::new(key, message));
         }
     }
+    check_split_keys(config).map_err(|message| Problem::new("split_keys", message))?;
     check_secret(config)?;
     check_clock(config)?;
     let log = config.log_options(ShardId(0));
@@ -76,6 +77,16 @@ fn check_nodes(Config { node: own, nodes, .. }: &Config) -> Result<(), Problem> 
         return Err(Problem::new("nodes.0.joined", message));
     }
     Ok(())
+}
+
+fn check_split_keys(config: &Config) -> Result<(), &'static str> {
+    match &config.split_keys {
+        None => Ok(()),
+        Some(_) if config.ranges_per_mode.is_some() => {
+            Err("split_keys and ranges_per_mode both choose the first ranges: remove one")
+        }
+        Some(keys) => Shape::check_split_keys(keys),
+    }
 }
 
 fn check_secret(config: &Config) -> Result<(), Problem> {

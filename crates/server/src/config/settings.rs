@@ -37,8 +37,14 @@ pub struct Config {
     /// Number of shards of each node, from 1 to 256. Each runs on its own executor thread. Fixed at
     /// the first start.
     pub shards: u16,
-    /// Half the number of ranges: in mode `mixed`, the number of ranges of each mode. Fixed at the
-    /// first start. `None` means the cluster's recorded value, and 6 for a new cluster.
+    /// The keys between the first ranges, in ascending order. No automatic merge crosses them.
+    /// Fixed at the first start. `None` means the cluster's recorded keys, and one range for a new
+    /// cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub split_keys: Option<Vec<String>>,
+    /// Begins with twice as many ranges instead, cut evenly by the first two bytes, and without
+    /// automatic splits. Fixed at the first start. `None` means the cluster's recorded value, and 6
+    /// for a new cluster in mode `mixed` without `split_keys`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ranges_per_mode: Option<u16>,
     /// Replication mode of the ranges. Fixed at the first start. `None` means the cluster's
@@ -110,6 +116,7 @@ impl Default for Config {
             node: NodeId(0),
             data_dir: PathBuf::new(),
             shards: 1,
+            split_keys: None,
             ranges_per_mode: None,
             mode: None,
             peer_round_trip_ms: 0,
@@ -271,22 +278,28 @@ impl From<LogBackend> for Backend {
 
 /// The values of the keys of the shape that a configuration omits.
 #[derive(Clone, Copy)]
-struct ShapeDefaults {
+struct ShapeDefaults<'a> {
+    split_keys: &'a [Vec<u8>],
     ranges_per_mode: u16,
     only: Option<Mode>,
     first_version: ClusterVersion,
 }
 
 /// The defaults of a cluster that this build creates.
-const NEW_CLUSTER: ShapeDefaults = ShapeDefaults {
-    ranges_per_mode: 6,
+const NEW_CLUSTER: ShapeDefaults<'_> = ShapeDefaults {
+    split_keys: &[],
+    ranges_per_mode: 0,
     only: Some(Mode::Raft),
     first_version: ClusterVersion::NEWEST,
 };
 
 /// The defaults of programs of version 19, which can't send their shape. They never change.
-const OLDEST_PROGRAM: ShapeDefaults =
-    ShapeDefaults { ranges_per_mode: 6, only: None, first_version: ClusterVersion::OLDEST };
+const OLDEST_PROGRAM: ShapeDefaults<'_> = ShapeDefaults {
+    split_keys: &[],
+    ranges_per_mode: 6,
+    only: None,
+    first_version: ClusterVersion::OLDEST,
+};
 
 /// The values of the keys about replaced versions that a configuration omits.
 struct RetentionDefaults {
@@ -357,9 +370,14 @@ impl Config {
     /// Returns the configured shape. Omitted keys have the `recorded` values, or without those the
     /// defaults of a new cluster.
     pub fn shape(&self, recorded: Option<&Shape>) -> Shape {
-        self.shape_with(recorded.map_or(NEW_CLUSTER, |Shape { bootstrap, first_version }| {
+        let mut new = NEW_CLUSTER;
+        if self.mode == Some(ModeConfig::Mixed) && self.split_keys.is_none() {
+            // One range can't have both modes.
+            new.ranges_per_mode = OLDEST_PROGRAM.ranges_per_mode;
+        }
+        self.shape_with(recorded.map_or(new, |Shape { bootstrap, split_keys, first_version }| {
             let Bootstrap { ranges_per_mode, only, .. } = *bootstrap;
-            ShapeDefaults { ranges_per_mode, only, first_version: *first_version }
+            ShapeDefaults { split_keys, ranges_per_mode, only, first_version: *first_version }
         }))
     }
 
@@ -368,7 +386,7 @@ impl Config {
         self.shape_with(OLDEST_PROGRAM)
     }
 
-    fn shape_with(&self, defaults: ShapeDefaults) -> Shape {
+    fn shape_with(&self, defaults: ShapeDefaults<'_>) -> Shape {
         let first = self.nodes.iter().filter(|node| !node.joined);
         let bootstrap = Bootstrap {
             nodes: first.map(|node| node.node).collect(),
@@ -381,7 +399,11 @@ impl Config {
                 None => defaults.only,
             },
         };
-        Shape { bootstrap, first_version: defaults.first_version }
+        let split_keys = match &self.split_keys {
+            Some(keys) => keys.iter().cloned().map(String::into_bytes).collect(),
+            None => defaults.split_keys.to_vec(),
+        };
+        Shape { bootstrap, split_keys, first_version: defaults.first_version }
     }
 
     /// Returns the memory for the rows of one shard, in bytes.

@@ -102,7 +102,7 @@ impl Cluster {
         config.add_nodes(&added);
         admission.set_added_nodes(added, config.at.node);
         if let Some((configured, recorded)) = config.shape.as_ref().zip(admission.shape()) {
-            configured.bootstrap.check_unchanged(&recorded.bootstrap)?;
+            configured.check_unchanged(recorded)?;
         }
         let others = config.nodes.iter().map(|node| PeerAddress { node: node.node, ..config.at });
         let others = others.filter(|other| *other != config.at);

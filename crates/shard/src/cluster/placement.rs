@@ -258,7 +258,7 @@ impl Cluster {
         }
         // The log of range 0 begins with the first range map.
         let shape = self.admission.shape().filter(|_| range == RangeId::CONTROL);
-        let first = shape.map(|shape| shape.bootstrap.range_map());
+        let first = shape.map(|shape| shape.range_map());
         let ranges = first.as_ref().unwrap_or(&self.ranges);
         let recovery = Recovery {
             descriptor,

@@ -91,7 +91,7 @@ impl Alone {
         tables: Option<MemoryTables>,
         open: impl FnOnce(&mut Replayed) -> BoundedLog,
     ) -> Self {
-        let ranges = config.shape.as_ref().unwrap().bootstrap.range_map();
+        let ranges = config.shape.as_ref().unwrap().range_map();
         let open = |replayed: &mut _| Ok::<_, WalError>((open(replayed), tables));
         let runtime = Runtime::recover(config.clone(), ranges, || now(now_us), open).unwrap();
         let (history_us, sequence, answers) = (config.history_us, now_us, BTreeMap::new());
