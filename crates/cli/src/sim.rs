@@ -11,7 +11,7 @@ use std::{
 use clap::{ArgGroup, Args};
 use palisade_replication::Planted;
 use palisade_simulator::{
-    Failure, Parameters, StorageSummary, Summary, Trace, Violation, explain, simulate,
+    Failure, Parameters, PlanCounts, StorageSummary, Summary, Trace, Violation, explain, simulate,
     simulate_storage, simulate_time,
 };
 use serde_json::{Value, json};
@@ -39,6 +39,9 @@ pub(crate) struct Arguments {
     /// Run only the clocks of a cluster for each of the seeds instead
     #[arg(long, conflicts_with = "storage")]
     time: bool,
+    /// Split and merge ranges in every run
+    #[arg(long, conflicts_with_all = ["storage", "time"])]
+    splits: bool,
     /// First of the seeds that `--seeds` runs
     #[arg(long, value_name = "S", default_value_t = 0, requires = "seeds")]
     first: u64,
@@ -53,6 +56,13 @@ pub(crate) struct Arguments {
     output: Output,
 }
 
+impl Arguments {
+    fn parameters(&self, seed: u64) -> Parameters {
+        let drawn = Parameters::draw(seed);
+        Parameters { splits: drawn.splits || self.splits, ..drawn }
+    }
+}
+
 pub(crate) fn run(arguments: &Arguments) -> Result<(), CommandFailure> {
     #[cfg(feature = "planted-faults")]
     if let Some(name) = &arguments.planted {
@@ -63,8 +73,8 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), CommandFailure> {
     let mut json = match seed {
         _ if arguments.storage => run_storage(first, count, output),
         _ if arguments.time => run_time(first, count, output),
-        Some(seed) => run_one(seed, trace, output),
-        None => run_many(first, count, trace, output),
+        Some(seed) => run_one(&arguments.parameters(seed), trace, output),
+        None => run_many(first, count, arguments),
     }?;
     json["first_seed"] = first.into();
     json["seeds"] = count.into();
@@ -95,10 +105,9 @@ fn search_planted(name: &str, output: Output) -> Result<(), CommandFailure> {
     Err(CommandFailure::Failed(format!("not caught within {seeds} seeds: {}", missed.join(", "))))
 }
 
-fn run_one(seed: u64, lines: usize, output: Output) -> Result<Value, CommandFailure> {
-    let parameters = Parameters::draw(seed);
-    output.step(&parameters)?;
-    let summary = simulate(&parameters, Trace::Off).map_err(|it| explain_failure(&it, lines))?;
+fn run_one(parameters: &Parameters, lines: usize, output: Output) -> Result<Value, CommandFailure> {
+    output.step(parameters)?;
+    let summary = simulate(parameters, Trace::Off).map_err(|it| explain_failure(&it, lines))?;
     output.step(describe(&summary))?;
     let mut total = Total::default();
     total.add(&summary);
@@ -161,19 +170,22 @@ fn failure_of(flag: &str, seed: u64, violation: &Violation) -> CommandFailure {
     CommandFailure::Failed(text)
 }
 
-fn run_many(first: u64, count: u64, lines: usize, output: Output) -> Result<Value, CommandFailure> {
+fn run_many(first: u64, count: u64, arguments: &Arguments) -> Result<Value, CommandFailure> {
+    let Arguments { trace: lines, output, .. } = *arguments;
     let mut total = Total::default();
-    let summaries = run_seeds(first, count, |seed| simulate(&Parameters::draw(seed), Trace::Off));
+    let summaries =
+        run_seeds(first, count, |seed| simulate(&arguments.parameters(seed), Trace::Off));
     let summaries = summaries.map_err(|failure| explain_failure(&failure, lines))?;
     summaries.iter().for_each(|summary| total.add(summary));
     output.step(format_args!(
         "{} seeds from {first} on: {} simulated hours, {} operations, {} crashes, {} elections, \
-         hash {:016x}",
+         {}, hash {:016x}",
         total.runs,
         total.simulated_us / 3_600_000_000,
         total.operations,
         total.crashes,
         total.elections,
+        total.plans,
         total.hash
     ))?;
     Ok(total.to_json())
@@ -186,6 +198,7 @@ struct Total {
     operations: u64,
     crashes: u64,
     elections: u64,
+    plans: PlanCounts,
     /// Wrapping sum of the hashes of all runs, so that their order does not matter.
     hash: u64,
 }
@@ -197,6 +210,10 @@ impl Total {
             "operations": self.operations,
             "crashes": self.crashes,
             "elections": self.elections,
+            "splits": self.plans.splits,
+            "merges": self.plans.merges,
+            "shard_changes": self.plans.shard_changes,
+            "cancelled_plans": self.plans.cancelled,
             "hash": format!("{:016x}", self.hash),
         })
     }
@@ -207,16 +224,17 @@ impl Total {
         self.operations += summary.operations;
         self.crashes += summary.crashes;
         self.elections += summary.elections;
+        self.plans += summary.plans;
         self.hash = self.hash.wrapping_add(summary.hash);
     }
 }
 
 fn describe(summary: &Summary) -> String {
-    let Summary { hash, events, simulated_us, operations, crashes, elections, .. } = summary;
+    let Summary { hash, events, simulated_us, operations, crashes, elections, plans, .. } = summary;
     let seconds = simulated_us / 1_000_000;
     format!(
         "{seconds} s of virtual time: {events} events, {operations} operations, {crashes} crashes, \
-         {elections} elections\nhash {hash:016x}"
+         {elections} elections, {plans}\nhash {hash:016x}"
     )
 }
 
@@ -231,8 +249,9 @@ fn explain_failure(failure: &Failure, lines: usize) -> CommandFailure {
         }
     }
     let Failure { parameters, violation, .. } = failure;
+    let flag = if parameters.splits { " --splits" } else { "" };
     CommandFailure::Failed(format!(
-        "seed {}, commit {}: {violation}; replay with `palisade sim --seed {}`",
+        "seed {}, commit {}: {violation}; replay with `palisade sim --seed {}{flag}`",
         parameters.seed,
         commit(),
         parameters.seed

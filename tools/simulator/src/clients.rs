@@ -1,8 +1,12 @@
 //! Callers and their clients. Each caller has one operation at a time, and makes the calls of it
 //! through a client: the router of production, whose connections are simulated.
+//!
+//! A *place* is a group of keys with one prefix: the first key of a range in the first map. Splits
+//! and merges cut and join places at any key, so only the routers know the ranges.
 
 mod after_recovery;
 mod client;
+mod conditions;
 mod connections;
 mod draw;
 mod immediate_reads;
@@ -11,14 +15,14 @@ mod task;
 mod timestamps;
 mod watching;
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, slice};
 
 use bytes::Bytes;
 use palisade_client::routing::{
     Call, CallId, Locks, ReadMode, RouterEffect, RouterInput, ScanSpan,
 };
 use palisade_clock::Timestamp;
-use palisade_control::{RangeDescriptor, RangeMap};
+use palisade_control::RangeMap;
 use palisade_history::{
     Action, Completion, Operation as Recorded, TimestampedOperation, timestamps::Order,
 };
@@ -36,6 +40,7 @@ use crate::{
     snapshot_reads::SnapshotReads,
 };
 use client::{Client, Sent};
+use conditions::LockedConditions;
 use task::{PairAction, Task};
 
 /// The connection on which commits that have ended are sent once more.
@@ -89,8 +94,9 @@ pub(crate) struct Clients {
     calls_started: u64,
     /// Connections that a client closes now.
     closing: Vec<ConnectionId>,
-    ranges: Vec<Range>,
-    /// The first key of each range.
+    /// The first known members of each range, to which old commits are sent again.
+    members: BTreeMap<RangeId, Vec<PeerAddress>>,
+    /// The prefix of each place.
     starts: Vec<Vec<u8>>,
     keys: Vec<(Bytes, usize)>,
     think_us: u64,
@@ -111,10 +117,10 @@ pub(crate) struct Clients {
     timestamped: Vec<TimestampedOperation>,
     operations: u64,
     timestamps: ExternalConsistency,
-    /// One for each range.
+    /// One for each place.
     pairs: Vec<Pairs>,
     pair_percent: u32,
-    /// One for each range.
+    /// One for each place.
     counters: Vec<Counter>,
     transactions: Transactions,
     watches: Watches,
@@ -132,15 +138,6 @@ pub(crate) struct Clients {
     immediate_read_due_us: u64,
     /// Commits that were answered. They are sent again at random, and must have no further effect.
     old: Vec<Sent>,
-}
-
-/// A range, as it was at first.
-#[derive(Debug)]
-struct Range {
-    /// The first key of the range.
-    start: Vec<u8>,
-    members: Vec<PeerAddress>,
-    range: RangeId,
 }
 
 #[derive(Debug)]
@@ -173,6 +170,8 @@ struct Current {
     known_ts: Timestamp,
     /// True if the commit of the current try was passed to the client.
     is_committing: bool,
+    /// The transaction that a conditional write has become.
+    conditions: Option<LockedConditions>,
 }
 
 impl Clients {
@@ -180,11 +179,6 @@ impl Clients {
         assert!(parameters.keys <= timestamps::FIRST_PAIR, "histories would take keys for pairs");
         let mut random = stream(parameters.seed, "workload");
         let keyed = &ranges.ranges()[1..];
-        let of = |descriptor: &RangeDescriptor| Range {
-            range: descriptor.range,
-            start: descriptor.start.clone(),
-            members: descriptor.members.clone(),
-        };
         let key = |number: u32| {
             let place = number as usize % keyed.len();
             let mut key = keyed[place].start.clone();
@@ -213,7 +207,7 @@ impl Clients {
             calls_started: 0,
             closing: Vec::new(),
             random,
-            ranges: keyed.iter().map(of).collect(),
+            members: keyed.iter().map(|it| (it.range, it.members.clone())).collect(),
             starts: keyed.iter().map(|descriptor| descriptor.start.clone()).collect(),
             keys: (0..parameters.keys).map(key).collect(),
             think_us: parameters.think_us,
@@ -301,7 +295,7 @@ impl Clients {
         let caller = &mut self.callers[at];
         if let Task::Snapshot { place } = &mut task {
             let earlier = draw::past_ts(&mut self.random, self.read_at, self.history_us);
-            let (random, places) = (&mut self.random, self.ranges.len());
+            let (random, places) = (&mut self.random, self.starts.len());
             let drawn = SnapshotReads::draw(random, places, self.cells, earlier, caller.seen_ts);
             *place = drawn.place().expect("there is something to read");
             caller.snapshot = Some(drawn);
@@ -310,7 +304,7 @@ impl Clients {
             let owner = caller.next_owner();
             let (random, next_value) = (&mut self.random, &mut self.next_value);
             let count = if random.bool() { 1 } else { random.usize(1..4) };
-            let places = random.choose_multiple(0..self.ranges.len(), count);
+            let places = random.choose_multiple(0..self.starts.len(), count);
             let drawn = Interactive::draw(random, &places, self.cells, owner, next_value);
             caller.transaction = Some(drawn);
         }
@@ -320,17 +314,31 @@ impl Clients {
             try_us: now_us,
             known_ts: self.timestamps.known_ts(),
             is_committing: false,
+            conditions: None,
         });
     }
 
+    /// Returns the keys that callers use.
+    pub(crate) fn all_keys(&self) -> Vec<Bytes> {
+        let mut keys: Vec<_> = self.keys.iter().map(|(key, _)| key.clone()).collect();
+        for (place, start) in self.starts.iter().enumerate() {
+            keys.extend((0..self.cells).map(|cell| cell_key(start, cell)));
+            keys.extend(self.pair_keys(place));
+            keys.push(self.counter_key(place));
+        }
+        keys
+    }
+
     fn pair_key(&self, place: usize, second: bool) -> Bytes {
-        [&self.ranges[place].start[..], if second { b"\0pair b" } else { b"\0pair a" }]
-            .concat()
-            .into()
+        [&self.starts[place][..], if second { b"\0pair b" } else { b"\0pair a" }].concat().into()
+    }
+
+    fn pair_keys(&self, place: usize) -> [Bytes; 2] {
+        [false, true].map(|second| self.pair_key(place, second))
     }
 
     fn counter_key(&self, place: usize) -> Bytes {
-        [&self.ranges[place].start[..], b"\0counter"].concat().into()
+        [&self.starts[place][..], b"\0counter"].concat().into()
     }
 
     fn value(&self, unique: u64) -> Bytes {
@@ -339,7 +347,7 @@ impl Clients {
         bytes.into()
     }
 
-    /// Returns the place of the range that a task reads or writes next.
+    /// Returns the place that a task reads or writes next.
     fn place(&self, task: Task) -> usize {
         match task {
             Task::Register { key, .. } => self.keys[key].1,
@@ -356,7 +364,8 @@ impl Clients {
     fn commit(&self, at: usize) -> Option<Commit> {
         let caller = &self.callers[at];
         let mut commit = Commit::new();
-        match caller.current.as_ref()?.task {
+        let current = caller.current.as_ref()?;
+        match current.task {
             Task::Register { key, value, .. } => {
                 let key = self.keys[key].0.clone();
                 commit = commit.put(key, self.value(value?));
@@ -377,6 +386,11 @@ impl Clients {
                 commit = transaction.commit(&self.starts, value);
             }
             Task::Pair { place, action: PairAction::Write { value, expected }, .. } => {
+                let expected = match &current.conditions {
+                    None => expected,
+                    Some(conditions) if conditions.hold() => None,
+                    Some(_) => return None,
+                };
                 for second in [false, true] {
                     let key = self.pair_key(place, second);
                     if let Some(expected) = expected.map(Expected::Version) {
@@ -402,11 +416,13 @@ impl Clients {
         if let Task::Counter { number: Some(number), .. } = task {
             self.counters[place].begins(number);
         }
-        let start = &self.ranges[place].start;
+        let start = &self.starts[place];
         let caller = &self.callers[at];
+        let conditions = caller.current.as_ref().and_then(|current| current.conditions.as_ref());
         let call = match (commit, task) {
             (Some(commit), _) => {
                 let locks = caller.transaction.as_ref().and_then(Interactive::held);
+                let locks = locks.or_else(|| Some(conditions?.locks.clone()));
                 if let Some(transaction) = &caller.transaction {
                     self.transactions.commits(&transaction.writes);
                 }
@@ -426,8 +442,10 @@ impl Clients {
                 let span = ScanSpan { begin, end, backward, max_rows: 9, after_ts: None };
                 Call::Scan { span, mode: ReadMode::Latest }
             }
-            (None, Task::Pair { action, .. }) => {
-                let second = matches!(action, PairAction::Read { second: true });
+            (None, Task::Pair { action: PairAction::Write { .. }, .. }) => {
+                self.condition_call(place, conditions.expect("a write reads only its conditions"))
+            }
+            (None, Task::Pair { action: PairAction::Read { second }, .. }) => {
                 Call::Get { key: self.pair_key(place, second), mode: ReadMode::Latest }
             }
             (None, Task::Watch) => self.watch_call(at, now_us),
@@ -512,8 +530,7 @@ impl Clients {
     fn repeat_an_old_one(&mut self, out: &mut Vec<ClientSend>) {
         let Sent { range, operation, stays_committed } =
             self.old[self.random.usize(0..self.old.len())].clone();
-        let place = self.ranges.iter().position(|known| known.range == range);
-        let members = &self.ranges[place.expect("ranges are never removed")].members;
+        let members = &self.members[&range];
         let to = members[self.random.usize(0..members.len())];
         let request_id = if stays_committed { STAYS_COMMITTED } else { OTHER };
         let request = Request::new(request_id, operation);
@@ -541,6 +558,8 @@ impl Clients {
             return Ok(());
         };
         if let Some(sent) = self.clients[client].answered(&response) {
+            let known = self.clients[client].members(sent.range).unwrap_or(slice::from_ref(&from));
+            self.members.entry(sent.range).or_insert_with(|| known.to_vec());
             self.keep(sent);
         }
         let from = self.clients[client].answers_for(response.request_id, from);

@@ -4,11 +4,13 @@ use palisade_wire::{Mode, NodeId};
 
 use crate::{
     World,
+    cold_rows::ColdRows,
     compactor::Compactor,
     copies::Restorer,
     node::Node,
     operator::Operator,
     parameters::{FaultKind, Parameters, stream},
+    splitter::Splitter,
     upgrade::Administrator,
 };
 
@@ -33,6 +35,8 @@ pub(crate) struct Faults {
     administrator: Administrator,
     compactor: Compactor,
     restorer: Restorer,
+    splitter: Splitter,
+    pub(crate) cold_rows: ColdRows,
 }
 
 impl Faults {
@@ -52,6 +56,8 @@ impl Faults {
             administrator: Administrator::new(parameters),
             compactor: Compactor::new(parameters),
             restorer: Restorer::new(parameters),
+            splitter: Splitter::new(parameters),
+            cold_rows: ColdRows::new(parameters),
         }
     }
 
@@ -79,6 +85,8 @@ impl Faults {
             self.administrator.act(world);
             self.compactor.act(world);
             self.restorer.act(world, Self::may_lose);
+            self.splitter.act(world);
+            self.cold_rows.act(world);
             world.look_whether_all_have_met();
             let next_us = self.next_us.min(self.next_change_us);
             world.run_until((world.now_us + CHECK_US).min(next_us).min(end_us));

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use palisade_client::routing::{Call, Locks, ReadMode, ScanSpan};
-use palisade_wire::{Basis, Commit, LockGrant, Outcome, Page, TxnId};
+use palisade_wire::{Basis, Commit, LockGrant, Outcome, Page, RangeId, TxnId};
 
 use crate::invariants::Seen;
 
@@ -30,6 +30,8 @@ pub(crate) struct Interactive {
     pub(crate) locks: Locks,
     /// What it has read so far.
     pub(crate) seen: Vec<Seen>,
+    /// The same reads, by the range that has locked them.
+    by_range: BTreeMap<RangeId, Vec<Seen>>,
     /// What its commit writes: cells with new values, or `None` for a delete.
     pub(crate) writes: Vec<(usize, Option<u64>)>,
     /// The cells that it deletes as a span, from the first up to but not including the second.
@@ -73,6 +75,20 @@ pub(crate) fn cell_key(start: &[u8], cell: usize) -> Bytes {
     [start, b"\0cell", &[u8::try_from(cell).expect("cells are few")]].concat().into()
 }
 
+/// Returns the locks of a try that has read nothing.
+pub(crate) fn no_locks(owner: TxnId) -> Locks {
+    let (tokens, unanswered) = (Vec::new(), Vec::new());
+    Locks { owner, start_ts: None, tokens, exclusive: false, waits: true, unanswered }
+}
+
+/// Adds what a locked read was granted.
+pub(crate) fn add_grant(locks: &mut Locks, grant: LockGrant) {
+    locks.start_ts = Some(grant.start_ts);
+    if !locks.tokens.contains(&grant.token) {
+        locks.tokens.push(grant.token);
+    }
+}
+
 impl Interactive {
     /// Draws a plan: some reads, then a commit of some writes or a rollback; or a blind write.
     pub(crate) fn draw(
@@ -95,12 +111,10 @@ impl Interactive {
                 Step::Get { cell: from, exclusive, waits: random.u8(0..4) > 0 }
             });
         }
-        let (tokens, exclusive) = (Vec::new(), false);
-        let locks =
-            Locks { owner, start_ts: None, tokens, exclusive, waits: true, unanswered: Vec::new() };
+        let (locks, by_range) = (no_locks(owner), BTreeMap::new());
         let (seen, steps) = (Vec::new(), plan.clone());
         let (writes, deleted_span) = (Vec::new(), None);
-        let mut drawn = Self { locks, seen, writes, deleted_span, steps, plan };
+        let mut drawn = Self { locks, seen, by_range, writes, deleted_span, steps, plan };
         let blind = drawn.steps.len() == 1;
         for place in places {
             for cell in 0..cells {
@@ -134,6 +148,7 @@ impl Interactive {
         self.locks.owner = owner;
         self.locks.tokens.clear();
         self.seen.clear();
+        self.by_range.clear();
         self.steps.clone_from(&self.plan);
         for value in self.writes.iter_mut().filter_map(|(_, value)| value.as_mut()) {
             *next_value += 1;
@@ -144,11 +159,7 @@ impl Interactive {
     /// Returns what it has read so far, by range. It checks only with its commit that it still
     /// holds the locks of all ranges.
     pub(crate) fn seen_by_range(&self) -> Vec<Vec<Seen>> {
-        let mut by_range = BTreeMap::<_, Vec<_>>::new();
-        for seen in &self.seen {
-            by_range.entry(place_of_cell(seen.cell)).or_default().push(*seen);
-        }
-        by_range.into_values().collect()
+        self.by_range.values().cloned().collect()
     }
 
     /// Returns true if the next step is the commit.
@@ -209,11 +220,9 @@ impl Interactive {
         })
     }
 
-    fn granted(&mut self, grant: LockGrant) {
-        self.locks.start_ts = Some(grant.start_ts);
-        if !self.locks.tokens.contains(&grant.token) {
-            self.locks.tokens.push(grant.token);
-        }
+    fn saw(&mut self, grant: &LockGrant, seen: Seen) {
+        self.seen.push(seen);
+        self.by_range.entry(grant.token.range).or_default().push(seen);
     }
 
     /// Leaves out the next step, a read that was refused because others have locked the cell.
@@ -237,15 +246,15 @@ impl Interactive {
                 Some(Step::Get { cell, .. }),
                 Outcome::Value { basis: Basis::Locked(grant), version_ts, value },
             ) => {
-                self.granted(*grant);
+                add_grant(&mut self.locks, *grant);
                 let value = value.as_ref().map(unique);
-                self.seen.push(Seen { cell, ts: *version_ts, value });
+                self.saw(grant, Seen { cell, ts: *version_ts, value });
             }
             (
                 Some(Step::Scan { from, to, backward, exclusive, edge }),
                 Outcome::Page { basis: Basis::Locked(grant), page },
             ) => {
-                self.granted(*grant);
+                add_grant(&mut self.locks, *grant);
                 let Page { as_of_ts, rows, resume, .. } = &**page;
                 let all = (from, to);
                 let (mut from, mut to) = all;
@@ -279,7 +288,7 @@ impl Interactive {
                         Some(row) => (row.version_ts, Some(unique(&row.value))),
                         None => (*as_of_ts, None),
                     };
-                    self.seen.push(Seen { cell, ts, value });
+                    self.saw(grant, Seen { cell, ts, value });
                     if found.is_some() {
                         next = rows.next();
                     }

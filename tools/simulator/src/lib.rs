@@ -19,6 +19,7 @@
 
 mod clients;
 mod clock;
+mod cold_rows;
 mod compactor;
 mod copies;
 mod faults;
@@ -30,7 +31,9 @@ mod lost_majority;
 mod network;
 mod node;
 mod operator;
+mod pages;
 mod parameters;
+mod plan_counts;
 #[cfg(feature = "planted-faults")]
 mod planted;
 mod run;
@@ -38,6 +41,7 @@ mod script;
 mod simulated_log;
 mod simulated_tables;
 mod snapshot_reads;
+mod splitter;
 mod storage;
 mod time;
 mod trace;
@@ -49,10 +53,11 @@ pub use copies::DirectoryCopy;
 pub use invariants::Violation;
 pub use lost_majority::{RecoverySummary, simulate_recovery};
 pub use parameters::{ALL_FAULTS, FaultKind, Parameters};
+pub use plan_counts::PlanCounts;
 #[cfg(feature = "planted-faults")]
 pub use planted::{MAX_SEEDS, PLANTED_FAULTS, PlantedFault};
 pub use run::{Failure, Summary, explain, simulate};
 pub use storage::{StorageSummary, simulate_storage};
 pub use time::simulate_time;
 pub use trace::Trace;
-pub use world::World;
+pub use world::{Victims, World};

@@ -18,6 +18,9 @@ pub(crate) fn stream(seed: u64, name: &str) -> fastrand::Rng {
     fastrand::Rng::with_seed(seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) ^ (salt << 32 | salt))
 }
 
+/// Runs of lower seeds have no splits, so that recorded seeds keep their meaning.
+const FIRST_SEED_WITH_SPLITS: u64 = 1_000_000;
+
 /// A kind of fault that a run may contain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FaultKind {
@@ -124,6 +127,8 @@ pub struct Parameters {
     pub begins_alone: bool,
     /// The directory of a node is replaced by an older copy, once all peers can detect that.
     pub restores_copy: bool,
+    /// An operator splits and merges ranges, and changes their shards and heads.
+    pub splits: bool,
 
     /// The shortest delay of a message.
     pub delay_us: u64,
@@ -297,6 +302,7 @@ impl Parameters {
                 && !faults.contains(&FaultKind::BitFlip)
                 && stream(seed, "founder").u8(0..8) == 0,
             restores_copy: faults.contains(&FaultKind::Wipe) && stream(seed, "copy").bool(),
+            splits: seed >= FIRST_SEED_WITH_SPLITS && stream(seed, "splits").bool(),
             faults,
             compare_entries: draw_comparisons(seed),
             scrub_us: 1_000_000 << stream(seed, "scrub").u32(0..4),
@@ -383,6 +389,7 @@ impl Parameters {
             joins: false,
             begins_alone: false,
             restores_copy: false,
+            splits: false,
             compare_entries: NEVER_COMPARE,
             scrub_us: u64::MAX,
             idle_us: IDLE_US,
@@ -488,13 +495,14 @@ impl fmt::Display for Parameters {
         writeln!(
             f,
             "cluster: {} nodes of {} shards, {} of them from the start, {} ranges of each mode, \
-             only {:?}, first version {}",
+             only {:?}, first version {}{}",
             self.nodes,
             self.shards,
             self.first_nodes(),
             self.ranges_per_mode,
             self.only,
-            self.first_version
+            self.first_version,
+            if self.splits { ", with splits and merges" } else { "" }
         )?;
         writeln!(
             f,

@@ -3,6 +3,7 @@
 
 use std::{
     cell::RefCell,
+    collections::BTreeSet,
     fmt,
     panic::{self, AssertUnwindSafe},
     sync::Once,
@@ -16,7 +17,7 @@ use palisade_wire::{
 };
 
 use crate::{
-    Parameters, Trace, Violation, World,
+    Parameters, PlanCounts, Trace, Violation, World,
     clients::{ClientSend, put},
     faults::Faults,
     invariants::RETENTION,
@@ -48,6 +49,8 @@ pub struct Summary {
     pub crashes: u64,
     /// Number of Raft terms that had a leader, over all ranges.
     pub elections: u64,
+    /// How the plans have ended.
+    pub plans: PlanCounts,
 }
 
 /// A run with a violation, or with a panic.
@@ -81,6 +84,7 @@ pub fn simulate(parameters: &Parameters, trace: Trace) -> Result<Summary, Box<Fa
                 operations: world.clients.operations(),
                 crashes: world.crashes,
                 elections: world.invariants.elections(),
+                plans: world.plan_counts(),
             });
         }
         Err(violation) => violation,
@@ -103,6 +107,9 @@ fn run(world: &mut World) -> Result<(), Violation> {
     let mut faults = Faults::new(&parameters);
     faults.inject(world);
     heal(world, &mut faults)?;
+    if parameters.splits && can_end_plans(world) {
+        faults.cold_rows.check(world)?;
+    }
     check_retention(world)?;
     for (at, shard) in world
         .nodes
@@ -129,7 +136,8 @@ fn check_retention(world: &World) -> Result<(), Violation> {
         let now = world.nodes[usize::from(at.node.0)].now(world.now_us);
         let oldest_ts =
             Timestamp::from_physical_us(now.wall.latest_us).saturating_sub_us(history_us);
-        let mut views = shard.views().filter(|view| view.range() != RangeId::CONTROL);
+        let mut views =
+            shard.views().filter(|view| view.range() != RangeId::CONTROL && !view.is_shadow());
         if let Some(view) = views.find(|view| view.history_ts().is_none_or(|ts| ts > oldest_ts)) {
             let detail = format!("{} at {at} begins at {:?}", view.range(), view.history_ts());
             return Err(Violation { invariant: RETENTION, detail });
@@ -171,20 +179,29 @@ pub(crate) fn heal(world: &mut World, faults: &mut Faults) -> Result<(), Violati
         if !stopped {
             continue;
         }
-        let Some(missing) = probes.advance(world).or_else(|| disagreement(world)).or(upgrading)
-        else {
-            return Ok(());
+        let missing = probes.advance(world).or_else(|| disagreement(world)).or(upgrading);
+        let invariant = "a healed cluster works again";
+        let violation = match missing {
+            Some(detail) => Some(Violation { invariant, detail }),
+            None if world.parameters.splits && can_end_plans(world) => world.leftover(),
+            None => None,
         };
-        if world.now_us >= deadline_us {
-            let invariant = "a healed cluster works again";
-            return Err(Violation { invariant, detail: missing });
+        if violation.is_none() || world.now_us >= deadline_us {
+            return violation.map_or(Ok(()), Err);
         }
     }
+}
+
+/// Returns false if a lost node may keep a plan from ending.
+fn can_end_plans(world: &World) -> bool {
+    world.nodes.iter().all(|node| !node.lost) || all_work(world)
 }
 
 /// Writes and reads one key of every range that can work, until each has succeeded.
 struct Probes {
     pending: Vec<Probe>,
+    /// The ranges that have been in the map.
+    known: BTreeSet<RangeId>,
 }
 
 struct Probe {
@@ -196,24 +213,32 @@ struct Probe {
 
 impl Probes {
     fn new(world: &World) -> Self {
-        let ranges = world.ranges.ranges()[1..].iter();
-        let alive = ranges.filter(|descriptor| can_work(world, descriptor.range));
-        let pending = alive.map(|descriptor| {
-            let mut key = descriptor.start.clone();
-            key.extend_from_slice(b"\0probe");
-            Probe {
-                range: descriptor.range,
-                key: key.into(),
-                written: false,
-                connection: ConnectionId(FIRST_OWN_CONNECTION + 1 + u64::from(descriptor.range.0)),
+        let mut probes = Self { pending: Vec::new(), known: BTreeSet::new() };
+        probes.follow_map(world);
+        probes
+    }
+
+    /// Adds probes for new ranges, and drops those of retired ones.
+    fn follow_map(&mut self, world: &World) {
+        let map = world.latest_ranges();
+        self.pending.retain(|probe| !map.is_retired(probe.range));
+        for descriptor in &map.ranges()[1..] {
+            let range = descriptor.range;
+            let keys = [&b"\0probe"[..], b"\0"].map(|end| [&descriptor.start, end].concat());
+            if self.known.insert(range)
+                && can_work(world, range)
+                && let Some(key) = keys.into_iter().find(|key| descriptor.holds(key))
+            {
+                let connection = ConnectionId(FIRST_OWN_CONNECTION + 1 + u64::from(range.0));
+                self.pending.push(Probe { range, key: key.into(), written: false, connection });
             }
-        });
-        Self { pending: pending.collect() }
+        }
     }
 
     /// Takes in answers, and sends the requests of the remaining probes. Returns what is missing,
     /// or `None` if all probes have succeeded.
     fn advance(&mut self, world: &mut World) -> Option<String> {
+        self.follow_map(world);
         let answers = std::mem::take(&mut world.answers);
         self.pending
             .retain(|probe| can_work(world, probe.range) && !is_blocked(world, probe.range));
@@ -247,7 +272,9 @@ impl Probes {
             let operation = if probe.written {
                 Operation::Get { range, key, kind: ReadKind::LatestOfKey }
             } else {
-                let txn = TxnId { session: SessionId(u64::MAX), sequence: 1 };
+                // A successor has the outcomes of its predecessors' probes.
+                let sequence = if world.ranges.get(range).is_some() { 1 } else { range.0.into() };
+                let txn = TxnId { session: SessionId(u64::MAX), sequence };
                 let value = Bytes::from_static(&[0; 8]);
                 put(range, txn, world.in_a_minute(), key, value)
             };
@@ -269,7 +296,7 @@ fn can_work(world: &World, range: RangeId) -> bool {
         return !chain.full_copies().iter().all(is_lost);
     }
     let views = world.shards().filter(|(at, _)| !is_lost(at));
-    let mut views = views.filter_map(|(_, shard)| shard.view(range));
+    let mut views = views.filter_map(|(_, shard)| shard.view(range).filter(|it| !it.is_shadow()));
     // An uncommitted configuration may have to be committed before the next one, so all count.
     views.all(|view| {
         let decides = |half: &Vec<PeerAddress>| {
@@ -281,7 +308,7 @@ fn can_work(world: &World, range: RangeId) -> bool {
 
 /// Returns true if every range can work.
 fn all_work(world: &World) -> bool {
-    world.ranges.ranges().iter().all(|descriptor| can_work(world, descriptor.range))
+    world.latest_ranges().ranges().iter().all(|descriptor| can_work(world, descriptor.range))
 }
 
 /// Returns true if a range may have to wait for another one that can't work: because of the locks
@@ -302,7 +329,7 @@ fn is_pinned(world: &World, at: PeerAddress) -> bool {
 /// not.
 fn disagreement(world: &World) -> Option<String> {
     let all_work = all_work(world);
-    for descriptor in world.ranges.ranges() {
+    for descriptor in world.latest_ranges().ranges() {
         let range = descriptor.range;
         if !can_work(world, range) {
             continue;
@@ -341,7 +368,7 @@ fn disagreement(world: &World) -> Option<String> {
                 }
             };
             if known.is_switching {
-                return Some(format!("{range} does not change its replication mode"));
+                return Some(format!("{range} does not end its generation"));
             }
             if !has_moved {
                 return Some(format!("{range} has the members {members:?} and not {homes:?}"));
@@ -352,7 +379,7 @@ fn disagreement(world: &World) -> Option<String> {
             let (commit_index, digest) = (view.commit_index(), view.digest());
             let same = (commit_index, digest) == (latest.commit_index(), latest.digest());
             let settled = commit_index == view.last_index() || view.mode() == Mode::Raft;
-            if !same || !settled || !view.is_ready() {
+            if !same || !settled || !view.is_ready() || view.is_shadow() {
                 return Some(format!(
                     "{range}: {at} is {:?} at {commit_index} of {}, ready {}, while others are at {}",
                     view.role(),

@@ -5,20 +5,28 @@ use bytes::Bytes;
 use palisade_clock::{Interval, Timestamp};
 use palisade_shard::{ConnectionId, ReplicaView};
 use palisade_wire::{
-    Mode, NodeId, Operation, Outcome, PeerAddress, RangeId, ReadKind, Request, SessionId,
-    ShardStatus, TxnId,
+    MAX_PAGE_ROWS, Mode, NodeId, Operation, Outcome, PeerAddress, RangeId, ReadKind, Request, Row,
+    ScanRequest, SessionId, ShardStatus, TxnId,
 };
 
 use crate::{
-    Violation, World,
+    PlanCounts, Violation, World,
     clients::{ClientSend, put},
     clock::timestamp,
+    invariants::{Leftovers, named},
     operator,
     world::FIRST_OWN_CONNECTION,
 };
 
 /// Interval between two checks of what a script waits for.
 const LOOK_US: u64 = 10_000;
+
+/// Tries of a request for a key, and the time limit of each.
+const TRIES: usize = 200;
+const TRY_US: u64 = 5_000_000;
+
+/// Pause between two of these tries.
+const RETRY_US: u64 = 100_000;
 
 impl World {
     /// Runs until a condition holds, for at most `most_us`. Returns false if it does not hold by
@@ -127,7 +135,8 @@ impl World {
     /// # Panics
     /// If there is no such range.
     pub fn script_key(&self, range: RangeId) -> Bytes {
-        let descriptor = self.ranges.get(range).expect("scripts name ranges that exist");
+        let descriptor = self.ranges.get(range).or_else(|| self.latest_ranges().get(range));
+        let descriptor = descriptor.expect("scripts name ranges that exist");
         [&descriptor.start[..], b"\0script"].concat().into()
     }
 
@@ -269,6 +278,90 @@ impl World {
             Mode::Raft => self.await_leader(range),
             Mode::Chain => latest.members[0],
         }
+    }
+
+    /// Returns that replica without waiting, or `None` if there is no such range or no leader.
+    pub fn sequencer(&self, range: RangeId) -> Option<PeerAddress> {
+        let latest = self.latest_ranges().get(range)?;
+        match latest.mode {
+            Mode::Raft => self.leader(range),
+            Mode::Chain => Some(latest.members[0]),
+        }
+    }
+
+    /// Returns the range of a key in the latest range map.
+    pub fn range_of(&self, key: &[u8]) -> RangeId {
+        self.latest_ranges().find(key).range
+    }
+
+    /// Sends a request to the range that holds a key at the time, until it is not rejected.
+    ///
+    /// # Errors
+    /// The last answer, after 200 tries.
+    pub fn ask_range_of(
+        &mut self,
+        key: &[u8],
+        operation: impl Fn(RangeId) -> Operation,
+    ) -> Result<Outcome, String> {
+        let mut last = None;
+        for _ in 0..TRIES {
+            let range = self.range_of(key);
+            last = self.sequencer(range).and_then(|to| self.ask(to, operation(range), TRY_US));
+            match last {
+                None | Some(Outcome::Rejected(_)) => self.run_for(RETRY_US),
+                Some(outcome) => return Ok(outcome),
+            }
+        }
+        Err(format!("{} answers {last:?}, violation: {:?}", self.range_of(key), self.violation))
+    }
+
+    /// Reads the rows of all ranges, page by page.
+    ///
+    /// # Errors
+    /// The answer of a range that returns no page.
+    pub fn rows(&mut self, kind: ReadKind) -> Result<Vec<Row>, String> {
+        let (mut rows, mut resume) = (Vec::new(), Some(Bytes::new()));
+        while let Some(begin) = resume {
+            let outcome = self.ask_range_of(&begin, |range| {
+                let (begin, max_rows) = (begin.clone(), MAX_PAGE_ROWS);
+                let scan = ScanRequest {
+                    range,
+                    begin,
+                    end: None,
+                    backward: false,
+                    max_rows,
+                    after_ts: None,
+                };
+                Operation::Scan { scan, kind }
+            })?;
+            let Outcome::Page { page, .. } = outcome else {
+                return Err(format!("{outcome:?} answers a scan"));
+            };
+            rows.extend(page.rows);
+            resume = page.resume;
+        }
+        Ok(rows)
+    }
+
+    /// Returns how the plans have ended so far.
+    pub fn plan_counts(&self) -> PlanCounts {
+        self.plans.counts()
+    }
+
+    /// Returns a plan that has not ended, or a replica or slot that an ended one has left.
+    pub fn leftover(&self) -> Option<Violation> {
+        let map = self.latest_ranges();
+        let is_member = |at: &PeerAddress| {
+            map.node(at.node).is_some() && !self.nodes[usize::from(at.node.0)].lost
+        };
+        let mut shards = self.shards().filter(|(at, _)| is_member(at));
+        named(Leftovers::NAME, shards.try_for_each(|(at, it)| Leftovers::check(at, it, map))).err()
+    }
+
+    /// Returns the bytes that the running shards have written to tables since their starts.
+    pub fn table_written_bytes(&self) -> u64 {
+        let slots = self.nodes.iter().flat_map(|node| &node.shards);
+        slots.filter_map(|slot| Some(slot.runtime.as_ref()?.tables().written_bytes)).sum()
     }
 
     /// Makes the syncs of a node slow for a duration: 50 ms to 2 s each.

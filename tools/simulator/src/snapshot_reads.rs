@@ -5,7 +5,7 @@ use palisade_client::routing::{Call, ReadMode, ScanSpan};
 use palisade_clock::Timestamp;
 use palisade_wire::{Basis, Outcome, ReadKind};
 
-use crate::{interactive::cell_key, invariants::Seen};
+use crate::{interactive::cell_key, invariants::Seen, pages::covers};
 
 /// The reads that a client does at one timestamp.
 #[derive(Debug)]
@@ -16,6 +16,8 @@ pub(crate) struct SnapshotReads {
     cells: usize,
     /// The remaining reads in reverse order: the place of a range, and one cell, or `None` for all.
     left: Vec<(usize, Option<usize>)>,
+    /// Where the next read continues a scan.
+    resume: Option<Bytes>,
 }
 
 /// How old the timestamp of the reads may be.
@@ -49,7 +51,7 @@ impl SnapshotReads {
             (random.usize(0..places), cell)
         };
         let left = (0..4).map(&mut read).collect();
-        Self { age, at_ts, cells, left }
+        Self { age, at_ts, cells, left, resume: None }
     }
 
     /// Returns the place of the range that is read next, or `None` after the last read.
@@ -79,7 +81,8 @@ impl SnapshotReads {
         Some(match cell {
             Some(cell) => Call::Get { key: cell_key(start, *cell), mode },
             None => {
-                let (begin, end) = (cell_key(start, 0), Some(cell_key(start, self.cells)));
+                let begin = self.resume.clone().unwrap_or_else(|| cell_key(start, 0));
+                let end = Some(cell_key(start, self.cells));
                 let span = ScanSpan { begin, end, backward: false, max_rows: 99, after_ts: None };
                 Call::Scan { span, mode }
             }
@@ -119,9 +122,14 @@ impl SnapshotReads {
                 let found = value.map(|value| Seen { cell, ts: *version_ts, value: Some(value) });
                 seen.push(found.unwrap_or(nothing(cell)));
             }
-            (Some((_, None)), Outcome::Page { page, .. }) => {
-                let rows = &page.rows;
-                for cell in 0..self.cells {
+            (Some(scan @ (_, None)), Outcome::Page { page, .. }) => {
+                let (rows, begin) = (&page.rows, self.resume.take().unwrap_or_default());
+                for cell in (0..self.cells).filter(|cell| cell_key(start, *cell) >= begin) {
+                    if !covers(page, &cell_key(start, cell), false) {
+                        self.resume.clone_from(&page.resume);
+                        self.left.push(scan);
+                        break;
+                    }
                     let row = rows.iter().find(|row| row.key == cell_key(start, cell));
                     let found = row.map(|row| Seen {
                         cell,
@@ -130,7 +138,7 @@ impl SnapshotReads {
                     });
                     seen.push(found.unwrap_or(nothing(cell)));
                 }
-                if !rows.is_sorted_by_key(|row| &row.key) || rows.len() > self.cells {
+                if !rows.is_sorted_by_key(|row| &row.key) || rows.len() > seen.len() {
                     return Err(format!("{rows:?} are not the cells in order"));
                 }
             }

@@ -2,6 +2,7 @@
 
 mod connections;
 mod nodes;
+mod record_crashes;
 mod refusals;
 mod tampering;
 mod time;
@@ -33,9 +34,12 @@ use crate::{
     network::{ClientLink, Network},
     node::{Node, StoppedTurn},
     parameters::{FaultKind, Parameters, stream},
+    plan_counts::PlanCounter,
     trace::Record,
     turn_cost,
 };
+use record_crashes::RecordCrash;
+pub use record_crashes::Victims;
 
 /// Interval between two ticks of a node, in true time: the drift of its clock is ignored here.
 const TICK_US: u64 = 10_000;
@@ -70,6 +74,8 @@ pub struct World {
     lies: Lies,
     recorded: Vec<(PeerAddress, PeerAddress, PeerMessage)>,
     pub(crate) crashes: u64,
+    record_crash: Option<RecordCrash>,
+    pub(crate) plans: PlanCounter,
     /// The longest work of a turn so far, in microseconds.
     longest_turn_us: u64,
     /// Numbers the requests of scripts.
@@ -134,6 +140,8 @@ impl World {
             lies: Lies::new(seed),
             recorded: Vec::new(),
             crashes: 0,
+            record_crash: None,
+            plans: PlanCounter::default(),
             longest_turn_us: 0,
             next_question: 1 << 16,
             together_since_us: u64::MAX,
@@ -356,6 +364,7 @@ impl World {
         if !self.lies.are_told() && !is_copy && self.violation.is_none() {
             self.violation = self.invariants.after_turn(at, runtime.shard(), now).err();
         }
+        self.plans.follow(runtime.shard().range_map());
         place.turn = Some(effects);
         self.follow_versions(node, slot);
         self.follow_refusal(node, slot);
@@ -389,7 +398,9 @@ impl World {
         }
         let place = &mut self.nodes[node].shards[slot];
         let mut effects = place.turn.take().expect("a turn was in progress");
-        if !self.write(node, slot, std::mem::take(&mut effects.appends)) {
+        if self.crashes_within((node, slot), &effects.appends)
+            || !self.write(node, slot, std::mem::take(&mut effects.appends))
+        {
             return;
         }
         self.carry_out(node, slot, effects);

@@ -3,6 +3,7 @@
 use palisade_clock::{Interval, Now, Timestamp};
 use palisade_control::{Decision, RangeMap};
 use palisade_replication::Context;
+use palisade_storage::SlotUse;
 use palisade_wire::{
     DecisionStatus, ExecutorStatus, PeerStatus, RangeId, RangeStatus, Response, Role, ShardStatus,
     StorageStatus,
@@ -159,6 +160,15 @@ impl Shard {
         let cx = Context { now_us: now.monotonic_us, peers: self.cluster.peers() };
         let replica = self.replicas.get(range).filter(|_| self.cluster.is_admitted());
         replica.is_some_and(|replica| replica.group.is_leased(cx))
+    }
+
+    /// Returns a slot that is in use although no replica lists its SSTable. It has leaked if it
+    /// stays so in an idle shard. `None` while a merge of runs has SSTables of its own.
+    pub fn unlisted_slot(&self) -> Option<u32> {
+        self.disk.held_slots().find(|slot| {
+            let mut engines = self.replicas.values().map(|replica| replica.engine());
+            engines.all(|it| it.use_of(*slot) == SlotUse::Obsolete && !it.is_merging())
+        })
     }
 
     /// Returns how many replicas need ticks at present.

@@ -414,6 +414,12 @@ impl Disk {
         self.file.slots < self.file.max_slots
     }
 
+    /// Returns the slots that are neither free nor damaged.
+    pub fn held_slots(&self) -> impl Iterator<Item = u32> {
+        let is_free = |slot: &u32| self.free.contains(slot) || self.returned.lock().contains(slot);
+        (0..self.end).filter(move |slot| !is_free(slot) && !self.damaged.contains_key(slot))
+    }
+
     /// Returns how many slots of the file are free.
     pub fn free_slots(&self) -> u32 {
         self.file.slots.saturating_sub(self.used())

@@ -26,10 +26,7 @@ impl Clients {
         for (caller, earlier) in self.callers.iter_mut().zip(&old.callers) {
             caller.owners = earlier.owners;
         }
-        for (start, range) in self.starts.iter_mut().zip(&mut self.ranges) {
-            start.extend_from_slice(b"\0new");
-            range.start.clone_from(start);
-        }
+        self.starts.iter_mut().for_each(|start| start.extend_from_slice(b"\0new"));
         for (number, (key, place)) in (0_u32..).zip(&mut self.keys) {
             *key = [&self.starts[*place][..], &number.to_be_bytes()].concat().into();
         }
@@ -43,9 +40,9 @@ impl Clients {
         now_us: u64,
         out: &mut Vec<ClientSend>,
     ) -> Result<(), Violation> {
-        for (range, known) in self.ranges.iter_mut().zip(&ranges.ranges()[1..]) {
-            range.members.clone_from(&known.members);
-        }
+        self.members.extend(ranges.ranges().iter().map(|it| (it.range, it.members.clone())));
+        // The lost nodes may still serve the ranges that the recovery has retired.
+        self.old.retain(|sent| ranges.get(sent.range).is_some());
         (0..self.clients.len()).try_for_each(|client| {
             let outcome = Outcome::RangeMap(topology.clone());
             let response = Response { request_id: u64::MAX, outcome };

@@ -119,7 +119,8 @@ impl Client {
         request: &Request,
         random: &mut fastrand::Rng,
     ) -> (PeerAddress, ConnectionId) {
-        let members = self.members(request);
+        let members = request.operation.range().and_then(|range| self.members(range));
+        let members = members.unwrap_or_default();
         let other = match self.stubborn_at {
             Some(place) if random.u8(0..4) > 0 => members.get(place % members.len().max(1)),
             _ if random.u8(0..8) == 0 => random.choice(members),
@@ -139,11 +140,9 @@ impl Client {
         found
     }
 
-    /// Returns the members of the range of a request: empty for requests of one shard.
-    fn members(&self, request: &Request) -> &[PeerAddress] {
-        let Some(range) = request.operation.range() else { return &[] };
-        let descriptor = self.router.topology().ranges.get(range);
-        &descriptor.expect("ranges are never removed").members
+    /// Returns the members of a range, or `None` if the client's map lacks it.
+    pub(super) fn members(&self, range: RangeId) -> Option<&[PeerAddress]> {
+        Some(&self.router.topology().ranges.get(range)?.members)
     }
 
     /// Records a commit that is sent.

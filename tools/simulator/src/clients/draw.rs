@@ -30,11 +30,11 @@ impl Clients {
                 return Task::Snapshot { place: 0 };
             }
             let cell = self.random.bool().then(|| self.random.usize(0..self.cells));
-            return Task::Cells { place: self.random.usize(0..self.ranges.len()), cell };
+            return Task::Cells { place: self.random.usize(0..self.starts.len()), cell };
         }
         let read = self.random.u32(0..100) < self.read_percent;
         if self.random.u32(0..100) < COUNTER_PERCENT {
-            let place = self.random.usize(0..self.ranges.len());
+            let place = self.random.usize(0..self.starts.len());
             let number = (!read).then(|| self.random.i64(1..1_000_000));
             return Task::Counter { place, known_ts: self.counters[place].known_ts(), number };
         }

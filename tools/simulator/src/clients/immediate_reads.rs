@@ -14,7 +14,7 @@ use palisade_wire::{Outcome, ScanRequest};
 
 use super::{
     Clients,
-    timestamps::{number, pair_number, saw, saw_in},
+    timestamps::{number, saw},
     unique,
 };
 use crate::{
@@ -77,8 +77,8 @@ impl Clients {
     ) -> Option<Answer> {
         let read = |at: usize| {
             let at = (self.immediate_reads / 2 + at) % self.keys.len();
-            let (key, place) = &self.keys[at];
-            let outcome = match shard.get_now(self.ranges[*place].range, key, None, now)? {
+            let (key, _) = &self.keys[at];
+            let outcome = match shard.get_now(shard.range_map().find(key).range, key, None, now)? {
                 ReadNow::Done(outcome) => outcome,
                 ReadNow::Cold(read) => {
                     read.carry_out(|slot, part| Some(tables.content(slot, part)))?.0
@@ -101,32 +101,30 @@ impl Clients {
         Some(Answer { outcome, order: Order::Latest, reads })
     }
 
-    /// Reads a pair at the last timestamp that has passed, in the first range in which the shard
+    /// Reads a pair at the last timestamp that has passed, in the first place in which the shard
     /// can do so at once.
     fn read_pair_now(&self, shard: &Shard, tables: &SimulatedTables, now: Now) -> Option<Answer> {
         let at_ts = now.wall.last_passed();
         let read = |at: usize| {
-            let place = (self.immediate_reads / 2 + at) % self.ranges.len();
-            let keys = [false, true].map(|second| self.pair_key(place, second));
+            let place = (self.immediate_reads / 2 + at) % self.starts.len();
+            let keys = self.pair_keys(place);
             let end = Some(Bytes::from([&keys[1][..], b"\0"].concat()));
-            let (range, begin) = (self.ranges[place].range, keys[0].clone());
+            let (range, begin) = (shard.range_map().find(&keys[0]).range, keys[0].clone());
             let scan =
                 ScanRequest { range, begin, end, backward: false, max_rows: 9, after_ts: None };
             let mut rows = LoadedRows::default();
             loop {
                 match shard.page_now(&scan, at_ts, &rows, now)? {
-                    ReadNow::Done(outcome) => return Some((place, keys, outcome)),
+                    ReadNow::Done(outcome) => return Some((place, outcome)),
                     ReadNow::Cold(read) => {
                         read.carry_out(|slot, part| Some(tables.content(slot, part)), &mut rows)?;
                     }
                 }
             }
         };
-        let (place, keys, outcome) = (0..self.ranges.len()).find_map(read)?;
+        let (place, outcome) = (0..self.starts.len()).find_map(read)?;
         let Outcome::Page { page, .. } = &outcome else { return None };
-        let rows = &page.rows;
-        let read = |second| (pair_number(place, second), saw_in(rows, &keys[usize::from(second)]));
-        let reads = [false, true].map(read).to_vec();
+        let reads = self.saw_pair(place, page, false);
         Some(Answer { outcome, order: Order::AsOf(at_ts.to_bits()), reads })
     }
 }

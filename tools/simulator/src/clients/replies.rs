@@ -13,6 +13,7 @@ use crate::{
     clock::timestamp,
     interactive::cell_at,
     invariants::{Counter, ExternalConsistency, Pairs, Transactions, named},
+    pages::covers,
 };
 
 /// The longest pause before an aborted transaction is tried again.
@@ -36,6 +37,26 @@ impl Clients {
                     named(ExternalConsistency::NAME, checked)?;
                 }
                 self.watch_completed(at, now_us, result)
+            }
+            (
+                Ok(outcome),
+                Task::Pair { action: PairAction::Write { expected: Some(ts), .. }, .. },
+            ) => {
+                self.callers[at].due_us = now_us;
+                let outcome = self.check_condition(at, ts, outcome);
+                outcome.map_or(Ok(()), |outcome| self.answered(at, now_us, outcome))
+            }
+            (
+                Err(ClientError::Rejected(Rejection::WrongRange)),
+                Task::Pair { action: PairAction::Write { expected: Some(_), .. }, .. },
+            ) if current.conditions.is_none() => {
+                self.lock_conditions(at, now_us);
+                Ok(())
+            }
+            (Err(ClientError::Aborted), _) if current.conditions.is_some() => {
+                let due_us = now_us + self.random.u64(0..BACKOFF_US);
+                self.lock_conditions(at, due_us);
+                Ok(())
             }
             (Ok(outcome), _) => self.answered(at, now_us, outcome),
             (Err(ClientError::Aborted), Task::Transaction) => {
@@ -94,7 +115,8 @@ impl Clients {
                 Ok(())
             }
             (outcome, Task::Pair { place, known_ts, action }) => {
-                let checked = check_pair(&mut self.pairs[place], known_ts, action, &outcome);
+                let keys = self.pair_keys(place);
+                let checked = check_pair(&mut self.pairs[place], &keys, known_ts, action, &outcome);
                 named(Pairs::NAME, checked)?;
                 self.record_pair(at, now_us, &outcome);
                 self.end(at, now_us);
@@ -198,7 +220,7 @@ impl Clients {
         let snapshot = caller.snapshot.as_mut().expect("it is the operation");
         // The cluster's own time was at least the last timestamp that a client had seen.
         let began_ts = if self.keeps_time { current.known_ts } else { timestamp(current.start_us) };
-        let start = &self.ranges[*place].start;
+        let start = &self.starts[*place];
         let (at_ts, mut seen) =
             snapshot.answered(outcome, start, current.known_ts, began_ts, unique)?;
         seen.iter_mut().for_each(|seen| seen.cell = cell_at(*place, seen.cell));
@@ -249,6 +271,7 @@ impl Clients {
 
 fn check_pair(
     pair: &mut Pairs,
+    keys: &[Bytes; 2],
     known_ts: Timestamp,
     action: PairAction,
     outcome: &Outcome,
@@ -257,17 +280,24 @@ fn check_pair(
         (PairAction::Read { .. }, Outcome::Value { version_ts, value, .. }) => {
             pair.read(*version_ts, value.as_ref().map(unique), known_ts)
         }
-        (PairAction::Scan { backward }, Outcome::Page { page, .. }) => match &page.rows[..] {
-            [] => pair.read(page.as_of_ts, None, known_ts),
-            [one, other]
-                if one.version_ts == other.version_ts
-                    && one.value == other.value
-                    && (one.key > other.key) == backward =>
-            {
-                pair.read(one.version_ts, Some(unique(&one.value)), known_ts)
+        (PairAction::Scan { backward }, Outcome::Page { page, .. }) => {
+            let shown = keys.iter().filter(|key| covers(page, key, backward)).count();
+            match &page.rows[..] {
+                [] if shown == 0 => Ok(()),
+                [] => pair.read(page.as_of_ts, None, known_ts),
+                [one] if shown == 1 => {
+                    pair.read(one.version_ts, Some(unique(&one.value)), known_ts)
+                }
+                [one, other]
+                    if one.version_ts == other.version_ts
+                        && one.value == other.value
+                        && (one.key > other.key) == backward =>
+                {
+                    pair.read(one.version_ts, Some(unique(&one.value)), known_ts)
+                }
+                rows => Err(format!("a scan saw {rows:?}, backward: {backward}")),
             }
-            rows => Err(format!("a scan saw {rows:?}, backward: {backward}")),
-        },
+        }
         (PairAction::Write { value, expected }, Outcome::Committed { commit_ts, .. }) => {
             pair.committed(*commit_ts, value, expected)
         }

@@ -13,17 +13,17 @@ pub(super) enum Task {
         /// True for a get that is linearizable for its key alone.
         of_key: bool,
     },
-    /// An operation on the two keys of a range that are always written together.
+    /// An operation on the two keys of a place that are always written together.
     Pair { place: usize, known_ts: Timestamp, action: PairAction },
-    /// The addition of a number to the counter of a range, or a read of it.
+    /// The addition of a number to the counter of a place, or a read of it.
     Counter { place: usize, known_ts: Timestamp, number: Option<i64> },
     /// A round of the watch in `Caller::watcher`.
     Watch,
     /// A transaction, whose state is in `Caller::transaction`.
     Transaction,
-    /// A read of the latest state of one cell, or of all cells of a range with one scan.
+    /// A read of the latest state of one cell, or of all cells of a place with one scan.
     Cells { place: usize, cell: Option<usize> },
-    /// Reads at one timestamp, the next one in the range at `place`.
+    /// Reads at one timestamp, the next one at `place`.
     Snapshot { place: usize },
 }
 

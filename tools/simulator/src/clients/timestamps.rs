@@ -5,13 +5,14 @@ use palisade_history::{
     TimestampedOperation,
     timestamps::{Order, Saw},
 };
-use palisade_wire::{Outcome, Row};
+use palisade_wire::{Outcome, Page, Row};
 
 use super::{Clients, PairAction, Task, unique};
 use crate::{
     Violation,
     interactive::{cell_at, cell_key, place_of_cell},
     invariants::{Seen, Watches, named},
+    pages::covers,
 };
 
 /// Covers operations of all kinds, over all ranges.
@@ -49,7 +50,7 @@ pub(super) fn saw(ts: Timestamp, value: Option<u64>) -> Saw {
 }
 
 /// Converts what a scan returned for a key.
-pub(super) fn saw_in(rows: &[Row], key: &[u8]) -> Saw {
+fn saw_in(rows: &[Row], key: &[u8]) -> Saw {
     let row = rows.iter().find(|row| row.key == key);
     row.map_or(Saw::Absent, |row| saw(row.version_ts, Some(unique(&row.value))))
 }
@@ -162,20 +163,18 @@ impl Clients {
                 self.record(at, now_us, Order::Latest, reads, Vec::new());
             }
             (PairAction::Scan { backward }, Outcome::Page { page, .. }) => {
-                let rows = &page.rows;
-                let mut reads = [false, true].map(|second| (key(second), Saw::Absent));
-                let in_order = reads.iter_mut().rev().take(rows.len()).rev();
-                for (read, row) in in_order.zip(rows) {
-                    read.1 = saw(row.version_ts, Some(unique(&row.value)));
-                }
-                if backward && rows.len() == 2 {
-                    let [first, second] = &mut reads;
-                    std::mem::swap(&mut first.1, &mut second.1);
-                }
-                self.record(at, now_us, Order::Latest, reads.to_vec(), Vec::new());
+                let reads = self.saw_pair(place, page, backward);
+                self.record(at, now_us, Order::Latest, reads, Vec::new());
             }
             _ => {}
         }
+    }
+
+    /// Converts what a page has shown of a pair.
+    pub(super) fn saw_pair(&self, place: usize, page: &Page, backward: bool) -> Vec<(u32, Saw)> {
+        let keys = [false, true].into_iter().zip(self.pair_keys(place));
+        let shown = keys.filter(|(_, key)| covers(page, key, backward));
+        shown.map(|(second, key)| (pair_number(place, second), saw_in(&page.rows, &key))).collect()
     }
 
     /// Records an answered read of the latest state of cells.
@@ -188,9 +187,10 @@ impl Clients {
                 vec![(number(cell), saw(*version_ts, value.as_ref().map(unique)))]
             }
             (_, Outcome::Page { page, .. }) => {
-                let start = &self.ranges[place].start;
+                let start = &self.starts[place];
                 let read = |cell| (number(cell), saw_in(&page.rows, &cell_key(start, cell)));
-                (0..self.cells).map(read).collect()
+                let is_shown = |cell: &usize| covers(page, &cell_key(start, *cell), false);
+                (0..self.cells).filter(is_shown).map(read).collect()
             }
             _ => return,
         };

@@ -30,8 +30,8 @@ impl Clients {
     /// Continues the watch of a caller, or begins another one over some adjacent ranges.
     pub(super) fn draw_watch(&mut self, at: usize) -> Task {
         if self.callers[at].watcher.is_none() || self.random.u8(0..8) == 0 {
-            let first = self.random.usize(0..self.ranges.len());
-            let end = (first + self.random.usize(1..=3)).min(self.ranges.len());
+            let first = self.random.usize(0..self.starts.len());
+            let end = (first + self.random.usize(1..=3)).min(self.starts.len());
             let known_ts = self.timestamps.known_ts();
             let after_ts = past_ts(&mut self.random, Some(known_ts), self.history_us);
             let max_rows = self.random.u32(1..40);
@@ -43,7 +43,7 @@ impl Clients {
 
     /// Makes the first caller watch all ranges, without a pause.
     pub(crate) fn watch_steadily(&mut self) {
-        let watcher = self.watcher(0..self.ranges.len(), MAX_PAGE_ROWS, self.timestamps.known_ts());
+        let watcher = self.watcher(0..self.starts.len(), MAX_PAGE_ROWS, self.timestamps.known_ts());
         self.callers[0].watcher = Some(Watcher { is_steady: true, ..watcher });
     }
 

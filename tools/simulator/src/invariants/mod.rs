@@ -7,12 +7,15 @@ mod counters;
 mod durability;
 mod election_safety;
 mod external_consistency;
+mod inherited_rows;
 mod leader_completeness;
 mod lease_exclusivity;
+mod leftovers;
 mod log_matching;
 mod lost_majority;
 mod monotone;
 mod observation;
+mod one_range_per_key;
 mod own_term_commits;
 mod pairs;
 mod state_machine_safety;
@@ -39,11 +42,14 @@ pub(crate) use counters::Counter;
 use durability::Durability;
 use election_safety::ElectionSafety;
 pub(crate) use external_consistency::ExternalConsistency;
+pub(crate) use inherited_rows::InheritedRows;
 use leader_completeness::LeaderCompleteness;
 use lease_exclusivity::LeaseExclusivity;
+pub(crate) use leftovers::Leftovers;
 use log_matching::LogMatching;
 use monotone::Monotone;
-use observation::{Committed, Log, Observation};
+use observation::{Committed, Log, Observation, is_local};
+use one_range_per_key::OneRangePerKey;
 use own_term_commits::OwnTermCommits;
 pub(crate) use pairs::Pairs;
 use state_machine_safety::StateMachineSafety;
@@ -84,6 +90,9 @@ pub(crate) struct Invariants {
     lost: BTreeSet<NodeId>,
     /// The nodes that a recovery has removed. They are not checked.
     pub(crate) fenced: BTreeSet<NodeId>,
+    /// The lowest id that is not in the first map.
+    first_successor: RangeId,
+    owners: OneRangePerKey,
     elections: ElectionSafety,
     leases: LeaseExclusivity,
     matching: LogMatching,
@@ -93,7 +102,7 @@ pub(crate) struct Invariants {
 }
 
 impl Invariants {
-    pub(crate) fn new(_parameters: &Parameters) -> Self {
+    pub(crate) fn new(parameters: &Parameters) -> Self {
         Self {
             seen: BTreeMap::new(),
             replicas: BTreeMap::new(),
@@ -101,6 +110,8 @@ impl Invariants {
             committed: BTreeMap::new(),
             lost: BTreeSet::new(),
             fenced: BTreeSet::new(),
+            first_successor: parameters.shape().range_map().layout().next_id(),
+            owners: OneRangePerKey::default(),
             elections: ElectionSafety::default(),
             leases: LeaseExclusivity::default(),
             matching: LogMatching::default(),
@@ -136,6 +147,7 @@ impl Invariants {
             if shard.is_leased(view.range(), now) {
                 let exclusive = self.leases.check(view.range(), at, view.term());
                 named(LeaseExclusivity::NAME, exclusive)?;
+                named(OneRangePerKey::NAME, self.owners.check(view.range(), at, "has a lease"))?;
             }
         }
         Ok(())
@@ -147,7 +159,7 @@ impl Invariants {
             let range = view.range();
             let committed = self.committed.entry(range).or_default();
             let mut log = Log::new();
-            log.refresh(&view, committed);
+            log.refresh(&view, committed, range >= self.first_successor);
             let before = self.seen.entry(range).or_default();
             if let Some(known) = before.get_mut(&at) {
                 // A replica that has left its chain does not know which entries are committed, and
@@ -184,6 +196,10 @@ impl Invariants {
 
     fn look_at(&mut self, at: PeerAddress, view: &ReplicaView<'_>) -> Result<(), Violation> {
         let range = view.range();
+        let is_successor = range >= self.first_successor;
+        if is_local(view.term(), is_successor) {
+            return Ok(());
+        }
         let replicas = self.seen.entry(range).or_default();
         if replicas.get(&at).is_some_and(|before| !has_changed(before, view)) {
             return Ok(());
@@ -192,7 +208,7 @@ impl Invariants {
         let committed = self.committed.entry(range).or_default();
         let mut log = before.as_mut().map_or_else(Log::new, |b| std::mem::take(&mut b.log));
         let before = before.as_ref();
-        let fresh = log.refresh(view, committed);
+        let fresh = log.refresh(view, committed, is_successor);
         let next = view.entry(view.commit_index() + 1);
         let seen = Observation {
             at,
@@ -207,6 +223,7 @@ impl Invariants {
             applied_index: view.applied_index(),
             durable_index: view.durable_index(),
             digest: view.digest(),
+            is_shadow: view.is_shadow(),
             electorates: view.electorates(),
             log,
             fresh,
@@ -225,8 +242,14 @@ impl Invariants {
             let dropped_in = self.dropped.get(&(range, voter));
             self.lost.contains(&voter.node) || dropped_in.is_some_and(|term| seen.term <= *term)
         };
-        let durable = Durability.check(before, &seen, committed, may_have_held, others);
-        named(Durability::NAME, durable)?;
+        if !seen.log.mark(seen.commit_index).is_some_and(|(term, _)| is_local(term, is_successor)) {
+            let durable = Durability.check(before, &seen, committed, may_have_held, others);
+            named(Durability::NAME, durable)?;
+        }
+        if matches!(seen.role, Role::Leader | Role::Head | Role::Single) {
+            self.owners.note(range, || view.bounds());
+        }
+        named(OneRangePerKey::NAME, self.owners.check_commits(at, view))?;
         named(ChainPrefix::NAME, ChainPrefix.check(&seen, others))?;
         let safe = self.state_machines.check(from, &seen, committed);
         named(StateMachineSafety::NAME, safe)?;

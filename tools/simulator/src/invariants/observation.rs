@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use palisade_shard::ReplicaView;
-use palisade_wire::{Mode, PeerAddress, RangeId, Role};
+use palisade_wire::{Generation, Mode, PeerAddress, RangeId, Role};
 
 /// An entry as the invariants compare it: its term, and a checksum over it and all entries before
 /// it, if all of those were seen.
@@ -38,6 +38,8 @@ pub(crate) struct Observation {
     pub(crate) applied_index: u64,
     pub(crate) durable_index: u64,
     pub(crate) digest: u32,
+    /// True while the applied state is not the inherited one, and may differ between replicas.
+    pub(crate) is_shadow: bool,
     /// The sets of voters that each need a majority, or the members of the chain, as this replica
     /// knows them.
     pub(crate) electorates: Vec<Vec<PeerAddress>>,
@@ -80,7 +82,12 @@ impl Log {
     }
 
     /// Updates this log to what a replica's log holds now. Returns the first and last new index.
-    pub(crate) fn refresh(&mut self, view: &ReplicaView<'_>, committed: &Committed) -> (u64, u64) {
+    pub(crate) fn refresh(
+        &mut self,
+        view: &ReplicaView<'_>,
+        committed: &Committed,
+        is_successor: bool,
+    ) -> (u64, u64) {
         let (first, last) = (view.first_index(), view.last_index());
         if first > self.last() + 1 || first <= self.base {
             // A snapshot replaced the log, or a restart brought back older entries.
@@ -110,10 +117,18 @@ impl Log {
                 hasher.update(&entry.payload);
                 hasher.finalize()
             });
+            if is_local(entry.term, is_successor) {
+                sum = Some(0);
+            }
             self.marks.push_back((entry.term, sum));
         }
         (same + 1, last)
     }
+}
+
+/// Returns true for the terms of a shadow. Each node derives their entries for itself.
+pub(crate) fn is_local(term: u64, is_successor: bool) -> bool {
+    is_successor && Generation::of(term) == Generation::default()
 }
 
 /// Returns true if two marks can belong to the same entry.
@@ -138,6 +153,7 @@ pub(crate) fn observed(node: u16, log: Log) -> Observation {
         applied_index: 0,
         durable_index: log.last(),
         digest: 0,
+        is_shadow: false,
         electorates: vec![(0..3).map(at).collect()],
         fresh: (1, log.last()),
         log,

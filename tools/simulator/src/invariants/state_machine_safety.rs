@@ -40,6 +40,9 @@ impl StateMachineSafety {
                 ));
             }
         }
+        if seen.is_shadow {
+            return Ok(());
+        }
         let (known, by) = *self.digests.entry((*range, *applied_index)).or_insert((*digest, *at));
         if known != *digest {
             return Err(format!(

@@ -1,5 +1,6 @@
 //! Helpers for scripts.
 
+pub(crate) mod plans;
 pub(crate) mod transactions;
 
 use std::net::Ipv4Addr;

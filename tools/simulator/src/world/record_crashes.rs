@@ -1,0 +1,61 @@
+//! A crash right after a chosen log record, with which a script visits every step of a protocol.
+
+use palisade_replication::Append;
+use palisade_wire::RangeId;
+
+use super::World;
+
+/// The nodes that crash after a record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Victims {
+    /// The node that has written it.
+    Writer,
+    /// All nodes.
+    All,
+}
+
+/// A crash that is yet to happen.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct RecordCrash {
+    /// Records that are written before the chosen one.
+    records_left: usize,
+    victims: Victims,
+}
+
+impl World {
+    /// Crashes nodes after a record, counted from 0 over all logs from now on. That record is the
+    /// last of its log, and is durable. The nodes start again a little later.
+    pub fn crash_after_record(&mut self, record: usize, victims: Victims) {
+        self.record_crash = Some(RecordCrash { records_left: record, victims });
+    }
+
+    /// Cancels that crash. Returns true if it was yet to happen.
+    pub fn cancel_record_crash(&mut self) -> bool {
+        self.record_crash.take().is_some()
+    }
+
+    /// Counts the writes of a turn. Returns true if the node has crashed after one of them.
+    pub(super) fn crashes_within(
+        &mut self,
+        (node, slot): (usize, usize),
+        appends: &[(RangeId, Append)],
+    ) -> bool {
+        let Some(RecordCrash { records_left, victims }) = self.record_crash.take() else {
+            return false;
+        };
+        if let Some(records_left) = records_left.checked_sub(appends.len()) {
+            self.record_crash = Some(RecordCrash { records_left, victims });
+            return false;
+        }
+        self.write(node, slot, appends[..=records_left].to_vec());
+        let runtime = self.nodes[node].shards[slot].runtime.as_mut().expect("its turn has ended");
+        while let Some(sync) = runtime.sync_plan() {
+            runtime.synced(&sync);
+        }
+        match victims {
+            Victims::Writer => self.crash_and_restart(node),
+            Victims::All => (0..self.nodes.len()).for_each(|node| self.crash_and_restart(node)),
+        }
+        true
+    }
+}
