@@ -40,4 +40,12 @@ pub enum StorageFault {
     SpillWithoutChanges,
     /// A history for old readers lacks the range tombstones of that time.
     SpillWithoutSpans,
+    /// The manifest of a successor shows the rows outside its bounds.
+    KeepForeignRows,
+    /// Reads of an inherited history return the writes outside the bounds.
+    ReadForeignHistory,
+    /// The history of two merged engines has the writes outside the bounds of each.
+    MergeForeignWrites,
+    /// After a restart, a slot that several records list is free once one engine drops it.
+    CountOneOwner,
 }

@@ -26,7 +26,7 @@
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use palisade_clock::Timestamp;
-use palisade_wire::{Encode, Reader, WireError, check_key, check_value};
+use palisade_wire::{Encode, Reader, Span, WireError, check_key, check_value};
 
 use crate::memtable::{AppliedWrite, KeyBounds, LiveData, RecentWrite};
 
@@ -235,7 +235,7 @@ pub(crate) fn open_segment_item(number: u64) -> Bytes {
 }
 
 /// A write of the history that borrows its bytes.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct WriteRef<'a> {
     pub(crate) ts: Timestamp,
     /// True for a range tombstone from `key` to `value`.
@@ -251,6 +251,16 @@ impl<'a> WriteRef<'a> {
 
     pub(crate) fn span(ts: Timestamp, (begin, end): &'a KeyBounds) -> Self {
         Self { ts, is_span: true, key: begin, value: end.as_deref() }
+    }
+
+    /// Returns the part of the write that lies within `bounds`, if there is one.
+    pub(crate) fn within(self, bounds: &'a Span) -> Option<Self> {
+        if !self.is_span {
+            return bounds.holds(self.key).then_some(self);
+        }
+        let begin = self.key.max(&bounds.begin);
+        let end = self.value.into_iter().chain(bounds.end.as_deref()).min();
+        end.is_none_or(|end| begin < end).then_some(Self { key: begin, value: end, ..self })
     }
 
     /// Removes the first write from `bytes`. Returns `None` if they begin with none.

@@ -28,6 +28,7 @@ mod manifest;
 mod memtable;
 mod read;
 mod record;
+mod seed;
 mod sst;
 
 pub use compaction::{Activity, Pace};
@@ -56,4 +57,5 @@ pub use record::{
     BulkRows, BulkWriter, Export, Import, ImportError, RecordDecoder, RecordError, StoredData,
     StoredTable,
 };
+pub use seed::{SeedError, SeedPart, SeedTarget};
 pub use sst::{Compression, Damaged, INLINE_BYTES, NoSlot, TABLE_BYTES, TableFormat};

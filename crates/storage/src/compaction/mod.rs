@@ -24,7 +24,7 @@ mod sample;
 
 pub use activity::{Activity, Pace};
 pub(crate) use backlog::FlushBacklog;
-pub(crate) use flush::{Flush, Flushed, Progress, Slice, Stop};
+pub(crate) use flush::{Flush, Flushed, KEY_BYTES, Progress, Slice, Stop};
 pub(crate) use full::{FullCompaction, ReviewStep, ReviewedEngine};
 pub(crate) use merge::{Merge, NoMerge};
 pub(crate) use plan::{COMPACTION_FACTOR, ChangedRows, Overlap, RowsPlan, RowsToPlace};

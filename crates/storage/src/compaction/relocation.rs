@@ -42,20 +42,22 @@ impl Relocation {
         disk: &mut Disk,
     ) -> Option<Self> {
         let numbered = tables.map(|table| (table.slot.number(), table));
-        let beyond: BTreeMap<_, _> = numbered.filter(|(slot, _)| *slot >= kept_slots).collect();
+        let mut beyond: BTreeMap<_, _> = numbered.filter(|(slot, _)| *slot >= kept_slots).collect();
+        let mut copies = Copies::default();
+        beyond.retain(|_, table| !copies.add_shared(table, kept_slots));
         let with_slot = |table: &Arc<SsTable>| {
             let slot = if disk.has_surplus() { disk.take() } else { None };
             Some((table.clone(), slot.filter(|slot| slot.number() < kept_slots)?))
         };
         let left: Vec<_> =
             beyond.into_values().rev().take(MAX_MOVED_TABLES).map_while(with_slot).collect();
-        let copies = Copies::default();
-        (!left.is_empty()).then_some(Self { left, is_reading: false, copies, table_writes: 0 })
+        Some(Self { left, is_reading: false, copies, table_writes: 0 }).filter(|it| it.tables() > 0)
     }
 
-    /// Returns the number of SSTables that are left to copy.
-    pub(crate) fn left_tables(&self) -> usize {
-        self.left.len()
+    /// Returns the number of SSTables that are left to copy. All copies that are ready count as
+    /// one, because they cost one record.
+    pub(crate) fn tables(&self) -> usize {
+        self.left.len() + usize::from(!self.copies.is_empty())
     }
 
     /// Returns the next SSTable to read, unless one is being read, or the disk lags.

@@ -10,9 +10,10 @@ pub use file::{ShardTables, TableProgress, TableRead, TableReadId, TableWrite, T
 pub(crate) use slot::Slot;
 
 use std::{
+    any::Any,
     collections::{BTreeMap, BTreeSet, VecDeque},
     sync::{
-        Arc,
+        Arc, Weak,
         atomic::{AtomicU64, Ordering},
     },
 };
@@ -74,6 +75,8 @@ pub struct Disk {
     obsolete: VecDeque<(u64, Vec<Arc<Slot>>)>,
     /// Slots that the disk has damaged. They are not used again until the next start.
     damaged: BTreeMap<u32, Arc<Slot>>,
+    /// The SSTables that several engines may list, by their slots. Their type builds on this one.
+    shared: BTreeMap<u32, Weak<dyn Any + Send + Sync>>,
     /// SSTables written since the start.
     writes: u64,
     file: TableProgress,
@@ -203,6 +206,21 @@ impl Disk {
             return None;
         }
         Some(self.slot(number))
+    }
+
+    /// Remembers the content of a slot, without keeping it alive.
+    pub(crate) fn share<T: Any + Send + Sync>(&mut self, slot: &Slot, content: &Arc<T>) {
+        self.shared.insert(slot.number, Arc::<T>::downgrade(content));
+    }
+
+    /// Returns the [shared](Disk::share) content of a slot, if it is still in use.
+    pub(crate) fn shared<T: Any + Send + Sync>(&self, slot: u32) -> Option<Arc<T>> {
+        self.shared.get(&slot)?.upgrade()?.downcast().ok()
+    }
+
+    /// Returns a slot that has another owner already: a planted fault.
+    pub(crate) fn claim_again(&self, number: u32) -> Slot {
+        self.slot(number)
     }
 
     fn slot(&self, number: u32) -> Slot {

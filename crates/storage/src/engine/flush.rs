@@ -19,6 +19,7 @@ use crate::{
     manifest::{Obsolete, ReadableManifests},
     read::RowReader,
     record::Export,
+    seed::SeedError,
     sst::Damaged,
 };
 
@@ -116,8 +117,8 @@ impl Engine {
         })
     }
 
-    /// Decides the next flush. Returns `None` if it must wait until the file grows, or until
-    /// deletes have made its record small enough.
+    /// Decides the next flush. Returns `None` if it must wait until the file grows, until deletes
+    /// have made its record small enough, or for a seed.
     ///
     /// # Panics
     ///
@@ -129,6 +130,9 @@ impl Engine {
         disk: &mut Disk,
     ) -> Option<FlushPlan> {
         assert!(self.flushes.current.is_none(), "a flush begins during another");
+        if self.seeding.is_some() {
+            return None;
+        }
         let history_slots = self.reserve_for_history(disk)?;
         // A base consists of SSTables.
         let rows =
@@ -136,6 +140,11 @@ impl Engine {
         let fits =
             options.max_record_bytes.is_some_and(|max_bytes| self.record_bytes() <= max_bytes);
         if rows == RowsPlan::Wait || !fits && !rows.flushes_all() {
+            return None;
+        }
+        // The memtable would forget how it differs from the SSTables that reads use.
+        let drops_tables = rows == RowsPlan::Record && !self.readable.current().is_empty();
+        if drops_tables && self.feed.reads_memtable() {
             return None;
         }
         let is_much = self.changed_bytes() > self.config.format.inline_bytes;
@@ -148,11 +157,8 @@ impl Engine {
             RowsPlan::Record => self.rows_bytes(),
             _ => self.changed_bytes(),
         };
-        if rows == RowsPlan::Record
-            && self.history.is_spilling()
-            && !self.readable.current().is_empty()
-        {
-            // The memtable forgets how it differs from the base. The next spill needs none.
+        if drops_tables && self.history.is_spilling() {
+            // The next spill needs no base.
             self.end_volatile_history();
         }
         self.install_relocation(disk);
@@ -204,6 +210,9 @@ impl Engine {
             RowsPlan::Wait => unreachable!("a flush that waits has no plan"),
         };
         self.withdraw_flush_request();
+        if self.can_cut_feed() {
+            self.feed.cut(at_ts);
+        }
         self.flushes.current = Some(Box::new(CurrentFlush {
             history,
             rows: rows.map(Box::new),
@@ -299,13 +308,15 @@ impl Engine {
         let readable = self.readable.current();
         let (bytes, wanted) = match rows.advance(&self.memtable, readable, max_bytes, disk) {
             Ok(Progress { bytes, is_done: true }) => {
-                let Ok(flushed) = rows.finish(disk) else { return (bytes, self.abandon_flush()) };
+                let Ok(flushed) = rows.finish(disk) else {
+                    return (bytes, self.abandon_flush(SeedError::FlushLacksRoom));
+                };
                 return (bytes, self.add_run(flushed, disk));
             }
             Ok(Progress { bytes, .. }) if self.flushes.loads > 0 => (bytes, None),
             Ok(Progress { bytes, .. }) => (bytes, rows.rows_ahead(readable)),
             Err(Stop::Wants(wanted)) => (0, (self.flushes.loads == 0).then_some(wanted)),
-            Err(Stop::NoSlot) => return (0, self.abandon_flush()),
+            Err(Stop::NoSlot) => return (0, self.abandon_flush(SeedError::FlushLacksRoom)),
         };
         flush.backlog.done_bytes += bytes as u64;
         let damaged = wanted.and_then(|wanted| self.load_for_flush(wanted, disk).err());
@@ -353,8 +364,11 @@ impl Engine {
         FlushStep::Written { record_bytes: flush.taken_bytes + self.manifest.record_bytes() }
     }
 
-    /// Leaves the changes to the next flush.
-    fn abandon_flush(&mut self) -> FlushStep {
+    /// Leaves the changes to the next flush. A seed that waits for this one fails with `error`.
+    fn abandon_flush(&mut self, error: SeedError) -> FlushStep {
+        if self.feed.flushing().is_some() {
+            self.feed.fail(error);
+        }
         let rows = self.flushes.current.take().and_then(|flush| flush.rows);
         self.memtable.put_back(rows.expect("they are being written").abandon());
         self.flushes.was_underestimated = true;
@@ -369,7 +383,7 @@ impl Engine {
         let rows = self.flushes.current.as_ref().and_then(|flush| flush.rows.as_ref());
         let is_writing = rows.is_some_and(|rows| !rows.is_finished());
         if is_writing {
-            self.abandon_flush();
+            self.abandon_flush(SeedError::FlushDamaged);
         }
         is_writing
     }
@@ -394,16 +408,17 @@ impl Engine {
         disk: &mut Disk,
     ) -> FlushRecord {
         let flush = self.flushes.current.as_mut().expect("a flush is in progress");
-        let (mut record, history) = (mem::take(&mut flush.record), flush.history.take());
+        let (mut record, mut history) = (mem::take(&mut flush.record), flush.history.take());
         if let Some(written) = flush.written.take() {
             self.readable.add(written, self.manifest.clone());
             self.begin_merge(disk);
         }
-        if let Some(history) = history {
+        if let Some(history) = &mut history {
             let items = self.end_history_flush(history, protected_ts, now);
             record.history_bytes = items.iter().map(|item| item.len() as u64).sum();
             record.items.extend(items.into_iter().map(SharedItem::from));
         }
+        self.begin_seeds(history.as_ref(), disk);
         record
     }
 

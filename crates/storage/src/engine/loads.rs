@@ -124,6 +124,13 @@ impl Engine {
         if self.space.relocation.as_ref().is_some_and(|(ticket, _)| *ticket == id.ticket) {
             return self.relocation_was_read(content, disk).err().map(Completion::Damaged);
         }
+        if self.feed.has_requested(id) {
+            return self.feed.read(id, content).err().map(Completion::Damaged);
+        }
+        if let Some(seeding) = self.seeding.as_mut().filter(|it| it.has_requested(id)) {
+            seeding.read(id, content);
+            return None;
+        }
         let Some((load, _)) = self.loads.get_mut(&id.ticket) else {
             return Some(Completion::History(
                 id.ticket,

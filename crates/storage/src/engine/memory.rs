@@ -36,8 +36,9 @@ impl Engine {
 
     /// Returns the memory in use. The log has grown by `logged_bytes` since the last flush began.
     pub fn memory(&self, logged_bytes: u64) -> EngineMemory {
+        let seeded_bytes = self.seeding.as_ref().map_or(0, |it| it.memory_bytes());
         let mut memory = EngineMemory {
-            all_bytes: self.memtable.memory_bytes() + self.history.memory_bytes(),
+            all_bytes: self.memtable.memory_bytes() + self.history.memory_bytes() + seeded_bytes,
             flushing_bytes: self.flushes.current.as_ref().map_or(0, |it| it.backlog.left_bytes()),
             ..EngineMemory::default()
         };

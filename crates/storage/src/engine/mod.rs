@@ -1,6 +1,7 @@
 //! The engine: all data of one replica.
 
 mod damage;
+mod feed;
 mod flush;
 mod loads;
 mod maintenance;
@@ -10,6 +11,7 @@ mod reads;
 mod record_size;
 mod retention;
 mod scan;
+mod seeding;
 mod space;
 
 pub use damage::SlotUse;
@@ -32,9 +34,10 @@ use crate::{
     format::{SharedItem, WriteRef},
     history::{History, HistoryFlush, HistoryRead, Readers},
     manifest::{Manifest, ReadableManifests},
-    memtable::{LiveData, Memtable, WrittenChanges},
+    memtable::{AppliedWrite, LiveData, Memtable, WrittenChanges},
     read::{Load, RowReader},
     record::StoredData,
+    seed::{Feed, SeedError, Seeding},
     sst::Scrub,
 };
 
@@ -97,6 +100,9 @@ pub struct Engine {
     /// were looked at.
     evicting_table: Option<usize>,
     replaced: Discarded,
+    feed: Feed,
+    /// Set until the engine has the data of its predecessors.
+    seeding: Option<Box<Seeding>>,
 }
 
 /// The flush in progress, and what earlier ones have left for the next.
@@ -241,6 +247,8 @@ impl Engine {
             memory_share_bytes: 0,
             evicting_table: None,
             replaced: Discarded::default(),
+            feed: Feed::default(),
+            seeding: None,
         };
         engine.begin_history();
         engine
@@ -252,6 +260,15 @@ impl Engine {
     ///
     /// If a flush is in progress.
     pub fn replace(&mut self, data: StoredData, disk: &mut Disk) {
+        self.install(data);
+        if self.has_tables() {
+            disk.count().flushed_bytes += self.rows_bytes();
+        }
+        let lacks_history = self.keeps_history() && self.history_ts().is_none();
+        disk.count().shortened_histories += u64::from(lacks_history);
+    }
+
+    fn install(&mut self, data: StoredData) {
         assert!(self.flushes.current.is_none(), "the data of a flush is replaced");
         let StoredData { memtable, manifest, history } = data;
         self.replaced.0.push(*mem::replace(&mut self.memtable, memtable));
@@ -262,16 +279,18 @@ impl Engine {
         self.health = self.health.min(Health::InRepair);
         (self.space.sample, self.space.relocation) = (None, None);
         self.space.compaction.reset();
-        if self.has_tables() {
-            disk.count().flushed_bytes += self.rows_bytes();
-        }
-        let lacks_history = self.keeps_history() && self.history_ts().is_none();
-        disk.count().shortened_histories += u64::from(lacks_history);
+        self.feed.fail(SeedError::Replaced);
+        self.discard_seeding();
         self.begin_history();
+    }
+
+    fn discard_seeding(&mut self) {
+        self.replaced.0.extend(self.seeding.take().and_then(|seeding| seeding.into_memtable()));
     }
 
     /// Drops the data. The slots stay in use until [`Disk::free_closed_after`].
     pub fn close(mut self, disk: &mut Disk, discarded: &mut Discarded) {
+        self.discard_seeding();
         self.obsolete.extend(self.manifest.take());
         self.obsolete.extend(self.history.clear());
         disk.close(self.obsolete);
@@ -317,6 +336,9 @@ impl Engine {
     #[inline]
     pub fn write(&mut self, ts: Timestamp, key: &[u8], value: Option<Bytes>) {
         self.record(WriteRef::key(ts, key, value.as_ref()));
+        if self.is_feeding() {
+            self.feed.add_write(AppliedWrite::Key(ts, Bytes::copy_from_slice(key), value.clone()));
+        }
         self.memtable.write_at(ts, key, value);
     }
 
@@ -326,6 +348,9 @@ impl Engine {
         if !span.is_empty() {
             let bounds = (span.begin, span.end);
             self.record(WriteRef::span(ts, &bounds));
+            if self.is_feeding() {
+                self.feed.add_write(AppliedWrite::DeletedSpan(ts, bounds.clone()));
+            }
             self.memtable.delete_span_at(ts, bounds);
         }
     }
@@ -354,7 +379,7 @@ impl Engine {
         let oldest_ts = if self.history.is_spilling() { Timestamp::ZERO } else { oldest_ts };
         let flush = self.flushes.current.as_ref();
         let horizon_ts = flush.map_or(oldest_ts, |flush| flush.protected_ts.min(oldest_ts));
-        self.memtable.collect(horizon_ts, max_steps);
+        self.memtable.collect(horizon_ts.min(self.feed.protected_ts()), max_steps);
     }
 
     /// Frees what no read at `oldest_ts` or later needs. Call it periodically while the engine
@@ -366,9 +391,10 @@ impl Engine {
             // Range tombstones become garbage, key by key.
             work.keys(before.abs_diff(self.memtable.garbage()), 0);
         }
-        if !self.history.is_spilling() {
+        if !self.history.is_spilling() && !self.feed.reads_memtable() {
             self.renew_readable_tables();
         }
+        self.request_cut();
     }
 
     /// Returns true if time alone gives the engine work.
@@ -378,6 +404,7 @@ impl Engine {
             || self.history.is_volatile()
             || !self.history.pinned_tables().is_empty()
             || self.merge_waits
+            || self.feed.awaits_cut()
             || self.has_space_work()
     }
 

@@ -40,7 +40,8 @@ impl Engine {
             self.advance_spill(bytes);
         } else if hold_much && self.keeps_history() {
             self.readers.release(recent_ts.min(self.last_ts()));
-        } else if hold_much {
+        } else if hold_much && self.feed.flushing().is_none() {
+            // A seed could not inherit a history that begins during its flush.
             self.obsolete.extend(self.history.clear());
             *self.history =
                 History::for_readers(&self.memtable, self.readable.current(), &self.config);

@@ -32,6 +32,11 @@ impl Engine {
         self.history.tables().len()
     }
 
+    /// Returns their slots. Other engines of the disk may share some.
+    pub fn history_slots(&self) -> impl Iterator<Item = u32> {
+        self.history.tables().iter().map(|table| table.slot.number())
+    }
+
     /// Returns true if the history has SSTables that the present state does not need, about.
     pub fn has_earlier_tables(&self) -> bool {
         self.history.has_more_than_a_base() || self.history_tables() > self.manifest.len()
@@ -192,15 +197,15 @@ impl Engine {
     /// Takes in durable segments, drops expired ones, and returns the items for the record.
     pub(super) fn end_history_flush(
         &mut self,
-        mut flush: HistoryFlush,
+        flush: &mut HistoryFlush,
         protected_ts: Timestamp,
         now: Now,
     ) -> Vec<Bytes> {
-        self.history.end_flush(&mut flush, &self.manifest);
+        self.history.end_flush(flush, &self.manifest);
         let expired = self.history.expire(self.oldest_kept_ts(protected_ts, now));
         self.obsolete.extend(expired);
         self.obsolete.extend(self.history.enforce_limit(protected_ts, &self.manifest));
-        self.history.to_items(&flush)
+        self.history.to_items(flush)
     }
 
     /// Begins a read below the horizon. Returns `None` if the history does not have its versions.
@@ -217,6 +222,7 @@ impl Engine {
         }
         let read = Box::new(self.history.read(
             query,
+            &self.bounds,
             self.memtable.mean_row_bytes() as usize,
             &self.config,
         )?);

@@ -119,7 +119,13 @@ impl Engine {
         self.manifest.len()
     }
 
+    /// Returns their slots. Other engines of the disk may share some.
+    pub fn row_slots(&self) -> impl Iterator<Item = u32> {
+        self.manifest.tables().map(|table| table.slot.number())
+    }
+
     /// Begins to move SSTables into the first `kept_slots` slots of the file, and returns how many.
+    /// Shared ones that another engine has moved are not copied again, and count as one.
     /// No flush on the same disk may be in progress: it counts on the free slots.
     pub fn begin_relocation(&mut self, kept_slots: u32, disk: &mut Disk) -> usize {
         if !self.can_compact() || self.is_relocating() || self.flushes.current.is_some() {
@@ -128,7 +134,7 @@ impl Engine {
         let Some(relocation) = Relocation::begin(self.all_tables(), kept_slots, disk) else {
             return 0;
         };
-        let tables = relocation.left_tables();
+        let tables = relocation.tables();
         // A merge identifies its inputs by their slots.
         self.merge = None;
         self.space.relocation = Some((self.new_ticket(), Box::new(relocation)));
@@ -153,6 +159,7 @@ impl Engine {
     pub(super) fn install_relocation(&mut self, disk: &mut Disk) {
         let durable = self.space.relocation.take_if(|(_, it)| it.is_durable(disk));
         let Some(mut copies) = durable.map(|(_, it)| it.into_copies()) else { return };
+        copies.share();
         self.manifest = self.manifest.with_copies(&mut copies);
         self.readable.use_copies(&mut copies);
         self.history.use_copies(&mut copies);

@@ -1,6 +1,6 @@
 //! Writes the sealed segments of a history to SSTables, for a flush.
 
-use std::{collections::VecDeque, mem, sync::Arc};
+use std::{collections::VecDeque, iter, mem, sync::Arc};
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
@@ -11,6 +11,7 @@ use super::{
 };
 use crate::{
     disk::Disk,
+    format::WriteRef,
     sst::{NoSlot, SsTableWriter, TableFormat},
 };
 
@@ -95,6 +96,12 @@ impl HistoryFlush {
     /// Leaves out the writes of the open segment: a planted fault.
     pub(crate) fn forget_open_writes(&mut self) {
         self.open.1.truncate(1);
+    }
+
+    /// Returns the writes of the open segment. They follow the item with its number.
+    pub(super) fn open_writes(&self) -> impl Iterator<Item = WriteRef<'_>> {
+        let pieces = self.open.1.iter().skip(1).map(|piece| &piece[..]);
+        pieces.flat_map(|mut piece| iter::from_fn(move || WriteRef::take(&mut piece)))
     }
 
     /// Returns the items of the open segment.

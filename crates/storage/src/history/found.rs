@@ -47,6 +47,8 @@ pub(super) struct Found {
     at_ts: Timestamp,
     /// `None` for the read of a key.
     scan: Option<ScanRequest>,
+    /// All keys that are read.
+    span: Span,
     /// The keys that are still wanted. Never empty.
     pub(super) window: Span,
     /// True once the window is smaller than the span.
@@ -79,6 +81,7 @@ impl Found {
             spans: Vec::new(),
             at_ts,
             scan,
+            span: window.clone(),
             window,
             is_cut: false,
             up_to_ts: at_ts,
@@ -87,6 +90,15 @@ impl Found {
             bytes: 0,
             looked_at: 0,
         }
+    }
+
+    /// Limits a new read to the keys within `bounds`. Returns false if it has none of them.
+    pub(super) fn clip(&mut self, bounds: &Span) -> bool {
+        let Some(span) = self.span.within(&bounds.begin, bounds.end.as_deref()) else {
+            return false;
+        };
+        (self.window, self.span) = (span.clone(), span);
+        true
     }
 
     fn after_ts(&self) -> Option<Timestamp> {
@@ -266,7 +278,7 @@ impl Found {
         let is_empty = self.is_cut && self.rows.values().all(|(_, value)| value.is_none());
         let goes_on = is_empty && self.max_keys < MAX_WINDOW_KEYS;
         let Some(scan) = self.scan.as_ref().filter(|_| goes_on) else { return false };
-        let (Span { begin, end }, all) = (self.window.clone(), span_of(scan));
+        let (Span { begin, end }, all) = (self.window.clone(), self.span.clone());
         self.window = match scan.backward {
             true => Span { end: Some(begin), ..all },
             false => Span { begin: end.expect("it was cut"), ..all },

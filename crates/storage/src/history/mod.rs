@@ -22,11 +22,13 @@
 mod builder;
 mod flush;
 mod found;
+mod inherit;
 mod parts;
 mod read;
 mod segment_read;
 mod span_index;
 mod spill;
+mod union;
 mod write_log;
 mod writes;
 
@@ -35,15 +37,18 @@ pub(crate) use flush::HistoryFlush;
 pub use found::Query;
 pub(crate) use read::HistoryRead;
 pub(crate) use spill::Readers;
+pub(crate) use union::HistoryUnion;
 
 use std::{collections::VecDeque, mem, sync::Arc};
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
+use palisade_wire::Span;
 
 use crate::{
     config::EngineConfig,
     disk::Slot,
+    fault::StorageFault,
     format::WriteRef,
     manifest::{Manifest, SHARED_PART},
     memtable::Memtable,
@@ -485,13 +490,17 @@ impl History {
 
     /// Begins a read, or returns `None` if the history does not reach back so far. All writes up to
     /// the timestamp of the read must have been recorded. `row_bytes` is the mean size of a row.
+    /// The read finds no key outside `bounds`, although inherited SSTables have some.
     pub(crate) fn read(
         &self,
         query: Query,
+        bounds: &Span,
         row_bytes: usize,
         config: &EngineConfig,
     ) -> Option<HistoryRead> {
         let mut found = Found::new(query);
+        let is_foreign =
+            !config.planted.is(StorageFault::ReadForeignHistory) && !found.clip(bounds);
         let (base, sources) = match self.base_of(found.oldest_ts()) {
             _ if self.is_spilling() => return None,
             Some(base) => (base, self.sources(base, |it| found.needs(it), |it| found.wants(it))),
@@ -503,6 +512,10 @@ impl History {
                 (&pin.base, pin.sources.clone())
             }
         };
+        if is_foreign {
+            let empty = Base::new(base.at_ts, 0, Manifest::default(), None);
+            return Some(HistoryRead::new(found, Vec::new(), &empty, row_bytes, config.planted));
+        }
         if found.needs(self.log.open().period) {
             found.looked_at += self.log.open().bytes() / SEARCHED_BYTES;
         }

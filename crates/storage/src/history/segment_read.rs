@@ -44,10 +44,7 @@ impl SegmentRead {
             found.take_spans(spans);
             self.lacks_spans = false;
         }
-        let Span { begin, end } = &found.window;
-        let overlaps =
-            *begin <= table.last_key && end.as_ref().is_none_or(|end| table.first_key < *end);
-        if self.lacks_spans || overlaps && self.blocks.is_none() {
+        if self.lacks_spans || table.overlaps(&found.window) && self.blocks.is_none() {
             self.index = self.index.take().or_else(|| table.index.get());
             let Some(index) = &self.index else { return Some(table.index_part(number)) };
             let blocks = match self.lacks_spans {

@@ -152,7 +152,7 @@ impl Spill {
                 Some((key, version)) => copy(WriteRef::key(version.ts, key, version.value)),
                 None => PASSED_KEY_BYTES,
             };
-            self.next_key = Some(number + 1).filter(|next| memtable.has_key_number(*next));
+            self.next_key = Some(number + 1).filter(|next| *next < memtable.key_numbers());
         }
         for write in memtable.writes_after(self.copied_ts).expect("the horizon waits for the spill")
         {

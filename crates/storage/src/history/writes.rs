@@ -87,7 +87,7 @@ impl Writes {
     }
 
     /// Returns each write with its offset.
-    fn iter(&self) -> impl Iterator<Item = (u32, WriteRef<'_>)> {
+    pub(super) fn iter(&self) -> impl Iterator<Item = (u32, WriteRef<'_>)> {
         let mut rest = &self.encoded[..];
         iter::from_fn(move || {
             let offset =

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, ops::Range, sync::Arc};
 
 use bytes::{Bytes, BytesMut};
 use palisade_base::Planted;
-use palisade_wire::MAX_COUNT;
+use palisade_wire::{MAX_COUNT, Span};
 
 use super::{cursor::Cursor, range_tombstones::RangeTombstones};
 use crate::{
@@ -357,6 +357,29 @@ impl Manifest {
             _ if run.tables.is_empty() && !has_spans => {}
             _ => self.runs.push(run),
         }
+    }
+
+    /// Returns this manifest without the rows outside `bounds`, as if they were deleted by span.
+    pub(crate) fn clipped(&self, bounds: &Span) -> Self {
+        let below = self.tables().any(|table| table.first_key < bounds.begin);
+        let below = below.then(|| (Bytes::new(), Some(bounds.begin.clone())));
+        let above = bounds.end.clone().filter(|end| self.tables().any(|it| it.last_key >= *end));
+        let outside = below.into_iter().chain(above.map(|end| (end, None))).collect();
+        let mut run = Run::new(self.cursor.clone(), SsTableList::default());
+        run.range_tombstones = RangeTombstones::new(outside);
+        let mut clipped = self.clone();
+        clipped.add(run);
+        clipped
+    }
+
+    /// Returns this manifest without the SSTables outside `bounds`. Its rows there are undefined.
+    pub(crate) fn overlapping(&self, bounds: &Span) -> Self {
+        let mut overlapping = Self::at(self.cursor.clone());
+        for mut run in self.runs.iter().cloned() {
+            run.tables.remove_if(|table| !table.overlaps(bounds));
+            overlapping.push(run);
+        }
+        overlapping
     }
 
     /// Returns this manifest with copies in the place of their originals.

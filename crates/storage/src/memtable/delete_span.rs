@@ -27,6 +27,10 @@ impl Memtable {
             }
             return;
         }
+        self.add_range_tombstone(ts, bounds);
+    }
+
+    pub(super) fn add_range_tombstone(&mut self, ts: Timestamp, bounds: KeyBounds) {
         let changed_in = match &self.tables {
             Some(_) => self.changes.delete_span(bounds.clone()),
             None => 0,

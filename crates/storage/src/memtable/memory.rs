@@ -12,7 +12,7 @@ use super::{
 };
 
 /// Bytes that an encoded row takes beside its key and value: a tag, a timestamp and two lengths.
-const ROW_OVERHEAD_BYTES: u64 = 17;
+pub(super) const ROW_OVERHEAD_BYTES: u64 = 17;
 
 /// Memory that a key takes beside its bytes and those of its newest value, about.
 const KEY_MEMORY_BYTES: u64 = 150;

@@ -55,9 +55,17 @@ struct RangeTombstone {
 impl RangeTombstones {
     /// Returns all range tombstones that were not dropped yet, in no order.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (Timestamp, &KeyBounds)> {
+        self.all().map(|span| (span.ts, &span.bounds))
+    }
+
+    /// Returns those of them that belong to later generations than `last`.
+    pub(crate) fn after(&self, last: Generation) -> impl Iterator<Item = (Timestamp, &KeyBounds)> {
+        self.all().filter(move |span| span.changed_in > last).map(|span| (span.ts, &span.bounds))
+    }
+
+    fn all(&self) -> impl Iterator<Item = &RangeTombstone> {
         let ending = self.ending.iter().map(|(_, span)| span);
-        let all = self.waiting.iter().chain(&self.sweeping).chain(&self.swept).chain(ending);
-        all.map(|span| (span.ts, &span.bounds))
+        self.waiting.iter().chain(&self.sweeping).chain(&self.swept).chain(ending)
     }
 
     pub(crate) fn is_empty(&self) -> bool {

@@ -81,7 +81,7 @@ impl Slots {
     }
 
     /// Returns the number of slots, including free ones.
-    fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.chunks.last().map_or(0, |last| (self.chunks.len() - 1) * CHUNK_SLOTS + last.len())
     }
 

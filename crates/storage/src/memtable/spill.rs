@@ -15,10 +15,9 @@ impl Memtable {
         self.range_tombstones.iter().filter(|(ts, _)| *ts <= self.horizon_ts)
     }
 
-    /// Returns true if a key has, or has had, this number. A key keeps its number while it is in
-    /// memory.
-    pub(crate) fn has_key_number(&self, number: u64) -> bool {
-        self.slots.id(number).is_some()
+    /// Returns a number above those of all keys. A key keeps its number while it is in memory.
+    pub(crate) fn key_numbers(&self) -> u64 {
+        self.slots.len() as u64
     }
 
     /// Returns the key with a number and its version at the horizon, if the SSTables may lack that.

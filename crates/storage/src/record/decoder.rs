@@ -3,13 +3,15 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
+use palisade_base::Planted;
 use palisade_clock::Timestamp;
 use palisade_wire::{MAX_COUNT, Reader, WireError};
 use thiserror::Error;
 
 use super::stored::StoredData;
 use crate::{
-    disk::{Disk, Slot},
+    disk::Disk,
+    fault::StorageFault,
     format::{Item, RecordItem},
     history::{History, HistoryBuilder},
     manifest::{Cursor, Manifest, RangeTombstones, Run},
@@ -23,8 +25,8 @@ pub enum RecordError {
     /// This build did not write it.
     #[error(transparent)]
     Invalid(#[from] WireError),
-    /// The record of another engine lists the SSTable in this slot too.
-    #[error("two records list the SSTable in slot {0}")]
+    /// The record of another engine lists a different SSTable in this slot.
+    #[error("two records list different SSTables in slot {0}")]
     SlotInUse(u32),
 }
 
@@ -41,16 +43,33 @@ pub struct RecordDecoder {
     last_key: Option<Bytes>,
     /// The highest timestamp of a version.
     newest_ts: Timestamp,
+    planted: Planted<StorageFault>,
 }
 
 impl RecordDecoder {
-    /// Takes the next item, and marks the slots of its SSTables as used.
+    /// Creates a decoder that breaks a rule, in tests.
+    pub fn with_fault(planted: Planted<StorageFault>) -> Self {
+        Self { planted, ..Self::default() }
+    }
+
+    /// Takes the next item, and marks the slots of its SSTables as used. Records that list the same
+    /// SSTable share it.
     ///
     /// # Errors
     ///
     /// [`RecordError`].
     pub fn add(&mut self, item: RecordItem, disk: &mut Disk) -> Result<(), RecordError> {
-        self.add_item(item.0, &mut |it| disk.claim(it.slot).ok_or(RecordError::SlotInUse(it.slot)))
+        let counts_one = self.planted.is(StorageFault::CountOneOwner);
+        self.add_item(item.0, &mut |listed| {
+            let slot = match listed.find_shared(disk) {
+                Some(_) if counts_one => disk.claim_again(listed.slot),
+                Some(table) => return Ok(table),
+                None => disk.claim(listed.slot).ok_or(RecordError::SlotInUse(listed.slot))?,
+            };
+            let table = Arc::new(listed.into_table(slot));
+            table.share(disk);
+            Ok(table)
+        })
     }
 
     /// Returns the data after the last item. `last_ts` is the timestamp of the last transaction.
@@ -71,7 +90,7 @@ impl RecordDecoder {
         Ok(StoredData { memtable, manifest, history })
     }
 
-    /// Takes the next item. `claim` returns the slot that holds an SSTable.
+    /// Takes the next item. `claim` returns an SSTable that the item lists.
     ///
     /// # Errors
     ///
@@ -79,7 +98,7 @@ impl RecordDecoder {
     pub(crate) fn add_item<E: From<WireError>>(
         &mut self,
         item: Item,
-        claim: &mut impl FnMut(&SsTableRecord) -> Result<Slot, E>,
+        claim: &mut impl FnMut(SsTableRecord) -> Result<Arc<SsTable>, E>,
     ) -> Result<(), E> {
         match item {
             Item::Live(live) => self.live = live,
@@ -183,14 +202,13 @@ impl RecordDecoder {
     fn table<E: From<WireError>>(
         &mut self,
         reader: &mut Reader,
-        claim: &mut impl FnMut(&SsTableRecord) -> Result<Slot, E>,
+        claim: &mut impl FnMut(SsTableRecord) -> Result<Arc<SsTable>, E>,
     ) -> Result<Arc<SsTable>, E> {
         let record = SsTableRecord::decode(reader)?;
         if let Some(known) = self.tables.get(&record.slot) {
             return Ok(known.clone());
         }
-        let (number, slot) = (record.slot, claim(&record)?);
-        let table = Arc::new(record.into_table(slot));
+        let (number, table) = (record.slot, claim(record)?);
         self.tables.insert(number, table.clone());
         Ok(table)
     }

@@ -14,9 +14,9 @@ use super::{
     stored::StoredData,
 };
 use crate::{
-    disk::{Disk, MAX_PENDING_TABLES, Slot, SlotRoom},
+    disk::{Disk, MAX_PENDING_TABLES, SlotRoom},
     format::{Item, RecordItem, SharedItem, TABLE},
-    sst::{NoSlot, Scrub, SsTableRecord, TableFormat},
+    sst::{NoSlot, Scrub, SsTable, SsTableRecord, TableFormat},
 };
 
 /// SSTables that are being written, at most: more than a flush may have, so that the flush of
@@ -47,7 +47,7 @@ pub struct Import {
     decoder: RecordDecoder,
     rows: BulkWriter,
     /// The SSTables that no item has listed yet, by their slots at the source.
-    tables: BTreeMap<u32, (SsTableRecord, Slot)>,
+    tables: BTreeMap<u32, (SsTableRecord, Arc<SsTable>)>,
     /// True if an item has described a manifest or a history.
     has_manifest: bool,
 }
@@ -73,12 +73,7 @@ impl Import {
         if part.first() != Some(&TABLE) && self.rows.stays_inline(part.len()) {
             return Ok(true);
         }
-        disk.room_for(SLOTS_AHEAD);
-        match disk.room_for(PART_TABLES) {
-            SlotRoom::Ready => Ok(disk.keeps_up(MAX_PENDING_IMPORTED)),
-            SlotRoom::Growing => Ok(false),
-            SlotRoom::Full => Err(ImportError::Full),
-        }
+        has_room_for_tables(disk)
     }
 
     /// Takes the next item, which may be untrusted.
@@ -97,11 +92,19 @@ impl Import {
             item => {
                 self.has_manifest = true;
                 self.decoder.add_item(item, &mut |listed| {
-                    let arrived = self.tables.remove(&listed.slot).filter(|(it, _)| it == listed);
+                    let arrived = self.tables.remove(&listed.slot).filter(|(it, _)| *it == listed);
                     Ok(arrived.ok_or(WireError::Invalid("a named table has not arrived"))?.1)
                 })
             }
         }
+    }
+
+    /// Takes the next item of an engine on the same disk, which shares its SSTables.
+    pub(crate) fn add_shared(&mut self, item: RecordItem, disk: &Disk) -> Result<(), WireError> {
+        self.has_manifest = true;
+        self.decoder.add_item(item.0, &mut |listed| {
+            listed.find_shared(disk).ok_or(WireError::Invalid("a shared table was released"))
+        })
     }
 
     /// Checks all of an SSTable, and writes it to a slot.
@@ -115,8 +118,7 @@ impl Import {
         let newest_ts = Scrub::of_content(table.clone(), &content);
         self.decoder.observe(newest_ts.map_err(|damaged| WireError::Invalid(damaged.what))?);
         disk.write(&table.slot, content);
-        let slot = Arc::into_inner(table).and_then(|table| Arc::into_inner(table.slot));
-        self.tables.insert(record.slot, (record, slot.expect("the scrub has ended")));
+        self.tables.insert(record.slot, (record, table));
         Ok(())
     }
 
@@ -152,5 +154,19 @@ impl Import {
         }
         items.extend(data.history.to_all_items().into_iter().map(SharedItem::from));
         Ok((data, items))
+    }
+}
+
+/// Returns true if the disk can take about one SSTable's worth of rows now. Makes the file grow.
+///
+/// # Errors
+///
+/// [`ImportError::Full`].
+pub(crate) fn has_room_for_tables(disk: &mut Disk) -> Result<bool, ImportError> {
+    disk.room_for(SLOTS_AHEAD);
+    match disk.room_for(PART_TABLES) {
+        SlotRoom::Ready => Ok(disk.keeps_up(MAX_PENDING_IMPORTED)),
+        SlotRoom::Growing => Ok(false),
+        SlotRoom::Full => Err(ImportError::Full),
     }
 }

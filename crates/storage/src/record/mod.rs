@@ -12,5 +12,6 @@ mod stored;
 pub use bulk::{BulkRows, BulkWriter};
 pub use decoder::{RecordDecoder, RecordError};
 pub use export::Export;
+pub(crate) use import::has_room_for_tables;
 pub use import::{Import, ImportError};
 pub use stored::{StoredData, StoredTable};

@@ -28,6 +28,11 @@ impl CachedIndex {
     /// Returns the index, or `None` if it must be read from the file.
     pub(crate) fn get(&self) -> Option<Arc<SsTableIndex>> {
         self.is_used.store(true, Ordering::Relaxed);
+        self.peek()
+    }
+
+    /// Like [`CachedIndex::get`], but does not delay the eviction.
+    pub(crate) fn peek(&self) -> Option<Arc<SsTableIndex>> {
         self.index.lock().clone()
     }
 

@@ -10,19 +10,39 @@ use crate::disk::Slot;
 pub(crate) struct Copies {
     /// By the slots of their originals.
     tables: BTreeMap<u32, Arc<SsTable>>,
-    /// Those slots. While they are held, no other SSTable has one of their numbers.
-    originals: Vec<Arc<Slot>>,
+    /// While these are held, no other SSTable has one of their slots.
+    originals: Vec<Arc<SsTable>>,
     /// Lists before and after their change, by their first slot. Many bases of a history share one.
     lists: BTreeMap<u32, [SsTableList; 2]>,
 }
 
 impl Copies {
     /// Adds the copy of an SSTable in a slot.
-    pub(crate) fn add(&mut self, original: &SsTable, slot: Slot) {
+    pub(crate) fn add(&mut self, original: &Arc<SsTable>, slot: Slot) {
         let keys = (original.first_key.clone(), original.last_key.clone());
-        let copy = SsTable::new(slot, original.extent, keys);
-        self.tables.insert(original.slot.number(), Arc::new(copy));
-        self.originals.push(original.slot.clone());
+        self.insert(original, Arc::new(SsTable::new(slot, original.extent, keys)));
+    }
+
+    /// Adds the copy that another engine has made below `kept_slots`. Returns false if none has.
+    pub(crate) fn add_shared(&mut self, original: &Arc<SsTable>, kept_slots: u32) -> bool {
+        let copy = original.copy.lock().upgrade().filter(|it| it.slot.number() < kept_slots);
+        copy.map(|copy| self.insert(original, copy)).is_some()
+    }
+
+    fn insert(&mut self, original: &Arc<SsTable>, copy: Arc<SsTable>) {
+        self.tables.insert(original.slot.number(), copy);
+        self.originals.push(original.clone());
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.tables.is_empty()
+    }
+
+    /// Offers the copies to the other engines that have the originals. They must be durable.
+    pub(crate) fn share(&self) {
+        for original in &self.originals {
+            *original.copy.lock() = Arc::downgrade(&self.of_table(original));
+        }
     }
 
     /// Returns the copy of an SSTable, or the SSTable itself if it has none.
@@ -47,6 +67,6 @@ impl Copies {
 
     /// Returns the slots of the originals.
     pub(crate) fn into_originals(self) -> Vec<Arc<Slot>> {
-        self.originals
+        self.originals.iter().map(|table| table.slot.clone()).collect()
     }
 }

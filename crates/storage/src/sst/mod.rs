@@ -28,4 +28,4 @@ pub use table::Damaged;
 pub(crate) use table::{SsTable, SsTableRecord, UNREADABLE};
 pub(crate) use table_list::{CHUNK_TABLES, SsTableList};
 pub use writer::NoSlot;
-pub(crate) use writer::SsTableWriter;
+pub(crate) use writer::{SsTableWriter, separator};

@@ -1,14 +1,19 @@
 //! An SSTable in the file, and how a record names it.
 
-use std::{iter, ops::Range, sync::Arc};
+use std::{
+    iter,
+    ops::Range,
+    sync::{Arc, Weak},
+};
 
 use bytes::{BufMut, Bytes, BytesMut};
 use palisade_base::Planted;
-use palisade_wire::{Encode, Reader, WireError};
+use palisade_wire::{Encode, Reader, Span, WireError};
+use parking_lot::Mutex;
 
 use super::{cached_index::CachedIndex, compression, index::SsTableIndex};
 use crate::{
-    disk::{Part, Slot},
+    disk::{Disk, Part, Slot},
     fault::StorageFault,
     format::{EncodedRow, Item, Items, WriteRef, take_row},
 };
@@ -32,6 +37,8 @@ pub(crate) struct SsTable {
     pub(crate) first_key: Bytes,
     pub(crate) last_key: Bytes,
     pub(crate) index: CachedIndex,
+    /// Its last durable copy in another slot. Engines that share the SSTable share the copy too.
+    pub(super) copy: Mutex<Weak<Self>>,
 }
 
 /// An SSTable does not hold what was written to it.
@@ -69,7 +76,18 @@ impl SsTable {
     ) -> Self {
         let (index, slot) = (CachedIndex::new(slot.index_bytes()), Arc::new(slot));
         let number = slot.blocks.next_table();
-        Self { slot, number, extent, first_key, last_key, index }
+        Self { slot, number, extent, first_key, last_key, index, copy: Mutex::default() }
+    }
+
+    /// Lets other engines of the disk [find](SsTableRecord::find_shared) the SSTable while it is in
+    /// use.
+    pub(crate) fn share(self: &Arc<Self>, disk: &mut Disk) {
+        disk.share(&self.slot, self);
+    }
+
+    /// Returns true if a span has one of the keys from the first to the last.
+    pub(crate) fn overlaps(&self, Span { begin, end }: &Span) -> bool {
+        *begin <= self.last_key && end.as_ref().is_none_or(|end| self.first_key < *end)
     }
 
     /// Returns where the index lies. `number` identifies the SSTable among those of a load.
@@ -229,6 +247,15 @@ impl SsTableRecord {
         let extent = SsTableExtent { data_bytes, index_bytes, index_checksum: reader.u32()? };
         let mut key = || Ok::<_, WireError>(Bytes::copy_from_slice(&reader.bytes()?));
         Ok(Self { slot, extent, first_key: key()?, last_key: key()? })
+    }
+
+    /// Returns the SSTable that another engine shares, if it equals this one in all fields.
+    pub(crate) fn find_shared(&self, disk: &Disk) -> Option<Arc<SsTable>> {
+        disk.shared::<SsTable>(self.slot).filter(|table| {
+            table.extent == self.extent
+                && table.first_key == self.first_key
+                && table.last_key == self.last_key
+        })
     }
 
     /// Returns the SSTable in a slot.

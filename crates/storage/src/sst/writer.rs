@@ -183,7 +183,7 @@ impl SsTableWriter {
 }
 
 /// Returns the shortest key above `before` and not above `key`.
-fn separator<'a>(before: &[u8], key: &'a [u8]) -> &'a [u8] {
+pub(crate) fn separator<'a>(before: &[u8], key: &'a [u8]) -> &'a [u8] {
     &key[..(common_prefix(key, before).len() + 1).min(key.len())]
 }
 

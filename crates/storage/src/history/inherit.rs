@@ -1,0 +1,55 @@
+//! Passes a history on to the successors of its engine.
+
+use std::{collections::VecDeque, sync::Arc};
+
+use palisade_wire::Span;
+
+use super::{
+    History, flush::HistoryFlush, parts::Base, union::HistoryUnion, write_log::WriteLog,
+    writes::Writes,
+};
+use crate::manifest::Manifest;
+
+impl History {
+    /// Returns the history as of a flush that has just ended, without the SSTables outside
+    /// `bounds`. The others keep their foreign keys, so reads must stay within the bounds.
+    pub(crate) fn within(&self, bounds: &Span, flush: &HistoryFlush) -> Self {
+        let mut bases = VecDeque::new();
+        for Base { at_ts, first_segment, tables, .. } in &self.bases {
+            let tables = tables.overlapping(bounds);
+            bases.push_back(Base::new(*at_ts, *first_segment, tables, bases.back()));
+        }
+        // The keys of an SSTable do not show how far its range tombstones reach.
+        let segments =
+            self.segments.iter().filter(|it| it.has_spans() || it.table.overlaps(bounds));
+        let mut open = Writes::new(flush.open_number(), 0);
+        flush.open_writes().filter_map(|write| write.within(bounds)).for_each(|it| open.add(it));
+        let (segments, log) = (segments.cloned().collect(), WriteLog::new(open));
+        let mut history = Self { bases, segments, log, ..Self::default() };
+        history.list_tables();
+        history
+    }
+
+    /// Adds the writes within `bounds` to a union, and returns the base that they follow. Returns
+    /// `None` if the history does not reach back far enough.
+    pub(crate) fn add_to(&self, union: &mut HistoryUnion, bounds: &Span) -> Option<Arc<Manifest>> {
+        assert!(self.log.sealed().is_empty(), "a union leaves out segments");
+        let base = self.base_of(union.first_ts())?;
+        let segments = self.segments.iter().filter(|it| it.number >= base.first_segment);
+        union.add_inputs(segments, self.log.open(), bounds);
+        Some(base.tables.clone())
+    }
+
+    /// Returns the history of a complete union. `rows` are those of the bases of its inputs.
+    pub(crate) fn from_union(union: HistoryUnion, rows: Manifest) -> Self {
+        let (base, segments, log) = union.finish(rows);
+        let mut history = Self { bases: VecDeque::from([base]), segments, log, ..Self::default() };
+        history.list_tables();
+        history
+    }
+
+    /// Keeps an inherited history, if there is one, only for old readers.
+    pub(crate) fn make_volatile(&mut self) {
+        self.is_volatile = !self.bases.is_empty();
+    }
+}

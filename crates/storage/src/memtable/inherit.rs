@@ -1,0 +1,60 @@
+//! Passes the versions of a memtable on to that of a successor, which reads the same SSTables.
+
+use bytes::Bytes;
+use palisade_clock::Timestamp;
+
+use super::{KeyBounds, LiveData, Memtable, RecentWrite, Version};
+
+impl Memtable {
+    /// Returns exactly those range tombstones up to the horizon that the SSTables lack. A successor
+    /// that flushed another one again would hide the rows that were written after it.
+    pub(crate) fn unwritten_spans(&self) -> impl Iterator<Item = (Timestamp, &KeyBounds)> {
+        let written = self.range_tombstones_written().into_iter();
+        let spans = written.flat_map(|written| self.range_tombstones.after(written));
+        spans.filter(|(ts, _)| *ts <= self.horizon_ts)
+    }
+
+    /// Like [`Memtable::change_at_horizon`], with a tombstone for a value that a range tombstone
+    /// hides.
+    pub(crate) fn visible_change_at_horizon(&self, number: u64) -> Option<(&[u8], Version<'_>)> {
+        let (key, version) = self.change_at_horizon(number)?;
+        let deleted_ts = self.range_tombstones.last_delete(key, self.horizon_ts);
+        let tombstone = deleted_ts.filter(|ts| *ts > version.ts);
+        Some((key, tombstone.map_or(version, |ts| Version { ts, value: None })))
+    }
+
+    /// Adds a copy of a write of a predecessor whose horizon is at `horizon_ts`. The writes up to
+    /// that horizon must come first, and the others in the order of their timestamps.
+    pub(crate) fn inherit(&mut self, write: RecentWrite<'_>, horizon_ts: Timestamp) {
+        let copy = |bytes: &Bytes| Bytes::copy_from_slice(bytes);
+        match write {
+            RecentWrite::DeletedSpan(ts, (begin, end)) => {
+                let bounds = (copy(begin), end.as_ref().map(copy));
+                self.recent.push_span(ts, bounds.clone());
+                self.add_range_tombstone(ts, bounds);
+            }
+            RecentWrite::Key(key, Version { ts, value }) if ts > horizon_ts => {
+                self.write_at(ts, key, value.map(copy));
+            }
+            // The predecessor has collected the key, and a fed write has added it again.
+            RecentWrite::Key(key, _) if self.slot(key).is_some() => {}
+            RecentWrite::Key(key, Version { ts, value }) => {
+                self.restore(key, value.map(|value| (ts, copy(value))));
+            }
+        }
+    }
+
+    /// Ends the inherited writes. `live` estimates all rows, those in memory included.
+    pub(crate) fn end_inheritance(
+        &mut self,
+        horizon_ts: Timestamp,
+        last_ts: Timestamp,
+        live: LiveData,
+    ) {
+        self.restored(horizon_ts);
+        self.raise(last_ts);
+        if let Some(tables) = &mut self.tables {
+            (tables.live, tables.stale_rows) = (live.without(self.live), 0);
+        }
+    }
+}

@@ -1,0 +1,212 @@
+//! Builds the data of a successor from complete seeds, in steps.
+//!
+//! One seed brings its manifest and its history along. Those of several seeds are rewritten. The
+//! writes of all seeds then fill one memtable.
+
+use std::{mem, sync::Arc};
+
+use bytes::Bytes;
+use palisade_base::Work;
+use palisade_clock::Timestamp;
+use palisade_wire::{Span, WireError};
+
+use super::{error::SeedError, incoming::SeedWrites, rewrite::Rewrite};
+use crate::{
+    compaction::KEY_BYTES,
+    config::EngineConfig,
+    disk::{Disk, Ticket},
+    format::WriteRef,
+    history::{History, HistoryUnion, Readers},
+    manifest::Manifest,
+    memtable::{LiveData, Memtable, RecentWrite},
+    record::{StoredData, has_room_for_tables},
+    sst::Damaged,
+};
+
+/// Adding a write to the memtable takes about as long as copying this many bytes, and its own.
+const WRITE_BYTES: usize = 3 * KEY_BYTES;
+
+/// The data of a successor, and the work that is left in the order of the fields.
+#[derive(Debug)]
+pub(super) struct Assembly {
+    rows: Option<Rewrite>,
+    /// The base and the segments of a history that is rewritten.
+    history: Option<(Rewrite, HistoryUnion)>,
+    writes: Vec<SeedWrites>,
+    data: StoredData,
+    horizon_ts: Timestamp,
+    last_ts: Timestamp,
+    live: LiveData,
+    /// The disk's first this many writes include the SSTables of the seeds, and all of `data`.
+    input_writes: u64,
+    output_writes: u64,
+    config: EngineConfig,
+    ticket: Ticket,
+}
+
+impl Assembly {
+    /// Begins with seeds in the order of their keys, which must be exactly those of `bounds`.
+    pub(super) fn new(
+        seeds: Vec<(StoredData, SeedWrites)>,
+        bounds: &Span,
+        config: EngineConfig,
+        ticket: Ticket,
+        disk: &Disk,
+    ) -> Result<Self, WireError> {
+        let heads = seeds.iter().map(|(_, writes)| &writes.head);
+        let begins = heads.clone().map(|it| Some(&it.bounds.begin)).chain([bounds.end.as_ref()]);
+        let ends = heads.clone().map(|it| it.bounds.end.as_ref());
+        if !begins.eq([Some(&bounds.begin)].into_iter().chain(ends)) {
+            return Err(WireError::Invalid("its keys are not those of the new range"));
+        }
+        let is_merge = seeds.len() > 1;
+        let mut assembly = Self {
+            rows: is_merge
+                .then(|| Rewrite::new(seeds.iter().map(rows_of).collect(), config.format)),
+            history: is_merge.then(|| merged_history(&seeds, config)).flatten(),
+            writes: Vec::new(),
+            data: StoredData::default(),
+            horizon_ts: heads.clone().map(|it| it.horizon_ts).max().unwrap_or_default(),
+            last_ts: heads.clone().map(|it| it.last_ts).max().unwrap_or_default(),
+            live: heads.map(|it| it.live).fold(LiveData::default(), LiveData::with),
+            input_writes: disk.last_write(),
+            output_writes: 0,
+            config,
+            ticket,
+        };
+        for (data, writes) in seeds {
+            assembly.writes.push(writes);
+            if !is_merge {
+                assembly.set_manifest(data.manifest);
+                assembly.data.history = data.history;
+            }
+        }
+        Ok(assembly)
+    }
+
+    /// Continues while work is left. Returns the data once its SSTables are durable. `readers`
+    /// counts the writes that the memtable keeps for them.
+    pub(super) fn advance(
+        &mut self,
+        readers: &mut Readers,
+        disk: &mut Disk,
+        work: &mut Work,
+    ) -> Result<Option<StoredData>, SeedError> {
+        if !disk.is_durable(self.input_writes) {
+            return Ok(None);
+        }
+        while !self.writes.is_empty() && work.is_left() {
+            let max_bytes = (work.left_bytes() as usize).min(self.config.format.table_bytes);
+            let Some(cost) = self.step(max_bytes, readers, disk)? else { break };
+            work.keys(0, cost);
+            self.output_writes = disk.last_write();
+        }
+        Ok((self.writes.is_empty() && disk.is_durable(self.output_writes)).then(|| self.finish()))
+    }
+
+    /// Returns the cost in bytes that are copied, or `None` if the step waits for the disk.
+    fn step(
+        &mut self,
+        max_bytes: usize,
+        readers: &mut Readers,
+        disk: &mut Disk,
+    ) -> Result<Option<usize>, SeedError> {
+        let ticket = self.ticket;
+        if let Some(rewrite) = self.unfinished_rewrite() {
+            let has_room = has_room_for_tables(disk)?;
+            return if has_room { rewrite.advance(max_bytes, ticket, disk) } else { Ok(None) };
+        }
+        if let Some(manifest) = self.rows.take().as_ref().and_then(Rewrite::output) {
+            self.set_manifest(manifest.clone());
+        }
+        Ok(match self.history.as_mut().map(|(_, union)| union) {
+            Some(union) if union.has_full_segment() => {
+                has_room_for_tables(disk)?.then(|| union.write(max_bytes, disk)).transpose()?
+            }
+            Some(union) if union.has_input() => union.copy_next(ticket, disk)?,
+            _ => Some(self.apply_write(readers)?),
+        })
+    }
+
+    /// Sets the SSTables of the rows, before the first write is applied.
+    fn set_manifest(&mut self, manifest: Manifest) {
+        if !manifest.is_empty() {
+            (self.data.manifest, *self.data.memtable) = (manifest, Memtable::in_tables(self.live));
+        }
+    }
+
+    fn unfinished_rewrite(&mut self) -> Option<&mut Rewrite> {
+        let base = self.history.as_mut().map(|(base, _)| base);
+        self.rows.iter_mut().chain(base).find(|rewrite| rewrite.output().is_none())
+    }
+
+    /// Adds the next write to the memtable, and returns the cost.
+    fn apply_write(&mut self, readers: &mut Readers) -> Result<usize, WireError> {
+        let seed = self.writes.last_mut().expect("writes are left");
+        let Some(write) = seed.take()? else {
+            self.writes.pop();
+            return Ok(0);
+        };
+        let write = RecentWrite::from(&write);
+        self.data.memtable.inherit(write, seed.head.horizon_ts);
+        let write = WriteRef::from(write);
+        if let Some((_, union)) = self.history.as_mut().filter(|_| !seed.are_in_history) {
+            union.add(write);
+        }
+        if write.ts > self.horizon_ts {
+            readers.count(write);
+        }
+        Ok(WRITE_BYTES + write.bytes())
+    }
+
+    /// Takes in a part that was read, or `None` if the disk can't read it.
+    pub(super) fn read(&mut self, table: u32, read: Option<Bytes>) -> Result<(), Damaged> {
+        match self.unfinished_rewrite() {
+            Some(rewrite) => rewrite.read(table, read),
+            None => self.history.as_mut().expect("it has requested the part").1.read(read),
+        }
+    }
+
+    fn finish(&mut self) -> StoredData {
+        let mut data = mem::take(&mut self.data);
+        data.memtable.end_inheritance(self.horizon_ts, self.last_ts, self.live);
+        if let Some((base, union)) = self.history.take() {
+            let rows = base.output().expect("it was rewritten").clone();
+            *data.history = History::from_union(union, rows);
+        }
+        if self.config.history_us == 0 {
+            data.history.make_volatile();
+        }
+        data
+    }
+
+    pub(super) fn memtable(&self) -> &Memtable {
+        &self.data.memtable
+    }
+
+    pub(super) fn into_memtable(self) -> Memtable {
+        *self.data.memtable
+    }
+}
+
+fn rows_of((data, writes): &(StoredData, SeedWrites)) -> (Arc<Manifest>, Span) {
+    (Arc::new(data.manifest.clone()), writes.head.bounds.clone())
+}
+
+/// Plans a history from the first timestamp that all seeds serve, unless none of them has one. The
+/// manifest and the writes of a seed without a history become its base and its segments.
+fn merged_history(
+    seeds: &[(StoredData, SeedWrites)],
+    config: EngineConfig,
+) -> Option<(Rewrite, HistoryUnion)> {
+    if !seeds.iter().any(|(_, writes)| writes.are_in_history) {
+        return None;
+    }
+    let first = seeds.iter().map(|(data, it)| data.history_ts().unwrap_or(it.head.horizon_ts));
+    let mut union = HistoryUnion::new(first.max()?, config);
+    let bases = seeds.iter().map(|seed| {
+        let (rows, bounds) = rows_of(seed);
+        (seed.0.history.add_to(&mut union, &bounds).unwrap_or(rows), bounds)
+    });
+    Some((Rewrite::new(bases.collect(), config.format), union))
+}

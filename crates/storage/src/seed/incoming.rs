@@ -1,0 +1,101 @@
+//! Receives the parts of one seed.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use palisade_clock::Timestamp;
+use palisade_wire::WireError;
+
+use super::{
+    error::SeedError,
+    part::{Head, LAST, WRITES},
+};
+use crate::{
+    disk::Disk,
+    format::{Item, RecordItem, TABLE, WriteRef},
+    memtable::{AppliedWrite, RecentWrite},
+    record::{Import, StoredData, has_room_for_tables},
+    sst::TableFormat,
+};
+
+/// A seed, as far as it has arrived.
+#[derive(Debug)]
+pub(super) struct IncomingSeed {
+    head: Option<Head>,
+    writes: VecDeque<Bytes>,
+    import: Import,
+    has_last_part: bool,
+    /// True once the owner has declared the end.
+    pub(super) has_ended: bool,
+}
+
+/// The writes of a seed that are left to apply: those up to the horizon, then the others in order.
+#[derive(Debug)]
+pub(super) struct SeedWrites {
+    pub(super) head: Head,
+    /// True if the history of the seed has these writes.
+    pub(super) are_in_history: bool,
+    /// No part is empty.
+    parts: VecDeque<Bytes>,
+    taken_ts: Timestamp,
+}
+
+impl IncomingSeed {
+    pub(super) fn new(format: TableFormat) -> Self {
+        let (writes, import) = (VecDeque::new(), Import::new(format));
+        Self { head: None, writes, import, has_last_part: false, has_ended: false }
+    }
+
+    /// Takes the next part. Returns false if it must wait for the disk.
+    pub(super) fn add(&mut self, mut part: Bytes, disk: &mut Disk) -> Result<bool, SeedError> {
+        let Some(head) = &self.head else {
+            self.head = Some(Head::from_part(part)?);
+            return Ok(true);
+        };
+        match part[..] {
+            _ if self.has_last_part => Err(WireError::Invalid("a part follows the last one"))?,
+            [LAST] => self.has_last_part = true,
+            [WRITES] => {}
+            [WRITES, ..] => self.writes.push_back(part.slice(1..)),
+            [TABLE, ..] if !has_room_for_tables(disk)? => return Ok(false),
+            _ => {
+                while !part.is_empty() {
+                    let item = RecordItem::take(&mut part)?;
+                    match head.shares_tables {
+                        true => self.import.add_shared(item, disk)?,
+                        false => self.import.add(item, disk)?,
+                    }
+                }
+            }
+        }
+        Ok(true)
+    }
+
+    /// Returns the manifest with the history, and the writes that the manifest lacks.
+    pub(super) fn finish(self, disk: &mut Disk) -> Result<(StoredData, SeedWrites), SeedError> {
+        let head = self.head.filter(|_| self.has_last_part);
+        let head = head.ok_or(WireError::Invalid("the last part is missing"))?;
+        let (data, _) = self.import.finish(head.last_ts, disk)?;
+        let (are_in_history, taken_ts) = (data.history_ts().is_some(), Timestamp::ZERO);
+        Ok((data, SeedWrites { head, are_in_history, parts: self.writes, taken_ts }))
+    }
+}
+
+impl SeedWrites {
+    /// Removes the next write. It shares the memory of its part.
+    pub(super) fn take(&mut self) -> Result<Option<AppliedWrite>, WireError> {
+        let Some(part) = self.parts.front_mut() else { return Ok(None) };
+        let Item::Write(write) = RecordItem::take(part)?.0 else {
+            return Err(WireError::Invalid("an item among the writes is no write"));
+        };
+        self.parts.pop_front_if(|part| part.is_empty());
+        let ts = write.ts().max(self.head.horizon_ts);
+        let borrowed = WriteRef::from(RecentWrite::from(&write));
+        let is_within = borrowed.within(&self.head.bounds) == Some(borrowed);
+        if !is_within || !(self.taken_ts..=self.head.last_ts).contains(&ts) {
+            return Err(WireError::Invalid("a write is out of order, or out of bounds"));
+        }
+        self.taken_ts = ts;
+        Ok(Some(write))
+    }
+}

@@ -1,0 +1,97 @@
+//! Reads the versions of a seed that the readable manifest lacks, while writes go on.
+
+use std::collections::BTreeSet;
+
+use bytes::{Bytes, BytesMut};
+use palisade_clock::Timestamp;
+use palisade_wire::Span;
+
+use crate::{
+    format::WriteRef,
+    memtable::{KeyBounds, Memtable},
+};
+
+/// Passing over a key or a write takes about as long as copying this many bytes.
+const KEY_BYTES: usize = 16;
+const WRITE_BYTES: usize = 64;
+
+/// Divides the writes of a seed from the fed ones.
+#[derive(Debug, Default)]
+pub(super) struct Cut {
+    /// No write of the seed is above this.
+    pub(super) last_ts: Timestamp,
+    /// The fed writes that are not above it either: outcomes of prepared transactions.
+    late: BTreeSet<(Timestamp, bool, Bytes)>,
+}
+
+impl Cut {
+    pub(super) fn add_fed(&mut self, WriteRef { ts, is_span, key, .. }: WriteRef<'_>) {
+        if ts <= self.last_ts {
+            self.late.insert((ts, is_span, Bytes::copy_from_slice(key)));
+        }
+    }
+
+    fn is_late(&self, WriteRef { ts, is_span, key, .. }: WriteRef<'_>) -> bool {
+        !self.late.is_empty() && self.late.contains(&(ts, is_span, Bytes::copy_from_slice(key)))
+    }
+}
+
+/// The position of a seed in the memtable.
+#[derive(Debug)]
+pub(super) struct MemtableReader {
+    bounds: Span,
+    /// The range tombstones up to the horizon that are left.
+    spans: Vec<(Timestamp, KeyBounds)>,
+    /// The number of the next key whose version at the horizon is read, and of all keys at first.
+    next_key: u64,
+    keys: u64,
+    /// The writes above the horizon were read up to this timestamp.
+    read_ts: Timestamp,
+}
+
+impl MemtableReader {
+    pub(super) fn new(memtable: &Memtable, bounds: Span) -> Self {
+        let spans = memtable.unwritten_spans().map(|(ts, span)| (ts, span.clone())).collect();
+        let (keys, read_ts) = (memtable.key_numbers(), memtable.horizon_ts());
+        Self { bounds, spans, next_key: 0, keys, read_ts }
+    }
+
+    /// Appends the next writes to `out`. The step costs about as much as copying `max_bytes` bytes.
+    /// Returns true after the last one.
+    pub(super) fn read(
+        &mut self,
+        memtable: &Memtable,
+        cut: &Cut,
+        max_bytes: usize,
+        out: &mut BytesMut,
+    ) -> bool {
+        let mut put = |write: WriteRef<'_>| {
+            let within = write.within(&self.bounds).inspect(|write| write.put(out));
+            WRITE_BYTES + within.map_or(0, WriteRef::bytes)
+        };
+        let mut cost = 0;
+        while let Some((ts, span)) = self.spans.pop_if(|_| cost < max_bytes) {
+            let write = WriteRef::span(ts, &span);
+            cost += if cut.is_late(write) { WRITE_BYTES } else { put(write) };
+        }
+        while cost < max_bytes && self.next_key < self.keys {
+            cost += match memtable.visible_change_at_horizon(self.next_key) {
+                Some((key, version)) => put(WriteRef::key(version.ts, key, version.value)),
+                None => KEY_BYTES,
+            };
+            self.next_key += 1;
+        }
+        if cost >= max_bytes {
+            return false;
+        }
+        let writes = memtable.writes_after(self.read_ts).expect("the horizon waits for the seed");
+        for write in writes.map(WriteRef::from).take_while(|write| write.ts <= cut.last_ts) {
+            if cost >= max_bytes && write.ts > self.read_ts {
+                return false;
+            }
+            self.read_ts = write.ts;
+            cost += if cut.is_late(write) { WRITE_BYTES } else { put(write) };
+        }
+        true
+    }
+}

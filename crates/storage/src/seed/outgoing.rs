@@ -1,0 +1,155 @@
+//! Produces the parts of the seed for one successor.
+
+use std::{collections::VecDeque, sync::Arc};
+
+use bytes::{Bytes, BytesMut};
+use palisade_clock::Timestamp;
+use palisade_wire::Span;
+
+use super::{
+    key_sample::KeySample,
+    memtable_reader::{Cut, MemtableReader},
+    part::{Head, LAST, SeedPart, WRITES},
+};
+use crate::{
+    config::EngineConfig,
+    disk::{Disk, TableReadId, Ticket},
+    fault::StorageFault,
+    format::SharedItem,
+    history::{History, HistoryFlush},
+    manifest::Manifest,
+    memtable::Memtable,
+    record::Export,
+    sst::{Damaged, SsTable},
+};
+
+/// A part without an SSTable costs about as much as copying this part of one.
+const TABLE_PART: usize = 4;
+
+/// SSTables that are being read or wait to be taken, at most.
+const TABLES_AHEAD: usize = 2;
+
+/// A successor of an engine.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SeedTarget {
+    /// Its keys. They must overlap those of the predecessor.
+    pub bounds: Span,
+    /// True if it has the same [`Disk`]. Otherwise its SSTables are copied.
+    pub shares_tables: bool,
+}
+
+/// A predecessor at the end of the flush that began at its cut.
+pub(crate) struct SeedSource<'a> {
+    pub(crate) config: &'a EngineConfig,
+    pub(crate) bounds: &'a Span,
+    pub(crate) last_ts: Timestamp,
+    pub(crate) memtable: &'a Memtable,
+    pub(crate) readable: &'a Manifest,
+    pub(crate) history: Option<(&'a History, &'a HistoryFlush)>,
+    pub(crate) sample: KeySample,
+}
+
+/// The rest of a seed, in the order of the fields. The memtable comes early, because garbage
+/// collection waits for it.
+#[derive(Debug)]
+pub(crate) struct OutgoingSeed {
+    ready: VecDeque<Bytes>,
+    memtable: Option<MemtableReader>,
+    copied: Export,
+    items: VecDeque<SharedItem>,
+    has_ended: bool,
+    /// Keeps the shared SSTables alive until the successor has them.
+    _shared: Vec<Arc<SsTable>>,
+    part_bytes: usize,
+}
+
+impl OutgoingSeed {
+    pub(crate) fn new(
+        source: &SeedSource<'_>,
+        target: &SeedTarget,
+        ticket: Ticket,
+        disk: &mut Disk,
+    ) -> Self {
+        let SeedSource { config, last_ts, memtable, readable, .. } = *source;
+        let bounds = source.bounds.within(&target.bounds.begin, target.bounds.end.as_deref());
+        let bounds = bounds.expect("a successor overlaps its predecessor");
+        let manifest = match config.planted.is(StorageFault::KeepForeignRows) {
+            true => readable.clone(),
+            false => readable.clipped(&bounds),
+        };
+        let live = source.sample.part_within(&bounds, memtable.live());
+        let mut items = VecDeque::from(manifest.to_record(live));
+        let mut tables: Vec<_> = manifest.tables().cloned().collect();
+        if let Some((history, flush)) = source.history {
+            let history = history.within(&bounds, flush);
+            items.extend(history.to_all_items().into_iter().map(SharedItem::from));
+            tables.extend_from_slice(history.tables());
+        }
+        let (shares_tables, horizon_ts) = (target.shares_tables, memtable.horizon_ts());
+        let (shared, copied) = if shares_tables { (tables, vec![]) } else { (vec![], tables) };
+        shared.iter().for_each(|table| table.share(disk));
+        let head = Head { bounds, shares_tables, horizon_ts, last_ts, live };
+        Self {
+            ready: VecDeque::from([head.to_part()]),
+            memtable: Some(MemtableReader::new(memtable, head.bounds)),
+            copied: Export::new(ticket, copied.iter()),
+            items,
+            has_ended: false,
+            _shared: shared,
+            part_bytes: config.format.table_bytes / TABLE_PART,
+        }
+    }
+
+    pub(super) fn reads_memtable(&self) -> bool {
+        self.memtable.is_some()
+    }
+
+    pub(super) fn next_part(
+        &mut self,
+        memtable: &Memtable,
+        cut: &Cut,
+        disk: &mut Disk,
+    ) -> SeedPart {
+        let ready = self.ready.pop_front().or_else(|| self.next_writes(memtable, cut));
+        while !self.reads_memtable()
+            && self.ready.len() + self.copied.pending_reads() < TABLES_AHEAD
+            && self.copied.read_next(disk)
+        {}
+        match ready {
+            Some(part) => SeedPart::Part(part),
+            None if self.copied.pending_reads() > 0 => SeedPart::Wait,
+            None if !self.items.is_empty() => SeedPart::Part(self.next_items()),
+            None if self.has_ended => SeedPart::End,
+            None => {
+                self.has_ended = true;
+                SeedPart::Part(Bytes::from_static(&[LAST]))
+            }
+        }
+    }
+
+    fn next_writes(&mut self, memtable: &Memtable, cut: &Cut) -> Option<Bytes> {
+        let (reader, mut out) = (self.memtable.as_mut()?, BytesMut::from(&[WRITES][..]));
+        if reader.read(memtable, cut, self.part_bytes, &mut out) {
+            self.memtable = None;
+        }
+        Some(out.freeze())
+    }
+
+    fn next_items(&mut self) -> Bytes {
+        let mut out = BytesMut::new();
+        while let Some(item) = self.items.pop_front_if(|_| out.len() < self.part_bytes) {
+            item.put(&mut out);
+        }
+        out.freeze()
+    }
+
+    pub(super) fn has_requested(&self, id: TableReadId) -> bool {
+        self.copied.has_requested(id)
+    }
+
+    /// Takes in an SSTable that was read, or `None` if the disk can't read it.
+    pub(super) fn read(&mut self, id: TableReadId, read: Option<Bytes>) -> Result<(), Damaged> {
+        self.ready.push_back(self.copied.complete_read(id, read)?);
+        Ok(())
+    }
+}

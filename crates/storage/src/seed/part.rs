@@ -1,0 +1,68 @@
+//! The parts of a seed. They never leave the process, so their format has no version.
+//!
+//! | first byte | content | number |
+//! | --- | --- | --- |
+//! | [`HEAD`] | a [`Head`] | one |
+//! | [`WRITES`] | writes from the memtable, as [items](crate::format) | any |
+//! | that of an item | an SSTable, or items that list SSTables, as in an export | any |
+//! | [`LAST`] | nothing | one |
+
+use bytes::{BufMut, Bytes, BytesMut};
+use palisade_clock::Timestamp;
+use palisade_wire::{Encode, Reader, Span, WireError};
+
+use crate::memtable::LiveData;
+
+pub(super) const HEAD: u8 = 0xf0;
+pub(super) const WRITES: u8 = 0xf1;
+pub(super) const LAST: u8 = 0xf2;
+
+/// The result of [`Engine::next_seed_part`](crate::Engine::next_seed_part).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum SeedPart {
+    /// The next part waits for the flush or for a disk read.
+    Wait,
+    /// The next part. It has at most about one SSTable, or the writes of one timestamp.
+    Part(Bytes),
+    /// All parts were returned.
+    End,
+}
+
+/// Describes a seed.
+#[derive(Clone, Debug)]
+pub(super) struct Head {
+    /// The keys that both the predecessor and the successor have.
+    pub(super) bounds: Span,
+    pub(super) shares_tables: bool,
+    pub(super) horizon_ts: Timestamp,
+    /// The timestamp of the last transaction before the cut. Not below `horizon_ts`.
+    pub(super) last_ts: Timestamp,
+    /// The rows within the bounds, about.
+    pub(super) live: LiveData,
+}
+
+impl Head {
+    pub(super) fn to_part(&self) -> Bytes {
+        let mut out = BytesMut::from(&[HEAD, self.shares_tables.into()][..]);
+        self.bounds.begin.encode(&mut out);
+        out.put_u8(self.bounds.end.is_some().into());
+        self.bounds.end.iter().for_each(|end| end.encode(&mut out));
+        let LiveData { keys, bytes } = self.live;
+        for number in [self.horizon_ts.to_bits(), self.last_ts.to_bits(), keys, bytes] {
+            out.put_u64_le(number);
+        }
+        out.freeze()
+    }
+
+    pub(super) fn from_part(part: Bytes) -> Result<Self, WireError> {
+        let mut reader = Reader::new(part);
+        if reader.u8()? != HEAD {
+            return Err(WireError::Invalid("the first part is missing"));
+        }
+        let (shares_tables, begin) = (reader.bool()?, reader.bytes()?);
+        let end = if reader.bool()? { Some(reader.bytes()?) } else { None };
+        let [horizon_ts, last_ts] = [reader.u64()?, reader.u64()?].map(Timestamp::from_bits);
+        let live = LiveData { keys: reader.u64()?, bytes: reader.u64()? };
+        Ok(Self { bounds: Span { begin, end }, shares_tables, horizon_ts, last_ts, live })
+    }
+}

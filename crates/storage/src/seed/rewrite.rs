@@ -1,0 +1,109 @@
+//! Rewrites the rows of neighbouring manifests as one run.
+//!
+//! Their runs can't be combined: each manifest has its own position of compaction, and may hide
+//! outdated rows of its neighbour.
+
+use std::{collections::VecDeque, sync::Arc, vec};
+
+use bytes::Bytes;
+use palisade_base::Planted;
+use palisade_wire::Span;
+
+use super::error::SeedError;
+use crate::{
+    compaction::KEY_BYTES,
+    disk::{Disk, Ticket},
+    manifest::{Cursor, Manifest, Run},
+    memtable::TableRow,
+    read::{Load, Loaded, Step, Wanted},
+    sst::{Damaged, SsTableWriter, TableFormat},
+};
+
+/// Bytes that are read of each run at once, about.
+const LOAD_BYTES: u64 = 128 * 1024;
+
+/// A rewrite in progress. It holds the rows of one load, and one unfinished SSTable.
+#[derive(Debug)]
+pub(super) struct Rewrite {
+    /// The manifests in the order of their keys, each with the keys that are left to load.
+    inputs: VecDeque<(Arc<Manifest>, Span)>,
+    load: Option<Load>,
+    is_reading: bool,
+    rows: vec::IntoIter<TableRow>,
+    writer: SsTableWriter,
+    output: Option<Manifest>,
+}
+
+impl Rewrite {
+    /// Begins to rewrite the rows that each manifest has in its span.
+    pub(super) fn new(inputs: Vec<(Arc<Manifest>, Span)>, format: TableFormat) -> Self {
+        let inputs: VecDeque<_> = inputs.into_iter().filter(|(it, _)| !it.is_empty()).collect();
+        let (output, writer) =
+            (inputs.is_empty().then(Manifest::default), SsTableWriter::new(format));
+        Self { inputs, load: None, is_reading: false, rows: Vec::new().into_iter(), writer, output }
+    }
+
+    /// Returns the new manifest, once all of its SSTables are being written.
+    pub(super) fn output(&self) -> Option<&Manifest> {
+        self.output.as_ref()
+    }
+
+    /// Loads or writes the next rows, about `max_bytes` bytes of them. Returns the cost in bytes
+    /// that are copied, or `None` if it waits for a read.
+    pub(super) fn advance(
+        &mut self,
+        max_bytes: usize,
+        ticket: Ticket,
+        disk: &mut Disk,
+    ) -> Result<Option<usize>, SeedError> {
+        if self.rows.len() == 0 && !self.inputs.is_empty() {
+            return Ok(self.load_rows(ticket, disk)?);
+        }
+        let mut cost = 0;
+        while cost < max_bytes
+            && let Some((key, ts, value)) = self.rows.next()
+        {
+            cost += self.writer.push(&key, Some((ts, &value)), disk)? + KEY_BYTES;
+        }
+        if self.rows.len() == 0 && self.inputs.is_empty() {
+            let run = Run::new(Cursor::default().next_round(), self.writer.finish(disk)?);
+            self.output.insert(Manifest::default()).add(run);
+        }
+        Ok(Some(cost))
+    }
+
+    fn load_rows(&mut self, ticket: Ticket, disk: &mut Disk) -> Result<Option<usize>, Damaged> {
+        if self.is_reading {
+            return Ok(None);
+        }
+        let (manifest, left) = &mut self.inputs[0];
+        let load = self.load.get_or_insert_with(|| {
+            let Span { begin, end } = left.clone();
+            let wanted = Wanted::Span { begin, end, backward: false, bytes: LOAD_BYTES };
+            Load::new(manifest.clone(), wanted, Planted::default())
+        });
+        match load.advance()? {
+            Step::Read(parts) => {
+                disk.read(ticket, parts, false);
+                self.is_reading = true;
+                Ok(None)
+            }
+            Step::Done(Loaded::Span { end, rows, .. }) => {
+                match end.filter(|end| left.holds(end)) {
+                    Some(end) => left.begin = end,
+                    None => drop(self.inputs.pop_front()),
+                }
+                (self.load, self.rows) = (None, rows.into_iter());
+                Ok(Some((1 + self.rows.len()) * KEY_BYTES))
+            }
+            Step::Done(Loaded::Key { .. }) => unreachable!("a span was wanted"),
+        }
+    }
+
+    /// Takes in a part that was read, or `None` if the disk can't read it.
+    pub(super) fn read(&mut self, table: u32, read: Option<Bytes>) -> Result<(), Damaged> {
+        let load = self.load.as_mut().expect("it has requested the part");
+        self.is_reading = !load.read(table, read)?;
+        Ok(())
+    }
+}
