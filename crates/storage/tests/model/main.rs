@@ -1,5 +1,8 @@
 //! Tests of the engine alone, through its public interface.
 
+mod drive;
 mod old_readers;
 mod owner;
 mod random_runs;
+mod seeds;
+mod succession;

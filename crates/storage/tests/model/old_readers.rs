@@ -7,14 +7,17 @@ use palisade_clock::Timestamp;
 use palisade_storage::EngineConfig;
 use palisade_wire::{ScanRequest, Span};
 
-use crate::owner::{Owner, Transaction, all_keys, key, scan_of};
+use crate::{
+    drive::{Drive, SLOTS},
+    owner::{Owner, Transaction, all_keys, key, scan_of},
+};
 
 const MIB: u64 = 1 << 20;
 
 fn owner(history_us: u64) -> Owner {
     let config =
         EngineConfig { flush_bytes: MIB, history_us, idle_us: u64::MAX, ..EngineConfig::default() };
-    Owner::new(config, 1)
+    Owner::on(Drive::with_slots(SLOTS), all_keys(), config, 1)
 }
 
 fn settle(owner: &mut Owner, steps: usize) {
@@ -62,10 +65,10 @@ fn idle_snapshot_holds_disk_instead_of_memory_until_it_ends() {
     assert!(most_bytes < 16 * MIB, "{most_bytes} bytes of memory");
     assert_eq!(round_at(owner, at_ts), Some(1));
     assert_eq!(owner.engine.history_record_bytes(), 0);
-    let used = owner.disk.used();
+    let used = owner.disk().used();
     owner.snapshots.clear();
     settle(owner, 200);
-    assert!(!owner.engine.keeps_history() && owner.disk.used() + 50 < used);
+    assert!(!owner.engine.keeps_history() && owner.disk().used() + 50 < used);
     assert_eq!(round_at(owner, at_ts), None);
 }
 
@@ -108,13 +111,13 @@ fn few_writes_beside_an_idle_snapshot_take_no_more_slots() {
     open_snapshot(owner);
     overwrite(owner, 0..8);
     settle(owner, 1_000);
-    let used = owner.disk.used();
+    let used = owner.disk().used();
     for _ in 0..40 {
         owner.now_us += 20_000_000;
         write(owner, 0..50, b"little");
         settle(owner, 200);
     }
-    assert!(owner.disk.used() < used + 10, "{} slots after {used}", owner.disk.used());
+    assert!(owner.disk().used() < used + 10, "{} slots after {used}", owner.disk().used());
 }
 
 #[test]
@@ -129,7 +132,7 @@ fn limit_shortens_the_retention_but_spares_an_open_snapshot() {
     let later_ts = owner.engine.last_ts();
     owner.snapshots.clear();
     overwrite(owner, 25..27);
-    assert!(owner.engine.own_history_tables() <= 40 && owner.disk.used() < 60);
+    assert!(owner.engine.own_history_tables() <= 40 && owner.disk().used() < 60);
     assert_eq!((round_at(owner, at_ts), round_at(owner, later_ts)), (None, Some(24)));
 }
 
@@ -141,12 +144,12 @@ fn oldest_snapshot_outlasts_a_history_that_gives_way() {
     overwrite(owner, 2..10);
     let between_ts = owner.engine.last_ts();
     overwrite(owner, 10..30);
-    let used = owner.disk.used();
+    let used = owner.disk().used();
     for _ in 0..4 {
         owner.engine.shorten_history(None);
         settle(owner, 500);
     }
-    assert!(owner.disk.used() < used / 4 * 3, "{} of {used} slots", owner.disk.used());
+    assert!(owner.disk().used() < used / 4 * 3, "{} of {used} slots", owner.disk().used());
     assert_eq!((round_at(owner, at_ts), round_at(owner, between_ts)), (Some(1), None));
 }
 

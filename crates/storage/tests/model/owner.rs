@@ -1,21 +1,21 @@
-//! The least owner of an engine: a file and a log in memory, which lose what is not durable.
+//! The least owner of an engine: it logs transactions and records, and waits for reads.
 
-use std::collections::BTreeMap;
+use std::{cell::Ref, mem, rc::Rc};
 
 use bytes::{Bytes, BytesMut};
 use palisade_base::Work;
 use palisade_clock::{Interval, Now, Timestamp};
 use palisade_storage::{
-    Answer, Completion, Disk, Engine, EngineConfig, FlushOptions, FlushStep, Import, LoadedRows,
-    Miss, Query, RecordDecoder, RecordItem, Started, StoredData, TableProgress, TableRead,
-    TableWrite, Ticket, Wanted, put_row,
+    Answer, Completion, Discarded, Disk, Engine, EngineConfig, FlushOptions, FlushStep, Import,
+    LoadedRows, Miss, Query, RecordDecoder, RecordItem, RowReader, Started, StoredData, TableRead,
+    Ticket, Wanted, put_row,
 };
 use palisade_wire::{RangeId, Row, ScanRequest, Span};
 
+use crate::drive::SharedDrive;
+
 /// How long every version stays in memory, in microseconds.
 const RECENT_US: u64 = 20_000;
-
-const SLOTS: u32 = 1 << 20;
 
 /// The writes of one transaction.
 #[derive(Clone, Debug, Default)]
@@ -28,6 +28,8 @@ pub(crate) struct Transaction {
 /// The state after some transactions.
 #[derive(Clone, Default)]
 struct Record {
+    /// Its position in the log of the drive.
+    number: u64,
     transactions: usize,
     last_ts: Timestamp,
     items: Bytes,
@@ -35,7 +37,8 @@ struct Record {
 
 pub(crate) struct Owner {
     pub(crate) engine: Engine,
-    pub(crate) disk: Disk,
+    pub(crate) bounds: Span,
+    pub(crate) drive: SharedDrive,
     pub(crate) random: fastrand::Rng,
     pub(crate) now_us: u64,
     /// The timestamps of the open snapshots.
@@ -43,15 +46,15 @@ pub(crate) struct Owner {
     /// True if the next flush without rows in its record is to be exported, and imported again.
     pub(crate) copies_itself: bool,
     pub(crate) read_bytes: u64,
-    file: BTreeMap<u32, Bytes>,
-    reads: Vec<TableRead>,
+    /// The slot that the engine may report as damaged, until it has.
+    pub(crate) expected_damage: Option<u32>,
+    /// Distinguishes the engines of the drive.
+    number: u32,
     completion: Option<Completion>,
     log: Vec<Transaction>,
-    records: u64,
-    /// The record of the flush in progress, the last one, and the last durable one.
+    /// The record of the flush in progress, and the logged ones.
     flushing: Option<Record>,
-    logged: Option<Record>,
-    durable: Option<Record>,
+    records: Vec<Record>,
 }
 
 pub(crate) fn all_keys() -> Span {
@@ -67,26 +70,59 @@ fn items_of(mut bytes: Bytes) -> impl Iterator<Item = RecordItem> {
 }
 
 impl Owner {
-    pub(crate) fn new(config: EngineConfig, seed: u64) -> Self {
-        let mut owner = Self {
-            engine: Engine::open(StoredData::empty(&config), all_keys(), config, Ticket::default()),
-            disk: Disk::default(),
+    pub(crate) fn on(drive: SharedDrive, bounds: Span, config: EngineConfig, seed: u64) -> Self {
+        drive.borrow_mut().engines += 1;
+        let (data, number) = (StoredData::empty(&config), drive.borrow().engines);
+        Self {
+            engine: Engine::open(data, bounds.clone(), config, Ticket::first(number, 0)),
+            bounds,
+            drive,
             random: fastrand::Rng::with_seed(seed),
             now_us: 1_000_000,
             snapshots: Vec::new(),
             copies_itself: false,
             read_bytes: 0,
-            file: BTreeMap::new(),
-            reads: Vec::new(),
+            expected_damage: None,
+            number,
             completion: None,
             log: Vec::new(),
-            records: 0,
             flushing: None,
-            logged: None,
-            durable: None,
-        };
-        owner.sync_file();
-        owner
+            records: Vec::new(),
+        }
+    }
+
+    /// Returns an empty engine with the same clock and the same readers.
+    pub(crate) fn successor(&mut self, bounds: Span, drive: SharedDrive) -> Self {
+        let empty = Self::on(drive, bounds, *self.engine.config(), self.random.u64(..));
+        Self { now_us: self.now_us, snapshots: self.snapshots.clone(), ..empty }
+    }
+
+    pub(crate) fn close(self) {
+        let drive = &mut *self.drive.borrow_mut();
+        self.engine.close(&mut drive.disk, &mut Discarded::default());
+        drive.records += 1;
+        drive.disk.free_closed_after(drive.records);
+    }
+
+    pub(crate) fn is_on(&self, drive: &SharedDrive) -> bool {
+        Rc::ptr_eq(&self.drive, drive)
+    }
+
+    pub(crate) fn disk(&self) -> Ref<'_, Disk> {
+        Ref::map(self.drive.borrow(), |drive| &drive.disk)
+    }
+
+    pub(crate) fn has_durable_record(&self) -> bool {
+        self.records.first().is_some_and(|it| it.number <= self.drive.borrow().durable_records)
+    }
+
+    pub(crate) fn last_items(&self) -> impl Iterator<Item = RecordItem> {
+        items_of(self.records.last().unwrap().items.clone())
+    }
+
+    /// Returns the part of a span within the bounds.
+    pub(crate) fn clip(&self, span: &Span) -> Option<Span> {
+        span.within(&self.bounds.begin, self.bounds.end.as_deref())
     }
 
     /// Lets a millisecond pass, and returns the time.
@@ -108,14 +144,14 @@ impl Owner {
         self.snapshots.iter().copied().fold(self.recent_ts(), Ord::min)
     }
 
+    /// Applies the part of a transaction within the bounds.
     pub(crate) fn commit(&mut self, transaction: Transaction) {
-        let Transaction { ts, writes, deleted } = transaction.clone();
-        if ts <= self.engine.last_ts() {
-            // A write below the horizon needs its row.
-            let [(key, _)] = &writes[..] else { panic!("a late transaction writes one key") };
-            while !self.engine.knows(key) {
-                let rows = self.load(Wanted::key(key));
-                self.engine.keep(&rows);
+        let Transaction { ts, mut writes, deleted } = transaction.clone();
+        writes.retain(|(key, _)| self.bounds.holds(key));
+        let deleted = deleted.and_then(|span| self.clip(&span));
+        for (key, _) in &writes {
+            if ts <= self.engine.horizon_ts() && !self.engine.knows(key) {
+                self.engine.load_now(key, &self.drive.borrow().reader()).unwrap();
             }
         }
         self.engine.raise(ts);
@@ -132,10 +168,13 @@ impl Owner {
         let bytes = self.random.usize(1..max_bytes);
         match self.random.u8(0..9) {
             0 => self.tick(bytes),
-            1 => self.sync_file(),
-            2 => self.sync_log(),
+            1 => self.drive.borrow_mut().sync_file(),
+            2 => self.drive.borrow_mut().sync_log(),
             3 => drop(self.engine.evict(bytes / 128)),
-            4 => assert_eq!(self.engine.advance_merge(bytes, &mut self.disk).1, None),
+            4 => {
+                let disk = &mut self.drive.borrow_mut().disk;
+                assert_eq!(self.engine.advance_merge(bytes, disk).1, None);
+            }
             5 | 6 => self.advance_flush(bytes),
             _ => self.complete_read(),
         }
@@ -145,42 +184,35 @@ impl Owner {
         let (readers_ts, now) = (self.readers_ts(), self.now());
         self.engine.set_memory_share(16 * self.engine.config().flush_bytes);
         let for_spill = &mut Work::new(bytes as u32 / 128);
-        self.engine.serve_readers((readers_ts, self.recent_ts()), &self.disk, for_spill);
+        self.engine.serve_readers(
+            (readers_ts, self.recent_ts()),
+            &self.drive.borrow().disk,
+            for_spill,
+        );
         self.engine.tick(self.engine.memory_ts(readers_ts), &mut work());
-        self.engine.reclaim_space(self.now_us, &mut self.disk);
+        self.engine.reclaim_space(self.now_us, &mut self.drive.borrow_mut().disk);
         self.engine.drop_replaced(&mut work());
         if self.flushing.is_none() && self.engine.can_expire(readers_ts, now) {
             self.engine.request_flush();
         }
     }
 
-    fn sync_file(&mut self) {
-        let writes = self.disk.take_writes().into_iter();
-        self.file.extend(writes.map(|TableWrite { slot, table }| (slot, table)));
-        let durable_writes = self.disk.last_write();
-        self.disk.set_file(TableProgress { durable_writes, slots: SLOTS, max_slots: SLOTS });
-    }
-
-    fn sync_log(&mut self) {
-        self.durable.clone_from(&self.logged);
-        self.disk.log_durable(self.records);
-    }
-
-    fn content(&mut self, read: TableRead) -> Option<Bytes> {
-        self.disk.end_read();
-        self.read_bytes += u64::from(read.bytes);
-        let part = read.offset as usize..(read.offset + read.bytes) as usize;
-        self.file.get(&read.slot)?.get(part).map(Bytes::copy_from_slice)
+    fn content(&mut self, TableRead { slot, offset, bytes, .. }: TableRead) -> Option<Bytes> {
+        self.drive.borrow_mut().disk.end_read();
+        self.read_bytes += u64::from(bytes);
+        self.drive.borrow().reader()(slot, offset..offset + bytes)
     }
 
     /// Ends one of the pending reads.
     fn complete_read(&mut self) {
-        self.reads.extend(self.disk.take_reads());
-        let Some(at) = self.random.choice(0..self.reads.len()) else { return };
-        let read = self.reads.swap_remove(at);
-        let content = self.content(read);
-        match self.engine.complete_read(read.id, content, &mut self.disk, &mut work()) {
-            Some(Completion::Damaged(it) | Completion::FlushDamaged(it)) => panic!("{it:?}"),
+        let reads = self.drive.borrow_mut().reads_of(self.number).len();
+        let Some(at) = self.random.choice(0..reads) else { return };
+        let read = self.drive.borrow_mut().reads_of(self.number).swap_remove(at);
+        let (content, disk) = (self.content(read), &mut self.drive.borrow_mut().disk);
+        match self.engine.complete_read(read.id, content, disk, &mut work()) {
+            Some(Completion::Damaged(it) | Completion::FlushDamaged(it)) => {
+                assert_eq!(Some(it.slot), self.expected_damage.take(), "{it:?}");
+            }
             completion => self.completion = completion,
         }
     }
@@ -194,22 +226,27 @@ impl Owner {
                 max_record_bytes: Some(u64::MAX),
             };
             if is_due
-                && let Some(plan) = self.engine.plan_flush(options, self.now(), &mut self.disk)
+                && let Some(plan) =
+                    self.engine.plan_flush(options, self.now(), &mut self.drive.borrow_mut().disk)
             {
                 self.engine.begin_flush(plan, 0);
                 let (transactions, last_ts) = (self.log.len(), self.engine.last_ts());
-                self.flushing = Some(Record { transactions, last_ts, items: Bytes::new() });
+                self.flushing = Some(Record { transactions, last_ts, ..Record::default() });
             }
-        } else if self.engine.is_flush_durable(&mut self.disk) {
+        } else if self.engine.is_flush_durable(&mut self.drive.borrow_mut().disk) {
             self.end_flush();
         } else {
-            let (_, step) = self.engine.advance_flush(bytes, &mut self.disk);
+            let (_, step) = self.engine.advance_flush(bytes, &mut self.drive.borrow_mut().disk);
             assert!(matches!(step, FlushStep::Continues | FlushStep::Written { .. }), "{step:?}");
         }
     }
 
     fn end_flush(&mut self) {
-        let mut record = self.engine.take_record(self.readers_ts(), self.now(), &mut self.disk);
+        let mut record = self.engine.take_record(
+            self.readers_ts(),
+            self.now(),
+            &mut self.drive.borrow_mut().disk,
+        );
         let mut items = BytesMut::new();
         record.items.iter().for_each(|item| item.put(&mut items));
         let mut take = |key: &[u8], row: Option<(Timestamp, &Bytes)>| {
@@ -222,25 +259,28 @@ impl Owner {
         if self.copies_itself && record.is_in_tables && logged.transactions == self.log.len() {
             logged.items = self.replace_by_copy(&logged);
         }
-        (self.logged, self.records) = (Some(logged), self.records + 1);
-        self.engine.free_obsolete_after(self.records, &mut self.disk);
+        let drive = &mut *self.drive.borrow_mut();
+        drive.records += 1;
+        self.records.push(Record { number: drive.records, ..logged });
+        self.engine.free_obsolete_after(drive.records, &mut drive.disk);
     }
 
     /// Replaces the data by an import of its export. Returns the items of the new record.
     fn replace_by_copy(&mut self, record: &Record) -> Bytes {
         let (mut export, mut import) =
             (self.engine.export(), Import::new(self.engine.config().format));
-        self.reads.extend(self.disk.take_reads());
-        while export.read_next(&mut self.disk) {}
-        let reads = self.disk.take_reads().into_iter();
+        let others = mem::take(self.drive.borrow_mut().reads_of(self.number));
+        while export.read_next(&mut self.drive.borrow_mut().disk) {}
+        let reads = mem::replace(self.drive.borrow_mut().reads_of(self.number), others).into_iter();
         let tables: Vec<_> =
             reads.map(|read| export.complete_read(read.id, self.content(read)).unwrap()).collect();
         for item in tables.into_iter().chain([record.items.clone()]).flat_map(items_of) {
-            import.add(item, &mut self.disk).unwrap();
+            import.add(item, &mut self.drive.borrow_mut().disk).unwrap();
         }
-        let (data, items) = import.finish(record.last_ts, &mut self.disk).unwrap();
-        self.sync_file();
-        self.engine.replace(data, &mut self.disk);
+        let (data, items) =
+            import.finish(record.last_ts, &mut self.drive.borrow_mut().disk).unwrap();
+        self.drive.borrow_mut().sync_file();
+        self.engine.replace(data, &mut self.drive.borrow_mut().disk);
         self.copies_itself = false;
         self.lose_snapshots();
         let mut bytes = BytesMut::new();
@@ -255,23 +295,22 @@ impl Owner {
         }
     }
 
-    /// Opens the last durable record, and applies the transactions after it.
-    pub(crate) fn crash(&mut self) {
-        let written = self.disk.take_writes().into_iter().filter(|_| self.random.bool());
-        self.file.extend(written.map(|TableWrite { slot, table }| (slot, table)));
+    /// Opens the last durable record after a crash, and applies the transactions after it.
+    pub(crate) fn reopen(&mut self) {
         let config = *self.engine.config();
-        self.disk = Disk::new(100_000, config.format.block_bytes);
-        self.sync_file();
-        let (data, transactions) = match self.durable.clone() {
-            Some(Record { transactions, last_ts, items }) => {
-                let mut decoder = RecordDecoder::default();
-                items_of(items).for_each(|item| decoder.add(item, &mut self.disk).unwrap());
+        self.records.retain(|record| record.number <= self.drive.borrow().durable_records);
+        let (data, transactions) = match self.records.last() {
+            Some(&Record { transactions, last_ts, .. }) => {
+                let mut decoder = RecordDecoder::with_fault(config.planted);
+                let disk = &mut self.drive.borrow_mut().disk;
+                self.last_items().for_each(|item| decoder.add(item, disk).unwrap());
                 (decoder.finish(last_ts).unwrap(), transactions)
             }
             None => (StoredData::empty(&config), 0),
         };
-        self.engine = Engine::open(data, all_keys(), config, Ticket::default());
-        (self.flushing, self.logged, self.reads) = (None, self.durable.clone(), Vec::new());
+        self.engine =
+            Engine::open(data, self.bounds.clone(), config, Ticket::first(self.number, 0));
+        self.flushing = None;
         self.lose_snapshots();
         self.log.split_off(transactions).into_iter().for_each(|it| self.commit(it));
     }
@@ -287,7 +326,8 @@ impl Owner {
     }
 
     fn load(&mut self, wanted: Wanted) -> LoadedRows {
-        match self.engine.load(wanted, true, &mut self.disk) {
+        let started = self.engine.load(wanted, true, &mut self.drive.borrow_mut().disk);
+        match started {
             Started::Done(rows) => rows.unwrap(),
             Started::Pending(ticket) => match self.wait() {
                 Completion::Rows(ended, rows) if ended == ticket => rows.unwrap(),
@@ -320,13 +360,35 @@ impl Owner {
     }
 
     fn read_history(&mut self, query: Query) -> Option<Answer> {
-        match self.engine.read_history(query, &mut self.disk, &mut work())? {
+        let started =
+            self.engine.read_history(query, &mut self.drive.borrow_mut().disk, &mut work())?;
+        match started {
             Started::Done(answer) => Some(answer.unwrap()),
             Started::Pending(ticket) => match self.wait() {
                 Completion::History(ended, answer) if ended == ticket => Some(answer.unwrap()),
                 other => panic!("{other:?}"),
             },
         }
+    }
+
+    /// Returns the rows by which replicas are compared. A salvage must find the same.
+    pub(crate) fn all_rows(&mut self) -> Vec<Row> {
+        let (mut reader, mut rows) = (RowReader::all(self.engine.last_ts()), Vec::new());
+        let mut take = |key: &[u8], row: Option<(Timestamp, &Bytes)>| {
+            let (ts, value) = row.unwrap();
+            rows.push((Bytes::copy_from_slice(key), ts, value.clone()));
+            true
+        };
+        loop {
+            match self.engine.read_rows(&mut reader, &mut take) {
+                Ok(true) => break,
+                Ok(false) => {}
+                Err(wanted) => reader.take_in(self.load(wanted)),
+            }
+        }
+        let read = self.drive.borrow().reader();
+        assert_eq!(Vec::from_iter(self.engine.salvage(&read).flat_map(|span| span.rows)), rows);
+        rows.into_iter().map(|(key, version_ts, value)| Row { key, version_ts, value }).collect()
     }
 
     /// Returns all rows of a span in the order of their keys, or `None` if they are not kept.
@@ -338,7 +400,7 @@ impl Owner {
             };
             assert!(page.rows.len() <= scan.max_rows as usize);
             rows.extend_from_slice(&page.rows);
-            match page.resume {
+            match page.resume.filter(|next| *next > self.bounds.begin && self.bounds.holds(next)) {
                 Some(end) if scan.backward => scan.end = Some(end),
                 Some(begin) => scan.begin = begin,
                 None if scan.backward => return Some(rows.into_iter().rev().collect()),

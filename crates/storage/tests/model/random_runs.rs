@@ -1,30 +1,59 @@
-//! Compares the engine with a list of all transactions, under random work, copies and crashes.
+//! Compares engines with a list of all transactions, under random work, copies and crashes, and
+//! while they split, move and merge.
 
-use std::{collections::BTreeMap, ops::Bound, panic::catch_unwind};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::{Bound, Range},
+    panic::catch_unwind,
+};
 
 use bytes::Bytes;
 use palisade_base::Planted;
 use palisade_clock::Timestamp;
-use palisade_storage::{Answer, Compression, EngineConfig, Query, StorageFault, TableFormat};
+use palisade_storage::{
+    Answer, Compression, EngineConfig, Query, SeedError, StorageFault, TableFormat,
+};
 use palisade_wire::{Row, ScanRequest, Span};
 
-use crate::owner::{Owner, Transaction, all_keys, key, scan_of};
+use crate::{
+    drive::{Drive, SLOTS, SharedDrive},
+    owner::{Owner, Transaction, all_keys, key, scan_of},
+    succession::{Succession, halves},
+};
 
 const STEPS: usize = 1_200;
 
+/// Engines that serve at once, at most.
+const MAX_OWNERS: usize = 3;
+
+/// Whether one engine keeps all keys.
+#[derive(Clone, Copy, PartialEq)]
+enum Layout {
+    Fixed,
+    Changing,
+}
+
 struct Run {
-    owner: Owner,
+    random: fastrand::Rng,
+    drives: [SharedDrive; 2],
+    /// In the order of their keys, and the index of the one that this step uses.
+    owners: Vec<Owner>,
+    chosen: usize,
+    /// With the indexes of its predecessors.
+    succession: Option<(Succession, Range<usize>)>,
     keys: u32,
     transactions: BTreeMap<Timestamp, Transaction>,
     /// The versions of each key, the oldest first.
     versions: BTreeMap<Bytes, Vec<(Timestamp, Option<Bytes>)>>,
-    /// A key that is locked, and the timestamp at which it is going to be written.
-    prepared: Option<(Bytes, Timestamp)>,
+    /// Keys that are locked, and the timestamp at which they are going to be written.
+    prepared: Option<(Span, Timestamp)>,
+    /// Number of reads below the horizon.
     history_reads: usize,
+    merges: usize,
 }
 
 impl Run {
-    fn new(seed: u64, planted: Planted<StorageFault>) -> Self {
+    fn new(seed: u64, layout: Layout, planted: Planted<StorageFault>) -> Self {
         let mut random = fastrand::Rng::with_seed(seed);
         let format = TableFormat {
             table_bytes: 600 << random.u8(0..4),
@@ -36,23 +65,42 @@ impl Run {
         let history_us = if seed.is_multiple_of(3) { random.u64(1..300_000) } else { 0 };
         let flush_bytes = 300 << random.u8(0..5);
         let config = EngineConfig { format, flush_bytes, history_us, idle_us: 50_000, planted };
-        let (owner, keys) = (Owner::new(config, random.u64(..)), 10 << random.u8(0..7));
+        let has_file = layout == Layout::Fixed || seed % 9 != 1;
+        let drives = [(); 2].map(|()| Drive::with_slots(if has_file { SLOTS } else { 0 }));
         Self {
-            owner,
-            keys,
+            owners: vec![Owner::on(drives[0].clone(), all_keys(), config, random.u64(..))],
+            chosen: 0,
+            succession: None,
+            keys: 10 << random.u8(0..7),
+            random,
+            drives,
             transactions: BTreeMap::new(),
             versions: BTreeMap::new(),
             prepared: None,
             history_reads: 0,
+            merges: 0,
         }
     }
 
+    fn owner(&mut self) -> &mut Owner {
+        &mut self.owners[self.chosen]
+    }
+
+    /// Returns the engines that serve, and their successors.
+    fn all(&mut self) -> impl Iterator<Item = &mut Owner> {
+        self.owners.iter_mut().chain(self.succession.iter_mut().flat_map(|it| &mut it.0.successors))
+    }
+
+    fn next_ts(&mut self) -> Timestamp {
+        self.all().map(Owner::next_ts).max().unwrap()
+    }
+
     fn key(&mut self) -> Bytes {
-        key(self.owner.random.u32(..self.keys))
+        key(self.random.u32(..self.keys))
     }
 
     fn span(&mut self) -> Span {
-        let random = &mut self.owner.random;
+        let random = &mut self.random;
         let (first, most) =
             (random.u32(..self.keys), if random.u8(..8) == 0 { self.keys } else { 12 });
         Span {
@@ -62,26 +110,31 @@ impl Run {
     }
 
     fn value(&mut self) -> Option<Bytes> {
-        let random = &mut self.owner.random;
+        let random = &mut self.random;
         (random.u8(..4) > 0).then(|| vec![random.u8(..); random.usize(..60)].into())
     }
 
     fn write(&mut self) {
-        let locked = self.prepared.clone().map(|(key, _)| key).unwrap_or_default();
-        let writes = (0..self.owner.random.u8(1..8)).map(|_| (self.key(), self.value()));
-        let writes = writes.filter(|(key, _)| *key != locked).collect();
-        let deleted = (self.owner.random.u8(..10) == 0).then(|| self.span());
-        let (ts, deleted) = (self.owner.next_ts(), deleted.filter(|span| !span.holds(&locked)));
+        let locked = self.prepared.clone().map_or(Span::key(b"no key"), |(span, _)| span);
+        let writes = (0..self.random.u8(1..8)).map(|_| (self.key(), self.value()));
+        let writes = writes.filter(|(key, _)| !locked.holds(key)).collect();
+        let deleted = (self.random.u8(..10) == 0).then(|| self.span());
+        let is_free = |span: &Span| span.within(&locked.begin, locked.end.as_deref()).is_none();
+        let (ts, deleted) = (self.next_ts(), deleted.filter(is_free));
         self.commit(Transaction { ts, writes, deleted });
     }
 
     fn prepare_or_resolve(&mut self) {
         match self.prepared.take() {
-            Some((key, ts)) => {
-                let writes = vec![(key, self.value())];
-                self.commit(Transaction { ts, writes, deleted: None });
+            Some((span, ts)) => {
+                let writes = vec![(span.begin.clone(), self.value())];
+                self.commit(Transaction { ts, writes, deleted: (!span.is_key()).then_some(span) });
             }
-            None => self.prepared = Some((self.key(), self.owner.next_ts())),
+            None => {
+                let span =
+                    if self.random.u8(..4) == 0 { self.span() } else { Span::key(&self.key()) };
+                self.prepared = Some((span, self.next_ts()));
+            }
         }
     }
 
@@ -95,21 +148,22 @@ impl Run {
         for (key, value) in writes {
             self.versions.entry(key).or_default().push((ts, value));
         }
-        self.transactions.insert(ts, transaction.clone());
-        self.owner.commit(transaction);
+        self.owners.iter_mut().for_each(|owner| owner.commit(transaction.clone()));
+        self.transactions.insert(ts, transaction);
     }
 
+    /// Returns the rows that the chosen engine must have.
     fn rows(&self, span: &Span, at_ts: Timestamp) -> Vec<Row> {
         let rows = self.versions.range::<[u8], _>(span.bounds()).filter_map(|(key, versions)| {
             let (version_ts, value) = versions.iter().rfind(|(ts, _)| *ts <= at_ts)?.clone();
             Some(Row { key: key.clone(), version_ts, value: value? })
         });
-        rows.collect()
+        rows.filter(|row| self.owners[self.chosen].bounds.holds(&row.key)).collect()
     }
 
     /// Reads the present or a snapshot. Only a snapshot that was lost meanwhile may be refused.
     fn read(&mut self) {
-        let owner = &mut self.owner;
+        let owner = &mut self.owners[self.chosen];
         let snapshot = owner
             .random
             .choice(owner.snapshots.iter().copied())
@@ -121,13 +175,13 @@ impl Run {
             1 | 2 => self.check_scan(at_ts),
             _ => self.check_get(at_ts),
         };
-        let is_lost = snapshot.is_some_and(|ts| !self.owner.snapshots.contains(&ts));
+        let is_lost = snapshot.is_some_and(|ts| !self.owner().snapshots.contains(&ts));
         assert!(answered.is_some() || is_lost, "a read at {at_ts} was refused");
     }
 
     fn check_get(&mut self, at_ts: Timestamp) -> Option<()> {
         let key = self.key();
-        let Answer::Value(found) = self.owner.read(Query::Key(key.clone(), at_ts))? else {
+        let Answer::Value(found) = self.owner().read(Query::Key(key.clone(), at_ts))? else {
             panic!("a get returns a value")
         };
         let expected = self.rows(&Span::key(&key), at_ts).pop();
@@ -139,29 +193,33 @@ impl Run {
     }
 
     fn check_scan(&mut self, at_ts: Timestamp) -> Option<()> {
-        let span = if self.owner.random.u8(..4) == 0 { all_keys() } else { self.span() };
-        let (max_rows, backward) = (self.owner.random.u32(1..100), self.owner.random.bool());
-        let rows =
-            self.owner.scan(ScanRequest { backward, ..scan_of(span.clone(), max_rows) }, at_ts)?;
+        let span = if self.random.u8(..4) == 0 { all_keys() } else { self.span() };
+        let (max_rows, backward) = (self.random.u32(1..100), self.random.bool());
+        let rows = self
+            .owner()
+            .scan(ScanRequest { backward, ..scan_of(span.clone(), max_rows) }, at_ts)?;
         assert_eq!(rows, self.rows(&span, at_ts), "{span:?} at {at_ts}");
         Some(())
     }
 
     /// Checks the first pages of a watch. The delete of a key without a value may be missing.
     fn check_changes(&mut self, mut after_ts: Timestamp) -> Option<()> {
-        let last_ts = self.owner.engine.last_ts();
+        let last_ts = self.owner().engine.last_ts();
         for _ in 0..3 {
             let scan = ScanRequest { after_ts: Some(after_ts), ..scan_of(all_keys(), 100) };
-            let Answer::Page(mut page) = self.owner.read(Query::Span(scan, last_ts))? else {
+            let Answer::Page(mut page) = self.owner().read(Query::Span(scan, last_ts))? else {
                 panic!("a watch returns pages")
             };
             assert!(page.as_of_ts > after_ts || after_ts == last_ts, "a watch stands still");
-            let (mut puts, mut spans) = (Vec::new(), Vec::new());
+            let (owner, mut puts, mut spans) = (&self.owners[self.chosen], Vec::new(), Vec::new());
             for (&ts, it) in
                 self.transactions.range((Bound::Excluded(after_ts), Bound::Included(page.as_of_ts)))
             {
-                spans.extend(it.deleted.clone().map(|span| (span, ts)));
-                for (key, value) in BTreeMap::from_iter(it.writes.clone()) {
+                spans.extend(
+                    it.deleted.as_ref().and_then(|it| owner.clip(it)).map(|span| (span, ts)),
+                );
+                let writes = it.writes.iter().filter(|(key, _)| owner.bounds.holds(key));
+                for (key, value) in BTreeMap::from_iter(writes.cloned()) {
                     let had_value = !self.rows(&Span::key(&key), ts.previous()).is_empty();
                     let listed = page.deletes.iter().position(|it| *it == (key.clone(), ts));
                     match (value, listed) {
@@ -172,55 +230,177 @@ impl Run {
                 }
             }
             page.rows.sort_by_key(|row| (row.version_ts, row.key.clone()));
+            join_pieces(&mut page.deleted_spans);
             assert_eq!((page.rows, page.deleted_spans, page.deletes), (puts, spans, Vec::new()));
             after_ts = page.as_of_ts;
         }
         Some(())
     }
 
+    fn check_all_rows(&mut self) {
+        assert_eq!(self.owner().all_rows(), self.rows(&all_keys(), Timestamp::MAX));
+    }
+
+    /// Checks that only the slots stay in use that the engines list, once they are left alone.
+    fn check_slots(&mut self) {
+        self.cancel_succession();
+        self.all().for_each(|owner| owner.snapshots.clear());
+        for drive in &self.drives {
+            let is_exact = |_| {
+                let mut listed = BTreeSet::new();
+                for owner in self.owners.iter_mut().filter(|owner| owner.is_on(drive)) {
+                    owner.now_us += 1_000;
+                    owner.step(8_000);
+                    listed.extend(owner.engine.row_slots().chain(owner.engine.history_slots()));
+                }
+                drive.borrow_mut().sync_log();
+                drive.borrow().disk.used() as usize == listed.len()
+            };
+            assert!((0..50_000).any(is_exact), "a slot has leaked");
+        }
+    }
+
+    fn begin_succession(&mut self) {
+        let (first, mut bounds) = (self.chosen, self.owner().bounds.clone());
+        let next = self.owners.get(first + 1).filter(|_| self.random.u8(..3) > 0);
+        let indexes = first..first + 1 + usize::from(next.is_some());
+        let split_key = match next {
+            Some(next) => {
+                bounds.end.clone_from(&next.bounds.end);
+                None
+            }
+            None if self.owners.len() == MAX_OWNERS => None,
+            None if self.random.bool() => self.owner().engine.split_key(),
+            None => Some(self.key()).filter(|key| *key > bounds.begin && bounds.holds(key)),
+        };
+        let spans = split_key.map_or(vec![bounds.clone()], |key| halves(bounds, key).into());
+        let mut drive = || self.drives[usize::from(self.random.u8(..4) == 0)].clone();
+        let targets = spans.into_iter().map(|span| (span, drive())).collect();
+        let succession = Succession::begin(&mut self.owners[indexes.clone()], targets);
+        self.succession = Some((succession, indexes));
+    }
+
+    fn advance_succession(&mut self) {
+        let Some((succession, indexes)) = &mut self.succession else { return };
+        match succession.step(&mut self.owners[indexes.clone()]) {
+            Ok(false) => {}
+            Ok(true) => {
+                let (succession, indexes) = self.succession.take().unwrap();
+                self.merges += indexes.len() - 1;
+                let successors = succession.succeed(self.owners.drain(indexes.clone()).collect());
+                self.owners.splice(indexes.start..indexes.start, successors);
+            }
+            Err(SeedError::Replaced) => self.cancel_succession(),
+            Err(error) => panic!("{error}"),
+        }
+    }
+
+    fn cancel_succession(&mut self) {
+        if let Some((succession, indexes)) = self.succession.take() {
+            succession.cancel(&mut self.owners[indexes]);
+        }
+    }
+
+    fn change_layout(&mut self) {
+        match self.random.u32(..1_000) {
+            0..40 if self.succession.is_none() => self.begin_succession(),
+            0..2 => self.cancel_succession(),
+            2..400 => (0..self.random.u8(..)).for_each(|_| self.advance_succession()),
+            _ => self.advance_succession(),
+        }
+    }
+
+    fn crash(&mut self) {
+        self.succession = None;
+        let block_bytes = self.owner().engine.config().format.block_bytes;
+        self.drives.iter().for_each(|it| it.borrow_mut().crash(block_bytes, &mut self.random));
+        self.owners.iter_mut().for_each(Owner::reopen);
+    }
+
     fn step(&mut self) {
-        let owner = &mut self.owner;
-        match owner.random.u32(..1_000) {
-            0..2 => owner.crash(),
+        self.chosen = self.random.usize(..self.owners.len());
+        let owner = &mut self.owners[self.chosen];
+        match self.random.u32(..1_000) {
+            0..2 => self.crash(),
             2 => owner.copies_itself = true,
-            3..8 => owner.now_us += 100_000,
-            8..18 => owner.snapshots.push(owner.engine.last_ts()),
-            18..28 => owner.snapshots.retain(|_| owner.random.bool()),
+            3..8 => self.all().for_each(|it| it.now_us += 100_000),
+            8..18 => {
+                let at_ts = owner.engine.last_ts();
+                self.all().for_each(|it| it.snapshots.push(at_ts));
+            }
+            18..28 => {
+                let mut kept = owner.snapshots.clone();
+                kept.retain(|_| self.random.bool());
+                self.all().for_each(|it| it.snapshots.retain(|ts| kept.contains(ts)));
+            }
             28..34 => owner.engine.request_flush(),
             34..36 => owner.engine.request_compaction(),
-            36..40 => drop(owner.engine.begin_relocation(owner.disk.used(), &mut owner.disk)),
+            36..40 => {
+                let disk = &mut owner.drive.borrow_mut().disk;
+                owner.engine.begin_relocation(disk.used(), disk);
+            }
             40..60 => self.prepare_or_resolve(),
-            60..160 => self.read(),
-            160..600 => self.write(),
+            60..65 => self.check_all_rows(),
+            65..165 => self.read(),
+            165..600 => self.write(),
             _ => (0..10).for_each(|_| owner.step(8_000)),
         }
     }
 }
 
-/// Returns the number of reads below the horizon.
-fn run(seed: u64, planted: Planted<StorageFault>) -> usize {
-    let mut run = Run::new(seed, planted);
-    (0..STEPS).for_each(|_| run.step());
-    run.history_reads
+/// Joins the pieces into which earlier bounds have cut a range tombstone. Duplicates stay.
+fn join_pieces(spans: &mut Vec<(Span, Timestamp)>) {
+    spans.sort_by_key(|(span, ts)| (*ts, span.begin.clone()));
+    spans.dedup_by(|(next, next_ts), (span, ts)| {
+        let touches = ts == next_ts && span.end.as_ref() == Some(&next.begin);
+        if touches {
+            span.end = next.end.take();
+        }
+        touches
+    });
 }
 
-fn check_seeds(seeds: std::ops::Range<u64>) {
-    let checked = |seed| {
-        catch_unwind(|| run(seed, Planted::default())).unwrap_or_else(|_| panic!("seed {seed}"))
-    };
-    let history_reads: usize = seeds.clone().map(checked).sum();
-    assert!(history_reads > 10 * seeds.count(), "only {history_reads} reads of the history");
+/// Returns the numbers of reads below the horizon, and of merges.
+fn run(seed: u64, layout: Layout, planted: Planted<StorageFault>) -> (usize, usize) {
+    let mut run = Run::new(seed, layout, planted);
+    for _ in 0..STEPS {
+        run.step();
+        if layout == Layout::Changing {
+            run.change_layout();
+        }
+    }
+    run.check_slots();
+    (run.history_reads, run.merges)
+}
+
+fn check_seeds(seeds: Range<u64>, layout: Layout) {
+    let (mut history_reads, mut merges) = (0, 0);
+    for seed in seeds.clone() {
+        let counts = catch_unwind(|| run(seed, layout, Planted::default()));
+        let counts = counts.unwrap_or_else(|_| panic!("seed {seed}"));
+        (history_reads, merges) = (history_reads + counts.0, merges + counts.1);
+    }
+    let runs = seeds.count();
+    assert!(history_reads > 10 * runs, "only {history_reads} reads of the history");
+    assert!(layout == Layout::Fixed || merges > 3 * runs, "only {merges} merges");
+}
+
+fn check_faults(faults: &[StorageFault], layout: Layout) {
+    for fault in faults {
+        let fails = |seed| catch_unwind(|| run(seed, layout, Planted::new(*fault))).is_err();
+        assert!((0..150).any(fails), "{fault:?} was not found");
+    }
 }
 
 #[test]
 fn engine_agrees_with_the_model() {
-    check_seeds(0..150);
+    check_seeds(0..150, Layout::Fixed);
 }
 
 #[test]
 #[ignore = "nightly"]
 fn engine_agrees_with_the_model_for_many_seeds() {
-    check_seeds(150..5_000);
+    check_seeds(150..5_000, Layout::Fixed);
 }
 
 #[test]
@@ -241,8 +421,23 @@ fn model_finds_planted_faults() {
         SpillWithoutChanges,
         SpillWithoutSpans,
     ];
-    for fault in faults {
-        let fails = |seed| catch_unwind(|| run(seed, Planted::new(fault))).is_err();
-        assert!((0..150).any(fails), "{fault:?} was not found");
-    }
+    check_faults(&faults, Layout::Fixed);
+}
+
+#[test]
+fn successors_agree_with_the_model() {
+    check_seeds(0..60, Layout::Changing);
+}
+
+#[test]
+#[ignore = "nightly"]
+fn successors_agree_with_the_model_for_many_seeds() {
+    check_seeds(60..3_000, Layout::Changing);
+}
+
+#[test]
+fn model_finds_planted_faults_of_successors() {
+    use StorageFault::*;
+    let faults = [KeepForeignRows, ReadForeignHistory, MergeForeignWrites, CountOneOwner];
+    check_faults(&faults, Layout::Changing);
 }

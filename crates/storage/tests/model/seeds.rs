@@ -1,0 +1,243 @@
+//! What splits, moves and merges cost, and how they fail.
+
+use std::slice;
+
+use bytes::Bytes;
+use palisade_base::Work;
+use palisade_storage::{
+    Disk, EngineConfig, RecordDecoder, RecordError, SeedError, SeedPart, SeedTarget, TableFormat,
+};
+use palisade_wire::Span;
+
+use crate::{
+    drive::{Drive, SLOTS, SharedDrive},
+    owner::{Owner, Transaction, all_keys, key, scan_of},
+    succession::{Succession, halves},
+};
+
+const ROWS: u32 = 4_000;
+const TABLE_BYTES: usize = 16 << 10;
+
+fn empty(history_us: u64, drive: SharedDrive) -> Owner {
+    let format = TableFormat {
+        table_bytes: TABLE_BYTES,
+        block_bytes: 512,
+        inline_bytes: 1_000,
+        ..TableFormat::default()
+    };
+    let config = EngineConfig {
+        format,
+        flush_bytes: 1 << 20,
+        history_us,
+        idle_us: u64::MAX,
+        ..EngineConfig::default()
+    };
+    Owner::on(drive, all_keys(), config, 1)
+}
+
+fn put(owner: &mut Owner, key: Bytes, value_bytes: usize) {
+    let (ts, writes) = (owner.next_ts(), vec![(key, Some(vec![7; value_bytes].into()))]);
+    owner.commit(Transaction { ts, writes, deleted: None });
+}
+
+/// Flushes, and lets reads change to the new SSTables.
+fn settle(owner: &mut Owner) {
+    owner.now_us += 1_000_000;
+    owner.engine.request_flush();
+    (0..2_000).for_each(|_| owner.step(400_000));
+}
+
+/// Writes about 35 SSTables of rows. Neighbouring writes are `stride` keys apart.
+fn filled(mut owner: Owner, stride: u32) -> Owner {
+    (0..ROWS).for_each(|number| put(&mut owner, key(number * stride % ROWS), 100));
+    settle(&mut owner);
+    owner
+}
+
+fn large(history_us: u64) -> Owner {
+    filled(empty(history_us, Drive::with_slots(SLOTS)), 1)
+}
+
+/// Runs a succession until the successors are ready. Cancels it after an error.
+fn prepare(old: &mut [Owner], targets: Vec<(Span, SharedDrive)>) -> Result<Succession, SeedError> {
+    let mut succession = Succession::begin(old, targets);
+    let result = (0..100_000).map(|_| succession.step(old)).find(|it| *it != Ok(false));
+    if let Err(error) = result.expect("the succession stands still") {
+        succession.cancel(old);
+        return Err(error);
+    }
+    Ok(succession)
+}
+
+/// Splits at the key with a number. The upper part goes to `upper_drive`, or stays.
+fn split(mut old: Owner, at: u32, upper_drive: Option<SharedDrive>) -> Vec<Owner> {
+    let drives = [old.drive.clone(), upper_drive.unwrap_or_else(|| old.drive.clone())];
+    let targets = halves(old.bounds.clone(), key(at)).into_iter().zip(drives).collect();
+    prepare(slice::from_mut(&mut old), targets).unwrap().succeed(vec![old])
+}
+
+#[track_caller]
+fn assert_about(found: u64, expected: u64) {
+    assert!(found.abs_diff(expected) <= expected / 8 + 1, "{found} instead of {expected}");
+}
+
+#[test]
+fn split_on_one_disk_neither_reads_nor_writes_an_sstable() {
+    let old = large(u64::MAX);
+    let (before, rows_bytes) = (old.disk().counters(), old.engine.rows_bytes());
+    let (tables, segments) = (old.engine.row_tables() as u64, old.engine.history_tables() as u64);
+    let upper = split(old, ROWS / 4, None).remove(1);
+    for (new, quarters) in split(upper, ROWS / 2, None).iter().zip([1, 2]) {
+        let after = new.disk().counters();
+        assert_eq!((after.written_bytes, after.reads), (before.written_bytes, before.reads));
+        assert_about(new.engine.rows_bytes(), rows_bytes * quarters / 4);
+        assert_about(new.engine.row_tables() as u64, tables * quarters / 4);
+        assert_about(new.engine.history_tables() as u64, segments * quarters / 4);
+    }
+}
+
+#[test]
+fn another_disk_receives_only_the_sstables_of_its_keys() {
+    let old = large(u64::MAX);
+    let tables = u64::from(old.disk().used());
+    let upper = &mut split(old, ROWS / 2, Some(Drive::with_slots(SLOTS)))[1];
+    assert_about(upper.disk().last_write(), tables / 2);
+    assert_eq!(upper.all_rows().len() as u32, ROWS / 2);
+}
+
+#[test]
+fn compaction_ends_the_sharing_of_sstables() {
+    let mut new = split(large(0), ROWS / 2, None);
+    let shares = |new: &[Owner]| new[0].engine.row_slots().any(|it| new[1].engine.reads_slot(it));
+    assert!(shares(&new));
+    (0..ROWS / 4).for_each(|number| put(&mut new[0], key(number), 100));
+    settle(&mut new[0]);
+    assert!(!shares(&new));
+}
+
+#[test]
+fn shared_sstable_is_relocated_once() {
+    let first = large(u64::MAX);
+    let old = filled(empty(u64::MAX, first.drive.clone()), 1_237);
+    let at_ts = old.engine.last_ts().previous();
+    let mut new = split(old, ROWS / 2, None);
+    first.close();
+    new.iter_mut().for_each(settle);
+    let used = new[0].disk().used();
+    for owner in &mut new {
+        assert!(owner.engine.begin_relocation(used, &mut owner.drive.borrow_mut().disk) > 0);
+        settle(owner);
+        assert!(owner.engine.last_slot() < Some(used));
+    }
+    assert_eq!(new[0].disk().used(), used);
+    let rows = new.iter_mut().flat_map(|it| it.scan(scan_of(all_keys(), 500), at_ts).unwrap());
+    assert_eq!(rows.count() as u32, ROWS - 1);
+}
+
+#[test]
+fn recovery_shares_a_slot_only_between_equal_sstables() {
+    let (one, mut other) = (large(0), empty(0, Drive::with_slots(SLOTS)));
+    put(&mut other, key(0), 2_000);
+    settle(&mut other);
+    let disk = &mut Disk::default();
+    let [first, second, third] = [&one, &one, &other].map(|owner| {
+        let mut decoder = RecordDecoder::default();
+        owner.last_items().try_for_each(|item| decoder.add(item, disk)).map(|()| decoder)
+    });
+    assert!(matches!(third, Err(RecordError::SlotInUse(0))));
+    drop(first.unwrap());
+    assert_eq!(disk.used(), one.disk().used());
+    drop(second.unwrap());
+    assert_eq!(disk.used(), 0);
+}
+
+#[test]
+fn split_key_halves_the_bytes_in_memory_and_in_sstables() {
+    for slots in [0, SLOTS] {
+        let mut owner = empty(0, Drive::with_slots(slots));
+        // The first quarter of the rows has half of the bytes.
+        (0..ROWS).for_each(|it| put(&mut owner, key(it), if it < ROWS / 4 { 358 } else { 100 }));
+        settle(&mut owner);
+        assert_eq!(owner.engine.is_in_memory(), slots == 0);
+        let found = owner.engine.split_key().unwrap();
+        assert!((key(900)..key(1_200)).contains(&found), "{found:?}");
+        let found = split(owner, ROWS / 2, None)[1].engine.split_key().unwrap();
+        assert!((key(2_850)..key(3_150)).contains(&found), "{found:?}");
+    }
+}
+
+#[test]
+fn split_key_is_the_shortest_separator_within_its_limit() {
+    let split_key = |keys: &[&str]| {
+        let mut owner = empty(0, Drive::with_slots(0));
+        keys.iter().for_each(|key| put(&mut owner, key.to_string().into(), 100));
+        owner.engine.split_key()
+    };
+    assert_eq!((split_key(&[]), split_key(&["only"])), (None, None));
+    assert_eq!(split_key(&["user/ann", "user/bob"]).unwrap(), "user/b");
+    let long = "k".repeat(200);
+    assert_eq!(split_key(&[&long[..127], &long]).unwrap(), long[..128]);
+    assert_eq!(split_key(&[&long[..128], &long]), None);
+}
+
+#[test]
+fn full_file_fails_a_move_or_a_merge_and_keeps_no_slot() {
+    // The larger file has room for the copies, but not for their rewrite.
+    for (mut old, slots) in [(vec![large(0)], 20), (split(large(0), ROWS / 2, None), 50)] {
+        let drive = Drive::with_slots(slots);
+        let error = prepare(&mut old, vec![(all_keys(), drive.clone())]).err();
+        assert_eq!((error, drive.borrow().disk.used()), (Some(SeedError::Full), 0));
+        assert_eq!(old.iter_mut().flat_map(Owner::all_rows).count() as u32, ROWS);
+    }
+}
+
+#[test]
+fn damaged_sstable_fails_a_copy_or_a_rewrite() {
+    for is_copied in [false, true] {
+        let mut old = split(large(0), ROWS / 2, None);
+        let slot = old[1].engine.row_slots().nth(3).unwrap();
+        old[1].drive.borrow().file.lock().insert(slot, vec![0; TABLE_BYTES].into());
+        old[1].expected_damage = Some(slot);
+        let drive = if is_copied { Drive::with_slots(SLOTS) } else { old[0].drive.clone() };
+        let error = prepare(&mut old, vec![(all_keys(), drive)]).err();
+        assert!(matches!(error, Some(SeedError::Damaged(it)) if it.slot == slot), "{error:?}");
+        assert_eq!(old[1].expected_damage.is_none(), is_copied, "the owner of a copy repairs it");
+    }
+}
+
+#[test]
+fn abandoned_flush_fails_the_feed() {
+    let mut old = large(0);
+    old.engine.begin_feed(vec![SeedTarget { bounds: all_keys(), shares_tables: true }]);
+    while !old.engine.is_feeding() {
+        old.step(1_000);
+    }
+    assert!(old.engine.stop_compacting());
+    let part = old.engine.next_seed_part(0, &mut old.drive.borrow_mut().disk);
+    assert_eq!(part, Err(SeedError::FlushDamaged));
+}
+
+#[test]
+fn incomplete_misplaced_or_released_seed_is_refused() {
+    let mut old = large(0);
+    let (drive, config, mut parts) = (old.drive.clone(), *old.engine.config(), Vec::new());
+    old.engine.begin_feed(vec![SeedTarget { bounds: all_keys(), shares_tables: true }]);
+    settle(&mut old);
+    while let Ok(SeedPart::Part(it)) = old.engine.next_seed_part(0, &mut drive.borrow_mut().disk) {
+        parts.push(it);
+    }
+    let seed = |parts: &[Bytes], bounds| {
+        let mut engine = Owner::on(drive.clone(), bounds, config, 1).engine;
+        let disk = &mut drive.borrow_mut().disk;
+        engine.begin_seeding(1);
+        parts.iter().for_each(|part| drop(engine.add_seed_part(0, part.clone(), disk)));
+        engine.end_seed(0);
+        engine.advance_seeding(disk, &mut Work::new(u32::MAX)).map_err(|it| it.to_string())
+    };
+    assert_eq!(seed(&parts, all_keys()), Ok(true));
+    assert!(seed(&parts[1..], all_keys()).unwrap_err().contains("the first part is missing"));
+    assert!(seed(&parts[..2], all_keys()).unwrap_err().contains("the last part is missing"));
+    assert!(seed(&parts, Span::key(b"k")).unwrap_err().contains("not those of the new range"));
+    old.close();
+    assert!(seed(&parts, all_keys()).unwrap_err().contains("a shared table was released"));
+}
