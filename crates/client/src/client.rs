@@ -307,10 +307,11 @@ impl Client {
         let protocol = self.commit_protocol;
         let conditions = commit.conditions.len();
         let conditional = commit.depends_on_state().then(|| commit.clone());
-        match (self.call(Call::Commit { commit, locks: None, protocol }).await, conditional) {
+        let (call, deadline) = (Call::Commit { commit, locks: None, protocol }, self.deadline());
+        match (self.call_until(call, deadline).await, conditional) {
             // The router does not split such commits.
             (Err(ClientError::Rejected(Rejection::WrongRange)), Some(commit)) => {
-                self.commit_in_transaction(&commit).await
+                self.commit_in_transaction(&commit, deadline).await
             }
             // What can't be computed counts as a condition after those of the commit.
             (outcome, _) => Committed::of(&outcome?).map_err(|error| match error {

@@ -1,14 +1,20 @@
 //! Keeps other clients from the data while all of it is replaced.
 
+use std::mem;
+
+use futures_util::future::try_join_all;
 use palisade_clock::Timestamp;
 use palisade_wire::{Outcome, RangeId, RestoreMark};
 
-use crate::{Client, ClientError, calls::Call, error::unexpected};
+use crate::{Client, ClientError, Rejection, calls::Call, error::unexpected};
+
+/// Ranges that are marked side by side.
+const MAX_CONCURRENT_MARKS: usize = 64;
 
 /// A restore of all data; see [`Client::prepare_restore`].
 ///
 /// From [`Restore::begin`] to [`Restore::end`], the database refuses the reads and commits of other
-/// clients with [`Rejection::Restoring`](crate::Rejection::Restoring). That outlasts this value,
+/// clients with [`Rejection::Restoring`]. That outlasts this value,
 /// its process and any restart: only the end of this restore or of a later one stops it.
 #[derive(Debug)]
 pub struct Restore {
@@ -79,15 +85,34 @@ impl Restore {
         self.mark(RestoreMark { ended_ts, ..self.begun }).await
     }
 
+    /// Marks all keys. Successors inherit a mark, and a merge keeps the higher one, so the keys of
+    /// a marked range stay marked.
     async fn mark(&self, mark: RestoreMark) -> Result<(), ClientError> {
-        let topology = self.client.topology().await?;
-        let ranges = topology.ranges.ranges().iter().map(|descriptor| descriptor.range);
-        for range in ranges.filter(|range| *range != RangeId::CONTROL) {
-            match self.client.call(Call::MarkRestore { range, mark }).await? {
-                Outcome::ControlDone => {}
-                other => return Err(unexpected(&other)),
+        let mut unmarked = vec![(Vec::new(), None::<Vec<u8>>)];
+        while !unmarked.is_empty() {
+            let map = self.client.internal().topology().await?.ranges;
+            let mut ranges = Vec::new();
+            for (start, end) in mem::take(&mut unmarked) {
+                ranges.extend(map.overlapping(&start, end.as_deref()));
+            }
+            ranges.dedup_by_key(|known| known.range);
+            for batch in ranges.chunks(MAX_CONCURRENT_MARKS) {
+                let marks = batch.iter().map(|known| self.mark_range(known.range, mark));
+                let results = try_join_all(marks).await?;
+                let retired = batch.iter().zip(results).filter(|(_, is_marked)| !is_marked);
+                unmarked.extend(retired.map(|(known, _)| (known.start.clone(), known.end.clone())));
             }
         }
         Ok(())
+    }
+
+    /// Marks a range. Returns false if it is retired; the client knows its successors then.
+    async fn mark_range(&self, range: RangeId, mark: RestoreMark) -> Result<bool, ClientError> {
+        match self.client.call(Call::MarkRestore { range, mark }).await {
+            Ok(Outcome::ControlDone) => Ok(true),
+            Ok(other) => Err(unexpected(&other)),
+            Err(ClientError::Rejected(Rejection::WrongRange)) => Ok(false),
+            Err(error) => Err(error),
+        }
     }
 }

@@ -25,6 +25,9 @@ pub(crate) struct Sessions {
     /// Sequence numbers without an outcome, by session and range. Kept by range, so that a stuck
     /// range does not keep other ranges from forgetting outcomes.
     unsettled: BTreeMap<(SessionId, RangeId), BTreeSet<u64>>,
+    /// The commits among them whose range is retired. Any range may have inherited their outcomes,
+    /// so they count as unsettled at all ranges.
+    inherited: BTreeSet<TxnId>,
     /// The cluster's time, and when it was received: microseconds of the client's monotonic clock.
     learned: (Timestamp, u64),
 }
@@ -36,6 +39,7 @@ impl Sessions {
             current: first,
             next_sequence: 1,
             unsettled: BTreeMap::new(),
+            inherited: BTreeSet::new(),
             learned: (now_ts, now_us),
         }
     }
@@ -53,22 +57,34 @@ impl Sessions {
         self.unsettled.entry((txn.session, range)).or_default().insert(txn.sequence);
     }
 
+    /// Records that the range which knew the outcome of a commit is retired.
+    pub(crate) fn inherit(&mut self, txn: TxnId) {
+        self.inherited.insert(txn);
+    }
+
     /// Returns true if a commit has been pending at a range for so long that the range remembers
     /// many outcomes of this session. A range limits the outcomes of one session, so the next
     /// commits should use a new session.
     pub(crate) fn is_wide(&self, range: RangeId) -> bool {
-        let first = self.unsettled.get(&(self.current, range)).and_then(BTreeSet::first);
+        let first = self.first_unsettled(self.current, range);
         first.is_some_and(|first| self.next_sequence - first > MAX_WINDOW)
     }
 
     /// Returns the sequence number below which the session waits for no answer from the range.
     pub(crate) fn settled_below(&self, txn: TxnId, range: RangeId) -> u64 {
-        let unsettled = self.unsettled.get(&(txn.session, range));
-        unsettled.and_then(|sequences| sequences.first().copied()).unwrap_or(txn.sequence)
+        self.first_unsettled(txn.session, range).unwrap_or(txn.sequence)
+    }
+
+    fn first_unsettled(&self, session: SessionId, range: RangeId) -> Option<u64> {
+        let own = self.unsettled.get(&(session, range)).and_then(BTreeSet::first).copied();
+        let of_session = TxnId { session, sequence: 0 }..=TxnId { session, sequence: u64::MAX };
+        let inherited = self.inherited.range(of_session).next().map(|txn| txn.sequence);
+        own.into_iter().chain(inherited).min()
     }
 
     /// Records that a commit to a range has ended, with any outcome.
     pub(crate) fn end(&mut self, txn: TxnId, range: RangeId) {
+        self.inherited.remove(&txn);
         if let Some(sequences) = self.unsettled.get_mut(&(txn.session, range)) {
             sequences.remove(&txn.sequence);
             if sequences.is_empty() {

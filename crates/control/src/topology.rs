@@ -7,7 +7,7 @@ use palisade_clock::Timestamp;
 use palisade_wire::{NodeId, PeerAddress, WireError, decode_cold};
 use serde::{Deserialize, Serialize};
 
-use crate::{Endpoint, Host, NodeLocation, RangeMap};
+use crate::{Endpoint, Host, Layout, NodeLocation, RangeMap};
 
 /// The addresses for clients of a node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,6 +24,22 @@ impl NodeLocation {
         let port = |shard| self.client_port.saturating_add(shard);
         let client = (0..shards).map(|shard| self.host.with_port(port(shard))).collect();
         NodeAddress { node, client }
+    }
+}
+
+impl RangeMap {
+    /// Returns true while no range of the cluster's first map is retired. A client of version 19
+    /// follows only such a map.
+    pub fn has_first_ranges(&self) -> bool {
+        // A successor's id is above the position of every range of the first map.
+        self.ranges().iter().zip(0..).all(|(known, position)| known.range.0 == position)
+    }
+
+    /// Returns the map in the form of version 19, if it [has one](Self::has_first_ranges).
+    pub fn without_layout(&self) -> Option<Self> {
+        let (ranges, nodes) = (self.ranges(), self.nodes());
+        self.has_first_ranges()
+            .then(|| Self::of(Layout::first(ranges), ranges.into(), nodes.into()))
     }
 }
 

@@ -343,6 +343,15 @@ impl Executor {
         self.runtime.borrow().shard().is_removed(node)
     }
 
+    /// Returns the oldest version of a client that may connect.
+    pub(crate) fn oldest_client(&self) -> ClusterVersion {
+        let of_cluster = self.versions.oldest_client();
+        if self.runtime.borrow().shard().range_map().has_first_ranges() {
+            return of_cluster;
+        }
+        of_cluster.max(ClusterVersion::RECORDED_VERSIONS)
+    }
+
     /// Returns where this node reaches the client port of a shard, or `None` if it is unknown.
     pub(crate) fn client_address(&self, at: PeerAddress) -> Option<Endpoint> {
         let runtime = self.runtime.borrow();
@@ -445,17 +454,21 @@ impl Executor {
         let clients = self.clients.borrow();
         for (connection, response) in replies {
             let Some(client) = clients.get(connection) else { continue };
-            let frame = |out: &mut _| {
-                write_frame(out, FrameKind::Response, |out| match &response.outcome {
-                    Outcome::RangeMap(topology) if client.version() == ClusterVersion::OLDEST => {
-                        let outcome = Outcome::RangeMap(self.network.without_names(topology));
-                        Response { outcome, ..*response }.encode(out);
-                    }
-                    _ => response.encode_for(client.version(), out),
-                });
+            let version = client.version();
+            let push = |response: &Response| {
+                client.push(|out| {
+                    write_frame(out, FrameKind::Response, |out| response.encode_for(version, out));
+                })
             };
-            if !client.push(frame) {
-                // The client does not read its answers.
+            let is_queued = match (&response.outcome, version) {
+                (Outcome::RangeMap(topology), ClusterVersion::OLDEST) => {
+                    let outcome = self.network.for_oldest_client(topology).map(Outcome::RangeMap);
+                    outcome.is_some_and(|outcome| push(&Response { outcome, ..*response }))
+                }
+                _ => push(response),
+            };
+            if !is_queued {
+                // The client does not read its answers, or is too old for the map.
                 client.close();
             }
         }

@@ -10,6 +10,9 @@ use serde::{Deserialize, Deserializer, Serialize, de};
 use super::{change::Change, node::NodeDescriptor, range_descriptor::RangeDescriptor};
 
 /// All ranges of a cluster, and its nodes.
+///
+/// Its serde form has only the ranges and the nodes. [`RangeMap::to_bytes`] also keeps the count of
+/// splits and merges, on which [`RangeMap::version`] and [`RangeMap::install`] depend.
 #[derive(Clone, Serialize)]
 pub struct RangeMap {
     ranges: Vec<RangeDescriptor>,
@@ -33,7 +36,7 @@ impl RangeMap {
         self.nodes.iter().find(|known| known.node == node)
     }
 
-    /// Returns all ranges, the control plane's own first.
+    /// Returns all ranges, the control plane's own first, and the others in the order of keys.
     pub fn ranges(&self) -> &[RangeDescriptor] {
         &self.ranges
     }
@@ -100,6 +103,9 @@ impl RangeMap {
     /// Encodes the map.
     #[expect(clippy::missing_panics_doc, reason = "all fields can be encoded")]
     pub fn to_bytes(&self) -> Bytes {
+        if self.has_layout() {
+            return self.internal.to_bytes();
+        }
         postcard::to_stdvec(self).expect("a range map always encodes").into()
     }
 
@@ -109,8 +115,13 @@ impl RangeMap {
     ///
     /// If the bytes are no map that a cluster can have. Not retryable.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, WireError> {
-        // These are the bytes of a map in data format 9, which every release reads.
+        // These are the bytes of a map in data format 9 or 10, which every later release reads.
         control::RangeMap::from_bytes(bytes).map(Self::of)
+    }
+
+    /// Returns true if the map has state that its frozen fields lack.
+    pub(super) fn has_layout(&self) -> bool {
+        self.internal.layout().number() > 0
     }
 
     pub(super) fn internal(self) -> control::RangeMap {

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use bytes::Bytes;
 use palisade_clock::Timestamp;
 use palisade_control as control;
-use palisade_wire::{PeerAddress, WireError, decode_cold};
+use palisade_wire::{PeerAddress, WireError};
 use serde::{Deserialize, Serialize};
 
 use super::{node::NodeAddress, range_map::RangeMap};
@@ -34,6 +34,9 @@ impl Topology {
     /// Encodes the topology.
     #[expect(clippy::missing_panics_doc, reason = "all fields can be encoded")]
     pub fn to_bytes(&self) -> Bytes {
+        if self.ranges.has_layout() {
+            return self.clone().internal().to_bytes();
+        }
         postcard::to_stdvec(self).expect("a topology always encodes").into()
     }
 
@@ -43,7 +46,7 @@ impl Topology {
     ///
     /// If the bytes are no topology. Not retryable.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, WireError> {
-        decode_cold(bytes)
+        control::Topology::from_bytes(bytes).map(Self::of)
     }
 
     pub(super) fn internal(self) -> control::Topology {

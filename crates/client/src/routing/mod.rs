@@ -28,6 +28,7 @@ mod links;
 mod pending;
 mod redirects;
 mod refreshes;
+mod retirements;
 mod retries;
 mod routes;
 mod topology;
@@ -50,6 +51,7 @@ use pending::{NewCall, Pending, PendingCommit, Requests};
 use refreshes::Refreshes;
 use retries::{RetryBudget, pause_us, reason};
 use routes::Routes;
+use topology::Fetch;
 use windows::{WindowKey, Windows};
 
 pub use watch_loop::WatchLoop;
@@ -224,6 +226,7 @@ pub struct Router {
     freed: Vec<WindowKey>,
     next_request: u64,
     refreshes: Refreshes,
+    fetch: Option<Fetch>,
     retries: u64,
     retry_budget: RetryBudget,
     fresh_session: Box<dyn FnMut() -> Option<SessionId> + Send + Sync>,
@@ -250,6 +253,7 @@ impl Router {
             freed: Vec::new(),
             next_request: 1,
             refreshes: Refreshes::default(),
+            fetch: None,
             retries: 0,
             retry_budget: RetryBudget::new(now_us),
             fresh_session,
@@ -281,6 +285,7 @@ impl Router {
             RouterInput::Disconnected(at) => self.disconnected(at),
             RouterInput::NotSent { to, request_id } => {
                 self.routes.links.not_sent(to);
+                self.fetch.take_if(|fetch| fetch.request_id == request_id);
                 self.try_elsewhere(request_id, "the shard accepts no request");
             }
             RouterInput::KeepVersions(at_ts) => {
@@ -362,6 +367,7 @@ impl Router {
             is_restore,
             retry_us: None,
             tries: 0,
+            tried_range: None,
             at: None,
             is_forwarded: false,
             sent_us: 0,
@@ -373,17 +379,15 @@ impl Router {
         self.dispatch_again(request_id);
     }
 
-    /// Sends a request again, to the replica that serves it now.
-    fn dispatch_again(&mut self, request_id: u64) {
-        let Some(pending) = self.requests.get_mut(request_id) else { return };
-        let range = pending.range(&self.routes);
-        self.dispatch(request_id, range);
-    }
-
     /// Sends a request to the replica that serves it, according to the client's view. `range` is
     /// that of its call.
     fn dispatch(&mut self, request_id: u64, range: Option<RangeId>) {
         let Some(pending) = self.requests.get_mut(request_id) else { return };
+        if mem::replace(&mut pending.tried_range, range) != range {
+            // The failures of a predecessor say nothing about this range.
+            pending.tries = 0;
+            pending.collected_at.clear();
+        }
         if let Some(commit) = &mut pending.commit {
             // What is left of the time limit: the call may have begun long ago.
             let left_us = pending.deadline_us.saturating_sub(self.now_us);
@@ -450,6 +454,7 @@ impl Router {
             self.windows.get(key).answered(is_overloaded, latency_us, self.now_us);
         }
         self.routes.links.heard(from, latency_us, self.now_us);
+        self.fetch.take_if(|fetch| fetch.request_id == request_id);
         if let Outcome::RangeMap(topology) = &outcome
             && let Ok(topology) = Topology::from_bytes(topology)
         {
@@ -476,7 +481,15 @@ impl Router {
         }
         let refused = |rejection| Err(ClientError::rejected(rejection));
         let has_no_locks = matches!(pending.call, Call::Commit { locks: None, .. });
+        let may_repeat = rejection.is_retryable() || rejection == Rejection::Collected;
         match rejection {
+            _ if may_repeat && pending.has_tried_retired(&self.routes) => {
+                self.dispatch_again(request_id);
+            }
+            Rejection::NotHere | Rejection::WrongRange => {
+                self.refresh_at(from);
+                self.try_elsewhere(request_id, reason(rejection));
+            }
             Rejection::Aborted if has_no_locks => self.try_commit_again(request_id),
             Rejection::Aborted => self.finish(request_id, Err(ClientError::Aborted)),
             Rejection::Collected => self.ask_another_replica(request_id),
@@ -514,14 +527,18 @@ impl Router {
     /// it requests the cluster's time first.
     fn name_new_expiry(&mut self, request_id: u64) {
         self.refresh_now();
+        let mut next_id = Some(request_id);
         let pending = self.requests.get_mut(request_id);
         if let Some(commit) = pending.and_then(|pending| pending.commit.as_mut()) {
-            if !commit.participants.is_empty() {
-                return self.rename_commit(request_id, None);
+            if commit.participants.is_empty() {
+                commit.expires_ts = None;
+            } else {
+                next_id = self.rename_commit(request_id, None);
             }
-            commit.expires_ts = None;
         }
-        self.dispatch_later(request_id, "the time of the cluster is not known");
+        if let Some(request_id) = next_id {
+            self.dispatch_later(request_id, "the time of the cluster is not known");
+        }
     }
 
     /// Makes a request wait for its next try.
@@ -556,6 +573,7 @@ impl Router {
     /// Retries all requests that were sent on a connection.
     fn disconnected(&mut self, at: PeerAddress) {
         self.routes.links.close(at);
+        self.fetch.take_if(|fetch| fetch.at == at);
         self.refreshes.hasten(self.now_us);
         self.renew_session();
         for request_id in self.requests.lose(at) {

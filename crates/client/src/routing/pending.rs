@@ -53,6 +53,8 @@ pub(super) struct Pending {
     pub(super) retry_us: Option<u64>,
     /// Number of tries that have failed.
     pub(super) tries: u32,
+    /// The range of the last try. `None` before the first, and for requests to one shard.
+    pub(super) tried_range: Option<RangeId>,
     /// The shard at which the request is in flight, or `None` while it waits.
     pub(super) at: Option<PeerAddress>,
     /// True if the replica that serves the request is not connected, so that another must pass the
@@ -86,6 +88,13 @@ pub(super) struct PendingCommit {
     pub(super) expires_ts: Option<Timestamp>,
 }
 
+impl PendingCommit {
+    /// Returns the ranges of all parts.
+    pub(super) fn ranges(&self) -> impl Iterator<Item = RangeId> {
+        self.participants.iter().map(|(range, _)| *range).chain([self.range])
+    }
+}
+
 impl Pending {
     /// Returns when the call started, in microseconds.
     pub(super) fn start_us(&self) -> u64 {
@@ -110,7 +119,7 @@ impl Pending {
         ClientError::Deadline { after, reason, outcome_unknown }
     }
 
-    /// Returns the request to send. `range` is that of the call.
+    /// Returns the request to send to `range`. A commit of another range asks for its outcome.
     pub(super) fn request(
         &self,
         request_id: u64,
@@ -128,12 +137,15 @@ impl Pending {
         let range = range.unwrap_or(RangeId::CONTROL);
         match &self.call {
             Call::Commit { commit, locks, protocol } => {
-                let PendingCommit { txn, range, participants, start_ts, expires_ts } =
+                let PendingCommit { txn, range: own, participants, start_ts, expires_ts } =
                     self.commit.as_ref().expect("a commit was named");
-                let (txn, range, start_ts) = (*txn, *range, *start_ts);
+                let (txn, start_ts) = (*txn, *start_ts);
+                let expires_ts = expires_ts.expect("it is set before each send");
+                if range != *own {
+                    return Operation::FindOutcome { range, txn, expires_ts };
+                }
                 let settled_below = sessions.settled_below(txn, range);
                 let commit = commit.clone();
-                let expires_ts = expires_ts.expect("it is set before each send");
                 let request = CommitRequest { txn, settled_below, expires_ts, commit };
                 let claim = locks.as_ref().map(|locks| locks.claim_in(range));
                 if participants.is_empty() {
@@ -217,6 +229,11 @@ impl Requests {
         self.pending.get_mut(&request_id).map(Box::as_mut)
     }
 
+    /// Returns all requests with their ids, in a random order.
+    pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = (u64, &mut Pending)> {
+        self.pending.iter_mut().map(|(request_id, pending)| (*request_id, pending.as_mut()))
+    }
+
     pub(super) fn remove(&mut self, request_id: u64) -> Option<Box<Pending>> {
         let pending = self.pending.remove(&request_id)?;
         self.bytes -= pending.bytes;
@@ -245,6 +262,13 @@ impl Requests {
                 self.retries.remove(&(earlier_us, request_id));
             }
             self.retries.insert((retry_us, request_id));
+        }
+    }
+
+    /// Ends the wait of a request for its next try.
+    pub(super) fn cancel_retry(&mut self, request_id: u64) {
+        if let Some(retry_us) = self.get_mut(request_id).and_then(|it| it.retry_us.take()) {
+            self.retries.remove(&(retry_us, request_id));
         }
     }
 
@@ -313,6 +337,7 @@ mod tests {
             timeout_us: 1,
             retry_us: None,
             tries: 0,
+            tried_range: None,
             at: None,
             is_forwarded: false,
             window: None,

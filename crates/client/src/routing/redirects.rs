@@ -13,7 +13,7 @@ impl Router {
         let Some(pending) = self.requests.get_mut(request_id) else { return };
         pending.leave(&mut self.windows, &mut self.freed);
         pending.collected_at.extend(pending.at);
-        let range = pending.range(&self.routes);
+        let range = pending.tried_range;
         let tried = &pending.collected_at;
         pending.at = range.and_then(|range| self.routes.member(range, tried));
         match pending.at {
@@ -33,7 +33,7 @@ impl Router {
         }
         let is_removed =
             self.routes.topology.ranges.node(hint.node).is_some_and(|it| it.is_removed);
-        if let Some(range) = pending.range(&self.routes).filter(|_| !is_removed) {
+        if let Some(range) = pending.tried_range.filter(|_| !is_removed) {
             *self.routes.serving_at(range) = hint;
         }
         // Follow the first hint at once. A second one may lead in a circle.
@@ -62,7 +62,7 @@ impl Router {
         if pending.call.read_at_sequencer() {
             return self.read_at_sequencer(request_id);
         }
-        if let Some(range) = pending.range(&self.routes) {
+        if let Some(range) = pending.tried_range.filter(|range| self.routes.is_live(*range)) {
             self.routes.pass_over(range, pending.at);
         }
         self.refresh();

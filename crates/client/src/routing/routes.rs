@@ -9,7 +9,7 @@ use std::{
 };
 
 use palisade_control::{NodeAddress, RangeDescriptor, Topology};
-use palisade_wire::{Commit, Mode, PeerAddress, RangeId, ShardId, Span};
+use palisade_wire::{Commit, LockToken, Mode, PeerAddress, RangeId, ShardId, Span};
 
 use super::links::Links;
 use crate::calls::{Call, ScanSpan};
@@ -69,6 +69,23 @@ impl Routes {
         added
     }
 
+    /// Returns true if the map has a range. The other functions take only such ranges.
+    pub(super) fn is_live(&self, range: RangeId) -> bool {
+        self.topology.ranges.get(range).is_some()
+    }
+
+    /// Returns true if the map has the ranges of all tokens.
+    pub(super) fn are_live(&self, tokens: &[LockToken]) -> bool {
+        tokens.iter().all(|token| self.is_live(token.range))
+    }
+
+    /// Drops the routes of retired ranges.
+    pub(super) fn forget_retired(&mut self) {
+        for hints in [&mut self.serving, &mut self.reading] {
+            hints.retain(|range, _| self.topology.ranges.get(*range).is_some());
+        }
+    }
+
     /// Returns a random shard that is connected.
     pub(super) fn random_open_shard(&mut self) -> Option<PeerAddress> {
         self.random.choice(self.links.shards().collect::<Vec<_>>())
@@ -126,7 +143,8 @@ impl Routes {
         &'a self,
         span: &'a Span,
     ) -> impl Iterator<Item = (RangeId, Span)> + 'a {
-        self.topology.ranges.ranges().iter().filter_map(|descriptor| {
+        let ranges = self.topology.ranges.overlapping(&span.begin, span.end.as_deref());
+        ranges.iter().filter_map(|descriptor| {
             let part = span.within(&descriptor.start, descriptor.end.as_deref())?;
             // A range may begin or end at `[0]`.
             let part = part.without_zero_bounds();
@@ -231,5 +249,5 @@ fn shards_of(node: &NodeAddress) -> impl Iterator<Item = PeerAddress> + use<> {
 }
 
 fn descriptor(topology: &Topology, range: RangeId) -> &RangeDescriptor {
-    topology.ranges.get(range).expect("ranges are never removed")
+    topology.ranges.get(range).expect("only live ranges are routed")
 }

@@ -2,6 +2,7 @@
 
 mod nodes;
 mod reads;
+mod retirements;
 mod transactions;
 
 use std::{
@@ -352,7 +353,7 @@ fn range_map_refreshes_at_most_every_200_ms() {
     let (_, request) = sent(cluster.start(get()));
     let mut refreshed = Vec::new();
     while cluster.now_us < 900_000 {
-        let effects = cluster.reject(request.request_id, Rejection::NotHere);
+        let effects = cluster.reject(request.request_id, Rejection::Draining);
         refreshed.extend(effects.iter().filter(|it| is_refresh(it)).map(|_| cluster.now_us));
         cluster.wait();
     }

@@ -1,9 +1,21 @@
 //! Requests the topology and takes it in, at the times that `refreshes` chooses.
 
 use palisade_control::{Endpoint, Topology};
-use palisade_wire::{Operation, Request};
+use palisade_wire::{Operation, PeerAddress, Request};
 
 use super::{Router, RouterEffect};
+
+/// Time after which a [`Fetch`] without an answer is replaced, in microseconds. The connection of a
+/// silent shard closes earlier.
+const FETCH_US: u64 = 5_000_000;
+
+/// The request for the map that calls wait for. At most one is in flight.
+#[derive(Debug)]
+pub(super) struct Fetch {
+    pub(super) at: PeerAddress,
+    pub(super) request_id: u64,
+    sent_us: u64,
+}
 
 impl Router {
     /// Makes the router refresh its topology also while there are no calls. From then on,
@@ -49,16 +61,29 @@ impl Router {
         }
     }
 
+    /// Requests the topology from a shard whose map differs, unless such a request is in flight.
+    pub(super) fn refresh_at(&mut self, at: PeerAddress) {
+        if self.fetch.as_ref().is_none_or(|fetch| fetch.sent_us + FETCH_US <= self.now_us) {
+            let request_id = self.next_request_id();
+            self.fetch = Some(Fetch { at, request_id, sent_us: self.now_us });
+            self.send(at, Request::new(request_id, Operation::RangeMap));
+        }
+    }
+
     /// Takes in the topology that a shard returned, however late.
     pub(super) fn learn(&mut self, later: Topology) {
         self.refreshes.answered(self.now_us);
         if let Some(now_ts) = later.now_ts {
             self.sessions.learn(now_ts, self.now_us);
         }
+        let known = self.topology().ranges.layout().number();
         for update in later.ranges.updates() {
             self.routes.topology.ranges.install(&update);
         }
         let added = self.routes.learn_nodes(later.nodes);
         self.effects.extend(added.into_iter().map(RouterEffect::Connect));
+        if self.topology().ranges.layout().number() != known {
+            self.follow_retirements();
+        }
     }
 }

@@ -11,7 +11,7 @@ use palisade_wire::{
 
 use super::{
     Router,
-    pending::{NewCall, Pending, PendingCommit},
+    pending::{NewCall, PendingCommit},
 };
 use crate::{
     ClientError,
@@ -31,7 +31,8 @@ impl Router {
     /// # Errors
     ///
     /// [`Rejection::WrongRange`] if it depends on the state of its keys and covers several ranges.
-    /// [`Rejection::CommitSize`] if it covers too many.
+    /// [`Rejection::CommitSize`] if it covers too many. [`ClientError::Aborted`] if it has locks in
+    /// a retired range.
     pub(super) fn name_commit(
         &mut self,
         commit: &mut Commit,
@@ -42,6 +43,9 @@ impl Router {
             && tokens.iter().all(|token| token.range == range)
         {
             return Ok(self.named(range, Vec::new()));
+        }
+        if !self.routes.are_live(tokens) {
+            return Err(ClientError::Aborted);
         }
         let locked: Vec<_> = tokens.iter().map(|token| token.range).collect();
         let mut ranges: BTreeSet<_> = locked.iter().copied().collect();
@@ -121,34 +125,57 @@ impl Router {
     }
 
     /// Tries a commit without locks again, because older transactions have taken those that it
-    /// needs. It keeps its age from now on, so that it wins in the end.
+    /// needs, or a range is retired. It keeps its age from now on, so that it wins in the end.
     pub(super) fn try_commit_again(&mut self, request_id: u64) {
+        let named = self.requests.get_mut(request_id).and_then(|pending| pending.commit.as_ref());
+        let has_conflict = named.is_some_and(|it| it.ranges().all(|at| self.routes.is_live(at)));
         let now_ts = self.sessions.now_ts(self.now_us);
-        self.rename_commit(request_id, Some(now_ts));
+        let Some(renamed) = self.rename_commit(request_id, Some(now_ts)) else { return };
+        if has_conflict {
+            self.dispatch_later(renamed, "older transactions hold the locks");
+        } else {
+            self.dispatch_again(renamed);
+        }
     }
 
-    /// Sends a commit without locks again, under another name: its transaction was aborted, and
-    /// will never take effect. It is another request too, so that no late answer about the first
-    /// transaction ends it. `start_ts` becomes its age in conflicts, if it has none yet.
-    pub(super) fn rename_commit(&mut self, request_id: u64, start_ts: Option<Timestamp>) {
-        let Some(mut pending) = self.requests.remove(request_id) else { return };
+    /// Gives a commit that will never take effect another name, and cuts it by the present map.
+    /// `start_ts` becomes its age in conflicts, if it has none yet.
+    ///
+    /// Returns the id of a new request, so that no late answer about the first name ends it.
+    /// Returns `None` if the call has ended with an error of [`Router::name_commit`].
+    pub(super) fn rename_commit(
+        &mut self,
+        request_id: u64,
+        start_ts: Option<Timestamp>,
+    ) -> Option<u64> {
+        let mut pending = self.requests.remove(request_id)?;
         pending.leave(&mut self.windows, &mut self.freed);
-        if let Some(commit) = pending.commit.take() {
-            self.end_commit(&commit);
-            let start_ts = commit.start_ts.or(start_ts);
-            let named = self.named(commit.range, commit.participants);
-            pending.commit = Some(PendingCommit { start_ts, ..named });
+        if let Call::Commit { commit, locks, .. } = &mut pending.call
+            && let Some(earlier) = pending.commit.take()
+        {
+            self.end_commit(&earlier);
+            for (_, part) in earlier.participants {
+                part.deleted_spans().iter().for_each(|span| commit.add_deleted_span(span.clone()));
+                commit.writes.extend(part.writes);
+            }
+            let start_ts = earlier.start_ts.or(start_ts);
+            match self.name_commit(commit, locks.as_ref()) {
+                Ok(named) => pending.commit = Some(PendingCommit { start_ts, ..named }),
+                Err(error) => {
+                    self.complete(pending.id, Err(error));
+                    return None;
+                }
+            }
         }
         (pending.may_have_run, pending.retry_us) = (false, None);
         let request_id = self.next_request_id();
         self.requests.insert(request_id, *pending);
-        self.dispatch_later(request_id, "older transactions hold the locks");
+        Some(request_id)
     }
 
     /// Records that a commit has an outcome, or that nothing waits for it.
     pub(super) fn end_commit(&mut self, commit: &PendingCommit) {
-        let others = commit.participants.iter().map(|(range, _)| *range);
-        for range in others.chain([commit.range]) {
+        for range in commit.ranges() {
             self.sessions.end(commit.txn, range);
         }
     }
@@ -171,9 +198,10 @@ impl Router {
         // A read of the transaction that is sent later would take its locks once more.
         while let Some(request_id) = self.requests.locking_for(locks.owner) {
             let pending = self.requests.get_mut(request_id);
-            ranges.extend(pending.and_then(|pending| pending.range(&self.routes)));
+            ranges.extend(pending.and_then(|pending| pending.tried_range));
             self.finish(request_id, Err(ClientError::Aborted));
         }
+        ranges.retain(|range| self.routes.is_live(*range));
         if ranges.is_empty() {
             return self.complete(call.id, Ok(palisade_wire::Outcome::RolledBack));
         }
@@ -188,14 +216,4 @@ impl Router {
 fn too_large(parts: usize, bytes: usize) -> ClientError {
     let count = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
     ClientError::rejected(Rejection::CommitSize { parts: count(parts), bytes: count(bytes) })
-}
-
-impl Pending {
-    /// Returns the range that serves the request. `None` for requests to one shard.
-    pub(super) fn range(&self, routes: &super::Routes) -> Option<RangeId> {
-        match &self.commit {
-            Some(commit) => Some(commit.range),
-            None => routes.range_for(&self.call),
-        }
-    }
 }

@@ -57,6 +57,11 @@ impl Windows {
         self.windows.entry(key).or_insert_with(|| Window::new(self.first))
     }
 
+    /// Drops the windows of other ranges, with their lists of waiting requests.
+    pub(super) fn retain(&mut self, keeps: impl Fn(RangeId) -> bool) {
+        self.windows.retain(|(_, range), _| keeps(*range));
+    }
+
     /// Removes and returns all requests that wait for the windows of a shard.
     pub(super) fn take_all(&mut self, at: PeerAddress) -> Vec<u64> {
         let of_shard = self.windows.iter_mut().filter(|((shard, _), _)| *shard == at);

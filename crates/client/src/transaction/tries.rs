@@ -181,8 +181,9 @@ impl Client {
     pub(crate) async fn commit_in_transaction(
         &self,
         commit: &Commit,
+        deadline: Instant,
     ) -> Result<Committed, ClientError> {
-        let mut tries = Tries::new(self.clone());
+        let mut tries = Tries { deadline, ..Tries::new(self.clone()) };
         loop {
             let mut transaction = tries.begin();
             let result = transaction.write_if_all_hold(commit).await;

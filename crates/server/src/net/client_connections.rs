@@ -45,7 +45,7 @@ async fn serve(
         if hello.cluster_id.is_some_and(|expected| expected != gate.cluster_id) {
             return Err(Refusal::OtherCluster { cluster_id: gate.cluster_id });
         }
-        Offer::of(&hello.nonce).accept(executor.versions.oldest_client())?;
+        Offer::of(&hello.nonce).accept(executor.oldest_client())?;
         room.map(|()| hello.key)
     };
     let (hello, accepted) =

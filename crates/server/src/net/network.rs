@@ -71,7 +71,7 @@ impl Network {
             check_free(address)
                 .map_err(|source| ListenError { address: address.into(), source })?;
         }
-        // The node never dials its own name, which `without_names` needs.
+        // The node never dials its own name, which `for_oldest_client` needs.
         network.resolver.last_ip(&config.own().host);
         Ok(network)
     }
@@ -106,10 +106,11 @@ impl Network {
         Err(failure.expect("a name has an address"))
     }
 
-    /// Replaces the names in a shard's encoded topology, for a client of version 19.
-    pub(crate) fn without_names(&self, topology: &Bytes) -> Bytes {
-        // The client refuses what does not decode.
-        let Ok(named) = Topology::from_bytes(topology) else { return topology.clone() };
+    /// Encodes a shard's topology for a client of version 19: without names, and without the layout.
+    /// Returns `None` if such a client can't follow the map.
+    pub(crate) fn for_oldest_client(&self, topology: &Bytes) -> Option<Bytes> {
+        let mut named = Topology::from_bytes(topology).ok()?;
+        named.ranges = named.ranges.without_layout()?;
         let mut decoded = named.clone();
         decoded.replace_names(|host| self.resolver.last_ip(host));
         // Such a client keeps the first address of a node, and adds a node that is listed later.
@@ -118,7 +119,7 @@ impl Network {
         if decoded != named && decoded.nodes.iter().any(is_resolved) {
             decoded.nodes.retain(is_resolved);
         }
-        decoded.to_bytes()
+        Some(decoded.to_bytes())
     }
 }
 
