@@ -155,7 +155,7 @@ mod tests {
 
     #[test]
     fn split_keys_give_each_shard_a_range_to_lead() {
-        let (nodes, only) = ((0..8).map(palisade_wire::NodeId).collect(), Some(Mode::Raft));
+        let (nodes, only) = ((0..8).map(NodeId).collect(), Some(Mode::Raft));
         let whole = Shape::new(Bootstrap { nodes, shards: 8, ranges_per_mode: 0, only });
         assert_eq!(whole.range_map().ranges().len(), 2);
         let shape =
