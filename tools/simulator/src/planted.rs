@@ -125,6 +125,13 @@ fn switches(parameters: &mut Parameters, fault: TestFault) {
     parameters.operator_interval_us = 200_000;
 }
 
+/// Plants a fault in a run whose ranges split and merge, with few other faults to cancel that.
+fn plans(parameters: &mut Parameters, fault: TestFault, faults: &[FaultKind]) {
+    plant(parameters, fault);
+    parameters.faults = [faults, &[FaultKind::Pause]].concat();
+    (parameters.splits, parameters.shards, parameters.transaction_percent) = (true, 2, 50);
+}
+
 /// Plants a fault in shards that read most rows from tables.
 fn cold_tables(parameters: &mut Parameters, fault: TestFault) {
     tables(parameters, fault);
@@ -294,6 +301,16 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     }),
     fault("switch-without-prepared", "", 3, |p| switches(p, TestFault::SwitchWithoutPrepared)),
     fault("switch-without-outcomes", "", 0, |p| switches(p, TestFault::SwitchWithoutOutcomes)),
+    fault("shadow-misses-write", "", 0, |p| plans(p, TestFault::ShadowMissesWrite, &[])),
+    fault("succeed-without-outcomes", "", 0, |p| {
+        plans(p, TestFault::SucceedWithoutOutcomes, &[FaultKind::CutClients])
+    }),
+    fault("retire-prepared", "", 0, |p| plans(p, TestFault::RetirePrepared, &[])),
+    fault("retire-decided", "", 0, |p| plans(p, TestFault::RetireDecided, &[FaultKind::Partition])),
+    fault("unsynced-shadow", "", 0, |p| {
+        plans(p, TestFault::UnsyncedShadow, &[FaultKind::PowerLoss, FaultKind::SlowDisk])
+    }),
+    fault("revive-retired", "", 0, |p| plans(p, TestFault::ReviveRetired, &[FaultKind::PowerLoss])),
     fault("name-unsynced-tables", "", 3, |p| {
         tables(p, TestFault::Storage(StorageFault::NameUnsyncedTables));
     }),

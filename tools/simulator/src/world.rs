@@ -471,7 +471,10 @@ impl World {
             self.violation.get_or_insert(Violation { invariant, detail });
         }
         for envelope in relays {
-            if usize::from(envelope.to.shard.0) < self.nodes[node].shards.len() {
+            // A full mailbox drops messages.
+            let may_drop = self.parameters.splits && self.now_us < self.parameters.fault_us;
+            let is_dropped = may_drop && self.schedule.u8(..) == 0;
+            if !is_dropped && usize::from(envelope.to.shard.0) < self.nodes[node].shards.len() {
                 self.input(envelope.to, Input::Relayed(Box::new(envelope)));
             }
         }

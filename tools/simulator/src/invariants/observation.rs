@@ -102,7 +102,8 @@ impl Log {
             Some(((_, sum), _)) => *sum,
             None => None,
         };
-        let term_of = |index| view.entry(index).map(|entry| entry.term);
+        let common = |term| if is_local(term, is_successor) { 0 } else { term };
+        let term_of = |index| view.entry(index).map(|entry| common(entry.term));
         let mut same = self.last().min(last);
         while same > self.base && self.mark(same).map(|(term, _)| term) != term_of(same) {
             same -= 1;
@@ -120,7 +121,7 @@ impl Log {
             if is_local(entry.term, is_successor) {
                 sum = Some(0);
             }
-            self.marks.push_back((entry.term, sum));
+            self.marks.push_back((common(entry.term), sum));
         }
         (same + 1, last)
     }
