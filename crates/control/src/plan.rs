@@ -57,9 +57,12 @@ pub enum PlanFailure {
     /// A node has restarted, or its replica has received a snapshot.
     #[error("a replica has restarted or lagged")]
     Interrupted,
-    /// A replica can't read or write the data.
-    #[error("a replica has damaged data or lacks disk space")]
-    Storage,
+    /// A replica can't read its data.
+    #[error("a replica has damaged data")]
+    Damaged,
+    /// The file of a shard's SSTables is full.
+    #[error("a shard lacks disk space")]
+    NoRoom,
     /// The writes that wait for a shadow take too much memory.
     #[error("writes arrive faster than the data is copied")]
     Overloaded,

@@ -14,7 +14,10 @@ use palisade_storage::{AppliedWrite, Engine, SeedPart, SeedTarget};
 use palisade_txn::{Command, OutcomePieces, OutcomeTable};
 use palisade_wire::{Commit, NewValue, RangeId, ShardId, Span, Write};
 
-use super::stream::{ItemQueue, Window};
+use super::{
+    failure::failure_of,
+    stream::{ItemQueue, Window},
+};
 use crate::{FeedItem, FeedMessage, RangeMessage, TestFault, replica::member::Member, turn::Turn};
 
 /// Interval between two reports of the same progress, in microseconds.
@@ -106,7 +109,7 @@ impl Feed {
         match self.indexes {
             _ if self.failure.is_some() => {}
             _ if is_damaged || !member.applied.doubts.were_none() => {
-                self.fail(PlanFailure::Storage, engine)
+                self.fail(PlanFailure::Damaged, engine)
             }
             None => self.indexes = engine.is_feeding().then_some((index, index)),
             Some((_, fed_index)) if fed_index == index && engine.is_feeding() => {}
@@ -298,10 +301,11 @@ impl Target {
         turn: &mut Turn<'_>,
     ) -> Result<(), PlanFailure> {
         while self.seed_items.is_none() && self.window.has_room() && turn.work.is_left() {
-            match engine.next_seed_part(number, turn.disk).map_err(|_| PlanFailure::Storage)? {
+            match engine.next_seed_part(number, turn.disk).map_err(|error| failure_of(&error))? {
                 SeedPart::Wait => break,
                 SeedPart::Part(part) => {
-                    turn.work.keys(1, part.len());
+                    // A short part may have passed over many foreign keys.
+                    turn.work.keys(1, part.len().max(engine.config().format.table_bytes / 4));
                     self.window.push(FeedItem::Seed(part));
                 }
                 SeedPart::End => {

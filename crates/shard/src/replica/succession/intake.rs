@@ -13,7 +13,7 @@ use palisade_replication::EntryKind;
 use palisade_storage::{Engine, SeedError};
 use palisade_wire::{PeerAddress, RangeId, ShardId};
 
-use super::stream::ItemQueue;
+use super::{failure::failure_of, stream::ItemQueue};
 use crate::{FeedItem, FeedMessage, PeerBody, TestFault, replica::member::Member, turn::Turn};
 
 /// Entries in the log of a shadow that are not applied, at most.
@@ -100,8 +100,10 @@ impl Intake {
         turn: &mut Turn<'_>,
     ) {
         self.is_unfinished = false;
-        if self.stage == Stage::Seeding && self.take_seeds(member, turn).is_err() {
-            self.fail(PlanFailure::Storage);
+        if self.stage == Stage::Seeding
+            && let Err(error) = self.take_seeds(member, turn)
+        {
+            self.fail(failure_of(&error));
         }
         if self.stage == Stage::Recording
             && !takes_checkpoint

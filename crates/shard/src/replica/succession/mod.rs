@@ -1,5 +1,6 @@
 //! The part of a replica in a split, a merge or a change of shard. See `docs/design/splits.md`.
 
+mod failure;
 mod feed;
 mod intake;
 mod stream;
@@ -106,7 +107,7 @@ impl PlanRole {
             Self::Predecessor(feed) => feed.check_state(repair.is_damaged(), member),
             Self::Shadow(intake) => {
                 if repair.is_damaged() || !member.applied.doubts.were_none() {
-                    intake.fail(PlanFailure::Storage);
+                    intake.fail(PlanFailure::Damaged);
                 }
                 intake.advance(checkpoints.is_taking(), member, turn);
             }
