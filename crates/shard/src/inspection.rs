@@ -41,7 +41,7 @@ pub struct StoredRange {
 ///
 /// # Errors
 ///
-/// [`ShardError`] if this build can't read a checkpoint, or if two name the same table.
+/// [`ShardError`] if this build can't read a checkpoint, or if two disagree about a slot.
 pub fn stored_ranges(recovered: Recovered) -> Result<Vec<StoredRange>, ShardError> {
     let mut disk = Disk::default();
     let groups = recovered.groups.into_iter();

@@ -50,7 +50,7 @@ impl Histories {
         let is_due = self.due_us <= now.monotonic_us;
         if is_due {
             self.due_us = now.monotonic_us + LOOK_US;
-            self.expire(replicas, protections.history_ts(now), now);
+            self.expire(replicas, protections.history_ts(now), disk, now);
         }
         // Fast writes fill the last eighth of a file before the next look.
         let lacks_slots = disk.used() > disk.max_slots() / 8 * 7;
@@ -91,16 +91,27 @@ impl Histories {
         }
     }
 
-    fn expire(&self, replicas: &mut Replicas, protected_ts: Timestamp, now: Now) {
+    fn expire(&self, replicas: &mut Replicas, protected_ts: Timestamp, disk: &Disk, now: Now) {
+        let max_tables = self.max_tables.map(|max| with_shared_tables(max, replicas, disk));
         let total_weight: u64 = replicas.iter().map(|(_, replica)| weight(replica)).sum();
         replicas.activate_if(|replica| {
-            if let Some(max_tables) = self.max_tables {
+            if let Some(max_tables) = max_tables {
                 let share = max_tables.saturating_mul(weight(replica)) / total_weight;
                 replica.engine_mut().limit_history(share as usize);
             }
             replica.request_expiry(protected_ts, now)
         });
     }
+}
+
+/// Converts a limit on slots into one on the sum of the histories' own SSTables. That sum counts an
+/// SSTable once for each range that has inherited it.
+fn with_shared_tables(max_slots: u64, replicas: &Replicas, disk: &Disk) -> u64 {
+    let engines = replicas.values().map(|replica| replica.engine());
+    let counted: u64 = engines.clone().map(|engine| engine.own_history_tables() as u64).sum();
+    let row_tables = engines.map(|engine| engine.row_tables() as u64).sum();
+    let slots = u64::from(disk.used()).saturating_sub(row_tables).max(1);
+    max_slots.max(max_slots.saturating_mul(counted) / slots)
 }
 
 fn weight(replica: &Replica) -> u64 {

@@ -1,5 +1,7 @@
 //! What operators see of a shard.
 
+use std::collections::BTreeSet;
+
 use palisade_clock::{Interval, Now, Timestamp};
 use palisade_control::{Decision, RangeMap};
 use palisade_replication::Context;
@@ -84,11 +86,11 @@ impl Shard {
         let slot_bytes = self.config.tables.table_bytes as u64;
         let runs = replicas.clone().map(|replica| replica.engine().depth()).max();
         let damaged = replicas.clone().filter(|replica| replica.is_damaged());
-        let history_tables: usize =
-            replicas.clone().map(|replica| replica.engine().history_tables()).sum();
+        let history_slots: BTreeSet<_> =
+            replicas.clone().flat_map(|replica| replica.engine().history_slots()).collect();
         let history_ts = replicas.clone().filter_map(|replica| replica.engine().history_ts()).max();
         StorageStatus {
-            history_bytes: history_tables as u64 * slot_bytes,
+            history_bytes: history_slots.len() as u64 * slot_bytes,
             history_us: history_ts.map_or(0, |ts| age_us(ts, now)).min(self.config.history_us),
             shortened_histories: self.disk.counters().shortened_histories,
             data_bytes: replicas.clone().map(|replica| replica.engine().rows_bytes()).sum(),

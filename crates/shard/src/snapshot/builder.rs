@@ -46,7 +46,7 @@ pub(crate) fn restore(
         |error| match error {
             RecordError::Invalid(error) => error.into(),
             RecordError::SlotInUse(slot) => {
-                DamagedTable { range, slot, what: "two checkpoints name it" }.into()
+                DamagedTable { range, slot, what: "two checkpoints disagree about it" }.into()
             }
         },
     )
