@@ -68,6 +68,9 @@ impl Engine {
     /// Fixes the content of the seeds, if they have waited for the record that was just taken.
     pub(super) fn begin_seeds(&mut self, flush: Option<&HistoryFlush>, disk: &mut Disk) {
         let Some((targets, last_ts)) = self.feed.flushing() else { return };
+        if self.history.has_pin() {
+            return self.feed.fail(SeedError::PinnedReader);
+        }
         let targets = targets.to_vec();
         // With the new SSTables, the successors need not write the same rows again.
         self.renew_readable_tables();

@@ -260,7 +260,8 @@ impl Engine {
     ///
     /// If a flush is in progress.
     pub fn replace(&mut self, data: StoredData, disk: &mut Disk) {
-        self.install(data);
+        let replaced = self.install(data);
+        self.replaced.0.push(replaced);
         if self.has_tables() {
             disk.count().flushed_bytes += self.rows_bytes();
         }
@@ -268,10 +269,11 @@ impl Engine {
         disk.count().shortened_histories += u64::from(lacks_history);
     }
 
-    fn install(&mut self, data: StoredData) {
+    /// Changes to other data, and returns the memtable before.
+    fn install(&mut self, data: StoredData) -> Memtable {
         assert!(self.flushes.current.is_none(), "the data of a flush is replaced");
         let StoredData { memtable, manifest, history } = data;
-        self.replaced.0.push(*mem::replace(&mut self.memtable, memtable));
+        let replaced = mem::replace(&mut self.memtable, memtable);
         self.readable = ReadableManifests::new(manifest.clone());
         self.obsolete.extend(mem::replace(&mut self.manifest, manifest).take());
         self.obsolete.extend(mem::replace(&mut self.history, history).clear());
@@ -282,6 +284,7 @@ impl Engine {
         self.feed.fail(SeedError::Replaced);
         self.discard_seeding();
         self.begin_history();
+        *replaced
     }
 
     fn discard_seeding(&mut self) {

@@ -66,7 +66,9 @@ impl Engine {
     pub fn advance_seeding(&mut self, disk: &mut Disk, work: &mut Work) -> Result<bool, SeedError> {
         let Some(seeding) = &mut self.seeding else { return Ok(true) };
         let Some(data) = seeding.advance(&mut self.readers, disk, work)? else { return Ok(false) };
-        self.install(data);
+        self.seeding = None;
+        // An empty memtable need not be dropped in steps.
+        drop(self.install(data));
         // A volatile history stays as long as a reader is below this.
         self.readers.release(self.horizon_ts());
         Ok(true)

@@ -30,6 +30,11 @@ impl History {
         history
     }
 
+    /// Returns true if a reader needs a state before the first base. That is not passed on.
+    pub(crate) fn has_pin(&self) -> bool {
+        self.pin.is_some()
+    }
+
     /// Adds the writes within `bounds` to a union, and returns the base that they follow. Returns
     /// `None` if the history does not reach back far enough.
     pub(crate) fn add_to(&self, union: &mut HistoryUnion, bounds: &Span) -> Option<Arc<Manifest>> {

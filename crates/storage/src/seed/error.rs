@@ -24,6 +24,10 @@ pub enum SeedError {
     /// The predecessor's flush has needed a damaged row.
     #[error("the flush for the seed was abandoned, because an SSTable is damaged")]
     FlushDamaged,
+    /// The predecessor has shortened its history for lack of room, but keeps the state of one
+    /// reader. A successor would lose it.
+    #[error("a history has run out of room, and an open snapshot or backup needs what is left")]
+    PinnedReader,
     /// The predecessor has installed an import.
     #[error("the data of the seed was replaced by a snapshot")]
     Replaced,
@@ -32,7 +36,17 @@ pub enum SeedError {
     NotInProgress,
     /// A part is malformed, missing or out of order, or lists an SSTable that was released.
     #[error("the seed is invalid: {0}")]
-    Invalid(#[from] WireError),
+    Invalid(&'static str),
+}
+
+impl From<WireError> for SeedError {
+    fn from(error: WireError) -> Self {
+        // Its own message blames a peer.
+        match error {
+            WireError::Invalid(what) => Self::Invalid(what),
+            _ => Self::Invalid("a part can't be decoded"),
+        }
+    }
 }
 
 impl From<Damaged> for SeedError {
@@ -50,7 +64,7 @@ impl From<NoSlot> for SeedError {
 impl From<ImportError> for SeedError {
     fn from(error: ImportError) -> Self {
         match error {
-            ImportError::Invalid(error) => Self::Invalid(error),
+            ImportError::Invalid(error) => error.into(),
             ImportError::Full => Self::Full,
         }
     }

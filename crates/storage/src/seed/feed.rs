@@ -1,6 +1,6 @@
 //! The state of a predecessor: its seeds, and the writes after them.
 
-use std::mem;
+use std::{mem, sync::Arc};
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
@@ -14,7 +14,7 @@ use super::{
 use crate::{
     disk::{Disk, TableReadId},
     memtable::{AppliedWrite, Memtable, RecentWrite},
-    sst::Damaged,
+    sst::{Damaged, SsTable},
 };
 
 /// The feed of an engine. The default is that of an engine without successors.
@@ -22,6 +22,8 @@ use crate::{
 pub(crate) struct Feed {
     stage: Stage,
     cut: Cut,
+    /// The SSTables that parts in flight may list, also after a failure.
+    shared: Vec<Arc<SsTable>>,
     /// The writes after the cut that the owner has not taken yet.
     writes: Vec<AppliedWrite>,
 }
@@ -67,6 +69,7 @@ impl Feed {
     }
 
     pub(crate) fn send(&mut self, seeds: Vec<OutgoingSeed>) {
+        self.shared = seeds.iter().flat_map(OutgoingSeed::shared).cloned().collect();
         self.stage = Stage::Sending(seeds);
     }
 
@@ -132,6 +135,7 @@ impl Feed {
     }
 
     pub(crate) fn release(&mut self) {
+        self.shared.clear();
         if matches!(self.stage, Stage::Sending(_)) {
             self.stage = Stage::Released;
         }

@@ -53,7 +53,9 @@ impl IncomingSeed {
             return Ok(true);
         };
         match part[..] {
-            _ if self.has_last_part => Err(WireError::Invalid("a part follows the last one"))?,
+            _ if self.has_last_part => {
+                return Err(SeedError::Invalid("a part follows the last one"));
+            }
             [LAST] => self.has_last_part = true,
             [WRITES] => {}
             [WRITES, ..] => self.writes.push_back(part.slice(1..)),
@@ -74,7 +76,7 @@ impl IncomingSeed {
     /// Returns the manifest with the history, and the writes that the manifest lacks.
     pub(super) fn finish(self, disk: &mut Disk) -> Result<(StoredData, SeedWrites), SeedError> {
         let head = self.head.filter(|_| self.has_last_part);
-        let head = head.ok_or(WireError::Invalid("the last part is missing"))?;
+        let head = head.ok_or(SeedError::Invalid("the last part is missing"))?;
         let (data, _) = self.import.finish(head.last_ts, disk)?;
         let (are_in_history, taken_ts) = (data.history_ts().is_some(), Timestamp::ZERO);
         Ok((data, SeedWrites { head, are_in_history, parts: self.writes, taken_ts }))

@@ -58,8 +58,7 @@ pub(crate) struct OutgoingSeed {
     copied: Export,
     items: VecDeque<SharedItem>,
     has_ended: bool,
-    /// Keeps the shared SSTables alive until the successor has them.
-    _shared: Vec<Arc<SsTable>>,
+    shared: Vec<Arc<SsTable>>,
     part_bytes: usize,
 }
 
@@ -95,9 +94,14 @@ impl OutgoingSeed {
             copied: Export::new(ticket, copied.iter()),
             items,
             has_ended: false,
-            _shared: shared,
+            shared,
             part_bytes: config.format.table_bytes / TABLE_PART,
         }
+    }
+
+    /// Returns the SSTables that must stay alive until the successor has taken all parts.
+    pub(super) fn shared(&self) -> &[Arc<SsTable>] {
+        &self.shared
     }
 
     pub(super) fn reads_memtable(&self) -> bool {

@@ -426,13 +426,13 @@ fn model_finds_planted_faults() {
 
 #[test]
 fn successors_agree_with_the_model() {
-    check_seeds(0..60, Layout::Changing);
+    check_seeds(0..45, Layout::Changing);
 }
 
 #[test]
 #[ignore = "nightly"]
 fn successors_agree_with_the_model_for_many_seeds() {
-    check_seeds(60..3_000, Layout::Changing);
+    check_seeds(45..3_000, Layout::Changing);
 }
 
 #[test]

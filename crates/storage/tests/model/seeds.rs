@@ -206,6 +206,23 @@ fn damaged_sstable_fails_a_copy_or_a_rewrite() {
 }
 
 #[test]
+fn reader_of_a_shortened_history_fails_the_feed_until_it_ends() {
+    let mut old = [large(u64::MAX)];
+    let (at_ts, targets) = (old[0].engine.last_ts(), vec![(all_keys(), old[0].drive.clone())]);
+    old[0].snapshots.push(at_ts);
+    // A low limit makes each flush a base.
+    old[0].engine.limit_history(1);
+    old = old.map(|owner| filled(owner, 1));
+    old[0].engine.shorten_history(None);
+    settle(&mut old[0]);
+    assert_eq!(prepare(&mut old, targets.clone()).err(), Some(SeedError::PinnedReader));
+    assert_eq!(old[0].scan(scan_of(all_keys(), 500), at_ts).unwrap().len() as u32, ROWS);
+    old[0].snapshots.clear();
+    settle(&mut old[0]);
+    assert_eq!(prepare(&mut old, targets).err(), None);
+}
+
+#[test]
 fn abandoned_flush_fails_the_feed() {
     let mut old = large(0);
     old.engine.begin_feed(vec![SeedTarget { bounds: all_keys(), shares_tables: true }]);
