@@ -163,7 +163,12 @@ impl HistoryUnion {
     }
 
     /// Returns the base with these rows, the segments in SSTables, and the others.
-    pub(super) fn finish(self, rows: Manifest) -> (Base, VecDeque<Segment>, WriteLog) {
+    pub(super) fn finish(mut self, rows: Manifest) -> (Base, VecDeque<Segment>, WriteLog) {
+        // A later base reads the segment that is open at its flush. That must not have a version
+        // whose replacement is in an earlier segment, but these writes are not in the log's order.
+        if self.log.open().bytes() > 0 {
+            self.log.seal(0);
+        }
         (Base::new(self.first_ts, 0, rows, None), self.written, self.log)
     }
 }

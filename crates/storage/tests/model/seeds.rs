@@ -135,6 +135,24 @@ fn shared_sstable_is_relocated_once() {
 }
 
 #[test]
+fn base_after_a_merge_revives_no_deleted_version() {
+    let mut old = split(empty(u64::MAX, Drive::with_slots(SLOTS)), 1, None);
+    // The delete fits the first merged segment. The version before it begins the second one.
+    put(&mut old[0], key(0), 15_000);
+    put(&mut old[1], key(1), 500);
+    let (ts, drive) = (old[1].next_ts(), old[1].drive.clone());
+    old[1].commit(Transaction { ts, writes: vec![(key(1), None)], deleted: None });
+    let new = &mut prepare(&mut old, vec![(all_keys(), drive)]).unwrap().succeed(old)[0];
+    // A low limit makes each flush a base.
+    new.engine.limit_history(0);
+    settle(new);
+    put(new, key(2), 1);
+    settle(new);
+    assert!(new.engine.history_ts() == Some(ts) && ts < new.engine.horizon_ts());
+    assert_eq!(new.scan(scan_of(Span::key(&key(1)), 1), ts), Some(Vec::new()));
+}
+
+#[test]
 fn recovery_shares_a_slot_only_between_equal_sstables() {
     let (one, mut other) = (large(0), empty(0, Drive::with_slots(SLOTS)));
     put(&mut other, key(0), 2_000);
