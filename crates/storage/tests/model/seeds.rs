@@ -135,6 +135,24 @@ fn shared_sstable_is_relocated_once() {
 }
 
 #[test]
+fn base_after_a_merge_revives_no_deleted_version() {
+    let mut old = split(empty(u64::MAX, Drive::with_slots(SLOTS)), 1, None);
+    // The delete fits the first merged segment. The version before it begins the second one.
+    put(&mut old[0], key(0), 15_000);
+    put(&mut old[1], key(1), 500);
+    let (ts, drive) = (old[1].next_ts(), old[1].drive.clone());
+    old[1].commit(Transaction { ts, writes: vec![(key(1), None)], deleted: None });
+    let new = &mut prepare(&mut old, vec![(all_keys(), drive)]).unwrap().succeed(old)[0];
+    // A low limit makes each flush a base.
+    new.engine.limit_history(0);
+    settle(new);
+    put(new, key(2), 1);
+    settle(new);
+    assert!(new.engine.history_ts() == Some(ts) && ts < new.engine.horizon_ts());
+    assert_eq!(new.scan(scan_of(Span::key(&key(1)), 1), ts), Some(Vec::new()));
+}
+
+#[test]
 fn recovery_shares_a_slot_only_between_equal_sstables() {
     let (one, mut other) = (large(0), empty(0, Drive::with_slots(SLOTS)));
     put(&mut other, key(0), 2_000);
@@ -203,6 +221,23 @@ fn damaged_sstable_fails_a_copy_or_a_rewrite() {
         assert!(matches!(error, Some(SeedError::Damaged(it)) if it.slot == slot), "{error:?}");
         assert_eq!(old[1].expected_damage.is_none(), is_copied, "the owner of a copy repairs it");
     }
+}
+
+#[test]
+fn reader_of_a_shortened_history_fails_the_feed_until_it_ends() {
+    let mut old = [large(u64::MAX)];
+    let (at_ts, targets) = (old[0].engine.last_ts(), vec![(all_keys(), old[0].drive.clone())]);
+    old[0].snapshots.push(at_ts);
+    // A low limit makes each flush a base.
+    old[0].engine.limit_history(1);
+    old = old.map(|owner| filled(owner, 1));
+    old[0].engine.shorten_history(None);
+    settle(&mut old[0]);
+    assert_eq!(prepare(&mut old, targets.clone()).err(), Some(SeedError::PinnedReader));
+    assert_eq!(old[0].scan(scan_of(all_keys(), 500), at_ts).unwrap().len() as u32, ROWS);
+    old[0].snapshots.clear();
+    settle(&mut old[0]);
+    assert_eq!(prepare(&mut old, targets).err(), None);
 }
 
 #[test]
