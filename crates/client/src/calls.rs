@@ -64,7 +64,7 @@ pub enum Call {
     },
     /// Returns the topology that the router knows. Sends nothing.
     Topology,
-    /// Fetches the topology that some shard knows.
+    /// Takes in the topology that some shard knows, and returns that of the router.
     FetchTopology,
     /// Transfers the leadership of a range.
     Transfer {

@@ -54,18 +54,20 @@ impl InternalClient<'_> {
 
     /// See [`Client::topology`].
     pub async fn topology(self) -> Result<Topology, ClientError> {
-        match self.0.call(Call::Topology).await? {
-            Outcome::RangeMap(bytes) => Topology::from_bytes(&bytes)
-                .map_err(|error| ClientError::Protocol(error.to_string())),
-            other => Err(unexpected(&other)),
-        }
+        self.topology_of(Call::Topology).await
     }
 
     /// See [`Client::fetch_topology`].
     pub async fn fetch_topology(self) -> Result<Topology, ClientError> {
-        self.0.call(Call::FetchTopology).await?;
-        // A shard that has just started may know less than this client.
-        self.topology().await
+        self.topology_of(Call::FetchTopology).await
+    }
+
+    async fn topology_of(self, call: Call) -> Result<Topology, ClientError> {
+        match self.0.call(call).await? {
+            Outcome::RangeMap(bytes) => Topology::from_bytes(&bytes)
+                .map_err(|error| ClientError::Protocol(error.to_string())),
+            other => Err(unexpected(&other)),
+        }
     }
 
     /// See [`Client::shard_status`].

@@ -30,6 +30,7 @@ mod recovery;
 mod repair;
 mod shape;
 mod topology;
+mod transfer;
 mod update;
 mod version;
 mod zones;
@@ -54,5 +55,6 @@ pub use recovery::{
 };
 pub use repair::{Finding, RangeReport, Repairs, ShardReport};
 pub use shape::Shape;
-pub use topology::{NodeAddress, Topology};
+pub use topology::{NodeAddress, Topology, TopologyPart};
+pub use transfer::{Fetched, MAP_PAGE_BYTES, MapFetch, MapJournal};
 pub use update::MapUpdate;

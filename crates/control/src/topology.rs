@@ -2,9 +2,9 @@
 
 use std::net::IpAddr;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use palisade_clock::Timestamp;
-use palisade_wire::{NodeId, PeerAddress, WireError, decode_cold};
+use palisade_wire::{Encode, MapReply, NodeId, PeerAddress, WireError, decode_cold, decode_exact};
 use serde::{Deserialize, Serialize};
 
 use crate::{Endpoint, Host, Layout, NodeLocation, RangeMap};
@@ -87,5 +87,36 @@ impl Topology {
         let topology: Self = decode_cold(bytes)?;
         topology.ranges.check()?;
         Ok(topology)
+    }
+}
+
+/// A [`Topology`] with a difference or a page in place of its range map.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TopologyPart {
+    /// The nodes, with their addresses for clients.
+    pub nodes: Vec<NodeAddress>,
+    /// See [`Topology::now_ts`].
+    pub now_ts: Option<Timestamp>,
+    /// The part of the range map.
+    pub reply: MapReply,
+}
+
+impl TopologyPart {
+    /// Encodes the part for a response.
+    pub fn to_bytes(&self) -> Bytes {
+        let head = postcard::to_extend(&(&self.nodes, self.now_ts), BytesMut::new());
+        let mut out = head.expect("a topology always encodes");
+        self.reply.encode(&mut out);
+        out.freeze()
+    }
+
+    /// Decodes the output of [`TopologyPart::to_bytes`].
+    ///
+    /// # Errors
+    ///
+    /// [`WireError`] if the bytes are no such part. Not retryable.
+    pub fn from_bytes(bytes: &Bytes) -> Result<Self, WireError> {
+        let ((nodes, now_ts), rest) = postcard::take_from_bytes(bytes)?;
+        Ok(Self { nodes, now_ts, reply: decode_exact(bytes.slice_ref(rest))? })
     }
 }

@@ -465,6 +465,7 @@ impl Executor {
                     let outcome = self.network.for_oldest_client(topology).map(Outcome::RangeMap);
                     outcome.is_some_and(|outcome| push(&Response { outcome, ..*response }))
                 }
+                (Outcome::MapPart(_), ClusterVersion::OLDEST) => false,
                 _ => push(response),
             };
             if !is_queued {

@@ -209,12 +209,8 @@ impl Replicas {
         let oldest_ts = protections.oldest_ts(turn.now);
         let read_ts = replica.end_turn(outbox.appends(), oldest_ts, outbox.replica_effects(), turn);
         let changes = &turn.effects.installs[known..];
-        if range == RangeId::CONTROL && replica.group.orders_writes() && !changes.is_empty() {
-            // Heartbeats would spread the changes too, but later.
-            let changes = MapUpdate::to_bytes(changes);
-            for peer in turn.peers.addresses() {
-                outbox.send(peer, PeerBody::Ranges(changes.clone()));
-            }
+        if range == RangeId::CONTROL && replica.group.orders_writes() {
+            announce(changes, turn, outbox);
         }
         if replica.is_unfinished() {
             self.unfinished.insert(range);
@@ -414,4 +410,18 @@ pub(crate) fn round_robin(
 ) -> impl Iterator<Item = RangeId> {
     let after = (Bound::Excluded(last), Bound::Unbounded);
     ranges.range(after).chain(ranges).take(ranges.len()).copied()
+}
+
+/// Sends changes of the range map to all peers. Heartbeats would spread them too, but later. A
+/// whole map is left to the peers that ask for its pages.
+fn announce(changes: &[MapUpdate], turn: &Turn<'_>, outbox: &mut Outbox) {
+    /// So many fit a frame, also with bounds of the largest size.
+    const PER_MESSAGE: usize = 64;
+
+    let runs = changes.split(|change| matches!(change, MapUpdate::Whole(_)));
+    for bytes in runs.flat_map(|run| run.chunks(PER_MESSAGE)).map(MapUpdate::to_bytes) {
+        for peer in turn.peers.addresses() {
+            outbox.send(peer, PeerBody::Ranges(bytes.clone()));
+        }
+    }
 }

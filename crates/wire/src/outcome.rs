@@ -59,6 +59,8 @@ pub enum Outcome {
     Kept,
     /// The range map, encoded by the control plane.
     RangeMap(Bytes),
+    /// The nodes and a part of the range map, encoded by the control plane. From version 20 on.
+    MapPart(Bytes),
     /// The state of the shard, as encoded by [`ShardStatus`](crate::ShardStatus::to_bytes).
     Status(Bytes),
     /// The change of the range map, or the first entry of a change of the members, is committed.
@@ -137,6 +139,10 @@ impl Encode for Response {
                 out.put_u8(4);
                 put_bytes(out, map);
             }
+            Outcome::MapPart(part) => {
+                out.put_u8(26);
+                put_bytes(out, part);
+            }
             Outcome::Status(status) => {
                 out.put_u8(5);
                 put_bytes(out, status);
@@ -186,6 +192,7 @@ impl Decode for Response {
                 as_of_ts: Timestamp::from_bits(reader.u64()?),
             },
             4 => Outcome::RangeMap(reader.bytes()?),
+            26 => Outcome::MapPart(reader.bytes()?),
             5 => Outcome::Status(reader.bytes()?),
             6 => Outcome::ControlDone,
             24 => Outcome::Survey(reader.bytes()?),
@@ -268,6 +275,7 @@ mod tests {
             Outcome::RolledBack,
             Outcome::Kept,
             Outcome::RangeMap(Bytes::from_static(b"m")),
+            Outcome::MapPart(Bytes::from_static(b"p")),
             Outcome::Status(Bytes::from_static(b"s")),
             Outcome::ControlDone,
             Outcome::Compaction(CompactionProgress {

@@ -5,9 +5,9 @@ use palisade_clock::Timestamp;
 
 use crate::{
     Commit, CommitProtocol, CommitRequest, Decode, Encode, LockClaim, MAX_COMMIT_BYTES,
-    MAX_COMMIT_PARTS, MAX_KEY_BYTES, MAX_PARTICIPANTS, Participant, PeerAddress, Protection,
-    RangeId, ReadKind, Reader, Rejection, RestoreMark, ScanRequest, TxnId, WireError, check_key,
-    codec::put_bytes,
+    MAX_COMMIT_PARTS, MAX_KEY_BYTES, MAX_PARTICIPANTS, MapQuery, Participant, PeerAddress,
+    Protection, RangeId, ReadKind, Reader, Rejection, RestoreMark, ScanRequest, TxnId, WireError,
+    check_key, codec::put_bytes,
 };
 
 /// A client's request.
@@ -109,8 +109,12 @@ pub enum Operation {
         /// The timestamp of an open snapshot of the client.
         at_ts: Timestamp,
     },
-    /// Fetches the range map that this shard knows.
+    /// Fetches the range map that this shard knows. One that does not fit a frame is answered like
+    /// [`MapQuery::Whole`].
     RangeMap,
+    /// Fetches a difference or a page of that map. Only for programs from version 20 on. It changes
+    /// no stored data, so it needs no finalization.
+    MapPart(MapQuery),
     /// Fetches the status of this shard.
     Status,
     /// Changes the range map. The control plane defines the encoding.
@@ -174,6 +178,7 @@ impl Operation {
             Self::Scan { scan, .. } => Some(scan.range),
             Self::Prepare { part, .. } => Some(part.range),
             Self::Control(_) | Self::Finalize => Some(RangeId::CONTROL),
+            Self::MapPart(_) => None,
             Self::KeepVersions { .. } | Self::RangeMap | Self::Status | Self::Versions => None,
             Self::Recover(_) | Self::Protect(_) | Self::Compact { .. } => None,
         }
@@ -323,6 +328,10 @@ impl Encode for Request {
                 out.put_u64_le(at_ts.to_bits());
             }
             Operation::RangeMap => out.put_u8(3),
+            Operation::MapPart(query) => {
+                out.put_u8(28);
+                query.encode(out);
+            }
             Operation::Status => out.put_u8(4),
             Operation::Control(change) => {
                 out.put_u8(5);
@@ -410,6 +419,7 @@ impl Decode for Request {
             },
             9 => Operation::KeepVersions { at_ts: Timestamp::from_bits(reader.u64()?) },
             3 => Operation::RangeMap,
+            28 => Operation::MapPart(MapQuery::decode(reader)?),
             4 => Operation::Status,
             5 => Operation::Control(reader.bytes()?),
             6 => Operation::Transfer {
@@ -554,6 +564,7 @@ mod tests {
             }),
             prepare,
             Operation::RangeMap,
+            Operation::MapPart(MapQuery::Since(7)),
             Operation::Status,
             Operation::Compact { ticket: 7 },
             control,

@@ -203,7 +203,9 @@ impl Router {
             random,
             fresh_session,
         };
-        Self { internal: routing::Router::new(config), topology: OnceLock::new() }
+        let mut internal = routing::Router::new(config);
+        internal.ask_for_whole_maps();
+        Self { internal, topology: OnceLock::new() }
     }
 
     /// Processes an input at the monotonic time `now_us`, and appends its effects.

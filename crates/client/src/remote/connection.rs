@@ -72,9 +72,13 @@ impl Connection {
     /// Adds a request to the buffer. Returns false if the connection is not open, or if the node
     /// does not know the request.
     pub(crate) fn push(&self, request: &Request) -> bool {
-        if self.is_node_old.get() && matches!(request.operation, Operation::Protect(_)) {
-            return false;
-        }
+        let request = match (&request.operation, self.is_node_old.get()) {
+            (Operation::Protect(_), true) => return false,
+            (Operation::MapPart(_), true) => {
+                &Request { operation: Operation::RangeMap, ..*request }
+            }
+            _ => request,
+        };
         if self.is_open.get() {
             let mut buffer = self.buffer.borrow_mut();
             write_frame(&mut buffer, FrameKind::Request, |out| request.encode(out));
@@ -224,9 +228,22 @@ async fn read_answers(
 #[cfg(test)]
 mod tests {
     use palisade_clock::Timestamp;
-    use palisade_wire::Protection;
+    use palisade_wire::{MapQuery, Protection};
 
     use super::*;
+
+    #[test]
+    fn old_node_is_asked_for_its_whole_map() {
+        let sent = |is_old: bool, operation| {
+            let (is_open, is_node_old) = (true.into(), is_old.into());
+            let connection = Connection { is_open, is_node_old, ..Default::default() };
+            assert!(connection.push(&Request::new(1, operation)));
+            connection.buffer.take()
+        };
+        let part = || Operation::MapPart(MapQuery::Since(1));
+        assert_eq!(sent(true, part()), sent(true, Operation::RangeMap));
+        assert_ne!(sent(false, part()), sent(false, Operation::RangeMap));
+    }
 
     #[test]
     fn old_node_receives_only_the_renewals_that_it_knows() {

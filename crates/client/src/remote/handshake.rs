@@ -3,7 +3,6 @@
 use std::{io, net::SocketAddr, time::Duration};
 
 use bytes::BytesMut;
-use palisade_control::Topology;
 use palisade_wire::{
     AccessKey, ClientHello, ClusterVersion, Encode, Frame, FrameDecoder, FrameKind, Initiator,
     NONCE_BYTES, Offer, Operation, Outcome, PeerAddress, Refusal, Request, Response, Welcome,
@@ -54,6 +53,11 @@ impl Opened {
         Offer::of(&self.welcome.nonce).version
     }
 
+    /// Returns the id of the shard's cluster.
+    pub(crate) fn cluster_id(&self) -> u64 {
+        self.welcome.cluster_id
+    }
+
     /// Returns the connection, if it leads to the shard `at`.
     pub(crate) fn check_shard(self, at: PeerAddress) -> Result<Self, ConnectError> {
         if self.welcome.at == at { Ok(self) } else { Err(Refusal::OtherAddress.into()) }
@@ -77,16 +81,8 @@ impl Opened {
         Self { is_tunnel: true, ..greet(self.stream, access).await? }.check_shard(at)
     }
 
-    /// Requests the topology of the shard's cluster. Fails also if its node is shutting down.
-    pub(crate) async fn fetch_topology(self) -> Result<Topology, ConnectError> {
-        match self.ask(Operation::RangeMap).await? {
-            Outcome::RangeMap(bytes) => Ok(Topology::from_bytes(&bytes)?),
-            _ => Err(ConnectError::NoAnswer),
-        }
-    }
-
     /// Sends one request, and returns its outcome.
-    pub(crate) async fn ask(mut self, operation: Operation) -> Result<Outcome, ConnectError> {
+    pub(crate) async fn ask(&mut self, operation: Operation) -> Result<Outcome, ConnectError> {
         let request = Request::new(0, operation);
         let mut out = BytesMut::new();
         write_frame(&mut out, FrameKind::Request, |out| request.encode(out));

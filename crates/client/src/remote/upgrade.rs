@@ -68,7 +68,7 @@ async fn ask(
     let topology = client.internal().topology().await?;
     let endpoint = topology.client_address(at).ok_or(ClientError::NodeDown)?;
     let asking = async {
-        let opened = remote.dialer.open(at, &endpoint).await.map_err(|it| it.for_caller())?;
+        let mut opened = remote.dialer.open(at, &endpoint).await.map_err(|it| it.for_caller())?;
         if opened.node_version() < ClusterVersion::RECORDED_VERSIONS {
             return Ok(None);
         }

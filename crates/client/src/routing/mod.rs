@@ -227,6 +227,7 @@ pub struct Router {
     next_request: u64,
     refreshes: Refreshes,
     fetch: Option<Fetch>,
+    asks_for_differences: bool,
     retries: u64,
     retry_budget: RetryBudget,
     fresh_session: Box<dyn FnMut() -> Option<SessionId> + Send + Sync>,
@@ -254,6 +255,7 @@ impl Router {
             next_request: 1,
             refreshes: Refreshes::default(),
             fetch: None,
+            asks_for_differences: true,
             retries: 0,
             retry_budget: RetryBudget::new(now_us),
             fresh_session,
@@ -285,7 +287,7 @@ impl Router {
             RouterInput::Disconnected(at) => self.disconnected(at),
             RouterInput::NotSent { to, request_id } => {
                 self.routes.links.not_sent(to);
-                self.fetch.take_if(|fetch| fetch.request_id == request_id);
+                self.abandon_fetch(|fetch| fetch.request_id == request_id);
                 self.try_elsewhere(request_id, "the shard accepts no request");
             }
             RouterInput::KeepVersions(at_ts) => {
@@ -419,6 +421,9 @@ impl Router {
         }
         let sends_parts = pending.tries == 0 && pending.call.is_exclusive();
         let mut request = pending.request(request_id, range, &self.sessions, self.now_us);
+        if matches!(request.operation, Operation::RangeMap) {
+            request.operation = self.map_request();
+        }
         let parts = if sends_parts { self.split_off_parts(at, &mut request) } else { Vec::new() };
         self.send(at, request);
         for (at, part) in parts {
@@ -454,14 +459,13 @@ impl Router {
             self.windows.get(key).answered(is_overloaded, latency_us, self.now_us);
         }
         self.routes.links.heard(from, latency_us, self.now_us);
-        self.fetch.take_if(|fetch| fetch.request_id == request_id);
-        if let Outcome::RangeMap(topology) = &outcome
-            && let Ok(topology) = Topology::from_bytes(topology)
-        {
-            self.learn(topology);
-        }
         match outcome {
-            Outcome::Rejected(rejection) => self.rejected(from, request_id, rejection),
+            Outcome::RangeMap(topology) => self.receive_topology(request_id, &topology),
+            Outcome::MapPart(part) => self.receive_map_part(from, request_id, &part),
+            Outcome::Rejected(rejection) => {
+                self.abandon_fetch(|fetch| fetch.request_id == request_id);
+                self.rejected(from, request_id, rejection);
+            }
             outcome => {
                 self.retry_budget.served();
                 self.finish(request_id, Ok(outcome));
@@ -573,7 +577,7 @@ impl Router {
     /// Retries all requests that were sent on a connection.
     fn disconnected(&mut self, at: PeerAddress) {
         self.routes.links.close(at);
-        self.fetch.take_if(|fetch| fetch.at == at);
+        self.abandon_fetch(|fetch| fetch.at == at);
         self.refreshes.hasten(self.now_us);
         self.renew_session();
         for request_id in self.requests.lose(at) {

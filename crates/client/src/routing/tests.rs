@@ -1,5 +1,6 @@
 //! Tests of the routing core, with a cluster of three nodes that answers as each test decides.
 
+mod maps;
 mod nodes;
 mod reads;
 mod retirements;
@@ -171,7 +172,7 @@ fn deadline(reason: &'static str, outcome_unknown: bool) -> Result<Outcome, Clie
 
 fn is_refresh(effect: &RouterEffect) -> bool {
     let RouterEffect::Send { request, .. } = effect else { return false };
-    request.operation == Operation::RangeMap
+    matches!(request.operation, Operation::MapPart(_))
 }
 
 /// Returns the only request among the effects, apart from one for the range map.

@@ -1,20 +1,32 @@
 //! Requests the topology and takes it in, at the times that `refreshes` chooses.
 
-use palisade_control::{Endpoint, Topology};
-use palisade_wire::{Operation, PeerAddress, Request};
+use bytes::Bytes;
+use palisade_clock::Timestamp;
+use palisade_control::{Endpoint, MapFetch, MapUpdate, NodeAddress, Topology, TopologyPart};
+use palisade_wire::{MapQuery, Operation, Outcome, PeerAddress, Request, WireError};
 
 use super::{Router, RouterEffect};
+use crate::ClientError;
 
 /// Time after which a [`Fetch`] without an answer is replaced, in microseconds. The connection of a
 /// silent shard closes earlier.
 const FETCH_US: u64 = 5_000_000;
 
-/// The request for the map that calls wait for. At most one is in flight.
+/// A fetch of the map that a rejection has caused, or that takes several requests. At most one is
+/// in flight.
 #[derive(Debug)]
 pub(super) struct Fetch {
     pub(super) at: PeerAddress,
     pub(super) request_id: u64,
     sent_us: u64,
+    progress: Progress,
+}
+
+#[derive(Debug, Default)]
+struct Progress {
+    map: MapFetch,
+    /// The requests of the calls that end with the fetch.
+    waiting: Vec<u64>,
 }
 
 impl Router {
@@ -22,6 +34,12 @@ impl Router {
     /// [`Router::next_due_us`] always returns a time.
     pub fn refresh_while_idle(&mut self) {
         self.refreshes.enable_while_idle(self.now_us);
+    }
+
+    /// Makes the router ask for whole maps, for a driver that does not know the versions of nodes.
+    /// Other drivers replace [`Operation::MapPart`] by [`Operation::RangeMap`] for version 19.
+    pub(crate) fn ask_for_whole_maps(&mut self) {
+        self.asks_for_differences = false;
     }
 
     /// Returns the addresses that the driver should ask for the topology: none while most nodes are
@@ -57,32 +75,109 @@ impl Router {
         self.refreshes.asked(self.now_us);
         if let Some(at) = self.routes.random_open_shard() {
             let request_id = self.next_request_id();
-            self.send(at, Request::new(request_id, Operation::RangeMap));
+            self.send(at, Request::new(request_id, self.map_request()));
         }
     }
 
-    /// Requests the topology from a shard whose map differs, unless such a request is in flight.
+    /// Requests the topology from a shard whose map differs, unless a fetch is in flight.
     pub(super) fn refresh_at(&mut self, at: PeerAddress) {
-        if self.fetch.as_ref().is_none_or(|fetch| fetch.sent_us + FETCH_US <= self.now_us) {
-            let request_id = self.next_request_id();
-            self.fetch = Some(Fetch { at, request_id, sent_us: self.now_us });
-            self.send(at, Request::new(request_id, Operation::RangeMap));
+        self.fetch_from(at, self.map_request(), Progress::default());
+    }
+
+    /// Returns the first request of a refresh.
+    pub(super) fn map_request(&self) -> Operation {
+        if self.asks_for_differences {
+            Operation::MapPart(MapQuery::Since(self.topology().ranges.version()))
+        } else {
+            Operation::RangeMap
+        }
+    }
+
+    /// Sends the next request of a fetch, or leaves its calls to the fetch that is in flight.
+    fn fetch_from(&mut self, at: PeerAddress, operation: Operation, progress: Progress) {
+        let now_us = self.now_us;
+        self.abandon_fetch(|fetch| fetch.sent_us + FETCH_US <= now_us);
+        if let Some(other) = &mut self.fetch {
+            return other.progress.waiting.extend(progress.waiting);
+        }
+        let request_id = self.next_request_id();
+        self.fetch = Some(Fetch { at, request_id, sent_us: now_us, progress });
+        self.send(at, Request::new(request_id, operation));
+    }
+
+    /// Ends the fetch if it has failed, and retries its calls.
+    pub(super) fn abandon_fetch(&mut self, has_failed: impl FnOnce(&mut Fetch) -> bool) {
+        let Some(fetch) = self.fetch.take_if(has_failed) else { return };
+        for request_id in fetch.progress.waiting {
+            self.dispatch_later(request_id, "the transfer of the range map was interrupted");
+        }
+    }
+
+    /// Takes in an answer with a whole topology.
+    pub(super) fn receive_topology(&mut self, request_id: u64, topology: &Bytes) {
+        let progress = self.take_progress(request_id);
+        let learned = Topology::from_bytes(topology).map(|topology| self.learn(topology));
+        self.end_fetch(progress, &learned);
+    }
+
+    /// Takes in an answer with a difference or a page, and asks its shard for the rest.
+    pub(super) fn receive_map_part(&mut self, from: PeerAddress, request_id: u64, part: &Bytes) {
+        let mut progress = self.take_progress(request_id);
+        let learned = TopologyPart::from_bytes(part).and_then(|part| {
+            let updates = progress.map.receive(&part.reply)?.into_updates();
+            self.install(&updates, part.nodes, part.now_ts);
+            Ok(())
+        });
+        match (progress.map.next_query(self.topology().ranges.version()), &learned) {
+            (Some(query), Ok(())) => self.fetch_from(from, Operation::MapPart(query), progress),
+            _ => self.end_fetch(progress, &learned),
+        }
+    }
+
+    /// Returns the fetch that an answer continues or begins.
+    fn take_progress(&mut self, request_id: u64) -> Progress {
+        let fetch = self.fetch.take_if(|fetch| fetch.request_id == request_id);
+        let mut progress = fetch.map(|fetch| fetch.progress).unwrap_or_default();
+        if let Some(pending) = self.requests.get_mut(request_id) {
+            pending.leave(&mut self.windows, &mut self.freed);
+            pending.at = None;
+            progress.waiting.push(request_id);
+        }
+        progress
+    }
+
+    fn end_fetch(&mut self, progress: Progress, learned: &Result<(), WireError>) {
+        for request_id in progress.waiting {
+            let result = match learned {
+                Ok(()) => Ok(Outcome::RangeMap(self.topology().to_bytes())),
+                Err(error) => Err(ClientError::Protocol(error.to_string())),
+            };
+            self.finish(request_id, result);
         }
     }
 
     /// Takes in the topology that a shard returned, however late.
     pub(super) fn learn(&mut self, later: Topology) {
+        self.install(&later.ranges.updates(), later.nodes, later.now_ts);
+    }
+
+    fn install(
+        &mut self,
+        updates: &[MapUpdate],
+        nodes: Vec<NodeAddress>,
+        now_ts: Option<Timestamp>,
+    ) {
         self.refreshes.answered(self.now_us);
-        if let Some(now_ts) = later.now_ts {
+        if let Some(now_ts) = now_ts {
             self.sessions.learn(now_ts, self.now_us);
         }
-        let known = self.topology().ranges.layout().number();
-        for update in later.ranges.updates() {
-            self.routes.topology.ranges.install(&update);
-        }
-        let added = self.routes.learn_nodes(later.nodes);
+        let map = &mut self.routes.topology.ranges;
+        let known = map.layout().number();
+        updates.iter().for_each(|update| map.install(update));
+        let may_have_retired = map.layout().number() != known;
+        let added = self.routes.learn_nodes(nodes);
         self.effects.extend(added.into_iter().map(RouterEffect::Connect));
-        if self.topology().ranges.layout().number() != known {
+        if may_have_retired {
             self.follow_retirements();
         }
     }

@@ -1,8 +1,7 @@
 //! Sends and receives the heartbeats of a shard, which decide whose other messages count.
 
 use palisade_clock::Now;
-use palisade_control::MapUpdate;
-use palisade_replication::{InvalidMessage, Revocation};
+use palisade_replication::Revocation;
 use palisade_wire::{Mode, NodeId, NodeVersions, PeerAddress, RangeId};
 
 use super::Cluster;
@@ -11,7 +10,6 @@ use crate::{
     protocol::messages::{Hello, PeerBody},
     replicas::Replicas,
     throttle::Throttle,
-    turn::Turn,
 };
 
 /// A shard whose writes have waited for this long reports its own node as lost, in microseconds.
@@ -83,12 +81,12 @@ impl Cluster {
                 None
             }
             PeerBody::Hello(hello) => {
-                self.update_range_map_of(from, hello, outbox);
+                self.compare_maps((from, versions), hello.ranges_version, outbox, now);
                 let is_valid = self.meet(from, hello, versions, now);
                 is_valid.then(|| self.peers.observe(from, session)).flatten()
             }
             // The session of a sender that is not linked may be that of a copy.
-            PeerBody::Ranges(_) => self.peers.knows(from).then_some(false),
+            _ if !body.needs_link() => self.peers.knows(from).then_some(false),
             _ if self.admission.is_linked(from) => self.peers.observe(from, session),
             _ => None,
         }
@@ -106,27 +104,6 @@ impl Cluster {
         let revocations = self.peers.receive(from, &hello.heartbeat, now.monotonic_us);
         self.spreading.receive(from, hello);
         if self.is_admitted() { revocations } else { Vec::new() }
-    }
-
-    /// Takes in changes of the range map that a peer has sent.
-    pub(crate) fn receive_ranges(
-        &self,
-        from: PeerAddress,
-        updates: &[u8],
-        versions: NodeVersions,
-        turn: &mut Turn<'_>,
-    ) {
-        if self.joins_too_early(versions) {
-            // The sender repeats them after each heartbeat.
-            return;
-        }
-        let Ok(mut updates) = MapUpdate::from_bytes(updates) else {
-            let reason = "invalid changes of the range map";
-            return turn.invalid(RangeId::CONTROL, InvalidMessage { from: Some(from), reason });
-        };
-        updates.retain(|update| self.ranges.lacks(update));
-        // For every shard of this node, including this one.
-        turn.effects.installs.append(&mut updates);
     }
 
     /// Returns the nodes whose shard of this number is unavailable. Includes this node if its disk
@@ -162,14 +139,6 @@ impl Cluster {
     /// Returns true if a node is this one, or was admitted as of its last heartbeat.
     pub(super) fn takes_part(&self, node: NodeId) -> bool {
         node == self.me.node || self.spreading.is_admitted(PeerAddress { node, ..self.me })
-    }
-
-    /// Sends the range map to a peer whose heartbeat shows an older one.
-    fn update_range_map_of(&self, peer: PeerAddress, hello: &Hello, outbox: &mut Outbox) {
-        if hello.ranges_version < self.ranges_version && self.peers.knows(peer) {
-            let updates = MapUpdate::to_bytes(&self.ranges.updates());
-            outbox.send(peer, PeerBody::Ranges(updates));
-        }
     }
 
     /// Compares logs with the sender of a heartbeat. Returns true if the heartbeat counts.

@@ -8,6 +8,7 @@ mod heartbeats;
 mod leaderships;
 pub(crate) mod lineage;
 mod lost_majority;
+mod map_exchange;
 mod placement;
 pub(crate) mod refusal;
 mod upgrade;
@@ -16,7 +17,7 @@ use std::mem;
 
 use palisade_base::Planted;
 use palisade_clock::{Hlc, Now};
-use palisade_control::RangeMap;
+use palisade_control::{MapJournal, RangeMap};
 use palisade_replication::Peers;
 use palisade_wire::{PeerAddress, RangeId, ShardId};
 
@@ -35,6 +36,7 @@ use crate::{
 use admission::{Admission, ShardRecord};
 use courier::Courier;
 use leaderships::Spreading;
+use map_exchange::CatchUp;
 use upgrade::Upgrade;
 
 /// How often a message is passed on to another leader.
@@ -52,6 +54,8 @@ pub(crate) struct Cluster {
     ranges: RangeMap,
     /// The cached [`RangeMap::version`] of `ranges`, which every heartbeat carries.
     ranges_version: u64,
+    journal: MapJournal,
+    catch_up: CatchUp,
     admission: Admission,
     /// True from the first tick after the admission on.
     was_admitted: bool,
@@ -113,6 +117,8 @@ impl Cluster {
             me: config.at,
             ranges_version: ranges.version(),
             ranges,
+            journal: MapJournal::default(),
+            catch_up: CatchUp::new(config.round_trip_us),
             upgrade: Upgrade::new(admission.version()),
             admission,
             was_admitted: false,

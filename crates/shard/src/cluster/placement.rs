@@ -58,7 +58,7 @@ impl Cluster {
 
     /// Installs a change of the range map. That of a node changes the node list of `config` too.
     pub(crate) fn install(&mut self, update: &MapUpdate, config: &mut ShardConfig) {
-        self.ranges.install(update);
+        self.journal.install(&mut self.ranges, update);
         self.ranges_version = self.ranges.version();
         if matches!(update, MapUpdate::Node(_)) {
             self.apply_node_changes(config);

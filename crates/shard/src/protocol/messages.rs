@@ -5,7 +5,8 @@ use palisade_clock::Timestamp;
 use palisade_replication::{Entry, EntryKind, Heartbeat, SnapshotPart, chain, raft};
 use palisade_txn::Command;
 use palisade_wire::{
-    ClusterVersion, Decode, Encode, NodeVersions, RangeId, Reader, Request, Response, WireError,
+    ClusterVersion, Decode, Encode, MapQuery, MapReply, NodeVersions, RangeId, Reader, Request,
+    Response, WireError,
 };
 
 use crate::{cluster::lineage::Marks, protocol::range_messages::RangeEnvelope};
@@ -66,6 +67,10 @@ pub enum PeerBody {
     },
     /// Changed range descriptors, encoded, for a receiver whose range map is older.
     Ranges(Bytes),
+    /// Asks for a part of the receiver's range map. From version 20 on.
+    MapQuery(MapQuery),
+    /// The reply to a [`PeerBody::MapQuery`].
+    MapReply(MapReply),
     /// A request of a client that the sender passes on.
     Request {
         /// The session of the receiver, as the sender knows it.
@@ -92,13 +97,13 @@ impl PeerMessage {
 impl PeerBody {
     /// Returns true if the message states the versions of its sender.
     pub(crate) fn needs_versions(&self) -> bool {
-        matches!(self, Self::Hello(_) | Self::Ranges(_))
+        matches!(self, Self::Hello(_) | Self::Ranges(_) | Self::MapReply(_))
     }
 
     /// Returns true if the message passes only between shards that have checked each other's logs.
     /// A refused shard still receives the range map, by which its clients find the other nodes.
     pub(crate) fn needs_link(&self) -> bool {
-        !matches!(self, Self::Hello(_) | Self::Ranges(_))
+        !matches!(self, Self::Hello(_) | Self::Ranges(_) | Self::MapQuery(_) | Self::MapReply(_))
     }
 
     /// Returns the range that the content is about, or `None` if it is about the whole shard.
@@ -111,6 +116,8 @@ impl PeerBody {
             | Self::StateSum { range, .. } => Some(*range),
             Self::Hello(_)
             | Self::Ranges(_)
+            | Self::MapQuery(_)
+            | Self::MapReply(_)
             | Self::Request { .. }
             | Self::Response(_)
             | Self::Envelope(_) => None,
@@ -174,6 +181,8 @@ impl PeerBody {
             Self::Envelope(envelope) => envelope.log_bytes(),
             Self::Hello(_)
             | Self::Ranges(_)
+            | Self::MapQuery(_)
+            | Self::MapReply(_)
             | Self::Snapshot { .. }
             | Self::SafeTime { .. }
             | Self::StateSum { .. }
@@ -190,6 +199,8 @@ impl PeerBody {
             // The shard decides about the room when it serves a request.
             Self::Hello(_)
             | Self::Ranges(_)
+            | Self::MapQuery(_)
+            | Self::MapReply(_)
             | Self::SafeTime { .. }
             | Self::StateSum { .. }
             | Self::Request { .. }
@@ -326,6 +337,14 @@ impl Encode for PeerMessage {
                 out.put_u8(5);
                 descriptors.encode(out);
             }
+            PeerBody::MapQuery(query) => {
+                out.put_u8(14);
+                query.encode(out);
+            }
+            PeerBody::MapReply(reply) => {
+                out.put_u8(15);
+                reply.encode(out);
+            }
             PeerBody::Request { to_session, request } => {
                 out.put_u8(7);
                 out.put_u64_le(*to_session);
@@ -396,6 +415,8 @@ impl Decode for PeerMessage {
                 message: SnapshotMessage::decode(reader)?,
             },
             5 => PeerBody::Ranges(reader.bytes()?),
+            14 => PeerBody::MapQuery(MapQuery::decode(reader)?),
+            15 => PeerBody::MapReply(MapReply::decode(reader)?),
             6 => PeerBody::SafeTime {
                 range: RangeId(reader.u32()?),
                 message: match reader.u8()? {

@@ -76,6 +76,7 @@ pub(crate) fn dispatch(
         Operation::Control(_)
         | Operation::Finalize
         | Operation::RangeMap
+        | Operation::MapPart(_)
         | Operation::Status
         | Operation::Versions
         | Operation::Recover(_)

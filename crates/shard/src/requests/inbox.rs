@@ -198,6 +198,7 @@ fn is_inquiry(operation: &Operation) -> bool {
     matches!(
         operation,
         Operation::RangeMap
+            | Operation::MapPart(_)
             | Operation::Status
             | Operation::KeepVersions { .. }
             | Operation::Protect(_)

@@ -1,7 +1,7 @@
 //! Takes the inputs of a turn, as far as its work allows.
 
 use palisade_clock::Now;
-use palisade_wire::{Outcome, Rejection, Response};
+use palisade_wire::{Operation, Outcome, Rejection, Response};
 
 use super::Shard;
 use crate::{
@@ -48,8 +48,10 @@ impl Shard {
             && let Some((connection, request)) = inbox.next_inquiry()
         {
             inquiries += 1;
-            // A status lists all replicas, and a range map all ranges.
-            self.work.keys(self.replicas.len(), 0);
+            if !matches!(request.operation, Operation::MapPart(_)) {
+                // A status lists all replicas, and a range map all ranges.
+                self.work.keys(self.replicas.len(), 0);
+            }
             self.step(Input::Request { connection, request }, now);
         }
         // While reads are owed, further requests wait in the inbox, where their age is limited.

@@ -9,6 +9,7 @@ mod inputs;
 mod receive;
 mod report;
 mod requests;
+mod topology;
 
 use std::mem;
 

@@ -1,6 +1,7 @@
 //! Passes messages of peers to the owners and the replicas that they are for.
 
 use palisade_clock::{Interval, Now};
+use palisade_control::MapUpdate;
 use palisade_wire::{NodeVersions, PeerAddress, RangeId};
 
 use super::{Parts, Shard};
@@ -40,7 +41,16 @@ impl Shard {
             }
             PeerBody::Ranges(updates) => {
                 let (mut turn, Parts { cluster, .. }) = self.lend(now);
-                cluster.receive_ranges(from, &updates, versions, &mut turn);
+                cluster.receive_ranges(from, MapUpdate::from_bytes(&updates), versions, &mut turn);
+            }
+            PeerBody::MapQuery(query) => {
+                let reply = self.answer_map_query(query);
+                self.outbox.send(from, PeerBody::MapReply(reply));
+            }
+            PeerBody::MapReply(reply) => {
+                let updates = self.cluster.receive_map_reply(from, &reply, &mut self.outbox, now);
+                let (mut turn, Parts { cluster, .. }) = self.lend(now);
+                cluster.receive_ranges(from, updates, versions, &mut turn);
             }
             PeerBody::Request { to_session, request } => {
                 self.receive_request(sender, to_session, request, now);

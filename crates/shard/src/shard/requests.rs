@@ -1,7 +1,7 @@
 //! The order in which a request passes the owners of a shard.
 
 use palisade_clock::Now;
-use palisade_control::{Decision, Reason, RecoveryRequest, Topology};
+use palisade_control::{Decision, Reason, RecoveryRequest};
 use palisade_wire::{Generation, Operation, Outcome, PeerAddress, RangeId, Rejection, Request};
 
 use super::{Parts, Shard};
@@ -137,15 +137,8 @@ impl Shard {
         }
         operation.check()?;
         match operation {
-            Operation::RangeMap => {
-                let topology = Topology {
-                    cluster_id: self.config.cluster_id,
-                    nodes: self.config.nodes.clone(),
-                    ranges: self.cluster.ranges().clone(),
-                    now_ts: self.clock.now_ts(now),
-                };
-                return Ok(Served::Done(Outcome::RangeMap(topology.to_bytes())));
-            }
+            Operation::RangeMap => return Ok(Served::Done(self.topology(now))),
+            Operation::MapPart(query) => return Ok(Served::Done(self.topology_part(query, now))),
             Operation::Recover(request) => return self.recover(&request, now),
             Operation::KeepVersions { at_ts } => return self.requests.keep_versions(at_ts, now),
             Operation::Protect(readers) => return Ok(self.requests.keep_versions_of(readers, now)),

@@ -1,5 +1,7 @@
 //! Rebuilds the state of a range from the items of a checkpoint or a snapshot.
 
+use std::mem;
+
 use bytes::Bytes;
 use palisade_clock::Timestamp;
 use palisade_control::RangeMap;
@@ -20,6 +22,8 @@ const OTHER_KIND: WireError = WireError::Invalid("a snapshot of another kind of 
 pub(super) struct StateBuilder {
     range: RangeId,
     data: Box<DataState>,
+    /// The pages of the range map before its last one.
+    map_pages: Vec<u8>,
     map: Option<RangeMap>,
     version: ClusterVersion,
     digest: u32,
@@ -76,6 +80,7 @@ impl StateBuilder {
         Self {
             range,
             data: Box::default(),
+            map_pages: Vec::new(),
             map: None,
             version: ClusterVersion::OLDEST,
             digest: 0,
@@ -106,7 +111,11 @@ impl StateBuilder {
             (StateItem::Prepared(piece), false) => self.data.distributed.prepared.restore(piece)?,
             (StateItem::Decided(piece), false) => self.data.distributed.restore_decided(piece)?,
             (StateItem::Restore(mark), false) => self.data.restore = mark,
-            (StateItem::RangeMap(map), true) => self.map = Some(RangeMap::from_bytes(&map)?),
+            (StateItem::MapPage(page), true) => self.map_pages.extend_from_slice(&page),
+            (StateItem::RangeMap(last), true) => {
+                self.map_pages.extend_from_slice(&last);
+                self.map = Some(RangeMap::from_bytes(&mem::take(&mut self.map_pages))?);
+            }
             (StateItem::ClusterVersion(version), true) => self.version = version,
             _ => return Err(OTHER_KIND),
         }
@@ -131,9 +140,10 @@ impl StateBuilder {
 #[cfg(test)]
 mod tests {
     use palisade_base::{Planted, Work};
+    use palisade_control::Change;
     use palisade_storage::item;
     use palisade_txn::CommitCommand;
-    use palisade_wire::{Commit, CommitRequest, SessionId, TxnId};
+    use palisade_wire::{Commit, CommitRequest, MAX_ENTRY_BYTES, MAX_KEY_BYTES, SessionId, TxnId};
 
     use super::*;
     use crate::{
@@ -197,6 +207,30 @@ mod tests {
         assert_eq!(built.state.data().unwrap().outcomes.to_pieces().count(), 5);
         assert_eq!(values(&Applied::in_memory(built.state, built.data, 0)), expected);
         assert_ne!(values(&state), expected);
+    }
+
+    #[test]
+    fn range_map_beyond_an_entry_is_stored_in_pages() {
+        let keys: Vec<_> = (1..=255).map(|byte| vec![byte; MAX_KEY_BYTES].into()).collect();
+        let mut map = palisade_control::range_map_of_one_node(Default::default(), &keys);
+        let (range, shards) = (RangeId(2), Default::default());
+        let key = [&[1, 2][..], &[0; MAX_KEY_BYTES - 2]].concat();
+        map.apply(&Change::Split { range, version: 1, key, shards, is_chosen: false }).unwrap();
+        assert!(map.to_bytes().len() > MAX_ENTRY_BYTES);
+        let state = RangeState::Control(ControlState::new(map.clone()));
+        let state = Applied::in_memory(state, StoredData::default(), 0);
+        let mut reader = StateReader::new(&state, SNAPSHOT_PART_BYTES, Planted::default());
+        let mut parts = Vec::new();
+        loop {
+            let (part, is_last) = reader.next_part(&state.engine).unwrap();
+            assert!(part.len() < MAX_ENTRY_BYTES / 2);
+            parts.push(part);
+            if is_last {
+                break;
+            }
+        }
+        assert!(build(RangeId::CONTROL, parts[1..].to_vec()).is_err(), "a page is missing");
+        assert_eq!(build(RangeId::CONTROL, parts).unwrap().state.control().unwrap().map, map);
     }
 
     #[test]

@@ -7,7 +7,8 @@
 //! | --- | --- | --- |
 //! | 1 | digest of the applied entries | `u32` |
 //! | 2 | outcomes of a session's transactions | bytes |
-//! | 4 | range map | bytes |
+//! | 4 | range map, or its last page | bytes |
+//! | 40 | an earlier page of the range map, from version 20 on | bytes |
 //! | 5 | timestamp of the last commit | `u64` |
 //! | 6 | prepared transaction | bytes |
 //! | 7 | decided transaction | bytes |
@@ -18,12 +19,16 @@ use std::iter;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use palisade_clock::Timestamp;
+use palisade_control::{MAP_PAGE_BYTES, RangeMap};
 use palisade_storage::{RecordItem, item};
-use palisade_wire::{ClusterVersion, Decode, Encode, Reader, RestoreMark, WireError};
+use palisade_wire::{
+    ClusterVersion, Decode, Encode, MAX_ENTRY_BYTES, Reader, RestoreMark, WireError,
+};
 
 const DIGEST: u8 = 1;
 pub(crate) const OUTCOMES: u8 = 2;
 pub(crate) const RANGE_MAP: u8 = 4;
+const MAP_PAGE: u8 = 40;
 const LAST_TS: u8 = 5;
 pub(crate) const PREPARED: u8 = 6;
 pub(crate) const DECIDED: u8 = 7;
@@ -46,6 +51,7 @@ pub(crate) enum StateItem {
     Outcomes(Bytes),
     Prepared(Bytes),
     Decided(Bytes),
+    MapPage(Bytes),
     RangeMap(Bytes),
     Restore(RestoreMark),
     ClusterVersion(ClusterVersion),
@@ -66,6 +72,7 @@ fn take_item(part: &mut Bytes) -> Result<Item, WireError> {
         OUTCOMES => StateItem::Outcomes(reader.bytes()?),
         PREPARED => StateItem::Prepared(reader.payload()?),
         DECIDED => StateItem::Decided(reader.bytes()?),
+        MAP_PAGE => StateItem::MapPage(reader.bytes()?),
         RANGE_MAP => StateItem::RangeMap(reader.bytes()?),
         RESTORE => StateItem::Restore(RestoreMark::decode(reader)?),
         CLUSTER_VERSION => {
@@ -85,6 +92,19 @@ pub(crate) fn first_items(digest: u32, last_ts: Timestamp) -> Bytes {
     out.put_u8(LAST_TS);
     out.put_u64_le(last_ts.to_bits());
     out.freeze()
+}
+
+/// Encodes the range map. Version 19 knows no pages, so a map that it can hold stays in one item.
+pub(crate) fn map_items(map: &RangeMap) -> Vec<Bytes> {
+    let bytes = map.to_bytes();
+    let whole = item(RANGE_MAP, &bytes);
+    let part_bytes = first_items(0, Timestamp::ZERO).len() + whole.len();
+    if map.layout().number() == 0 && part_bytes <= MAX_ENTRY_BYTES {
+        return vec![whole];
+    }
+    let mut pages = bytes.chunks(MAP_PAGE_BYTES);
+    let last = pages.next_back().map(|page| item(RANGE_MAP, page));
+    pages.map(|page| item(MAP_PAGE, page)).chain(last).collect()
 }
 
 /// Encodes the mark of the last restore.

@@ -17,7 +17,7 @@ use palisade_txn::OutcomePieces;
 use palisade_wire::{Encode, RestoreMark};
 
 use super::items::{
-    DECIDED, OUTCOMES, PREPARED, RANGE_MAP, first_items, restore_item, version_item,
+    DECIDED, OUTCOMES, PREPARED, first_items, map_items, restore_item, version_item,
 };
 use crate::{
     fault::TestFault,
@@ -55,7 +55,7 @@ impl StateReader {
                 }
             }
             RangeState::Control(ControlState { map, version }) => {
-                items.push(item(RANGE_MAP, &map.to_bytes()));
+                items.extend(map_items(map));
                 items.extend(version_item(*version));
             }
         }

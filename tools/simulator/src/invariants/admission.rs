@@ -23,8 +23,15 @@ impl Admission {
         at: PeerAddress,
         sends: &[(PeerAddress, PeerMessage)],
     ) -> Result<(), String> {
-        let is_harmless =
-            |body: &PeerBody| matches!(body, PeerBody::Hello(_) | PeerBody::Ranges(_));
+        let is_harmless = |body: &PeerBody| {
+            matches!(
+                body,
+                PeerBody::Hello(_)
+                    | PeerBody::Ranges(_)
+                    | PeerBody::MapQuery(_)
+                    | PeerBody::MapReply(_)
+            )
+        };
         let sent = sends.iter().find(|(_, message)| !is_harmless(&message.body));
         sent.map_or(Ok(()), |(to, message)| Err(format!("{at} sends {to} {message:?}")))
     }
