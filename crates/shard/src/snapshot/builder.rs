@@ -110,6 +110,7 @@ impl StateBuilder {
             (StateItem::Outcomes(piece), false) => self.data.outcomes.restore(piece)?,
             (StateItem::Prepared(piece), false) => self.data.distributed.prepared.restore(piece)?,
             (StateItem::Decided(piece), false) => self.data.distributed.restore_decided(piece)?,
+            (StateItem::Shadow, false) => self.data.is_shadow = true,
             (StateItem::Restore(mark), false) => self.data.restore = mark,
             (StateItem::MapPage(page), true) => self.map_pages.extend_from_slice(&page),
             (StateItem::RangeMap(last), true) => {
