@@ -8,7 +8,7 @@
 //! | 1 | digest of the applied entries | `u32` |
 //! | 2 | outcomes of a session's transactions | bytes |
 //! | 4 | range map, or its last page | bytes |
-//! | 40 | an earlier page of the range map, from version 20 on | bytes |
+//! | 41 | an earlier page of the range map, from version 20 on | bytes |
 //! | 5 | timestamp of the last commit | `u64` |
 //! | 6 | prepared transaction | bytes |
 //! | 40 | the range has not applied all that it inherits, from version 20 on | |
@@ -29,7 +29,7 @@ use palisade_wire::{
 const DIGEST: u8 = 1;
 pub(crate) const OUTCOMES: u8 = 2;
 pub(crate) const RANGE_MAP: u8 = 4;
-const MAP_PAGE: u8 = 40;
+const MAP_PAGE: u8 = 41;
 const LAST_TS: u8 = 5;
 pub(crate) const PREPARED: u8 = 6;
 pub(crate) const DECIDED: u8 = 7;
