@@ -49,6 +49,7 @@ mod recover;
 mod repair;
 mod replaced_nodes;
 mod retention;
+mod routing;
 mod serializability;
 mod shape;
 mod shell;

@@ -97,13 +97,15 @@ fn transaction_that_idles_in_each_try_names_the_pause() {
 #[test]
 fn commit_over_too_many_ranges_names_the_ranges() {
     run(async {
-        let alone = ClusterOptions { nodes: 1, shards: 1, ranges_per_mode: 33, ..options() };
+        let alone = ClusterOptions { nodes: 1, shards: 1, ranges_per_mode: 513, ..options() };
         let mut cluster = Cluster::start(alone).unwrap();
         let client = cluster.wait_until_serving().await.unwrap();
-        let spread = (0..=u8::MAX).fold(Commit::new(), |commit, key| commit.put([key], "value"));
+        let keys = (0..=u16::MAX / 2).step_by(60).map(u16::to_be_bytes);
+        let spread =
+            keys.fold(Commit::new().delete_span([128]..), |all, key| all.put(key, "value"));
         for result in [client.commit(spread).await, client.delete_span(..).await] {
             let error = result.unwrap_err();
-            assert!(error.to_string().contains("more than 64 ranges"), "{error}");
+            assert!(error.to_string().contains("more than 1024 ranges"), "{error}");
             // Programs split a commit that fails with this variant.
             assert!(matches!(error, ClientError::Rejected(Rejection::CommitSize { .. })));
         }

@@ -45,6 +45,14 @@ pub enum Call {
         /// The consistency of the read.
         mode: ReadMode,
     },
+    /// Like [`Call::Scan`], but a page at a known timestamp may cover several ranges, which are
+    /// read side by side. For changes, the limits of a page apply to each range.
+    WideScan {
+        /// The span that is still to be read.
+        span: ScanSpan,
+        /// The consistency of the read.
+        mode: ReadMode,
+    },
     /// Ends a transaction without a commit, and releases its locks.
     Rollback(Locks),
     /// Releases the locks of a transaction in one range. The router makes it of a
@@ -99,7 +107,9 @@ impl Call {
         let bytes = match self {
             Self::Commit { commit, .. } => commit.bytes(),
             Self::Get { key, .. } => key.len(),
-            Self::Scan { span, .. } => span.begin.len() + span.end.as_ref().map_or(0, Bytes::len),
+            Self::Scan { span, .. } | Self::WideScan { span, .. } => {
+                span.begin.len() + span.end.as_ref().map_or(0, Bytes::len)
+            }
             Self::Control(change) => change.len(),
             Self::Rollback(_)
             | Self::Release { .. }
@@ -119,7 +129,7 @@ impl Call {
     pub(crate) fn is_urgent(&self) -> bool {
         match self {
             Self::Commit { locks, .. } => locks.is_some(),
-            Self::Get { mode, .. } | Self::Scan { mode, .. } => {
+            Self::Get { mode, .. } | Self::Scan { mode, .. } | Self::WideScan { mode, .. } => {
                 matches!(mode, ReadMode::Locked(locks) if !locks.tokens.is_empty())
             }
             Self::Rollback(_)

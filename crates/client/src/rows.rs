@@ -70,7 +70,7 @@ impl Next {
     fn after(scan: Scan) -> Self {
         Self::Reading(Box::pin(async move {
             let mut scan = scan;
-            let page = scan.next_page().await;
+            let page = scan.read_page(true).await;
             (scan, page)
         }))
     }

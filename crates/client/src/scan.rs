@@ -71,6 +71,8 @@ impl Snapshot {
 /// [`MAX_PAGE_ROWS`](crate::MAX_PAGE_ROWS) rows, or once its keys and values have
 /// [`MAX_PAGE_BYTES`](crate::MAX_PAGE_BYTES) bytes. A bound may be empty, and has at most
 /// [`MAX_KEY_BYTES`](crate::MAX_KEY_BYTES) bytes.
+///
+/// [`Scan::rows`] and [`Scan::all`] read ranges with few rows side by side.
 #[derive(Clone, Debug)]
 pub struct Scan {
     snapshot: Snapshot,
@@ -175,6 +177,14 @@ impl Scan {
     /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn next_page(&mut self) -> Result<Option<Vec<Row>>, ClientError> {
+        self.read_page(false).await
+    }
+
+    /// Returns the next rows. If `is_wide`, they may be those of several ranges.
+    pub(crate) async fn read_page(
+        &mut self,
+        is_wide: bool,
+    ) -> Result<Option<Vec<Row>>, ClientError> {
         self.checked.map_err(ClientError::rejected)?;
         while self.max_rows > 0
             && let Some(span) = self.left.clone().filter(|span| !span.is_empty())
@@ -185,7 +195,12 @@ impl Scan {
             }
             let max_rows = u32::try_from(self.max_rows).unwrap_or(u32::MAX).min(span.max_rows);
             let span = ScanSpan { max_rows, ..span };
-            let Page { rows, resume, .. } = match self.snapshot.page(&span).await? {
+            let outcome = if is_wide {
+                self.snapshot.wide_page(&span).await?
+            } else {
+                self.snapshot.page(&span).await?
+            };
+            let Page { rows, resume, .. } = match outcome {
                 Outcome::Page { page, .. } => *page,
                 other => return Err(unexpected(&other)),
             };
@@ -215,7 +230,7 @@ impl Scan {
     /// ```
     pub async fn all(mut self) -> Result<Vec<Row>, ClientError> {
         let mut all = Vec::new();
-        while let Some(mut rows) = self.next_page().await? {
+        while let Some(mut rows) = self.read_page(true).await? {
             all.append(&mut rows);
         }
         Ok(all)

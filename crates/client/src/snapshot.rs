@@ -239,6 +239,12 @@ impl Snapshot {
         self.read(immediate, |mode| Call::Scan { span: span.clone(), mode }).await
     }
 
+    /// Reads a page that may cover several ranges.
+    pub(crate) async fn wide_page(&self, span: &ScanSpan) -> Result<Outcome, ClientError> {
+        let immediate = |kind| self.client.transport.page(span, kind);
+        self.read(immediate, |mode| Call::WideScan { span: span.clone(), mode }).await
+    }
+
     /// Returns true if the database runs in this process.
     pub(crate) fn is_in_process(&self) -> bool {
         self.client.transport.is_in_process()

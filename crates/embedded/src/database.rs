@@ -126,7 +126,9 @@ impl Database {
                 commit.keys().next().or(span.map(|span| &span.begin))
             }
             Call::Get { key, .. } => Some(key),
-            Call::Scan { span, .. } => return self.shard_of_scan(span),
+            Call::Scan { span, .. } | Call::WideScan { span, .. } => {
+                return self.shard_of_scan(span);
+            }
             _ => None,
         };
         self.shards.of_key(first_key.map_or(&[], |key| &key[..]))

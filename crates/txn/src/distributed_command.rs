@@ -21,7 +21,8 @@
 use bytes::{BufMut, Bytes, BytesMut};
 use palisade_clock::Timestamp;
 use palisade_wire::{
-    Commit, CommitRequest, Decode, Encode, RangeId, Reader, RestoreMark, Span, TxnId, WireError,
+    Commit, CommitRequest, Decode, Encode, ParticipantCount, RangeId, Reader, RestoreMark, Span,
+    TxnId, WireError,
 };
 
 use crate::{
@@ -127,12 +128,12 @@ const INHERIT_WRITES: u8 = 16;
 const INHERIT_OUTCOMES: u8 = 17;
 
 fn put_ranges(out: &mut BytesMut, ranges: &[RangeId]) {
-    out.put_u8(u8::try_from(ranges.len()).expect("participants are few"));
+    ParticipantCount(ranges.len()).encode(out);
     ranges.iter().for_each(|range| out.put_u32_le(range.0));
 }
 
 fn ranges(reader: &mut Reader) -> Result<Vec<RangeId>, WireError> {
-    let count = reader.u8()?;
+    let ParticipantCount(count) = ParticipantCount::decode(reader)?;
     (0..count).map(|_| reader.u32().map(RangeId)).collect()
 }
 
@@ -148,7 +149,7 @@ impl Command {
     ///
     /// # Panics
     ///
-    /// If a count exceeds its limit: 65,535 writes, reads or transactions, 255 participants.
+    /// If a count exceeds its limit: 65,535 writes, reads, transactions or participants.
     pub fn to_payload(&self) -> Bytes {
         let bytes = match self {
             Self::Prepare(prepare) => {
@@ -367,7 +368,7 @@ mod tests {
         let decide = Decide {
             proposed_ts: ts,
             commits: true,
-            participants: vec![RangeId(1), RangeId(8)],
+            participants: (1..300).map(RangeId).collect(),
             request: request.clone(),
         };
         let commands = [

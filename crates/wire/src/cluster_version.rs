@@ -52,6 +52,7 @@ pub const VERSIONS: &[VersionInfo] = &[
             "`palisade recover` continues a cluster whose majority is lost",
             "`clock.source = \"cluster\"` lets the cluster keep its own time",
             "`palisade node add` takes host names",
+            "a commit may cover 1,024 ranges instead of 64",
             "the log removes the files that it no longer needs",
             "ranges split, merge and change their shards",
         ],

@@ -59,13 +59,14 @@ pub use ids::{Mode, NodeId, PeerAddress, RangeId, SessionId, ShardId, TxnId};
 pub use key_span::{KeySpan, Prefix};
 pub use limits::{
     DEFAULT_SNAPSHOT_AGE_S, MAX_COMMIT_BYTES, MAX_COMMIT_PARTS, MAX_COUNT, MAX_ENTRY_BYTES,
-    MAX_FRAME_BYTES, MAX_IDLE_US, MAX_KEY_BYTES, MAX_LIFETIME_US, MAX_LOCKS, MAX_PARTICIPANTS,
-    MAX_PREPARE_BYTES, MAX_SNAPSHOT_AGE_US, MAX_VALUE_BYTES,
+    MAX_FRAME_BYTES, MAX_IDLE_US, MAX_KEY_BYTES, MAX_LIFETIME_US, MAX_LOCKS,
+    MAX_OLDEST_PARTICIPANTS, MAX_PARTICIPANTS, MAX_PREPARE_BYTES, MAX_SNAPSHOT_AGE_US,
+    MAX_VALUE_BYTES,
 };
 pub use map_transfer::{MapPage, MapQuery, MapReply};
 pub use node_problem::NodeProblem;
 pub use outcome::{Outcome, Response};
-pub use participant::{CommitProtocol, Participant};
+pub use participant::{CommitProtocol, Participant, ParticipantCount, check_parts};
 pub use protection::Protection;
 pub use read::{Basis, LockClaim, LockGrant, LockToken, Locking, ReadKind};
 pub use rejection::Rejection;

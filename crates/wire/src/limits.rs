@@ -13,7 +13,10 @@ pub const MAX_COMMIT_PARTS: usize = 1024;
 pub const MAX_COMMIT_BYTES: usize = MAX_KEY_BYTES + MAX_VALUE_BYTES;
 
 /// Limit on the participants of a commit, besides its coordinator.
-pub const MAX_PARTICIPANTS: usize = 63;
+pub const MAX_PARTICIPANTS: usize = 1023;
+
+/// [`MAX_PARTICIPANTS`] at cluster version 19.
+pub const MAX_OLDEST_PARTICIPANTS: usize = 63;
 
 /// Maximum size of a transaction's part in one of several ranges, in bytes: its writes, and the
 /// keys and spans that it has read.

@@ -5,7 +5,8 @@ use thiserror::Error;
 
 use crate::{
     Decode, Encode, MAX_COMMIT_BYTES, MAX_COMMIT_PARTS, MAX_KEY_BYTES, MAX_LIFETIME_US,
-    MAX_PARTICIPANTS, MAX_PREPARE_BYTES, MAX_VALUE_BYTES, PeerAddress, Reader, WireError,
+    MAX_OLDEST_PARTICIPANTS, MAX_PARTICIPANTS, MAX_PREPARE_BYTES, MAX_VALUE_BYTES, PeerAddress,
+    Reader, WireError,
 };
 
 /// Why a request was rejected. Unless stated otherwise, the request had no effect.
@@ -54,7 +55,8 @@ pub enum Rejection {
         bytes: u32,
     },
     /// The commit has no parts, too many parts, or too many bytes. If `parts` and `bytes` are both
-    /// within their limits, it covers more than 64 ranges. Not retryable: split it.
+    /// within their limits, it covers more than 1,024 ranges, or 64 at cluster version 19. Not
+    /// retryable: split it.
     #[error("{}", exceeded_limit(*parts as usize, *bytes as usize))]
     CommitSize {
         /// The number of conditions and writes.
@@ -227,8 +229,11 @@ fn exceeded_limit(parts: usize, bytes: usize) -> String {
     } else if parts == 0 {
         "the commit is empty: it has no condition, no write, and no span that holds a key".into()
     } else {
-        let ranges = MAX_PARTICIPANTS + 1;
-        format!("the keys that are read and written lie in more than {ranges} ranges: use fewer")
+        let (ranges, oldest) = (MAX_PARTICIPANTS + 1, MAX_OLDEST_PARTICIPANTS + 1);
+        format!(
+            "the keys that are read and written lie in more than {ranges} ranges, or in more than \
+             {oldest} ranges of a cluster of version 19: use fewer"
+        )
     }
 }
 

@@ -4,10 +4,10 @@ use bytes::{BufMut, Bytes, BytesMut};
 use palisade_clock::Timestamp;
 
 use crate::{
-    Commit, CommitProtocol, CommitRequest, Decode, Encode, LockClaim, MAX_COMMIT_BYTES,
-    MAX_COMMIT_PARTS, MAX_KEY_BYTES, MAX_PARTICIPANTS, MapQuery, Participant, PeerAddress,
-    Protection, RangeId, ReadKind, Reader, Rejection, RestoreMark, ScanRequest, TxnId, WireError,
-    check_key, codec::put_bytes,
+    ClusterVersion, Commit, CommitProtocol, CommitRequest, Decode, Encode, LockClaim,
+    MAX_KEY_BYTES, MapQuery, Participant, ParticipantCount, PeerAddress, Protection, RangeId,
+    ReadKind, Reader, Rejection, RestoreMark, ScanRequest, TxnId, WireError, check_key,
+    check_parts, codec::put_bytes,
 };
 
 /// A client's request.
@@ -55,7 +55,7 @@ pub enum Operation {
         request: CommitRequest,
         /// The claim of the transaction in that range. Without a token, it has read nothing there.
         claim: LockClaim,
-        /// The other ranges: one to [`MAX_PARTICIPANTS`], each once.
+        /// The other ranges: one to [`MAX_PARTICIPANTS`](crate::MAX_PARTICIPANTS), each once.
         participants: Vec<Participant>,
         /// How the commit becomes certain.
         protocol: CommitProtocol,
@@ -231,6 +231,16 @@ impl Operation {
         }
     }
 
+    /// Checks the size of a commit over several ranges against the limits of a cluster version.
+    ///
+    /// # Errors
+    ///
+    /// [`Rejection::CommitSize`]. Not retryable.
+    pub fn check_for(&self, version: ClusterVersion) -> Result<(), Rejection> {
+        let Self::CommitDistributed { request, participants, .. } = self else { return Ok(()) };
+        check_parts(participants.iter().map(|part| &part.commit).chain([&request.commit]), version)
+    }
+
     /// Returns true if only administrators may request it.
     pub fn is_administrative(&self) -> bool {
         matches!(
@@ -260,15 +270,15 @@ fn check_distributed(
     ranges.dedup();
     let are_distinct = ranges.len() == participants.len() + 1;
     let has_conditions = commits.clone().any(Commit::depends_on_state);
-    let parts = written.clone().map(|commit| commit.parts()).sum::<usize>();
-    let bytes = written.map(Commit::bytes).sum::<usize>();
-    let is_small = parts <= MAX_COMMIT_PARTS && bytes <= MAX_COMMIT_BYTES;
-    let is_possible = are_distinct && !has_conditions && participants.len() <= MAX_PARTICIPANTS;
-    if participants.is_empty() || !is_possible || !is_small {
-        let count = |n| u32::try_from(n).unwrap_or(u32::MAX);
-        return Err(Rejection::CommitSize { parts: count(parts), bytes: count(bytes) });
+    if participants.is_empty() || !are_distinct || has_conditions {
+        let count = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
+        let parts = count(written.clone().map(Commit::parts).sum());
+        return Err(Rejection::CommitSize {
+            parts,
+            bytes: count(written.map(Commit::bytes).sum()),
+        });
     }
-    Ok(())
+    check_parts(commits, ClusterVersion::NEWEST)
 }
 
 impl Encode for Request {
@@ -291,7 +301,7 @@ impl Encode for Request {
                 out.put_u32_le(range.0);
                 request.encode(out);
                 claim.encode(out);
-                out.put_u8(u8::try_from(participants.len()).expect("participants are few"));
+                ParticipantCount(participants.len()).encode(out);
                 participants.iter().for_each(|participant| participant.encode(out));
                 protocol.encode(out);
             }
@@ -389,7 +399,7 @@ impl Decode for Request {
                 request: CommitRequest::decode(reader)?,
                 claim: LockClaim::decode(reader)?,
                 participants: {
-                    let count = reader.u8()?;
+                    let ParticipantCount(count) = ParticipantCount::decode(reader)?;
                     (0..count).map(|_| Participant::decode(reader)).collect::<Result<_, _>>()?
                 },
                 protocol: CommitProtocol::decode(reader)?,

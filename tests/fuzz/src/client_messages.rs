@@ -1,6 +1,6 @@
 //! The messages between clients and servers, and the handshake of clients and peers.
 
-use palisade_control::{Change, Topology};
+use palisade_control::{Change, Topology, TopologyPart};
 use palisade_wire::{
     ClientHello, PeerHello, Proof, Refusal, Request, Response, ShardStatus, Welcome,
 };
@@ -20,6 +20,7 @@ pub fn check(data: &[u8]) -> bool {
         postcard(data, Change::from_bytes, Change::to_bytes),
         postcard(data, ShardStatus::from_bytes, ShardStatus::to_bytes),
         postcard(data, Topology::from_bytes, Topology::to_bytes),
+        postcard(data, |it| TopologyPart::from_bytes(&it.to_vec().into()), TopologyPart::to_bytes),
     ];
     decoded.contains(&true)
 }

@@ -39,7 +39,8 @@ pub enum Rejection {
         bytes: u32,
     },
     /// The commit has no parts, too many parts, or too many bytes. If `parts` and `bytes` are both
-    /// within their limits, it covers more than 64 ranges. Not retryable: split it.
+    /// within their limits, it covers more than 1,024 ranges, or 64 at cluster version 19. Not
+    /// retryable: split it.
     CommitSize {
         /// The number of conditions and writes.
         parts: u32,

@@ -204,7 +204,7 @@ impl Router {
             fresh_session,
         };
         let mut internal = routing::Router::new(config);
-        internal.ask_for_whole_maps();
+        internal.expect_old_nodes();
         Self { internal, topology: OnceLock::new() }
     }
 

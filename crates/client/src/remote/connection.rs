@@ -18,8 +18,8 @@ use std::{
 use bytes::BytesMut;
 use palisade_control::Endpoint;
 use palisade_wire::{
-    ClusterVersion, Encode, FrameDecoder, FrameKind, Operation, PeerAddress, Request, Response,
-    decode_exact, write_frame,
+    ClusterVersion, Encode, FrameDecoder, FrameKind, Operation, PeerAddress, Rejection, Request,
+    Response, decode_exact, write_frame,
 };
 use tokio::{
     io::{AsyncRead, AsyncWrite, AsyncWriteExt},
@@ -69,6 +69,15 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
+    /// Refuses a request that exceeds the limits of an old node, which might not decode it.
+    pub(crate) fn check(&self, request: &Request) -> Result<(), Rejection> {
+        if self.is_node_old.get() {
+            request.operation.check_for(ClusterVersion::OLDEST)
+        } else {
+            Ok(())
+        }
+    }
+
     /// Adds a request to the buffer. Returns false if the connection is not open, or if the node
     /// does not know the request.
     pub(crate) fn push(&self, request: &Request) -> bool {

@@ -22,7 +22,7 @@ use std::{
 use futures_util::StreamExt;
 use palisade_clock::Timestamp;
 use palisade_control::Topology;
-use palisade_wire::{Outcome, PeerAddress, Request, SessionId};
+use palisade_wire::{Outcome, PeerAddress, Request, Response, SessionId};
 use tokio::{
     sync::{Notify, mpsc, oneshot, watch},
     task::{JoinSet, LocalSet},
@@ -315,7 +315,12 @@ impl Shared {
     fn push(&self, to: PeerAddress, request: &Request) -> Option<RouterInput> {
         let request_id = request.request_id;
         let connections = self.connections.borrow();
-        let is_accepted = connections.get(&to).is_some_and(|connection| connection.push(request));
+        let connection = connections.get(&to);
+        if let Some(Err(rejection)) = connection.map(|connection| connection.check(request)) {
+            let response = Response { request_id, outcome: Outcome::Rejected(rejection) };
+            return Some(RouterInput::Answer { from: to, response });
+        }
+        let is_accepted = connection.is_some_and(|connection| connection.push(request));
         (!is_accepted).then_some(RouterInput::NotSent { to, request_id })
     }
 

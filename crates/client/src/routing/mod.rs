@@ -34,9 +34,10 @@ mod routes;
 mod topology;
 mod transactions;
 mod watch_loop;
+mod wide_scans;
 mod windows;
 
-use std::{mem, time::Duration};
+use std::{collections::BTreeMap, mem, time::Duration};
 
 use palisade_clock::Timestamp;
 use palisade_control::Topology;
@@ -52,6 +53,7 @@ use refreshes::Refreshes;
 use retries::{RetryBudget, pause_us, reason};
 use routes::Routes;
 use topology::Fetch;
+use wide_scans::WideScan;
 use windows::{WindowKey, Windows};
 
 pub use watch_loop::WatchLoop;
@@ -221,13 +223,14 @@ pub struct Router {
     routes: Routes,
     sessions: Sessions,
     requests: Requests,
+    wide_scans: BTreeMap<CallId, WideScan>,
     windows: Windows,
     /// Windows in which places have become free for requests that wait.
     freed: Vec<WindowKey>,
     next_request: u64,
     refreshes: Refreshes,
     fetch: Option<Fetch>,
-    asks_for_differences: bool,
+    expects_old_nodes: bool,
     retries: u64,
     retry_budget: RetryBudget,
     fresh_session: Box<dyn FnMut() -> Option<SessionId> + Send + Sync>,
@@ -250,12 +253,13 @@ impl Router {
             routes: Routes::new(topology, random),
             sessions: Sessions::new(session, now_ts, now_us),
             requests: Requests::default(),
+            wide_scans: BTreeMap::new(),
             windows: Windows::new(first_window),
             freed: Vec::new(),
             next_request: 1,
             refreshes: Refreshes::default(),
             fetch: None,
-            asks_for_differences: true,
+            expects_old_nodes: false,
             retries: 0,
             retry_budget: RetryBudget::new(now_us),
             fresh_session,
@@ -344,18 +348,22 @@ impl Router {
         if self.requests.is_full() && !call.is_urgent() {
             return self.complete(id, Err(ClientError::TooManyCalls));
         }
-        match &mut call {
-            Call::Rollback(locks) => self.roll_back(locks, new),
-            Call::Commit { commit, locks, .. } => match self.name_commit(commit, locks.as_ref()) {
-                Ok(named) => self.begin(call, Some(named), new),
-                Err(error) => self.complete(id, Err(error)),
-            },
-            _ => self.begin(call, None, new),
-        }
+        let named = match call {
+            Call::Rollback(locks) => return self.roll_back(&locks, new),
+            Call::WideScan { span, mode } => return self.scan_wide(span, mode, new),
+            Call::Commit { ref mut commit, ref locks, .. } => {
+                match self.name_commit(commit, locks.as_ref()) {
+                    Ok(named) => Some(named),
+                    Err(error) => return self.complete(id, Err(error)),
+                }
+            }
+            _ => None,
+        };
+        self.begin(call, named, new);
     }
 
-    /// Sends the first request of a call.
-    fn begin(&mut self, call: Call, commit: Option<PendingCommit>, new: NewCall) {
+    /// Sends the first request of a call, and returns its id.
+    fn begin(&mut self, call: Call, commit: Option<PendingCommit>, new: NewCall) -> u64 {
         let NewCall { id, deadline_us, timeout_us, is_restore } = new;
         let request_id = self.next_request_id();
         let pending = Pending {
@@ -379,6 +387,7 @@ impl Router {
         };
         self.requests.insert(request_id, pending);
         self.dispatch_again(request_id);
+        request_id
     }
 
     /// Sends a request to the replica that serves it, according to the client's view. `range` is
@@ -503,6 +512,7 @@ impl Router {
             Rejection::InvalidChange
             | Rejection::LifetimeTooLong
             | Rejection::StateTooLarge
+            | Rejection::CommitSize { .. }
             | Rejection::Damaged
             | Rejection::Restoring
                 if may_have_run && pending.call.is_change() =>
@@ -625,7 +635,16 @@ impl Router {
     /// Removes a request and completes its call. An answer to an earlier try may have done so
     /// already.
     fn finish(&mut self, request_id: u64, result: Result<Outcome, ClientError>) {
-        let Some(mut pending) = self.requests.remove(request_id) else { return };
+        let Some(id) = self.remove(request_id).and_then(|pending| pending.id) else { return };
+        match self.wide_scans.remove_entry(&id) {
+            Some(scan) => self.join_read(scan, request_id, result),
+            None => self.complete(Some(id), result),
+        }
+    }
+
+    /// Removes a request. Its answer will be ignored.
+    fn remove(&mut self, request_id: u64) -> Option<Box<Pending>> {
+        let mut pending = self.requests.remove(request_id)?;
         if let (None, Some(key)) = (pending.at, pending.window) {
             self.windows.get(key).remove(pending.start_us(), request_id);
         }
@@ -633,7 +652,7 @@ impl Router {
         if let Some(commit) = &pending.commit {
             self.end_commit(commit);
         }
-        self.complete(pending.id, result);
+        Some(pending)
     }
 
     fn complete(&mut self, id: Option<CallId>, result: Result<Outcome, ClientError>) {

@@ -178,7 +178,9 @@ impl Pending {
             Call::KeepLocks { claim, range } => {
                 Operation::KeepLocks { range: *range, claim: *claim }
             }
-            Call::Rollback(_) => unreachable!("it is sent as several calls"),
+            Call::Rollback(_) | Call::WideScan { .. } => {
+                unreachable!("it is sent as several calls")
+            }
             Call::Topology | Call::FetchTopology => Operation::RangeMap,
             Call::Transfer { range, to } => Operation::Transfer { range: *range, to: *to },
             &Call::MarkRestore { range, mark } => Operation::MarkRestore { range, mark },

@@ -8,6 +8,7 @@ use std::{
     collections::{BTreeMap, BTreeSet},
 };
 
+use bytes::Bytes;
 use palisade_control::{NodeAddress, RangeDescriptor, Topology};
 use palisade_wire::{Commit, LockToken, Mode, PeerAddress, RangeId, ShardId, Span};
 
@@ -16,6 +17,9 @@ use crate::calls::{Call, ScanSpan};
 
 /// Requests in flight at a replica from which on further reads go to another one.
 const BATCH: u64 = 64;
+
+/// 2^64 divided by the golden ratio. Its multiples spread neighbouring numbers.
+const FIBONACCI_HASH: u64 = 0x9E37_79B9_7F4A_7C15;
 
 #[derive(Debug)]
 pub(super) struct Routes {
@@ -95,7 +99,7 @@ impl Routes {
     pub(super) fn range_for(&self, call: &Call) -> Option<RangeId> {
         match call {
             Call::Get { key, .. } => Some(self.range_of(key)),
-            Call::Scan { span, .. } => Some(self.range_of_page(span)),
+            Call::Scan { span, .. } | Call::WideScan { span, .. } => Some(self.range_of_page(span)),
             Call::Release { range, .. }
             | Call::KeepLocks { range, .. }
             | Call::MarkRestore { range, .. }
@@ -114,6 +118,13 @@ impl Routes {
         } else {
             self.range_of(&span.begin)
         }
+    }
+
+    /// Returns the key at which a scan leaves its first range, or `None` if it ends there.
+    pub(super) fn next_bound(&self, span: &ScanSpan) -> Option<Bytes> {
+        let later = self.topology.ranges.overlapping(&span.begin, span.end.as_deref()).get(1..)?;
+        let above = if span.backward { later.last() } else { later.first() };
+        Some(Bytes::copy_from_slice(&above?.start))
     }
 
     /// Returns the range that holds a key.
@@ -160,6 +171,9 @@ impl Routes {
     /// in the order of their first locks. The coordinator releases its locks a round of replication
     /// before the others, and transactions usually lock popular keys last.
     ///
+    /// Without locks, a hash of the ranges chooses. That spreads the work, and commits over the
+    /// same ranges still queue at one coordinator instead of aborting each other.
+    ///
     /// # Panics
     ///
     /// If there are no ranges.
@@ -175,10 +189,13 @@ impl Routes {
         let of = |range: &RangeId| {
             let is_raft = descriptor(&self.topology, *range).mode == Mode::Raft;
             let locked_at = locked.iter().position(|locked| locked == range);
-            (!written.contains(range), !is_raft, Reverse(locked_at), *range)
+            (!written.contains(range), !is_raft, Reverse(locked_at))
         };
-        let coordinator = ranges.iter().copied().min_by_key(of);
-        coordinator.expect("a commit without parts and locks was refused")
+        let best =
+            ranges.iter().map(of).min().expect("a commit without parts and locks was refused");
+        let equal: Vec<_> = ranges.iter().filter(|range| of(range) == best).collect();
+        let sum: u64 = equal.iter().map(|range| u64::from(range.0)).sum();
+        *equal[(sum.wrapping_mul(FIBONACCI_HASH) >> 32) as usize % equal.len()]
     }
 
     /// Returns the shard to which a call goes next. `range` is that of the call. `None` for

@@ -3,7 +3,9 @@
 use bytes::Bytes;
 use palisade_clock::Timestamp;
 use palisade_control::{Endpoint, MapFetch, MapUpdate, NodeAddress, Topology, TopologyPart};
-use palisade_wire::{MapQuery, Operation, Outcome, PeerAddress, Request, WireError};
+use palisade_wire::{
+    ClusterVersion, MapQuery, Operation, Outcome, PeerAddress, Request, WireError,
+};
 
 use super::{Router, RouterEffect};
 use crate::ClientError;
@@ -36,10 +38,16 @@ impl Router {
         self.refreshes.enable_while_idle(self.now_us);
     }
 
-    /// Makes the router ask for whole maps, for a driver that does not know the versions of nodes.
-    /// Other drivers replace [`Operation::MapPart`] by [`Operation::RangeMap`] for version 19.
-    pub(crate) fn ask_for_whole_maps(&mut self) {
-        self.asks_for_differences = false;
+    /// Makes the router expect nodes of version 19, for a driver that does not know their versions.
+    /// Other drivers adapt the requests to each connection.
+    pub(crate) fn expect_old_nodes(&mut self) {
+        self.expects_old_nodes = true;
+    }
+
+    /// Returns the version whose limits apply to commits. A layout needs version 20.
+    pub(super) fn request_version(&self) -> ClusterVersion {
+        let is_old = self.expects_old_nodes && self.topology().ranges.layout().number() == 0;
+        if is_old { ClusterVersion::OLDEST } else { ClusterVersion::NEWEST }
     }
 
     /// Returns the addresses that the driver should ask for the topology: none while most nodes are
@@ -86,11 +94,10 @@ impl Router {
 
     /// Returns the first request of a refresh.
     pub(super) fn map_request(&self) -> Operation {
-        if self.asks_for_differences {
-            Operation::MapPart(MapQuery::Since(self.topology().ranges.version()))
-        } else {
-            Operation::RangeMap
+        if self.expects_old_nodes {
+            return Operation::RangeMap;
         }
+        Operation::MapPart(MapQuery::Since(self.topology().ranges.version()))
     }
 
     /// Sends the next request of a fetch, or leaves its calls to the fetch that is in flight.

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use palisade_clock::Timestamp;
 use palisade_wire::{
-    Commit, LockClaim, MAX_COMMIT_BYTES, MAX_COMMIT_PARTS, MAX_PARTICIPANTS, Operation,
-    PeerAddress, RangeId, Rejection, Request,
+    ClusterVersion, Commit, LockClaim, Operation, PeerAddress, RangeId, Rejection, Request,
+    check_parts,
 };
 
 use super::{
@@ -57,10 +57,6 @@ impl Router {
                 return Err(ClientError::rejected(Rejection::WrongRange));
             }
             ranges.remove(&range);
-            if ranges.len() > MAX_PARTICIPANTS {
-                // Sizes within their limits name the ranges as the cause. Locks count as a part.
-                return Err(too_large(commit.parts().max(1), commit.bytes()));
-            }
             let mut whole = std::mem::take(commit);
             let mut parts: BTreeMap<_, Commit> = BTreeMap::new();
             for write in std::mem::take(&mut whole.writes) {
@@ -73,12 +69,8 @@ impl Router {
             *commit = parts.remove(&range).unwrap_or_default();
             let part_of = |range| (range, parts.remove(&range).unwrap_or_default());
             participants.extend(ranges.into_iter().map(part_of));
-            // Spans that were cut may be too many.
-            let all = || participants.iter().map(|(_, part)| part).chain([&*commit]);
-            let (parts, bytes) = (all().map(Commit::parts).sum(), all().map(Commit::bytes).sum());
-            if parts > MAX_COMMIT_PARTS || bytes > MAX_COMMIT_BYTES {
-                return Err(too_large(parts, bytes));
-            }
+            let all = participants.iter().map(|(_, part)| part).chain([&*commit]);
+            check_parts(all, self.request_version()).map_err(ClientError::rejected)?;
         }
         Ok(self.named(range, participants))
     }
@@ -104,7 +96,9 @@ impl Router {
         at: PeerAddress,
         request: &mut Request,
     ) -> Vec<(PeerAddress, Operation)> {
-        let is_small = request.operation.bytes() <= MAX_SPLIT_BYTES;
+        // Parts would keep their locks if the coordinator refused the commit for its version.
+        let is_small = request.operation.bytes() <= MAX_SPLIT_BYTES
+            && request.operation.check_for(ClusterVersion::OLDEST).is_ok();
         let (range, request, participants) = match &mut request.operation {
             Operation::CommitDistributed { range, request, participants, .. } if is_small => {
                 (range, request, participants)
@@ -211,9 +205,4 @@ impl Router {
             self.begin(release, None, NewCall { id, ..call });
         }
     }
-}
-
-fn too_large(parts: usize, bytes: usize) -> ClientError {
-    let count = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
-    ClientError::rejected(Rejection::CommitSize { parts: count(parts), bytes: count(bytes) })
 }

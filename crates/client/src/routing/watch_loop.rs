@@ -102,7 +102,7 @@ impl WatchLoop {
         // For a while, followers do not know everything up to a fresh timestamp.
         let mode = ReadMode::AtTimestamp { kind, anywhere: !self.is_fresh };
         let span = ScanSpan { after_ts: Some(self.seen_ts), ..span.clone() };
-        (!span.is_empty()).then_some(Call::Scan { span, mode })
+        (!span.is_empty()).then_some(Call::WideScan { span, mode })
     }
 
     /// Returns the timestamp of the next round, or `None` if a shard must choose it.
@@ -170,7 +170,7 @@ impl WatchLoop {
 }
 
 impl Round {
-    /// Adds the page of a range. Returns true if another range follows.
+    /// Adds the page of some ranges. Returns true if another range follows.
     fn add(&mut self, page: Page) -> bool {
         self.complete_ts = self.complete_ts.min(page.as_of_ts);
         let spans = page.deleted_spans.into_iter();

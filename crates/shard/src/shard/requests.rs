@@ -151,6 +151,7 @@ impl Shard {
             _ => {}
         }
         check_sequencer(&operation, &self.replicas)?;
+        operation.check_for(self.versions().cluster)?;
         match self.throttle.pass_request(origin, operation, now)? {
             Some(operation) => self.serve_paced(origin, operation, now),
             None => Ok(Served::Pending),

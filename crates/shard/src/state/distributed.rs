@@ -18,7 +18,7 @@ use palisade_txn::{
     Verdict,
 };
 use palisade_wire::{
-    Commit, Decode, Encode, Outcome, RangeId, Reader, Rejection, TxnId, WireError,
+    Commit, Decode, Encode, Outcome, ParticipantCount, RangeId, Reader, Rejection, TxnId, WireError,
 };
 
 use super::{
@@ -87,7 +87,7 @@ impl Distributed {
             txn.encode(&mut out);
             out.put_u64_le(commit_ts.to_bits());
             out.put_u64_le(expires_ts.to_bits());
-            out.put_u8(u8::try_from(participants.len()).expect("participants are few"));
+            ParticipantCount(participants.len()).encode(&mut out);
             participants.iter().for_each(|range| out.put_u32_le(range.0));
             out.freeze()
         })
@@ -99,7 +99,7 @@ impl Distributed {
         let txn = TxnId::decode(&mut reader)?;
         let commit_ts = Timestamp::from_bits(reader.u64()?);
         let expires_ts = Timestamp::from_bits(reader.u64()?);
-        let count = reader.u8()?;
+        let ParticipantCount(count) = ParticipantCount::decode(&mut reader)?;
         let participants = (0..count).map(|_| reader.u32().map(RangeId));
         let participants = participants.collect::<Result<_, _>>()?;
         self.decided.insert(txn, Decided { commit_ts, expires_ts, participants });

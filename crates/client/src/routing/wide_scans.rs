@@ -1,0 +1,170 @@
+//! Reads several ranges side by side at one timestamp, and joins their pages in the order of keys.
+//!
+//! A watch needs all of its ranges, and reads [`MAX_WAVE`] at once. A scan may fill its page in any
+//! range, which wastes the reads after it. So its waves double while the page is mostly empty:
+//!
+//! ```text
+//! ranges   | 3 rows | 0 | 5 | 9 | 1,016 and more | dropped | dropped |
+//! waves    |   1    |   2   |                  4                     |
+//! page     |     17 rows        | resumes here, because these rows do not fit
+//! ```
+//!
+//! Invariant: the joined page covers the span up to its resume key without a gap, also if ranges
+//! split or merge meanwhile. Each read has its own bounds, and an incomplete one ends the page.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use palisade_wire::{Basis, MAX_PAGE_BYTES, MAX_PAGE_ROWS, Outcome, Page, ReadKind};
+
+use super::{Router, pending::NewCall};
+use crate::{
+    ClientError,
+    calls::{Call, CallId, ReadMode, ScanSpan},
+    error::unexpected,
+};
+
+/// Ranges that are read at once, at most. A call ends after such a wave.
+const MAX_WAVE: usize = 64;
+
+type CallResult = Result<Outcome, ClientError>;
+
+/// A [`Call::WideScan`] that covers several ranges.
+#[derive(Debug)]
+pub(super) struct WideScan {
+    call: NewCall,
+    mode: ReadMode,
+    span: ScanSpan,
+    basis: Basis,
+    /// The pages so far. It resumes where the first read of `wave` begins.
+    page: Page,
+    page_bytes: usize,
+    /// The reads that are not joined yet, in the order of the scan.
+    wave: VecDeque<Read>,
+    /// The ranges of the next wave.
+    width: usize,
+}
+
+#[derive(Debug)]
+struct Read {
+    request_id: u64,
+    /// Where the next read begins, or `None` if this one ends the span.
+    bound: Option<Bytes>,
+    result: Option<CallResult>,
+}
+
+impl Router {
+    /// Starts a [`Call::WideScan`].
+    pub(super) fn scan_wide(&mut self, span: ScanSpan, mode: ReadMode, call: NewCall) {
+        let (Some(id), &ReadMode::AtTimestamp { kind: ReadKind::AsOf(at_ts), .. }, Some(_)) =
+            (call.id, &mode, self.routes.next_bound(&span))
+        else {
+            self.begin(Call::Scan { span, mode }, None, call);
+            return;
+        };
+        let (rows, deletes, deleted_spans) = Default::default();
+        let page = Page { as_of_ts: at_ts, rows, deletes, deleted_spans, resume: None };
+        let width = if span.after_ts.is_some() { MAX_WAVE } else { 1 };
+        let (basis, wave) = (Basis::AsOf(at_ts), VecDeque::new());
+        self.send_wave(id, WideScan { call, mode, span, basis, page, page_bytes: 0, wave, width });
+    }
+
+    fn send_wave(&mut self, id: CallId, mut scan: WideScan) {
+        let mut left = Some(scan.left());
+        while let Some(mut span) = left.take().filter(|_| scan.wave.len() < scan.width) {
+            let bound = self.routes.next_bound(&span);
+            if let Some(bound) = bound.clone() {
+                let (first, rest) = span.split(bound);
+                (span, left) = (first, Some(rest));
+            }
+            let read = Call::Scan { span, mode: scan.mode.clone() };
+            let request_id = self.begin(read, None, scan.call);
+            scan.wave.push_back(Read { request_id, bound, result: None });
+        }
+        scan.width *= 2;
+        self.wide_scans.insert(id, scan);
+    }
+
+    /// Takes in the result of a read of a scan, which was removed from `wide_scans`.
+    pub(super) fn join_read(
+        &mut self,
+        (id, mut scan): (CallId, WideScan),
+        request_id: u64,
+        result: CallResult,
+    ) {
+        if let Some(read) = scan.wave.iter_mut().find(|read| read.request_id == request_id) {
+            read.result = Some(result);
+        }
+        match scan.join() {
+            Ok(true) if !scan.wave.is_empty() => drop(self.wide_scans.insert(id, scan)),
+            Ok(true) if scan.wants_wave() => self.send_wave(id, scan),
+            joined => {
+                scan.wave.iter().for_each(|read| drop(self.remove(read.request_id)));
+                let page = Outcome::Page { basis: scan.basis, page: Box::new(scan.page) };
+                self.complete(Some(id), joined.map(|_| page));
+            }
+        }
+    }
+}
+
+impl WideScan {
+    /// Returns the part of the span that the page does not cover, with the rows that still fit.
+    fn left(&self) -> ScanSpan {
+        let max_rows = (self.max_rows() - self.page.rows.len()) as u32;
+        let span = ScanSpan { max_rows, ..self.span.clone() };
+        match self.page.resume.clone() {
+            Some(resume) => span.split(resume).1,
+            None => span,
+        }
+    }
+
+    fn max_rows(&self) -> usize {
+        self.span.max_rows.clamp(1, MAX_PAGE_ROWS) as usize
+    }
+
+    fn wants_wave(&self) -> bool {
+        self.width <= MAX_WAVE
+            && 2 * self.page.rows.len() < self.max_rows()
+            && 2 * self.page_bytes < MAX_PAGE_BYTES
+    }
+
+    /// Joins the wave up to its first pending read. Returns false if the page ends.
+    fn join(&mut self) -> Result<bool, ClientError> {
+        while let Some(Read { bound, result: Some(result), .. }) =
+            self.wave.pop_front_if(|read| read.result.is_some())
+        {
+            let goes_on = match result {
+                Ok(Outcome::Page { page, .. }) => self.add(*page, bound.as_ref()),
+                Ok(other) => return Err(unexpected(&other)),
+                // The rows before a failed range may be all that the caller needs.
+                Err(_) if self.span.after_ts.is_none() && !self.page.rows.is_empty() => false,
+                Err(error) => return Err(error),
+            };
+            if !goes_on {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Adds the page of a read that ends at `bound`, if it fits. Returns true if more may follow.
+    fn add(&mut self, next: Page, bound: Option<&Bytes>) -> bool {
+        // A watch collects the changes of all ranges anyway.
+        let is_watch = self.span.after_ts.is_some();
+        let rows = self.page.rows.len() + next.rows.len();
+        let sizes = next.rows.iter().map(|row| row.key.len() + row.value.len());
+        let bytes = self.page_bytes + sizes.sum::<usize>();
+        let fits = self.page.rows.is_empty() || rows <= self.max_rows() && bytes <= MAX_PAGE_BYTES;
+        if !is_watch && !fits {
+            return false;
+        }
+        self.page_bytes = bytes;
+        let page = &mut self.page;
+        page.as_of_ts = page.as_of_ts.min(next.as_of_ts);
+        page.rows.extend(next.rows);
+        page.deletes.extend(next.deletes);
+        page.deleted_spans.extend(next.deleted_spans);
+        page.resume = next.resume.or_else(|| bound.cloned());
+        bound.is_some() && page.resume.as_ref() == bound && (is_watch || rows < self.max_rows())
+    }
+}
