@@ -34,9 +34,10 @@ mod routes;
 mod topology;
 mod transactions;
 mod watch_loop;
+mod wide_scans;
 mod windows;
 
-use std::{mem, time::Duration};
+use std::{collections::BTreeMap, mem, time::Duration};
 
 use palisade_clock::Timestamp;
 use palisade_control::Topology;
@@ -52,6 +53,7 @@ use refreshes::Refreshes;
 use retries::{RetryBudget, pause_us, reason};
 use routes::Routes;
 use topology::Fetch;
+use wide_scans::WideScan;
 use windows::{WindowKey, Windows};
 
 pub use watch_loop::WatchLoop;
@@ -221,12 +223,14 @@ pub struct Router {
     routes: Routes,
     sessions: Sessions,
     requests: Requests,
+    wide_scans: BTreeMap<CallId, WideScan>,
     windows: Windows,
     /// Windows in which places have become free for requests that wait.
     freed: Vec<WindowKey>,
     next_request: u64,
     refreshes: Refreshes,
     fetch: Option<Fetch>,
+    expects_old_nodes: bool,
     retries: u64,
     retry_budget: RetryBudget,
     fresh_session: Box<dyn FnMut() -> Option<SessionId> + Send + Sync>,
@@ -249,11 +253,13 @@ impl Router {
             routes: Routes::new(topology, random),
             sessions: Sessions::new(session, now_ts, now_us),
             requests: Requests::default(),
+            wide_scans: BTreeMap::new(),
             windows: Windows::new(first_window),
             freed: Vec::new(),
             next_request: 1,
             refreshes: Refreshes::default(),
             fetch: None,
+            expects_old_nodes: false,
             retries: 0,
             retry_budget: RetryBudget::new(now_us),
             fresh_session,
@@ -285,7 +291,7 @@ impl Router {
             RouterInput::Disconnected(at) => self.disconnected(at),
             RouterInput::NotSent { to, request_id } => {
                 self.routes.links.not_sent(to);
-                self.fetch.take_if(|fetch| fetch.request_id == request_id);
+                self.abandon_fetch(|fetch| fetch.request_id == request_id);
                 self.try_elsewhere(request_id, "the shard accepts no request");
             }
             RouterInput::KeepVersions(at_ts) => {
@@ -342,18 +348,22 @@ impl Router {
         if self.requests.is_full() && !call.is_urgent() {
             return self.complete(id, Err(ClientError::TooManyCalls));
         }
-        match &mut call {
-            Call::Rollback(locks) => self.roll_back(locks, new),
-            Call::Commit { commit, locks, .. } => match self.name_commit(commit, locks.as_ref()) {
-                Ok(named) => self.begin(call, Some(named), new),
-                Err(error) => self.complete(id, Err(error)),
-            },
-            _ => self.begin(call, None, new),
-        }
+        let named = match call {
+            Call::Rollback(locks) => return self.roll_back(&locks, new),
+            Call::WideScan { span, mode } => return self.scan_wide(span, mode, new),
+            Call::Commit { ref mut commit, ref locks, .. } => {
+                match self.name_commit(commit, locks.as_ref()) {
+                    Ok(named) => Some(named),
+                    Err(error) => return self.complete(id, Err(error)),
+                }
+            }
+            _ => None,
+        };
+        self.begin(call, named, new);
     }
 
-    /// Sends the first request of a call.
-    fn begin(&mut self, call: Call, commit: Option<PendingCommit>, new: NewCall) {
+    /// Sends the first request of a call, and returns its id.
+    fn begin(&mut self, call: Call, commit: Option<PendingCommit>, new: NewCall) -> u64 {
         let NewCall { id, deadline_us, timeout_us, is_restore } = new;
         let request_id = self.next_request_id();
         let pending = Pending {
@@ -377,6 +387,7 @@ impl Router {
         };
         self.requests.insert(request_id, pending);
         self.dispatch_again(request_id);
+        request_id
     }
 
     /// Sends a request to the replica that serves it, according to the client's view. `range` is
@@ -419,6 +430,9 @@ impl Router {
         }
         let sends_parts = pending.tries == 0 && pending.call.is_exclusive();
         let mut request = pending.request(request_id, range, &self.sessions, self.now_us);
+        if matches!(request.operation, Operation::RangeMap) {
+            request.operation = self.map_request();
+        }
         let parts = if sends_parts { self.split_off_parts(at, &mut request) } else { Vec::new() };
         self.send(at, request);
         for (at, part) in parts {
@@ -454,14 +468,13 @@ impl Router {
             self.windows.get(key).answered(is_overloaded, latency_us, self.now_us);
         }
         self.routes.links.heard(from, latency_us, self.now_us);
-        self.fetch.take_if(|fetch| fetch.request_id == request_id);
-        if let Outcome::RangeMap(topology) = &outcome
-            && let Ok(topology) = Topology::from_bytes(topology)
-        {
-            self.learn(topology);
-        }
         match outcome {
-            Outcome::Rejected(rejection) => self.rejected(from, request_id, rejection),
+            Outcome::RangeMap(topology) => self.receive_topology(request_id, &topology),
+            Outcome::MapPart(part) => self.receive_map_part(from, request_id, &part),
+            Outcome::Rejected(rejection) => {
+                self.abandon_fetch(|fetch| fetch.request_id == request_id);
+                self.rejected(from, request_id, rejection);
+            }
             outcome => {
                 self.retry_budget.served();
                 self.finish(request_id, Ok(outcome));
@@ -499,6 +512,7 @@ impl Router {
             Rejection::InvalidChange
             | Rejection::LifetimeTooLong
             | Rejection::StateTooLarge
+            | Rejection::CommitSize { .. }
             | Rejection::Damaged
             | Rejection::Restoring
                 if may_have_run && pending.call.is_change() =>
@@ -573,7 +587,7 @@ impl Router {
     /// Retries all requests that were sent on a connection.
     fn disconnected(&mut self, at: PeerAddress) {
         self.routes.links.close(at);
-        self.fetch.take_if(|fetch| fetch.at == at);
+        self.abandon_fetch(|fetch| fetch.at == at);
         self.refreshes.hasten(self.now_us);
         self.renew_session();
         for request_id in self.requests.lose(at) {
@@ -621,7 +635,16 @@ impl Router {
     /// Removes a request and completes its call. An answer to an earlier try may have done so
     /// already.
     fn finish(&mut self, request_id: u64, result: Result<Outcome, ClientError>) {
-        let Some(mut pending) = self.requests.remove(request_id) else { return };
+        let Some(id) = self.remove(request_id).and_then(|pending| pending.id) else { return };
+        match self.wide_scans.remove_entry(&id) {
+            Some(scan) => self.join_read(scan, request_id, result),
+            None => self.complete(Some(id), result),
+        }
+    }
+
+    /// Removes a request. Its answer will be ignored.
+    fn remove(&mut self, request_id: u64) -> Option<Box<Pending>> {
+        let mut pending = self.requests.remove(request_id)?;
         if let (None, Some(key)) = (pending.at, pending.window) {
             self.windows.get(key).remove(pending.start_us(), request_id);
         }
@@ -629,7 +652,7 @@ impl Router {
         if let Some(commit) = &pending.commit {
             self.end_commit(commit);
         }
-        self.complete(pending.id, result);
+        Some(pending)
     }
 
     fn complete(&mut self, id: Option<CallId>, result: Result<Outcome, ClientError>) {
