@@ -6,9 +6,7 @@ use palisade_storage::SeedError;
 /// Returns why the plan of a failed seed is cancelled.
 pub(super) fn failure_of(error: &SeedError) -> PlanFailure {
     match error {
-        SeedError::Full | SeedError::FlushLacksRoom | SeedError::PinnedReader => {
-            PlanFailure::NoRoom
-        }
+        SeedError::Full | SeedError::FlushLacksRoom => PlanFailure::NoRoom,
         SeedError::Damaged(_) | SeedError::FlushDamaged | SeedError::Invalid(_) => {
             PlanFailure::Damaged
         }
