@@ -45,6 +45,7 @@ mod network;
 mod older_copy;
 mod order;
 mod planned_stops;
+mod range_commands;
 mod recover;
 mod repair;
 mod replaced_nodes;

@@ -57,6 +57,7 @@ fn page_shows_nodes_ranges_and_decisions() {
             address,
             &["All nodes and ranges serve.", "seen by n0", "the control plane", " → "],
         );
+        wait_for(address, &["title=\"r1 from the first key: 0 KiB", "moves by load are off."]);
         cluster.kill(2).unwrap();
         let lost = format!("{} leaves the chain", NodeId(2));
         wait_for(address, &["n2: does not answer", &lost, "is silent", "serves, 2 of 3 copies"]);

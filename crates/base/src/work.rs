@@ -59,6 +59,18 @@ impl Work {
         self.left.max(0)
     }
 
+    /// Returns the units that were used since the budget was restored. They may exceed it.
+    #[inline]
+    pub fn used(&self) -> u64 {
+        self.limit.abs_diff(self.left)
+    }
+
+    /// Returns the units that [`Work::input`] counts.
+    #[inline]
+    pub fn of_input(bytes: u64) -> u64 {
+        INPUT + bytes / BYTES_PER_UNIT
+    }
+
     /// Returns how many bytes could be copied with the work that is left.
     #[inline]
     pub fn left_bytes(&self) -> u64 {
@@ -68,7 +80,7 @@ impl Work {
     /// Counts a request or a message that adds `bytes` to the log.
     #[inline]
     pub fn input(&mut self, bytes: u64) {
-        self.spend(INPUT + bytes / BYTES_PER_UNIT);
+        self.spend(Self::of_input(bytes));
     }
 
     /// Counts entries and parts of snapshots that are sent.

@@ -31,6 +31,8 @@ mod node;
 mod node_file;
 mod output;
 mod range;
+mod range_changes;
+mod range_list;
 mod recover;
 #[cfg(test)]
 mod reference;

@@ -25,17 +25,18 @@ pub(crate) async fn set_mode(
         return Err(Failure::Usage(format!("{range} holds the range map, and stays in Raft mode")));
     }
     let start = Instant::now();
-    let version = change_range(client, range, |known, _| {
+    let changed = change_range(client, range, |map, known, _| {
         let has_mode = known.mode == mode;
         // Or it will have it soon.
-        let is_done = has_mode != known.is_switching;
+        let is_done = has_mode != map.changes_mode(known);
         Ok((!is_done).then_some(Change::SetMode { range, version: known.version, mode }))
     })
     .await?;
     loop {
         let topology = client.internal().fetch_topology().await.map_err(failed)?;
-        let known = topology.ranges.get(range).expect("ranges are never removed");
-        if known.version >= version && !known.is_switching {
+        if let Some(known) = changed.find_in(&topology.ranges)
+            && !known.is_switching
+        {
             let took = start.elapsed();
             return output.result(
                 format_args!("{range}: {} mode after {} ms", known.mode, took.as_millis()),

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use palisade_client::{Client, ClientError, NodeId, RangeId, Rejection};
-use palisade_control::{Change, InvalidChange, RangeDescriptor};
+use palisade_control::{Change, InvalidChange, RangeDescriptor, RangeMap};
 use serde_json::json;
 
 use crate::{Failure, failed, output::Output};
@@ -28,17 +28,13 @@ pub(crate) async fn move_replica(
     if !nodes_that_answer(client).await?.contains(&to) {
         return Err(Failure::Failed(format!("{to} does not answer")));
     }
-    let version = place(client, range, from, to).await?;
+    let changed = place(client, range, from, to).await?;
     let start = Instant::now();
     let mut last_answer = start;
     loop {
         tokio::time::sleep(LOOK).await;
         let topology = client.internal().fetch_topology().await.map_err(failed)?;
-        let known = topology.ranges.get(range).expect("ranges are never removed");
-        if known.version < version {
-            // This shard has not received the placement yet.
-            continue;
-        }
+        let Some(known) = changed.find_in(&topology.ranges) else { continue };
         if has_arrived(known, from, to) {
             let took_s = start.elapsed().as_secs_f64();
             return output.result(
@@ -84,9 +80,14 @@ fn has_arrived(range: &RangeDescriptor, from: NodeId, to: NodeId) -> bool {
     !range.is_moving && !range.is_tail_new && is_at(to) && !is_at(from)
 }
 
-/// Changes the placement of a range. Returns the version of the range with that placement.
-async fn place(client: &Client, range: RangeId, from: NodeId, to: NodeId) -> Result<u64, Failure> {
-    change_range(client, range, |known, is_retry| {
+/// Changes the placement of a range.
+async fn place(
+    client: &Client,
+    range: RangeId,
+    from: NodeId,
+    to: NodeId,
+) -> Result<Changed, Failure> {
+    change_range(client, range, |_, known, is_retry| {
         let is_placed = |node| known.placement.nodes().any(|placed| placed == node);
         if is_retry && is_placed(to) && !is_placed(from) {
             return Ok(None);
@@ -101,22 +102,55 @@ async fn place(client: &Client, range: RangeId, from: NodeId, to: NodeId) -> Res
     .await
 }
 
+/// Returns the range that an argument names.
+pub(crate) fn find_range(map: &RangeMap, range: RangeId) -> Result<&RangeDescriptor, Failure> {
+    map.get(range).ok_or_else(|| {
+        if !map.is_retired(range) {
+            return Failure::Usage(format!("there is no {range}"));
+        }
+        failed(format!(
+            "{range} is retired: a split, a merge or a change of shard gives ranges new numbers, \
+             which `palisade range list` shows"
+        ))
+    })
+}
+
+/// A range whose change was accepted.
+pub(crate) struct Changed {
+    range: RangeId,
+    start: Vec<u8>,
+    /// The first version with the change.
+    version: u64,
+}
+
+impl Changed {
+    /// Returns the range, or its first successor once it has retired. `None` if the map predates
+    /// the change.
+    pub(crate) fn find_in<'a>(&self, map: &'a RangeMap) -> Option<&'a RangeDescriptor> {
+        if map.is_retired(self.range) {
+            return Some(map.find(&self.start));
+        }
+        map.get(self.range).filter(|known| known.version >= self.version)
+    }
+}
+
 /// Changes a range, and tries again if it has changed meanwhile. `next` returns the change to make,
-/// or `None` if an earlier try has succeeded, and its answer was lost. Returns the version of the
-/// range with the change.
+/// or `None` if an earlier try has succeeded, and its answer was lost.
 pub(crate) async fn change_range(
     client: &Client,
     range: RangeId,
-    next: impl Fn(&RangeDescriptor, bool) -> Result<Option<Change>, Failure>,
-) -> Result<u64, Failure> {
+    next: impl Fn(&RangeMap, &RangeDescriptor, bool) -> Result<Option<Change>, Failure>,
+) -> Result<Changed, Failure> {
     let mut obstacle = InvalidChange::Outdated;
     for attempt in 0..TRIES {
         let topology = client.internal().fetch_topology().await.map_err(failed)?;
-        let known = topology.ranges.get(range);
-        let known = known.ok_or_else(|| Failure::Usage(format!("there is no {range}")))?;
-        let Some(change) = next(known, attempt > 0)? else { return Ok(known.version) };
+        let known = find_range(&topology.ranges, range)?;
+        let changed = |version| Changed { range, start: known.start.clone(), version };
+        let Some(change) = next(&topology.ranges, known, attempt > 0)? else {
+            return Ok(changed(known.version));
+        };
         match client.internal().change_ranges(&change).await {
-            Ok(()) => return Ok(known.version + 1),
+            Ok(()) => return Ok(changed(known.version + 1)),
             Err(ClientError::Rejected(Rejection::InvalidChange)) => {
                 // If this map admits the change, the range has changed since.
                 let refused = topology.ranges.clone().apply(&change).err();

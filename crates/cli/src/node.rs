@@ -234,7 +234,7 @@ fn find(topology: &Topology, node: NodeId) -> Result<&NodeDescriptor, Failure> {
 
 /// Removes a drained node, which then stops.
 async fn remove(client: &Client, node: NodeId, output: Output) -> Result<(), Failure> {
-    let start = Instant::now();
+    let (mut awaited, mut free_since) = (None, Instant::now());
     loop {
         let topology = client.internal().fetch_topology().await.map_err(failed)?;
         let known = find(&topology, node)?;
@@ -247,10 +247,22 @@ async fn remove(client: &Client, node: NodeId, output: Output) -> Result<(), Fai
                 "{node} may hold replicas: run `palisade node drain` first"
             )));
         }
+        if let Some(moving) = topology.ranges.ranges().iter().find(|range| !range.is_in_place()) {
+            if awaited.replace(moving.range) != Some(moving.range) {
+                output.step(format_args!("waiting until {} is in place", moving.range))?;
+            }
+            match obstacle(moving, node, &topology, &nodes_that_answer(client).await?) {
+                None => free_since = Instant::now(),
+                Some(obstacle) if free_since.elapsed() > MAX_SILENCE => {
+                    return Err(failed(obstacle));
+                }
+                Some(_) => {}
+            }
+        }
         match client.internal().change_ranges(&Change::RemoveNode { node }).await {
-            // A range moves, perhaps away from this node.
+            // A range moves, perhaps away from this node. Each try delays further moves.
             Err(ClientError::Rejected(Rejection::InvalidChange))
-                if start.elapsed() < MAX_SILENCE => {}
+                if free_since.elapsed() < 2 * MAX_SILENCE => {}
             Err(error) if error.is_outcome_unknown() => {}
             Err(error) => return Err(explain(client, &Change::RemoveNode { node }, error).await),
             Ok(()) => {}

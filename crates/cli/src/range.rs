@@ -1,17 +1,20 @@
 //! `palisade range`.
 
+use std::ffi::OsString;
+
 use clap::{Args, Subcommand, ValueEnum};
-use comfy_table::{Table, presets::UTF8_FULL_CONDENSED};
-use palisade_client::{Generation, Mode, NodeId, PeerAddress, RangeId};
-use palisade_control::RangeDescriptor;
+use palisade_client::{Mode, NodeId, RangeId, ShardId};
 
 use crate::{
     Failure,
     connection::Connection,
-    failed, ids,
+    data::keys::{Selection, Spelling},
+    ids,
     mode_switch::set_mode,
     moves::move_replica,
-    output::{Output, print_line},
+    output::Output,
+    range_changes::{merge, set_automatic, set_head, set_shard, set_span_mode, split},
+    range_list::list,
     transfer::transfer,
 };
 
@@ -25,8 +28,33 @@ pub(crate) struct Arguments {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// List the ranges, and where their replicas are
+    /// List the ranges with their keys, sizes, load and replicas, and the latest changes
     List {
+        #[command(flatten)]
+        connection: Connection,
+    },
+    /// Split a range, while it serves. No automatic merge undoes that
+    Split {
+        /// The first key of the upper part
+        key: OsString,
+        #[command(flatten)]
+        spelling: Spelling,
+        #[command(flatten)]
+        connection: Connection,
+    },
+    /// Merge the range that begins at a key with the one before it, on the nodes of that one
+    Merge {
+        /// The first key of the upper range
+        key: OsString,
+        #[command(flatten)]
+        spelling: Spelling,
+        #[command(flatten)]
+        connection: Connection,
+    },
+    /// Switch automatic splits, merges and moves by load on or off
+    Auto {
+        /// Without it, print the present state
+        state: Option<Switch>,
         #[command(flatten)]
         connection: Connection,
     },
@@ -54,6 +82,39 @@ enum Command {
         #[command(flatten)]
         connection: Connection,
     },
+    /// Set the replication mode of a span of keys. Ranges are split at its bounds
+    #[command(mut_group("selection", |group| group.required(true)))]
+    SetSpanMode {
+        /// The new mode
+        mode: ModeArgument,
+        #[command(flatten)]
+        selection: Selection,
+        #[command(flatten)]
+        spelling: Spelling,
+        #[command(flatten)]
+        connection: Connection,
+    },
+    /// Move a range to another shard of its nodes, while it serves. It gets a new number
+    SetShard {
+        /// Number of the range
+        #[arg(value_parser = ids::range)]
+        range: u32,
+        /// Number of the shard, from 0
+        shard: u16,
+        #[command(flatten)]
+        connection: Connection,
+    },
+    /// Make another member of a chain its head
+    SetHead {
+        /// Number of the range
+        #[arg(value_parser = ids::range)]
+        range: u32,
+        /// Node of the next head
+        #[arg(value_parser = ids::node_of_replica)]
+        node: u16,
+        #[command(flatten)]
+        connection: Connection,
+    },
     /// Make another replica of a Raft range its leader
     Transfer {
         /// Number of the range
@@ -73,63 +134,56 @@ enum ModeArgument {
     Chain,
 }
 
+impl From<ModeArgument> for Mode {
+    fn from(mode: ModeArgument) -> Self {
+        match mode {
+            ModeArgument::Raft => Self::Raft,
+            ModeArgument::Chain => Self::Chain,
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Switch {
+    On,
+    Off,
+}
+
 pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let output = arguments.output;
     match arguments.command {
-        Command::List { connection } => list(&connection, output.json).await,
+        Command::List { connection } => list(&connection.open().await?, output).await,
+        Command::Split { key, spelling, connection } => {
+            let key = spelling.key(&key)?;
+            split(&connection.open().await?, key, output).await
+        }
+        Command::Merge { key, spelling, connection } => {
+            let key = spelling.key(&key)?;
+            merge(&connection.open().await?, key, output).await
+        }
+        Command::Auto { state, connection } => {
+            let is_on = state.map(|state| state == Switch::On);
+            set_automatic(&connection.open().await?, is_on, output).await
+        }
         Command::Move { range, from, to, connection } => {
             let client = connection.open().await?;
             move_replica(&client, RangeId(range), NodeId(from), NodeId(to), output).await
         }
         Command::SetMode { range, mode, connection } => {
-            let mode = match mode {
-                ModeArgument::Raft => Mode::Raft,
-                ModeArgument::Chain => Mode::Chain,
-            };
-            set_mode(&connection.open().await?, RangeId(range), mode, output).await
+            set_mode(&connection.open().await?, RangeId(range), mode.into(), output).await
+        }
+        Command::SetSpanMode { mode, selection, spelling, connection } => {
+            let span = selection.span(spelling)?;
+            set_span_mode(&connection.open().await?, span, mode.into(), output).await
+        }
+        Command::SetShard { range, shard, connection } => {
+            set_shard(&connection.open().await?, RangeId(range), ShardId(shard), output).await
+        }
+        Command::SetHead { range, node, connection } => {
+            set_head(&connection.open().await?, RangeId(range), NodeId(node), output).await
         }
         Command::Transfer { range, to, connection } => {
             transfer(&connection.open().await?, RangeId(range), NodeId(to), output).await
         }
     }
-}
-
-async fn list(connection: &Connection, json: bool) -> Result<(), Failure> {
-    let topology = connection.open().await?.internal().fetch_topology().await.map_err(failed)?;
-    if json {
-        let json = serde_json::to_string_pretty(topology.ranges.ranges());
-        return print_line(format_args!("{}", json.expect("a range always encodes")));
-    }
-    let mut table = Table::new();
-    table.load_style(UTF8_FULL_CONDENSED);
-    table.set_header(["range", "from", "mode", "epoch", "replicas", "state"]);
-    for range in topology.ranges.ranges() {
-        table.add_row([
-            range.range.to_string(),
-            range.start.escape_ascii().to_string(),
-            range.mode.to_string(),
-            Generation::number_of(range.epoch).to_string(),
-            addresses(&range.members),
-            state(range),
-        ]);
-    }
-    print_line(format_args!("{table}"))
-}
-
-/// Describes what is still to be done until the replicas are where they should be.
-fn state(range: &RangeDescriptor) -> String {
-    let wanted = &range.placement.replicas;
-    if !range.is_in_place() {
-        format!("moving to {}", addresses(wanted))
-    } else if range.is_tail_new {
-        "the tail is catching up".to_owned()
-    } else if wanted.iter().any(|at| !range.members.contains(at)) {
-        "a replica is missing".to_owned()
-    } else {
-        "in place".to_owned()
-    }
-}
-
-fn addresses(list: &[PeerAddress]) -> String {
-    list.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ")
 }

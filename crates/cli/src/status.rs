@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use clap::Args;
 use comfy_table::{Table, presets::UTF8_FULL_CONDENSED};
-use palisade_control::ClockVerdict;
+use palisade_control::{ClockVerdict, RangeUsage};
 use palisade_wire::{
     Admission, Durations, Generation, NodeProblem, NodeStatus, PeerStatus, ShardStatus, Stage,
 };
@@ -12,6 +12,7 @@ use palisade_wire::{
 use crate::{
     Failure,
     connection::Connection,
+    escape::escape,
     output::print_line,
     status_json::to_json,
     status_summary::summary,
@@ -145,14 +146,32 @@ fn print(
             }
         }
     }
-    for (proposed_us, change, reason) in decisions(nodes) {
-        let ago_s = now_us().saturating_sub(proposed_us) / 1_000_000;
-        print_line(format_args!("{ago_s} s ago: {change}, because {reason}"))?;
-    }
+    print_hot_keys(nodes)?;
+    print_decisions(nodes)?;
     for node in known.members() {
         if !nodes.iter().any(|answered| answered.node == node.node) {
             print_line(format_args!("node {} does not answer", node.node.0))?;
         }
+    }
+    Ok(())
+}
+
+pub(crate) fn print_hot_keys(nodes: &[NodeStatus]) -> Result<(), Failure> {
+    for (range, usage) in RangeUsage::of(nodes.iter().flat_map(|node| &node.shards)) {
+        if let Some(key) = usage.hot_key.as_deref().map(escape) {
+            print_line(format_args!(
+                "{range}: the hot key \"{key}\" has half of its requests or more, which no split \
+                 can spread"
+            ))?;
+        }
+    }
+    Ok(())
+}
+
+pub(crate) fn print_decisions(nodes: &[NodeStatus]) -> Result<(), Failure> {
+    for (proposed_us, change, reason) in decisions(nodes) {
+        let ago_s = now_us().saturating_sub(proposed_us) / 1_000_000;
+        print_line(format_args!("{ago_s} s ago: {change}, because {reason}"))?;
     }
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! The output of `palisade status --json`.
 
 use palisade_clock::BoundSource;
-use palisade_wire::{ClockStatus, NodeId, NodeStatus, ShardStatus};
+use palisade_wire::{ClockStatus, LoadStatus, NodeId, NodeStatus, ShardStatus};
 use serde::Serialize;
 
 use crate::upgrade::Versions;
@@ -18,6 +18,7 @@ struct Shard<'a> {
     #[serde(flatten)]
     status: &'a ShardStatus,
     clock: Option<&'a ClockStatus>,
+    loads: &'a [LoadStatus],
     /// Deprecated: `clock_bound_source` in the words of the release `0650e8c`.
     #[serde(rename = "clock_voucher")] // a released name
     deprecated_source: &'static str,
@@ -41,6 +42,6 @@ impl<'a> Shard<'a> {
             BoundSource::ClockBound => "clockbound",
             BoundSource::Unknown => "nobody", // a released name
         };
-        Self { status, clock: status.clock.as_ref(), deprecated_source }
+        Self { status, clock: status.clock.as_ref(), loads: &status.loads, deprecated_source }
     }
 }

@@ -5,7 +5,11 @@ use std::time::{Duration, Instant};
 use palisade_client::{Client, ClientError, Mode, NodeId, PeerAddress, RangeId, Role};
 use serde_json::json;
 
-use crate::{Failure, failed, moves::MAX_SILENCE, output::Output};
+use crate::{
+    Failure, failed,
+    moves::{MAX_SILENCE, find_range},
+    output::Output,
+};
 
 /// Interval between two looks at the next leader.
 const LOOK: Duration = Duration::from_millis(10);
@@ -17,10 +21,11 @@ pub(crate) async fn transfer(
     output: Output,
 ) -> Result<(), Failure> {
     let topology = client.internal().fetch_topology().await.map_err(failed)?;
-    let known = topology.ranges.get(range);
-    let known = known.ok_or_else(|| Failure::Usage(format!("there is no {range}")))?;
+    let known = find_range(&topology.ranges, range)?;
     if known.mode == Mode::Chain {
-        return Err(Failure::Usage(format!("{range} is a chain, which has no leader")));
+        return Err(Failure::Usage(format!(
+            "{range} is a chain, which has no leader: see `palisade range set-head`"
+        )));
     }
     let to = known.members.iter().find(|member| member.node == node);
     let to = *to.ok_or_else(|| Failure::Usage(format!("{range} has no replica on {node}")))?;
@@ -31,6 +36,8 @@ pub(crate) async fn transfer(
     client.transfer_leadership(range, to).await.map_err(failed)?;
     let start = Instant::now();
     while !leads(client, range, to).await? {
+        // A range that has retired meanwhile never gets that leader.
+        find_range(&client.internal().fetch_topology().await.map_err(failed)?.ranges, range)?;
         if start.elapsed() > MAX_SILENCE {
             return Err(failed(format!("the transfer began, but {node} does not lead {range}")));
         }

@@ -106,6 +106,16 @@ pub enum ClientError {
         /// The cause, such as "the range is a chain".
         reason: &'static str,
     },
+    /// A split, a merge or a similar request of an administrator was not completed. Its earlier
+    /// steps stay in effect, and no row was changed. Retryable if `is_retryable`.
+    #[error("the ranges can't be changed: {reason}")]
+    #[non_exhaustive]
+    CannotChangeRanges {
+        /// The cause, such as a node that does not answer.
+        reason: String,
+        /// True if the cause may end by itself.
+        is_retryable: bool,
+    },
     /// No replica keeps the snapshot's versions any more. The snapshot is older than the database
     /// allows with `max_snapshot_age_s`, or its timestamp lay too far in the past when it was
     /// opened. Nothing was changed. Not retryable: open a new snapshot and read from the beginning.
@@ -287,6 +297,7 @@ impl ClientError {
             | Self::NoResources(_)
             | Self::Aborted => true,
             Self::Rejected(rejection) => rejection.is_retryable(),
+            Self::CannotChangeRanges { is_retryable, .. } => *is_retryable,
             Self::ConditionFailed { .. }
             | Self::NotInteger { .. }
             | Self::SnapshotTooOld { .. }
@@ -344,6 +355,7 @@ impl ClientError {
             | Self::TransactionIdle { .. }
             | Self::TooManyLocks
             | Self::CannotLead { .. }
+            | Self::CannotChangeRanges { .. }
             | Self::WrongPort { .. }
             | Self::TooManyConnections { .. }
             | Self::NoResources(_)

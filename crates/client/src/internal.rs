@@ -2,10 +2,10 @@
 
 use futures_util::future::try_join_all;
 use palisade_clock::Timestamp;
-use palisade_control::{Change, NodeAddress, Topology};
+use palisade_control::{Change, Goal, NodeAddress, Topology};
 use palisade_wire::{NodeStatus, Outcome, PeerAddress, ShardId, ShardStatus};
 
-use crate::{Client, ClientError, calls::Call, error::unexpected};
+use crate::{Client, ClientError, calls::Call, error::unexpected, goals};
 
 /// The administrative calls of a [`Client`], with the types of `palisade-wire` and
 /// `palisade-control`. Those change with each release, so this is no part of the public API.
@@ -104,6 +104,11 @@ impl InternalClient<'_> {
             Err(ClientError::NodeDown | ClientError::Deadline { .. }) => Ok(None),
             Err(error) => Err(error),
         }
+    }
+
+    /// Changes the range map until it has reached a goal, like [`Client::split_range`].
+    pub async fn reach(self, goal: &Goal) -> Result<(), ClientError> {
+        goals::reach(self.0, goal).await
     }
 
     /// See [`Client::change_ranges`].

@@ -54,10 +54,12 @@ mod compaction;
 mod entropy;
 mod error;
 mod fork;
+mod goals;
 mod in_process;
 mod internal;
 mod open_snapshots;
 mod open_transactions;
+mod range_changes;
 mod released;
 #[cfg(feature = "remote")]
 mod remote;

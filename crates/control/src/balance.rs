@@ -9,7 +9,10 @@
 //! Only the leader of the control plane's range keeps this state. A new leader starts all timers
 //! again.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+};
 
 use palisade_wire::{NodeId, PeerAddress, RangeId};
 
@@ -25,18 +28,21 @@ const MAX_MOVES: usize = 4;
 /// A move that makes no progress for this long does not keep others waiting, in microseconds.
 const STALLED_US: u64 = 600_000_000;
 
+/// The length of a pause, in microseconds.
+const PAUSE_US: u64 = 2_000_000;
+
 /// Decides on moves.
 #[derive(Debug, Default)]
 pub struct Balance {
     next_look_us: u64,
+    paused_until_us: u64,
     /// Nodes that are silent, with the time since when.
     silent_since_us: BTreeMap<NodeId, u64>,
     /// Ranges that move, with their latest version and the time since when they have it.
     moves: BTreeMap<RangeId, (u64, u64)>,
     /// Since when a move would have improved the spread of the replicas.
     uneven_since_us: Option<u64>,
-    /// The version of the map and the usable nodes of the last search for such a move. A search may
-    /// look at each range and each pair of nodes.
+    /// The version of the map and the usable nodes of the last search for such a move.
     searched: Option<(u64, Vec<NodeId>)>,
 }
 
@@ -109,11 +115,11 @@ impl Balance {
             moving += more.len();
             changes.extend(more.into_iter().map(|change| (change, Reason::FewReplicas)));
         }
-        if moving == 0 && patience_us < u64::MAX {
+        if moving == 0 && patience_us < u64::MAX && !self.is_paused(now_us) {
             let state = Some((map.version(), load.counts.keys().copied().collect()));
             let is_due = self.uneven_since_us.is_some_and(|us| now_us - us >= patience_us);
             if is_due || self.searched != state {
-                changes.extend(self.even_out(&ranges, &load, patience_us, now_us));
+                changes.extend(self.even_out(map, &ranges, &load, patience_us, now_us));
                 self.searched = state;
             }
         }
@@ -137,6 +143,16 @@ impl Balance {
         count
     }
 
+    /// Begins no move for a better spread in the next two seconds. Repairs and drains continue.
+    pub fn pause(&mut self, now_us: u64) {
+        self.paused_until_us = now_us + PAUSE_US;
+    }
+
+    /// Returns true during a [pause](Balance::pause).
+    pub fn is_paused(&self, now_us: u64) -> bool {
+        now_us < self.paused_until_us
+    }
+
     /// Forgets what was seen: this replica does not lead the control plane's range.
     pub fn clear(&mut self) {
         *self = Self::default();
@@ -146,12 +162,17 @@ impl Balance {
     /// `patience_us`.
     fn even_out(
         &mut self,
+        map: &RangeMap,
         ranges: &[&RangeDescriptor],
         load: &Load<'_>,
         patience_us: u64,
         now_us: u64,
     ) -> Option<(Change, Reason)> {
-        let may_move = |range: &&RangeDescriptor| range.is_in_place() && !load.stays_alone(range);
+        let may_move = |range: &&RangeDescriptor| {
+            // A move would cancel the plan.
+            let is_free = map.layout().plan_of(range.range).is_none();
+            is_free && range.is_in_place() && !load.stays_alone(range)
+        };
         let in_place = || ranges.iter().copied().filter(may_move);
         let apart = if load.zones.is_one() {
             None
@@ -159,7 +180,13 @@ impl Balance {
             in_place().find_map(|range| load.move_apart(range))
         };
         let apart = apart.map(|change| (change, Reason::SharedZone));
-        let better = apart.or_else(|| Some((load.move_to_emptier(in_place)?, Reason::Unbalanced)));
+        let better = match apart {
+            // While changes are automatic, the planner evens out load and bytes instead of counts.
+            None if !map.layout().is_automatic() => {
+                load.move_to_emptier(in_place()).map(|change| (change, Reason::Unbalanced))
+            }
+            apart => apart,
+        };
         self.uneven_since_us = better.as_ref().map(|_| self.uneven_since_us.unwrap_or(now_us));
         better.filter(|_| self.uneven_since_us.is_some_and(|us| now_us - us >= patience_us))
     }
@@ -252,25 +279,27 @@ impl<'a> Load<'a> {
     }
 
     /// Returns a move from a full node to an emptier one that brings no more replicas of the range
-    /// into one zone.
-    fn move_to_emptier<'r, R: Iterator<Item = &'r RangeDescriptor>>(
+    /// into one zone. Takes one pass over the ranges.
+    fn move_to_emptier<'r>(
         &self,
-        ranges: impl Fn() -> R,
+        ranges: impl Iterator<Item = &'r RangeDescriptor>,
     ) -> Option<Change> {
-        let mut nodes: Vec<_> = self.counts.iter().map(|(node, count)| (*count, *node)).collect();
-        nodes.sort_unstable();
-        let mut pairs = nodes.iter().flat_map(|(fewest, to)| {
+        let mut nodes: Vec<_> = self.counts.keys().copied().collect();
+        nodes.sort_by_key(|node| self.counts[node]);
+        let targets = self.zones.first_of_each(nodes);
+        let replicas =
+            ranges.flat_map(|range| range.placement.nodes().map(move |from| (range, from)));
+        let moves = replicas.filter_map(|(range, from)| {
+            let most = *self.counts.get(&from)?;
             // One replica more or less would only move the difference to another node.
-            let fuller = nodes.iter().rev().take_while(move |(most, _)| *most >= fewest + 2);
-            fuller.map(move |(_, from)| (*from, *to))
+            let mut emptier = targets.iter().take_while(|to| self.counts[to] + 2 <= most);
+            let to = *emptier.find(|to| self.zones.admits(&range.placement, from, **to))?;
+            Some((range, from, to))
         });
-        pairs.find_map(|(from, to)| {
-            ranges().find_map(|range| {
-                let change = moved(range, from, to)?;
-                let shared = |to| self.zones.others_in_zone(&range.placement, from, to);
-                (shared(to) <= shared(from)).then_some(change)
-            })
-        })
+        let rank = |node| (self.counts[&node], node);
+        let (range, from, to) =
+            moves.min_by_key(|(_, from, to)| (rank(*to), Reverse(rank(*from))))?;
+        moved(range, from, to)
     }
 }
 
@@ -372,6 +401,21 @@ mod tests {
         cluster.drain(1, false);
         cluster.settle(&[3], 3 * PATIENCE_US);
         assert!(cluster.counts()[1] > 0);
+    }
+
+    #[test]
+    fn counts_are_not_evened_out_during_a_pause_or_beside_the_planner() {
+        let mut cluster = Cluster::new(5, Mode::Raft);
+        cluster.balance.pause(0);
+        cluster.drain(1, true);
+        assert!(cluster.settle(&[], PATIENCE_US / 2) > 0);
+        cluster.drain(1, false);
+        cluster.balance.pause(cluster.now_us);
+        assert_eq!(cluster.settle(&[], PAUSE_US), 0);
+        for is_automatic in [true, false] {
+            cluster.map.apply(&Change::SetAutomatic(is_automatic)).unwrap();
+            assert_eq!(cluster.settle(&[], PAUSE_US) == 0, is_automatic);
+        }
     }
 
     /// Returns the highest number of replicas that a range has in one zone.

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use bytes::Bytes;
-use palisade_wire::{NodeId, NodeProblem, WireError, decode_cold};
+use palisade_wire::{NodeId, NodeProblem, PeerAddress, WireError, decode_cold};
 use serde::{Deserialize, Serialize};
 
 use crate::{Change, MapUpdate, PlanFailure};
@@ -40,6 +40,20 @@ pub enum Reason {
     FewReplicas,
     /// A split, a merge or a change of shard can't be completed. From cluster version 20 on.
     PlanFailed(PlanFailure),
+    /// The range has more than the split size. This and the next reasons need cluster version 20.
+    Large,
+    /// The range is not small, and the cluster has fewer ranges than shards.
+    FewRanges,
+    /// The range is nearly full, and its new keys ascend.
+    Appended,
+    /// A shard has more load than others.
+    Busy(PeerAddress),
+    /// A shard has more data or replicas than others.
+    Full(PeerAddress),
+    /// A shard leads more ranges than others.
+    ManyLeaders(PeerAddress),
+    /// The range and a neighbour are small, and have had little load for `merge_after_s`.
+    Cold,
 }
 
 impl Decision {
@@ -69,6 +83,13 @@ impl fmt::Display for Reason {
             Self::SharedZone => write!(f, "its replicas share a zone"),
             Self::FewReplicas => write!(f, "it has fewer than three replicas"),
             Self::PlanFailed(failure) => failure.fmt(f),
+            Self::Large => write!(f, "it is larger than `split_bytes`"),
+            Self::FewRanges => write!(f, "the cluster has fewer ranges than shards"),
+            Self::Appended => write!(f, "it is nearly full, and its new keys ascend"),
+            Self::Busy(at) => write!(f, "{at} has more load than others"),
+            Self::Full(at) => write!(f, "{at} has more data or replicas than others"),
+            Self::ManyLeaders(at) => write!(f, "{at} leads more ranges than others"),
+            Self::Cold => write!(f, "it and its neighbour are small, and have little load"),
             Self::StepDone => write!(f, "the previous step is complete"),
         }
     }

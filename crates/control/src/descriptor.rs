@@ -93,6 +93,11 @@ impl RangeDescriptor {
         self.members[0].shard
     }
 
+    /// Returns the addresses that the members would have on the shards of another number.
+    pub(crate) fn members_on(&self, shard: ShardId) -> impl Iterator<Item = PeerAddress> {
+        self.members.iter().map(move |at| PeerAddress { shard, ..*at })
+    }
+
     /// Returns the generation: how often the range has changed its replication mode.
     pub fn generation(&self) -> Generation {
         Generation::of(self.epoch)

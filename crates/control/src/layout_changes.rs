@@ -141,10 +141,7 @@ impl RangeMap {
         {
             return Err(InvalidChange::FixedMode);
         }
-        let is_free = self.layout().plan_of(range).is_none();
-        (is_free && known.is_in_place() && known.holds_placement())
-            .then_some(known)
-            .ok_or(InvalidChange::NotNow)
+        self.is_at_rest(known).then_some(known).ok_or(InvalidChange::NotNow)
     }
 
     /// Takes a step of the layout, as one change of the map.

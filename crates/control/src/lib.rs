@@ -18,20 +18,26 @@ mod command;
 mod decision;
 mod descriptor;
 mod endpoint;
+mod goal;
 mod health;
 mod layout;
 mod layout_changes;
 mod membership;
 mod node;
+mod pending;
 mod placement;
 mod plan;
 mod plan_progress;
+mod planner;
 mod range_map;
 mod recovery;
 mod repair;
 mod shape;
+#[cfg(test)]
+mod testing;
 mod topology;
 mod update;
+mod usage;
 mod version;
 mod zones;
 
@@ -43,12 +49,17 @@ pub use command::ControlCommand;
 pub use decision::{Decision, Reason};
 pub use descriptor::RangeDescriptor;
 pub use endpoint::{Endpoint, Host, InvalidAddress};
+pub use goal::{Goal, GoalStep, InvalidGoal};
 pub use health::Health;
 pub use layout::{Layout, LayoutStep, LayoutUpdate, MAX_PLANS};
 pub use node::{NodeDescriptor, NodeLocation};
 pub use placement::Placement;
 pub use plan::{Plan, PlanFailure, Predecessor, SHADOW_TERM, Successor};
 pub use plan_progress::{FeedProgress, PlanProgress};
+pub use planner::{
+    KeyPattern, LoadReport, Planner, Proposal, REPORTED_RANGES, RangeLoad, RequestSample,
+    Thresholds,
+};
 pub use range_map::RangeMap;
 pub use recovery::{
     Loss, PreparedPart, RECOVERY_PAUSE_US, RangePlan, Recovery, RecoveryError, RecoveryPlan,
@@ -58,3 +69,4 @@ pub use repair::{Finding, RangeReport, Repairs, ShardReport};
 pub use shape::Shape;
 pub use topology::{NodeAddress, Topology};
 pub use update::MapUpdate;
+pub use usage::RangeUsage;

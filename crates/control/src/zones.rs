@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use palisade_wire::NodeId;
 
-use crate::{Placement, RangeMap};
+use crate::{Placement, REPLICAS, RangeMap};
 
 /// The zone of each node.
 pub(crate) struct Zones<'a>(BTreeMap<NodeId, &'a str>);
@@ -23,6 +23,24 @@ impl<'a> Zones<'a> {
         let mut zones = self.0.values();
         let first = zones.next();
         zones.all(|zone| Some(zone) == first)
+    }
+
+    /// Keeps the first few nodes of each zone: enough that one of them is free for a range.
+    pub(crate) fn first_of_each(&self, mut nodes: Vec<NodeId>) -> Vec<NodeId> {
+        let mut counts = BTreeMap::<_, usize>::new();
+        nodes.retain(|node| {
+            let count = counts.entry(self.0.get(node)).or_default();
+            *count += 1;
+            *count <= 2 * REPLICAS
+        });
+        nodes
+    }
+
+    /// Returns true if `to` is free for the replica on `from`, and no more replicas share a zone
+    /// after that move.
+    pub(crate) fn admits(&self, placement: &Placement, from: NodeId, to: NodeId) -> bool {
+        let shared = |at| self.others_in_zone(placement, from, at);
+        placement.nodes().all(|node| node != to) && shared(to) <= shared(from)
     }
 
     /// Returns how many other replicas of the range are in the zone of `to`. Leaves out the replica

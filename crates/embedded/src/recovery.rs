@@ -11,7 +11,7 @@ use palisade_control::{NodeAddress, RangeDescriptor, RangeMap, Topology, range_m
 use palisade_replication::{Planted, raft};
 use palisade_shard::{
     COMPARE_ENTRIES, IDLE_US, LOG_RESERVE_BYTES, MEMORY_RETENTION_US, Replayed, Runtime,
-    SNAPSHOT_PART_BYTES, ShardConfig, TURN_WORK, TableFormat,
+    SNAPSHOT_PART_BYTES, ShardConfig, TURN_WORK, TableFormat, Thresholds,
 };
 use palisade_wal::{DataDir, Owner, Record};
 use palisade_wire::{ClusterVersion, NodeId};
@@ -141,6 +141,7 @@ fn config(
         history_us: retention.history_us(),
         history_limit_bytes: retention.history_limit_bytes(owner.shards),
         rebuild_after_us: u64::MAX,
+        thresholds: Thresholds::default(),
         random_seed: fastrand::u64(..),
         checkpoint_bytes: CHECKPOINT_BYTES,
         log_reserve_bytes: LOG_RESERVE_BYTES,

@@ -497,6 +497,7 @@ async fn run_shard(start: ShardThread) -> Result<(), StartError> {
         history_us: config.history_us(shape),
         history_limit_bytes: config.history_limit_bytes(),
         rebuild_after_us: config.rebuild_after_us(),
+        thresholds: config.thresholds(),
         random_seed: now.wall.latest_us ^ (u64::from(at.node.0) << 32) ^ (u64::from(shard.0) << 48),
         checkpoint_bytes: config.log.checkpoint_bytes,
         log_reserve_bytes: LOG_RESERVE_BYTES,

@@ -1,7 +1,7 @@
 //! Configuration of a shard and of its replicas, and why a shard cannot start.
 
 use palisade_base::Planted;
-use palisade_control::{NodeAddress, NodeDescriptor, Shape, ShapeChanged};
+use palisade_control::{NodeAddress, NodeDescriptor, Shape, ShapeChanged, Thresholds};
 use palisade_replication::{PeerTiming, chain, raft};
 use palisade_storage::{EngineConfig, TableFormat};
 use palisade_wal::WalError;
@@ -56,6 +56,8 @@ pub struct ShardConfig {
     /// How long a node may be unavailable before its replicas are rebuilt on others, in
     /// microseconds. Replicas that are uneven for as long move, too. `u64::MAX` for never.
     pub rebuild_after_us: u64,
+    /// When ranges split, merge and move, while that is automatic.
+    pub thresholds: Thresholds,
     /// Seeds random choices such as election timeouts, and the incarnation of a new log.
     pub random_seed: u64,
     /// Log growth in bytes after which a group's state is written as a checkpoint.

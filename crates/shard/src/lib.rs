@@ -18,6 +18,7 @@ mod config;
 mod fault;
 mod group;
 mod inspection;
+mod load;
 mod maintenance;
 mod metrics;
 mod outbox;
@@ -52,6 +53,7 @@ pub use config::{
 pub use fault::TestFault;
 pub use inspection::{StoredRange, stored_ranges};
 pub use metrics::{RejectionStorm, SLOW_US, SlowRequest};
+pub use palisade_control::Thresholds;
 pub use palisade_storage::{
     ColdSpan, Compression, INLINE_BYTES, KEPT_READS, LoadedRows, ReadTable, ShardTables,
     StorageFault, StoredTable, TABLE_BYTES, TableFormat, TableProgress, TableRead, TableReadId,

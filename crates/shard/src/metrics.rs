@@ -91,6 +91,8 @@ pub(crate) struct Metrics {
     pub(crate) executor: ExecutorStatus,
     /// Entries applied.
     pub(crate) applied: u64,
+    /// The units of work that applying them has taken.
+    pub(crate) applied_work: u64,
     /// Reads that replicas have accepted, and those of them that waited for tables.
     pub(crate) reads: u64,
     pub(crate) cold_reads: u64,

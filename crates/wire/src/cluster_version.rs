@@ -14,11 +14,12 @@
 use std::fmt;
 
 use bytes::{BufMut, BytesMut};
+use serde::{Deserialize, Serialize};
 
 use crate::{Decode, Encode, Reader, WireError};
 
 /// A version of a cluster's protocol and stored data. It may be newer than this build.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ClusterVersion(pub u8);
 
 /// The differences between a version and the one before.

@@ -23,6 +23,7 @@ mod handshake;
 mod ids;
 mod key_span;
 mod limits;
+mod load_status;
 mod node_problem;
 mod outcome;
 mod participant;
@@ -61,6 +62,7 @@ pub use limits::{
     MAX_FRAME_BYTES, MAX_IDLE_US, MAX_KEY_BYTES, MAX_LIFETIME_US, MAX_LOCKS, MAX_PARTICIPANTS,
     MAX_PREPARE_BYTES, MAX_SNAPSHOT_AGE_US, MAX_VALUE_BYTES,
 };
+pub use load_status::LoadStatus;
 pub use node_problem::NodeProblem;
 pub use outcome::{Outcome, Response};
 pub use participant::{CommitProtocol, Participant};

@@ -7,8 +7,8 @@ use palisade_clock::BoundSource;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    ClockProblem, ClockStatus, Durations, Mode, NodeId, NodeProblem, PeerAddress, RangeId,
-    StorageStatus, WireError, codec::decode_cold,
+    ClockProblem, ClockStatus, ClusterVersion, Durations, LoadStatus, Mode, NodeId, NodeProblem,
+    PeerAddress, RangeId, StorageStatus, WireError, codec::decode_cold,
 };
 
 /// The status of a node: the reports of its shards.
@@ -98,6 +98,12 @@ pub struct ShardStatus {
     /// `None` from a program of version 19. It is encoded after the other fields.
     #[serde(skip)]
     pub clock: Option<ClockStatus>,
+    /// The cluster version that the shard uses. It is encoded only together with `clock`.
+    #[serde(skip)]
+    pub cluster_version: Option<ClusterVersion>,
+    /// The size and load of each replica with keys. They are encoded only together with `clock`.
+    #[serde(skip)]
+    pub loads: Vec<LoadStatus>,
 }
 
 /// The executor of a shard's thread.
@@ -241,7 +247,7 @@ impl ShardStatus {
     /// Returns the encoding of [`Outcome::Status`](crate::Outcome::Status).
     pub fn to_bytes(&self) -> Bytes {
         let encoded = match &self.clock {
-            Some(clock) => postcard::to_stdvec(&(self, clock)),
+            Some(clock) => postcard::to_stdvec(&(self, clock, self.cluster_version, &self.loads)),
             None => postcard::to_stdvec(self),
         };
         encoded.expect("a status always encodes").into()
@@ -264,7 +270,10 @@ impl ShardStatus {
     /// [`WireError::Cold`] if `bytes` are not a valid status. Not retryable.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, WireError> {
         let (status, rest) = postcard::take_from_bytes(bytes)?;
-        let clock = (!rest.is_empty()).then(|| decode_cold(rest)).transpose()?;
-        Ok(Self { clock, ..status })
+        if rest.is_empty() {
+            return Ok(status);
+        }
+        let (clock, cluster_version, loads) = decode_cold(rest)?;
+        Ok(Self { clock: Some(clock), cluster_version, loads, ..status })
     }
 }

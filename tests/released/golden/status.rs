@@ -6,8 +6,8 @@ use bytes::Bytes;
 use palisade_clock::BoundSource;
 use palisade_wire::{
     Admission, ClockStatus, ClusterVersion, DecisionStatus, Decode, Durations, ExecutorStatus,
-    Mode, NodeId, Outcome, PeerStatus, RangeId, RangeStatus, Reader, Rejection, Response, Role,
-    ShardStatus, Stage, StorageStatus, decode_exact,
+    LoadStatus, Mode, NodeId, Outcome, PeerStatus, RangeId, RangeStatus, Reader, Rejection,
+    Response, Role, ShardStatus, Stage, StorageStatus, decode_exact,
 };
 use serde::Serialize;
 
@@ -109,6 +109,8 @@ fn status() -> ShardStatus {
         ranges: Vec::new(),
         executor: ExecutorStatus { name: "ring".into(), reason: "why".into(), kernel_entries: 38 },
         clock: None,
+        cluster_version: None,
+        loads: Vec::new(),
     }
 }
 
@@ -171,7 +173,12 @@ fn rejections_keep_their_tags_and_names() {
 
 #[test]
 fn client_of_version_19_gets_the_status_without_its_clock() {
-    let whole = ShardStatus { clock: Some(ClockStatus::default()), ..status() };
+    let whole = ShardStatus {
+        clock: Some(ClockStatus::default()),
+        cluster_version: Some(ClusterVersion::NEWEST),
+        loads: vec![LoadStatus::default()],
+        ..status()
+    };
     let response = |status: &ShardStatus| Response {
         request_id: 1,
         outcome: Outcome::Status(status.to_bytes()),

@@ -12,7 +12,7 @@ use crate::{Failure, escape::unescape};
 
 /// How the arguments spell bytes.
 #[derive(Clone, Copy, Debug, Args)]
-pub(super) struct Spelling {
+pub(crate) struct Spelling {
     /// Keys and values are escaped, as `scan` prints them: `\xff`, `\n`, `\\`
     #[arg(long, short)]
     pub(super) escaped: bool,
@@ -28,7 +28,7 @@ impl Spelling {
         bytes.map(Bytes::from).map_err(|cause| Failure::Usage(format!("{name}: {cause}")))
     }
 
-    pub(super) fn key(self, argument: &OsStr) -> Result<Bytes, Failure> {
+    pub(crate) fn key(self, argument: &OsStr) -> Result<Bytes, Failure> {
         let key = self.bytes("the key", argument)?;
         check_key(&key).map_err(Failure::Usage)?;
         Ok(key)
@@ -53,7 +53,7 @@ pub(super) fn check_value(value: &[u8]) -> Result<(), String> {
 /// Conditions on keys, all of which must hold.
 #[derive(Debug, Args)]
 #[group(id = "selection")]
-pub(super) struct Selection {
+pub(crate) struct Selection {
     /// Only keys that begin with this
     #[arg(long)]
     pub(super) prefix: Option<OsString>,
@@ -73,7 +73,7 @@ impl Selection {
     }
 
     /// Returns the selected keys. Fails if the conditions contradict each other.
-    pub(super) fn span(&self, spelling: Spelling) -> Result<Span, Failure> {
+    pub(crate) fn span(&self, spelling: Spelling) -> Result<Span, Failure> {
         let read = |name, argument: &Option<OsString>| {
             argument.as_ref().map(|argument| spelling.bytes(name, argument)).transpose()
         };

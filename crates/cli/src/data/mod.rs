@@ -5,7 +5,7 @@ pub(crate) mod export;
 mod formats;
 pub(crate) mod get;
 pub(crate) mod import;
-mod keys;
+pub(crate) mod keys;
 mod progress;
 pub(crate) mod put;
 mod read_ahead;

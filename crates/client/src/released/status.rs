@@ -157,6 +157,8 @@ impl ShardStatus {
             ranges,
             executor,
             clock: _,
+            cluster_version: _,
+            loads: _,
         } = status;
         Self {
             at,

@@ -431,15 +431,20 @@ impl Peers {
         self.peers.get(&peer).is_some_and(|peer| peer.state.heard)
     }
 
-    /// Returns true if a majority of this shard and the peers that it hears receive no heartbeats
-    /// from `node`.
-    pub fn is_silent(&self, node: NodeId) -> bool {
-        let heard =
-            |(address, peer): &(&PeerAddress, &Peer)| peer.state.heard && address.node != node;
-        let witnesses: Vec<_> = self.peers.iter().filter(heard).collect();
-        let is_unheard = self.peers.iter().any(|(at, peer)| at.node == node && !peer.state.heard);
-        let misses = witnesses.iter().filter(|(_, peer)| peer.unheard.contains(&node)).count();
-        2 * (misses + usize::from(is_unheard)) > witnesses.len() + 1
+    /// Returns the nodes from which a majority of this shard and the peers that it hears receive no
+    /// heartbeats, in ascending order. Takes one pass over the peers.
+    pub fn silent_nodes(&self) -> Vec<NodeId> {
+        let (mut witnesses, mut misses) = (1, BTreeMap::<PeerAddress, usize>::new());
+        for (at, peer) in &self.peers {
+            witnesses += usize::from(peer.state.heard);
+            let missed = if peer.state.heard { &peer.unheard[..] } else { &[at.node] };
+            for &node in missed {
+                *misses.entry(PeerAddress { node, ..*at }).or_default() += 1;
+            }
+        }
+        // A node is no witness of its own silence.
+        misses.retain(|at, count| 2 * *count > witnesses - usize::from(self.is_heard(*at)));
+        misses.into_keys().map(|at| at.node).collect()
     }
 
     /// Returns true if this shard's heartbeats reached a peer recently, as of the last tick.

@@ -102,7 +102,7 @@ fn node_is_silent_if_most_peers_do_not_hear_it() {
             peers.receive(at(node), &heartbeat, 1_000_000);
         }
         peers.tick(1_000_000);
-        peers.is_silent(NodeId(3))
+        peers.silent_nodes().contains(&NodeId(3))
     };
     assert!(is_silent([false, false], &[]), "no other can tell");
     assert!(!is_silent([true, false], &[]));

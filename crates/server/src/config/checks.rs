@@ -52,6 +52,9 @@ pub(super) fn check(config: &Config) -> Result<(), Problem> {
         }
     }
     check_split_keys(config).map_err(|message| Problem::new("split_keys", message))?;
+    if let Some(bytes) = config.split_bytes.filter(|bytes| *bytes < MIN_LIMIT_BYTES) {
+        return Err(too_low("split_bytes", bytes, MIN_LIMIT_BYTES, "1GiB"));
+    }
     check_secret(config)?;
     check_clock(config)?;
     let log = config.log_options(ShardId(0));
@@ -126,6 +129,11 @@ fn check_clock(config: &Config) -> Result<(), Problem> {
     Ok(())
 }
 
+fn too_low(key: &str, value: u64, least: u64, example: &str) -> Problem {
+    let advice = format!("write it with a unit, such as \"{example}\"");
+    Problem::new(key, format!("{key} is {value}, and must be at least {least}: {advice}"))
+}
+
 /// Returns the values that pass [`check`] and can't be meant. The release `0dc50e9` started with
 /// them, so a node that has data still does.
 pub(super) fn nonsense(config: &Config) -> Vec<Problem> {
@@ -138,9 +146,7 @@ pub(super) fn nonsense(config: &Config) -> Vec<Problem> {
         ("clock.max_offset_us", Some(config.clock.max_offset_us), 1, "500ms"),
     ];
     let too_low = floors.into_iter().filter_map(|(key, value, least, example)| {
-        let value = value.filter(|value| *value < least)?;
-        let advice = format!("write it with a unit, such as \"{example}\"");
-        Some(Problem::new(key, format!("{key} is {value}, and must be at least {least}: {advice}")))
+        Some(too_low(key, value.filter(|value| *value < least)?, least, example))
     });
     let hosts = advertised_hosts(config).filter_map(|(key, host)| {
         let why = match host {

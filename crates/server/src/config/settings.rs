@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use palisade_control::{Bootstrap, Endpoint, Host, NodeAddress, NodeLocation, Shape};
+use palisade_control::{Bootstrap, Endpoint, Host, NodeAddress, NodeLocation, Shape, Thresholds};
 use palisade_shard::{Compression, LOG_AHEAD_BYTES, MEMORY_RETENTION_US, history_us_for};
 use palisade_wal::{Backend, LogOptions};
 use palisade_wire::{
@@ -58,6 +58,13 @@ pub struct Config {
     /// How long a node may be unavailable before its replicas are rebuilt on others, in seconds.
     /// Replicas that have been uneven over the nodes for as long move, too. 0 for never.
     pub rebuild_after_s: u64,
+    /// The size above which a range splits, while that is automatic, in bytes. `None` means 1 GiB.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub split_bytes: Option<u64>,
+    /// How long two small neighbours must have had little load before they merge, while that is
+    /// automatic, in seconds. 0 for never. `None` means ten minutes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub merge_after_s: Option<u64>,
     /// How long an open snapshot stays readable, in seconds. `None` means an hour, and 60 in a
     /// cluster that began at version 19.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -121,6 +128,8 @@ impl Default for Config {
             mode: None,
             peer_round_trip_ms: 0,
             rebuild_after_s: 300,
+            split_bytes: None,
+            merge_after_s: None,
             max_snapshot_age_s: None,
             retention_s: None,
             scrub_s: 14 * 24 * 60 * 60,
@@ -343,6 +352,15 @@ impl Config {
 
     pub(crate) fn rebuild_after_us(&self) -> u64 {
         never_if_zero(self.rebuild_after_s)
+    }
+
+    pub(crate) fn thresholds(&self) -> Thresholds {
+        let default = Thresholds::default();
+        Thresholds {
+            split_bytes: self.split_bytes.unwrap_or(default.split_bytes),
+            merge_after_us: self.merge_after_s.map_or(default.merge_after_us, never_if_zero),
+            ..default
+        }
     }
 
     pub(crate) fn scrub_us(&self) -> u64 {

@@ -11,7 +11,9 @@ use std::{
 
 use hyper::body::Bytes;
 use palisade_client::{Client, ClientBuilder, ClientError, ClientOptions};
-use palisade_control::{ClockVerdict, Endpoint, Health, RangeDescriptor, Topology};
+use palisade_control::{
+    ClockVerdict, Endpoint, Health, RangeDescriptor, RangeMap, RangeUsage, Topology,
+};
 use palisade_wire::{AccessKey, Mode, NodeId, PeerAddress, RangeId, ShardId, ShardStatus};
 use serde::Serialize;
 use tokio::{
@@ -70,6 +72,8 @@ struct ClusterOverview {
     problems: Vec<String>,
     nodes: Vec<NodeOverview>,
     ranges: Vec<RangeOverview>,
+    /// True if ranges split, merge and move by themselves.
+    is_automatic: bool,
 }
 
 #[derive(Debug, Serialize)]
@@ -89,6 +93,8 @@ struct RangeOverview {
     range: RangeId,
     /// The first key, with escapes.
     start: String,
+    /// The first key after the range, with escapes. `None` for the last range.
+    end: Option<String>,
     mode: Mode,
     members: Vec<PeerAddress>,
     /// Number of replicas that the range should have.
@@ -96,6 +102,12 @@ struct RangeOverview {
     serves: bool,
     is_moving: bool,
     is_switching: bool,
+    /// Such as "splits".
+    pending_change: Option<&'static str>,
+    /// The measurements are `None` if no replica reports them.
+    data_bytes: Option<u64>,
+    requests_per_s: Option<u64>,
+    work_per_s: Option<u64>,
 }
 
 impl OverviewCache {
@@ -166,7 +178,11 @@ impl OverviewCache {
         let taken_us = SystemTime::UNIX_EPOCH.elapsed().map_or(0, |since| since.as_micros());
         let health =
             Health::of(&topology, answers.iter().filter_map(|(_, status)| status.as_ref()));
-        let ranges = topology.ranges.ranges().iter();
+        let usages = RangeUsage::of(answers.iter().filter_map(|(_, status)| status.as_ref()));
+        let map = &topology.ranges;
+        let overview = |known: &RangeDescriptor| {
+            RangeOverview::of(known, map, &health, usages.get(&known.range))
+        };
         let nodes = topology.members().map(|known| {
             let mut shards: Vec<_> =
                 answers.extract_if(.., |(at, _)| at.node == known.node).collect();
@@ -185,7 +201,8 @@ impl OverviewCache {
             node: self.access.node,
             taken_us: u64::try_from(taken_us).unwrap_or(u64::MAX),
             nodes: nodes.collect(),
-            ranges: ranges.map(|range| RangeOverview::of(range, &health)).collect(),
+            ranges: map.ranges().iter().map(overview).collect(),
+            is_automatic: map.layout().is_automatic(),
             problems: health.problems,
         })
     }
@@ -199,16 +216,26 @@ fn shards(topology: &Topology) -> impl Iterator<Item = PeerAddress> {
 }
 
 impl RangeOverview {
-    fn of(known: &RangeDescriptor, health: &Health) -> Self {
+    fn of(
+        known: &RangeDescriptor,
+        map: &RangeMap,
+        health: &Health,
+        usage: Option<&RangeUsage>,
+    ) -> Self {
         Self {
             range: known.range,
             start: known.start.escape_ascii().to_string(),
+            end: known.end.as_ref().map(|end| end.escape_ascii().to_string()),
             mode: known.mode,
             members: known.members.clone(),
             replicas: known.placement.replicas.len(),
             serves: !health.unavailable.contains(&known.range),
             is_moving: known.is_moving || !known.is_in_place() && !known.is_switching,
             is_switching: known.is_switching,
+            pending_change: map.pending_change(known),
+            data_bytes: usage.map(|it| it.data_bytes),
+            requests_per_s: usage.map(|it| it.requests_per_s),
+            work_per_s: usage.map(|it| it.work_per_s),
         }
     }
 }

@@ -4,7 +4,8 @@
 use std::collections::VecDeque;
 
 use palisade_control::{
-    Balance, Change, Decision, Finding, PlanProgress, RangeReport, Reason, Repairs, ShardReport,
+    Balance, Change, Decision, Finding, LoadReport, PlanProgress, Planner, Proposal, RangeReport,
+    Reason, Repairs, ShardReport,
 };
 use palisade_replication::InvalidMessage;
 use palisade_wire::{ClusterVersion, PeerAddress, RangeId, Rejection};
@@ -41,6 +42,8 @@ pub(crate) struct Controller {
     plans: PlanProgress,
     /// What is known of nodes that are lost, if this shard leads the control plane's range.
     balance: Balance,
+    /// The load of all shards, if this shard leads the control plane's range.
+    planner: Planner,
     /// The latest changes of the range map, if this shard has a replica of the control plane's
     /// range.
     decisions: VecDeque<Decision>,
@@ -56,6 +59,7 @@ impl Controller {
             repairs: Repairs::new(config.round_trip_us),
             plans: PlanProgress::new(config.round_trip_us),
             balance: Balance::default(),
+            planner: Planner::new(config.thresholds),
             decisions: VecDeque::new(),
             next_report: (0, 0),
         }
@@ -126,6 +130,29 @@ impl Controller {
         }
     }
 
+    /// Takes in the load of a shard for the control plane, whose range is led here.
+    pub(crate) fn receive_load(
+        &mut self,
+        from: PeerAddress,
+        report: &[u8],
+        cluster: &Cluster,
+        turn: &mut Turn<'_>,
+    ) {
+        let Ok(report) = LoadReport::from_bytes(report) else {
+            let message = InvalidMessage { from: Some(from), reason: "an invalid report of load" };
+            return turn.invalid(RangeId::CONTROL, message);
+        };
+        self.planner.report(from, report, cluster.ranges(), turn.now.monotonic_us);
+    }
+
+    /// Records an administrator's request. A node can be removed only while no range moves, so that
+    /// request pauses the moves that can wait.
+    pub(crate) fn record_request(&mut self, change: &Change, now_us: u64) {
+        if matches!(change, Change::RemoveNode { .. }) {
+            self.balance.pause(now_us);
+        }
+    }
+
     /// Proposes the changes that follow from the reports, if the control plane's range is led here.
     /// `proposed_us` dates them for the operator.
     pub(crate) fn change_ranges(
@@ -133,10 +160,11 @@ impl Controller {
         cluster: &Cluster,
         replicas: &mut Replicas,
         proposed_us: u64,
-        turn: &Turn<'_>,
+        turn: &mut Turn<'_>,
     ) {
         if !replicas.sequences(RangeId::CONTROL) {
             self.balance.clear();
+            self.planner.clear();
             return self.repairs.clear();
         }
         // Without a majority, the same changes would be proposed again and again.
@@ -145,12 +173,27 @@ impl Controller {
             return;
         }
         let (ranges, peers, now_us) = (cluster.ranges(), turn.peers, turn.now.monotonic_us);
-        let repairs = &self.repairs;
+        let (repairs, silent) = (&self.repairs, peers.silent_nodes());
         let is_live = |node| {
-            !peers.is_silent(node) && cluster.takes_part(node) && !repairs.is_lost(node, now_us)
+            !silent.contains(&node) && cluster.takes_part(node) && !repairs.is_lost(node, now_us)
         };
         let patience_us = self.rebuild_after_us;
         let mut changes = self.balance.next_changes(ranges, is_live, patience_us, now_us);
+        // Repairs and drains come first.
+        if changes.is_empty() && !self.balance.is_paused(now_us) {
+            match self.planner.next_proposal(ranges, is_live, now_us) {
+                Some(Proposal::Change(change, reason)) => changes.push((change, reason)),
+                Some(Proposal::Transfer { range, to, tries }) => {
+                    turn.send_to_range(
+                        RangeId::CONTROL,
+                        range,
+                        tries,
+                        RangeMessage::Transfer { to },
+                    );
+                }
+                None => {}
+            }
+        }
         changes.extend(self.repairs.next_changes(ranges, now_us));
         propose(changes, proposed_us, replicas, turn);
     }
@@ -166,7 +209,8 @@ impl Controller {
         if !replicas.sequences(RangeId::CONTROL) {
             return self.plans.clear();
         }
-        let is_live = |node| !turn.peers.is_silent(node);
+        let silent = turn.peers.silent_nodes();
+        let is_live = |node| !silent.contains(&node);
         let changes = self.plans.next_changes(cluster.ranges(), is_live, turn.now.monotonic_us);
         propose(changes, proposed_us, replicas, turn);
     }

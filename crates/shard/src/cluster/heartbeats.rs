@@ -32,9 +32,7 @@ impl Cluster {
         if due.is_empty() {
             return;
         }
-        let is_fit = throttle.accepts_peers() && self.peers.slowness().is_none();
-        let disk_waits_since_us = throttle.disk_waits_since_us(outbox);
-        let leaderships = self.spreading.announced(is_fit, disk_waits_since_us, replicas, now);
+        let leaderships = self.announced_leaderships(replicas, throttle, outbox, now);
         for (to, heartbeat) in due {
             let (incarnation, registered) = self.admission.introduction(to);
             let shape_checksum = self.admission.shape_checksum();
@@ -51,6 +49,18 @@ impl Cluster {
             };
             outbox.send(to, PeerBody::Hello(hello));
         }
+    }
+
+    /// Returns the number of ranges that this shard leads, or `u32::MAX` if it should lead no more.
+    pub(crate) fn announced_leaderships(
+        &self,
+        replicas: &mut Replicas,
+        throttle: &Throttle,
+        outbox: &Outbox,
+        now: Now,
+    ) -> u32 {
+        let is_fit = throttle.accepts_peers() && self.peers.slowness().is_none();
+        self.spreading.announced(is_fit, throttle.disk_waits_since_us(outbox), replicas, now)
     }
 
     /// Queues the revocations of a group in `mode` for the next heartbeats.
@@ -137,9 +147,10 @@ impl Cluster {
         disk_waits_since_us: Option<u64>,
         now: Now,
     ) -> Vec<NodeId> {
-        let others = self.peers.addresses().map(|peer| peer.node);
+        let silent = self.peers.silent_nodes().into_iter();
+        let is_peer = |node| self.peers.knows(PeerAddress { node, ..self.me });
         let mut lost: Vec<_> =
-            others.filter(|node| hears_control_range && self.peers.is_silent(*node)).collect();
+            silent.filter(|node| hears_control_range && is_peer(*node)).collect();
         if disk_waits_since_us.is_some_and(|us| us + HUNG_DISK_US <= now.monotonic_us) {
             lost.push(self.me.node);
         }

@@ -95,10 +95,11 @@ impl Spreading {
     }
 
     /// Returns a range and the peer with the fewest leaderships, if this shard has had too many for
-    /// some time.
+    /// some time. Leaves out the ranges for which `is_planned` returns true.
     pub(super) fn next_transfer(
         &mut self,
         replicas: &mut Replicas,
+        is_planned: impl Fn(RangeId) -> bool,
         peers: &Peers,
         random: &mut fastrand::Rng,
         now: Now,
@@ -108,7 +109,7 @@ impl Spreading {
             return None;
         }
         self.next_look_us = now_us + INTERVAL_US;
-        let candidates = self.successors(replicas, peers);
+        let candidates = self.successors(replicas, is_planned, peers);
         if candidates.is_empty() {
             self.since_us = None;
             return None;
@@ -123,7 +124,12 @@ impl Spreading {
 
     /// Returns the ranges led here that another voter could lead, which leads at least two fewer
     /// and holds nearly all entries. The voters are those that lead the fewest.
-    fn successors(&self, replicas: &mut Replicas, peers: &Peers) -> Vec<(RangeId, PeerAddress)> {
+    fn successors(
+        &self,
+        replicas: &mut Replicas,
+        is_planned: impl Fn(RangeId) -> bool,
+        peers: &Peers,
+    ) -> Vec<(RangeId, PeerAddress)> {
         let own = replicas.count_leaderships();
         if self.loads.values().all(|load| load.leaderships as usize + 1 >= own) {
             return Vec::new();
@@ -137,7 +143,7 @@ impl Spreading {
         for (range, replica) in replicas.iter() {
             // A new leader of the control plane's range would forget which nodes are lost.
             let may_move = range != RangeId::CONTROL && replica.descriptor.is_in_place();
-            if !may_move || replica.group.role() != Role::Leader {
+            if !may_move || replica.group.role() != Role::Leader || is_planned(range) {
                 continue;
             }
             let (voters, _) = replica.group.members();

@@ -23,6 +23,7 @@ use palisade_wire::{PeerAddress, RangeId, ShardId};
 use crate::{
     TestFault,
     config::{ShardConfig, ShardError},
+    load::LoadMeter,
     outbox::Outbox,
     protocol::{
         messages::{PeerBody, PeerMessage},
@@ -219,10 +220,13 @@ impl Cluster {
     pub(crate) fn next_transfer(
         &mut self,
         replicas: &mut Replicas,
+        meter: &LoadMeter,
         random: &mut fastrand::Rng,
         now: Now,
     ) -> Option<(RangeId, PeerAddress)> {
-        self.spreading.next_transfer(replicas, &self.peers, random, now)
+        // The planner chooses the leaders of ranges with load.
+        let is_planned = |range| self.ranges.layout().is_automatic() && !meter.is_idle(range);
+        self.spreading.next_transfer(replicas, is_planned, &self.peers, random, now)
     }
 
     /// Writes the shard's record if it has changed.
@@ -331,7 +335,8 @@ impl Cluster {
         if !self.admission.is_admitted() || !is_live && !self.ranges.is_retired(from_range) {
             return None;
         }
-        if is_live && !matches!(envelope.message, RangeMessage::Reports(_)) {
+        if is_live && !matches!(envelope.message, RangeMessage::Reports(_) | RangeMessage::Load(_))
+        {
             self.courier.record_sequencer(from_range, from);
         }
         if !replica.group.orders_writes() {

@@ -89,6 +89,14 @@ pub enum RangeMessage {
         /// Later commits of the participant's range must be above this timestamp.
         commit_ts: Timestamp,
     },
+    /// To the control plane's range: an encoded [`LoadReport`](palisade_control::LoadReport). From
+    /// version 20 on.
+    Load(Bytes),
+    /// From the control plane's range to a Raft leader, for a more even load. From version 20 on.
+    Transfer {
+        /// The next leader.
+        to: PeerAddress,
+    },
     /// The participant's range has applied the decision to commit.
     Done {
         /// The transaction.
@@ -189,6 +197,8 @@ impl RangeMessage {
             Self::Decision { commit_ts, .. } => *commit_ts,
             Self::Release { commit_ts, .. } => Some(*commit_ts),
             Self::Prepare(_)
+            | Self::Load(_)
+            | Self::Transfer { .. }
             | Self::Done { .. }
             | Self::Reports(_)
             | Self::Feed(_)
@@ -270,6 +280,14 @@ impl Encode for RangeEnvelope {
                 if let Some(commit_ts) = commit_ts {
                     out.put_u64_le(commit_ts.to_bits());
                 }
+            }
+            RangeMessage::Load(report) => {
+                out.put_u8(12);
+                report.encode(out);
+            }
+            RangeMessage::Transfer { to } => {
+                out.put_u8(13);
+                to.encode(out);
             }
             RangeMessage::Done { txn } => {
                 out.put_u8(4);
@@ -356,6 +374,8 @@ impl Decode for RangeEnvelope {
                 commit_ts: Timestamp::from_bits(reader.u64()?),
             },
             8 => RangeMessage::Reports(reader.bytes()?),
+            12 => RangeMessage::Load(reader.bytes()?),
+            13 => RangeMessage::Transfer { to: PeerAddress::decode(reader)? },
             tag => return Err(WireError::UnknownTag { what: "message to a range", tag }),
         };
         Ok(Self { from, from_range, to, to_range, redirects, message })
@@ -401,6 +421,8 @@ mod tests {
             RangeMessage::Decision { txn, expires_ts: ts, commit_ts: Some(ts) },
             RangeMessage::Decision { txn, expires_ts: ts, commit_ts: None },
             RangeMessage::Done { txn },
+            RangeMessage::Load(Bytes::from_static(b"load")),
+            RangeMessage::Transfer { to: at(3) },
             RangeMessage::Prevent { txn, expires_ts: ts },
             RangeMessage::Prevented { txn, expires_ts: ts },
             RangeMessage::Release { txn, ballot, commit_ts: ts },

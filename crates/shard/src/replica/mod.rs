@@ -441,7 +441,9 @@ impl Replica {
         self.check_leadership(turn);
         turn.effects.installs.append(&mut self.map_updates);
         self.backlog.extend(committed.drain(..));
+        let used = turn.work.used();
         self.apply_committed(oldest_ts, turn);
+        turn.metrics.applied_work += turn.work.used() - used;
         self.answer_reads(reads.drain(..).as_slice(), refused_reads.drain(..).as_slice(), turn);
         if !self.group.holds_proposals() {
             self.proposals.lost(turn);

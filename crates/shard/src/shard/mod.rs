@@ -6,6 +6,7 @@
 mod driver;
 mod immediate_reads;
 mod inputs;
+mod load;
 mod receive;
 mod report;
 mod requests;
@@ -24,6 +25,7 @@ use crate::{
     clock_health::ClockHealth,
     cluster::{Cluster, controller::Controller},
     config::{ShardConfig, ShardError},
+    load::LoadMeter,
     maintenance::{
         Maintenance,
         checkpoints::{advance_checkpoints, release_memory},
@@ -55,6 +57,7 @@ pub struct Shard {
     controller: Controller,
     requests: Requests,
     metrics: Metrics,
+    meter: LoadMeter,
 
     /// The effects of this turn so far.
     effects: ShardEffects,
@@ -123,6 +126,7 @@ impl Shard {
             requests: Requests::new(&config, cluster.admission().session()),
             cluster,
             metrics: Metrics::default(),
+            meter: LoadMeter::new(config.thresholds, config.random_seed, now.monotonic_us),
             effects,
             work: Work::new(config.turn_work),
             ticked: false,
@@ -227,20 +231,22 @@ impl Shard {
         let oldest_ts = protections.oldest_ts(now);
         replicas.tick(has_changed || requests.drain().hands_over(), oldest_ts, &mut turn);
         maintenance.tick(replicas, throttle, protections, durable_appends, random, &mut turn);
+        self.measure_load(now);
         self.tick_control_plane(disk_waits_since_us, now);
     }
 
     fn tick_control_plane(&mut self, disk_waits_since_us: Option<u64>, now: Now) {
         let (mut turn, Parts { controller, cluster, replicas, clock, .. }) = self.lend(now);
         controller.report_ranges(cluster, replicas, disk_waits_since_us, &mut turn);
-        controller.change_ranges(cluster, replicas, clock.wall_us(now), &turn);
+        controller.change_ranges(cluster, replicas, clock.wall_us(now), &mut turn);
         controller.advance_plans(cluster, replicas, clock.wall_us(now), &turn);
         if let Some(command) = self.cluster.advance_finalization(&self.replicas) {
             self.with_replica(RangeId::CONTROL, now, |replica, turn| {
                 let _ = replica.group.propose(command.to_bytes(), turn.context());
             });
         }
-        let transfer = self.cluster.next_transfer(&mut self.replicas, &mut self.random, now);
+        let transfer =
+            self.cluster.next_transfer(&mut self.replicas, &self.meter, &mut self.random, now);
         if let Some((range, to)) = transfer {
             self.with_replica(range, now, |replica, turn| drop(replica.transfer(to, turn)));
         }
@@ -296,6 +302,7 @@ impl Shard {
         let memory_bytes = self.config.memory_bytes;
         let (ranges, last) = self.replicas.take_due();
         for range in round_robin(&ranges, last) {
+            let (used, applied) = (self.work.used(), self.metrics.applied_work);
             let (mut turn, Parts { replicas, outbox, requests, maintenance, .. }) = self.lend(now);
             let protections = requests.protections_mut();
             let replica = replicas.end_turn(range, memory_bytes, protections, outbox, &mut turn);
@@ -304,6 +311,11 @@ impl Shard {
             }
             let mode = replica.group.mode();
             self.cluster.revoke(self.outbox.take_revoked(), mode);
+            self.meter.count_turn(
+                range,
+                self.work.used() - used,
+                self.metrics.applied_work - applied,
+            );
         }
     }
 

@@ -122,6 +122,14 @@ impl Shard {
                 // Sealed ranges wait for this, so it does not wait for a tick.
                 controller.advance_plans(cluster, replicas, clock.wall_us(now), &turn);
             }
+            RangeMessage::Load(report) => {
+                let (mut turn, Parts { controller, cluster, .. }) = self.lend(now);
+                controller.receive_load(from, &report, cluster, &mut turn);
+            }
+            RangeMessage::Transfer { to } => {
+                // The planner tries again if the load stays uneven.
+                self.with_replica(to_range, now, |replica, turn| drop(replica.transfer(to, turn)));
+            }
             RangeMessage::Prepare(request) if !replicas[to_range].has_part(&request) => {
                 if let Some(verdict) = self.throttle.pass_part((from_range, to_range), request, now)
                 {

@@ -77,6 +77,8 @@ impl Shard {
             ranges: ranges.collect(),
             executor: self.metrics.executor.clone(),
             clock: Some(self.clock.status(now)),
+            cluster_version: Some(self.cluster.versions().cluster),
+            loads: self.meter.status(&self.replicas),
         }
     }
 

@@ -177,8 +177,11 @@ impl Shard {
             Some(Operation::Finalize) => self.cluster.finalize(&self.replicas),
             Some(Operation::Control(change)) => self.propose_change(origin, &change, now),
             Some(operation) => {
+                let request = self.meter.begin_request(&operation, &self.work);
                 let (mut turn, Parts { cluster, replicas, .. }) = self.lend(now);
-                dispatch(origin, operation, cluster.ranges(), replicas, &mut turn)
+                let served = dispatch(origin, operation, cluster.ranges(), replicas, &mut turn)?;
+                self.meter.count_request(request, &self.work);
+                Ok(served)
             }
         }
     }
@@ -191,6 +194,7 @@ impl Shard {
         now: Now,
     ) -> Result<Served, Rejection> {
         let change = check_change(change, &self.config, &self.cluster, &self.replicas)?;
+        self.controller.record_request(&change, now.monotonic_us);
         let proposed_us = self.clock.wall_us(now);
         let decision = Decision { change, reason: Reason::Requested, proposed_us };
         let served = self.with_replica(RangeId::CONTROL, now, |control, turn| {

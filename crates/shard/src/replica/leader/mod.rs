@@ -266,7 +266,10 @@ impl Leading<'_> {
                 coordinator.receive_prevented((txn, expires_ts), participation, sequencer, turn);
             }
             // The shard takes these.
-            RangeMessage::Reports(_) | RangeMessage::Feed(_) => {}
+            RangeMessage::Reports(_)
+            | RangeMessage::Feed(_)
+            | RangeMessage::Load(_)
+            | RangeMessage::Transfer { .. } => {}
         }
         self.continue_locked(turn);
     }

@@ -9,7 +9,7 @@ use palisade_control::{Bootstrap, Shape};
 use palisade_replication::Planted;
 use palisade_shard::{
     COMPARE_ENTRIES, IDLE_US, LOG_RESERVE_BYTES, Recovered, SNAPSHOT_PART_BYTES, Shard,
-    ShardConfig, TURN_WORK, TableFormat,
+    ShardConfig, TURN_WORK, TableFormat, Thresholds,
 };
 use palisade_wire::{Mode, NodeId, PeerAddress, ShardId};
 
@@ -32,6 +32,7 @@ pub(crate) fn config(bootstrap: &Bootstrap) -> ShardConfig {
         history_us: 0,
         history_limit_bytes: u64::MAX,
         rebuild_after_us: u64::MAX,
+        thresholds: Thresholds::default(),
         random_seed: 1,
         checkpoint_bytes: 1 << 20,
         log_reserve_bytes: LOG_RESERVE_BYTES,

@@ -1,0 +1,112 @@
+//! `palisade range list`.
+
+use comfy_table::{Table, presets::UTF8_FULL_CONDENSED};
+use indicatif::HumanBytes;
+use palisade_client::{Client, Generation, PeerAddress, RangeId};
+use palisade_control::{RangeDescriptor, RangeMap, RangeUsage};
+use serde::Serialize;
+
+use crate::{
+    Failure,
+    escape::escape,
+    failed,
+    output::{Output, print_line},
+    range_changes::automatic_state,
+    status::{print_decisions, print_hot_keys},
+};
+
+/// The length of the busiest range's bar, in characters.
+const HEAT_CHARACTERS: u128 = 8;
+
+/// A range in JSON. The measurements are `None` if no replica reports them.
+#[derive(Debug, Serialize)]
+struct Listed<'a> {
+    #[serde(flatten)]
+    descriptor: &'a RangeDescriptor,
+    is_start_chosen: bool,
+    data_bytes: Option<u64>,
+    requests_per_s: Option<u64>,
+    work_per_s: Option<u64>,
+    hot_key: Option<&'a [u8]>,
+}
+
+pub(crate) async fn list(client: &Client, output: Output) -> Result<(), Failure> {
+    let (topology, nodes) = client.internal().cluster_status().await.map_err(failed)?;
+    let (map, usages) =
+        (&topology.ranges, RangeUsage::of(nodes.iter().flat_map(|node| &node.shards)));
+    let listed = map.ranges().iter().map(|descriptor| {
+        let usage = usages.get(&descriptor.range);
+        Listed {
+            descriptor,
+            is_start_chosen: map.layout().is_chosen(&descriptor.start),
+            data_bytes: usage.map(|it| it.data_bytes),
+            requests_per_s: usage.map(|it| it.requests_per_s),
+            work_per_s: usage.map(|it| it.work_per_s),
+            hot_key: usage.and_then(|it| it.hot_key.as_deref()),
+        }
+    });
+    let listed: Vec<_> = listed.collect();
+    if output.json {
+        let json = serde_json::to_string_pretty(&listed).expect("a range always encodes");
+        return print_line(format_args!("{json}"));
+    }
+    print_line(format_args!("{}\n{}", table(&listed, map), automatic_state(map)))?;
+    print_hot_keys(&nodes)?;
+    print_decisions(&nodes)
+}
+
+fn table(ranges: &[Listed<'_>], map: &RangeMap) -> Table {
+    let mut table = Table::new();
+    table.load_style(UTF8_FULL_CONDENSED);
+    table.set_header([
+        "range",
+        "from",
+        "to",
+        "mode",
+        "epoch",
+        "replicas",
+        "size",
+        "requests/s",
+        "load",
+        "state",
+    ]);
+    let most_work = ranges.iter().filter_map(|listed| listed.work_per_s).fold(1, u64::max);
+    for &Listed { descriptor: known, data_bytes, requests_per_s, work_per_s, .. } in ranges {
+        let heat =
+            (HEAT_CHARACTERS * u128::from(work_per_s.unwrap_or(0))).div_ceil(most_work.into());
+        let is_control = known.range == RangeId::CONTROL;
+        table.add_row([
+            known.range.to_string(),
+            if is_control { "(the range map)".to_owned() } else { escape(&known.start) },
+            known.end.as_deref().map(escape).unwrap_or_default(),
+            known.mode.to_string(),
+            Generation::number_of(known.epoch).to_string(),
+            addresses(&known.members),
+            data_bytes.map_or("-".to_owned(), |bytes| HumanBytes(bytes).to_string()),
+            requests_per_s.map_or("-".to_owned(), |requests| requests.to_string()),
+            "█".repeat(heat as usize),
+            state(known, map),
+        ]);
+    }
+    table
+}
+
+/// Describes what is still to be done until the replicas are where they should be.
+fn state(range: &RangeDescriptor, map: &RangeMap) -> String {
+    let wanted = &range.placement.replicas;
+    if let Some(change) = map.pending_change(range) {
+        change.to_owned()
+    } else if !range.is_in_place() {
+        format!("moving to {}", addresses(wanted))
+    } else if range.is_tail_new {
+        "the tail is catching up".to_owned()
+    } else if wanted.iter().any(|at| !range.members.contains(at)) {
+        "a replica is missing".to_owned()
+    } else {
+        "in place".to_owned()
+    }
+}
+
+fn addresses(list: &[PeerAddress]) -> String {
+    list.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ")
+}

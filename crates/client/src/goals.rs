@@ -1,0 +1,214 @@
+//! Takes the steps to a [`Goal`], and waits for each.
+
+use std::{
+    fmt::Display,
+    mem::{Discriminant, discriminant},
+    time::{Duration, Instant},
+};
+
+use futures_timer::Delay;
+use futures_util::future::join_all;
+use palisade_control::{
+    Change, Goal, GoalStep, InvalidChange, NodeAddress, RangeDescriptor, RangeMap, Topology,
+};
+use palisade_wire::{Admission, ClusterVersion, PeerAddress, RangeId, ShardId, ShardStatus};
+
+use crate::{Client, ClientError, Rejection};
+
+/// Interval between two looks at the range map.
+const LOOK: Duration = Duration::from_millis(20);
+
+/// Interval between two checks of the nodes, and between two tries of a step. The map of any live
+/// shard shows an accepted change by then.
+const PAUSE: Duration = Duration::from_secs(1);
+
+/// How often a step is begun, if its plan is cancelled each time.
+const TRIES: u32 = 4;
+
+/// Changes the range map until it has reached a goal.
+pub(crate) async fn reach(client: &Client, goal: &Goal) -> Result<(), ClientError> {
+    if client.transport.is_in_process() {
+        return Err(refused("an embedded database keeps the ranges that it was created with"));
+    }
+    let mut progress =
+        Progress { client, accepted: None, checked_at: Instant::now(), refused_since: None };
+    loop {
+        let topology = client.internal().fetch_topology().await?;
+        check_shard(goal, &topology)?;
+        let map = topology.ranges;
+        let step = match *goal {
+            // This map may lag, and the switch must hold also if it seems to be set already.
+            Goal::Automatic(is_on) if progress.accepted.is_none() => {
+                Some(GoalStep::set_automatic(&map, is_on))
+            }
+            _ => goal.next_step(&map).map_err(refused)?,
+        };
+        let Some(GoalStep { ranges, change }) = step else {
+            return Ok(());
+        };
+        match change {
+            Some(change) => progress.propose(&change, ranges, &map).await?,
+            None => progress.watch(ranges, &map).await?,
+        }
+        Delay::new(LOOK).await;
+    }
+}
+
+/// Fails if a goal names a shard that a node lacks.
+fn check_shard(goal: &Goal, topology: &Topology) -> Result<(), ClientError> {
+    let Goal::Shard(_, ShardId(shard)) = *goal else { return Ok(()) };
+    match topology.members().find(|known| known.client.len() <= usize::from(shard)) {
+        Some(NodeAddress { node, client }) => Err(refused(format!(
+            "{node} has no shard {shard}: it has {}, numbered from 0",
+            client.len()
+        ))),
+        None => Ok(()),
+    }
+}
+
+/// Returns an error that is not retryable.
+fn refused(reason: impl Display) -> ClientError {
+    ClientError::CannotChangeRanges { reason: reason.to_string(), is_retryable: false }
+}
+
+fn interrupted(reason: String) -> ClientError {
+    ClientError::CannotChangeRanges { reason, is_retryable: true }
+}
+
+struct Progress<'a> {
+    client: &'a Client,
+    accepted: Option<Accepted>,
+    /// When the nodes last answered.
+    checked_at: Instant,
+    /// Since when all changes have been rejected.
+    refused_since: Option<Instant>,
+}
+
+/// The last change that range 0 has accepted.
+#[derive(Clone, Copy)]
+struct Accepted {
+    step: (Discriminant<Change>, RangeId),
+    /// The id of its plan, if it has one.
+    plan: RangeId,
+    tries: u32,
+    at: Instant,
+}
+
+impl Progress<'_> {
+    /// Follows a change of `ranges` that is in progress.
+    async fn watch(
+        &mut self,
+        ranges: &[RangeDescriptor],
+        map: &RangeMap,
+    ) -> Result<(), ClientError> {
+        self.refused_since = None;
+        let plan = map.layout().plan_of(ranges[0].range);
+        if let Some((accepted, plan)) = self.accepted.as_mut().zip(plan) {
+            accepted.plan = plan.id();
+        }
+        if self.checked_at.elapsed() < PAUSE { Ok(()) } else { self.check_nodes(ranges).await }
+    }
+
+    async fn propose(
+        &mut self,
+        change: &Change,
+        ranges: &[RangeDescriptor],
+        map: &RangeMap,
+    ) -> Result<(), ClientError> {
+        let step = (discriminant(change), ranges[0].range);
+        let tries = match self.accepted.filter(|last| last.step == step) {
+            Some(last) if last.at.elapsed() < PAUSE => return Ok(()),
+            Some(last) if last.tries == TRIES => {
+                let cause = self.failure_of(last.plan, map).await;
+                let cause = cause.as_deref().unwrap_or("other changes have interfered");
+                return Err(interrupted(format!("{TRIES} tries have failed, because {cause}")));
+            }
+            last => last.map_or(0, |last| last.tries) + 1,
+        };
+        // A majority of range 0 is enough.
+        if ranges[0].range != RangeId::CONTROL {
+            self.check_nodes(ranges).await?;
+        }
+        match self.client.internal().change_ranges(change).await {
+            Ok(()) => {
+                let (plan, at) = (map.layout().next_id(), Instant::now());
+                (self.accepted, self.refused_since) =
+                    (Some(Accepted { step, plan, tries, at }), None);
+                Ok(())
+            }
+            Err(ClientError::Rejected(Rejection::InvalidChange | Rejection::Unknown)) => {
+                self.check_rejection(change, map).await
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Fails unless a change was rejected only because another one came first.
+    async fn check_rejection(
+        &mut self,
+        change: &Change,
+        map: &RangeMap,
+    ) -> Result<(), ClientError> {
+        let needed = ClusterVersion::RECORDED_VERSIONS;
+        let shards = self.control_status(map).await;
+        if !shards.is_empty() && shards.iter().all(|it| it.cluster_version < Some(needed)) {
+            let advice = "upgrade all nodes, and run `palisade upgrade finalize`";
+            return Err(refused(format!("this needs cluster version {needed}: {advice}")));
+        }
+        let waited = self.refused_since.get_or_insert_with(Instant::now).elapsed();
+        match map.clone().apply(change).err().unwrap_or(InvalidChange::Outdated) {
+            InvalidChange::Outdated | InvalidChange::NotNow if waited < self.client.timeout => {
+                Ok(())
+            }
+            InvalidChange::Outdated | InvalidChange::NotNow => {
+                Err(interrupted("too many other changes are in progress".to_owned()))
+            }
+            cause => Err(refused(cause)),
+        }
+    }
+
+    /// Waits until the shards of some ranges take part, for at most the time limit of a call.
+    async fn check_nodes(&mut self, ranges: &[RangeDescriptor]) -> Result<(), ClientError> {
+        let start = Instant::now();
+        for RangeDescriptor { range, placement, .. } in ranges {
+            for &at @ PeerAddress { node, .. } in &placement.replicas {
+                while let Some(problem) = self.problem_of(at).await? {
+                    if start.elapsed() >= self.client.timeout {
+                        return Err(interrupted(format!(
+                            "all replicas of {range} are needed, and {node} {problem}"
+                        )));
+                    }
+                    Delay::new(LOOK).await;
+                }
+            }
+        }
+        self.checked_at = Instant::now();
+        Ok(())
+    }
+
+    async fn problem_of(&self, at: PeerAddress) -> Result<Option<&'static str>, ClientError> {
+        match self.client.internal().shard_status(at).await.map(|status| status.admission) {
+            Ok(Admission::Admitted) => Ok(None),
+            Ok(Admission::Joining) => Ok(Some("has not met enough of its peers")),
+            Ok(Admission::Refused) => Ok(Some("is refused by its peers")),
+            Err(ClientError::NodeDown | ClientError::Deadline { .. }) => {
+                Ok(Some("does not answer"))
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Returns why a plan was cancelled, if a replica of range 0 remembers it.
+    async fn failure_of(&self, plan: RangeId, map: &RangeMap) -> Option<String> {
+        let cancellation = Change::CancelPlan(plan).to_string();
+        let mut decisions = self.control_status(map).await.into_iter().flat_map(|it| it.decisions);
+        Some(decisions.find(|decision| decision.change == cancellation)?.reason)
+    }
+
+    /// Returns the status of the members of range 0 that answer.
+    async fn control_status(&self, map: &RangeMap) -> Vec<ShardStatus> {
+        let members = map.ranges()[0].members.iter();
+        let answers = join_all(members.map(|at| self.client.internal().shard_status(*at))).await;
+        answers.into_iter().flatten().collect()
+    }
+}

@@ -1,0 +1,259 @@
+//! Decides what the report of one shard calls for.
+
+use palisade_wire::{MAX_KEY_BYTES, Mode, PeerAddress, RangeId};
+
+use super::{
+    moves::{Move, Moves, Target},
+    records::{Records, ShardRecord},
+    report::RangeLoad,
+    sample::KeyPattern,
+    thresholds::Thresholds,
+};
+use crate::{Change, MAX_RANGES, RangeDescriptor, RangeMap, Reason, goal::merge_or_move};
+
+/// A shard with this multiple of the mean load may split a range to give a half away.
+const OVERLOAD: f64 = 1.25;
+
+/// What the planner wants done.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Proposal {
+    /// A change of the range map.
+    Change(Change, Reason),
+    /// A transfer of a Raft leadership, which the map does not record.
+    Transfer {
+        /// The range.
+        range: RangeId,
+        /// The next leader.
+        to: PeerAddress,
+        /// The number of recent proposals for the range, which may have been lost.
+        tries: u32,
+    },
+}
+
+/// A proposal, with the range and the shards that it affects.
+pub(super) struct Action {
+    pub(super) proposal: Proposal,
+    pub(super) range: RangeId,
+    pub(super) shards: Vec<PeerAddress>,
+}
+
+impl Action {
+    fn of(known: &RangeDescriptor, change: Change, reason: Reason) -> Self {
+        let mut shards = known.members.clone();
+        let numbers = change.layout_shards().unwrap_or_default();
+        shards.extend(numbers.iter().flat_map(|shard| known.members_on(*shard)));
+        if let Change::Place { placement, .. } = &change {
+            shards.extend(&placement.replicas);
+        }
+        Self { proposal: Proposal::Change(change, reason), range: known.range, shards }
+    }
+}
+
+/// The rules, applied to the ranges that one shard leads.
+pub(super) struct Rules<'a> {
+    leader: PeerAddress,
+    map: &'a RangeMap,
+    records: &'a Records,
+    thresholds: &'a Thresholds,
+    moves: Moves<'a>,
+    /// The number of ranges with keys once all plans have succeeded.
+    range_count: usize,
+    now_us: u64,
+}
+
+impl<'a> Rules<'a> {
+    /// `leader` must have a record.
+    pub(super) fn new(
+        leader: PeerAddress,
+        map: &'a RangeMap,
+        records: &'a Records,
+        thresholds: &'a Thresholds,
+        now_us: u64,
+    ) -> Self {
+        let range_count =
+            map.layout().plans().iter().fold(map.ranges().len() - 1, |count, plan| {
+                count + plan.successors.len() - plan.predecessors.len()
+            });
+        let moves = Moves::new(leader, map, records, thresholds);
+        Self { leader, map, records, thresholds, moves, range_count, now_us }
+    }
+
+    /// Returns a split by size or a merge that can begin now.
+    pub(super) fn resize(&self) -> Option<Action> {
+        let splits = self
+            .ranges()
+            .filter_map(|(known, load)| Some((load.data_bytes, self.split_by_size(known, load)?)));
+        let ready = splits.filter(|(_, action)| self.is_ready(action, |shard| !shard.has_plan));
+        ready.max_by_key(|(bytes, _)| *bytes).map(|(_, action)| action).or_else(|| {
+            let mut merges = self.ranges().filter_map(|(known, _)| {
+                self.next_merge(known).filter(|step| step.range == known.range)
+            });
+            merges.find(|action| self.is_settled(action))
+        })
+    }
+
+    /// Returns the actions that would make the cluster more even, the best first. A range is split
+    /// only if no move helps.
+    pub(super) fn even_out(&self) -> Vec<Action> {
+        let moves =
+            self.ranges().filter_map(|(known, load)| Some((known, self.moves.best(known, load)?)));
+        let mut moves: Vec<_> = moves.collect();
+        moves.sort_by(|(_, one), (_, other)| one.compare(other));
+        let mut actions: Vec<_> =
+            moves.iter().filter_map(|(known, it)| self.carry_out(known, it)).collect();
+        if actions.is_empty() {
+            let splits = self.ranges().filter_map(|(known, load)| {
+                Some((load.work_per_s, self.split_by_load(known, load)?))
+            });
+            actions.extend(splits.max_by_key(|(work, _)| *work).map(|(_, action)| action));
+        }
+        actions.extend(self.ranges().filter_map(|(known, load)| self.head_by_count(known, load)));
+        actions
+    }
+
+    /// Returns true if an action can begin, and the reports of its shards are up to date.
+    pub(super) fn is_settled(&self, action: &Action) -> bool {
+        self.is_ready(action, |shard| shard.is_settled(self.thresholds))
+    }
+
+    fn is_ready(&self, action: &Action, is_free: impl Fn(&ShardRecord) -> bool) -> bool {
+        !self.records.ranges[&action.range].rests(self.thresholds, self.now_us)
+            && action.shards.iter().all(|at| self.records.shards.get(at).is_some_and(&is_free))
+    }
+
+    /// Returns the reported ranges that are at rest. Each has a record.
+    fn ranges(&self) -> impl Iterator<Item = (&'a RangeDescriptor, &'a RangeLoad)> {
+        let loads = self.records.shards[&self.leader].report.ranges.iter();
+        let live = loads.filter_map(|load| Some((self.map.get(load.range)?, load)));
+        live.filter(|(known, _)| self.map.is_at_rest(known) && known.members.contains(&self.leader))
+    }
+
+    /// Returns the split size in a cluster with so many ranges.
+    fn split_bytes(&self, range_count: usize) -> u64 {
+        self.thresholds.split_bytes_with(range_count, self.records.shards.len())
+    }
+
+    fn split_by_size(&self, known: &RangeDescriptor, load: &RangeLoad) -> Option<Action> {
+        let (split_bytes, middle) =
+            (self.split_bytes(self.range_count), load.middle_key.as_deref()?);
+        // A client that reads or overwrites the rows in order has ascending keys too.
+        let is_appended = |newest| newest > middle && self.records.ranges[&known.range].grows;
+        let (key, reason) = match load.newest_key(split_bytes) {
+            Some(newest) if is_appended(newest) => (newest, Reason::Appended),
+            _ if load.is_large(self.thresholds.split_bytes) => (middle, Reason::Large),
+            _ if load.is_large(split_bytes) => (middle, Reason::FewRanges),
+            _ => return None,
+        };
+        self.split(known, load, key, reason)
+    }
+
+    fn split_by_load(&self, known: &RangeDescriptor, load: &RangeLoad) -> Option<Action> {
+        let KeyPattern::Divisible(key) = &load.pattern else { return None };
+        let shard_work = self.records.shards[&self.leader].report.work_per_s;
+        let is_busy = shard_work >= self.thresholds.busy_work_per_s;
+        let helps = (is_busy || load.data_bytes >= self.thresholds.small_bytes())
+            && self.moves.relative_load() > OVERLOAD
+            // Neither part is cold enough to merge again.
+            && load.work_per_s >= 4 * self.thresholds.cold_work_per_s()
+            && self.records.ranges[&known.range].hot_until_us <= self.now_us
+            && self.moves.best(known, &half_of(load)).is_some();
+        helps.then(|| self.split(known, load, key, Reason::Busy(self.leader)))?
+    }
+
+    /// Returns a split whose upper part goes to another shard, if that gains anything.
+    fn split(
+        &self,
+        known: &RangeDescriptor,
+        load: &RangeLoad,
+        key: &[u8],
+        reason: Reason,
+    ) -> Option<Action> {
+        let divides = known.holds(key) && known.start != key && key.len() <= MAX_KEY_BYTES;
+        if !divides || self.range_count >= MAX_RANGES {
+            return None;
+        }
+        let upper = match self.moves.best_shard(known, &half_of(load)) {
+            Some(Move { target: Target::Shard(shard), .. }) => shard,
+            _ => known.shard(),
+        };
+        let RangeDescriptor { range, version, .. } = *known;
+        let (key, shards) = (key.to_vec(), [known.shard(), upper]);
+        let change = Change::Split { range, version, key, shards, is_chosen: false };
+        Some(Action::of(known, change, reason))
+    }
+
+    /// Returns the next step of a merge of a range, which may be that of its neighbour. Prefers a
+    /// neighbour on the same nodes, so that a range does not move back and forth between two.
+    fn next_merge(&self, known: &RangeDescriptor) -> Option<Action> {
+        let before = self.map.find_before(Some(&known.start));
+        let after = known.end.as_ref().map_or(known, |end| self.map.find(end));
+        let steps = self.merge(before, known).into_iter().chain(self.merge(known, after));
+        steps.min_by_key(|step| {
+            let is_move = matches!(step.proposal, Proposal::Change(Change::Place { .. }, _));
+            (is_move, step.range != known.range)
+        })
+    }
+
+    /// Returns the next step of a merge, as an action of the smaller range.
+    fn merge(&self, lower: &RangeDescriptor, upper: &RangeDescriptor) -> Option<Action> {
+        let cold_bytes = |known: &RangeDescriptor| {
+            let record = self.records.ranges.get(&known.range)?;
+            (record.is_cold(self.thresholds) && self.map.is_at_rest(known))
+                .then_some(record.data_bytes)
+        };
+        let (lower_bytes, upper_bytes) = (cold_bytes(lower)?, cold_bytes(upper)?);
+        let split_bytes = self.split_bytes(self.range_count - 1);
+        let may_merge = lower.range != upper.range
+            && lower.mode == upper.mode
+            && lower_bytes + upper_bytes < split_bytes / 4
+            && !self.map.layout().is_chosen(&upper.start);
+        let (stays, joins) =
+            if lower_bytes < upper_bytes { (upper, lower) } else { (lower, upper) };
+        may_merge.then(|| Action::of(joins, merge_or_move(stays, joins), Reason::Cold))
+    }
+
+    /// Returns another head for an idle chain. Idle Raft ranges spread their leaders themselves, by
+    /// the same counts.
+    fn head_by_count(&self, known: &RangeDescriptor, load: &RangeLoad) -> Option<Action> {
+        if known.mode != Mode::Chain || load.work_per_s >= self.thresholds.idle_work_per_s() {
+            return None;
+        }
+        let count = |at| self.records.shards.get(&at)?.report.leaderships;
+        let (fewest, to) = known.members.iter().filter_map(|&at| Some((count(at)?, at))).min()?;
+        (count(self.leader)? - fewest >= 2)
+            .then(|| self.lead(known, to, Reason::ManyLeaders(self.leader)))
+    }
+
+    fn lead(&self, known: &RangeDescriptor, to: PeerAddress, reason: Reason) -> Action {
+        let RangeDescriptor { range, version, mode, .. } = *known;
+        if mode == Mode::Chain {
+            return Action::of(known, Change::SetHead { range, version, head: to.node }, reason);
+        }
+        let proposal = Proposal::Transfer { range, to, tries: self.records.ranges[&range].tries };
+        Action { proposal, range, shards: vec![self.leader, to] }
+    }
+
+    /// Returns the action for a move, or `None` if the range is about to merge.
+    fn carry_out(&self, known: &RangeDescriptor, chosen: &Move) -> Option<Action> {
+        let RangeDescriptor { range, version, ref placement, .. } = *known;
+        let reason = chosen.reason(self.leader);
+        let change = match chosen.target {
+            Target::Leader(to) => return Some(self.lead(known, to, reason)),
+            _ if self.next_merge(known).is_some() => return None,
+            Target::Shard(shard) => Change::ChangeShard { range, version, shard },
+            Target::Node { from, to } => {
+                Change::Place { range, version, placement: placement.moved(from.node, to.node)? }
+            }
+        };
+        Some(Action::of(known, change, reason))
+    }
+}
+
+fn half_of(load: &RangeLoad) -> RangeLoad {
+    RangeLoad {
+        data_bytes: load.data_bytes / 2,
+        work_per_s: load.work_per_s / 2,
+        applied_work_per_s: load.applied_work_per_s / 2,
+        ..RangeLoad::default()
+    }
+}

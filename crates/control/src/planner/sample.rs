@@ -1,0 +1,164 @@
+//! Finds the key that halves the requests of a range, from a sample of them.
+//!
+//! A key counts only if it divides both the earlier and the later half of the sample. So keys that
+//! ascend or descend have none: a split would leave all later requests on one side.
+//!
+//! ```text
+//! earlier half    later half      pattern
+//! a x c y         b z a x         Divisible("x")
+//! a1 b1 a2 b2     a3 b3 a4 b4     Divisible("b")
+//! a1 a2 a3 a4     a5 a6 a7 a8     Ascending("a8")
+//! k a k k         k z k b         Hot("k")
+//! ```
+
+use serde::{Deserialize, Serialize};
+
+/// Fewer requests show no pattern.
+const MIN_REQUESTS: usize = 32;
+
+/// Limit on the key of an automatic split, in bytes.
+const MAX_SPLIT_KEY_BYTES: usize = 128;
+
+/// How the requests of a range spread over its keys.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum KeyPattern {
+    /// There are too few requests, or no key divides them.
+    #[default]
+    Unknown,
+    /// A quarter of the requests or more lie on each side of this key, and at most a fifth on both.
+    Divisible(Vec<u8>),
+    /// Later requests have higher keys. This key lies just below those of the last request.
+    Ascending(Vec<u8>),
+    /// Half of the requests or more have only this key.
+    Hot(Vec<u8>),
+}
+
+/// The lowest and the highest key of some requests, in the order of their arrival.
+///
+/// ```
+/// use palisade_control::{KeyPattern, RequestSample};
+///
+/// let mut sample = RequestSample::default();
+/// for key in [b"ann", b"bob", b"eve", b"joe"].repeat(10) {
+///     sample.push(key, key);
+/// }
+/// assert_eq!(sample.pattern(), KeyPattern::Divisible(b"e".to_vec()));
+/// ```
+#[derive(Debug, Default)]
+pub struct RequestSample(Vec<(Vec<u8>, Vec<u8>)>);
+
+impl RequestSample {
+    /// The number of requests that a sample should have. It holds twice as many at most.
+    pub const REQUESTS: usize = 128;
+
+    /// Adds a request, unless the sample is full.
+    pub fn push(&mut self, lowest: &[u8], highest: &[u8]) {
+        if self.0.len() < 2 * Self::REQUESTS {
+            self.0.push((lowest.to_vec(), highest.max(lowest).to_vec()));
+        }
+    }
+
+    /// Returns the pattern of the requests.
+    pub fn pattern(&self) -> KeyPattern {
+        if self.0.len() < MIN_REQUESTS {
+            return KeyPattern::Unknown;
+        }
+        let (earlier, later) = self.0.split_at(self.0.len() / 2);
+        let (all, halves) = (Sorted::of(&self.0), [earlier, later].map(Sorted::of));
+        let median = all.lowest[self.0.len() / 2];
+        let hits = self.0.iter().filter(|(lowest, highest)| lowest == median && highest == median);
+        if 2 * hits.count() >= self.0.len() {
+            return KeyPattern::Hot(median.to_vec());
+        }
+        let keys = all.lowest.iter().filter_map(|key| all.separator_below(key));
+        let rated = keys.filter_map(|key| {
+            Some((halves[0].smaller_side(key)?.min(halves[1].smaller_side(key)?), key))
+        });
+        // Of the nearly best keys, a short one most likely lies between two tables or sequences.
+        let best = rated.clone().map(|(side, _)| side).max().unwrap_or(0);
+        let good = rated.filter(|(side, _)| side + earlier.len() / 12 >= best);
+        if let Some((_, key)) = good.min_by_key(|(side, key)| (key.len(), best - side)) {
+            return KeyPattern::Divisible(key.to_vec());
+        }
+        // A tenth of the requests may be out of order.
+        let ascends =
+            halves[0].highest[earlier.len() * 9 / 10] < halves[1].lowest[later.len() / 10];
+        let newest = later.last().filter(|_| ascends).and_then(|(key, _)| all.separator_below(key));
+        newest.map_or(KeyPattern::Unknown, |key| KeyPattern::Ascending(key.to_vec()))
+    }
+}
+
+/// The lowest keys of some requests, and their highest keys, each in ascending order.
+struct Sorted<'a> {
+    lowest: Vec<&'a [u8]>,
+    highest: Vec<&'a [u8]>,
+}
+
+impl<'a> Sorted<'a> {
+    fn of(requests: &'a [(Vec<u8>, Vec<u8>)]) -> Self {
+        let keys = requests.iter().map(|(lowest, highest)| (&lowest[..], &highest[..]));
+        let (mut lowest, mut highest): (Vec<_>, Vec<_>) = keys.unzip();
+        lowest.sort_unstable();
+        highest.sort_unstable();
+        Self { lowest, highest }
+    }
+
+    fn count_below(&self, key: &[u8]) -> usize {
+        self.highest.partition_point(|highest| *highest < key)
+    }
+
+    /// Returns the shortest prefix of `key` that is above all requests below `key`. `None` if there
+    /// is no such request, or if the prefix is too long.
+    fn separator_below<'k>(&self, key: &'k [u8]) -> Option<&'k [u8]> {
+        let before = self.highest[self.count_below(key).checked_sub(1)?];
+        let common = before.iter().zip(key).take_while(|(one, other)| one == other).count();
+        (common < MAX_SPLIT_KEY_BYTES).then(|| &key[..=common])
+    }
+
+    /// Returns the number of requests on the smaller side of a key, if it divides them.
+    fn smaller_side(&self, key: &[u8]) -> Option<usize> {
+        let (all, below) = (self.lowest.len(), self.count_below(key));
+        let above = all - self.lowest.partition_point(|lowest| *lowest < key);
+        let (smaller, crossing) = (below.min(above), all - below - above);
+        (4 * smaller >= all && 5 * crossing <= all).then_some(smaller)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the pattern of requests such as `a` and `a..b`.
+    fn pattern(request: impl Fn(usize) -> String) -> KeyPattern {
+        let mut sample = RequestSample::default();
+        for request in (0..RequestSample::REQUESTS).map(request) {
+            let (lowest, highest) = request.split_once("..").unwrap_or((&request, &request));
+            sample.push(lowest.as_bytes(), highest.as_bytes());
+        }
+        sample.pattern()
+    }
+
+    #[test]
+    fn sequential_keys_are_divided_only_between_sequences() {
+        assert_eq!(pattern(|n| format!("{n:03}/x")), KeyPattern::Ascending(b"127".into()));
+        assert_eq!(pattern(|n| format!("{}", 999 - n)), KeyPattern::Unknown);
+        let two = pattern(|n| format!("{}/{n:03}", ["events", "events", "orders"][n % 3]));
+        assert_eq!(two, KeyPattern::Divisible(b"o".into()));
+    }
+
+    #[test]
+    fn key_that_many_commits_cross_is_refused() {
+        let within = pattern(|n| format!("{0}/from..{0}/to", n % 8));
+        assert_eq!(within, KeyPattern::Divisible(b"4".into()));
+        let across = pattern(|n| if n % 3 == 0 { "0..7".into() } else { (n % 8).to_string() });
+        assert_eq!(across, KeyPattern::Unknown);
+    }
+
+    #[test]
+    fn hot_key_is_whole_and_a_split_key_is_short() {
+        let long = "k".repeat(MAX_SPLIT_KEY_BYTES);
+        assert_eq!(pattern(|n| format!("{long}{}", n % 8)), KeyPattern::Unknown);
+        let hot = pattern(|n| format!("{long}{}", (n % 8).min(3)));
+        assert_eq!(hot, KeyPattern::Hot(format!("{long}3").into()));
+    }
+}

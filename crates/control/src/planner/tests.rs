@@ -1,0 +1,156 @@
+//! The planner with its default thresholds, in a modelled cluster.
+
+use palisade_wire::{Mode, NodeId, PeerAddress};
+
+use super::model::{KEYS, Keys, Model, Work, key};
+use crate::{Change, Goal, RangeDescriptor, Reason};
+
+/// About the work of 64 clients.
+const PUTS: Work = Work { per_s: 950_000, applied_percent: 45 };
+const GETS: Work = Work { per_s: 3_100_000, applied_percent: 0 };
+const IDLE: Work = Work { per_s: 0, applied_percent: 0 };
+
+/// Returns the load of each shard, in percent of the mean.
+fn loads(model: &Model) -> Vec<u64> {
+    let of = |at: PeerAddress| model.held_by(at).map(|known| model.work_at(known, at)).sum();
+    let loads: Vec<u64> = model.shards().into_iter().map(of).collect();
+    let mean = loads.iter().sum::<u64>() / loads.len() as u64;
+    loads.iter().map(|load| 100 * load / mean).collect()
+}
+
+fn leaderships(model: &Model) -> Vec<usize> {
+    model.shards().into_iter().map(|at| model.led_by(at).count()).collect()
+}
+
+#[track_caller]
+fn assert_even(model: &Model, case: &str) {
+    let (loads, leaderships) = (loads(model), leaderships(model));
+    let is_even = loads.iter().all(|load| *load <= 150) && !leaderships.contains(&0);
+    assert!(is_even, "{case}: loads {loads:?}, leaderships {leaderships:?}");
+}
+
+fn split(model: &mut Model, number: u64) {
+    let step = Goal::Split(key(number).into()).next_step(&model.map).unwrap().unwrap();
+    model.change(&step.change.unwrap());
+}
+
+fn grow_and_shrink(seed: u64) {
+    let (mode, work) =
+        ([Mode::Raft, Mode::Chain][seed as usize % 2], [PUTS, GETS][seed as usize / 2 % 2]);
+    let (mut model, case) = (Model::new(mode, 400, work, seed), format!("seed {seed}"));
+    let mut changes = model.run(60).len();
+    assert_even(&model, &case);
+
+    model.add_node();
+    changes += model.run(120).len();
+    let loads = loads(&model);
+    let has_share = loads[6].midpoint(loads[7]) >= 70 && loads.iter().all(|load| *load <= 150);
+    assert!(has_share, "{case}: loads with a fourth node {loads:?}");
+
+    changes += model.run(180).len();
+    assert!(changes <= 50 && model.ranges().len() <= 16, "{case}: {changes} changes");
+    assert_eq!(model.run(300), [], "{case}: the map does not come to rest");
+
+    (model.row_bytes, model.work) = (model.row_bytes / 10, IDLE);
+    assert!(!model.run(590).contains(&Some(Reason::Cold)), "{case}");
+    model.run(300);
+    assert!(model.ranges().len() <= 4, "{case}: {} ranges are left", model.ranges().len());
+    assert_eq!(model.run(1_300), [], "{case}: the map does not come to rest");
+}
+
+#[test]
+fn one_prefix_spreads_over_all_shards_and_merges_after_deletes() {
+    (1..3).for_each(grow_and_shrink);
+}
+
+#[test]
+#[ignore = "nightly"]
+fn one_prefix_spreads_and_merges_with_many_seeds() {
+    (3..50).for_each(grow_and_shrink);
+}
+
+#[test]
+fn small_data_splits_only_under_a_lasting_high_load() {
+    let mut model = Model::new(Mode::Raft, 10, PUTS, 0);
+    for (work, seconds) in [(PUTS, 120), (GETS, 3), (PUTS, 60)] {
+        model.work = work;
+        assert_eq!(model.run(seconds), []);
+    }
+    model.work = Work { per_s: 12_000_000, ..GETS };
+    model.run(120);
+    assert_even(&model, "busy");
+}
+
+#[test]
+fn ascending_keys_leave_full_ranges_behind() {
+    let mut model = Model::new(Mode::Raft, 4_000, Work { per_s: 3_000_000, ..PUTS }, 0);
+    (model.rows, model.keys) = (0, Keys::Ascending(400));
+    let reasons = model.run(600);
+    let splits = reasons.iter().filter(|reason| **reason == Some(Reason::Appended)).count();
+    assert_eq!((model.ranges().len(), splits), (10, 9), "{reasons:?}");
+    assert!(reasons.len() <= 20, "{reasons:?}");
+}
+
+#[test]
+fn hot_key_is_not_chased_and_keeps_its_shard_for_itself() {
+    let mut model = Model::new(Mode::Raft, 10, GETS, 0);
+    model.keys = Keys::Hot(7);
+    assert_eq!(model.run(120), []);
+    (1..12).for_each(|part| split(&mut model, part * KEYS / 12));
+    model.run(240);
+    let hot = model.leader(model.map.find(&key(7)));
+    assert_eq!((model.ranges().len(), model.led_by(hot).count()), (12, 1));
+    assert_eq!(model.run(120), []);
+}
+
+#[test]
+fn cancelled_plans_are_tried_ever_more_rarely() {
+    let mut model = Model::new(Mode::Raft, 400, IDLE, 0);
+    model.cancels_plans = true;
+    assert_eq!([model.run(600).len(), model.run(600).len()], [8, 1]);
+    model.cancels_plans = false;
+    model.run(600);
+    assert_eq!(model.ranges().len(), 6);
+}
+
+#[test]
+fn nothing_is_planned_while_switched_off_or_without_a_replica() {
+    let mut model = Model::new(Mode::Raft, 400, IDLE, 0);
+    for (is_on, dead, is_quiet) in
+        [(false, None, true), (true, Some(NodeId(2)), true), (true, None, false)]
+    {
+        model.map.apply(&Change::SetAutomatic(is_on)).unwrap();
+        model.dead = dead;
+        assert_eq!(model.run(60).is_empty(), is_quiet);
+    }
+}
+
+#[test]
+fn idle_heads_spread_and_chosen_keys_stay() {
+    let mut model = Model::new(Mode::Chain, 0, IDLE, 0);
+    (1..12).for_each(|part| split(&mut model, part * KEYS / 12));
+    for RangeDescriptor { range, version, members, .. } in model.ranges().to_vec() {
+        if members[0].node != NodeId(0) {
+            model.change(&Change::SetHead { range, version, head: NodeId(0) });
+        }
+    }
+    model.run(1_500);
+    assert_eq!(leaderships(&model), [2; 6]);
+}
+
+#[test]
+fn moves_respect_zones_and_unfit_nodes() {
+    let mut model = Model::new(Mode::Raft, 800, PUTS, 0);
+    let added = model.add_node();
+    for (node, zone) in (0..).map(NodeId).zip(["a", "b", "c", "c"]) {
+        model.map.apply(&Change::SetZone { node, zone: zone.into() }).unwrap();
+    }
+    let held = |model: &Model, node| model.ranges().iter().filter(|it| it.is_on(node)).count();
+    model.unfit = Some(added);
+    model.run(120);
+    assert_eq!(held(&model, added), 0);
+    model.unfit = None;
+    assert!(!model.run(240).contains(&Some(Reason::SharedZone)));
+    assert!(held(&model, added) > 0);
+    assert_eq!([0, 1].map(|node| held(&model, NodeId(node))), [model.ranges().len(); 2]);
+}

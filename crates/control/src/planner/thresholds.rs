@@ -1,0 +1,87 @@
+//! The sizes, loads and times at which ranges change by themselves.
+
+/// When ranges split, merge and move. All other thresholds are multiples of these, so that no
+/// setting makes splits and merges undo each other.
+///
+/// ```
+/// use palisade_control::Thresholds;
+///
+/// let small = Thresholds { split_bytes: 16 << 20, ..Thresholds::default() };
+/// assert_eq!(small.split_bytes_with(2, 6), 1 << 20);
+/// ```
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Thresholds {
+    /// The size above which a range splits, in bytes.
+    pub split_bytes: u64,
+    /// The units of work from which on a shard is busy. They leave out sockets and syncs, so a core
+    /// is full at a few million.
+    pub busy_work_per_s: u64,
+    /// How long neighbours must have been cold to merge, in microseconds. `u64::MAX` for never.
+    pub merge_after_us: u64,
+    /// The interval in which each shard measures and reports its load, in microseconds. At most an
+    /// hour.
+    pub report_us: u64,
+}
+
+impl Default for Thresholds {
+    fn default() -> Self {
+        Self {
+            split_bytes: 1 << 30,
+            busy_work_per_s: 1_500_000,
+            merge_after_us: 600_000_000,
+            report_us: 2_000_000,
+        }
+    }
+}
+
+impl Thresholds {
+    /// Returns the split size in a cluster with so many ranges of keys, and shards of all nodes.
+    pub fn split_bytes_with(&self, ranges: usize, shards: usize) -> u64 {
+        if ranges < shards { self.split_bytes / 16 } else { self.split_bytes }
+    }
+
+    /// Returns the size below which only a busy shard splits a range.
+    pub(super) fn small_bytes(&self) -> u64 {
+        self.split_bytes / 32
+    }
+
+    /// Returns the work below which the leader of a range is chosen by counts.
+    pub fn idle_work_per_s(&self) -> u64 {
+        (self.busy_work_per_s / 300).max(1)
+    }
+
+    /// Returns the work below which a range may merge.
+    pub(super) fn cold_work_per_s(&self) -> u64 {
+        5 * self.idle_work_per_s()
+    }
+
+    /// Returns the bytes that a replica counts beside its rows, so that empty ones spread too.
+    pub(super) fn replica_bytes(&self) -> u64 {
+        (self.split_bytes / 1024).max(1)
+    }
+
+    /// Returns the least time between two proposals.
+    pub(super) fn look_us(&self) -> u64 {
+        self.report_us / 8
+    }
+
+    /// Returns how long a shard must have been above others before it gives anything away.
+    pub(super) fn patience_us(&self) -> u64 {
+        3 * self.report_us
+    }
+
+    /// Returns the age at which a report is forgotten.
+    pub(super) fn expiry_us(&self) -> u64 {
+        5 * self.report_us
+    }
+
+    /// Returns how long a range rests after so many proposals for it.
+    pub(super) fn rest_us(&self, tries: u32) -> u64 {
+        self.report_us << tries.min(8)
+    }
+
+    /// Returns how long a range is not split by load after it had a hot key.
+    pub(super) fn hot_pause_us(&self) -> u64 {
+        150 * self.report_us
+    }
+}

@@ -1,0 +1,275 @@
+//! Measures the load of a shard's replicas, for its status and for the planner in range 0.
+//!
+//! Load is counted in the units of `work`: those of a replica's requests, and those at the end of
+//! its turns, where it applies and sends entries. Flushes and compactions are left out, because
+//! they come in bursts. A replica without work has no counters.
+
+mod sampler;
+
+use std::{cmp::Reverse, collections::BTreeMap, mem};
+
+use palisade_base::Work;
+use palisade_control::{KeyPattern, LoadReport, REPORTED_RANGES, RangeLoad, Thresholds};
+use palisade_wire::{LoadStatus, Operation, RangeId};
+
+use crate::{replica::Replica, replicas::Replicas};
+use sampler::Sampler;
+
+/// The load of each replica in the present interval, and in the last one.
+#[derive(Debug)]
+pub(crate) struct LoadMeter {
+    thresholds: Thresholds,
+    /// The beginning of the present interval, on the monotonic clock.
+    since_us: u64,
+    counts: BTreeMap<RangeId, Counts>,
+    /// For the replicas that were the busiest in the last interval.
+    samplers: BTreeMap<RangeId, Sampler>,
+    /// The counts of the last interval, for each second.
+    rates: BTreeMap<RangeId, Counts>,
+    patterns: BTreeMap<RangeId, KeyPattern>,
+    /// The last range that was reported in turn.
+    last_reported: RangeId,
+    random: fastrand::Rng,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Counts {
+    requests: u64,
+    work: u64,
+    /// The part of `work` that has applied entries.
+    applied_work: u64,
+}
+
+/// A request that is being dispatched. It counts only if its replica accepts it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct BegunRequest {
+    range: RangeId,
+    input_work: u64,
+    /// The work that the turn had used before.
+    used_work: u64,
+}
+
+impl LoadMeter {
+    pub(crate) fn new(thresholds: Thresholds, random_seed: u64, now_us: u64) -> Self {
+        Self {
+            thresholds,
+            since_us: now_us,
+            counts: BTreeMap::new(),
+            samplers: BTreeMap::new(),
+            rates: BTreeMap::new(),
+            patterns: BTreeMap::new(),
+            last_reported: RangeId::CONTROL,
+            random: fastrand::Rng::with_seed(random_seed),
+        }
+    }
+
+    #[inline]
+    pub(crate) fn begin_request(&mut self, operation: &Operation, work: &Work) -> BegunRequest {
+        let range = operation.range().unwrap_or(RangeId::CONTROL);
+        if let Some(sampler) = self.samplers.get_mut(&range) {
+            sampler.offer(operation, &mut self.random);
+        }
+        let input_work = Work::of_input(operation.bytes() as u64);
+        BegunRequest { range, input_work, used_work: work.used() }
+    }
+
+    #[inline]
+    pub(crate) fn count_request(&mut self, request: BegunRequest, work: &Work) {
+        let counts = self.counts.entry(request.range).or_default();
+        counts.requests += 1;
+        counts.work += request.input_work + work.used() - request.used_work;
+    }
+
+    /// Counts the end of a replica's turn. `applied_work` is a part of `work`.
+    #[inline]
+    pub(crate) fn count_turn(&mut self, range: RangeId, work: u64, applied_work: u64) {
+        if work > 0 {
+            let counts = self.counts.entry(range).or_default();
+            counts.work += work;
+            counts.applied_work += applied_work;
+        }
+    }
+
+    /// Begins the next interval if that is due, and then returns true.
+    pub(crate) fn end_interval(&mut self, now_us: u64) -> bool {
+        let length_us = now_us.saturating_sub(self.since_us);
+        if length_us < self.thresholds.report_us.max(1) {
+            return false;
+        }
+        self.since_us = now_us;
+        let samplers = mem::take(&mut self.samplers).into_iter();
+        self.patterns = samplers.map(|(range, sampler)| (range, sampler.pattern())).collect();
+        let counts = mem::take(&mut self.counts);
+        self.rates = counts.iter().map(|(range, it)| (*range, it.per_second(length_us))).collect();
+        let served = counts.iter().filter(|(range, it)| it.requests > 0 && !self.is_idle(**range));
+        let mut served: Vec<_> = served.collect();
+        let busiest = highest(&mut served, |(_, it)| it.work).iter();
+        self.samplers = busiest.map(|(range, it)| (**range, Sampler::new(it.requests))).collect();
+        true
+    }
+
+    /// Returns true if a replica has had almost no load in this interval and the last one.
+    pub(crate) fn is_idle(&self, range: RangeId) -> bool {
+        let so_far = self.counts.get(&range).copied().unwrap_or_default();
+        let work_per_s =
+            self.rate(range).work.max(so_far.per_second(self.thresholds.report_us).work);
+        work_per_s < self.thresholds.idle_work_per_s()
+    }
+
+    pub(crate) fn status(&self, replicas: &Replicas) -> Vec<LoadStatus> {
+        let status = |(range, replica): (_, &Replica)| LoadStatus {
+            range,
+            data_bytes: replica.engine().rows_bytes(),
+            requests_per_s: self.rate(range).requests,
+            work_per_s: self.rate(range).work,
+            hot_key: match self.patterns.get(&range) {
+                Some(KeyPattern::Hot(key)) => Some(key.clone()),
+                _ => None,
+            },
+        };
+        with_keys(replicas).map(status).collect()
+    }
+
+    /// Returns the report of the last interval. Reads the size and the role of each replica.
+    pub(crate) fn report(
+        &mut self,
+        replicas: &Replicas,
+        leaderships: Option<u32>,
+        free_bytes: u64,
+    ) -> LoadReport {
+        let work_per_s = self.rates.values().map(|rate| rate.work).sum();
+        let mut report =
+            LoadReport { work_per_s, leaderships, free_bytes, ..LoadReport::default() };
+        let mut led = Vec::new();
+        for (range, replica) in with_keys(replicas) {
+            let data_bytes = replica.engine().rows_bytes();
+            report.data_bytes += data_bytes;
+            report.replicas += 1;
+            if replica.group.orders_writes() {
+                led.push((range, data_bytes));
+            }
+        }
+        let chosen = self.choose(led).into_iter();
+        report.ranges = chosen.map(|range| self.load_of(range, &replicas[range])).collect();
+        report
+    }
+
+    /// Adds the middle keys of at most two ranges that may split by size, because each takes a good
+    /// part of a turn: the largest, and a random one in case that can't split.
+    pub(crate) fn add_middle_keys(
+        &mut self,
+        report: &mut LoadReport,
+        split_bytes: u64,
+        replicas: &Replicas,
+    ) {
+        let is_due = |load: &&mut RangeLoad| {
+            load.is_large(split_bytes) || load.newest_key(split_bytes).is_some()
+        };
+        let mut due: Vec<_> = report.ranges.iter_mut().filter(is_due).collect();
+        due.sort_by_key(|load| load.data_bytes);
+        for load in due.pop().into_iter().chain(self.random.choice(due)) {
+            load.middle_key = replicas[load.range].engine().split_key().map(Vec::from);
+        }
+    }
+
+    /// Chooses the ranges of a report. `led` has the ids in ascending order, and their sizes.
+    fn choose(&mut self, mut led: Vec<(RangeId, u64)>) -> Vec<RangeId> {
+        let next = led.partition_point(|(range, _)| *range <= self.last_reported);
+        let in_turn = led[next..].iter().chain(&led[..next]).take(REPORTED_RANGES);
+        let mut chosen: Vec<_> = in_turn.map(|(range, _)| *range).collect();
+        self.last_reported = chosen.last().copied().unwrap_or_default();
+        chosen.extend(highest(&mut led, |(_, bytes)| *bytes).iter().map(|(range, _)| range));
+        let busiest = highest(&mut led, |(range, _)| self.rate(*range).work);
+        chosen.extend(busiest.iter().map(|(range, _)| range));
+        chosen.sort_unstable();
+        chosen.dedup();
+        chosen
+    }
+
+    fn load_of(&self, range: RangeId, replica: &Replica) -> RangeLoad {
+        let (engine, rate) = (replica.engine(), self.rate(range));
+        RangeLoad {
+            range,
+            data_bytes: engine.rows_bytes(),
+            work_per_s: rate.work,
+            applied_work_per_s: rate.applied_work,
+            middle_key: None,
+            pattern: self.patterns.get(&range).cloned().unwrap_or_default(),
+        }
+    }
+
+    fn rate(&self, range: RangeId) -> Counts {
+        self.rates.get(&range).copied().unwrap_or_default()
+    }
+}
+
+impl Counts {
+    fn per_second(self, length_us: u64) -> Self {
+        let rate = |count: u64| count.saturating_mul(1_000_000) / length_us.max(1);
+        Self {
+            requests: rate(self.requests),
+            work: rate(self.work),
+            applied_work: rate(self.applied_work),
+        }
+    }
+}
+
+fn with_keys(replicas: &Replicas) -> impl Iterator<Item = (RangeId, &Replica)> {
+    replicas.iter().filter(|(range, _)| *range != RangeId::CONTROL)
+}
+
+/// Returns the [`REPORTED_RANGES`] items with the highest values, in linear time.
+fn highest<T>(items: &mut [T], value: impl Fn(&T) -> u64) -> &[T] {
+    if items.len() <= REPORTED_RANGES {
+        return items;
+    }
+    items.select_nth_unstable_by_key(REPORTED_RANGES, |item| Reverse(value(item))).0
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use palisade_wire::ReadKind;
+
+    use super::*;
+
+    const REPORT_US: u64 = 2_000_000;
+
+    fn meter() -> LoadMeter {
+        LoadMeter::new(Thresholds { report_us: REPORT_US, ..Thresholds::default() }, 0, 0)
+    }
+
+    #[test]
+    fn busy_range_is_sampled_and_forgotten_once_it_is_idle() {
+        let (mut meter, range, work) = (meter(), RangeId(1), Work::new(100));
+        for interval in 1..=2 {
+            // A fixed stride would see only the first of these keys.
+            for key in ["other", "hot", "hot", "hot"].repeat(1_280) {
+                let get = Operation::Get { range, key: key.into(), kind: ReadKind::Latest };
+                let request = meter.begin_request(&get, &work);
+                meter.count_request(request, &work);
+            }
+            assert!(!meter.is_idle(range) && meter.end_interval(interval * REPORT_US));
+        }
+        assert_eq!(meter.rate(range).requests, 2_560);
+        assert_eq!(meter.patterns[&range], KeyPattern::Hot(b"hot".into()));
+        meter.count_turn(range, 0, 0);
+        meter.end_interval(3 * REPORT_US);
+        assert!(meter.is_idle(range) && meter.rates.is_empty() && meter.samplers.is_empty());
+    }
+
+    #[test]
+    fn each_report_has_the_busiest_and_largest_ranges_and_the_others_in_turn() {
+        let (mut meter, mut seen) = (meter(), BTreeSet::new());
+        meter.count_turn(RangeId(77), 1_000, 0);
+        meter.end_interval(REPORT_US);
+        for _ in 0..10 {
+            let chosen = meter.choose((1..=160).map(|id| (RangeId(id), id.into())).collect());
+            assert!(chosen.len() <= 3 * REPORTED_RANGES);
+            assert!(chosen.contains(&RangeId(77)) && chosen.contains(&RangeId(160)));
+            seen.extend(chosen);
+        }
+        assert_eq!(seen.len(), 160);
+    }
+}

@@ -1,0 +1,58 @@
+//! Samples the keys of a replica's requests during one interval.
+
+use palisade_control::{KeyPattern, RequestSample};
+use palisade_wire::{Commit, Operation};
+
+/// Takes requests at random distances, because a fixed one could match a client's cycle.
+#[derive(Debug)]
+pub(super) struct Sampler {
+    sample: RequestSample,
+    mean_distance: u64,
+    /// The requests to skip before the next one is taken.
+    skips: u64,
+}
+
+impl Sampler {
+    /// Creates a sampler for an interval with about so many requests.
+    pub(super) fn new(requests: u64) -> Self {
+        let mean_distance = (requests / RequestSample::REQUESTS as u64).max(1);
+        Self { sample: RequestSample::default(), mean_distance, skips: 0 }
+    }
+
+    #[inline]
+    pub(super) fn offer(&mut self, operation: &Operation, random: &mut fastrand::Rng) {
+        self.skips = self.skips.checked_sub(1).unwrap_or_else(|| {
+            self.take(operation);
+            random.u64(..2 * self.mean_distance - 1)
+        });
+    }
+
+    pub(super) fn pattern(&self) -> KeyPattern {
+        self.sample.pattern()
+    }
+
+    #[cold]
+    fn take(&mut self, operation: &Operation) {
+        match operation {
+            Operation::Get { key, .. } => self.sample.push(key, key),
+            Operation::Commit { request, .. } | Operation::CommitDistributed { request, .. } => {
+                self.take_commit(&request.commit);
+            }
+            Operation::Prepare { part, .. } => self.take_commit(&part.commit),
+            // A page counts where it begins, since its span may reach far beyond its rows. It
+            // counts as two keys, so that its bound is never named as a hot key.
+            Operation::Scan { scan, .. } if scan.after_ts.is_none() => {
+                let bound = if scan.backward { scan.end.as_ref() } else { Some(&scan.begin) };
+                let bound = bound.map_or(&[u8::MAX][..], |bound| bound);
+                self.sample.push(bound, &[bound, &[0]].concat());
+            }
+            _ => {}
+        }
+    }
+
+    fn take_commit(&mut self, commit: &Commit) {
+        if let Some((lowest, highest)) = commit.keys().min().zip(commit.keys().max()) {
+            self.sample.push(lowest, highest);
+        }
+    }
+}

@@ -1,0 +1,35 @@
+//! Sends the load of a shard to the planner in range 0.
+
+use palisade_clock::Now;
+use palisade_wire::RangeId;
+
+use super::Shard;
+use crate::protocol::range_messages::RangeMessage;
+
+impl Shard {
+    /// Ends the interval of the load if that is due, and reports it while changes are automatic.
+    /// They can be switched on only from cluster version 20 on.
+    pub(super) fn measure_load(&mut self, now: Now) {
+        let Self { meter, cluster, replicas, throttle, outbox, disk, config, .. } = self;
+        if !meter.end_interval(now.monotonic_us) || !cluster.ranges().layout().is_automatic() {
+            return;
+        }
+        let count = cluster.announced_leaderships(replicas, throttle, outbox, now);
+        let is_fit = count < u32::MAX && !self.requests.drain().hands_over();
+        let free_slots = disk.max_slots().saturating_sub(disk.used());
+        let free_bytes = u64::from(free_slots) * config.tables.table_bytes as u64;
+        let mut report = meter.report(replicas, is_fit.then_some(count), free_bytes);
+        let of_node = config.shape.as_ref().map_or(1, |shape| shape.bootstrap.shards);
+        let shards = config.nodes.len() * usize::from(of_node);
+        let ranges = cluster.ranges().ranges().len() - 1;
+        meter.add_middle_keys(
+            &mut report,
+            config.thresholds.split_bytes_with(ranges, shards),
+            replicas,
+        );
+        // No answer shows where the leader is, so reports take the ways of repeated messages.
+        let tries = (now.monotonic_us / config.thresholds.report_us.max(1)) as u32;
+        let message = RangeMessage::Load(report.to_bytes());
+        self.lend(now).0.send_to_range(RangeId::CONTROL, RangeId::CONTROL, tries, message);
+    }
+}
