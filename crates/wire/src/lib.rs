@@ -23,6 +23,7 @@ mod handshake;
 mod ids;
 mod key_span;
 mod limits;
+mod load_status;
 mod map_transfer;
 mod node_problem;
 mod outcome;
@@ -63,6 +64,7 @@ pub use limits::{
     MAX_OLDEST_PARTICIPANTS, MAX_PARTICIPANTS, MAX_PREPARE_BYTES, MAX_SNAPSHOT_AGE_US,
     MAX_VALUE_BYTES,
 };
+pub use load_status::LoadStatus;
 pub use map_transfer::{MapPage, MapQuery, MapReply};
 pub use node_problem::NodeProblem;
 pub use outcome::{Outcome, Response};
