@@ -54,6 +54,7 @@ mod shape;
 mod shell;
 mod silence;
 mod soak;
+mod stopped_splits;
 #[path = "../support/mod.rs"]
 mod support;
 mod transactions;

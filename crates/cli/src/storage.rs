@@ -1,11 +1,16 @@
 //! `palisade storage`: compacts a database, or inspects or repairs the data of a stopped node.
 
-use std::path::PathBuf;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::PathBuf,
+};
 
 use clap::{Args, Subcommand};
 use comfy_table::{Table, presets::UTF8_FULL_CONDENSED};
-use palisade_salvage::{Directory, StoppedShard};
+use palisade_control::RangeDescriptor;
+use palisade_salvage::Directory;
 use palisade_shard::{StoredRange, StoredTable, stored_ranges};
+use palisade_wire::{NodeId, PeerAddress, ShardId};
 use serde_json::{Value, json};
 
 use crate::{
@@ -71,9 +76,9 @@ fn inspect(
     tables: bool,
     output: Output,
 ) -> Result<(), Failure> {
-    let (owner, mut damaged, mut json) = (directory.owner, 0, Vec::new());
+    let (owner, mut damaged, mut json) = (directory.owner, BTreeSet::new(), Vec::new());
     for (stopped, shard) in directory.shards.iter().zip(0..) {
-        let (path, ranges) = (directory.lock.tables_path(shard), read_ranges(directory, stopped)?);
+        let (path, ranges) = (directory.lock.tables_path(shard), read_ranges(directory, shard)?);
         if !output.json {
             print_line(format_args!("node {}, shard {shard}: {}", owner.node, path.display()))?;
             print_line(format_args!("{}", overview(&ranges)))?;
@@ -82,7 +87,8 @@ fn inspect(
             let mut listed = Vec::new();
             for table in range.tables.iter().chain(&range.history_tables) {
                 let damage = if verify { table.verify(&*stopped.tables).err() } else { None };
-                damaged += usize::from(damage.is_some());
+                // The halves of a split share tables.
+                damaged.extend(damage.map(|_| (shard, table.slot())));
                 if tables || damage.is_some() {
                     listed.push((table, damage));
                 }
@@ -94,6 +100,7 @@ fn inspect(
             }
         }
     }
+    let damaged = damaged.len();
     output
         .json_result(&json!({ "node": owner.node, "ranges": json, "damaged_tables": damaged }))?;
     match damaged {
@@ -106,14 +113,18 @@ fn inspect(
 }
 
 /// Returns the ranges of a shard. Their sizes include the entries after the checkpoints.
-fn read_ranges(directory: &Directory, shard: &StoppedShard) -> Result<Vec<StoredRange>, Failure> {
+fn read_ranges(directory: &Directory, number: u16) -> Result<Vec<StoredRange>, Failure> {
+    let shard = &directory.shards[usize::from(number)];
     if let Some(flaw) = &shard.flaw {
         return Err(failed(flaw));
     }
     let mut ranges = stored_ranges(shard.log.recovered()).map_err(failed)?;
     let Some(first) = directory.first_map().map_err(failed)? else { return Ok(ranges) };
+    let at = PeerAddress { node: NodeId(directory.owner.node), shard: ShardId(number) };
+    let describe = |(range, bounds)| (range, RangeDescriptor::of_shadow(range, bounds, at));
+    let successors: BTreeMap<_, _> = shard.log.successors().map(describe).collect();
     for stored in &mut ranges {
-        if let Some(descriptor) = first.get(stored.range) {
+        if let Some(descriptor) = first.get(stored.range).or(successors.get(&stored.range)) {
             let range = directory.range(descriptor, &first).map_err(failed)?;
             (stored.data_bytes, stored.changed_bytes) = range.sizes();
         }

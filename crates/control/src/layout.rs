@@ -72,6 +72,23 @@ impl Layout {
         Self { next_id: RangeId(highest.saturating_add(1)), ..Self::default() }
     }
 
+    /// Returns a layout of other ranges, without plans. It keeps what administrators have decided.
+    pub(crate) fn rebuilt(
+        &self,
+        ranges: &[RangeDescriptor],
+        number: u64,
+        next_id: RangeId,
+    ) -> Self {
+        let starts = ranges.iter().map(|known| &known.start);
+        Self {
+            number,
+            next_id: Self::first(ranges).next_id.max(next_id),
+            chosen_keys: starts.filter(|key| self.is_chosen(key)).cloned().collect(),
+            is_automatic: self.is_automatic,
+            ..Self::default()
+        }
+    }
+
     /// Returns the number of steps so far. It is 0 at cluster version 19.
     pub fn number(&self) -> u64 {
         self.number

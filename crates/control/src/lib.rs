@@ -51,8 +51,8 @@ pub use plan::{Plan, PlanFailure, Predecessor, SHADOW_TERM, Successor};
 pub use plan_progress::{FeedProgress, PlanProgress};
 pub use range_map::RangeMap;
 pub use recovery::{
-    Loss, PreparedPart, RECOVERY_PAUSE_US, RangePlan, Recovery, RecoveryError, RecoveryPlan,
-    RecoveryRequest, ReplicaSurvey, Survey,
+    Holding, Loss, PreparedPart, RECOVERY_PAUSE_US, RangePlan, Recovery, RecoveryError,
+    RecoveryPlan, RecoveryRequest, Remnant, ReplicaSurvey, Survey, continuing_ranges,
 };
 pub use repair::{Finding, RangeReport, Repairs, ShardReport};
 pub use shape::Shape;

@@ -48,6 +48,26 @@ impl RangeMap {
         Self { range_changes: changes_of(&ranges), ranges, nodes, layout, starts }
     }
 
+    /// Returns the map with other ranges and without plans, after a disaster. Its layout has the
+    /// `number`, and all other ids below `next_id` are retired. The ranges count as `changes` in
+    /// its [version](Self::version).
+    ///
+    /// # Errors
+    ///
+    /// [`WireError`] unless the ranges are valid, and cover the keys. Not retryable.
+    pub fn rebuilt(
+        &self,
+        ranges: Vec<RangeDescriptor>,
+        number: u64,
+        next_id: RangeId,
+        changes: u64,
+    ) -> Result<Self, WireError> {
+        let mut layout = self.layout.rebuilt(&ranges, number, next_id);
+        layout.version_offset = changes.wrapping_sub(changes_of(&ranges));
+        let map = Self::of(layout, ranges, self.nodes.clone());
+        map.check().map(|()| map)
+    }
+
     /// Returns the number of changes in this map. Of two maps of a cluster, the one with more
     /// changes has one that the other lacks.
     pub fn version(&self) -> u64 {
@@ -65,11 +85,13 @@ impl RangeMap {
     }
 
     /// Returns true if a range was replaced by others, or was planned and will never begin. False
-    /// for an id that only later maps know.
+    /// for an id that only later maps know. False in a map from before a recovery, which may
+    /// continue a range whose successors are lost.
     pub fn is_retired(&self, range: RangeId) -> bool {
         range < self.layout.next_id()
             && self.get(range).is_none()
             && self.layout.plan_of(range).is_none()
+            && !self.is_recovering()
     }
 
     /// Returns all nodes.

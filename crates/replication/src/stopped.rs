@@ -5,6 +5,7 @@ use palisade_wire::{Generation, Mode, PeerAddress, WireError};
 
 use crate::{
     Append, EntryKind, Members, Membership, RecoveredGroup, SnapshotPart, codec::encode_members,
+    raft::encode_state,
 };
 
 impl RecoveredGroup {
@@ -35,15 +36,20 @@ pub fn log_of_single_member(
     me: PeerAddress,
     state: Vec<Bytes>,
 ) -> Vec<Append> {
-    let (term, head, membership) = match mode {
-        Mode::Raft => (Generation::of(epoch).first_epoch(), Members::of(vec![me]).to_bytes(), None),
-        Mode::Chain => (epoch, Bytes::new(), Some(Membership { epoch, members: vec![me] })),
+    let (term, head, payload) = match mode {
+        Mode::Raft => (
+            Generation::of(epoch).first_epoch(),
+            Members::of(vec![me]).to_bytes(),
+            encode_state(None, 1),
+        ),
+        Mode::Chain => {
+            (epoch, Bytes::new(), encode_members(&Membership { epoch, members: vec![me] }))
+        }
     };
     let parts = state.len();
     let snapshot = [head].into_iter().chain(state).zip(0..).map(|(payload, part)| {
         let part = SnapshotPart { index: 1, term, part, last: part as usize == parts, payload };
         Append::Snapshot { part, replaces: false }
     });
-    let membership = membership.map(|it| Append::State { term, payload: encode_members(&it) });
-    membership.into_iter().chain(snapshot).collect()
+    [Append::State { term, payload }].into_iter().chain(snapshot).collect()
 }

@@ -40,12 +40,14 @@ pub(crate) fn complete_replicas<'a>(
         let nodes = nodes.join(", ");
         SalvageError::Incomplete(format!("{range} needs {needed} of the nodes {nodes}{reasons}"))
     };
+    let has_copy = |it: &Directory| it.shard_of(descriptor).log.has_copy(range, first);
     if is_chain {
         let copies = descriptor.full_copies();
-        usable.retain(|it| copies.iter().any(|at| is_at(it, at)));
+        usable.retain(|it| has_copy(it) && copies.iter().any(|at| is_at(it, at)));
         return if usable.is_empty() { Err(too_few("one", copies)) } else { Ok(usable) };
     }
-    let complete: Vec<_> = usable.iter().copied().filter(|it| last(it) == best).collect();
+    let complete: Vec<_> =
+        usable.iter().copied().filter(|it| has_copy(it) && last(it) == best).collect();
     let logged = complete.iter().find_map(|it| group(it)).map(|it| it.last_members(generation));
     let members = logged.transpose()?.flatten().unwrap_or_else(|| match &descriptor.origin {
         Some(origin) => Members::of(origin.founders.clone()),

@@ -1,19 +1,19 @@
 //! The rows of a stopped database.
 
-use std::{collections::BTreeMap, path::PathBuf};
+use std::path::PathBuf;
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
 use palisade_control::{RangeDescriptor, RangeMap};
 use palisade_encryption::EncryptionKey;
 use palisade_shard::{Loss, StoppedRange, decide_transactions};
-use palisade_wire::RangeId;
 
-use crate::{choice::complete_replicas, directory::Directory, error::SalvageError};
+use crate::{choice::complete_replicas, directory::Directory, error::SalvageError, single_copy};
 
 /// All ranges of a stopped database, without undecided transactions. The directories stay locked.
 pub struct Contents {
-    pub(crate) ranges: BTreeMap<RangeId, StoppedRange>,
+    /// Range 0, and then all others in the order of their keys.
+    pub(crate) ranges: Vec<StoppedRange>,
     pub(crate) directories: Vec<Directory>,
 }
 
@@ -67,7 +67,7 @@ impl Contents {
             ),
             _ => (Self::of_cluster(directories, &first)?, "give the directories of other nodes"),
         };
-        if contents.ranges.values().any(StoppedRange::is_restoring) {
+        if contents.ranges.iter().any(StoppedRange::is_restoring) {
             return Err(SalvageError::Incomplete("a restore has begun and not ended".to_owned()));
         }
         let loss = contents.rows().find_map(Result::err);
@@ -76,12 +76,18 @@ impl Contents {
 
     /// Reads a directory that [has the only copy](is_only_copy), also if data is lost.
     pub(crate) fn of_only_copy(only: Directory, first: &RangeMap) -> Result<Self, SalvageError> {
-        let ranges = all_ranges(first, |descriptor| only.range(descriptor, first))?;
-        Ok(Self { ranges, directories: vec![only] })
+        let control = only.range(&first.ranges()[0], first)?;
+        let map = control.map().expect("it is range 0");
+        let ranges = if single_copy::has_layout(&only, map) {
+            single_copy::read_ranges(&only, map, first)
+        } else {
+            map.ranges().iter().map(|descriptor| only.range(descriptor, first)).collect()
+        };
+        Ok(Self::decided(ranges?, vec![only]))
     }
 
     fn of_cluster(directories: Vec<Directory>, first: &RangeMap) -> Result<Self, SalvageError> {
-        let ranges = all_ranges(first, |descriptor| {
+        let read = |descriptor: &RangeDescriptor| {
             let replicas = complete_replicas(&directories, descriptor, first)?;
             let (last, others) = replicas.split_last().expect("there is one at least");
             for directory in others {
@@ -91,18 +97,28 @@ impl Contents {
                 }
             }
             last.range(descriptor, first)
-        })?;
-        Ok(Self { ranges, directories })
+        };
+        let control = read(&first.ranges()[0])?;
+        let map = control.map().expect("it is range 0");
+        directories.iter().try_for_each(|directory| directory.check_not_ahead_of(map))?;
+        let ranges = map.ranges().iter().map(read).collect::<Result<_, _>>()?;
+        Ok(Self::decided(ranges, directories))
+    }
+
+    /// Decides the transactions in all ranges of a database.
+    fn decided(mut ranges: Vec<StoppedRange>, directories: Vec<Directory>) -> Self {
+        decide_transactions(&mut ranges);
+        Self { ranges, directories }
     }
 
     /// Returns the timestamp of the last commit.
     pub fn last_ts(&self) -> Timestamp {
-        self.ranges.values().map(StoppedRange::last_ts).max().unwrap_or_default()
+        self.ranges.iter().map(StoppedRange::last_ts).max().unwrap_or_default()
     }
 
     /// Returns the keys and values in order, and the losses. Each call reads all tables.
     pub fn rows(&self) -> impl Iterator<Item = Result<(Bytes, Bytes), Loss>> {
-        let rows = self.ranges.values().flat_map(StoppedRange::rows);
+        let rows = self.ranges.iter().flat_map(StoppedRange::rows);
         rows.map(|row| row.map(|(key, _, value)| (key, value)))
     }
 }
@@ -116,17 +132,4 @@ pub(crate) fn is_only_copy(directory: &Directory, first: &RangeMap) -> Result<bo
     Ok(map.nodes().iter().all(|known| known.is_removed != (known.node.0 == me))
         && peers.all(|peer| is_removed(peer.node))
         && !directory.records().any(|record| record.has_added_nodes))
-}
-
-/// Reads range 0, then all ranges in its map, and decides their transactions.
-fn all_ranges(
-    first: &RangeMap,
-    read: impl Fn(&RangeDescriptor) -> Result<StoppedRange, SalvageError>,
-) -> Result<BTreeMap<RangeId, StoppedRange>, SalvageError> {
-    let control = read(&first.ranges()[0])?;
-    let descriptors = control.map().expect("it is range 0").ranges().iter();
-    let ranges = descriptors.map(|it| Ok((it.range, read(it)?)));
-    let mut ranges = ranges.collect::<Result<_, SalvageError>>()?;
-    decide_transactions(&mut ranges);
-    Ok(ranges)
 }

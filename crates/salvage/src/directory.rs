@@ -11,6 +11,7 @@ use palisade_control::{RangeDescriptor, RangeMap};
 use palisade_encryption::EncryptionKey;
 use palisade_shard::{ReadTable, ShardRecord, StoppedLog, StoppedRange, TABLE_BYTES};
 use palisade_wal::{DataDir, DataDirError, Owner, SlotLayout, TableFile, check_log_in, salvage};
+use palisade_wire::Generation;
 
 use crate::error::SalvageError;
 
@@ -75,6 +76,27 @@ impl Directory {
 
     pub(crate) fn records(&self) -> impl Iterator<Item = &ShardRecord> {
         self.shards.iter().filter_map(|shard| shard.log.record.as_ref())
+    }
+
+    /// Returns the number of the latest layout in which a replica has retired here.
+    pub(crate) fn layout_floor(&self) -> u64 {
+        self.records().map(|record| record.layout_floor).max().unwrap_or(0)
+    }
+
+    /// Checks that a map has all splits and merges that have taken effect here.
+    pub(crate) fn check_not_ahead_of(&self, map: &RangeMap) -> Result<(), SalvageError> {
+        let has_later_range = |StoppedShard { log, .. }: &StoppedShard| {
+            let ranges = log.successors().map(|(range, _)| range);
+            let later = ranges.filter(|it| map.get(*it).is_none() && !map.is_retired(*it));
+            let mut terms = later.filter_map(|range| Some(log.group(range)?.last_entry().0));
+            terms.any(|term| Generation::of(term) > Generation::default())
+        };
+        if self.layout_floor() > map.layout().number() || self.shards.iter().any(has_later_range) {
+            let path = self.path.display();
+            let why = format!("{path} has splits or merges that the range map lacks");
+            return Err(SalvageError::Mismatch(why));
+        }
+        Ok(())
     }
 
     /// Returns the shard of a range.

@@ -19,6 +19,7 @@ mod directory;
 mod error;
 mod repair;
 mod rewrite;
+mod single_copy;
 mod swap;
 
 pub use contents::Contents;

@@ -1,13 +1,14 @@
 //! Plans the repair of a single copy, and carries it out.
 
 use std::{
+    collections::BTreeSet,
     fmt,
     path::{Path, PathBuf},
 };
 
 use palisade_control::{RangeMap, Shape};
 use palisade_encryption::EncryptionKey;
-use palisade_shard::{Loss, LossKind, StoppedError, StoppedRange, stored_ranges};
+use palisade_shard::{Loss, LossKind, StoppedError, StoppedRange, StoredTable, stored_ranges};
 use palisade_wal::{LogOptions, Owner};
 
 use crate::{
@@ -113,7 +114,7 @@ impl Repair {
         };
         swap.stage(&report, |staged| {
             for shard in 0..directory.owner.shards {
-                write_shard(&self.contents, (staged, shard), self.segment_bytes)?;
+                write_shard((&self.contents, &self.first), (staged, shard), self.segment_bytes)?;
             }
             let copy = Contents::of_only_copy(Directory::read(staged, &self.keys)?, &self.first)?;
             let Survey { rows, checksum, .. } = self.survey;
@@ -137,7 +138,9 @@ fn flaws(directory: &Directory, first: &RangeMap) -> Result<Vec<String>, Salvage
         let tables = ranges.iter().flat_map(|it| it.tables.iter().chain(&it.history_tables));
         let damaged =
             tables.filter(|it| it.slot() >= shard.slots || it.verify(&*shard.tables).is_err());
-        let (count, path) = (damaged.count(), directory.lock.tables_path(number));
+        // The halves of a split share tables.
+        let damaged: BTreeSet<_> = damaged.map(StoredTable::slot).collect();
+        let (count, path) = (damaged.len(), directory.lock.tables_path(number));
         if count > 0 {
             flaws.push(format!("{}: {count} tables are damaged or missing", path.display()));
         } else if shard.is_outdated {
@@ -157,7 +160,7 @@ fn flaws(directory: &Directory, first: &RangeMap) -> Result<Vec<String>, Salvage
 impl Survey {
     fn of(contents: &Contents) -> Result<Self, SalvageError> {
         let (mut survey, mut hasher) = (Self::default(), crc32fast::Hasher::new());
-        for range in contents.ranges.values() {
+        for range in &contents.ranges {
             survey.add(range, &mut hasher)?;
         }
         Ok(Self { checksum: hasher.finalize(), ..survey })

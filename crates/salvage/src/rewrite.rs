@@ -2,10 +2,12 @@
 
 use std::{io::ErrorKind, path::Path, thread, time::Duration};
 
+use palisade_control::RangeMap;
 use palisade_shard::{Compression, Rewriter, TABLE_BYTES, TableFormat, TableWrite, record_of};
 use palisade_wal::{
     Backend, BlockingSync, Log, LogOptions, Owner, SlotLayout, TableFile, WalError,
 };
+use palisade_wire::ShardId;
 
 use crate::{contents::Contents, error::SalvageError};
 
@@ -16,8 +18,9 @@ const POLL: Duration = Duration::from_millis(1);
 const PENDING_TABLES: u64 = 32;
 
 /// Durably writes a shard of a single copy into the directory `staged`, with the same key.
+/// `first` is the first range map.
 pub(crate) fn write_shard(
-    contents: &Contents,
+    (contents, first): (&Contents, &RangeMap),
     (staged, shard): (&Path, u16),
     segment_bytes: u64,
 ) -> Result<(), SalvageError> {
@@ -41,13 +44,15 @@ pub(crate) fn write_shard(
     let file = TableFile::open(path.clone(), layout, u64::MAX, || {})?;
     let mut tables = Tables { file, path: &path, writes: 0 };
     let mut rewriter = Rewriter::new(TableFormat::new(Compression::None, cipher.is_some()));
-    // Without peers, the records of all shards say the same.
+    // Without peers, the records of all shards say the same, apart from their retired ranges.
     let own = source.shards[usize::from(shard)].log.record.as_ref();
-    let mut appends = Vec::from_iter(own.or(source.records().next()).map(|it| it.to_append()));
-    for (id, range) in &contents.ranges {
+    let map = contents.ranges[0].map().expect("it is range 0");
+    let record = own.or(source.records().next()).map(|it| it.to_append(ShardId(shard), map, first));
+    let mut appends = Vec::from_iter(record);
+    for range in &contents.ranges {
         if range.descriptor().members[0].shard.0 == shard {
             let written = rewriter.rewrite(range, range.rows().flatten(), |it| tables.write(it))?;
-            appends.extend(written.into_iter().map(|append| (*id, append)));
+            appends.extend(written.into_iter().map(|append| (range.descriptor().range, append)));
         }
     }
     tables.sync()?;

@@ -189,6 +189,11 @@ impl Replayed {
         self.shard.as_ref()
     }
 
+    /// Returns the keys of the groups that the cluster's first map lacks.
+    pub(crate) fn bounds(&self) -> &BTreeMap<RangeId, Span> {
+        &self.bounds
+    }
+
     /// Returns each group up to its first gap, and the groups that have one.
     pub(crate) fn finish_with_gaps(self) -> (BTreeMap<RangeId, RecoveredGroup>, BTreeSet<RangeId>) {
         let (mut groups, mut gaps) = (BTreeMap::new(), BTreeSet::new());

@@ -48,6 +48,8 @@ pub struct RecoverySummary {
     pub has_empty_range: bool,
     /// True if a range was moving or changing its mode.
     pub was_changing: bool,
+    /// True if a split or merge was in progress.
+    pub had_plan: bool,
     /// True if the histories were checked across the recovery.
     pub has_one_history: bool,
     /// Number of attempts that were interrupted.
@@ -136,6 +138,9 @@ impl Run {
         self.add_spare_node();
         heal(&mut self.world, &mut faults)?;
         self.check_replicas()?;
+        if self.world.parameters.splits && self.lossy.is_empty() {
+            faults.cold_rows.check(&mut self.world)?;
+        }
         self.world.verdict()
     }
 
@@ -160,6 +165,7 @@ impl Run {
         }
         self.summary.was_changing =
             !self.world.latest_ranges().ranges().iter().all(RangeDescriptor::is_in_place);
+        self.summary.had_plan = !self.world.latest_ranges().layout().plans().is_empty();
         nodes.into_iter().for_each(|node| self.destroy(NodeId(node)));
         self.world.network.calm();
         for node in self.survivors() {

@@ -1,12 +1,18 @@
 //! The generations and versions with which a recovery supersedes all earlier descriptors.
 
-use palisade_wire::{Generation, Mode, Origin, PeerAddress};
+use palisade_wire::{Generation, Mode, Origin, PeerAddress, RangeId, Span, WireError};
 
-use crate::{RangeDescriptor, RangeMap};
+use crate::{MapUpdate, RangeDescriptor, RangeMap, Successor};
 
 /// A recovery sets versions to their generation times `2^VERSION_SHIFT`. That is above the versions
 /// which only the lost nodes and their clients know.
 const VERSION_SHIFT: u32 = 26;
+
+/// New ranges get ids from their generation times `2^ID_SHIFT` on, for the same reason.
+const ID_SHIFT: u32 = 18;
+
+/// The recovered map counts as many changes as `2^RANGES_SHIFT` ranges would, however many it has.
+const RANGES_SHIFT: u32 = 14;
 
 /// Generations after its first that a recovery may need. Modes alternate, so a range halts in the
 /// first or the next one, and resumes in one of the two that follow.
@@ -23,10 +29,23 @@ pub(super) fn version_of(first: Generation) -> u64 {
         << VERSION_SHIFT
 }
 
+/// Returns the lowest id that a recovery gives to a new range, from its first generation.
+pub(super) fn id_of(first: Generation) -> RangeId {
+    RangeId(u32::try_from(version_of(first) >> (VERSION_SHIFT - ID_SHIFT)).unwrap_or(u32::MAX))
+}
+
 impl RangeDescriptor {
     /// Returns true if the range has been through a recovery.
     pub fn was_recovered(&self) -> bool {
         self.version >> VERSION_SHIFT > 0
+    }
+
+    /// Returns a range with another id and other keys, which has the mode and the placement of this
+    /// one. It takes the place of a range whose descriptor or data is lost.
+    #[must_use]
+    pub fn stand_in(&self, range: RangeId, bounds: &Span) -> Self {
+        let (start, end) = (bounds.begin.to_vec(), bounds.end.as_deref().map(<[u8]>::to_vec));
+        Successor { range, shard: self.shard(), start, end }.begun(self, 0, 0)
     }
 
     /// Returns the descriptor of a halted replica: a Raft group without members, in the generation
@@ -69,9 +88,28 @@ impl RangeDescriptor {
 }
 
 impl RangeMap {
-    /// Returns true if a recovery has fenced nodes, and has not replaced all ranges yet.
+    /// Returns true if a recovery has fenced nodes, and has not replaced the ranges yet.
     pub fn is_recovering(&self) -> bool {
         let of_nodes = self.nodes().iter().map(|node| node.version >> VERSION_SHIFT).max();
-        self.ranges().iter().any(|range| Some(range.version >> VERSION_SHIFT) < of_nodes)
+        Some(self.layout().number() >> VERSION_SHIFT) < of_nodes
+    }
+
+    /// Takes in the layout and the descriptors of another map where they are later, even if no
+    /// changes lead there.
+    pub fn absorb(&mut self, other: &Self) {
+        let ranges = other.ranges().iter().cloned().map(MapUpdate::Range);
+        for update in other.updates().into_iter().chain(ranges) {
+            self.supersede(&update);
+        }
+    }
+
+    /// Returns the map with the ranges that a recovery resumes.
+    pub(super) fn recovered(
+        &self,
+        first: Generation,
+        ranges: Vec<RangeDescriptor>,
+        next_id: RangeId,
+    ) -> Result<Self, WireError> {
+        self.rebuilt(ranges, version_of(first), next_id, version_of(first) << RANGES_SHIFT)
     }
 }

@@ -5,8 +5,11 @@ use palisade_clock::Timestamp;
 use palisade_wire::{Generation, NodeId, PeerAddress, RangeId, WireError, decode_cold};
 use serde::{Deserialize, Serialize};
 
-use super::descriptors::{leaves_generations, version_of};
-use crate::{NodeDescriptor, RangeMap};
+use super::{
+    descriptors::{leaves_generations, version_of},
+    remnants::Holding,
+};
+use crate::{NodeDescriptor, RangeDescriptor, RangeMap};
 
 /// A request of a recovery to one shard. Each may be repeated. From cluster version 20 on.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -20,7 +23,7 @@ pub enum RecoveryRequest {
         /// The lost nodes, marked as removed.
         lost: Vec<NodeDescriptor>,
         /// The ranges that get an empty, halted replica here unless they have one.
-        empty: Vec<RangeId>,
+        empty: Vec<RangeDescriptor>,
     },
     /// Continues range 0 from the halted replica at this shard, and commits this map in it.
     Resume(RangeMap),
@@ -52,6 +55,10 @@ pub struct Survey {
 pub struct ReplicaSurvey {
     /// The range.
     pub range: RangeId,
+    /// The descriptor of the range, if the map of the survey lacks it.
+    pub unmapped: Option<RangeDescriptor>,
+    /// How much of the range it holds.
+    pub holding: Holding,
     /// The Raft term, or the chain epoch.
     pub term: u64,
     /// True if it is halted, and a restart would find the same log.
@@ -113,7 +120,8 @@ impl RecoveryRequest {
         let request = decode_cold(bytes)?;
         match &request {
             Self::Survey => {}
-            Self::Halt { first_term, lost, .. } => {
+            Self::Halt { first_term, lost, empty } => {
+                empty.iter().try_for_each(RangeDescriptor::check)?;
                 lost.iter().try_for_each(NodeDescriptor::check)?;
                 let first = Generation::of(*first_term);
                 let is_later = |node: &NodeDescriptor| node.version > version_of(first);
@@ -141,6 +149,7 @@ impl Survey {
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, WireError> {
         let survey: Self = decode_cold(bytes)?;
         survey.map.check()?;
+        survey.replicas.iter().flat_map(|it| &it.unmapped).try_for_each(RangeDescriptor::check)?;
         Ok(survey)
     }
 }

@@ -12,8 +12,11 @@
 mod descriptors;
 mod messages;
 mod plan;
+mod ranges;
+mod remnants;
 mod rounds;
 
 pub use messages::{PreparedPart, RecoveryRequest, ReplicaSurvey, Survey};
 pub use plan::{Loss, RangePlan, RecoveryError, RecoveryPlan};
+pub use remnants::{Holding, Remnant, continuing_ranges};
 pub use rounds::{RECOVERY_PAUSE_US, Recovery};

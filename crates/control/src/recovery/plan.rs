@@ -7,8 +7,10 @@ use palisade_wire::{ClusterVersion, Generation, Mode, NodeId, PeerAddress, Range
 use thiserror::Error;
 
 use super::{
-    descriptors::{leaves_generations, version_of},
+    descriptors::{id_of, leaves_generations, version_of},
     messages::{PreparedPart, ReplicaSurvey, Survey},
+    ranges::{Holder, Survivors},
+    remnants::Holding,
 };
 use crate::{MapUpdate, NodeDescriptor, RangeDescriptor, RangeMap};
 
@@ -49,6 +51,9 @@ pub enum RecoveryError {
     /// Hundreds of recoveries, or thousands of mode changes, have taken place. Not retryable.
     #[error("the ranges have used up their generations: restore a backup in a new cluster")]
     NoGenerations,
+    /// The ranges of the survivors form no range map. Not retryable.
+    #[error("the survivors report ranges that contradict each other: restore a backup")]
+    Contradiction,
 }
 
 /// What a range may lose.
@@ -67,6 +72,8 @@ pub enum Loss {
 pub struct RangePlan {
     /// Its next descriptor. The only member is the replica from which it continues.
     pub descriptor: RangeDescriptor,
+    /// Its last known descriptor.
+    pub(super) known: RangeDescriptor,
     /// True if it has had a replica on a lost node.
     pub is_affected: bool,
     /// What it may lose.
@@ -84,14 +91,13 @@ pub struct RangePlan {
 pub struct RecoveryPlan {
     /// The generation from which on replicas are halted and resumed.
     pub(super) first: Generation,
+    /// The id of the first range that is created for keys without a copy.
+    pub(super) first_new: RangeId,
     /// The next range map.
     pub(super) map: RangeMap,
     pub(super) survivors: Vec<PeerAddress>,
     ranges: Vec<RangePlan>,
 }
-
-/// A surviving replica with its address.
-type Holder<'a> = (PeerAddress, &'a ReplicaSurvey);
 
 impl RecoveryPlan {
     /// Makes the plan from the surveys of all shards that answer. Each node has `shards` shards.
@@ -136,62 +142,64 @@ impl RecoveryPlan {
             return Ok(None);
         }
         let replicas = survivors.iter().flat_map(|survey| &survey.replicas);
-        let terms = replicas.map(|it| it.term).chain(map.ranges().iter().map(|it| it.epoch));
+        let terms =
+            replicas.clone().map(|it| it.term).chain(map.ranges().iter().map(|it| it.epoch));
         let mut first = Generation::of(terms.max().unwrap_or(0));
         let node_version = map.nodes().iter().map(|known| known.version).max().unwrap_or(0);
         // An interrupted recovery may have fenced nodes, and halted no replica.
-        while version_of(first) < node_version {
+        while version_of(first) < node_version.max(map.layout().number()) {
             first = first.next().ok_or(RecoveryError::NoGenerations)?;
         }
         let first = (0..SKIPPED_GENERATIONS).try_fold(first, |generation, _| generation.next());
         let first = first.filter(|first| leaves_generations(*first));
-        Self::in_generation(first.ok_or(RecoveryError::NoGenerations)?, &all_lost, &survivors)
-            .map(Some)
+        let first = first.ok_or(RecoveryError::NoGenerations)?;
+        let of_replicas = replicas.map(|it| RangeId(it.range.0.saturating_add(1)));
+        let of_maps = surveys.iter().map(|it| it.map.layout().next_id());
+        let first_new = of_replicas.chain(of_maps).fold(id_of(first), RangeId::max);
+        Self::in_generation((first, first_new), &all_lost, &survivors).map(Some)
     }
 
     /// Makes the plan from the surveys of all surviving shards.
     pub(super) fn in_generation(
-        first: Generation,
+        (first, first_new): (Generation, RangeId),
         lost: &[NodeId],
         surveys: &[Survey],
     ) -> Result<Self, RecoveryError> {
-        let mut map = merged_map(surveys)?;
-        let mut holders: BTreeMap<RangeId, Vec<Holder<'_>>> = BTreeMap::new();
-        for survey in surveys {
-            for replica in &survey.replicas {
-                holders.entry(replica.range).or_default().push((survey.at, replica));
-            }
-        }
+        let (map, survivors) = (merged_map(surveys)?, Survivors::new(surveys));
         let (mut ranges, mut founders) = (Vec::<RangePlan>::new(), BTreeMap::new());
-        for known in map.ranges() {
-            let holders = ranked(known, holders.remove(&known.range).unwrap_or_default());
+        for known in &survivors.ranges(&map, first_new) {
+            let is_mapped = map.get(known.range).is_some();
+            let holders = ranked(known, is_mapped, survivors.holders(known.range).to_vec());
             let has_lost_control = ranges.first().is_some_and(|it| it.loss > Loss::Nothing);
-            let range = Surviving { known, holders: &holders, lost };
+            let range = Surviving { known, is_mapped, holders: &holders, lost };
             ranges.push(range.plan(first, surveys[0].at.node, has_lost_control)?);
             founders.extend(holders.first().map(|(_, replica)| (known.range, *replica)));
         }
-        let lossy = ranges.iter().filter(|range| range.loss > Loss::Nothing);
-        let lossy: BTreeSet<_> = lossy.map(|range| range.descriptor.range).collect();
+        let whole = ranges.iter().filter(|range| range.loss == Loss::Nothing);
+        let whole: BTreeSet<_> = whole.map(|range| range.descriptor.range).collect();
         let is_in_doubt = |part: &&PreparedPart| {
             let coordinator = founders.get(&part.coordinator);
             let is_decided = coordinator.is_some_and(|it| it.decided.contains(&part.txn));
             // A commit is acknowledged once all parts are prepared, so a lost part aborts it.
             let mut deciding = part.participants.iter().chain([&part.coordinator]);
-            deciding.any(|range| lossy.contains(range)) && !is_decided
+            deciding.any(|range| !whole.contains(range)) && !is_decided
         };
         for range in &mut ranges {
             let founder = founders.get(&range.descriptor.range);
             let prepared = founder.into_iter().flat_map(|replica| &replica.prepared);
             range.in_doubt = prepared.filter(is_in_doubt).cloned().collect();
-            map.supersede(&MapUpdate::Range(range.descriptor.clone()));
         }
+        let resumed = ranges.iter().map(|range| range.descriptor.clone()).collect();
+        let mut map =
+            map.recovered(first, resumed, first_new).map_err(|_| RecoveryError::Contradiction)?;
         for mut node in map.nodes().to_vec() {
             node.version = version_of(first);
             node.is_removed |= lost.contains(&node.node);
             node.is_drained |= node.is_removed;
             map.supersede(&MapUpdate::Node(node));
         }
-        Ok(Self { first, map, survivors: surveys.iter().map(|it| it.at).collect(), ranges })
+        let survivors = surveys.iter().map(|it| it.at).collect();
+        Ok(Self { first, first_new, map, survivors, ranges })
     }
 
     /// Returns the plans of all ranges, range 0 first.
@@ -208,9 +216,7 @@ impl RecoveryPlan {
 /// Returns the latest descriptor of each range and node that any shard knows.
 fn merged_map(surveys: &[Survey]) -> Result<RangeMap, RecoveryError> {
     let mut map = surveys.first().ok_or(RecoveryError::NoSurvivor)?.map.clone();
-    for update in surveys.iter().flat_map(|survey| survey.map.updates()) {
-        map.supersede(&update);
-    }
+    surveys.iter().for_each(|survey| map.absorb(&survey.map));
     Ok(map)
 }
 
@@ -219,9 +225,13 @@ fn merged_map(surveys: &[Survey]) -> Result<RangeMap, RecoveryError> {
 /// The best one holds every entry that another has applied, or their states would diverge. Then the
 /// rule of Raft's elections decides. But a chain's full copy beats a longer log of an earlier
 /// epoch, whose further entries the chain has dropped.
-fn ranked<'a>(known: &RangeDescriptor, mut holders: Vec<Holder<'a>>) -> Vec<Holder<'a>> {
+fn ranked<'a>(
+    known: &RangeDescriptor,
+    is_mapped: bool,
+    mut holders: Vec<Holder<'a>>,
+) -> Vec<Holder<'a>> {
     let is_full_copy = |at: &PeerAddress| known.full_copies().contains(at);
-    holders.retain(|(at, replica)| replica.last().1 > 0 || is_full_copy(at));
+    holders.retain(|(at, it)| it.holding > Holding::Nothing || is_mapped && is_full_copy(at));
     let committed = holders.iter().map(|(_, it)| it.committed).max_by_key(|(_, index)| *index);
     holders.sort_by_key(|(at, replica)| {
         let (term, index) = replica.last();
@@ -236,6 +246,8 @@ fn ranked<'a>(known: &RangeDescriptor, mut holders: Vec<Holder<'a>>) -> Vec<Hold
 /// What is left of a range.
 struct Surviving<'a> {
     known: &'a RangeDescriptor,
+    /// False if the latest map lacks the range. Its last members are unknown then.
+    is_mapped: bool,
     /// The best one first.
     holders: &'a [Holder<'a>],
     lost: &'a [NodeId],
@@ -273,6 +285,7 @@ impl Surviving<'_> {
         let loss = self.loss(has_lost_control);
         Ok(RangePlan {
             descriptor: resumed.ok_or(RecoveryError::NoGenerations)?,
+            known: self.known.clone(),
             is_affected: loss > Loss::Nothing || self.lost.iter().any(|it| self.known.is_on(*it)),
             loss,
             last_ts: best.map_or(Timestamp::ZERO, |replica| replica.last_ts),
@@ -305,7 +318,8 @@ impl Surviving<'_> {
         let by_map = [members, self.known.full_copies(), &placement.replicas];
         if self.holders.is_empty() {
             Loss::Everything
-        } else if by_map.iter().any(|members| commit_alone(*mode, members))
+        } else if !self.is_mapped
+            || by_map.iter().any(|members| commit_alone(*mode, members))
             || self.holders.iter().any(by_replica)
         {
             Loss::LastWrites
@@ -328,11 +342,12 @@ mod tests {
         let known = RangeDescriptor { epoch: 2, ..map.ranges()[1].clone() };
         let replicas = logs.map(|[committed, last]| ReplicaSurvey {
             committed,
+            holding: Holding::Begun,
             uncommitted: vec![last],
             ..ReplicaSurvey::default()
         });
         let addresses = [2, 3].map(|node| PeerAddress { node: NodeId(node), shard: ShardId(0) });
-        let (at, _) = ranked(&known, addresses.into_iter().zip(&replicas).collect())[0];
+        let (at, _) = ranked(&known, true, addresses.into_iter().zip(&replicas).collect())[0];
         usize::from(at.node.0 - 2)
     }
 

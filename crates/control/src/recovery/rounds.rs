@@ -50,7 +50,7 @@ impl Recovery {
                 RecoveryRequest::Halt {
                     first_term: self.plan.first.first_term(),
                     lost: self.plan.lost().cloned().collect(),
-                    empty: empty.map(|range| range.descriptor.range).collect(),
+                    empty: empty.map(|range| range.known.clone()).collect(),
                 }
             } else if founded.any(|range| range.descriptor.range == RangeId::CONTROL) {
                 RecoveryRequest::Resume(self.plan.map.clone())
@@ -66,7 +66,8 @@ impl Recovery {
     /// # Errors
     ///
     /// [`RecoveryError::Silent`] if an answer is missing: the round may be repeated.
-    /// [`RecoveryError::Changed`] if more would be lost than was confirmed: it needs a new plan.
+    /// [`RecoveryError::Changed`] if other ranges would continue, or more would be lost, than was
+    /// confirmed: it needs a new plan.
     pub fn advance(&mut self, surveys: &[Survey]) -> Result<bool, RecoveryError> {
         let is_silent = |at: &&PeerAddress| surveys.iter().all(|survey| survey.at != **at);
         if let Some(at) = self.plan.survivors.iter().find(is_silent) {
@@ -82,7 +83,8 @@ impl Recovery {
                 return Ok(false);
             }
             for replica in &survey.replicas {
-                let halted = survey.map.get(replica.range).and_then(|known| known.halted(first));
+                let known = survey.map.get(replica.range).or(replica.unmapped.as_ref());
+                let halted = known.and_then(|known| known.halted(first));
                 let generation = Some(Generation::of(replica.term));
                 if generation > halted.map(|halted| halted.generation()) {
                     return Err(RecoveryError::Changed(replica.range));
@@ -92,9 +94,9 @@ impl Recovery {
                 }
             }
         }
-        let plan = RecoveryPlan::in_generation(first, &lost, surveys)?;
+        let plan = RecoveryPlan::in_generation((first, self.plan.first_new), &lost, surveys)?;
         let mut pairs = plan.ranges().iter().zip(self.confirmed.ranges());
-        if let Some((range, _)) = pairs.find(|(range, confirmed)| range.loss > confirmed.loss) {
+        if let Some((range, _)) = pairs.find(|(range, confirmed)| !is_within(range, confirmed)) {
             return Err(RecoveryError::Changed(range.descriptor.range));
         }
         self.has_halted = plan.ranges().iter().all(|range| {
@@ -104,6 +106,12 @@ impl Recovery {
         self.plan = plan;
         Ok(false)
     }
+}
+
+/// Returns true if a plan is for the range that was confirmed, and loses no more.
+fn is_within(plan: &RangePlan, confirmed: &RangePlan) -> bool {
+    let [one, other] = [plan, confirmed].map(|it| (it.known.range, &it.known.end));
+    one == other && plan.loss <= confirmed.loss
 }
 
 fn founder(range: &RangePlan) -> PeerAddress {

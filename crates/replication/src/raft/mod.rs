@@ -49,6 +49,7 @@ use bytes::Bytes;
 use palisade_wire::{Generation, PeerAddress, RangeId, Role, WireError};
 
 pub use message::{Body, Message};
+pub(crate) use state::encode_state;
 pub use timing::{DEFAULT_MESSAGE_BYTES, Timing};
 
 use crate::{

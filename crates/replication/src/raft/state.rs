@@ -14,7 +14,7 @@ impl Raft {
     }
 }
 
-fn encode_state(vote: Option<PeerAddress>, commit_index: u64) -> Bytes {
+pub(crate) fn encode_state(vote: Option<PeerAddress>, commit_index: u64) -> Bytes {
     let mut out = BytesMut::new();
     out.put_u64_le(commit_index);
     if let Some(candidate) = vote {

@@ -1,7 +1,8 @@
 //! Answers the requests of a recovery from a lost majority: see `docs/design/recovery.md`.
 
 use palisade_control::{
-    Change, Decision, MapUpdate, NodeDescriptor, RangeMap, Reason, RecoveryRequest, Survey,
+    Change, Decision, MapUpdate, NodeDescriptor, RangeDescriptor, RangeMap, Reason,
+    RecoveryRequest, ReplicaSurvey, Survey,
 };
 use palisade_wire::{ClusterVersion, Generation, PeerAddress, RangeId, Rejection};
 
@@ -9,12 +10,10 @@ use super::Cluster;
 use crate::{
     TestFault,
     config::ShardConfig,
+    replay::SHARD_RECORD,
     replicas::Replicas,
     turn::{ShardEffects, Turn},
 };
-
-/// Changes of the range map that one request proposes, at most. The next request continues.
-const MAX_CHANGES: usize = 1_024;
 
 /// Prepared transactions in a survey, at most, and as many decisions. A survey must fit a frame.
 const MAX_TRANSACTIONS: usize = 8 * 1_024;
@@ -22,14 +21,22 @@ const MAX_TRANSACTIONS: usize = 8 * 1_024;
 impl Cluster {
     /// Decodes a request of a recovery, and checks that this shard can carry it out.
     pub(crate) fn check_recovery(&self, request: &[u8]) -> Result<RecoveryRequest, Rejection> {
-        let is_unknown = |range: &RangeId| self.ranges.get(*range).is_none();
+        let is_foreign = |empty: &RangeDescriptor| {
+            let is_new = || {
+                (self.first_successor..SHARD_RECORD).contains(&empty.range)
+                    && !empty.bounds().is_empty()
+            };
+            let known = self.ranges.get(empty.range);
+            empty.shard() != self.me.shard
+                || !known.map_or_else(is_new, |known| known.bounds() == empty.bounds())
+        };
         match RecoveryRequest::from_bytes(request).map_err(|_| Rejection::InvalidChange)? {
             RecoveryRequest::Survey => Ok(RecoveryRequest::Survey),
             _ if self.versions().cluster < ClusterVersion::RECORDED_VERSIONS => {
                 Err(Rejection::InvalidChange)
             }
             _ if !self.is_admitted() => Err(Rejection::NotServing { hint: None }),
-            RecoveryRequest::Halt { empty, .. } if empty.iter().any(is_unknown) => {
+            RecoveryRequest::Halt { empty, .. } if empty.iter().any(is_foreign) => {
                 Err(Rejection::InvalidChange)
             }
             request => Ok(request),
@@ -85,8 +92,8 @@ impl Cluster {
         effects.installs.push(update);
     }
 
-    /// Continues range 0 from the replica here. Once that leads, proposes the descriptors of `map`
-    /// that its log lacks. That of range 0 comes last, so this replica stays the only voter.
+    /// Continues range 0 from the replica here. Once that leads, proposes the parts of `map` that
+    /// its log lacks. The ranges come last, so this replica stays the only voter.
     pub(crate) fn resume(
         &self,
         map: &RangeMap,
@@ -106,12 +113,10 @@ impl Cluster {
                 || generation < next.generation() && control.group.is_halted() && is_origin
         });
         let mut logged = control.and_then(|it| it.logged_map()).ok_or(Rejection::InvalidChange)?;
-        let mut updates = map.updates();
-        updates.rotate_left(usize::from(next.was_recovered()));
-        let missing = updates.into_iter().filter(|update| logged.supersede(update));
+        let missing = map.updates().into_iter().filter(|update| logged.supersede(update));
         let control = replicas.touch(RangeId::CONTROL).expect("its map was just read");
         control.install(next, turn);
-        for update in missing.take(MAX_CHANGES) {
+        for update in missing {
             let change = Change::Recover(update.into());
             let decision = Decision { change, reason: Reason::Requested, proposed_us };
             if control.group.propose(decision.to_bytes(), turn.context()).is_err() {
@@ -126,11 +131,13 @@ impl Cluster {
         let mut map = self.ranges.clone();
         let recorded = self.admission.added_nodes();
         let logged = replicas.get(RangeId::CONTROL).and_then(|it| it.logged_map());
-        let nodes = recorded.iter().cloned().map(MapUpdate::Node);
-        for update in logged.iter().flat_map(RangeMap::updates).chain(nodes) {
-            map.supersede(&update);
-        }
-        let mut replicas: Vec<_> = replicas.values().map(|replica| replica.survey()).collect();
+        logged.iter().for_each(|logged| map.absorb(logged));
+        recorded.iter().for_each(|node| map.install(&MapUpdate::Node(node.clone())));
+        let replicas = replicas.values().map(|replica| {
+            let unmapped = Some(&replica.descriptor).filter(|it| map.get(it.range).is_none());
+            ReplicaSurvey { unmapped: unmapped.cloned(), ..replica.survey() }
+        });
+        let mut replicas: Vec<_> = replicas.collect();
         let (mut prepared_left, mut decided_left) = (MAX_TRANSACTIONS, MAX_TRANSACTIONS);
         for replica in &mut replicas {
             replica.prepared.truncate(prepared_left);

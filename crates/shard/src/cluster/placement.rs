@@ -125,8 +125,10 @@ impl Cluster {
         let plan =
             self.ranges.layout().plan_of(range).filter(|plan| self.ranges.is_current(plan))?;
         let members = &self.ranges.get(plan.predecessors[0].range)?.members;
-        (self.knows_retirements() && members.iter().any(|at| at.node == self.me.node))
-            .then_some(plan)
+        (self.knows_retirements()
+            && !self.ranges.is_recovering()
+            && members.iter().any(|at| at.node == self.me.node))
+        .then_some(plan)
     }
 
     /// Returns the descriptor and the predecessors of a planned range that needs a shadow here.

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use palisade_clock::Timestamp;
-use palisade_control::{ControlCommand, PreparedPart, RangeMap, ReplicaSurvey};
+use palisade_control::{ControlCommand, Holding, PreparedPart, RangeMap, ReplicaSurvey};
 use palisade_replication::{Entry, EntryKind};
 use palisade_txn::{Command, Prepare};
 use palisade_wire::{RangeId, TxnId};
@@ -43,12 +43,16 @@ pub(super) fn survey(
     if config.planted.is(TestFault::SurveyOnlyCommitted) {
         uncommitted.clear();
     }
+    let committed = (group.snapshot_head(commit_index).term, commit_index);
+    let last = uncommitted.last().copied().unwrap_or(committed);
+    let is_sealed = group.entry(last.1).is_some_and(|entry| entry.kind == EntryKind::Seal);
     let mut survey = ReplicaSurvey {
         range,
         term: group.term(),
         is_halted: group.is_halted(),
         is_damaged,
-        committed: (group.snapshot_head(commit_index).term, commit_index),
+        committed,
+        holding: Holding::of(last, applied.state.is_shadow(), is_sealed),
         uncommitted,
         electorates: group.electorates(),
         ..ReplicaSurvey::default()

@@ -1,7 +1,7 @@
 //! The order in which a request passes the owners of a shard.
 
 use palisade_clock::Now;
-use palisade_control::{Decision, Reason, RecoveryRequest, Topology};
+use palisade_control::{Decision, RangeDescriptor, Reason, RecoveryRequest, Topology};
 use palisade_wire::{Generation, Operation, Outcome, PeerAddress, RangeId, Rejection, Request};
 
 use super::{Parts, Shard};
@@ -216,10 +216,15 @@ impl Shard {
     }
 
     /// Halts all replicas below the generation `first`, and creates those of `empty`.
-    fn halt(&mut self, first: Generation, empty: &[RangeId], now: Now) -> Result<(), Rejection> {
-        let ranges: Vec<_> = self.replicas.ranges().chain(empty.iter().copied()).collect();
-        for range in ranges {
-            let known = self.cluster.ranges().get(range).ok_or(Rejection::InvalidChange)?.clone();
+    fn halt(
+        &mut self,
+        first: Generation,
+        empty: &[RangeDescriptor],
+        now: Now,
+    ) -> Result<(), Rejection> {
+        let present = self.replicas.values().map(|replica| &replica.descriptor);
+        for known in present.chain(empty).cloned().collect::<Vec<_>>() {
+            let range = known.range;
             let halted = known.halted(first).ok_or(Rejection::InvalidChange)?;
             if !self.replicas.contains(range) {
                 self.add_replica(&halted, now);

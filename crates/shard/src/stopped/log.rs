@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use palisade_control::Shape;
-use palisade_replication::{Append, Departure, RecoveredGroup};
+use palisade_control::{Holding, RangeMap, Shape};
+use palisade_replication::{Append, Departure, EntryKind, RecoveredGroup};
 use palisade_wal::{RecordKind, Salvaged};
-use palisade_wire::{PeerAddress, RangeId, WireError};
+use palisade_wire::{Generation, PeerAddress, RangeId, ShardId, Span, WireError};
 
 use crate::{
     Recovered, Replayed,
@@ -18,6 +18,8 @@ use crate::{
 #[derive(Debug)]
 pub struct StoppedLog {
     groups: BTreeMap<RangeId, RecoveredGroup>,
+    /// The keys of the groups that the first map lacks.
+    bounds: BTreeMap<RangeId, Span>,
     /// The ranges that have entries behind a gap.
     gaps: BTreeSet<RangeId>,
     /// The ranges that have an entry behind the last hole.
@@ -54,6 +56,10 @@ pub struct ShardRecord {
     pub has_added_nodes: bool,
     /// What the replicas that were dropped have left.
     pub departures: BTreeMap<RangeId, Departure>,
+    /// The number of the layout in which the last replica has retired.
+    pub layout_floor: u64,
+    /// The ranges whose replicas were dropped, and have not returned.
+    dropped: BTreeSet<RangeId>,
     stored: admission::ShardRecord,
 }
 
@@ -81,15 +87,41 @@ impl StoppedLog {
                 hole = Some(cause);
             }
         })?;
-        let record = replayed.shard_record().cloned();
+        let (record, bounds) = (replayed.shard_record().cloned(), replayed.bounds().clone());
         let (groups, gaps) = replayed.finish_with_gaps();
         let record = record.map(ShardRecord::decode).transpose()?;
-        Ok(Self { groups, gaps, continued, hole, foreign, record })
+        Ok(Self { groups, bounds, gaps, continued, hole, foreign, record })
     }
 
     /// Returns what the log holds of a range.
     pub fn group(&self, range: RangeId) -> Option<&RecoveredGroup> {
         self.groups.get(&range)
+    }
+
+    /// Returns the ranges that the first map lacks, with their keys. Shadows are among them.
+    pub fn successors(&self) -> impl Iterator<Item = (RangeId, &Span)> {
+        self.bounds.iter().map(|(range, bounds)| (*range, bounds))
+    }
+
+    /// Returns how much the log holds of a range. `first` is the first range map.
+    pub fn holding(&self, range: RangeId, first: &RangeMap) -> Holding {
+        let last = self.group(range).map_or((0, 0), RecoveredGroup::last_entry);
+        Holding::of(last, first.get(range).is_none(), self.is_sealed(range))
+    }
+
+    /// Returns false if the log lacks the beginning of a range, or has dropped it. A range of the
+    /// `first` map begins without any record.
+    pub fn has_copy(&self, range: RangeId, first: &RangeMap) -> bool {
+        let is_dropped = self.record.as_ref().is_some_and(|it| it.dropped.contains(&range));
+        self.holding(range, first) > Holding::Nothing || first.get(range).is_some() && !is_dropped
+    }
+
+    /// Returns true if the last generation in the log of a range has a seal.
+    pub fn is_sealed(&self, range: RangeId) -> bool {
+        self.group(range).is_some_and(|group| {
+            let seal = group.entries.iter().rfind(|entry| entry.kind == EntryKind::Seal);
+            seal.is_some_and(|it| Generation::of(it.term) == Generation::of(group.last_entry().0))
+        })
     }
 
     /// Returns why the log is not whole, or `None` if it is.
@@ -111,7 +143,7 @@ impl StoppedLog {
 
     /// Returns the groups for [`stored_ranges`](crate::stored_ranges).
     pub fn recovered(&self) -> Recovered {
-        Recovered { bounds: BTreeMap::new(), groups: self.groups.clone(), shard: None }
+        Recovered { bounds: self.bounds.clone(), groups: self.groups.clone(), shard: None }
     }
 }
 
@@ -119,6 +151,7 @@ impl ShardRecord {
     fn decode(stored: admission::ShardRecord) -> Result<Self, WireError> {
         let admission = Admission::new(Some(stored.clone()), None, 0, None, false)?;
         let (incarnation, peers, is_known) = admission.incarnations();
+        let is_dropped = |range: &RangeId| matches!(admission.departure(*range), Some((_, false)));
         Ok(Self {
             shape: admission.shape().cloned(),
             incarnation,
@@ -126,13 +159,26 @@ impl ShardRecord {
             is_known,
             has_added_nodes: admission.added_nodes().iter().any(|node| !node.is_removed),
             departures: admission.departures().collect(),
+            layout_floor: admission.layout_floor(),
+            dropped: admission.departures().map(|(range, _)| range).filter(is_dropped).collect(),
             stored,
         })
     }
 
-    /// Returns the write that puts the record into another log.
-    pub fn to_append(&self) -> (RangeId, Append) {
-        let (term, payload) = (self.stored.session, self.stored.payload.clone());
-        (SHARD_RECORD, Append::State { term, payload })
+    /// Returns the write that puts the record into a new log of a single copy's `shard`, which has
+    /// the ranges of `map`. A start then creates no retired range of the `first` map.
+    pub fn to_append(&self, shard: ShardId, map: &RangeMap, first: &RangeMap) -> (RangeId, Append) {
+        if map.layout().number() == 0 {
+            let (term, payload) = (self.stored.session, self.stored.payload.clone());
+            return (SHARD_RECORD, Append::State { term, payload });
+        }
+        let admission = Admission::new(Some(self.stored.clone()), None, 0, None, false);
+        let mut admission = admission.expect("it was decoded before");
+        self.departures.keys().for_each(|range| admission.forget_departure(*range));
+        let retired = first.ranges().iter().filter(|it| map.get(it.range).is_none());
+        for descriptor in retired.filter(|it| it.shard() == shard) {
+            admission.left(descriptor.range, Departure::default());
+        }
+        (SHARD_RECORD, admission.record(0).expect("a new session has written no record"))
     }
 }

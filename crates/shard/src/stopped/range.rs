@@ -15,7 +15,7 @@ use super::log::Cut;
 use crate::{
     ShardError, UnreadableEntry,
     snapshot::restore,
-    state::{Applied, Built, KeySpans, NotApplied},
+    state::{Applied, Built, KeySpans, NotApplied, RangeState},
 };
 
 /// A range of a stopped database. Rows in tables are read when they are needed.
@@ -23,6 +23,8 @@ pub struct StoppedRange {
     pub(super) descriptor: RangeDescriptor,
     pub(super) applied: Applied,
     read: ReadTable,
+    /// True if the first map lacks the range.
+    pub(super) is_successor: bool,
     /// True if the log may have had later entries.
     pub(super) is_cut: bool,
     /// The losses that follow from the log.
@@ -82,7 +84,8 @@ impl StoppedRange {
         };
         let applied = Applied::open(built, descriptor, config, 0);
         let (descriptor, is_cut) = (descriptor.clone(), cut.is_some());
-        let mut this = Self { descriptor, applied, read, is_cut, losses: Vec::new() };
+        let is_successor = first.get(range).is_none();
+        let mut this = Self { descriptor, is_successor, applied, read, is_cut, losses: Vec::new() };
         group.entries.iter().try_for_each(|entry| this.apply(entry))?;
         if let Some(Cut { cause, is_foreign }) = cut.filter(|_| range != RangeId::CONTROL) {
             let kind = match this.last_ts() {
@@ -90,9 +93,7 @@ impl StoppedRange {
                 Timestamp::ZERO => LossKind::Rows,
                 last_ts => LossKind::CommitsAfter(last_ts),
             };
-            let RangeDescriptor { start, end, .. } = this.descriptor.clone();
-            let span = Span { begin: start.into(), end: end.map(Bytes::from) };
-            this.losses.push(Loss { span, kind, cause });
+            this.losses.push(Loss { span: this.descriptor.bounds(), kind, cause });
         }
         Ok(this)
     }
@@ -105,6 +106,13 @@ impl StoppedRange {
     /// Returns the range map, if this is range 0.
     pub fn map(&self) -> Option<&RangeMap> {
         Some(&self.applied.state.control()?.map)
+    }
+
+    /// Replaces the range map, if this is range 0.
+    pub fn set_map(&mut self, map: RangeMap) {
+        if let RangeState::Control(control) = &mut self.applied.state {
+            control.map = map;
+        }
     }
 
     /// Returns the timestamp of the last commit.
@@ -138,7 +146,9 @@ impl StoppedRange {
         let (SalvagedSpan { span, rows, damage }, mut found) = (salvaged, Vec::new());
         if let Some(Damaged { slot, what }) = damage {
             let mut lost = KeySpans::default();
-            lost.add(span);
+            // After a split, the table may have rows of the other half.
+            let own = span.within(&self.descriptor.start, self.descriptor.end.as_deref());
+            own.into_iter().for_each(|span| lost.add(span));
             for (begin, end) in self.applied.engine.unflushed_range_tombstones().iter().cloned() {
                 lost.remove(&Span { begin, end });
             }

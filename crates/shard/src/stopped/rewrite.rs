@@ -7,7 +7,11 @@ use palisade_storage::{
 };
 
 use super::range::StoppedRange;
-use crate::{SNAPSHOT_PART_BYTES, snapshot::StateReader};
+use crate::{
+    SNAPSHOT_PART_BYTES,
+    recorded_bounds::{bounds_prefix, prefix_states},
+    snapshot::StateReader,
+};
 
 const HAS_SLOTS: &str = "the file grows as needed";
 
@@ -56,7 +60,11 @@ impl Rewriter {
             parts.push(part);
             if is_last {
                 let it = &range.descriptor;
-                return Ok(log_of_single_member((it.mode, it.epoch), it.members[0], parts));
+                let mut log = log_of_single_member((it.mode, it.epoch), it.members[0], parts);
+                if range.is_successor {
+                    prefix_states(&bounds_prefix(&it.bounds()), &mut log);
+                }
+                return Ok(log);
             }
         }
     }

@@ -10,7 +10,7 @@ use palisade_wire::RangeId;
 use super::range::{Loss, LossKind, StoppedRange};
 use crate::state::written_by;
 
-type Ranges = BTreeMap<RangeId, StoppedRange>;
+type Ranges<'a> = BTreeMap<RangeId, &'a mut StoppedRange>;
 
 enum Decision {
     Commit(Timestamp),
@@ -21,11 +21,12 @@ enum Decision {
 
 /// Applies a decision to each prepared part in the `ranges`, which are all ranges of a database. A
 /// part whose decision may be lost is aborted, and its keys are reported as a [`Loss`].
-pub fn decide_transactions(ranges: &mut Ranges) {
+pub fn decide_transactions(ranges: &mut [StoppedRange]) {
+    let mut ranges: Ranges<'_> = ranges.iter_mut().map(|it| (it.descriptor.range, it)).collect();
     let mut decided = Vec::new();
-    for (id, range) in ranges.iter() {
+    for (id, range) in &ranges {
         let parts = range.applied.state.distributed().into_iter().flat_map(|it| it.prepared.iter());
-        decided.extend(parts.map(|part| (*id, part.clone(), decision(ranges, &part.prepare))));
+        decided.extend(parts.map(|part| (*id, part.clone(), decision(&ranges, &part.prepare))));
     }
     for (id, Prepared { prepare, floor_ts, .. }, decision) in decided {
         let range = ranges.get_mut(&id).expect("it has the part");
@@ -44,7 +45,7 @@ pub fn decide_transactions(ranges: &mut Ranges) {
     }
 }
 
-fn decision(ranges: &Ranges, part: &Prepare) -> Decision {
+fn decision(ranges: &Ranges<'_>, part: &Prepare) -> Decision {
     let Prepare { txn, coordinator, expires_ts, .. } = *part;
     let prepared_in = |id: &RangeId| {
         let found = ranges.get(id)?.applied.state.distributed()?.prepared.get(txn);
@@ -54,10 +55,12 @@ fn decision(ranges: &Ranges, part: &Prepare) -> Decision {
     };
     let without = |id: &RangeId| match ranges.get(id) {
         Some(range) if range.is_cut => Decision::Unknown,
+        // A range retires without transactions, but it may also be lost as a whole.
+        None if ranges.values().any(|range| range.is_cut) => Decision::Unknown,
         _ => Decision::Abort,
     };
     let Some(state) = ranges.get(&coordinator).map(|range| &range.applied.state) else {
-        return Decision::Abort;
+        return without(&coordinator);
     };
     let decided = state.distributed().and_then(|state| state.decided.get(&txn));
     match state.outcome_of(txn).or(decided.map(|it| Settled::Committed(it.commit_ts))) {

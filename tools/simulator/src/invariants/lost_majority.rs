@@ -5,7 +5,7 @@
 use palisade_wire::{NodeId, RangeId};
 
 use super::{
-    Invariants,
+    Invariants, OneRangePerKey,
     observation::{Observation, agree},
 };
 
@@ -14,6 +14,8 @@ impl Invariants {
     pub(crate) fn fence(&mut self, node: NodeId) {
         self.after_loss(node);
         self.fenced.insert(node);
+        // A range may continue if its successors have begun only on lost nodes.
+        self.owners = OneRangePerKey::default();
     }
 
     /// Forgets the committed entries of a range that no survivor holds. Returns true if there are

@@ -29,9 +29,9 @@ impl World {
         self.record_crash = Some(RecordCrash { records_left: record, victims });
     }
 
-    /// Cancels that crash. Returns true if it was yet to happen.
-    pub fn cancel_record_crash(&mut self) -> bool {
-        self.record_crash.take().is_some()
+    /// Returns true if that crash is yet to happen.
+    pub fn awaits_record_crash(&self) -> bool {
+        self.record_crash.is_some()
     }
 
     /// Counts the writes of a turn. Returns true if the node has crashed after one of them.

@@ -3,17 +3,19 @@
 use std::ops::Range;
 
 use palisade_control::{
-    Loss, RECOVERY_PAUSE_US, Recovery, RecoveryError, RecoveryPlan, RecoveryRequest, Survey,
+    Loss, RECOVERY_PAUSE_US, RangeDescriptor, Recovery, RecoveryError, RecoveryPlan,
+    RecoveryRequest, Survey,
 };
 use palisade_replication::Planted;
-use palisade_simulator::{Parameters, RecoverySummary, Trace, World, simulate_recovery};
+use palisade_simulator::{Parameters, RecoverySummary, Trace, Victims, World, simulate_recovery};
 use palisade_wire::{
-    ClusterVersion, CommitProtocol, Mode, NodeId, Operation, Outcome, PeerAddress, RangeId,
-    Rejection,
+    ClusterVersion, Commit, CommitProtocol, Mode, NodeId, Operation, Outcome, PeerAddress, RangeId,
+    ReadKind, Rejection, Row,
 };
 
 use crate::support::{
-    SECOND_US, add_node, at, holds,
+    SECOND_US, add_node, at, holds, move_range,
+    plans::{self, Kind, MIDDLE, carry_out, commit, filled, key, rows, settle},
     transactions::{COORDINATOR, commit_over, commit_ts, nodes_of, read, spread_cluster},
 };
 
@@ -42,6 +44,97 @@ fn recovery_keeps_what_survivors_had_and_serves_again() {
 #[ignore = "nightly"]
 fn recovery_holds_over_many_seeds() {
     assert!(recover(24..400).iter().any(|run| run.has_empty_range));
+}
+
+#[test]
+#[ignore = "nightly"]
+fn recovery_holds_amid_splits_and_merges() {
+    assert!(recover(1_000_000..1_000_400).iter().any(|run| run.had_plan));
+}
+
+/// Checks that a recovered cluster has these rows, also after a restart, and takes writes.
+fn assert_serves(world: &mut World, survivors: &[usize], expected: &[Row]) {
+    assert_eq!(rows(world, ReadKind::Latest), expected);
+    survivors.iter().for_each(|node| world.crash(*node));
+    survivors.iter().for_each(|node| world.start(*node));
+    assert_eq!(rows(world, ReadKind::Latest), expected);
+    for row in [0, MIDDLE] {
+        commit(world, Commit::new().put(key(row), "later"));
+    }
+    settle(world);
+}
+
+/// All nodes crash after a record of a plan, and only one returns.
+#[allow(clippy::print_stdout, reason = "the last line names the case that fails")]
+fn recover_amid_plans(step: usize) {
+    for mode in [Mode::Raft, Mode::Chain] {
+        for kind in [Kind::SplitApart, Kind::Merge] {
+            for record in (step / 2..).step_by(step) {
+                println!("{mode}, {kind:?}, record {record}");
+                let mut world = filled(plans::parameters(mode));
+                if kind == Kind::Merge {
+                    carry_out(&mut world, Kind::SplitApart);
+                    settle(&mut world);
+                }
+                let before = rows(&mut world, ReadKind::Latest);
+                world.crash_after_record(record, Victims::All);
+                plans::send(&mut world, kind);
+                if !world.wait_for(3 * SECOND_US, |it| !it.awaits_record_crash()) {
+                    assert!(record > 20, "the plan has not begun");
+                    break;
+                }
+                let mut lost = vec![0, 1, 2];
+                lost.remove(record % 3);
+                let mut world = world.recover(&lost).unwrap();
+                assert_serves(&mut world, &[record % 3], &before);
+                holds(world);
+            }
+        }
+    }
+}
+
+#[test]
+fn recovery_keeps_all_rows_after_some_records_of_a_plan() {
+    recover_amid_plans(11);
+}
+
+#[test]
+#[ignore = "nightly"]
+fn recovery_keeps_all_rows_after_each_record_of_a_plan() {
+    recover_amid_plans(1);
+}
+
+/// The survivor restarts with the first map, and holds only the upper half of a split.
+#[test]
+fn recovery_without_range_0_finds_successors_and_reports_the_keys_between() {
+    for mode in [Mode::Raft, Mode::Chain] {
+        let mut world = filled(Parameters { nodes: 4, shards: 1, ..plans::parameters(mode) });
+        carry_out(&mut world, Kind::Split);
+        let upper = world.range_of(&key(MIDDLE));
+        move_range(&mut world, RangeId::CONTROL, &[0, 1, 2], &[]);
+        move_range(&mut world, upper, &[1, 2, 3], &[]);
+        let kept = rows(&mut world, ReadKind::Latest).split_off(MIDDLE.into());
+        let before = world.latest_ranges().clone();
+        (0..4).for_each(|node| world.crash(node));
+        world.start(3);
+        world.run_for(3 * SECOND_US);
+
+        let plan = RecoveryPlan::new(&[0, 1, 2].map(NodeId), 1, &survey_all(&mut world));
+        let plan = plan.unwrap().unwrap();
+        let [_, lost, found, ..] = plan.ranges() else { panic!("{plan:?}") };
+        assert_eq!(
+            (lost.loss, lost.descriptor.bounds().end),
+            (Loss::Everything, Some(key(MIDDLE)))
+        );
+        assert!(lost.descriptor.range > upper);
+        assert_eq!((found.descriptor.range, found.descriptor.mode), (upper, mode));
+
+        let mut world = world.recover(&[0, 1, 2]).unwrap();
+        assert_serves(&mut world, &[3], &kept);
+        assert!(world.latest_ranges().version() > before.version());
+        carry_out(&mut world, Kind::Merge);
+        holds(world);
+    }
 }
 
 #[test]
@@ -142,7 +235,7 @@ fn invalid_halt_is_refused_and_changes_nothing() {
         (8_190, Vec::new()),
         // The lost nodes have the versions of a later recovery.
         (2, Vec::new()),
-        (8, vec![RangeId(99)]),
+        (8, vec![RangeDescriptor { end: None, ..before[0].map.ranges()[1].clone() }]),
     ] {
         let lost = plan.lost().cloned().collect();
         let halt = RecoveryRequest::Halt { first_term: generation << 48, lost, empty };

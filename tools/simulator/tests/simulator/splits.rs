@@ -148,7 +148,7 @@ fn survives_crash(mode: Mode, kind: Kind, record: usize, victims: Victims) -> bo
     world.crash_after_record(record, victims);
     request(&mut world, kind);
     settle(&mut world);
-    if world.cancel_record_crash() {
+    if world.awaits_record_crash() {
         return false;
     }
     world.run_for(3 * SECOND_US);

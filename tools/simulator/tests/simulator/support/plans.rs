@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use palisade_control::{Change, Predecessor};
-use palisade_shard::TableFormat;
+use palisade_shard::{ConnectionId, TableFormat};
 use palisade_simulator::{Parameters, Trace, World};
 use palisade_wire::{
     Commit, CommitRequest, Mode, Operation, Outcome, RangeId, ReadKind, Row, SessionId, ShardId,
@@ -73,6 +73,12 @@ pub(crate) fn rows(world: &mut World, kind: ReadKind) -> Vec<Row> {
 
 /// Requests a plan once. Returns true if that is acknowledged.
 pub(crate) fn request(world: &mut World, kind: Kind) -> bool {
+    let connection = send(world, kind);
+    world.answer(connection, SECOND_US) == Some(Outcome::ControlDone)
+}
+
+/// Sends the request for a plan.
+pub(crate) fn send(world: &mut World, kind: Kind) -> ConnectionId {
     let control = world.await_leader(RangeId::CONTROL);
     let both = [MIDDLE - 1, MIDDLE].map(|row| world.latest_ranges().find(&key(row)));
     let ranges = both.map(|it| Predecessor { range: it.range, version: it.version });
@@ -86,8 +92,7 @@ pub(crate) fn request(world: &mut World, kind: Kind) -> bool {
         Kind::Merge => Change::Merge { ranges, shard },
         Kind::ChangeShard => Change::ChangeShard { range, version, shard: other },
     };
-    world.ask(control, Operation::Control(change.to_bytes()), SECOND_US)
-        == Some(Outcome::ControlDone)
+    world.send(control, Operation::Control(change.to_bytes()))
 }
 
 /// Runs until all plans have ended and left nothing behind, and all ranges have their members.

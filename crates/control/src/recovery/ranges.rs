@@ -1,0 +1,71 @@
+//! Finds the ranges that continue after a recovery, from the surveys of the survivors.
+
+use std::collections::BTreeMap;
+
+use palisade_wire::{PeerAddress, RangeId};
+
+use super::{
+    messages::{ReplicaSurvey, Survey},
+    remnants::{Holding, Remnant, continuing_ranges},
+};
+use crate::{REPLICAS, RangeDescriptor, RangeMap};
+
+/// A surviving replica with its address.
+pub(super) type Holder<'a> = (PeerAddress, &'a ReplicaSurvey);
+
+/// The surviving replicas, by their ranges.
+pub(super) struct Survivors<'a> {
+    surveys: &'a [Survey],
+    holders: BTreeMap<RangeId, Vec<Holder<'a>>>,
+}
+
+impl<'a> Survivors<'a> {
+    pub(super) fn new(surveys: &'a [Survey]) -> Self {
+        let mut holders = BTreeMap::<_, Vec<_>>::new();
+        for survey in surveys {
+            for replica in &survey.replicas {
+                holders.entry(replica.range).or_default().push((survey.at, replica));
+            }
+        }
+        Self { surveys, holders }
+    }
+
+    /// Returns the replicas of a range.
+    pub(super) fn holders(&self, range: RangeId) -> &[Holder<'a>] {
+        self.holders.get(&range).map_or(&[], Vec::as_slice)
+    }
+
+    /// Returns range 0 and the ranges that continue, in the order of their keys, as they were last
+    /// known. New ranges get ids from `first_new` on. `map` is the latest surviving map.
+    pub(super) fn ranges(&self, map: &RangeMap, first_new: RangeId) -> Vec<RangeDescriptor> {
+        let known = |range| map.get(range).cloned().or_else(|| self.unmapped(range));
+        let remnants = self.holders.iter().filter_map(|(&range, holders)| {
+            let (holding, last_ts) =
+                holders.iter().map(|(_, it)| (it.holding, it.last_ts)).max()?;
+            Some(Remnant { range, bounds: known(range)?.bounds(), holding, last_ts })
+        });
+        let (mut ranges, mut next_id) = (vec![map.ranges()[0].clone()], first_new);
+        for (bounds, range) in continuing_ranges(remnants.collect(), map) {
+            ranges.push(range.and_then(known).unwrap_or_else(|| {
+                let new = map.find(&bounds.begin).stand_in(next_id, &bounds);
+                next_id.0 = next_id.0.saturating_add(1);
+                new
+            }));
+        }
+        ranges
+    }
+
+    /// Returns the latest descriptor of a range that the latest map lacks. A replica that has
+    /// restarted knows only its bounds, so the range is placed where it has survived.
+    fn unmapped(&self, range: RangeId) -> Option<RangeDescriptor> {
+        let of_maps = self.surveys.iter().filter_map(|survey| survey.map.get(range));
+        let of_replicas = self.holders(range).iter().filter_map(|(_, it)| it.unmapped.as_ref());
+        let mut known = of_maps.chain(of_replicas).max_by_key(|it| it.version)?.clone();
+        for (at, _) in self.holders(range).iter().filter(|(_, it)| it.holding > Holding::Nothing) {
+            if known.placement.replicas.len() < REPLICAS && !known.placement.contains(*at) {
+                known.placement.replicas.push(*at);
+            }
+        }
+        Some(known)
+    }
+}
