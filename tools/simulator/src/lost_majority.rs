@@ -10,12 +10,12 @@
 use std::collections::BTreeSet;
 
 use palisade_control::{
-    Change, Loss, RECOVERY_PAUSE_US, REPLICAS, RangeDescriptor, Recovery, RecoveryError,
+    Change, Loss, RECOVERY_PAUSE_US, REPLICAS, RangeDescriptor, RangePlan, Recovery, RecoveryError,
     RecoveryPlan, RecoveryRequest, Survey,
 };
 use palisade_replication::Planted;
 use palisade_shard::TestFault;
-use palisade_wire::{ClusterVersion, NodeId, Operation, Outcome, PeerAddress, RangeId};
+use palisade_wire::{ClusterVersion, NodeId, Operation, Outcome, PeerAddress, RangeId, Span};
 
 use crate::{
     FaultKind, Parameters, Trace, Violation, World,
@@ -100,6 +100,8 @@ struct Run {
     lost: Vec<NodeId>,
     /// The ranges that may lose writes, by the plans so far.
     lossy: BTreeSet<RangeId>,
+    /// The keys that lose all rows, by the same plans.
+    emptied: Vec<Span>,
     /// True once an attempt has halted all replicas. Nothing more may be lost from then on.
     has_halted: bool,
     summary: RecoverySummary,
@@ -107,8 +109,8 @@ struct Run {
 
 impl Run {
     fn new(world: World, random: fastrand::Rng) -> Self {
-        let (lost, lossy, summary) = Default::default();
-        Self { world, random, lost, lossy, summary, has_halted: false }
+        let (lost, lossy, emptied, summary) = Default::default();
+        Self { world, random, lost, lossy, emptied, summary, has_halted: false }
     }
 
     fn run(&mut self) -> Result<(), Violation> {
@@ -197,11 +199,7 @@ impl Run {
             Ok(None) => return Ok(None),
             Err(error) => return Ok(Some(self.follow_advice(error))),
         };
-        for range in plan.ranges().iter().filter(|it| it.loss > Loss::Nothing && !self.has_halted) {
-            let is_empty = range.loss == Loss::Everything;
-            self.summary.has_empty_range |= is_empty && range.descriptor.range != RangeId::CONTROL;
-            self.lossy.insert(range.descriptor.range);
-        }
+        self.note_losses(&plan);
         if !self.lossy.is_empty() {
             self.world.clients.stop(self.world.now_us)?;
         }
@@ -227,6 +225,21 @@ impl Run {
             }
         }
         Ok(Some(format!("no progress: {:?}", recovery.requests())))
+    }
+
+    /// Records what a plan may lose. After the first halt, a plan may only give the keys without a
+    /// copy to other ranges: the survivors forget their map when they restart.
+    fn note_losses(&mut self, plan: &RecoveryPlan) {
+        for RangePlan { descriptor, loss, .. } in plan.ranges() {
+            let is_empty = *loss == Loss::Everything && descriptor.range != RangeId::CONTROL;
+            if !self.has_halted && *loss > Loss::Nothing {
+                self.summary.has_empty_range |= is_empty;
+                self.emptied.extend(is_empty.then(|| descriptor.bounds()));
+                self.lossy.insert(descriptor.range);
+            } else if is_empty && self.emptied.iter().any(|it| it.holds(&descriptor.start)) {
+                self.world.invariants.forget_lost_entries(descriptor.range);
+            }
+        }
     }
 
     /// Waits for a new node that is not admitted, and then names it as lost, as the error advises.

@@ -224,7 +224,8 @@ fn merged_map(surveys: &[Survey]) -> Result<RangeMap, RecoveryError> {
 ///
 /// The best one holds every entry that another has applied, or their states would diverge. Then the
 /// rule of Raft's elections decides. But a chain's full copy beats a longer log of an earlier
-/// epoch, whose further entries the chain has dropped.
+/// epoch, whose further entries the chain has dropped. A shadow comes after all replicas that have
+/// begun: its entries are its own, and can't be compared with theirs.
 fn ranked<'a>(
     known: &RangeDescriptor,
     is_mapped: bool,
@@ -237,7 +238,8 @@ fn ranked<'a>(
         let (term, index) = replica.last();
         let is_kept = known.mode == Mode::Chain && term < known.epoch && is_full_copy(at);
         let is_complete = committed.is_none_or(|entry| replica.holds(entry));
-        (is_complete, term, is_kept, index, !replica.is_damaged, known.members.first() == Some(at))
+        let is_first = known.members.first() == Some(at);
+        (replica.holding, is_complete, term, is_kept, index, !replica.is_damaged, is_first)
     });
     holders.reverse();
     holders
