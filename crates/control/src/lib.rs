@@ -63,8 +63,8 @@ pub use planner::{
 };
 pub use range_map::RangeMap;
 pub use recovery::{
-    Loss, PreparedPart, RECOVERY_PAUSE_US, RangePlan, Recovery, RecoveryError, RecoveryPlan,
-    RecoveryRequest, ReplicaSurvey, Survey,
+    Holding, Loss, PreparedPart, RECOVERY_PAUSE_US, RangePlan, Recovery, RecoveryError,
+    RecoveryPlan, RecoveryRequest, Remnant, ReplicaSurvey, Survey, continuing_ranges,
 };
 pub use repair::{Finding, RangeReport, Repairs, ShardReport};
 pub use shape::Shape;
