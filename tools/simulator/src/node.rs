@@ -2,9 +2,7 @@
 
 use palisade_clock::Now;
 use palisade_control::{Bootstrap, NodeAddress, Shape};
-use palisade_shard::{
-    Inbox, Input, Replayed, Runtime, Shard, ShardConfig, ShardEffects, Thresholds,
-};
+use palisade_shard::{Inbox, Input, Replayed, Runtime, Shard, ShardConfig, ShardEffects};
 use palisade_wal::{MemoryLogDamage, Record};
 use palisade_wire::{NodeId, PeerAddress, ShardId};
 
@@ -287,7 +285,7 @@ fn shard_config(
         history_us: parameters.history_us,
         history_limit_bytes: u64::MAX,
         rebuild_after_us: parameters.rebuild_after_us,
-        thresholds: Thresholds::default(),
+        thresholds: parameters.thresholds.unwrap_or_default(),
         random_seed: stream(parameters.seed, &name).u64(..),
         checkpoint_bytes: parameters.checkpoint_bytes,
         log_reserve_bytes: parameters.log_reserve_bytes,

@@ -5,7 +5,7 @@ use std::fmt;
 use palisade_control::Bootstrap;
 use palisade_replication::Planted;
 use palisade_shard::{
-    Compression, IDLE_US, MEMORY_RETENTION_US, TURN_WORK, TableFormat, TestFault,
+    Compression, IDLE_US, MEMORY_RETENTION_US, TURN_WORK, TableFormat, TestFault, Thresholds,
 };
 use palisade_wire::{ClusterVersion, Mode, NodeId};
 
@@ -129,6 +129,8 @@ pub struct Parameters {
     pub restores_copy: bool,
     /// An operator splits and merges ranges, and changes their shards and heads.
     pub splits: bool,
+    /// In a run with `splits`, ranges also change by themselves at these thresholds.
+    pub thresholds: Option<Thresholds>,
 
     /// The shortest delay of a message.
     pub delay_us: u64,
@@ -303,6 +305,7 @@ impl Parameters {
                 && stream(seed, "founder").u8(0..8) == 0,
             restores_copy: faults.contains(&FaultKind::Wipe) && stream(seed, "copy").bool(),
             splits: seed >= FIRST_SEED_WITH_SPLITS && stream(seed, "splits").bool(),
+            thresholds: draw_thresholds(seed),
             faults,
             compare_entries: draw_comparisons(seed),
             scrub_us: 1_000_000 << stream(seed, "scrub").u32(0..4),
@@ -390,6 +393,7 @@ impl Parameters {
             begins_alone: false,
             restores_copy: false,
             splits: false,
+            thresholds: None,
             compare_entries: NEVER_COMPARE,
             scrub_us: u64::MAX,
             idle_us: IDLE_US,
@@ -487,6 +491,17 @@ fn draw_history(seed: u64) -> u64 {
 fn draw_comparisons(seed: u64) -> u64 {
     let mut random = stream(seed, "comparisons");
     if random.u8(0..4) == 0 { 1 << random.u32(5..10) } else { NEVER_COMPARE }
+}
+
+/// Draws thresholds that the few rows and callers of a run exceed, for half of the seeds.
+fn draw_thresholds(seed: u64) -> Option<Thresholds> {
+    let mut random = stream(seed, "thresholds");
+    random.bool().then(|| Thresholds {
+        split_bytes: 2_000 << random.u32(0..4),
+        busy_work_per_s: 1_000 << random.u32(0..10),
+        merge_after_us: 200_000 << random.u32(0..4),
+        report_us: 100_000 << random.u32(0..3),
+    })
 }
 
 impl fmt::Display for Parameters {

@@ -32,6 +32,9 @@ const AFTERGLOW_US: u64 = 2_000_000;
 /// Interval between two checks that everything works again.
 const LOOK_US: u64 = 250_000;
 
+/// How often an idle cluster may be found to have planned further ranges.
+const MAX_RESTLESS_LOOKS: usize = 100;
+
 /// A run without a violation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Summary {
@@ -108,6 +111,7 @@ fn run(world: &mut World) -> Result<(), Violation> {
     faults.inject(world);
     heal(world, &mut faults)?;
     if parameters.splits && can_end_plans(world) {
+        await_rest(world)?;
         faults.cold_rows.check(world)?;
     }
     check_retention(world)?;
@@ -123,6 +127,22 @@ fn run(world: &mut World) -> Result<(), Violation> {
         }
     }
     world.clients.check_histories()
+}
+
+/// Runs until the automatic changes of an idle cluster have ended.
+fn await_rest(world: &mut World) -> Result<(), Violation> {
+    let Some(thresholds) = world.parameters.thresholds else { return Ok(()) };
+    let next_id = |world: &World| world.latest_ranges().layout().next_id();
+    for _ in 0..MAX_RESTLESS_LOOKS {
+        let before = next_id(world);
+        world.run_for(thresholds.merge_after_us + 8 * thresholds.report_us);
+        world.violation.take().map_or(Ok(()), Err)?;
+        if next_id(world) == before {
+            return Ok(());
+        }
+    }
+    let detail = format!("it still changes at {:?}", world.latest_ranges().layout());
+    Err(Violation { invariant: "the range map comes to rest", detail })
 }
 
 /// Checks that the histories reach back as far as configured, after all crashes and snapshots,

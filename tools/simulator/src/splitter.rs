@@ -39,6 +39,9 @@ impl Splitter {
     }
 
     fn draw(&mut self, world: &World) -> Option<Change> {
+        if world.parameters.thresholds.is_some() && !world.latest_ranges().layout().is_automatic() {
+            return Some(Change::SetAutomatic(true));
+        }
         let all = world.latest_ranges().ranges();
         let may_split = all.len() < world.ranges.ranges().len() + MAX_ADDED_RANGES;
         let descriptor @ &RangeDescriptor { range, version, .. } = self.random.choice(&all[1..])?;
