@@ -7,7 +7,7 @@ use std::{
 };
 
 use bytes::BytesMut;
-use palisade_client::{Client, ClientError, Commit, Expected, Rejection};
+use palisade_client::{Client, ClientError, ClientOptions, Commit, Expected, Rejection};
 use palisade_cluster::{Cluster, ClusterOptions};
 use palisade_control::{Change, MAP_PAGE_BYTES, Predecessor, RangeMap};
 use palisade_wire::{
@@ -128,14 +128,13 @@ fn client_of_version_19_is_served_until_a_range_retires() {
 }
 
 #[test]
-fn commits_scans_and_watches_cover_1024_ranges_of_a_map_in_pages() {
+fn commits_scans_and_watches_cover_1024_ranges() {
     run(async {
-        let keys: Vec<_> = (0..1024).map(|number| format!("{number:0128}")).collect();
+        let keys: Vec<_> = (0..1024).map(|number| format!("k{number:04}")).collect();
         let split_keys = Some(keys[1..].to_vec());
         let options = ClusterOptions { nodes: 1, shards: 2, split_keys, ..options() };
         let mut cluster = Cluster::start(options).unwrap();
         let client = cluster.wait_until_serving().await.unwrap().with_timeout(PATIENCE);
-        assert!(client.topology().await.unwrap().ranges.to_bytes().len() > MAP_PAGE_BYTES);
         let mut watch = client.watch(..).await.unwrap();
         let all = keys.iter().fold(Commit::new(), |all, key| all.put(key.clone(), "value"));
         client.commit(all).await.unwrap();
@@ -147,5 +146,18 @@ fn commits_scans_and_watches_cover_1024_ranges_of_a_map_in_pages() {
         assert!(rows.iter().rev().map(|row| &row.key).eq(&keys));
         client.commit(Commit::new().delete_span(..).put("last", "value")).await.unwrap();
         assert_eq!(client.scan(..).all().await.unwrap().len(), 1);
+    });
+}
+
+#[test]
+fn new_client_loads_a_map_of_several_pages() {
+    run(async {
+        let options = ClusterOptions { nodes: 1, shards: 1, ranges_per_mode: 6000, ..options() };
+        let cluster = Cluster::start(options).unwrap();
+        let options = ClientOptions { timeout: PATIENCE, ..ClientOptions::default() };
+        let client = Client::connect(&cluster.addresses(), options).await.unwrap();
+        let map = client.topology().await.unwrap().ranges;
+        assert_eq!(map.ranges().len(), 12_001);
+        assert!(map.to_bytes().len() > MAP_PAGE_BYTES);
     });
 }

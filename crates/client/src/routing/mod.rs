@@ -34,6 +34,7 @@ mod routes;
 mod topology;
 mod transactions;
 mod watch_loop;
+mod waves;
 mod wide_scans;
 mod windows;
 
@@ -49,10 +50,9 @@ use palisade_wire::{
 use crate::{ClientError, sessions::Sessions};
 use links::Due;
 use pending::{NewCall, Pending, PendingCommit, Requests};
-use refreshes::Refreshes;
+use refreshes::{Fetch, Refreshes};
 use retries::{RetryBudget, pause_us, reason};
 use routes::Routes;
-use topology::Fetch;
 use wide_scans::WideScan;
 use windows::{WindowKey, Windows};
 

@@ -5,6 +5,9 @@
 //! connection closes, and every 10 s. A client that has missed the replacement nevertheless, as
 //! during a suspend, searches the cluster at the addresses with which it was opened.
 
+use palisade_control::MapFetch;
+use palisade_wire::PeerAddress;
+
 /// Shortest time between two requests for the topology, in microseconds.
 const PAUSE_US: u64 = 200_000;
 
@@ -13,6 +16,24 @@ const REPEAT_US: u64 = 500_000;
 
 /// Longest time without a refresh, in microseconds.
 const IDLE_US: u64 = 10_000_000;
+
+/// A fetch of the map that a rejection has caused, or that takes several requests. At most one is
+/// in flight.
+#[derive(Debug)]
+pub(super) struct Fetch {
+    pub(super) at: PeerAddress,
+    pub(super) request_id: u64,
+    pub(super) sent_us: u64,
+    pub(super) progress: Progress,
+}
+
+/// The state of a fetch between its requests.
+#[derive(Debug, Default)]
+pub(super) struct Progress {
+    pub(super) map: MapFetch,
+    /// The requests of the calls that end with the fetch.
+    pub(super) waiting: Vec<u64>,
+}
 
 /// When the topology is requested.
 #[derive(Debug, Default)]

@@ -2,34 +2,20 @@
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
-use palisade_control::{Endpoint, MapFetch, MapUpdate, NodeAddress, Topology, TopologyPart};
+use palisade_control::{Endpoint, MapUpdate, NodeAddress, Topology, TopologyPart};
 use palisade_wire::{
     ClusterVersion, MapQuery, Operation, Outcome, PeerAddress, Request, WireError,
 };
 
-use super::{Router, RouterEffect};
+use super::{
+    Router, RouterEffect,
+    refreshes::{Fetch, Progress},
+};
 use crate::ClientError;
 
 /// Time after which a [`Fetch`] without an answer is replaced, in microseconds. The connection of a
 /// silent shard closes earlier.
 const FETCH_US: u64 = 5_000_000;
-
-/// A fetch of the map that a rejection has caused, or that takes several requests. At most one is
-/// in flight.
-#[derive(Debug)]
-pub(super) struct Fetch {
-    pub(super) at: PeerAddress,
-    pub(super) request_id: u64,
-    sent_us: u64,
-    progress: Progress,
-}
-
-#[derive(Debug, Default)]
-struct Progress {
-    map: MapFetch,
-    /// The requests of the calls that end with the fetch.
-    waiting: Vec<u64>,
-}
 
 impl Router {
     /// Makes the router refresh its topology also while there are no calls. From then on,

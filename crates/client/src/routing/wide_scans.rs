@@ -15,12 +15,13 @@
 use std::collections::VecDeque;
 
 use bytes::Bytes;
-use palisade_wire::{Basis, MAX_PAGE_BYTES, MAX_PAGE_ROWS, Outcome, Page, ReadKind};
+use palisade_clock::Timestamp;
+use palisade_wire::{Basis, MAX_PAGE_BYTES, MAX_PAGE_ROWS, Outcome, Page};
 
-use super::{Router, pending::NewCall};
+use super::pending::NewCall;
 use crate::{
     ClientError,
-    calls::{Call, CallId, ReadMode, ScanSpan},
+    calls::{ReadMode, ScanSpan},
     error::unexpected,
 };
 
@@ -29,11 +30,11 @@ const MAX_WAVE: usize = 64;
 
 type CallResult = Result<Outcome, ClientError>;
 
-/// A [`Call::WideScan`] that covers several ranges.
+/// A [`WideScan`](super::Call::WideScan) that covers several ranges.
 #[derive(Debug)]
 pub(super) struct WideScan {
-    call: NewCall,
-    mode: ReadMode,
+    pub(super) call: NewCall,
+    pub(super) mode: ReadMode,
     span: ScanSpan,
     basis: Basis,
     /// The pages so far. It resumes where the first read of `wave` begins.
@@ -53,61 +54,64 @@ struct Read {
     result: Option<CallResult>,
 }
 
-impl Router {
-    /// Starts a [`Call::WideScan`].
-    pub(super) fn scan_wide(&mut self, span: ScanSpan, mode: ReadMode, call: NewCall) {
-        let (Some(id), &ReadMode::AtTimestamp { kind: ReadKind::AsOf(at_ts), .. }, Some(_)) =
-            (call.id, &mode, self.routes.next_bound(&span))
-        else {
-            self.begin(Call::Scan { span, mode }, None, call);
-            return;
-        };
+/// What a scan needs after the result of a read.
+#[derive(Debug)]
+pub(super) enum Needs {
+    /// Further results of its wave.
+    Results,
+    /// The next wave.
+    Wave,
+    /// Nothing: its page is complete.
+    Nothing,
+}
+
+impl WideScan {
+    /// Returns a scan without reads. `at_ts` is the timestamp of `mode`.
+    pub(super) fn new(span: ScanSpan, mode: ReadMode, at_ts: Timestamp, call: NewCall) -> Self {
         let (rows, deletes, deleted_spans) = Default::default();
         let page = Page { as_of_ts: at_ts, rows, deletes, deleted_spans, resume: None };
         let width = if span.after_ts.is_some() { MAX_WAVE } else { 1 };
         let (basis, wave) = (Basis::AsOf(at_ts), VecDeque::new());
-        self.send_wave(id, WideScan { call, mode, span, basis, page, page_bytes: 0, wave, width });
+        Self { call, mode, span, basis, page, page_bytes: 0, wave, width }
     }
 
-    fn send_wave(&mut self, id: CallId, mut scan: WideScan) {
-        let mut left = Some(scan.left());
-        while let Some(mut span) = left.take().filter(|_| scan.wave.len() < scan.width) {
-            let bound = self.routes.next_bound(&span);
-            if let Some(bound) = bound.clone() {
-                let (first, rest) = span.split(bound);
-                (span, left) = (first, Some(rest));
-            }
-            let read = Call::Scan { span, mode: scan.mode.clone() };
-            let request_id = self.begin(read, None, scan.call);
-            scan.wave.push_back(Read { request_id, bound, result: None });
-        }
-        scan.width *= 2;
-        self.wide_scans.insert(id, scan);
+    /// Begins a wave. Returns the span that is left, and how many of its ranges are to be read.
+    pub(super) fn begin_wave(&mut self) -> (ScanSpan, usize) {
+        let width = self.width;
+        self.width *= 2;
+        (self.left(), width)
     }
 
-    /// Takes in the result of a read of a scan, which was removed from `wide_scans`.
-    pub(super) fn join_read(
+    /// Adds the next read of the wave, which ends at `bound` or with the span.
+    pub(super) fn sent(&mut self, request_id: u64, bound: Option<Bytes>) {
+        self.wave.push_back(Read { request_id, bound, result: None });
+    }
+
+    /// Takes in the result of a read. An error ends the scan.
+    pub(super) fn ended(
         &mut self,
-        (id, mut scan): (CallId, WideScan),
         request_id: u64,
         result: CallResult,
-    ) {
-        if let Some(read) = scan.wave.iter_mut().find(|read| read.request_id == request_id) {
+    ) -> Result<Needs, ClientError> {
+        if let Some(read) = self.wave.iter_mut().find(|read| read.request_id == request_id) {
             read.result = Some(result);
         }
-        match scan.join() {
-            Ok(true) if !scan.wave.is_empty() => drop(self.wide_scans.insert(id, scan)),
-            Ok(true) if scan.wants_wave() => self.send_wave(id, scan),
-            joined => {
-                scan.wave.iter().for_each(|read| drop(self.remove(read.request_id)));
-                let page = Outcome::Page { basis: scan.basis, page: Box::new(scan.page) };
-                self.complete(Some(id), joined.map(|_| page));
-            }
-        }
+        Ok(match self.join()? {
+            true if !self.wave.is_empty() => Needs::Results,
+            true if self.wants_wave() => Needs::Wave,
+            _ => Needs::Nothing,
+        })
     }
-}
 
-impl WideScan {
+    /// Returns the requests of the reads that are not joined.
+    pub(super) fn requests(&self) -> impl Iterator<Item = u64> {
+        self.wave.iter().map(|read| read.request_id)
+    }
+
+    pub(super) fn into_outcome(self) -> Outcome {
+        Outcome::Page { basis: self.basis, page: Box::new(self.page) }
+    }
+
     /// Returns the part of the span that the page does not cover, with the rows that still fit.
     fn left(&self) -> ScanSpan {
         let max_rows = (self.max_rows() - self.page.rows.len()) as u32;

@@ -106,7 +106,7 @@ impl Network {
         Err(failure.expect("a name has an address"))
     }
 
-    /// Encodes a shard's topology for a client of version 19: without names, and without the layout.
+    /// Encodes a shard's topology for a client of version 19: without names or a layout.
     /// Returns `None` if such a client can't follow the map.
     pub(crate) fn for_oldest_client(&self, topology: &Bytes) -> Option<Bytes> {
         let mut named = Topology::from_bytes(topology).ok()?;

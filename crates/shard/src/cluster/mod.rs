@@ -1,6 +1,7 @@
 //! A shard's place in the cluster: the range map, its peers, its admission and the cluster version.
 
 pub(crate) mod admission;
+mod catch_up;
 pub(crate) mod controller;
 pub(crate) mod courier;
 mod finalization;
@@ -35,9 +36,9 @@ use crate::{
     turn::{Addressed, ShardEffects},
 };
 use admission::{Admission, ShardRecord};
+use catch_up::CatchUp;
 use courier::Courier;
 use leaderships::Spreading;
-use map_exchange::CatchUp;
 use upgrade::Upgrade;
 
 /// How often a message is passed on to another leader.

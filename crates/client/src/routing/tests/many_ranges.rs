@@ -8,13 +8,17 @@ fn key(number: u32) -> Bytes {
     format!("{number:04}").into()
 }
 
-/// Returns a client of ranges that begin at the keys 10, 20, and so on.
+/// Returns a client of ranges that begin at the keys 10, 20, and so on. Each has its own shard.
 fn of_ranges(count: u32) -> Cluster {
     let mut cluster = Cluster::new(Mode::Raft);
     let mut bounds: Vec<_> = (1..count).map(|range| key(10 * range)).collect();
     bounds.sort();
     cluster.router.routes.topology.ranges =
         palisade_control::range_map_of_one_node(NodeId(0), &bounds);
+    for shard in (1..count as u16).map(ShardId) {
+        let at = PeerAddress { shard, ..node(0) };
+        cluster.step(RouterInput::Connected { at, round_trip_us: 0 });
+    }
     cluster
 }
 
