@@ -130,12 +130,13 @@ fn client_of_version_19_is_served_until_a_range_retires() {
 #[test]
 fn commits_scans_and_watches_cover_1024_ranges() {
     run(async {
-        let keys: Vec<_> = (0..1024).map(|number| format!("k{number:04}")).collect();
+        let keys: Vec<_> = (0..1024).map(|number| format!("{number:04}")).collect();
         let split_keys = Some(keys[1..].to_vec());
         let options = ClusterOptions { nodes: 1, shards: 2, split_keys, ..options() };
         let mut cluster = Cluster::start(options).unwrap();
         let client = cluster.wait_until_serving().await.unwrap().with_timeout(PATIENCE);
         let mut watch = client.watch(..).await.unwrap();
+        assert_eq!(client.topology().await.unwrap().ranges.find(b"0007").start, b"0007");
         let all = keys.iter().fold(Commit::new(), |all, key| all.put(key.clone(), "value"));
         client.commit(all).await.unwrap();
         assert_eq!(watch.next_changes().await.unwrap().len(), keys.len());

@@ -108,6 +108,8 @@ impl<'a> Document<'a> {
         }
         match value.get_mut() {
             DeValue::Table(table) => self.normalize_table(&format!("{key}."), table, numbers)?,
+            // These are keys of users, in which case, spaces and leading zeros count.
+            DeValue::Array(_) if key == "split_keys" => {}
             DeValue::Array(items) => {
                 for (at, item) in items.iter_mut().enumerate() {
                     self.normalize(&format!("{key}.{at}"), item, numbers)?;
