@@ -209,7 +209,11 @@ impl<'a> Rules<'a> {
             && !self.map.layout().is_chosen(&upper.start);
         let (stays, joins) =
             if lower_bytes < upper_bytes { (upper, lower) } else { (lower, upper) };
-        may_merge.then(|| Action::of(joins, merge_or_move(stays, joins), Reason::Cold))
+        let copied_bytes = lower_bytes.min(upper_bytes);
+        let accepts = |at| self.records.shards.get(&at).is_some_and(|it| it.accepts(copied_bytes));
+        let mut receivers = stays.members_on(joins.shard()).chain(stays.members.iter().copied());
+        (may_merge && receivers.all(accepts))
+            .then(|| Action::of(joins, merge_or_move(stays, joins), Reason::Cold))
     }
 
     /// Returns another head for an idle chain. Idle Raft ranges spread their leaders themselves, by

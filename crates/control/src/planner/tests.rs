@@ -154,3 +154,15 @@ fn moves_respect_zones_and_unfit_nodes() {
     assert!(held(&model, added) > 0);
     assert_eq!([0, 1].map(|node| held(&model, NodeId(node))), [model.ranges().len(); 2]);
 }
+
+#[test]
+fn merges_wait_for_an_unfit_node() {
+    let mut model = Model::new(Mode::Raft, 400, IDLE, 0);
+    model.run(60);
+    model.row_bytes = 0;
+    for (unfit, ranges) in [(Some(NodeId(1)), 6), (None, 1)] {
+        model.unfit = unfit;
+        model.run(700);
+        assert_eq!(model.ranges().len(), ranges);
+    }
+}
