@@ -3,7 +3,7 @@
 use comfy_table::{Table, presets::UTF8_FULL_CONDENSED};
 use indicatif::HumanBytes;
 use palisade_client::{Client, Generation, PeerAddress, RangeId};
-use palisade_control::{RangeDescriptor, RangeMap, RangeUsage};
+use palisade_control::{RangeDescriptor, RangeMap, RangeUsage, Reason};
 use serde::Serialize;
 
 use crate::{
@@ -52,7 +52,9 @@ pub(crate) async fn list(client: &Client, output: Output) -> Result<(), Failure>
     }
     print_line(format_args!("{}\n{}", table(&listed, map), automatic_state(map)))?;
     print_hot_keys(&nodes)?;
-    print_decisions(&nodes)
+    // The later steps of each change would push out the reasons.
+    let later_step = Reason::StepDone.to_string();
+    print_decisions(&nodes, |reason| reason != later_step)
 }
 
 fn table(ranges: &[Listed<'_>], map: &RangeMap) -> Table {

@@ -147,7 +147,7 @@ fn print(
         }
     }
     print_hot_keys(nodes)?;
-    print_decisions(nodes)?;
+    print_decisions(nodes, |_| true)?;
     for node in known.members() {
         if !nodes.iter().any(|answered| answered.node == node.node) {
             print_line(format_args!("node {} does not answer", node.node.0))?;
@@ -168,8 +168,12 @@ pub(crate) fn print_hot_keys(nodes: &[NodeStatus]) -> Result<(), Failure> {
     Ok(())
 }
 
-pub(crate) fn print_decisions(nodes: &[NodeStatus]) -> Result<(), Failure> {
-    for (proposed_us, change, reason) in decisions(nodes) {
+/// Prints the latest changes of the range map for whose reason `is_shown` returns true.
+pub(crate) fn print_decisions(
+    nodes: &[NodeStatus],
+    is_shown: impl Fn(&str) -> bool,
+) -> Result<(), Failure> {
+    for (proposed_us, change, reason) in decisions(nodes, is_shown) {
         let ago_s = now_us().saturating_sub(proposed_us) / 1_000_000;
         print_line(format_args!("{ago_s} s ago: {change}, because {reason}"))?;
     }
@@ -177,9 +181,9 @@ pub(crate) fn print_decisions(nodes: &[NodeStatus]) -> Result<(), Failure> {
 }
 
 /// Returns the latest changes of the range map, oldest first. Several nodes may report the same.
-fn decisions(nodes: &[NodeStatus]) -> Vec<(u64, &str, &str)> {
+fn decisions(nodes: &[NodeStatus], is_shown: impl Fn(&str) -> bool) -> Vec<(u64, &str, &str)> {
     let shards = nodes.iter().flat_map(|node| &node.shards);
-    let all = shards.flat_map(|shard| &shard.decisions);
+    let all = shards.flat_map(|shard| &shard.decisions).filter(|known| is_shown(&known.reason));
     let all: BTreeSet<_> =
         all.map(|known| (known.proposed_us, &*known.change, &*known.reason)).collect();
     let surplus = all.len().saturating_sub(MAX_DECISIONS);
