@@ -5,7 +5,7 @@ use palisade_wire::{Generation, Mode, PeerAddress, WireError};
 
 use crate::{
     Append, EntryKind, Members, Membership, RecoveredGroup, SnapshotPart, codec::encode_members,
-    raft::encode_state,
+    raft::state::encode_state,
 };
 
 impl RecoveredGroup {

@@ -40,8 +40,7 @@ use crate::{
     snapshot_reads::SnapshotReads,
 };
 use client::{Client, Sent};
-use conditions::LockedConditions;
-use task::{PairAction, Task};
+use task::{LockedConditions, PairAction, Task};
 
 /// The connection on which commits that have ended are sent once more.
 const REPEATS: ConnectionId = ConnectionId(0);

@@ -307,6 +307,10 @@ impl Run {
             clients.learn_recovery((from, &topology), &map, now_us, out)
         });
         let old: Vec<_> = self.lost.iter().map(|node| usize::from(node.0)).collect();
+        // No fence protects a node that only the lost nodes have added.
+        for spare in (0..self.world.parameters.nodes).filter(|it| map.node(NodeId(*it)).is_none()) {
+            self.lost.iter().for_each(|lost| self.world.cut(lost.0, spare));
+        }
         old.iter().for_each(|node| self.world.start(*node));
         for node in self.survivors() {
             self.wait(SECOND_US / 2)?;

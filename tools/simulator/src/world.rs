@@ -38,8 +38,6 @@ use crate::{
     trace::Record,
     turn_cost,
 };
-use record_crashes::RecordCrash;
-pub use record_crashes::Victims;
 
 /// Interval between two ticks of a node, in true time: the drift of its clock is ignored here.
 const TICK_US: u64 = 10_000;
@@ -84,6 +82,23 @@ pub struct World {
     have_met: bool,
     has_broken_oscillator: bool,
     deliveries: Vec<u64>,
+}
+
+/// The nodes that crash after a record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Victims {
+    /// The node that has written it.
+    Writer,
+    /// All nodes.
+    All,
+}
+
+/// A crash that is yet to happen.
+#[derive(Clone, Copy, Debug)]
+struct RecordCrash {
+    /// Records that are written before the chosen one.
+    records_left: usize,
+    victims: Victims,
 }
 
 #[derive(Debug)]

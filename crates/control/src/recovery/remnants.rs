@@ -55,9 +55,9 @@ pub struct Remnant {
 
 /// Divides all keys into spans, in order, each with the range that continues there.
 ///
-/// Of ranges that have begun and share keys, the one with the highest id continues. A range of `map`
-/// in its first generation may never have had an entry, so it continues if none of its keys has a
-/// copy. Other keys without a copy have no range.
+/// Of ranges that have begun and share keys, the one with the highest id continues. A range of
+/// `map` in its first generation may never have had an entry, so it continues if none of its keys
+/// has a copy. Other keys without a copy have no range.
 pub fn continuing_ranges(
     mut remnants: Vec<Remnant>,
     map: &RangeMap,

@@ -38,7 +38,7 @@ mod progress;
 mod removal;
 mod replicate;
 mod shadow;
-mod state;
+pub(crate) mod state;
 mod switch;
 mod timing;
 mod transfer;
@@ -49,7 +49,6 @@ use bytes::Bytes;
 use palisade_wire::{Generation, PeerAddress, RangeId, Role, WireError};
 
 pub use message::{Body, Message};
-pub(crate) use state::encode_state;
 pub use timing::{DEFAULT_MESSAGE_BYTES, Timing};
 
 use crate::{

@@ -5,23 +5,8 @@ use palisade_client::routing::{Call, Locks, ReadMode};
 use palisade_clock::Timestamp;
 use palisade_wire::{Basis, Outcome};
 
-use super::Clients;
+use super::{Clients, task::LockedConditions};
 use crate::interactive::{add_grant, no_locks};
-
-/// One try of such a transaction.
-#[derive(Debug)]
-pub(super) struct LockedConditions {
-    pub(super) locks: Locks,
-    /// Number of keys that are locked and have the expected version.
-    checked: u16,
-}
-
-impl LockedConditions {
-    /// Returns true once both conditions hold.
-    pub(super) fn hold(&self) -> bool {
-        self.checked == 2
-    }
-}
 
 impl Clients {
     /// Begins a try of the transaction at `due_us`. It keeps the age of an earlier one.

@@ -1,5 +1,6 @@
 //! What the callers do.
 
+use palisade_client::routing::Locks;
 use palisade_clock::Timestamp;
 
 /// The kind of an operation, and what it reads or writes.
@@ -35,4 +36,19 @@ pub(super) enum PairAction {
     Scan { backward: bool },
     /// Writes or deletes both keys. With `expected`, only if both still have that version.
     Write { value: Option<u64>, expected: Option<Timestamp> },
+}
+
+/// One try of the transaction that a conditional write of a pair in two ranges becomes.
+#[derive(Debug)]
+pub(super) struct LockedConditions {
+    pub(super) locks: Locks,
+    /// Number of keys that are locked and have the expected version.
+    pub(super) checked: u16,
+}
+
+impl LockedConditions {
+    /// Returns true once both conditions hold.
+    pub(super) fn hold(&self) -> bool {
+        self.checked == 2
+    }
 }

@@ -3,24 +3,7 @@
 use palisade_replication::Append;
 use palisade_wire::RangeId;
 
-use super::World;
-
-/// The nodes that crash after a record.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Victims {
-    /// The node that has written it.
-    Writer,
-    /// All nodes.
-    All,
-}
-
-/// A crash that is yet to happen.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct RecordCrash {
-    /// Records that are written before the chosen one.
-    records_left: usize,
-    victims: Victims,
-}
+use super::{RecordCrash, Victims, World};
 
 impl World {
     /// Crashes nodes after a record, counted from 0 over all logs from now on. That record is the

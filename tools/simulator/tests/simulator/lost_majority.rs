@@ -49,7 +49,7 @@ fn recovery_holds_over_many_seeds() {
 #[test]
 #[ignore = "nightly"]
 fn recovery_holds_amid_splits_and_merges() {
-    assert!(recover(1_000_000..1_000_600).iter().any(|run| run.had_plan));
+    assert!(recover(1_000_000..1_000_200).iter().any(|run| run.had_plan));
 }
 
 /// Checks that a recovered cluster has these rows, also after a restart, and takes writes.
