@@ -97,8 +97,10 @@ fn every_successor_knows_the_outcome_of_a_commit() {
 fn split_on_one_shard_copies_no_table() {
     for mode in MODES {
         let written_bytes = |kind| {
-            let mut world = filled(Parameters { checkpoint_bytes: 4_000, ..parameters(mode) });
-            world.run_for(2 * SECOND_US);
+            let mut world = filled(parameters(mode));
+            // A plan makes all replicas flush. Tables are shared once the horizon has passed them.
+            carry_out(&mut world, Kind::ChangeShard);
+            world.run_for(3 * SECOND_US);
             let before = world.table_written_bytes();
             carry_out(&mut world, kind);
             world.table_written_bytes() - before
