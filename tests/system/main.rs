@@ -23,6 +23,7 @@ mod doctor;
 mod dropped_futures;
 mod durability;
 mod embedded;
+mod embedded_ranges;
 mod encryption;
 mod executors;
 mod extract;

@@ -73,7 +73,7 @@ fn commands_change_ranges_and_name_their_obstacles() {
 }
 
 #[test]
-fn embedded_database_refuses_a_split() {
+fn embedded_database_with_one_shard_refuses_a_split() {
     run(async {
         let error = palisade::open("mem:").await.unwrap().split_range("m").await.unwrap_err();
         assert!(!error.is_retryable() && error.to_string().contains("embedded"), "{error}");

@@ -27,13 +27,13 @@ const TRIES: u32 = 4;
 
 /// Changes the range map until it has reached a goal.
 pub(crate) async fn reach(client: &Client, goal: &Goal) -> Result<(), ClientError> {
-    if client.transport.is_in_process() {
-        return Err(refused("an embedded database keeps the ranges that it was created with"));
-    }
     let mut progress =
         Progress { client, accepted: None, checked_at: Instant::now(), refused_since: None };
     loop {
         let topology = client.internal().fetch_topology().await?;
+        if client.transport.is_in_process() {
+            check_embedded(goal, &topology)?;
+        }
         check_shard(goal, &topology)?;
         let map = topology.ranges;
         let step = match *goal {
@@ -51,6 +51,18 @@ pub(crate) async fn reach(client: &Client, goal: &Goal) -> Result<(), ClientErro
             None => progress.watch(ranges, &map).await?,
         }
         Delay::new(LOOK).await;
+    }
+}
+
+/// Fails if an embedded database can't reach a goal.
+fn check_embedded(goal: &Goal, topology: &Topology) -> Result<(), ClientError> {
+    if matches!(goal, Goal::Mode(..) | Goal::Head(..)) {
+        Err(refused("an embedded database has no replication modes"))
+    } else if topology.members().all(|known| known.client.len() == 1) {
+        let advice = "create it with `DatabaseBuilder::shards`";
+        Err(refused(format!("an embedded database with one shard keeps one range: {advice}")))
+    } else {
+        Ok(())
     }
 }
 

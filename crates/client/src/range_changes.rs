@@ -18,8 +18,8 @@ impl Client {
     ///
     /// - [`ClientError::CannotChangeRanges`], retryable: a node with a replica is down, or four
     ///   tries were cancelled.
-    /// - [`ClientError::CannotChangeRanges`], not retryable: the database is embedded, its upgrade
-    ///   is not finalized, or no key lies below `key`.
+    /// - [`ClientError::CannotChangeRanges`], not retryable: the database is embedded with one
+    ///   shard, its upgrade is not finalized, or no key lies below `key`.
     /// - [`ClientError::Rejected`]: the key is empty or too long, or the client has no key of an
     ///   administrator. Not retryable.
     /// - [`ClientError::Deadline`]: range 0 does not answer. Retryable.
@@ -83,7 +83,8 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// As for [`Client::split_range`]. Some ranges may have the new mode after an error.
+    /// As for [`Client::split_range`]. Some ranges may have the new mode after an error. An
+    /// embedded database has no modes.
     ///
     /// # Examples
     ///

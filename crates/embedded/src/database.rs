@@ -26,6 +26,8 @@ use crate::{
     migration,
     recovery::recover,
     retention::RetentionOptions,
+    routes::FirstKey,
+    sharding::{ShardOptions, Sharding},
     shards::{Shards, SharedShard},
 };
 
@@ -53,7 +55,7 @@ impl Database {
         storage: &StorageOptions,
         client: &Arc<ClientState>,
     ) -> Result<Self, OpenError> {
-        Self::open(None, storage, RetentionOptions::of(storage), client)
+        Self::open(None, storage, RetentionOptions::of(storage), ShardOptions::default(), client)
     }
 
     /// Opens the database in a directory, which is created if it does not exist. Only one process
@@ -71,19 +73,34 @@ impl Database {
         retention: RetentionOptions,
         client: &Arc<ClientState>,
     ) -> Result<Self, OpenError> {
-        migration::complete(path, storage, |copy, storage, client| {
-            Self::open(copy, storage, RetentionOptions::of(storage), client)
-        })?;
-        Self::open(Some(path), storage, retention, client)
+        Self::open(Some(path), storage, retention, ShardOptions::default(), client)
     }
 
-    fn open(
+    /// Opens a database with options for its shards: like [`Database::in_directory`], or without a
+    /// `directory` like [`Database::in_memory`].
+    ///
+    /// # Errors
+    ///
+    /// Those of both functions, [`OpenError::InvalidShards`] and [`OpenError::ShardsChanged`].
+    pub fn open(
         directory: Option<&Path>,
         storage: &StorageOptions,
         retention: RetentionOptions,
+        shards: ShardOptions,
         client: &Arc<ClientState>,
     ) -> Result<Self, OpenError> {
-        let shards = recover(directory, storage, retention, client)?;
+        if let Some(path) = directory {
+            // Invalid options must not cause a migration.
+            Sharding::new(shards.count, &storage.split_keys)?;
+            migration::complete(path, storage, |copy, storage, client| {
+                let retention = RetentionOptions::of(storage);
+                Self::serve(&recover(copy, storage, retention, ShardOptions::default(), client)?)
+            })?;
+        }
+        Self::serve(&recover(directory, storage, retention, shards, client)?)
+    }
+
+    fn serve(shards: &Arc<Shards>) -> Result<Self, OpenError> {
         let mut database =
             Self { shards: shards.clone(), threads: Vec::new(), process_id: process::id() };
         for shard in 0..shards.all.len() {
@@ -117,39 +134,15 @@ impl Database {
         self.threads.push(thread.map_err(OpenError::Thread)?);
         Ok(())
     }
-
-    /// Returns the shard in which a call begins. It passes on what other shards must do.
-    fn shard_of(&self, call: &Call) -> &SharedShard {
-        let first_key = match call {
-            Call::Commit { commit, .. } => {
-                let span = commit.deleted_spans().first();
-                commit.keys().next().or(span.map(|span| &span.begin))
-            }
-            Call::Get { key, .. } => Some(key),
-            Call::Scan { span, .. } | Call::WideScan { span, .. } => {
-                return self.shard_of_scan(span);
-            }
-            _ => None,
-        };
-        self.shards.of_key(first_key.map_or(&[], |key| &key[..]))
-    }
-
-    fn shard_of_scan(&self, span: &ScanSpan) -> &SharedShard {
-        if span.backward {
-            self.shards.before(span.end.as_deref())
-        } else {
-            self.shards.of_key(&span.begin)
-        }
-    }
 }
 
 impl SharedShard {
     /// Keeps some of the rows in memory that callers have read from tables.
-    fn keep(&self, rows: &LoadedRows) {
+    fn keep(&self, first: FirstKey<'_>, rows: &LoadedRows) {
         let has_room = || self.machine.read(|machine| Some(machine.shard()?.has_memory_left()));
         if fastrand::u64(..KEPT_READS) == 0 && rows.are_few() || has_room() == Some(true) {
             // If others use the shard, the rows are read again when they are needed.
-            self.machine.try_run(|machine| machine.keep(rows));
+            self.machine.try_run(|machine| machine.keep(first, rows));
         }
     }
 }
@@ -163,24 +156,25 @@ fn keep_time(shared: &GroupCommit<EmbeddedMachine>) {
 
 impl InProcess for Database {
     fn get(&self, key: &[u8], kind: ReadKind, may_block: bool) -> Option<Outcome> {
-        let shard = self.shards.of_key(key);
+        let shard = self.shards.of_key(FirstKey::At(key));
         let read = match shard.machine.read(|machine| machine.shard()?.get(key, kind))? {
             ReadNow::Done(outcome) => return Some(outcome),
             ReadNow::Cold(read) => read,
         };
         let tables = shard.tables.as_ref().filter(|_| may_block)?;
         let (outcome, row) = read.carry_out(|slot, part| tables.read(slot, part).ok())?;
-        shard.keep(&row);
+        shard.keep(FirstKey::At(key), &row);
         Some(outcome)
     }
 
     fn page(&self, span: &ScanSpan, kind: ReadKind, may_block: bool) -> Option<Outcome> {
-        let (shard, mut rows) = (self.shard_of_scan(span), LoadedRows::default());
+        let first = FirstKey::of_scan(span);
+        let (shard, mut rows) = (self.shards.of_key(first), LoadedRows::default());
         for _ in 0..MAX_LOADS {
             match shard.machine.read(|machine| machine.shard()?.page(span, kind, &rows))? {
                 ReadNow::Done(page) => {
                     if !rows.is_empty() {
-                        shard.keep(&rows);
+                        shard.keep(first, &rows);
                     }
                     return Some(page);
                 }
@@ -201,7 +195,7 @@ impl InProcess for Database {
     }
 
     fn call(&self, command: Command) -> Result<Outcome, ClientError> {
-        self.shard_of(&command.call).machine.call(Request::Call(command))
+        self.shards.of_call(&command.call).machine.call(Request::Call(command))
     }
 
     fn submit(&self, command: Command) -> Submission<Result<Outcome, ClientError>> {
@@ -211,7 +205,7 @@ impl InProcess for Database {
             // Any router may have a read of the transaction that would take locks later.
             self.shards.cancel_reads(locks, &command);
         }
-        self.shard_of(&command.call).machine.submit(Request::Call(command))
+        self.shards.of_call(&command.call).machine.submit(Request::Call(command))
     }
 
     fn close(&self) -> Result<(), ClientError> {
@@ -284,6 +278,7 @@ mod tests {
                 Some(dir.path()),
                 &options,
                 RetentionOptions::default(),
+                ShardOptions::default(),
                 &client,
                 &Served::default(),
             );
@@ -327,6 +322,7 @@ mod tests {
             None,
             &options,
             RetentionOptions::default(),
+            ShardOptions::default(),
             &Arc::default(),
             &Served::default(),
         )

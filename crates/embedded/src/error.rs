@@ -7,7 +7,7 @@ use palisade_shard::{RecoveryError, ReplayError, ShardError};
 use palisade_wal::{DataDirError, WalError};
 use thiserror::Error;
 
-use crate::split_keys::SplitKeysError;
+use crate::split_keys::{MAX_SHARDS, SplitKeysError};
 
 /// Why a database cannot be opened. No data was changed.
 #[derive(Debug, Error)]
@@ -44,6 +44,30 @@ pub enum OpenError {
         /// The error of the step that failed.
         #[source]
         cause: Cause,
+    },
+    /// The number of shards is out of bounds.
+    #[error(
+        "`shards` is {given}, but must be from {least} to {MAX_SHARDS}: at least one more than \
+         there are split keys"
+    )]
+    #[non_exhaustive]
+    InvalidShards {
+        /// The number in the options.
+        given: u16,
+        /// The number of parts between the split keys.
+        least: usize,
+    },
+    /// The database was created with another number of shards.
+    #[error(
+        "`shards` is {given}, but the database was created with {recorded}: omit the option, or \
+         restore a backup into a new database"
+    )]
+    #[non_exhaustive]
+    ShardsChanged {
+        /// The number in the options.
+        given: u16,
+        /// The number of the database.
+        recorded: u16,
     },
 }
 

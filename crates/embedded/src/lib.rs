@@ -22,12 +22,14 @@
 //!   `ClientError::Stopped`, which names the cause.
 //! - The directory stays locked until no sync is in progress.
 //! - No thread holds the locks of two shards.
+//! - A database with one shard has one range. With more, shard 0 sends each change of the range map
+//!   to the others, in order.
 //!
 //! All shards have the same clock. It reads the machine's wall clock once, when the database opens,
 //! and then follows the monotonic clock. It starts above every timestamp that was handed out. No
 //! other clock can differ from it, so commits do not wait for uncertainty.
 //!
-//! Left out: replicas, and other split keys for an existing database.
+//! Left out: replicas, and another number of shards for an existing database.
 #![allow(
     clippy::disallowed_methods,
     reason = "drives a shard with the machine's clock and threads"
@@ -36,6 +38,7 @@
 mod ceiling;
 mod clock;
 mod database;
+mod drawn_reads;
 mod error;
 mod local_shard;
 mod log;
@@ -44,6 +47,8 @@ mod messages;
 mod migration;
 mod recovery;
 mod retention;
+mod routes;
+mod sharding;
 mod shards;
 mod split_keys;
 mod stopped;
@@ -55,5 +60,6 @@ pub use palisade_encryption::{EncryptionKey, InvalidKey, NoEntropy};
 pub use palisade_shard::{Compression, ReplayError, ShardError};
 pub use palisade_wal::{Backend, DataDirError, WalError};
 pub use retention::{RecordedRetention, RetentionOptions};
+pub use sharding::ShardOptions;
 pub use split_keys::SplitKeysError;
 pub use stopped::stored_range_map;

@@ -2,35 +2,36 @@
 
 use std::{mem, sync::Arc, time::Duration};
 
+use bytes::Bytes;
 use palisade_client::{
     ClientError, ClientState, Command,
     routing::{CallId, Router, RouterEffect, RouterInput, ScanSpan},
 };
 use palisade_clock::{Now, Timestamp};
+use palisade_control::{MapUpdate, Topology};
 use palisade_shard::{
     ColdRow, ColdSpan, ConnectionId, Inbox, Input, LoadedRows, ReadNow, Runtime, ShardEffects,
     ShardLog, ShardTables, StopError, TICK_US, TableReadId,
 };
 use palisade_wal::{BlockingSync, Position, SyncPlan, TableFile, TableReader, WalError};
 use palisade_wire::{
-    ClusterVersion, Outcome, PeerAddress, RangeId, ReadKind, ScanRequest, ShardId,
+    ClusterVersion, Operation, Outcome, PeerAddress, RangeId, ReadKind, ScanRequest, ShardId,
 };
 
 use crate::{
     ceiling::Ceiling,
     clock::Clock,
+    drawn_reads::DrawnReads,
     log::{EmbeddedLog, PendingSync},
     messages::{Message, Neighbours},
+    routes::{FirstKey, Routes},
 };
-
-/// Time between two ticks while no replica needs them, in microseconds.
-const QUIET_TICK_US: u64 = 1_000_000;
 
 /// Time between two renewals of the open snapshots and busy transactions, in microseconds. Half of
 /// the second for which every version is kept: an immediate read does not extend that.
 pub(crate) const RENEWAL_US: u64 = 500_000;
 
-/// Time between two ticks until the shard leads its range, in microseconds.
+/// Time between two ticks while the database opens, in microseconds.
 const START_TICK_US: u64 = 100;
 
 /// Turns of one run, at most. The timer continues what is left.
@@ -42,8 +43,12 @@ const SPIN_US: u64 = 5;
 /// A shard and its log, and the router that sends the calls to it.
 pub(crate) struct LocalShard {
     at: PeerAddress,
-    /// The range whose keys the shard holds.
-    range: RangeId,
+    /// The range of a database with one shard, whose map never changes.
+    only_range: Option<RangeId>,
+    routes: Routes,
+    /// The ranges of this shard that can't answer immediate reads until they have a leader.
+    unready: Vec<RangeId>,
+    drawn_reads: DrawnReads,
     neighbours: Neighbours,
     router: Router,
     /// Empty between steps; kept for its capacity.
@@ -54,13 +59,15 @@ pub(crate) struct LocalShard {
     /// `None` for a database in memory.
     ceiling: Option<Arc<Ceiling>>,
     client: Arc<ClientState>,
+    /// Time between two ticks while no replica needs them, in microseconds.
+    quiet_tick_us: u64,
     /// When the next tick is due. This and the times below are on the clock's monotonic scale.
     tick_due_us: u64,
     /// When the next turn is due without an input.
     turn_due_us: u64,
     renewal_due_us: u64,
-    /// True once the shard leads its range. It has no peers, so it leads from then on.
-    pub(crate) leads: bool,
+    /// True while the database opens.
+    is_starting: bool,
 }
 
 /// What runs the shard and its log.
@@ -71,12 +78,13 @@ pub(crate) type Replies = Vec<(u64, Result<Outcome, ClientError>)>;
 
 impl LocalShard {
     pub(crate) fn new(
-        (at, range): (PeerAddress, RangeId),
+        (at, routes): (PeerAddress, Routes),
         neighbours: Neighbours,
         mut router: Router,
         runtime: LocalRuntime,
         (clock, ceiling): (Clock, Option<Arc<Ceiling>>),
         client: Arc<ClientState>,
+        quiet_tick_us: u64,
     ) -> Self {
         let (mut effects, now_us) = (Vec::new(), clock.now().monotonic_us);
         for shard in neighbours.all() {
@@ -84,9 +92,13 @@ impl LocalShard {
                 RouterInput::Connected { at: PeerAddress { shard, ..at }, round_trip_us: 0 };
             router.step(connected, now_us, &mut effects);
         }
-        Self {
+        let map = routes.map();
+        let mut shard = Self {
             at,
-            range,
+            only_range: (neighbours.all().count() == 1).then(|| map.find(&[]).range),
+            routes,
+            unready: Vec::new(),
+            drawn_reads: DrawnReads::default(),
             neighbours,
             router,
             effects,
@@ -95,11 +107,56 @@ impl LocalShard {
             clock,
             ceiling,
             client,
+            quiet_tick_us,
             tick_due_us: 0,
             turn_due_us: 0,
             renewal_due_us: now_us + RENEWAL_US,
-            leads: false,
+            is_starting: true,
+        };
+        shard.install(&map.updates(), &mut Vec::new());
+        shard
+    }
+
+    /// Returns true if the shard knows the latest map, and leads its ranges. A range that a crash
+    /// has left sealed does not count, because it needs messages of other shards.
+    pub(crate) fn is_ready(&self) -> bool {
+        let shard = self.runtime.shard();
+        let replays_map = self.at.shard == ShardId(0)
+            && self.only_range.is_none()
+            && shard.control_lease(self.clock.now()).is_none();
+        shard.is_admitted() && !replays_map && self.unready.is_empty()
+    }
+
+    /// Ends the fast ticks of a start, and begins to maintain the log.
+    pub(crate) fn end_start(&mut self) {
+        self.is_starting = false;
+    }
+
+    /// Passes the changes that range 0 has applied here to all shards, and then to the callers.
+    fn publish(&mut self, updates: &Arc<[MapUpdate]>, replies: &mut Replies) {
+        for other in self.neighbours.all().filter(|shard| *shard != self.at.shard) {
+            self.neighbours.send(other, Message::Install(updates.clone()));
         }
+        self.install(updates, replies);
+        self.routes.replace(self.runtime.shard().range_map().clone());
+    }
+
+    /// Installs changes of the range map in the shard and in its router.
+    fn install(&mut self, updates: &[MapUpdate], replies: &mut Replies) {
+        let (now, shard) = (self.clock.now(), self.runtime.shard_mut());
+        updates.iter().for_each(|update| shard.step(Input::Install(update.clone()), now));
+        let ranges = shard.range_map().clone();
+        let own = ranges.ranges()[1..].iter().filter(|it| it.is_at(self.at) && !it.is_switching);
+        self.unready = own.map(|known| known.range).collect();
+        let Topology { cluster_id, ref nodes, .. } = *self.router.topology();
+        let topology = Topology { cluster_id, nodes: nodes.clone(), ranges, now_ts: None };
+        self.step(RouterInput::Found(Box::new(topology)), now.monotonic_us, replies);
+        self.tick_due_us = 0;
+    }
+
+    /// Returns the range of a key. It may be in another shard, which makes an immediate read fail.
+    fn range_of(&self, first: FirstKey<'_>) -> RangeId {
+        self.only_range.unwrap_or_else(|| first.range_in(self.runtime.shard().range_map()).range)
     }
 
     /// Lets the shard use a version. No other node must agree.
@@ -118,6 +175,7 @@ impl LocalShard {
                 self.step(RouterInput::Answer { from, response }, now_us, replies);
             }
             Message::Relayed(envelope) => self.inbox.push(Input::Relayed(envelope)),
+            Message::Install(updates) => self.install(&updates, replies),
             Message::KeepVersions(at_ts) => {
                 let now_us = self.clock.now().monotonic_us;
                 self.step(RouterInput::KeepVersions(at_ts), now_us, replies);
@@ -141,7 +199,13 @@ impl LocalShard {
             ReadKind::Latest | ReadKind::LatestOfKey => None,
             _ => Some(self.timestamp_of(kind, now)?),
         };
-        self.runtime.shard().get_now(self.range, key, at_ts, now)
+        let range = self.range_of(FirstKey::At(key));
+        let read = self.runtime.shard().get_now(range, key, at_ts, now);
+        if self.only_range.is_none() && read.is_some() {
+            let get = || Operation::Get { range, key: Bytes::copy_from_slice(key), kind };
+            self.drawn_reads.offer(get);
+        }
+        read
     }
 
     /// Returns a reader for the rows that [`LocalShard::get`] does not find in memory.
@@ -179,8 +243,10 @@ impl LocalShard {
     }
 
     /// Keeps rows in memory that a caller has read from tables.
-    pub(crate) fn keep(&mut self, rows: &LoadedRows) {
-        self.runtime.shard_mut().keep(self.range, rows);
+    pub(crate) fn keep(&mut self, first: FirstKey<'_>, rows: &LoadedRows) {
+        // A successor ignores the rows of its predecessor: they are of another manifest.
+        let range = self.range_of(first);
+        self.runtime.shard_mut().keep(range, rows);
     }
 
     /// Reads a page of a scan without a turn, if nothing must be waited for. `rows` are those that
@@ -197,8 +263,13 @@ impl LocalShard {
         let now = self.clock.now();
         let at_ts = self.timestamp_of(kind, now)?;
         let ScanSpan { begin, end, backward, max_rows, after_ts } = span.clone();
-        let scan = ScanRequest { range: self.range, begin, end, backward, max_rows, after_ts };
-        self.runtime.shard().page_now(&scan, at_ts, rows, now)
+        let range = self.range_of(FirstKey::of_scan(span));
+        let scan = ScanRequest { range, begin, end, backward, max_rows, after_ts };
+        let read = self.runtime.shard().page_now(&scan, at_ts, rows, now);
+        if self.only_range.is_none() && matches!(read, Some(ReadNow::Done(_))) {
+            self.drawn_reads.offer(|| Operation::Scan { scan, kind });
+        }
+        read
     }
 
     /// Returns the timestamp of a snapshot read, or `None` if the shard must choose it.
@@ -267,8 +338,9 @@ impl LocalShard {
             }
             client.count_retries(self.router.take_retries());
         } else if self.tick_due_us <= now_us {
+            self.drawn_reads.count_in(self.runtime.shard_mut());
             self.inbox.push(Input::Tick);
-            self.tick_due_us = now_us + QUIET_TICK_US;
+            self.tick_due_us = now_us + self.quiet_tick_us;
         }
     }
 
@@ -278,14 +350,19 @@ impl LocalShard {
         if let Some(ceiling) = &self.ceiling {
             self.runtime.shard_mut().set_ceiling(ceiling.durable_ts(), 0);
         }
+        self.unready.retain(|range| !self.runtime.shard_mut().prepare_reads_now(*range, now));
         let effects = self.runtime.turn(&mut self.inbox, now);
         self.want_ceiling(self.runtime.shard().wanted_ts());
         if effects.has_storage_work {
             let duration_us = self.clock.now().monotonic_us - now.monotonic_us;
             self.runtime.shard_mut().record_storage_turn(duration_us);
         }
-        let ShardEffects { appends, replies: answers, relays, wake_after_us, .. } = effects;
+        let ShardEffects { appends, replies: answers, installs, relays, wake_after_us, .. } =
+            effects;
         self.runtime.write(appends)?;
+        if !installs.is_empty() && self.only_range.is_none() {
+            self.publish(&installs.into(), replies);
+        }
         for envelope in relays {
             let (to, envelope) = (envelope.to.shard, Box::new(envelope));
             if to == self.at.shard {
@@ -306,15 +383,14 @@ impl LocalShard {
         if let Some(sync @ PendingSync::Memory { .. }) = self.runtime.sync_plan() {
             self.inbox.push(self.runtime.synced(&sync));
         }
-        if self.leads {
+        if !self.is_starting {
             // Ignored: writes then fail with the cause.
             let _ = self.runtime.maintain(now.monotonic_us);
         }
         // A replica may have become active in this turn, and then needs a tick soon.
-        if !self.leads {
-            self.leads = self.runtime.shard().is_leased(self.range, now);
+        if self.is_starting {
             self.tick_due_us = now.monotonic_us + START_TICK_US;
-        } else if self.runtime.shard().active_replicas() > 0 {
+        } else if self.runtime.shard().active_replicas() > 0 || !self.unready.is_empty() {
             self.tick_due_us = self.tick_due_us.min(now.monotonic_us + TICK_US);
         }
         let due_us = [wake_after_us, self.runtime.backlog_due_us()].into_iter().flatten().min();

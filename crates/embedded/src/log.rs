@@ -25,9 +25,8 @@ const LEAST_LOG_BYTES: u64 = 80 << 20;
 pub struct StorageOptions {
     /// The keys at which the key space is split. Each part belongs to a shard of its own, with its
     /// own log, and calls of different shards run at the same time. A commit over several shards
-    /// takes longer than one within a shard. There are up to 63 keys, which ascend. They can't be
-    /// changed later. None by default: there is one shard, or there are as many as an existing
-    /// database has.
+    /// takes longer than one within a shard. There are up to 63 keys, which ascend. A later open
+    /// must give the same keys or none, also after ranges have split or merged. None by default.
     pub split_keys: Vec<Bytes>,
     /// Limit on the size of the log in bytes: 1 GiB by default, and 80 MiB for each shard at least.
     /// The data is not in the log, except for what was written last. The limit is raised if the

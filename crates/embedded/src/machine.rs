@@ -7,22 +7,19 @@ use std::{
     time::{Duration, Instant},
 };
 
-use bytes::Bytes;
-use palisade_client::{
-    Cause, ClientError, Command,
-    routing::{Call, Locks, ScanSpan},
-};
+use palisade_client::{Cause, ClientError, Command};
 use palisade_shard::LoadedRows;
 use palisade_sync::group_commit::Machine;
 use palisade_wal::{Backend, BlockingSync, SyncPlan, WalError};
-use palisade_wire::{ClusterVersion, Outcome, SessionId, TxnId};
+use palisade_wire::{ClusterVersion, Outcome};
 
 use crate::{
     local_shard::{LocalShard, Replies},
     messages::Message,
+    routes::FirstKey,
 };
 
-/// Time limit of the first call.
+/// Time limit for a shard to become ready. After that, the first calls wait for it.
 const START_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A request of a caller.
@@ -75,30 +72,17 @@ impl EmbeddedMachine {
         }
     }
 
-    /// Runs the shard until it leads its range, so that the first call does not wait for that.
-    /// `key` is any key of the range, or the empty one.
+    /// Runs the shard until it is ready, so that the first call does not wait for that.
     ///
     /// # Errors
     ///
     /// [`ClientError::Stopped`] if the log cannot be written.
-    pub(crate) fn start_up(&mut self, key: Bytes) -> Result<(), ClientError> {
-        let mut replies = Vec::new();
-        while self.shard().is_some_and(|shard| !shard.leads) {
-            self.run_alone(&mut replies);
+    pub(crate) fn start_up(&mut self) -> Result<(), ClientError> {
+        let deadline = Instant::now() + START_TIMEOUT;
+        while self.shard().is_some_and(|shard| !shard.is_ready()) && Instant::now() < deadline {
+            self.run_alone();
         }
-        // The first call that locks or writes begins the term. Reads may then be immediate. This
-        // one releases locks that do not exist: it has no effect, and waits for nothing.
-        let owner = TxnId { session: SessionId(0), sequence: 0 };
-        let (tokens, unanswered) = (Vec::new(), vec![ScanSpan::new(key, None)]);
-        let none =
-            Locks { owner, start_ts: None, tokens, exclusive: false, waits: false, unanswered };
-        let (call, timeout) = (Call::Rollback(none), START_TIMEOUT);
-        let deadline = Instant::now() + timeout;
-        let timeout_us = u64::try_from(timeout.as_micros()).unwrap_or(u64::MAX);
-        self.start(0, Request::Call(Command { call, deadline, timeout_us, is_restore: false }));
-        while replies.is_empty() {
-            self.run_alone(&mut replies);
-        }
+        self.shard.iter_mut().for_each(|shard| shard.end_start());
         self.ended.clone().map_or(Ok(()), Err)
     }
 
@@ -117,7 +101,7 @@ impl EmbeddedMachine {
         let position = self.shard().map_or(0, LocalShard::active_segment);
         while let (None, Some(shard)) = (&self.ended, &mut self.shard) {
             match shard.request_release(position) {
-                Ok(true) if Instant::now() < deadline => self.run_alone(&mut Vec::new()),
+                Ok(true) if Instant::now() < deadline => self.run_alone(),
                 Ok(_) => break,
                 Err(error) => self.end(stopped(Cause::new(error))),
             }
@@ -127,12 +111,12 @@ impl EmbeddedMachine {
 
     /// Runs the shard, and syncs its log if that is needed. Otherwise waits until something is due,
     /// or until a table was read.
-    fn run_alone(&mut self, replies: &mut Replies) {
-        self.run(replies);
+    fn run_alone(&mut self) {
+        self.run(&mut Vec::new());
         if let Some(mut flush) = self.begin_flush() {
             Self::flush(&mut flush);
             self.end_flush(flush);
-        } else if let Some(shard) = self.shard().filter(|_| replies.is_empty()) {
+        } else if let Some(shard) = self.shard() {
             thread::park_timeout(shard.until_due());
         }
     }
@@ -143,9 +127,9 @@ impl EmbeddedMachine {
     }
 
     /// Keeps rows in memory that a caller has read from tables.
-    pub(crate) fn keep(&mut self, rows: &LoadedRows) {
+    pub(crate) fn keep(&mut self, first: FirstKey<'_>, rows: &LoadedRows) {
         if let Some(shard) = self.shard.as_mut().filter(|_| self.ended.is_none()) {
-            shard.keep(rows);
+            shard.keep(first, rows);
         }
     }
 

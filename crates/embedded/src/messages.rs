@@ -7,6 +7,7 @@ use std::{
 
 use palisade_client::ClientError;
 use palisade_clock::Timestamp;
+use palisade_control::MapUpdate;
 use palisade_shard::RangeEnvelope;
 use palisade_wire::{PeerAddress, Request, Response, ShardId};
 
@@ -19,6 +20,8 @@ pub(crate) enum Message {
     Response { from: PeerAddress, response: Response },
     /// A message between ranges.
     Relayed(Box<RangeEnvelope>),
+    /// Changes of the range map, from shard 0.
+    Install(Arc<[MapUpdate]>),
     /// The client reads at this timestamp: all shards must keep its versions. Shard 0 passes it on.
     KeepVersions(Timestamp),
     /// Replies that wait for the ceiling of timestamps may leave.

@@ -7,14 +7,14 @@ use palisade_client::{
     routing::{FIRST_WINDOW, Router, RouterConfig, fresh_session},
 };
 use palisade_clock::Timestamp;
-use palisade_control::{NodeAddress, RangeDescriptor, RangeMap, Topology, range_map_of_one_node};
+use palisade_control::{NodeAddress, RangeMap, Topology};
 use palisade_replication::{Planted, raft};
 use palisade_shard::{
     COMPARE_ENTRIES, IDLE_US, LOG_RESERVE_BYTES, MEMORY_RETENTION_US, Replayed, Runtime,
     SNAPSHOT_PART_BYTES, ShardConfig, TURN_WORK, TableFormat, Thresholds,
 };
 use palisade_wal::{DataDir, Owner, Record};
-use palisade_wire::{ClusterVersion, NodeId};
+use palisade_wire::{ClusterVersion, NodeId, PeerAddress, ShardId};
 
 use crate::{
     ceiling::Ceiling,
@@ -25,6 +25,8 @@ use crate::{
     machine::EmbeddedMachine,
     messages::Neighbours,
     retention::{self, Retention, RetentionOptions},
+    routes::Routes,
+    sharding::{self, ShardOptions, Sharding},
     shards::{Served, Shards},
     split_keys,
 };
@@ -40,17 +42,18 @@ pub(crate) fn recover(
     directory: Option<&Path>,
     storage: &StorageOptions,
     retention: RetentionOptions,
+    options: ShardOptions,
     client: &Arc<ClientState>,
 ) -> Result<Arc<Shards>, OpenError> {
     let served = Served::default();
-    let recovered = recover_machines(directory, storage, retention, client, &served)?;
-    let Recovered { ranges, clock, neighbours, machines } = recovered;
-    Ok(Shards::share((ranges, clock), machines, &neighbours, &served))
+    let recovered = recover_machines(directory, storage, retention, options, client, &served)?;
+    let Recovered { routes, clock, neighbours, machines } = recovered;
+    Ok(Shards::share((routes, clock), machines, &neighbours, &served))
 }
 
 /// The shards of a database, before they serve.
 pub(crate) struct Recovered {
-    ranges: RangeMap,
+    routes: Routes,
     clock: Clock,
     neighbours: Neighbours,
     pub(crate) machines: Vec<EmbeddedMachine>,
@@ -60,41 +63,46 @@ pub(crate) fn recover_machines(
     directory: Option<&Path>,
     storage: &StorageOptions,
     retention: RetentionOptions,
+    options: ShardOptions,
     client: &Arc<ClientState>,
     served: &Served,
 ) -> Result<Recovered, OpenError> {
-    split_keys::check(&storage.split_keys)?;
+    let given = Sharding::new(options.count, &storage.split_keys)?;
     let mut retention = Retention::new(storage, retention);
-    let (mut lock, split_keys) = match directory {
+    let (mut lock, sharding) = match directory {
         Some(path) => {
-            DataDir::check_unused(path, &[split_keys::FILE, retention::FILE])?;
+            DataDir::check_unused(path, &[split_keys::FILE, sharding::FILE, retention::FILE])?;
             let lock = DataDir::create(path)?;
-            lock.check_constant(split_keys::FILE)?;
-            let split_keys = split_keys::record(&storage.split_keys, path, &lock)?;
+            let sharding = given.record(path, &lock)?;
             retention.load(path, &lock)?;
-            (Some(lock), split_keys)
+            (Some(lock), sharding)
         }
-        None => (None, storage.split_keys.clone()),
+        None => (None, given),
     };
-    let shards = u16::try_from(split_keys.len() + 1).expect("there are few split keys");
+    let shards = sharding.shards();
     let owner = Owner { cluster_id: CLUSTER_ID, node: 0, shards };
     if let Some(lock) = &mut lock {
         lock.claim(owner, &storage.encryption_keys)?;
     }
     let lock = lock.map(Arc::new);
-    let ranges = range_map_of_one_node(NodeId(owner.node), &split_keys);
-    let keyed = &ranges.ranges()[1..];
+    let (node, newest) = (NodeId(owner.node), ClusterVersion::NEWEST);
+    let ranges = sharding.first_map(node);
+    let addresses = (0..shards).map(|shard| PeerAddress { node, shard: ShardId(shard) });
     let mut clock = Clock::new();
     let mut runtimes = Vec::new();
-    for descriptor in keyed {
+    for at in addresses.clone() {
         let directory = lock.clone().map(|lock| (lock, owner));
-        let (config, served) = (config(descriptor, owner, storage, &retention), served.clone());
-        let runtime = recover_shard(config, ranges.clone(), directory, storage, clock, served)?;
+        let config = config(at, owner, storage, &retention, options.thresholds);
+        let runtime =
+            recover_shard(config, ranges.clone(), directory, storage, clock, served.clone())?;
         runtimes.push(runtime);
     }
     if let Some(lock) = &lock {
         retention.record(lock)?;
-        lock.begin_monitoring(&[split_keys::FILE])?;
+        lock.begin_monitoring(&[split_keys::FILE, sharding::FILE])?;
+        if sharding.begins_automatic() {
+            lock.set_format(newest.info().data_format)?;
+        }
     }
     let backend =
         lock.as_ref().map_or(storage.log_backend, |it| it.safe_backend(storage.log_backend));
@@ -103,34 +111,39 @@ pub(crate) fn recover_machines(
     let (neighbours, mut machines) = (Neighbours::new(shards), Vec::new());
     let ceiling = lock.clone().map(|lock| Ceiling::start(lock, &mut clock, neighbours.clone()));
     let ceiling = ceiling.transpose().map_err(OpenError::Thread)?.map(Arc::new);
-    for (descriptor, runtime) in keyed.iter().zip(runtimes) {
+    // An idle shard must still report its load.
+    let quiet_tick_us = options.thresholds.report_us / 2;
+    // Shard 0 replays range 0 first, so the others begin with the latest map.
+    let routes = Routes::new(ranges.clone());
+    for (at, runtime) in addresses.zip(runtimes) {
         let router = router(&ranges, owner, clock)?;
-        let place = (descriptor.members[0], descriptor.range);
+        let place = (at, routes.clone());
         let (neighbours, client) = (neighbours.clone(), client.clone());
+        let time = (clock, ceiling.clone());
         let shard =
-            LocalShard::new(place, neighbours, router, runtime, (clock, ceiling.clone()), client);
+            LocalShard::new(place, neighbours, router, runtime, time, client, quiet_tick_us);
         let mut machine = EmbeddedMachine::new(shard, backend);
-        machine.start_up(descriptor.start.clone().into()).map_err(OpenError::Client)?;
+        machine.start_up().map_err(OpenError::Client)?;
         machines.push(machine);
     }
     // Only a database that has opened is closed to older programs. On a full disk it serves at its
     // present version, so that rows can be deleted, and the next open raises it.
-    let newest = ClusterVersion::NEWEST;
     if lock.is_none_or(|lock| lock.set_format(newest.info().data_format).is_ok()) {
         machines.iter_mut().for_each(|machine| machine.use_version(newest));
     }
-    Ok(Recovered { ranges, clock, neighbours, machines })
+    Ok(Recovered { routes, clock, neighbours, machines })
 }
 
-/// Returns the configuration of the shard that holds a range.
+/// Returns the configuration of a shard.
 fn config(
-    descriptor: &RangeDescriptor,
+    at: PeerAddress,
     owner: Owner,
     storage: &StorageOptions,
     retention: &Retention,
+    thresholds: Thresholds,
 ) -> ShardConfig {
     ShardConfig {
-        at: descriptor.members[0],
+        at,
         cluster_id: CLUSTER_ID,
         nodes: nodes(owner),
         shape: None,
@@ -141,7 +154,7 @@ fn config(
         history_us: retention.history_us(),
         history_limit_bytes: retention.history_limit_bytes(owner.shards),
         rebuild_after_us: u64::MAX,
-        thresholds: Thresholds::default(),
+        thresholds,
         random_seed: fastrand::u64(..),
         checkpoint_bytes: CHECKPOINT_BYTES,
         log_reserve_bytes: LOG_RESERVE_BYTES,

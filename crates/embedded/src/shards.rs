@@ -7,7 +7,6 @@ use palisade_client::{
     routing::{Call, Locks},
 };
 use palisade_clock::Timestamp;
-use palisade_control::RangeMap;
 use palisade_sync::GroupCommit;
 use palisade_wal::TableReader;
 use palisade_wire::ShardId;
@@ -17,11 +16,12 @@ use crate::{
     local_shard::{LocalShard, RENEWAL_US},
     machine::{EmbeddedMachine, Request},
     messages::{Message, Neighbours},
+    routes::{FirstKey, Routes},
 };
 
 /// All shards of a database.
 pub(crate) struct Shards {
-    ranges: RangeMap,
+    routes: Routes,
     clock: Clock,
     /// By number.
     pub(crate) all: Vec<SharedShard>,
@@ -41,7 +41,7 @@ pub(crate) struct Served(Arc<OnceLock<Weak<Shards>>>);
 impl Shards {
     /// Shares the shards of a database, and begins to deliver their messages.
     pub(crate) fn share(
-        (ranges, clock): (RangeMap, Clock),
+        (routes, clock): (Routes, Clock),
         machines: Vec<EmbeddedMachine>,
         neighbours: &Neighbours,
         served: &Served,
@@ -51,14 +51,15 @@ impl Shards {
             SharedShard { machine: GroupCommit::new(machine), tables }
         };
         let all = machines.into_iter().map(shared).collect();
-        let shards = Arc::new(Self { ranges, clock, all });
-        assert!(served.0.set(Arc::downgrade(&shards)).is_ok(), "shards begin to serve once");
-        let served = served.clone();
+        let shards = Arc::new(Self { routes, clock, all });
+        let receivers = served.clone();
         neighbours.connect(move |to, message| {
-            if let Some(shards) = served.get() {
+            if let Some(shards) = receivers.get() {
                 shards.post(to, message);
             }
         });
+        // Other threads may run a shard from here on, and no change of the map may be dropped.
+        assert!(served.0.set(Arc::downgrade(&shards)).is_ok(), "shards begin to serve once");
         shards
     }
 
@@ -85,17 +86,17 @@ impl Shards {
         self.all[usize::from(to.0)].machine.post(Request::Message(message));
     }
 
-    /// Returns the shard that holds a key.
-    pub(crate) fn of_key(&self, key: &[u8]) -> &SharedShard {
+    /// Returns the shard that holds a key, or held it a moment ago.
+    pub(crate) fn of_key(&self, first: FirstKey<'_>) -> &SharedShard {
         match &self.all[..] {
             [only] => only,
-            all => &all[usize::from(self.ranges.find(key).members[0].shard.0)],
+            all => &all[usize::from(self.routes.shard_of(first).0)],
         }
     }
 
-    /// Returns the shard that holds the last keys before `end`.
-    pub(crate) fn before(&self, end: Option<&[u8]>) -> &SharedShard {
-        &self.all[usize::from(self.ranges.find_before(end).members[0].shard.0)]
+    /// Returns the shard in which a call begins. It passes on what other shards must do.
+    pub(crate) fn of_call(&self, call: &Call) -> &SharedShard {
+        FirstKey::of_call(call).map_or(&self.all[0], |first| self.of_key(first))
     }
 }
 

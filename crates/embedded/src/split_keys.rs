@@ -1,7 +1,7 @@
-//! The keys at which a database is split into shards, and the file that records them.
+//! The keys between the first ranges of a database, and the file that records them.
 //!
 //! The file is written before the directory has an owner, and never changed after that. It has a
-//! line for each key, in hexadecimal digits. A database with one shard has no such file.
+//! line for each key, in hexadecimal digits. A database without split keys has no such file.
 
 use std::{
     fs,
@@ -18,7 +18,7 @@ use thiserror::Error;
 pub(crate) const FILE: &str = "split-keys";
 
 /// Limit on the shards of a database: as many ranges as one commit may cover.
-const MAX_SHARDS: usize = 64;
+pub(crate) const MAX_SHARDS: usize = 64;
 
 /// Why a database can't be split at the keys of its [`StorageOptions`](crate::StorageOptions).
 #[derive(Debug, Error)]

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use palisade_client::{AccessKey, ClientBuilder, ClientOptions, CommitProtocol};
 #[cfg(feature = "embedded")]
-use palisade_embedded::{RetentionOptions, StorageOptions};
+use palisade_embedded::{RetentionOptions, ShardOptions, StorageOptions};
 
 /// Opens any kind of database with options. It has all options of [`ClientOptions`] and of
 /// `StorageOptions`, and those of later releases. The defaults are the same, except that a snapshot
@@ -34,6 +34,8 @@ pub struct DatabaseBuilder {
     storage: Option<StorageOptions>,
     #[cfg(feature = "embedded")]
     retention: RetentionOptions,
+    #[cfg(feature = "embedded")]
+    pub(crate) shards: ShardOptions,
 }
 
 impl DatabaseBuilder {
@@ -73,6 +75,30 @@ impl DatabaseBuilder {
     #[cfg(feature = "embedded")]
     pub fn storage(mut self, storage: StorageOptions) -> Self {
         self.storage = Some(storage);
+        self
+    }
+
+    /// Sets the number of shards of a new database in this process, from 1 to 64. Each has its own
+    /// log and two threads, and writes of different shards run at the same time. The shards share
+    /// the limits of [`StorageOptions`] equally.
+    ///
+    /// With several shards, ranges split, change their shard and merge by themselves. A commit over
+    /// several ranges takes longer than one within a range. By default there is one shard, whose
+    /// range never splits, or one for each part between [`StorageOptions::split_keys`].
+    ///
+    /// Opening fails if there are fewer shards than such parts, or if an existing database has
+    /// another number. An existing database does not need this option.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// let db = palisade::DatabaseBuilder::new().shards(4).open_blocking("mem:")?;
+    /// db.put("key", "value")?;
+    /// # Ok::<(), palisade::Error>(())
+    /// ```
+    #[cfg(feature = "embedded")]
+    pub fn shards(mut self, count: u16) -> Self {
+        self.shards.count = Some(count);
         self
     }
 
@@ -137,6 +163,8 @@ impl From<ClientOptions> for DatabaseBuilder {
             storage: None,
             #[cfg(feature = "embedded")]
             retention: RetentionOptions::default(),
+            #[cfg(feature = "embedded")]
+            shards: ShardOptions::default(),
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::{path::Path, sync::Arc};
 
 use palisade_client::{Client, ClientOptions, ClientState};
-use palisade_embedded::{Database, StorageOptions};
+use palisade_embedded::{Database, RetentionOptions, StorageOptions};
 
 use crate::{DatabaseBuilder, Error};
 
@@ -74,7 +74,8 @@ impl DatabaseBuilder {
     /// ```
     pub fn open_directory(&self, directory: impl AsRef<Path>) -> Result<Client, Error> {
         let (storage, retention) = self.embedded_options();
-        self.embed(|state| Database::in_directory(directory.as_ref(), &storage, retention, state))
+        let directory = Some(directory.as_ref());
+        self.embed(|state| Database::open(directory, &storage, retention, self.shards, state))
     }
 
     /// Opens a new database in memory, like [`open_memory`].
@@ -92,7 +93,8 @@ impl DatabaseBuilder {
     /// ```
     pub fn open_memory(&self) -> Result<Client, Error> {
         let (storage, _) = self.embedded_options();
-        self.embed(|state| Database::in_memory(&storage, state))
+        let retention = RetentionOptions::of(&storage);
+        self.embed(|state| Database::open(None, &storage, retention, self.shards, state))
     }
 
     fn embed(

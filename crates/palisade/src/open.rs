@@ -18,8 +18,8 @@ use crate::{DatabaseBuilder, Error};
 ///
 /// A database in this process:
 ///
-/// - It has one range and one shard, unless `StorageOptions::split_keys` names more. Without a
-///   directory, all data is in memory.
+/// - It has one range and one shard, unless `DatabaseBuilder::shards` or
+///   `StorageOptions::split_keys` asks for more. Without a directory, all data is in memory.
 /// - With a directory, a commit waits for a sync. A blocking call may run that sync for other
 ///   callers, and can then exceed its time limit.
 /// - `open_directory` and `open_memory` take the options of its storage. Rows beyond

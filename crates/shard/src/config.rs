@@ -119,6 +119,14 @@ pub(crate) struct ReplicaConfig {
 }
 
 impl ShardConfig {
+    /// Returns the number of shards of this node, or of the embedded database.
+    pub(crate) fn own_shards(&self) -> usize {
+        match &self.shape {
+            Some(shape) => shape.bootstrap.shards.into(),
+            None => self.nodes.first().map_or(1, |own| own.client.len()),
+        }
+    }
+
     /// Returns how long every replaced version stays in memory, in microseconds. The timestamp of a
     /// new snapshot may be behind true time by twice the clocks' error.
     pub(crate) fn recent_us(&self) -> u64 {

@@ -501,6 +501,7 @@ fn draw_thresholds(seed: u64) -> Option<Thresholds> {
         busy_work_per_s: 1_000 << random.u32(0..10),
         merge_after_us: 200_000 << random.u32(0..4),
         report_us: 100_000 << random.u32(0..3),
+        ..Thresholds::default()
     })
 }
 

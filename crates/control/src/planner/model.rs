@@ -45,7 +45,7 @@ pub(super) struct Model {
     pub(super) cancels_plans: bool,
     pub(super) dead: Option<NodeId>,
     pub(super) unfit: Option<NodeId>,
-    planner: Planner,
+    pub(super) planner: Planner,
     balance: Balance,
     /// The Raft leaders that transfers have chosen.
     leaders: BTreeMap<RangeId, PeerAddress>,

@@ -152,6 +152,7 @@ impl<'a> Rules<'a> {
         let shard_work = self.records.shards[&self.leader].report.work_per_s;
         let is_busy = shard_work >= self.thresholds.busy_work_per_s;
         let helps = (is_busy || load.data_bytes >= self.thresholds.small_bytes())
+            && self.range_count / self.records.shards.len() < self.thresholds.ranges_per_shard
             && self.moves.relative_load() > OVERLOAD
             // Neither part is cold enough to merge again.
             && load.work_per_s >= 4 * self.thresholds.cold_work_per_s()

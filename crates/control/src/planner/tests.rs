@@ -3,7 +3,7 @@
 use palisade_wire::{Mode, NodeId, PeerAddress};
 
 use super::model::{KEYS, Keys, Model, Work, key};
-use crate::{Change, Goal, RangeDescriptor, Reason};
+use crate::{Change, Goal, Planner, RangeDescriptor, Reason, Thresholds};
 
 /// About the work of 64 clients.
 const PUTS: Work = Work { per_s: 950_000, applied_percent: 45 };
@@ -32,6 +32,20 @@ fn assert_even(model: &Model, case: &str) {
 fn split(model: &mut Model, number: u64) {
     let step = Goal::Split(key(number).into()).next_step(&model.map).unwrap().unwrap();
     model.change(&step.change.unwrap());
+}
+
+#[test]
+fn splits_by_load_end_at_the_limit_for_each_shard() {
+    let [limited, unlimited] = [1, usize::MAX].map(|ranges_per_shard| {
+        let mut model = Model::new(Mode::Raft, 1, GETS, 0);
+        let thresholds = Thresholds { ranges_per_shard, ..Thresholds::default() };
+        model.planner = Planner::new(thresholds);
+        (1..=4).for_each(|number| split(&mut model, number));
+        model.work.per_s *= 4;
+        model.run(120);
+        model.ranges().len()
+    });
+    assert!(limited == 6 && unlimited > 6, "{limited} and {unlimited} ranges in six shards");
 }
 
 fn grow_and_shrink(seed: u64) {

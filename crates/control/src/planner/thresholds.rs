@@ -21,6 +21,8 @@ pub struct Thresholds {
     /// The interval in which each shard measures and reports its load, in microseconds. At most an
     /// hour.
     pub report_us: u64,
+    /// No range splits by load once there are this many for each shard.
+    pub ranges_per_shard: usize,
 }
 
 impl Default for Thresholds {
@@ -30,6 +32,7 @@ impl Default for Thresholds {
             busy_work_per_s: 1_500_000,
             merge_after_us: 600_000_000,
             report_us: 2_000_000,
+            ranges_per_shard: usize::MAX,
         }
     }
 }

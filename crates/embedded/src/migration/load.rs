@@ -35,6 +35,7 @@ use crate::{
     log::{EmbeddedLog, PendingSync, StorageOptions},
     recovery::recover_machines,
     retention::RetentionOptions,
+    sharding::ShardOptions,
     shards::Served,
 };
 
@@ -138,9 +139,15 @@ fn append(
 
 /// Opens the database, and runs each shard until its rows have left the log.
 fn run_shards(path: &Path, storage: &StorageOptions) -> Result<(), OpenError> {
-    let retention = RetentionOptions::default();
-    let recovered =
-        recover_machines(Some(path), storage, retention, &Arc::default(), &Served::default())?;
+    let (retention, shards) = (RetentionOptions::default(), ShardOptions::default());
+    let recovered = recover_machines(
+        Some(path),
+        storage,
+        retention,
+        shards,
+        &Arc::default(),
+        &Served::default(),
+    )?;
     for mut machine in recovered.machines {
         machine.release_log(Instant::now() + ROUND_TIMEOUT).map_err(OpenError::Client)?;
     }

@@ -20,7 +20,7 @@ use palisade_legacy::{Contents, Version};
 use palisade_wal::{DataDir, WalError};
 
 use self::steps::Step;
-use crate::{error::OpenError, log::StorageOptions, retention, split_keys};
+use crate::{error::OpenError, log::StorageOptions, retention};
 
 /// Time limit for each page of the comparison.
 const READ_TIMEOUT: Duration = Duration::from_secs(600);
@@ -37,8 +37,7 @@ pub(crate) type Open<D> =
 ///
 /// # Errors
 ///
-/// [`OpenError::DataDir`] if the directory can't be locked, [`OpenError::SplitKeys`] and
-/// [`OpenError::Migration`].
+/// [`OpenError::DataDir`] if the directory can't be locked, and [`OpenError::Migration`].
 pub(crate) fn complete<D: InProcess + 'static>(
     directory: &Path,
     storage: &StorageOptions,
@@ -47,7 +46,6 @@ pub(crate) fn complete<D: InProcess + 'static>(
     if Step::next(directory).is_ok_and(|step| step.is_none()) {
         return Ok(());
     }
-    split_keys::check(&storage.split_keys)?;
     let lock = DataDir::create(directory)?;
     let copy = |new: &Path| copy(&palisade_legacy::read_embedded(directory)?, new, storage, open);
     let run = || -> Result<(), Failure> {

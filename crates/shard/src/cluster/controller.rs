@@ -261,10 +261,7 @@ pub(crate) fn check_change(
         return Err(Rejection::InvalidChange);
     }
     if let Some(shards) = change.layout_shards() {
-        // An embedded database has no shape, and keeps its first ranges.
-        let shape = cluster.admission().shape();
-        let has_shards =
-            shape.is_some_and(|shape| shards.iter().all(|it| it.0 < shape.bootstrap.shards));
+        let has_shards = shards.iter().all(|it| usize::from(it.0) < config.own_shards());
         if !has_shards || cluster.versions().cluster < ClusterVersion::RECORDED_VERSIONS {
             return Err(Rejection::InvalidChange);
         }

@@ -80,6 +80,17 @@ impl LoadMeter {
         counts.work += request.input_work + work.used() - request.used_work;
     }
 
+    /// Counts so many `reads` that took no turn. `drawn` is a random one of them.
+    pub(crate) fn count_reads(&mut self, drawn: &Operation, reads: u64) {
+        let Some(range) = drawn.range() else { return };
+        if let Some(sampler) = self.samplers.get_mut(&range) {
+            sampler.offer_drawn(drawn, reads, &mut self.random);
+        }
+        let counts = self.counts.entry(range).or_default();
+        counts.requests += reads;
+        counts.work += reads * Work::of_input(drawn.bytes() as u64);
+    }
+
     /// Counts the end of a replica's turn. `applied_work` is a part of `work`.
     #[inline]
     pub(crate) fn count_turn(&mut self, range: RangeId, work: u64, applied_work: u64) {

@@ -27,6 +27,18 @@ impl Sampler {
         });
     }
 
+    /// Offers a request that was drawn from so many `requests`.
+    pub(super) fn offer_drawn(
+        &mut self,
+        operation: &Operation,
+        requests: u64,
+        random: &mut fastrand::Rng,
+    ) {
+        if random.u64(..self.mean_distance) < requests {
+            self.take(operation);
+        }
+    }
+
     pub(super) fn pattern(&self) -> KeyPattern {
         self.sample.pattern()
     }

@@ -18,9 +18,15 @@ use super::{
 use crate::{
     TestFault,
     cold_read::{ColdRow, ReadNow},
+    turn::Turn,
 };
 
 impl Replica {
+    /// Begins the term of the leader. Returns false if this replica can't lead.
+    pub(crate) fn prepare_reads_now(&mut self, turn: &mut Turn<'_>) -> bool {
+        self.lead(turn).is_ok()
+    }
+
     /// Returns the latest value of a key, or its value at a timestamp, unless the read may have to
     /// wait.
     pub(crate) fn get_now(

@@ -3,7 +3,7 @@
 use palisade_clock::{Now, Timestamp};
 use palisade_replication::Context;
 use palisade_storage::{ColdSpan, LoadedRows};
-use palisade_wire::{RangeId, ScanRequest};
+use palisade_wire::{Operation, RangeId, ScanRequest};
 
 use super::Shard;
 use crate::{
@@ -38,6 +38,18 @@ impl Shard {
     ) -> Option<ReadNow<ColdSpan>> {
         let (replica, cx) = self.serving_now(scan.range, Some(at_ts), now)?;
         replica.page_now(scan, at_ts, rows, cx, now)
+    }
+
+    /// Prepares the leader of a range for reads without a turn, as its first write would. Returns
+    /// false if the range is not led here yet.
+    pub fn prepare_reads_now(&mut self, range: RangeId, now: Now) -> bool {
+        self.is_leased(range, now)
+            && self.with_replica(range, now, Replica::prepare_reads_now) == Some(true)
+    }
+
+    /// Counts so many `reads` without a turn as load. `drawn` is a random one of them.
+    pub fn count_reads_now(&mut self, drawn: &Operation, reads: u64) {
+        self.meter.count_reads(drawn, reads);
     }
 
     /// Returns true if there is memory for more rows.

@@ -17,10 +17,13 @@ impl Shard {
         let count = cluster.announced_leaderships(replicas, throttle, outbox, now);
         let is_fit = count < u32::MAX && !self.requests.drain().hands_over();
         let free_slots = disk.max_slots().saturating_sub(disk.used());
-        let free_bytes = u64::from(free_slots) * config.tables.table_bytes as u64;
+        let free_bytes = match (disk.max_slots(), config.memory_bytes) {
+            // A database in memory has neither an SSTable file nor a limit.
+            (0, u64::MAX) => u64::MAX,
+            _ => u64::from(free_slots) * config.tables.table_bytes as u64,
+        };
         let mut report = meter.report(replicas, is_fit.then_some(count), free_bytes);
-        let of_node = config.shape.as_ref().map_or(1, |shape| shape.bootstrap.shards);
-        let shards = config.nodes.len() * usize::from(of_node);
+        let shards = config.nodes.len() * config.own_shards();
         let ranges = cluster.ranges().ranges().len() - 1;
         meter.add_middle_keys(
             &mut report,
