@@ -40,6 +40,7 @@ mod clock;
 mod database;
 mod drawn_reads;
 mod error;
+mod first_reads;
 mod local_shard;
 mod log;
 mod machine;

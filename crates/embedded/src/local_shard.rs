@@ -22,6 +22,7 @@ use crate::{
     ceiling::Ceiling,
     clock::Clock,
     drawn_reads::DrawnReads,
+    first_reads::FirstReads,
     log::{EmbeddedLog, PendingSync},
     messages::{Message, Neighbours},
     routes::{FirstKey, Routes},
@@ -49,6 +50,7 @@ pub(crate) struct LocalShard {
     /// The ranges of this shard that can't answer immediate reads until they have a leader.
     unready: Vec<RangeId>,
     drawn_reads: DrawnReads,
+    first_reads: FirstReads,
     neighbours: Neighbours,
     router: Router,
     /// Empty between steps; kept for its capacity.
@@ -99,6 +101,7 @@ impl LocalShard {
             routes,
             unready: Vec::new(),
             drawn_reads: DrawnReads::default(),
+            first_reads: FirstReads::default(),
             neighbours,
             router,
             effects,
@@ -294,10 +297,13 @@ impl LocalShard {
     pub(crate) fn start(&mut self, id: u64, command: Command, replies: &mut Replies) {
         let Command { call, deadline, timeout_us, is_restore } = command;
         let (id, deadline_us) = (CallId(id), self.clock.monotonic_us(deadline));
-        let now_us = self.clock.now().monotonic_us;
+        let now = self.clock.now();
+        if self.only_range.is_none() {
+            self.first_reads.start(id, &call, now);
+        }
         self.step(
             RouterInput::Start { id, call, deadline_us, timeout_us, is_restore },
-            now_us,
+            now.monotonic_us,
             replies,
         );
     }
@@ -335,6 +341,9 @@ impl LocalShard {
             // The router of the first shard sends them to all shards.
             if self.at.shard == ShardId(0) {
                 client.renewals().for_each(|renewal| self.step(renewal, now_us, replies));
+            }
+            if let Some(renewal) = self.first_reads.renewal() {
+                self.step(renewal, now_us, replies);
             }
             client.count_retries(self.router.take_retries());
         } else if self.tick_due_us <= now_us {
@@ -425,7 +434,10 @@ impl LocalShard {
                     let from = self.at.shard;
                     self.neighbours.send(to.shard, Message::Request { from, request });
                 }
-                RouterEffect::Complete { id: CallId(id), result } => replies.push((id, result)),
+                RouterEffect::Complete { id, result } => {
+                    self.first_reads.complete(id);
+                    replies.push((id.0, result));
+                }
                 // No message between shards gets lost, so there is nothing to connect.
                 RouterEffect::Connect(_) | RouterEffect::Reconnect(_) => {}
             }
