@@ -2,7 +2,7 @@
 
 use std::{
     env, fs,
-    io::{BufRead, BufReader},
+    io::{self, BufRead, BufReader, Write},
     path::Path,
     process::{Command, Stdio},
     sync::Arc,
@@ -202,9 +202,15 @@ fn kill_during_changes(kills: usize) {
     if let Some(path) = env::var_os(DIRECTORY) {
         let db = open(&builder(), path.as_ref());
         let changing = db.clone();
-        thread::spawn(move || [spread, gather].iter().cycle().for_each(|step| step(&changing)));
+        thread::spawn(move || {
+            loop {
+                spread(&changing);
+                gather(&changing);
+            }
+        });
+        let mut parent = io::stdout();
         loop {
-            println!("{}", count(&db));
+            writeln!(parent, "{}", count(&db)).unwrap();
         }
     }
     let dir = tempfile::tempdir().unwrap();
@@ -212,7 +218,6 @@ fn kill_during_changes(kills: usize) {
     for _ in 0..kills {
         let mut child = Command::new(env::current_exe().unwrap())
             .args([thread::current().name().unwrap(), "--exact", "--include-ignored"])
-            .arg("--nocapture")
             .env(DIRECTORY, dir.path())
             .stdout(Stdio::piped())
             .spawn()

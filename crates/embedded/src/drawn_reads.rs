@@ -1,9 +1,8 @@
 //! Counts immediate reads as load. Their callers share the shard, so they leave a random sample.
 
-use std::sync::{Mutex, PoisonError};
-
 use palisade_shard::Shard;
 use palisade_wire::Operation;
+use parking_lot::Mutex;
 
 /// One of this many reads is drawn. A busy shard draws about 300 between two reports of its load.
 const READS_PER_DRAW: u64 = 1_024;
@@ -15,13 +14,13 @@ pub(crate) struct DrawnReads(Mutex<Vec<Operation>>);
 impl DrawnReads {
     pub(crate) fn offer(&self, read: impl FnOnce() -> Operation) {
         if fastrand::u64(..READS_PER_DRAW) == 0 {
-            self.0.lock().unwrap_or_else(PoisonError::into_inner).push(read());
+            self.0.lock().push(read());
         }
     }
 
     /// Moves the reads to the load of a shard.
     pub(crate) fn count_in(&mut self, shard: &mut Shard) {
-        for read in self.0.get_mut().unwrap_or_else(PoisonError::into_inner).drain(..) {
+        for read in self.0.get_mut().drain(..) {
             shard.count_reads_now(&read, READS_PER_DRAW);
         }
     }
