@@ -2,11 +2,13 @@
 
 use std::time::Instant;
 
-use clap::{Args, Subcommand};
+use clap::{Args, Subcommand, value_parser};
 use comfy_table::{Table, presets::UTF8_FULL_CONDENSED};
 use palisade_client::{Client, ClientError, NodeId, Rejection};
-use palisade_control::{Change, Host, NodeDescriptor, NodeLocation, RangeDescriptor, Topology};
-use palisade_wire::{Admission, ClusterVersion, ShardStatus};
+use palisade_control::{
+    Change, Host, MAX_SHARDS, NodeDescriptor, NodeLocation, NodeSize, RangeDescriptor, Topology,
+};
+use palisade_wire::{Admission, ClusterVersion, PeerAddress, ShardStatus};
 use serde_json::json;
 
 use crate::{
@@ -48,6 +50,9 @@ enum Command {
         /// Its `peer_port`
         #[arg(long)]
         peer_port: u16,
+        /// Its `shards`, if they differ from those of the cluster's first nodes
+        #[arg(long, value_parser = value_parser!(u16).range(1..=i64::from(MAX_SHARDS)))]
+        shards: Option<u16>,
         /// Name of its zone: see `palisade node zone`
         #[arg(long)]
         zone: Option<String>,
@@ -95,10 +100,10 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let output = arguments.output;
     match arguments.command {
         Command::List { connection } => list(&connection.open().await?, output).await,
-        Command::Add { node, host, client_port, peer_port, zone, connection } => {
+        Command::Add { node, host, client_port, peer_port, shards, zone, connection } => {
             let (node, client) = (NodeId(node), connection.open().await?);
-            let location = NodeLocation { host, client_port, peer_port };
-            record_location(&client, node, location).await?;
+            let location = NodeLocation { host, client_port, peer_port, size: None };
+            record_location(&client, node, location, shards).await?;
             if let Some(zone) = zone {
                 set_zone(&client, node, zone).await?;
             }
@@ -121,20 +126,32 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     }
 }
 
-/// Adds a node to the range map, or changes its addresses there.
+/// Adds a node to the range map, or changes its addresses or its size there.
 async fn record_location(
     client: &Client,
     node: NodeId,
-    location: NodeLocation,
+    mut location: NodeLocation,
+    shards: Option<u16>,
 ) -> Result<(), Failure> {
     let topology = client.internal().fetch_topology().await.map_err(failed)?;
+    let founder_shards = topology.founder_shards();
+    location.size = match shards {
+        Some(shards) if shards != topology.ranges.shards_of(node).unwrap_or(founder_shards) => {
+            Some(NodeSize { shards, founder_shards })
+        }
+        _ => topology.ranges.node(node).and_then(NodeDescriptor::size),
+    };
     let needed = location.oldest_version();
     if needed > ClusterVersion::OLDEST
         && Versions::ask(&topology, client).await.cluster().is_some_and(|used| used < needed)
     {
+        let (what, instead) = match location.size {
+            Some(_) => ("another number of shards", "use that of the other nodes"),
+            None => ("a host name", "give an IP address"),
+        };
         return Err(failed(format!(
-            "a host name needs cluster version {needed}: run `palisade upgrade finalize` first, or \
-             give an IP address"
+            "{what} needs cluster version {needed}: run `palisade upgrade finalize` first, or \
+             {instead}"
         )));
     }
     match topology.ranges.node(node) {
@@ -173,7 +190,7 @@ async fn wait_until_admitted(client: &Client, node: NodeId, output: Output) -> R
     }
     Err(Failure::Failed(format!(
         "{node} was added, and takes no part yet: start it with these addresses and `joined = true`, \
-         and let all nodes reach its ports"
+         let all nodes reach its ports, and check that `--shards` is its number of shards"
     )))
 }
 
@@ -324,9 +341,22 @@ fn obstacle(
         let others = [alive, &[node]].concat();
         return silent_node(range, &others).map(|silent| waits_for(range, silent));
     }
-    let has_free_node = has_free_node(range, topology, alive);
+    let is_any_free = has_free_node(range, topology, alive);
+    let has_shard =
+        |&node: &NodeId| !topology.ranges.lacks_shard(PeerAddress { node, shard: range.shard() });
+    let fitting: Vec<_> = alive.iter().copied().filter(has_shard).collect();
+    if is_any_free
+        && !has_free_node(range, topology, &fitting)
+        && let Some(silent) = silent_node(range, alive)
+    {
+        let (range, shard) = (range.range, range.shard().0);
+        return Some(format!(
+            "no free node has shard {shard}, and {range} can't change its shard without {silent}: \
+             start that node, or add one with more than {shard} shards"
+        ));
+    }
     let range = range.range;
-    (!has_free_node).then(|| {
+    (!is_any_free).then(|| {
         format!(
             "no other node is free for the replica of {range}. {node} is drained once there is one; \
              `palisade node undrain` takes that back"

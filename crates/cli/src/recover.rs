@@ -93,10 +93,9 @@ struct Cluster {
 impl Cluster {
     /// Surveys all shards, also the lost ones, and makes the plan.
     async fn plan(&self) -> Result<Option<RecoveryPlan>, Failure> {
-        let shards = self.topology.nodes.first().map_or(0, |node| node.client.len());
-        let shards = u16::try_from(shards).map_err(failed)?;
+        let shards = self.topology.founder_shards();
         let all = self.topology.nodes.iter().flat_map(|known| {
-            (0..shards).map(|shard| PeerAddress { node: known.node, shard: ShardId(shard) })
+            (0..known.shards()).map(|shard| PeerAddress { node: known.node, shard: ShardId(shard) })
         });
         let surveys = self.ask(all.map(|at| (at, RecoveryRequest::Survey)).collect()).await;
         RecoveryPlan::new(&self.lost, shards, &surveys.map_err(failed)?).map_err(

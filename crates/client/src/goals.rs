@@ -54,10 +54,12 @@ pub(crate) async fn reach(client: &Client, goal: &Goal) -> Result<(), ClientErro
     }
 }
 
-/// Fails if a goal names a shard that a node lacks.
+/// Fails if a goal names a shard that a node of its ranges lacks.
 fn check_shard(goal: &Goal, topology: &Topology) -> Result<(), ClientError> {
-    let Goal::Shard(_, ShardId(shard)) = *goal else { return Ok(()) };
-    match topology.members().find(|known| known.client.len() <= usize::from(shard)) {
+    let Goal::Shard(ref span, ShardId(shard)) = *goal else { return Ok(()) };
+    let ranges = topology.ranges.overlapping(&span.begin, span.end.as_deref());
+    let mut small = topology.members().filter(|known| known.client.len() <= usize::from(shard));
+    match small.find(|known| ranges.iter().any(|range| range.is_on(known.node))) {
         Some(NodeAddress { node, client }) => Err(refused(format!(
             "{node} has no shard {shard}: it has {}, numbered from 0",
             client.len()

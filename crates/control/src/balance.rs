@@ -14,9 +14,12 @@ use std::{
     collections::{BTreeMap, BTreeSet},
 };
 
-use palisade_wire::{NodeId, PeerAddress, RangeId};
+use palisade_wire::{NodeId, PeerAddress, RangeId, ShardId};
 
-use crate::{Change, RangeDescriptor, RangeMap, Reason, bootstrap::REPLICAS, zones::Zones};
+use crate::{
+    Change, RangeDescriptor, RangeMap, Reason, bootstrap::REPLICAS, stranded::NodeStates,
+    zones::Zones,
+};
 
 /// Interval between two looks at the map, in microseconds.
 const LOOK_US: u64 = 250_000;
@@ -31,11 +34,16 @@ const STALLED_US: u64 = 600_000_000;
 /// The length of a pause, in microseconds.
 const PAUSE_US: u64 = 2_000_000;
 
+/// Interval between two rounds of steps for stranded ranges, in microseconds. Their plans may be
+/// cancelled again and again.
+const STRANDED_US: u64 = 2_000_000;
+
 /// Decides on moves.
 #[derive(Debug, Default)]
 pub struct Balance {
     next_look_us: u64,
     paused_until_us: u64,
+    next_stranded_us: u64,
     /// Nodes that are silent, with the time since when.
     silent_since_us: BTreeMap<NodeId, u64>,
     /// Ranges that move, with their latest version and the time since when they have it.
@@ -48,6 +56,7 @@ pub struct Balance {
 
 /// Nodes that can receive replicas, with the number of replicas that they should hold.
 struct Load<'a> {
+    map: &'a RangeMap,
     counts: BTreeMap<NodeId, usize>,
     zones: Zones<'a>,
 }
@@ -114,6 +123,18 @@ impl Balance {
             let more = load.add_replicas(&ranges, &silent, MAX_MOVES.saturating_sub(moving));
             moving += more.len();
             changes.extend(more.into_iter().map(|change| (change, Reason::FewReplicas)));
+        }
+        if now_us >= self.next_stranded_us && map.founder_shards().is_some() {
+            self.next_stranded_us = now_us + STRANDED_US;
+            let nodes = NodeStates {
+                usable: load.counts.keys().copied().collect(),
+                silent: &silent,
+                lost: &lost,
+                drained: &drained,
+                adds_replicas: patience_us < u64::MAX,
+            };
+            let steps = ranges.iter().filter_map(|range| nodes.next_step(map, range));
+            changes.extend(steps.take(MAX_MOVES.saturating_sub(map.layout().plans().len())));
         }
         if moving == 0 && patience_us < u64::MAX && !self.is_paused(now_us) {
             let state = Some((map.version(), load.counts.keys().copied().collect()));
@@ -196,7 +217,7 @@ impl<'a> Load<'a> {
     fn new(map: &'a RangeMap, is_usable: impl Fn(NodeId) -> bool) -> Self {
         let nodes = map.nodes().iter().map(|known| known.node).filter(|node| is_usable(*node));
         let counts = nodes.map(|node| (node, 0)).collect();
-        let mut load = Self { counts, zones: Zones::new(map) };
+        let mut load = Self { map, counts, zones: Zones::new(map) };
         map.ranges()
             .iter()
             .flat_map(|range| range.placement.nodes())
@@ -210,11 +231,19 @@ impl<'a> Load<'a> {
         }
     }
 
+    /// Returns the nodes that have a shard number, with their counts.
+    fn with_shard(&self, shard: ShardId) -> impl Iterator<Item = (&NodeId, &usize)> {
+        let are_equal = self.map.founder_shards().is_none();
+        let has_shard = move |node| are_equal || !self.map.lacks_shard(PeerAddress { node, shard });
+        self.counts.iter().filter(move |(node, _)| has_shard(**node))
+    }
+
     /// Returns the node that should receive the replica of a range on `from`: of those in the zone
     /// with the fewest others, the one with the fewest replicas.
     fn replacement_for(&self, from: NodeId, range: &RangeDescriptor) -> Option<NodeId> {
         let placement = &range.placement;
-        let free = self.counts.iter().filter(|(node, _)| placement.nodes().all(|at| at != **node));
+        let fitting = self.with_shard(range.shard());
+        let free = fitting.filter(|(node, _)| placement.nodes().all(|at| at != **node));
         let best = free.min_by_key(|(node, count)| {
             (self.zones.others_in_zone(placement, from, **node), **count, **node)
         });
@@ -242,7 +271,7 @@ impl<'a> Load<'a> {
     /// Returns true if a range has a single replica and not enough nodes for three: of two voters,
     /// neither could go on without the other.
     fn stays_alone(&self, range: &RangeDescriptor) -> bool {
-        range.placement.replicas.len() == 1 && self.counts.len() < REPLICAS
+        range.placement.replicas.len() == 1 && self.with_shard(range.shard()).count() < REPLICAS
     }
 
     /// Returns the placement of a range with as many replicas as a new one has, or `None` if it has
@@ -257,8 +286,8 @@ impl<'a> Load<'a> {
         let before = placement.replicas.len();
         while placement.replicas.len() < REPLICAS {
             let others = |node| self.zones.others_in_zone(&placement, node, node);
-            let free =
-                self.counts.iter().filter(|(node, _)| placement.nodes().all(|at| at != **node));
+            let fitting = self.with_shard(first.shard);
+            let free = fitting.filter(|(node, _)| placement.nodes().all(|at| at != **node));
             let best = free.min_by_key(|(node, count)| (others(**node), **count, **node));
             let Some(node) = best.map(|(node, _)| *node) else { break };
             placement.replicas.push(PeerAddress { node, ..first });
@@ -293,7 +322,10 @@ impl<'a> Load<'a> {
             let most = *self.counts.get(&from)?;
             // One replica more or less would only move the difference to another node.
             let mut emptier = targets.iter().take_while(|to| self.counts[to] + 2 <= most);
-            let to = *emptier.find(|to| self.zones.admits(&range.placement, from, **to))?;
+            let to = *emptier.find(|&&node| {
+                self.zones.admits(&range.placement, from, node)
+                    && !self.map.lacks_shard(PeerAddress { node, shard: range.shard() })
+            })?;
             Some((range, from, to))
         });
         let rank = |node| (self.counts[&node], node);
@@ -381,7 +413,7 @@ mod tests {
         let mut counts = Vec::new();
         for node in [1, 2] {
             let host = [127, 0, 0, 1].into();
-            let location = NodeLocation { host, client_port: 1, peer_port: 2 };
+            let location = NodeLocation { host, client_port: 1, peer_port: 2, size: None };
             cluster.map.apply(&Change::AddNode { node: NodeId(node), location }).unwrap();
             cluster.settle(&[], 30 * PATIENCE_US);
             counts.push(cluster.counts());

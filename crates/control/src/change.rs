@@ -75,7 +75,7 @@ pub enum Change {
     AddNode {
         /// The node. Another one may not have had this number before.
         node: NodeId,
-        /// Where to reach it.
+        /// Where to reach it. Without a size, a node that was added keeps its own.
         location: NodeLocation,
     },
     /// Removes a drained node without replicas from the cluster permanently.
@@ -214,6 +214,15 @@ pub enum InvalidChange {
     /// The ranges of a merge are on different nodes. Retryable after a move.
     #[error("the ranges are on different nodes: move one to the nodes of the other")]
     OtherNodes,
+    /// A node has too few shards for a replica. Retryable after a change of shard, or a move.
+    #[error("a node lacks the shard of that number: move the range to a lower shard first")]
+    NoSuchShard,
+    /// The number of a node's shards can't be corrected. Not retryable.
+    #[error(
+        "the number of shards can't change once the node has replicas, nor back to that of the \
+         first nodes: add a node with a new number"
+    )]
+    FixedSize,
 }
 
 impl RangeMap {
@@ -239,6 +248,7 @@ impl RangeMap {
                 if !placement.nodes().all(is_known) {
                     return Err(InvalidChange::NoSuchNode);
                 }
+                self.check_shards(placement.replicas.iter().chain(&placement.learners).copied())?;
                 self.in_version(range, version)?.clone().place(placement)?
             }
             Change::SetMode { range, version, mode } => {
@@ -637,6 +647,7 @@ mod tests {
             host: std::net::Ipv4Addr::LOCALHOST.into(),
             client_port,
             peer_port: 1,
+            size: None,
         };
         let add = |node, port| Change::AddNode { node: NodeId(node), location: location(port) };
         map.apply(&Change::Drain { node: NodeId(1), is_drained: true }).unwrap();

@@ -88,19 +88,28 @@ impl<'a> GoalStep<'a> {
     }
 }
 
-/// Returns the merge of two neighbours on the shards of `stays`, or the move of `joins` to its
-/// nodes that must come first.
-pub(crate) fn merge_or_move(stays: &RangeDescriptor, joins: &RangeDescriptor) -> Change {
+/// Returns the merge of two neighbours on the shards of `stays`, or the step of `joins` towards
+/// its nodes that must come first.
+pub(crate) fn merge_or_move(
+    map: &RangeMap,
+    stays: &RangeDescriptor,
+    joins: &RangeDescriptor,
+) -> Change {
     let is_shared = |at: &PeerAddress| joins.members.iter().any(|other| other.node == at.node);
     if stays.members.len() == joins.members.len() && stays.members.iter().all(is_shared) {
         let in_order = if stays.start < joins.start { [stays, joins] } else { [joins, stays] };
         let ranges = in_order.map(|it| Predecessor { range: it.range, version: it.version });
         return Change::Merge { ranges, shard: stays.shard() };
     }
+    let RangeDescriptor { range, version, .. } = *joins;
+    let is_too_small = |node| map.lacks_shard(PeerAddress { node, shard: joins.shard() });
+    if stays.placement.nodes().any(is_too_small) {
+        return Change::ChangeShard { range, version, shard: stays.shard() };
+    }
     let mut placement = stays.placement.clone();
     let Placement { replicas, learners } = &mut placement;
     replicas.iter_mut().chain(learners).for_each(|at| at.shard = joins.shard());
-    Change::Place { range: joins.range, version: joins.version, placement }
+    Change::Place { range, version, placement }
 }
 
 fn is_lowest(key: &[u8]) -> bool {
@@ -133,7 +142,7 @@ fn merge<'a>(map: &'a RangeMap, key: &[u8]) -> Next<'a> {
         }
         (Mode::Chain, Mode::Raft) => Err(InvalidGoal::OtherModes(lower.range, upper.range)),
         (Mode::Raft, Mode::Chain) => Err(InvalidGoal::OtherModes(upper.range, lower.range)),
-        _ => Ok(Some(GoalStep { ranges, change: Some(merge_or_move(lower, upper)) })),
+        _ => Ok(Some(GoalStep { ranges, change: Some(merge_or_move(map, lower, upper)) })),
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use palisade_wire::{MAX_KEY_BYTES, Mode, NodeId, RangeId, ShardId};
+use palisade_wire::{MAX_KEY_BYTES, Mode, NodeId, PeerAddress, RangeId, ShardId};
 
 use crate::{
     InvalidChange, LayoutStep, LayoutUpdate, MapUpdate, Plan, Predecessor, RangeDescriptor,
@@ -85,6 +85,10 @@ impl RangeMap {
     ) -> Applied {
         let known = predecessors.iter().map(|it| self.at_rest(*it).cloned());
         let known: Vec<_> = known.collect::<Result<_, _>>()?;
+        for &(_, shard) in parts {
+            let nodes = known.iter().flat_map(|range| range.placement.nodes());
+            self.check_shards(nodes.map(|node| PeerAddress { node, shard }))?;
+        }
         let ends = parts[1..].iter().map(|(start, _)| Some(start.clone()));
         let ends = ends.chain(known.last().map(|last| last.end.clone()));
         let ids = (0..).map(|number| RangeId(self.layout().next_id().0.saturating_add(number)));

@@ -33,6 +33,8 @@ mod range_map;
 mod recovery;
 mod repair;
 mod shape;
+mod sizes;
+mod stranded;
 #[cfg(test)]
 mod testing;
 mod topology;
@@ -53,7 +55,7 @@ pub use endpoint::{Endpoint, Host, InvalidAddress};
 pub use goal::{Goal, GoalStep, InvalidGoal};
 pub use health::Health;
 pub use layout::{Layout, LayoutStep, LayoutUpdate, MAX_PLANS};
-pub use node::{NodeDescriptor, NodeLocation};
+pub use node::{MAX_SHARDS, NodeDescriptor, NodeLocation, NodeSize};
 pub use placement::Placement;
 pub use plan::{Plan, PlanFailure, Predecessor, SHADOW_TERM, Successor};
 pub use plan_progress::{FeedProgress, PlanProgress};

@@ -26,12 +26,13 @@ impl RangeMap {
         Ok(known.clone())
     }
 
-    /// Adds a node, or changes the addresses of one that was added.
+    /// Adds a node, or changes the addresses or the size of one that was added.
     pub(crate) fn add(
         &mut self,
         node: NodeId,
-        location: NodeLocation,
+        mut location: NodeLocation,
     ) -> Result<NodeDescriptor, InvalidChange> {
+        location.size = self.size_for(node, location.size)?;
         let usable = self.nodes().iter().filter(|known| !known.is_drained);
         let registrars = usable.map(|known| known.node).collect();
         match self.node_mut(node) {

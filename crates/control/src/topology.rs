@@ -18,6 +18,13 @@ pub struct NodeAddress {
     pub client: Vec<Endpoint>,
 }
 
+impl NodeAddress {
+    /// Returns the number of the node's shards, at least 1.
+    pub fn shards(&self) -> u16 {
+        u16::try_from(self.client.len()).unwrap_or(u16::MAX).max(1)
+    }
+}
+
 impl NodeLocation {
     /// Returns the addresses for clients of a node's first `shards` shards.
     pub fn client_addresses(&self, node: NodeId, shards: u16) -> NodeAddress {
@@ -38,8 +45,11 @@ impl RangeMap {
     /// Returns the map in the form of version 19, if it [has one](Self::has_first_ranges).
     pub fn without_layout(&self) -> Option<Self> {
         let (ranges, nodes) = (self.ranges(), self.nodes());
-        self.has_first_ranges()
-            .then(|| Self::of(Layout::first(ranges), ranges.into(), nodes.into()))
+        self.has_first_ranges().then(|| {
+            let mut map = Self::of(Layout::first(ranges), ranges.into(), nodes.into());
+            map.locations_mut().for_each(|location| location.size = None);
+            map
+        })
     }
 }
 

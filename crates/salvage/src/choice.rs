@@ -19,7 +19,7 @@ pub(crate) fn complete_replicas<'a>(
 ) -> Result<Vec<&'a Directory>, SalvageError> {
     let (range, generation) = (descriptor.range, descriptor.generation());
     let (mut usable, mut reasons) = (Vec::new(), String::new());
-    for directory in directories {
+    for directory in directories.iter().filter(|it| descriptor.shard().0 < it.owner.shards) {
         match objection(directories, directory, descriptor) {
             None => usable.push(directory),
             Some(why) => {

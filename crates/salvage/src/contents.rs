@@ -44,9 +44,7 @@ impl Contents {
             let (own, map) = (directory.owner, directory.first_map()?);
             let differs = map.is_some() && first.is_some() && map != first;
             for Directory { owner, path: other, .. } in &directories {
-                let what = if differs
-                    || (owner.cluster_id, owner.shards) != (own.cluster_id, own.shards)
-                {
+                let what = if differs || owner.cluster_id != own.cluster_id {
                     "are of different clusters"
                 } else if owner.node == own.node {
                     "are of the same node"

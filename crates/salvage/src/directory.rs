@@ -98,7 +98,7 @@ impl Directory {
         Ok(())
     }
 
-    /// Returns the shard of a range.
+    /// Returns the shard of a range. The node must have that number.
     pub(crate) fn shard_of(&self, descriptor: &RangeDescriptor) -> &StoppedShard {
         &self.shards[usize::from(descriptor.members[0].shard.0)]
     }

@@ -14,7 +14,7 @@ use palisade_control::{Decision, Endpoint, MapUpdate, NodeDescriptor};
 use palisade_replication::{Append, InvalidMessage};
 use palisade_shard::{
     ConnectionId, Damage, Input, PeerBody, PeerMessage, RangeEnvelope, RefusalCause,
-    RejectionStorm, Runtime, SLOW_US, ShardEffects, SlowRequest,
+    RejectionStorm, Runtime, SLOW_US, ShardEffects, SlowRequest, WrongSize,
 };
 use palisade_sync::Sender;
 use palisade_wal::{Log, SyncPlan};
@@ -81,6 +81,9 @@ pub(crate) struct Executor {
     shared_check: Cell<bool>,
     reported_removal: Cell<bool>,
     reported_other_shape: Cell<bool>,
+    reported_size: Cell<Option<WrongSize>>,
+    /// The latest version of each added node. Updates may arrive in any order.
+    node_versions: RefCell<BTreeMap<NodeId, u64>>,
     /// When a failure to prepare a segment is logged again, on the monotonic clock.
     report_failure_us: Cell<u64>,
     /// When a slow request was last reported, and how many were not since.
@@ -128,6 +131,8 @@ impl Executor {
             reported_other_shape: Cell::new(false),
             report_failure_us: Cell::new(0),
             reported_slow: Cell::new((0, 0)),
+            reported_size: Cell::new(None),
+            node_versions: RefCell::default(),
         });
         added.iter().for_each(|node| executor.add_peer(node));
         executor
@@ -196,6 +201,12 @@ impl Executor {
             tracing::warn!("{}: this node was removed from the cluster, shutting down", self.at);
             // SIGTERM starts the planned shutdown. `raise` fails only for an invalid signal.
             let _ = signal_hook::low_level::raise(signal_hook::consts::SIGTERM);
+        }
+        if is_first
+            && self.reported_size.replace(shard.wrong_size()) != shard.wrong_size()
+            && let Some(error) = shard.wrong_size()
+        {
+            tracing::error!("{}: {error}", self.at);
         }
         if let Some(peer) = shard.peer_of_other_shape()
             && !self.reported_other_shape.replace(true)
@@ -375,15 +386,18 @@ impl Executor {
         self.inbox.push(Input::Install(update));
     }
 
-    /// Dials a node that was added to the running cluster, if it is new.
+    /// Dials a node that was added to the running cluster, if it is new and has this shard.
     fn add_peer(&self, added: &NodeDescriptor) {
         let peer = PeerAddress { node: added.node, ..self.at };
         let mut peers = self.peers.borrow_mut();
-        if let Some(location) = &added.location
-            && !added.is_removed
-            && peer != self.at
-            && !peers.contains_key(&peer)
-        {
+        let mut versions = self.node_versions.borrow_mut();
+        let latest = versions.entry(added.node).or_default();
+        *latest = added.version.max(*latest);
+        let is_current = added.version == *latest && !added.is_removed;
+        let Some(location) = added.location.as_ref().filter(|_| is_current) else { return };
+        if location.shards(self.runtime.borrow().shard().founder_shards()) <= peer.shard.0 {
+            peers.remove(&peer).inspect(|outbound| outbound.end());
+        } else if peer != self.at && !peers.contains_key(&peer) {
             let outbound = Outbound::unconnected();
             peers.insert(peer, outbound.clone());
             let address = location.peer_address(peer.shard);
@@ -483,7 +497,8 @@ impl Executor {
     /// Passes a message to the shard of this node that it is for. Drops it if that shard is too
     /// busy: its sender repeats it.
     fn relay(&self, envelope: RangeEnvelope) {
-        let (to, own) = (usize::from(envelope.to.shard.0), usize::from(self.at.shard.0));
+        let [to, own] =
+            [envelope.next_shard(self.at.node), self.at.shard].map(|it| usize::from(it.0));
         let envelope = Box::new(envelope);
         if to == own {
             return self.inbox.push(Input::Relayed(envelope));

@@ -488,7 +488,7 @@ async fn run_shard(start: ShardThread) -> Result<(), StartError> {
     let shard_config = ShardConfig {
         at,
         cluster_id: config.cluster_id,
-        nodes: config.client_addresses(),
+        nodes: config.client_addresses_with(shape.bootstrap.shards),
         shape: Some(shape.clone()),
         max_offset_us: config.clock.max_offset_us,
         round_trip_us: u64::from(config.peer_round_trip_ms) * 1_000,
@@ -515,7 +515,7 @@ async fn run_shard(start: ShardThread) -> Result<(), StartError> {
     let peers: BTreeMap<PeerAddress, Rc<Outbound>> = config
         .nodes
         .iter()
-        .filter(|node| node.node != config.node)
+        .filter(|node| node.node != config.node && shard.0 < shape.bootstrap.shards)
         .map(|node| (PeerAddress { node: node.node, shard }, Outbound::unconnected()))
         .collect();
     let ranges = shape.range_map();

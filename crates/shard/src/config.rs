@@ -5,7 +5,7 @@ use palisade_control::{NodeAddress, NodeDescriptor, Shape, ShapeChanged, Thresho
 use palisade_replication::{PeerTiming, chain, raft};
 use palisade_storage::{EngineConfig, TableFormat};
 use palisade_wal::WalError;
-use palisade_wire::{NodeId, PeerAddress, RangeId, WireError};
+use palisade_wire::{PeerAddress, RangeId, WireError};
 use thiserror::Error;
 
 use crate::{TestFault, throttle::log_room::LogRoom};
@@ -32,7 +32,7 @@ pub struct ShardConfig {
     pub at: PeerAddress,
     /// Identifies the cluster in the range map that clients receive.
     pub cluster_id: u64,
-    /// The cluster's nodes and their client addresses, for the range map that clients receive.
+    /// The cluster's nodes with one client address for each of their shards.
     pub nodes: Vec<NodeAddress>,
     /// The shape of the cluster; `None` for an embedded database. If the log has recorded one, the
     /// settings must be the same, and its first version counts.
@@ -130,24 +130,36 @@ impl ShardConfig {
         PeerTiming::for_round_trip(self.round_trip_us)
     }
 
-    /// Adds the nodes that are not known yet, and returns them. Replaces addresses that have
-    /// changed.
-    pub(crate) fn add_nodes(&mut self, added: &[NodeDescriptor]) -> Vec<NodeId> {
-        let shards = self.nodes.first().map_or(0, |node| node.client.len());
-        let shards = u16::try_from(shards).expect("shards are numbered by u16");
-        let mut new = Vec::new();
+    /// Returns the number of this node's shards.
+    pub(crate) fn own_shards(&self) -> u16 {
+        let own = self.nodes.iter().find(|known| known.node == self.at.node);
+        own.map_or(1, NodeAddress::shards)
+    }
+
+    /// Returns the number of shards with which the cluster was created.
+    pub(crate) fn founder_shards(&self) -> u16 {
+        self.shape.as_ref().map_or_else(|| self.own_shards(), |shape| shape.bootstrap.shards)
+    }
+
+    /// Returns the shards of this number on the other nodes, each with whether it exists.
+    pub(crate) fn peers(&self) -> impl Iterator<Item = (PeerAddress, bool)> {
+        let (me, nodes) = (self.at, self.nodes.iter());
+        let others = nodes.filter(move |known| known.node != me.node);
+        others.map(move |it| (PeerAddress { node: it.node, ..me }, me.shard.0 < it.shards()))
+    }
+
+    /// Adds the nodes that are not known yet. Replaces addresses that have changed.
+    pub(crate) fn add_nodes(&mut self, added: &[NodeDescriptor]) {
+        let (own, of_founders) = (self.own_shards(), self.founder_shards());
         for NodeDescriptor { node, location, .. } in added {
             let Some(location) = location else { continue };
+            let shards = if *node == self.at.node { own } else { location.shards(of_founders) };
             let address = location.client_addresses(*node, shards);
             match self.nodes.iter_mut().find(|known| known.node == *node) {
                 Some(known) => *known = address,
-                None => {
-                    self.nodes.push(address);
-                    new.push(*node);
-                }
+                None => self.nodes.push(address),
             }
         }
-        new
     }
 
     /// Returns the settings that the shard's replicas share.

@@ -43,7 +43,7 @@ mod work;
 pub use clock_health::ClockReport;
 pub use cluster::{
     lineage::{Mark, Marks, RecordedMarks},
-    refusal::RefusalCause,
+    refusal::{RefusalCause, WrongSize},
 };
 pub use cold_read::{ColdRow, ReadNow};
 pub use config::{

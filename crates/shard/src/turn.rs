@@ -82,8 +82,8 @@ pub struct ShardEffects {
     /// The changes of the range map that were applied here, if this shard leads the control plane's
     /// range, for the operator.
     pub decisions: Vec<Decision>,
-    /// Messages for shards of this node, which may include this one. The driver passes each to the
-    /// shard that it is for, as [`Input::Relayed`]. It may drop them.
+    /// Messages for shards of this node, which may include this one. The driver passes each to its
+    /// [next shard](RangeEnvelope::next_shard), as [`Input::Relayed`]. It may drop them.
     pub relays: Vec<RangeEnvelope>,
     /// Tables that are to be written. The runtime passes them to the file.
     pub(crate) table_writes: Vec<TableWrite>,

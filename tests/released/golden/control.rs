@@ -34,7 +34,7 @@ fn placement() -> Placement {
 
 fn locations() -> [NodeLocation; 2] {
     let hosts = [Ipv4Addr::new(192, 0, 2, 1).into(), Ipv6Addr::LOCALHOST.into()];
-    hosts.map(|host| NodeLocation { host, client_port: 7_000, peer_port: 7_100 })
+    hosts.map(|host| NodeLocation { host, client_port: 7_000, peer_port: 7_100, size: None })
 }
 
 fn changes() -> Vec<Change> {

@@ -206,7 +206,15 @@ impl Cluster {
     ///
     /// As for [`Cluster::start`].
     pub fn start_new_node(&mut self) -> Result<NodeConfig, ClusterError> {
-        let shards = self.options.shards;
+        self.start_new_node_with(self.options.shards)
+    }
+
+    /// Starts a [new node](Cluster::start_new_node) with its own number of shards.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Cluster::start`].
+    pub fn start_new_node_with(&mut self, shards: u16) -> Result<NodeConfig, ClusterError> {
         let ports = free_ports(2 * shards).ok_or(ClusterError::NoPorts)?;
         let number = self.options.nodes;
         let added = NodeConfig {
@@ -217,7 +225,7 @@ impl Cluster {
             joined: true,
         };
         let mut config = self.configs[0].clone();
-        config.node = added.node;
+        (config.node, config.shards) = (added.node, shards);
         config.data_dir = self.dir.path().join(format!("node-{number}"));
         config.nodes.push(added.clone());
         self.configs.push(config);

@@ -80,7 +80,7 @@ impl World {
         slots.enumerate().all(|(shard, (slot, (log, _)))| {
             let Some(own) = marks_in(slot, log.clone()) else { return false };
             let end = own.starts.back().map(|end| (end.session, end.writes));
-            let peers = self.nodes.iter().map(|node| &node.shards[shard]);
+            let peers = self.nodes.iter().filter_map(|node| node.shards.get(shard));
             peers.filter(|peer| peer.at != slot.at).all(|peer| {
                 let synced = peer.runtime.as_ref().map(|runtime| runtime.log().synced_part());
                 let marks = marks_in(peer, synced.unwrap_or_else(|| peer.crashed.clone()));

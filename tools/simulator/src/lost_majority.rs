@@ -10,7 +10,7 @@
 use std::collections::BTreeSet;
 
 use palisade_control::{
-    Change, Loss, RECOVERY_PAUSE_US, REPLICAS, RangeDescriptor, RangePlan, Recovery, RecoveryError,
+    Loss, RECOVERY_PAUSE_US, REPLICAS, RangeDescriptor, RangePlan, Recovery, RecoveryError,
     RecoveryPlan, RecoveryRequest, Survey,
 };
 use palisade_replication::Planted;
@@ -21,7 +21,6 @@ use crate::{
     FaultKind, Parameters, Trace, Violation, World,
     faults::Faults,
     invariants::named,
-    operator::LOCATION,
     parameters::stream,
     run::{catch_panic, heal},
 };
@@ -328,7 +327,7 @@ impl Run {
     fn add_spare_node(&mut self) {
         for node in self.survivors().into_iter().map(|node| NodeId(node as u16)) {
             if self.world.latest_ranges().node(node).is_none() {
-                let change = Change::AddNode { node, location: LOCATION };
+                let change = self.world.addition_of(node);
                 let leader = self.world.await_leader(RangeId::CONTROL);
                 self.world.ask(leader, Operation::Control(change.to_bytes()), SECOND_US);
             }

@@ -128,7 +128,7 @@ impl Node {
             time: ClockMachine::default(),
             standing_due_us: 0,
             installation: Installation::new(parameters.first_version),
-            shards: (0..parameters.shards).map(slot).collect(),
+            shards: (0..parameters.shards_of(id)).map(slot).collect(),
             life: 0,
             running: false,
             paused_until_us: 0,
@@ -269,7 +269,10 @@ fn shard_config(
     life: u32,
     names_all: bool,
 ) -> ShardConfig {
-    let address = |node| NodeAddress { node: NodeId(node), client: Vec::new() };
+    let address = |node| {
+        let shards = if node == at.node.0 { parameters.shards_of(at.node) } else { shape.shards };
+        NodeAddress { node: NodeId(node), client: vec![([127, 0, 0, 1], 1).into(); shards.into()] }
+    };
     let is_known = |node: &u16| names_all || *node < parameters.first_nodes() || *node == at.node.0;
     let name = format!("shard {at} {life}");
     ShardConfig {

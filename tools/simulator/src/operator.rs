@@ -1,9 +1,9 @@
 //! The operator of a cluster: moves ranges, changes their replication mode, drains nodes, transfers
 //! leadership, and removes nodes from chains. It acts through requests, as a client does.
 
-use palisade_control::{Change, Host, NodeLocation, Placement, RangeDescriptor};
+use palisade_control::{Change, Host, NodeLocation, NodeSize, Placement, RangeDescriptor};
 use palisade_shard::ConnectionId;
-use palisade_wire::{Mode, Operation, PeerAddress, RangeId, Request, Role};
+use palisade_wire::{Mode, NodeId, Operation, PeerAddress, RangeId, Request, Role};
 
 use crate::{
     World, clients::ClientSend, node::Node, parameters::FaultKind, world::FIRST_OWN_CONNECTION,
@@ -14,9 +14,16 @@ pub(crate) struct Operator {
     next_request: u64,
 }
 
-/// The simulated network needs no addresses.
-pub(crate) const LOCATION: NodeLocation =
-    NodeLocation { host: Host::LOOPBACK, client_port: 1, peer_port: 1 };
+impl World {
+    /// Returns the change that adds a node with its number of shards.
+    pub fn addition_of(&self, node: NodeId) -> Change {
+        let (shards, founder_shards) = (self.parameters.shards_of(node), self.parameters.shards);
+        let size = (shards != founder_shards).then_some(NodeSize { shards, founder_shards });
+        // The simulated network needs no addresses.
+        let location = NodeLocation { host: Host::LOOPBACK, client_port: 1, peer_port: 1, size };
+        Change::AddNode { node, location }
+    }
+}
 
 impl Operator {
     fn ask(&mut self, to: PeerAddress, operation: Operation, world: &mut World) {
@@ -33,7 +40,7 @@ impl Operator {
         let known = world.latest_ranges();
         let is_new = |node: &&Node| known.nodes().iter().all(|known| known.node != node.id);
         if let Some(node) = world.nodes.iter().find(is_new) {
-            let change = Change::AddNode { node: node.id, location: LOCATION };
+            let change = world.addition_of(node.id);
             return self.change(&change, world);
         }
         let ranges = known.ranges();

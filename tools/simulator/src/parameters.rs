@@ -91,8 +91,11 @@ pub struct Parameters {
     pub seed: u64,
     /// Number of nodes.
     pub nodes: u16,
-    /// Number of shards of each node.
+    /// Number of shards of each first node.
     pub shards: u16,
+    /// The numbers of shards of the last nodes, as far as they join later. With `joins`, all of
+    /// them do, if three first nodes remain.
+    pub joining_shards: Vec<u16>,
     /// Number of ranges of each mode.
     pub ranges_per_mode: u16,
     /// Puts all ranges in one mode, which then has twice as many.
@@ -270,9 +273,11 @@ impl Parameters {
         let is_wide = random.u8(0..6) == 0;
         let near_us = if is_wide { random.u64(10_000..45_000) } else { random.u64(20..2_000) };
         let Distance { delay_us, round_trip_us, has_uneven_timing } = draw_distance(seed, near_us);
+        let splits = seed >= FIRST_SEED_WITH_SPLITS && stream(seed, "splits").bool();
         Self {
             seed,
             nodes,
+            joining_shards: if splits { draw_sizes(seed) } else { Vec::new() },
             shards: random.u16(1..=2),
             ranges_per_mode: random.u16(1..=3),
             only: *random
@@ -304,7 +309,7 @@ impl Parameters {
                 && !faults.contains(&FaultKind::BitFlip)
                 && stream(seed, "founder").u8(0..8) == 0,
             restores_copy: faults.contains(&FaultKind::Wipe) && stream(seed, "copy").bool(),
-            splits: seed >= FIRST_SEED_WITH_SPLITS && stream(seed, "splits").bool(),
+            splits,
             thresholds: draw_thresholds(seed),
             faults,
             compare_entries: draw_comparisons(seed),
@@ -360,7 +365,18 @@ impl Parameters {
 
     /// Returns the number of nodes with which the cluster is created.
     pub(crate) fn first_nodes(&self) -> u16 {
-        if self.begins_alone { 1 } else { self.nodes - u16::from(self.joins && self.nodes >= 4) }
+        let joining = if self.joins { self.joining_shards.len().max(1) as u16 } else { 0 };
+        if self.begins_alone { 1 } else { self.nodes - joining.min(self.nodes.saturating_sub(3)) }
+    }
+
+    /// Returns the number of a node's shards. A cluster that begins at version 19 has equal nodes.
+    pub fn shards_of(&self, node: NodeId) -> u16 {
+        let may_differ =
+            node.0 >= self.first_nodes() && self.first_version > ClusterVersion::OLDEST;
+        let mut sizes = (0..self.nodes).rev().zip(self.joining_shards.iter().rev());
+        sizes
+            .find(|(number, _)| may_differ && *number == node.0)
+            .map_or(self.shards, |(_, shards)| *shards)
     }
 
     /// Returns the shape of the cluster.
@@ -390,6 +406,7 @@ impl Parameters {
             fault_us: 0,
             faults: Vec::new(),
             joins: false,
+            joining_shards: Vec::new(),
             begins_alone: false,
             restores_copy: false,
             splits: false,
@@ -504,6 +521,12 @@ fn draw_thresholds(seed: u64) -> Option<Thresholds> {
     })
 }
 
+/// Draws [`Parameters::joining_shards`].
+fn draw_sizes(seed: u64) -> Vec<u16> {
+    let mut random = stream(seed, "sizes");
+    (0..random.u8(0..=4)).map(|_| random.u16(1..=3)).collect()
+}
+
 impl fmt::Display for Parameters {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "seed {}", self.seed)?;
@@ -519,6 +542,10 @@ impl fmt::Display for Parameters {
             self.first_version,
             if self.splits { ", with splits and merges" } else { "" }
         )?;
+        if !self.joining_shards.is_empty() {
+            let shards: Vec<_> = (0..self.nodes).map(|node| self.shards_of(NodeId(node))).collect();
+            writeln!(f, "shards of each node: {shards:?}")?;
+        }
         writeln!(
             f,
             "faults: {} ms of them, one in {} ms for {} ms, a change in {} ms, replicas rebuilt after {} ms: {:?}",

@@ -45,7 +45,9 @@ impl Splitter {
         let all = world.latest_ranges().ranges();
         let may_split = all.len() < world.ranges.ranges().len() + MAX_ADDED_RANGES;
         let descriptor @ &RangeDescriptor { range, version, .. } = self.random.choice(&all[1..])?;
-        let shards = [(); 2].map(|()| ShardId(self.random.u16(0..world.parameters.shards)));
+        // Some of the nodes may lack the drawn shards, which the range map must refuse.
+        let count = world.parameters.shards_of(descriptor.members[0].node);
+        let shards = [(); 2].map(|()| ShardId(self.random.u16(0..count)));
         Some(match self.random.u8(0..8) {
             0 if descriptor.mode == Mode::Chain => {
                 let head = self.random.choice(&descriptor.members)?.node;

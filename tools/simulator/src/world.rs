@@ -474,8 +474,9 @@ impl World {
             // A full mailbox drops messages.
             let may_drop = self.parameters.splits && self.now_us < self.parameters.fault_us;
             let is_dropped = may_drop && self.schedule.u8(..) == 0;
-            if !is_dropped && usize::from(envelope.to.shard.0) < self.nodes[node].shards.len() {
-                self.input(envelope.to, Input::Relayed(Box::new(envelope)));
+            let next = usize::from(envelope.next_shard(self.nodes[node].id).0);
+            if !is_dropped && let Some(next) = self.nodes[node].shards.get(next) {
+                self.input(next.at, Input::Relayed(Box::new(envelope)));
             }
         }
         if let Some((range, message)) = invalid {
@@ -492,6 +493,10 @@ impl World {
         for (to, mut message) in sends {
             // As in production: a replica may have learned a wrong address from a liar.
             if to.node.0 >= self.parameters.nodes || to.shard != from.shard {
+                continue;
+            }
+            // A configuration may name a node whose size is not known yet.
+            if usize::from(to.shard.0) >= self.nodes[usize::from(to.node.0)].shards.len() {
                 continue;
             }
             let receiver = &self.nodes[usize::from(to.node.0)].installation;
@@ -589,9 +594,9 @@ impl World {
             && self.schedule.u8(0..128) == 0
     }
 
-    /// Returns a shard, or `None` if its node is down.
+    /// Returns a shard, or `None` if its node is down or lacks it.
     pub fn shard(&self, at: PeerAddress) -> Option<&Shard> {
-        self.nodes[usize::from(at.node.0)].shards[usize::from(at.shard.0)].shard()
+        self.nodes[usize::from(at.node.0)].shards.get(usize::from(at.shard.0))?.shard()
     }
 
     /// Returns all running shards with their addresses.

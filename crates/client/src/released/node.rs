@@ -76,13 +76,13 @@ impl NodeLocation {
     }
 
     fn of(location: control::NodeLocation) -> Self {
-        let control::NodeLocation { host, client_port, peer_port } = location;
+        let control::NodeLocation { host, client_port, peer_port, size: _ } = location;
         Self { host: host.ip_or_unspecified(), client_port, peer_port }
     }
 
     pub(super) fn internal(self) -> control::NodeLocation {
         let Self { host, client_port, peer_port } = self;
-        control::NodeLocation { host: host.into(), client_port, peer_port }
+        control::NodeLocation { host: host.into(), client_port, peer_port, size: None }
     }
 }
 

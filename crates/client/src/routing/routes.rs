@@ -46,7 +46,7 @@ impl Routes {
     }
 
     /// Takes in the nodes that a shard lists, and forgets those that the range map has removed.
-    /// Returns the shards of the new nodes.
+    /// Returns the new shards.
     pub(super) fn learn_nodes(&mut self, listed: Vec<NodeAddress>) -> Vec<PeerAddress> {
         let Topology { nodes, ranges, .. } = &mut self.topology;
         let is_removed = |node| ranges.node(node).is_some_and(|known| known.is_removed);
@@ -65,7 +65,12 @@ impl Routes {
             // Nodes may list different addresses for a node. One that works is kept.
             let is_connected =
                 shards_of(known).any(|at| self.links.is_open(at) && !self.tunnels.contains(&at));
-            if !is_connected && known.client.len() == node.client.len() {
+            let (before, count) = (known.client.len(), node.client.len());
+            // A shard may list a node before it has learned its size.
+            let has_size = || ranges.shards_of(node.node).map(usize::from) == Some(count);
+            let is_replaced = if count == before { !is_connected } else { has_size() };
+            if is_replaced {
+                added.extend(shards_of(&node).skip(before));
                 *known = node;
             }
         }

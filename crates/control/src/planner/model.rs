@@ -99,7 +99,8 @@ impl Model {
 
     pub(super) fn add_node(&mut self) -> NodeId {
         let node = NodeId(self.map.nodes().len() as u16);
-        let location = NodeLocation { host: [127, 0, 0, 1].into(), client_port: 1, peer_port: 2 };
+        let location =
+            NodeLocation { host: [127, 0, 0, 1].into(), client_port: 1, peer_port: 2, size: None };
         self.map.apply(&Change::AddNode { node, location }).unwrap();
         node
     }

@@ -189,7 +189,7 @@ impl<'a> Rules<'a> {
         let after = known.end.as_ref().map_or(known, |end| self.map.find(end));
         let steps = self.merge(before, known).into_iter().chain(self.merge(known, after));
         steps.min_by_key(|step| {
-            let is_move = matches!(step.proposal, Proposal::Change(Change::Place { .. }, _));
+            let is_move = !matches!(step.proposal, Proposal::Change(Change::Merge { .. }, _));
             (is_move, step.range != known.range)
         })
     }
@@ -209,7 +209,7 @@ impl<'a> Rules<'a> {
             && !self.map.layout().is_chosen(&upper.start);
         let (stays, joins) =
             if lower_bytes < upper_bytes { (upper, lower) } else { (lower, upper) };
-        may_merge.then(|| Action::of(joins, merge_or_move(stays, joins), Reason::Cold))
+        may_merge.then(|| Action::of(joins, merge_or_move(self.map, stays, joins), Reason::Cold))
     }
 
     /// Returns another head for an idle chain. Idle Raft ranges spread their leaders themselves, by

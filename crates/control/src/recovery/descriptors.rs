@@ -1,6 +1,6 @@
 //! The generations and versions with which a recovery supersedes all earlier descriptors.
 
-use palisade_wire::{Generation, Mode, Origin, PeerAddress, RangeId, Span, WireError};
+use palisade_wire::{Generation, Mode, Origin, PeerAddress, RangeId, ShardId, Span, WireError};
 
 use crate::{MapUpdate, RangeDescriptor, RangeMap, Successor};
 
@@ -44,8 +44,13 @@ impl RangeDescriptor {
     /// one. It takes the place of a range whose descriptor or data is lost.
     #[must_use]
     pub fn stand_in(&self, range: RangeId, bounds: &Span) -> Self {
+        self.stand_in_on(self.shard(), range, bounds)
+    }
+
+    /// Returns a [stand-in](Self::stand_in) on the shards of a number.
+    pub(super) fn stand_in_on(&self, shard: ShardId, range: RangeId, bounds: &Span) -> Self {
         let (start, end) = (bounds.begin.to_vec(), bounds.end.as_deref().map(<[u8]>::to_vec));
-        Successor { range, shard: self.shard(), start, end }.begun(self, 0, 0)
+        Successor { range, shard, start, end }.begun(self, 0, 0)
     }
 
     /// Returns the descriptor of a halted replica: a Raft group without members, in the generation

@@ -100,7 +100,7 @@ pub struct RecoveryPlan {
 }
 
 impl RecoveryPlan {
-    /// Makes the plan from the surveys of all shards that answer. Each node has `shards` shards.
+    /// Makes the plan from the surveys of all shards that answer. The founders have `shards`.
     /// Returns `None` if the lost nodes are removed already, and no recovery is pending.
     ///
     /// # Errors
@@ -123,7 +123,7 @@ impl RecoveryPlan {
         }
         let mut survivors = Vec::new();
         for NodeDescriptor { node, .. } in map.nodes().iter().filter(|known| !is_lost(known)) {
-            for shard in (0..shards).map(ShardId) {
+            for shard in (0..map.shards_of(*node).unwrap_or(shards)).map(ShardId) {
                 let survey = surveys.iter().find(|it| it.at == PeerAddress { node: *node, shard });
                 let survey = survey.ok_or(RecoveryError::Silent(*node))?;
                 if ClusterVersion(survey.cluster_version) < ClusterVersion::RECORDED_VERSIONS {
@@ -172,7 +172,8 @@ impl RecoveryPlan {
             let holders = ranked(known, is_mapped, survivors.holders(known.range).to_vec());
             let has_lost_control = ranges.first().is_some_and(|it| it.loss > Loss::Nothing);
             let range = Surviving { known, is_mapped, holders: &holders, lost };
-            ranges.push(range.plan(first, surveys[0].at.node, has_lost_control)?);
+            let spare = survivors.node_with(known.shard()).ok_or(RecoveryError::Contradiction)?;
+            ranges.push(range.plan(first, spare, has_lost_control)?);
             founders.extend(holders.first().map(|(_, replica)| (known.range, *replica)));
         }
         let whole = ranges.iter().filter(|range| range.loss == Loss::Nothing);

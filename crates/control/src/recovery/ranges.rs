@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use palisade_wire::{PeerAddress, RangeId};
+use palisade_wire::{NodeId, PeerAddress, RangeId, ShardId};
 
 use super::{
     messages::{ReplicaSurvey, Survey},
@@ -35,6 +35,11 @@ impl<'a> Survivors<'a> {
         self.holders.get(&range).map_or(&[], Vec::as_slice)
     }
 
+    /// Returns the first surviving node that has a shard number.
+    pub(super) fn node_with(&self, shard: ShardId) -> Option<NodeId> {
+        self.surveys.iter().find(|it| it.at.shard == shard).map(|it| it.at.node)
+    }
+
     /// Returns range 0 and the ranges that continue, in the order of their keys, as they were last
     /// known. New ranges get ids from `first_new` on. `map` is the latest surviving map.
     pub(super) fn ranges(&self, map: &RangeMap, first_new: RangeId) -> Vec<RangeDescriptor> {
@@ -44,10 +49,13 @@ impl<'a> Survivors<'a> {
                 holders.iter().map(|(_, it)| (it.holding, it.last_ts)).max()?;
             Some(Remnant { range, bounds: known(range)?.bounds(), holding, last_ts })
         });
+        let has_shard = |range: &RangeDescriptor| self.node_with(range.shard()).is_some();
         let (mut ranges, mut next_id) = (vec![map.ranges()[0].clone()], first_new);
         for (bounds, range) in continuing_ranges(remnants.collect(), map) {
-            ranges.push(range.and_then(known).unwrap_or_else(|| {
-                let new = map.find(&bounds.begin).stand_in(next_id, &bounds);
+            ranges.push(range.and_then(known).filter(has_shard).unwrap_or_else(|| {
+                let lost = map.find(&bounds.begin);
+                let shard = if has_shard(lost) { lost.shard() } else { ShardId(0) };
+                let new = lost.stand_in_on(shard, next_id, &bounds);
                 next_id.0 = next_id.0.saturating_add(1);
                 new
             }));

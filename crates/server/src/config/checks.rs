@@ -192,12 +192,15 @@ struct Ports {
 /// Returns the ports for clients and then those for peers, of each node.
 fn advertised_ports(config: &Config) -> impl Iterator<Item = Ports> {
     config.nodes.iter().enumerate().flat_map(|(at, node)| {
+        // Only the founders know each other's number of shards.
+        let is_known = node.node == config.node || !node.joined && !config.own().joined;
+        let shards = if is_known { config.shards } else { 1 };
         [("client_port", node.client_port), ("peer_port", node.peer_port)].map(|(key, first)| {
             Ports {
                 key: format!("nodes.{at}.{key}"),
                 name: format!("{key} of node {}", node.node.0),
                 host: node.host.clone(),
-                ports: ports_from(first, config),
+                ports: ports_from(first, shards),
                 is_of_founder: !node.joined,
             }
         })
@@ -211,14 +214,15 @@ fn own_ports(config: &Config) -> impl Iterator<Item = Ports> {
     let set = [("listen.client_port", listen.client_port), ("listen.peer_port", listen.peer_port)];
     advertised_ports(config).skip(2 * before).zip(set).map(|(mut own, (key, first))| {
         if let Some(first) = first {
-            (own.key, own.name, own.ports) = (key.into(), key.into(), ports_from(first, config));
+            (own.key, own.name, own.ports) =
+                (key.into(), key.into(), ports_from(first, config.shards));
         }
         Ports { host: config.listen_location().host, ..own }
     })
 }
 
-fn ports_from(first: u16, config: &Config) -> Range<u32> {
-    u32::from(first)..u32::from(first) + u32::from(config.shards)
+fn ports_from(first: u16, shards: u16) -> Range<u32> {
+    u32::from(first)..u32::from(first) + u32::from(shards)
 }
 
 /// Returns the first key that takes a port of an earlier one.

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+pub use palisade_control::MAX_SHARDS;
 use palisade_control::{Bootstrap, Endpoint, Host, NodeAddress, NodeLocation, Shape, Thresholds};
 use palisade_shard::{Compression, LOG_AHEAD_BYTES, MEMORY_RETENTION_US, history_us_for};
 use palisade_wal::{Backend, LogOptions};
@@ -12,9 +13,6 @@ use serde::{Deserialize, Serialize};
 
 use super::clock::ClockConfig;
 use crate::{memory::available_bytes, reactor::ExecutorConfig};
-
-/// Limit on the shards of a node.
-pub const MAX_SHARDS: u16 = 256;
 
 /// The port for clients of a node's first shard, unless it is configured.
 pub const DEFAULT_CLIENT_PORT: u16 = 7000;
@@ -34,8 +32,8 @@ pub struct Config {
     pub node: NodeId,
     /// Directory of the node's data.
     pub data_dir: PathBuf,
-    /// Number of shards of each node, from 1 to 256. Each runs on its own executor thread. Fixed at
-    /// the first start.
+    /// Number of shards of this node, from 1 to 256. Each runs on its own executor thread. Fixed at
+    /// the first start, and the same on all nodes that have not `joined`.
     pub shards: u16,
     /// The keys between the first ranges, in ascending order. No automatic merge crosses them.
     /// Fixed at the first start. `None` means the cluster's recorded keys, and one range for a new
@@ -201,7 +199,7 @@ impl NodeConfig {
     /// Returns the host and the ports.
     pub fn location(&self) -> NodeLocation {
         let Self { client_port, peer_port, .. } = *self;
-        NodeLocation { host: self.host.clone(), client_port, peer_port }
+        NodeLocation { host: self.host.clone(), client_port, peer_port, size: None }
     }
 }
 
@@ -386,17 +384,24 @@ impl Config {
     }
 
     /// Returns the configured shape. Omitted keys have the `recorded` values, or without those the
-    /// defaults of a new cluster.
+    /// defaults of a new cluster. The shards of a node that has joined are no part of it.
     pub fn shape(&self, recorded: Option<&Shape>) -> Shape {
         let mut new = NEW_CLUSTER;
         if self.mode == Some(ModeConfig::Mixed) && self.split_keys.is_none() {
             // One range can't have both modes.
             new.ranges_per_mode = OLDEST_PROGRAM.ranges_per_mode;
         }
-        self.shape_with(recorded.map_or(new, |Shape { bootstrap, split_keys, first_version }| {
-            let Bootstrap { ranges_per_mode, only, .. } = *bootstrap;
-            ShapeDefaults { split_keys, ranges_per_mode, only, first_version: *first_version }
-        }))
+        let mut shape = self.shape_with(recorded.map_or(
+            new,
+            |Shape { bootstrap, split_keys, first_version }| {
+                let Bootstrap { ranges_per_mode, only, .. } = *bootstrap;
+                ShapeDefaults { split_keys, ranges_per_mode, only, first_version: *first_version }
+            },
+        ));
+        if let Some(recorded) = recorded.filter(|_| self.own().joined) {
+            shape.bootstrap.shards = recorded.bootstrap.shards;
+        }
+        shape
     }
 
     /// Returns the shape that a program of version 19 derives from this configuration.
@@ -443,9 +448,18 @@ impl Config {
         }
     }
 
-    /// Returns the advertised client addresses of every shard of every node.
+    /// Returns the advertised client addresses of all nodes, if they have this node's shards.
     pub fn client_addresses(&self) -> Vec<NodeAddress> {
-        self.nodes.iter().map(|it| it.location().client_addresses(it.node, self.shards)).collect()
+        self.client_addresses_with(self.shards)
+    }
+
+    /// Returns those addresses if the other nodes have `other_shards` shards each.
+    pub(crate) fn client_addresses_with(&self, other_shards: u16) -> Vec<NodeAddress> {
+        let shards = |node| if node == self.node { self.shards } else { other_shards };
+        self.nodes
+            .iter()
+            .map(|it| it.location().client_addresses(it.node, shards(it.node)))
+            .collect()
     }
 
     pub(crate) fn peer_address(&self, at: PeerAddress) -> Option<Endpoint> {
@@ -460,6 +474,7 @@ impl Config {
             host: listen.host.as_ref().unwrap_or(&own.host).clone(),
             client_port: listen.client_port.unwrap_or(own.client_port),
             peer_port: listen.peer_port.unwrap_or(own.peer_port),
+            size: None,
         }
     }
 }

@@ -57,7 +57,7 @@ pub(crate) struct Network {
 impl Network {
     /// Resolves the node's own host, and checks that the ports of all shards are free.
     pub(crate) fn new(config: &Config) -> Result<Self, ListenError> {
-        let NodeLocation { host, client_port, peer_port } = config.listen_location();
+        let NodeLocation { host, client_port, peer_port, .. } = config.listen_location();
         let client = own_address(&host.with_port(client_port))?;
         if client.ip().is_loopback() && !host.is_loopback() {
             tracing::warn!(

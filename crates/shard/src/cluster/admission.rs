@@ -15,6 +15,9 @@
 //! A node that began a cluster alone has no registrars. So its configuration must name another node
 //! before one is added, and from then on. With an empty log, it then refuses to start.
 //!
+//! The registrars of a node with a size may lack its higher shards. So those have one registrar:
+//! shard 0 of their own node. See `siblings`.
+//!
 //! The same record counts the shard's starts. That number is the *session*: see
 //! [`Peers`](palisade_replication::Peers). It is durable before the shard sends a heartbeat or
 //! takes part.
@@ -37,8 +40,9 @@ use palisade_wire::{
 
 use crate::cluster::{
     lineage::{Lineage, Mark, Marks, Meeting, RecordedMarks},
-    refusal::RefusalCause,
+    refusal::{RefusalCause, WrongSize},
 };
+use crate::config::ShardConfig;
 
 /// The last record of a shard in its log.
 #[derive(Clone, Debug)]
@@ -74,6 +78,10 @@ pub(crate) struct Admission {
     /// True if more than half of them have registered it. Every message asks for that.
     is_registered: bool,
     trust_empty_log: bool,
+    /// The latest version of this node's descriptor. A start learns the earlier ones again.
+    own_version: u64,
+    /// Set while that descriptor has another number of shards than the node.
+    wrong_size: Option<WrongSize>,
     /// The nodes that were added to the running cluster. A start needs their addresses.
     added_nodes: Vec<NodeDescriptor>,
     /// The longest promise to a leader that any session may have given, in microseconds.
@@ -133,6 +141,8 @@ impl Admission {
             registrars,
             is_registered: false,
             trust_empty_log,
+            own_version: 0,
+            wrong_size: None,
             added_nodes: Vec::new(),
             promise_us: 0,
             lineage: Lineage::new(None, first),
@@ -326,16 +336,35 @@ impl Admission {
         &self.added_nodes
     }
 
-    /// Records the nodes that were added to the running cluster. `me` may be one of them.
-    pub(crate) fn set_added_nodes(&mut self, nodes: Vec<NodeDescriptor>, me: NodeId) {
-        if let Some(own) = nodes.iter().find(|added| added.node == me) {
-            self.registrars = Some(own.registrars.clone());
+    /// Records the nodes that were added to the running cluster. This may be one of them.
+    pub(crate) fn set_added_nodes(&mut self, nodes: Vec<NodeDescriptor>, config: &ShardConfig) {
+        let me = config.at;
+        if let Some(own) = nodes.iter().find(|added| added.node == me.node)
+            && own.version > self.own_version
+        {
+            self.own_version = own.version;
+            let added = own.size().map_or(config.founder_shards(), |size| size.shards);
+            let actual = config.own_shards();
+            self.wrong_size =
+                (added != actual && !own.is_removed).then_some(WrongSize { added, actual });
+            let is_local = own.size().is_some() && me.shard.0 > 0;
+            self.registrars = Some(if is_local { vec![me.node] } else { own.registrars.clone() });
             self.count_registrars();
         }
         if nodes != self.added_nodes {
             self.added_nodes = nodes;
             self.written = None;
         }
+    }
+
+    /// Returns the error if the node was added with another number of shards than it has.
+    pub(crate) fn wrong_size(&self) -> Option<WrongSize> {
+        self.wrong_size
+    }
+
+    /// Returns true if this log has registered a shard.
+    pub(crate) fn has_met(&self, shard: PeerAddress) -> bool {
+        self.registry.contains_key(&shard)
     }
 
     /// Returns the shape in which the cluster was created, or `None` for an embedded database.
@@ -369,9 +398,13 @@ impl Admission {
     }
 
     /// Makes this start of the shard `own` wait for a heartbeat of each of `peers` that the log has
-    /// met, and for the other shards of its node.
-    pub(crate) fn await_peers(&mut self, own: ShardId, peers: impl Iterator<Item = PeerAddress>) {
-        let shards = self.shape().map_or(0, |shape| shape.bootstrap.shards);
+    /// met, and for the others of its node's `shards`.
+    pub(crate) fn await_peers(
+        &mut self,
+        own: ShardId,
+        shards: u16,
+        peers: impl Iterator<Item = PeerAddress>,
+    ) {
         let siblings = (0..shards).map(ShardId).filter(|shard| *shard != own);
         self.lineage.await_peers(peers.filter(|peer| self.registry.contains_key(peer)), siblings);
     }
@@ -473,7 +506,7 @@ impl Admission {
 
     /// Returns true if the shard's replicas may take part in their groups.
     pub(crate) fn is_admitted(&self) -> bool {
-        let is_known = self.is_registered || self.trust_empty_log;
+        let is_known = (self.is_registered || self.trust_empty_log) && self.wrong_size.is_none();
         self.has_begun && is_known && self.refused.is_none() && self.lineage.is_checked()
     }
 

@@ -263,8 +263,11 @@ pub(crate) fn check_change(
     if let Some(shards) = change.layout_shards() {
         // An embedded database has no shape, and keeps its first ranges.
         let shape = cluster.admission().shape();
-        let has_shards =
-            shape.is_some_and(|shape| shards.iter().all(|it| it.0 < shape.bootstrap.shards));
+        // A map with sizes checks the shards itself.
+        let has_sizes = cluster.ranges().founder_shards().is_some();
+        let has_shards = shape.is_some_and(|shape| {
+            has_sizes || shards.iter().all(|it| it.0 < shape.bootstrap.shards)
+        });
         if !has_shards || cluster.versions().cluster < ClusterVersion::RECORDED_VERSIONS {
             return Err(Rejection::InvalidChange);
         }
@@ -273,7 +276,8 @@ pub(crate) fn check_change(
         if replicas.sequences(RangeId::CONTROL) && !may_add_nodes(config, cluster) {
             return Err(Rejection::NotConfigured);
         }
-        if cluster.versions().cluster < location.oldest_version() {
+        let fits = location.size.is_none_or(|it| it.founder_shards == config.founder_shards());
+        if !fits || cluster.versions().cluster < location.oldest_version() {
             return Err(Rejection::InvalidChange);
         }
     }

@@ -7,6 +7,7 @@
 //!
 //! Two shards of different nodes have a connection only if they have the same number. So a message
 //! goes to the shard of that number on the receiver's node, which passes it on within the process.
+//! If that node has no such shard, the message travels between the shards 0 of both nodes.
 
 use std::collections::BTreeMap;
 
@@ -60,10 +61,12 @@ impl Courier {
             None => None,
         };
         let known = self.sequencers.get(&range).copied().or_else(here).unwrap_or(first);
-        let is_live = |at: &PeerAddress| {
-            at.node == me.node || is_reachable(peers, PeerAddress { node: at.node, ..me })
-        };
-        if tries.is_multiple_of(2) && is_live(&known) {
+        let peer = |at: &PeerAddress| PeerAddress { node: at.node, ..me };
+        let is_heard = |at: &PeerAddress| at.node == me.node || is_reachable(peers, peer(at));
+        // No heartbeat shows whether a node without this shard is live.
+        let is_live =
+            |at: &PeerAddress| is_heard(at) || config.peers().any(|it| it == (peer(at), false));
+        if tries.is_multiple_of(2) && is_heard(&known) || tries == 0 && is_live(&known) {
             return Some(known);
         }
         let search = self.searches.entry(range).or_default();

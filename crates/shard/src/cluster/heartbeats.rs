@@ -126,20 +126,29 @@ impl Cluster {
     ) -> Vec<NodeId> {
         let silent = self.peers.silent_nodes().into_iter();
         let is_peer = |node| self.peers.knows(PeerAddress { node, ..self.me });
-        let mut lost: Vec<_> =
-            silent.filter(|node| hears_control_range && is_peer(*node)).collect();
+        let is_witness = hears_control_range && (!self.may_lack_peers() || self.hears_most_peers());
+        let mut lost: Vec<_> = silent.filter(|node| is_witness && is_peer(*node)).collect();
         if disk_waits_since_us.is_some_and(|us| us + HUNG_DISK_US <= now.monotonic_us) {
             lost.push(self.me.node);
         }
         lost
     }
 
+    /// Returns true if this shard and those that it hears are a majority of their number.
+    fn hears_most_peers(&self) -> bool {
+        let heard = self.peers.addresses().filter(|peer| self.peers.is_heard(*peer)).count();
+        2 * (heard + 1) > self.peers.addresses().count() + 1
+    }
+
     /// Returns true if this node hears most members of the control plane's range. If not, the fault
-    /// is probably on its own side.
+    /// is probably on its own side. A member without this shard counts as heard: the leader
+    /// ignores the blame of a node that it misses.
     pub(super) fn hears_control_range(&self) -> bool {
         let Some(control) = self.ranges.get(RangeId::CONTROL) else { return false };
         let on_this_shard = |member: &PeerAddress| PeerAddress { node: member.node, ..self.me };
-        let is_heard = |peer: &PeerAddress| *peer == self.me || self.peers.is_heard(*peer);
+        let is_heard = |peer: &PeerAddress| {
+            *peer == self.me || self.peers.is_heard(*peer) || self.ranges.lacks_shard(*peer)
+        };
         // While the range moves, one or the other may decide.
         [&control.members, &control.placement.replicas].into_iter().any(|members| {
             let heard = members.iter().map(on_this_shard).filter(is_heard).count();

@@ -11,6 +11,7 @@ mod lost_majority;
 mod map_exchange;
 mod placement;
 pub(crate) mod refusal;
+mod siblings;
 mod upgrade;
 
 use std::mem;
@@ -38,6 +39,7 @@ use admission::{Admission, ShardRecord};
 use courier::Courier;
 use leaderships::Spreading;
 use map_exchange::CatchUp;
+use siblings::Siblings;
 use upgrade::Upgrade;
 
 /// How often a message is passed on to another leader.
@@ -72,6 +74,7 @@ pub(crate) struct Cluster {
     other_shape: Option<PeerAddress>,
     spreading: Spreading,
     courier: Courier,
+    siblings: Siblings,
     planted: Planted<TestFault>,
 }
 
@@ -105,16 +108,15 @@ impl Cluster {
             return Err(ShardError::OthersNotNamed);
         }
         config.add_nodes(&added);
-        admission.set_added_nodes(added, config.at.node);
+        admission.set_added_nodes(added, config);
         if let Some((configured, recorded)) = config.shape.as_ref().zip(admission.shape()) {
             configured.check_unchanged(recorded)?;
         }
-        let others = config.nodes.iter().map(|node| PeerAddress { node: node.node, ..config.at });
-        let others = others.filter(|other| *other != config.at);
+        let others = config.peers().filter_map(|(peer, exists)| exists.then_some(peer));
         let timing = config.peer_timing();
         let mut peers = Peers::new(timing, admission.session(), others, now.monotonic_us);
         peers.inherit_promises(admission.record_promise(timing.promise_us));
-        admission.await_peers(config.at.shard, peers.addresses());
+        admission.await_peers(config.at.shard, config.own_shards(), peers.addresses());
         if config.planted.is(TestFault::TrustOlderLog) {
             admission.lineage_mut().trust_log();
         }
@@ -134,6 +136,7 @@ impl Cluster {
             other_shape: None,
             spreading: Spreading::new(config.rebuild_after_us),
             courier: Courier::default(),
+            siblings: Siblings::default(),
             planted: config.planted,
         })
     }
@@ -181,6 +184,7 @@ impl Cluster {
         now: Now,
     ) -> bool {
         self.advance_admission(now);
+        self.greet_first_shard(effects, now.monotonic_us);
         let earlier_slowness = self.peers.slowness();
         if is_busy {
             self.peers.record_busy(now.monotonic_us);
@@ -318,10 +322,10 @@ impl Cluster {
         outbox: &mut Outbox,
         effects: &mut ShardEffects,
     ) {
-        if envelope.to.node == self.me.node {
+        let next = PeerAddress { node: envelope.to.node, ..self.me };
+        if next == self.me || !self.peers.knows(next) && self.ranges.lacks_shard(next) {
             effects.relays.push(envelope);
         } else {
-            let next = PeerAddress { node: envelope.to.node, ..self.me };
             outbox.send(next, PeerBody::Envelope(Box::new(envelope)));
         }
     }

@@ -182,14 +182,20 @@ impl Cluster {
         let nodes = self.ranges.nodes().iter();
         let added = nodes.filter(|known| known.location.is_some() && !known.is_removed);
         let mut added: Vec<_> = added.cloned().collect();
-        for node in config.add_nodes(&added) {
-            self.peers.add(PeerAddress { node, ..self.me });
+        config.add_nodes(&added);
+        for (peer, exists) in config.peers() {
+            // A start learns a size again that was corrected since. Promises must outlast that.
+            if exists || self.admission.has_met(peer) {
+                self.peers.add(peer);
+            } else {
+                self.peers.remove(peer);
+            }
         }
         // The record keeps removed nodes fenced over a restart. Version 19 would connect to them.
         if self.versions().cluster >= ClusterVersion::RECORDED_VERSIONS {
             added.extend(self.ranges.nodes().iter().filter(|known| known.is_removed).cloned());
         }
-        self.admission.set_added_nodes(added, self.me.node);
+        self.admission.set_added_nodes(added, config);
     }
 
     /// Returns true if a node was removed from the cluster. If it is this one, it must stop.

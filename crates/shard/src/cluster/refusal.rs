@@ -7,6 +7,20 @@ const REMEDY: &str = "The node takes no part. Replace it: add a node with a new 
                       empty data directory, then run `palisade node drain` and `palisade node \
                       remove` for this one";
 
+/// The range map has another number of shards for a node than the node. Retryable: the node takes
+/// part once the map is corrected.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
+#[error(
+    "this node has shards = {actual}, but was added with {added}, so it takes no part: repeat \
+     `palisade node add` with `--shards {actual}`"
+)]
+pub struct WrongSize {
+    /// The number in the range map.
+    pub added: u16,
+    /// The number in the node's configuration.
+    pub actual: u16,
+}
+
 /// Why a shard is refused. Not retryable: its node must be replaced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum RefusalCause {

@@ -27,7 +27,8 @@
 use bytes::{BufMut, Bytes, BytesMut};
 use palisade_clock::Timestamp;
 use palisade_wire::{
-    Decode, Encode, Participant, PeerAddress, RangeId, Reader, Rejection, TxnId, WireError,
+    Decode, Encode, NodeId, Participant, PeerAddress, RangeId, Reader, Rejection, ShardId, TxnId,
+    WireError,
 };
 
 use super::feed_messages::FeedMessage;
@@ -107,6 +108,19 @@ pub enum RangeMessage {
     Reports(Bytes),
     /// Between a predecessor and a shadow on the same node. It has no encoding.
     Feed(FeedMessage),
+    /// Between shard 0 and another shard of the same node. It has no encoding.
+    Greeting(Greeting),
+}
+
+/// The part of a heartbeat that the shards of one node exchange, if the nodes differ in size.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Greeting {
+    /// The incarnation of the sender's log.
+    pub(crate) incarnation: u64,
+    /// The incarnation that the sender has durably registered for the receiver, or 0.
+    pub(crate) registered: u64,
+    /// The version of the sender's range map.
+    pub(crate) ranges_version: u64,
 }
 
 /// Identifies a count of votes. Of two for one transaction, the later one is greater.
@@ -202,6 +216,7 @@ impl RangeMessage {
             | Self::Done { .. }
             | Self::Reports(_)
             | Self::Feed(_)
+            | Self::Greeting(_)
             | Self::Prevent { .. }
             | Self::Prevented { .. } => None,
         };
@@ -210,6 +225,12 @@ impl RangeMessage {
 }
 
 impl RangeEnvelope {
+    /// Returns the shard of `node` that takes this message from another shard of that node. Shard 0
+    /// passes on those for other nodes.
+    pub fn next_shard(&self, node: NodeId) -> ShardId {
+        if self.to.node == node { self.to.shard } else { ShardId(0) }
+    }
+
     /// Returns about how many bytes the message adds to the log of the receiver.
     pub(crate) fn log_bytes(&self) -> u64 {
         match &self.message {
@@ -309,7 +330,9 @@ impl Encode for RangeEnvelope {
                 ballot.encode(out);
                 out.put_u64_le(commit_ts.to_bits());
             }
-            RangeMessage::Feed(_) => unreachable!("a feed never leaves its node"),
+            RangeMessage::Feed(_) | RangeMessage::Greeting(_) => {
+                unreachable!("this message never leaves its node")
+            }
             RangeMessage::Reports(reports) => {
                 out.put_u8(8);
                 reports.encode(out);

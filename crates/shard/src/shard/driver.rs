@@ -12,6 +12,7 @@ use palisade_wire::{
 
 use super::{Parts, Shard};
 use crate::{
+    WrongSize,
     clock_health::ClockReport,
     cluster::refusal::RefusalCause,
     config::{DamagedTable, LogCounters},
@@ -210,6 +211,16 @@ impl Shard {
     /// Records that another shard of the node has checked its log. A restart waits for all of them.
     pub fn sibling_checked(&mut self, sibling: ShardId) {
         self.cluster.sibling_checked(sibling);
+    }
+
+    /// Returns the error if the node was added with another number of shards than it has.
+    pub fn wrong_size(&self) -> Option<WrongSize> {
+        self.cluster.admission().wrong_size()
+    }
+
+    /// Returns the number of shards with which the cluster was created.
+    pub fn founder_shards(&self) -> u16 {
+        self.config.founder_shards()
     }
 
     /// Returns the peer that most recently sent another shape of the cluster. Its heartbeats are

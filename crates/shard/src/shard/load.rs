@@ -19,8 +19,7 @@ impl Shard {
         let free_slots = disk.max_slots().saturating_sub(disk.used());
         let free_bytes = u64::from(free_slots) * config.tables.table_bytes as u64;
         let mut report = meter.report(replicas, is_fit.then_some(count), free_bytes);
-        let of_node = config.shape.as_ref().map_or(1, |shape| shape.bootstrap.shards);
-        let shards = config.nodes.len() * usize::from(of_node);
+        let shards = config.nodes.iter().map(|node| usize::from(node.shards())).sum();
         let ranges = cluster.ranges().ranges().len() - 1;
         meter.add_middle_keys(
             &mut report,

@@ -152,6 +152,9 @@ impl Shard {
             Input::Peer { from, message } => self.receive(from, message, now),
             Input::Durable { appends } => self.durable(appends, now),
             Input::Install(update) => self.install(&update, now),
+            Input::Relayed(envelope) if envelope.to.node != self.config.at.node => {
+                self.cluster.post(*envelope, &mut self.outbox, &mut self.effects);
+            }
             Input::Relayed(envelope) => self.receive_envelope(*envelope, now),
             Input::Tick => self.tick(now),
             Input::Drain => {

@@ -112,6 +112,9 @@ impl Shard {
 
     /// Passes a message for this shard to the replica that it is for.
     pub(super) fn receive_envelope(&mut self, envelope: RangeEnvelope, now: Now) {
+        if let RangeMessage::Greeting(greeting) = envelope.message {
+            return self.cluster.receive_greeting(envelope.from, greeting, &mut self.effects);
+        }
         if let RangeMessage::Feed(message) = envelope.message {
             let from = (envelope.from_range, envelope.from.shard);
             self.with_replica(envelope.to_range, now, |it, turn| {

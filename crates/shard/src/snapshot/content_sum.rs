@@ -167,13 +167,16 @@ fn add_node(sum: &mut Fingerprint, descriptor: &NodeDescriptor) {
     sum.add_numbers(NODE, [node.0.into(), *version, (*is_drained).into(), (*is_removed).into()]);
     sum.add(FIELD, zone.as_bytes());
     add_list(sum, registrars.iter().map(|node| [node.0.into()]));
-    if let Some(NodeLocation { host, client_port, peer_port }) = location {
+    if let Some(NodeLocation { host, client_port, peer_port, size }) = location {
         match host {
             Host::Ip(IpAddr::V4(host)) => sum.add(FIELD, &host.octets()),
             Host::Ip(IpAddr::V6(host)) => sum.add(FIELD, &host.octets()),
             Host::Name(name) => sum.add(FIELD, name.as_bytes()),
         }
         sum.add_numbers(FIELD, [*client_port, *peer_port].map(u64::from));
+        if let Some(size) = size {
+            sum.add_numbers(FIELD, [size.shards, size.founder_shards].map(u64::from));
+        }
     }
 }
 

@@ -51,8 +51,8 @@ impl Client {
         ranges: &RangeMap,
         random: &mut fastrand::Rng,
     ) -> Self {
-        let client = vec![([127, 0, 0, 1], 1).into(); usize::from(parameters.shards)];
-        let node = |node| NodeAddress { node: NodeId(node), client: client.clone() };
+        let client = |node| vec![([127, 0, 0, 1], 1).into(); parameters.shards_of(node).into()];
+        let node = |node| NodeAddress { node: NodeId(node), client: client(NodeId(node)) };
         let nodes = (0..parameters.nodes).map(node).collect();
         let topology = Topology { cluster_id: 1, nodes, ranges: ranges.clone(), now_ts: None };
         let error_us = random.u64(0..2 * MAX_CLOCK_ERROR_US);

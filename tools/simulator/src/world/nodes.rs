@@ -1,5 +1,7 @@
 //! Nodes that start, crash, stop as planned, and lose their logs.
 
+use std::ops::Range;
+
 use palisade_shard::{Input, Shard};
 use palisade_timekeeping::TimeRecord;
 use palisade_wire::{Mode, NodeId, PeerAddress};
@@ -147,10 +149,18 @@ impl World {
     /// # Panics
     /// If the node is running.
     pub fn wipe(&mut self, node: usize) {
+        self.wipe_shards(node, 0..self.nodes[node].shards.len());
+    }
+
+    /// Erases the logs of some shards of a node that is down.
+    ///
+    /// # Panics
+    /// If the node is running, or lacks one of the shards.
+    pub fn wipe_shards(&mut self, node: usize, shards: Range<usize>) {
         let at = &mut self.nodes[node];
         assert!(!at.running, "only a node that is down can lose its logs");
         (at.lost, at.time.on_disk) = (true, TimeRecord::default());
-        for slot in &mut at.shards {
+        for slot in &mut at.shards[shards] {
             slot.crashed = CrashedLog::blank();
             slot.crashed_tables = CrashedTables::default();
         }

@@ -19,6 +19,7 @@ mod promises;
 mod recovery;
 mod repair;
 mod restore;
+mod sizes;
 mod splits;
 mod stalls;
 mod storage;

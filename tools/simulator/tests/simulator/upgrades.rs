@@ -106,7 +106,8 @@ fn finalization_waits_for_every_node_and_outlives_its_leader() {
 fn add_node_after_finalization(parameters: Parameters) -> World {
     let mut world = started(Parameters { joins: true, ..parameters });
     replace(&mut world, 0..4, NEW);
-    let location = NodeLocation { host: "db-3".parse().unwrap(), client_port: 1, peer_port: 1 };
+    let location =
+        NodeLocation { host: "db-3".parse().unwrap(), client_port: 1, peer_port: 1, size: None };
     let add = Operation::Control(Change::AddNode { node: NodeId(3), location }.to_bytes());
     let leader = world.await_leader(RangeId::CONTROL);
     let refused = Some(Outcome::Rejected(Rejection::InvalidChange));

@@ -269,6 +269,7 @@ impl Leading<'_> {
             RangeMessage::Reports(_)
             | RangeMessage::Feed(_)
             | RangeMessage::Load(_)
+            | RangeMessage::Greeting(_)
             | RangeMessage::Transfer { .. } => {}
         }
         self.continue_locked(turn);

@@ -3,10 +3,8 @@
 pub(crate) mod plans;
 pub(crate) mod transactions;
 
-use std::net::Ipv4Addr;
-
 use palisade_clock::Timestamp;
-use palisade_control::{Change, NodeLocation, Placement};
+use palisade_control::{Change, Placement};
 use palisade_simulator::{Parameters, Trace, World};
 use palisade_wire::{
     Basis, Commit, CommitRequest, LockClaim, Locking, Mode, NodeId, Operation, Outcome,
@@ -133,8 +131,7 @@ pub(crate) fn holds(mut world: World) {
 }
 
 pub(crate) fn add_node(world: &mut World, node: u16) {
-    let location = NodeLocation { host: Ipv4Addr::LOCALHOST.into(), client_port: 1, peer_port: 1 };
-    let change = Change::AddNode { node: NodeId(node), location };
+    let change = world.addition_of(NodeId(node));
     let control = world.await_leader(RangeId::CONTROL);
     let answer = world.ask(control, Operation::Control(change.to_bytes()), SECOND_US);
     assert_eq!(answer, Some(Outcome::ControlDone));

@@ -1,0 +1,69 @@
+//! Frees a range that needs another node, while no free node has its shard number.
+//!
+//! ```text
+//! on shard 3 of {A,B,C}; C is lost, and D has two shards
+//! {A,B} on shard 3  ->  {A,B} on shard 1  ->  {A,B,D} on shard 1
+//! ```
+//!
+//! The first step is needed because a change of shard needs all replicas. A live node that is
+//! drained takes part in that change instead. `Balance` takes the last step, as for any range.
+
+use std::collections::BTreeSet;
+
+use palisade_wire::{NodeId, PeerAddress, ShardId};
+
+use crate::{Change, REPLICAS, RangeDescriptor, RangeMap, Reason};
+
+/// The states of the nodes, as `Balance` sees them.
+pub(crate) struct NodeStates<'a> {
+    /// The nodes that can receive replicas.
+    pub(crate) usable: Vec<NodeId>,
+    pub(crate) silent: &'a BTreeSet<NodeId>,
+    pub(crate) lost: &'a BTreeSet<NodeId>,
+    pub(crate) drained: &'a BTreeSet<NodeId>,
+    /// True if ranges with few replicas receive more.
+    pub(crate) adds_replicas: bool,
+}
+
+impl NodeStates<'_> {
+    /// Returns the next step of a stranded range. `None` for other ranges, and for one that must
+    /// wait.
+    pub(crate) fn next_step(
+        &self,
+        map: &RangeMap,
+        known: &RangeDescriptor,
+    ) -> Option<(Change, Reason)> {
+        let RangeDescriptor { range, version, ref placement, .. } = *known;
+        let (reason, needed) = self.need(known)?;
+        let free = self.usable.iter().filter(|node| placement.nodes().all(|at| at != **node));
+        let (small, fitting): (Vec<NodeId>, Vec<_>) =
+            free.partition(|&&node| map.lacks_shard(PeerAddress { node, shard: known.shard() }));
+        if fitting.len() >= needed || fitting.len() + small.len() < needed {
+            return None;
+        }
+        let Some(silent) = placement.nodes().find(|node| self.silent.contains(node)) else {
+            let fewest = small.iter().filter_map(|node| map.shards_of(*node)).min()?;
+            let shard = ShardId(known.shard().0 % fewest);
+            let change = Change::ChangeShard { range, version, shard };
+            return map.is_at_rest(known).then_some((change, reason));
+        };
+        // Only a replica that will be added again is given up.
+        let is_replaced = self.adds_replicas && placement.replicas.len() <= REPLICAS;
+        let must_leave = self.lost.contains(&silent) || self.drained.contains(&silent);
+        let mut placement = placement.clone();
+        placement.replicas.remove(placement.replicas.iter().position(|at| at.node == silent)?);
+        (is_replaced && must_leave && !placement.replicas.is_empty())
+            .then_some((Change::Place { range, version, placement }, reason))
+    }
+
+    /// Returns why a range needs further nodes, and how many at once.
+    fn need(&self, known: &RangeDescriptor) -> Option<(Reason, usize)> {
+        let among = |set: &BTreeSet<_>| known.placement.nodes().find(|node| set.contains(node));
+        let lost = among(self.lost).map(Reason::NodeLost);
+        let missing = REPLICAS.saturating_sub(known.placement.replicas.len());
+        match lost.or(among(self.drained).map(Reason::Drained)) {
+            Some(reason) => Some((reason, 1)),
+            None => (self.adds_replicas && missing > 0).then_some((Reason::FewReplicas, missing)),
+        }
+    }
+}
