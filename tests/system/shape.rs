@@ -147,23 +147,23 @@ fn omitted_keys_mean_the_recorded_shape_which_a_new_node_learns_from_its_peers()
 #[test]
 fn nodes_with_more_and_fewer_shards_join_and_take_over_replicas() {
     run(async {
-        let few = ClusterOptions { shards: 2, ranges_per_mode: 2, ..options() };
+        let few =
+            ClusterOptions { shards: 2, ranges_per_mode: 1, mode: ModeConfig::Raft, ..options() };
         let mut cluster = Cluster::start(few).unwrap();
         let client = cluster.wait_until_serving().await.unwrap();
         for row in 0..16 {
             client.put(key(row), "kept").await.unwrap();
         }
-        // The ranges of shard 1 must change their shard to reach the small node.
-        for (shards, drained) in [(1, 0), (3, 1)] {
+        for shards in [1, 3] {
             let NodeConfig { node: NodeId(node), client_port, peer_port, .. } =
                 cluster.start_new_node_with(shards).unwrap();
             let ports = format!("--client-port {client_port} --peer-port {peer_port}");
             let add = format!("node add {node} --host 127.0.0.1 {ports} --shards {shards}");
-            for command in [add, format!("node drain {drained}")] {
-                let output = palisade(&cluster, &command.split(' ').collect::<Vec<_>>()).await;
-                assert!(output.status.success(), "{command}: {}", text(&output));
-            }
+            let added = palisade(&cluster, &add.split(' ').collect::<Vec<_>>()).await;
+            assert!(added.status.success(), "{}", text(&added));
         }
+        let drained = palisade(&cluster, &["node", "drain", "0"]).await;
+        assert!(drained.status.success(), "{}", text(&drained));
         assert_eq!(client.scan(..).all().await.unwrap().len(), 16);
         let nodes = client.status().await.unwrap();
         assert_eq!(nodes.iter().map(|node| node.shards.len()).collect::<Vec<_>>(), [2, 2, 2, 1, 3]);

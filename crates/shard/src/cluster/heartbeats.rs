@@ -4,7 +4,7 @@ use palisade_clock::Now;
 use palisade_replication::Revocation;
 use palisade_wire::{Mode, NodeId, NodeVersions, PeerAddress, RangeId};
 
-use super::Cluster;
+use super::{Cluster, siblings::may_lack_peers};
 use crate::{
     outbox::Outbox,
     protocol::messages::{Hello, PeerBody},
@@ -126,7 +126,8 @@ impl Cluster {
     ) -> Vec<NodeId> {
         let silent = self.peers.silent_nodes().into_iter();
         let is_peer = |node| self.peers.knows(PeerAddress { node, ..self.me });
-        let is_witness = hears_control_range && (!self.may_lack_peers() || self.hears_most_peers());
+        let is_witness = hears_control_range
+            && (!may_lack_peers(self.me.shard, &self.ranges) || self.hears_most_peers());
         let mut lost: Vec<_> = silent.filter(|node| is_witness && is_peer(*node)).collect();
         if disk_waits_since_us.is_some_and(|us| us + HUNG_DISK_US <= now.monotonic_us) {
             lost.push(self.me.node);

@@ -29,7 +29,7 @@ use crate::{
     outbox::Outbox,
     protocol::{
         messages::{PeerBody, PeerMessage},
-        range_messages::{RangeEnvelope, RangeMessage},
+        range_messages::{Greeting, RangeEnvelope, RangeMessage},
     },
     replay::SHARD_RECORD,
     replicas::Replicas,
@@ -136,7 +136,7 @@ impl Cluster {
             other_shape: None,
             spreading: Spreading::new(config.rebuild_after_us),
             courier: Courier::default(),
-            siblings: Siblings::default(),
+            siblings: Siblings::new(config.at),
             planted: config.planted,
         })
     }
@@ -168,6 +168,16 @@ impl Cluster {
         self.admission.lineage_mut().sibling_checked(sibling);
     }
 
+    /// Takes in the greeting of another shard of the node.
+    pub(crate) fn receive_greeting(
+        &mut self,
+        from: PeerAddress,
+        greeting: Greeting,
+        effects: &mut ShardEffects,
+    ) {
+        self.siblings.receive(from, greeting, &mut self.admission, &self.ranges, effects);
+    }
+
     /// Returns the peer that most recently sent another shape of the cluster.
     pub(crate) fn peer_of_other_shape(&self) -> Option<PeerAddress> {
         self.other_shape
@@ -184,7 +194,7 @@ impl Cluster {
         now: Now,
     ) -> bool {
         self.advance_admission(now);
-        self.greet_first_shard(effects, now.monotonic_us);
+        self.siblings.greet_first_shard(&self.admission, &self.ranges, effects, now.monotonic_us);
         let earlier_slowness = self.peers.slowness();
         if is_busy {
             self.peers.record_busy(now.monotonic_us);

@@ -7,9 +7,10 @@
 
 use std::collections::BTreeMap;
 
+use palisade_control::RangeMap;
 use palisade_wire::{PeerAddress, RangeId, ShardId};
 
-use super::Cluster;
+use super::admission::Admission;
 use crate::{
     protocol::range_messages::{Greeting, RangeEnvelope, RangeMessage},
     turn::ShardEffects,
@@ -20,58 +21,77 @@ const JOINING_US: u64 = 50_000;
 const ADMITTED_US: u64 = 500_000;
 
 /// The state of the greetings within a node.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Siblings {
+    me: PeerAddress,
     next_greeting_us: u64,
     /// At shard 0: the version that its map had at the last greeting of each shard.
     expected_versions: BTreeMap<ShardId, u64>,
 }
 
-impl Cluster {
-    /// Greets shard 0 of this node, if that is due.
-    pub(super) fn greet_first_shard(&mut self, effects: &mut ShardEffects, now_us: u64) {
-        if now_us < self.siblings.next_greeting_us {
-            return;
-        }
-        let pause_us = if self.is_admitted() { ADMITTED_US } else { JOINING_US };
-        self.siblings.next_greeting_us = now_us + pause_us;
-        if self.may_lack_peers() {
-            self.greet(PeerAddress { shard: ShardId(0), ..self.me }, effects);
-        }
+/// Returns true if some nodes may have no shard of this number.
+pub(super) fn may_lack_peers(shard: ShardId, ranges: &RangeMap) -> bool {
+    shard.0 > 0 && ranges.founder_shards().is_some()
+}
+
+impl Siblings {
+    pub(super) fn new(me: PeerAddress) -> Self {
+        Self { me, next_greeting_us: 0, expected_versions: BTreeMap::new() }
     }
 
-    /// Returns true if some nodes may have no shard of this number.
-    pub(super) fn may_lack_peers(&self) -> bool {
-        self.me.shard.0 > 0 && self.ranges.founder_shards().is_some()
+    /// Greets shard 0 of this node, if that is due.
+    pub(super) fn greet_first_shard(
+        &mut self,
+        admission: &Admission,
+        ranges: &RangeMap,
+        effects: &mut ShardEffects,
+        now_us: u64,
+    ) {
+        if now_us < self.next_greeting_us {
+            return;
+        }
+        let pause_us = if admission.is_admitted() { ADMITTED_US } else { JOINING_US };
+        self.next_greeting_us = now_us + pause_us;
+        if may_lack_peers(self.me.shard, ranges) {
+            self.greet(PeerAddress { shard: ShardId(0), ..self.me }, admission, ranges, effects);
+        }
     }
 
     /// Takes in the greeting of a higher shard, or the reply of shard 0.
-    pub(crate) fn receive_greeting(
+    pub(super) fn receive(
         &mut self,
         from: PeerAddress,
         Greeting { incarnation, registered, ranges_version }: Greeting,
+        admission: &mut Admission,
+        ranges: &RangeMap,
         effects: &mut ShardEffects,
     ) {
         if self.me.shard.0 > 0 {
-            self.admission.receive(from, incarnation, registered);
+            admission.receive(from, incarnation, registered);
             return;
         }
         // Steps of the layout that overtake each other between the shards of a node are dropped.
-        let expected = self.siblings.expected_versions.insert(from.shard, self.ranges_version);
+        let expected = self.expected_versions.insert(from.shard, ranges.version());
         if Some(ranges_version) < expected {
-            self.siblings.expected_versions.clear();
-            effects.installs.extend(self.ranges.updates());
+            self.expected_versions.clear();
+            effects.installs.extend(ranges.updates());
         }
-        let has_size = self.ranges.node(self.me.node).is_some_and(|own| own.size().is_some());
-        if has_size && self.is_admitted() {
-            self.admission.receive(from, incarnation, 0);
-            self.greet(from, effects);
+        let has_size = ranges.node(self.me.node).is_some_and(|own| own.size().is_some());
+        if has_size && admission.is_admitted() {
+            admission.receive(from, incarnation, 0);
+            self.greet(from, admission, ranges, effects);
         }
     }
 
-    fn greet(&self, to: PeerAddress, effects: &mut ShardEffects) {
-        let (incarnation, registered) = self.admission.introduction(to);
-        let greeting = Greeting { incarnation, registered, ranges_version: self.ranges_version };
+    fn greet(
+        &self,
+        to: PeerAddress,
+        admission: &Admission,
+        ranges: &RangeMap,
+        effects: &mut ShardEffects,
+    ) {
+        let (incarnation, registered) = admission.introduction(to);
+        let greeting = Greeting { incarnation, registered, ranges_version: ranges.version() };
         effects.relays.push(RangeEnvelope {
             from: self.me,
             from_range: RangeId::CONTROL,
