@@ -190,7 +190,7 @@ impl<'a> Rules<'a> {
         let after = known.end.as_ref().map_or(known, |end| self.map.find(end));
         let steps = self.merge(before, known).into_iter().chain(self.merge(known, after));
         steps.min_by_key(|step| {
-            let is_move = matches!(step.proposal, Proposal::Change(Change::Place { .. }, _));
+            let is_move = !matches!(step.proposal, Proposal::Change(Change::Merge { .. }, _));
             (is_move, step.range != known.range)
         })
     }
@@ -214,7 +214,7 @@ impl<'a> Rules<'a> {
         let accepts = |at| self.records.shards.get(&at).is_some_and(|it| it.accepts(copied_bytes));
         let mut receivers = stays.members_on(joins.shard()).chain(stays.members.iter().copied());
         (may_merge && receivers.all(accepts))
-            .then(|| Action::of(joins, merge_or_move(stays, joins), Reason::Cold))
+            .then(|| Action::of(joins, merge_or_move(self.map, stays, joins), Reason::Cold))
     }
 
     /// Returns another head for an idle chain. Idle Raft ranges spread their leaders themselves, by

@@ -261,7 +261,9 @@ pub(crate) fn check_change(
         return Err(Rejection::InvalidChange);
     }
     if let Some(shards) = change.layout_shards() {
-        let has_shards = shards.iter().all(|it| usize::from(it.0) < config.own_shards());
+        // A map with sizes checks the shards itself.
+        let has_shards = cluster.ranges().founder_shards().is_some()
+            || shards.iter().all(|it| usize::from(it.0) < config.own_shards());
         if !has_shards || cluster.versions().cluster < ClusterVersion::RECORDED_VERSIONS {
             return Err(Rejection::InvalidChange);
         }
@@ -270,7 +272,8 @@ pub(crate) fn check_change(
         if replicas.sequences(RangeId::CONTROL) && !may_add_nodes(config, cluster) {
             return Err(Rejection::NotConfigured);
         }
-        if cluster.versions().cluster < location.oldest_version() {
+        let fits = location.size.is_none_or(|it| it.founder_shards == config.founder_shards());
+        if !fits || cluster.versions().cluster < location.oldest_version() {
             return Err(Rejection::InvalidChange);
         }
     }

@@ -12,6 +12,7 @@ mod lost_majority;
 mod map_exchange;
 mod placement;
 pub(crate) mod refusal;
+mod siblings;
 mod upgrade;
 
 use std::mem;
@@ -29,7 +30,7 @@ use crate::{
     outbox::Outbox,
     protocol::{
         messages::{PeerBody, PeerMessage},
-        range_messages::{RangeEnvelope, RangeMessage},
+        range_messages::{Greeting, RangeEnvelope, RangeMessage},
     },
     replay::SHARD_RECORD,
     replicas::Replicas,
@@ -39,6 +40,7 @@ use admission::{Admission, ShardRecord};
 use catch_up::CatchUp;
 use courier::Courier;
 use leaderships::Spreading;
+use siblings::Siblings;
 use upgrade::Upgrade;
 
 /// How often a message is passed on to another leader.
@@ -73,6 +75,7 @@ pub(crate) struct Cluster {
     other_shape: Option<PeerAddress>,
     spreading: Spreading,
     courier: Courier,
+    siblings: Siblings,
     planted: Planted<TestFault>,
 }
 
@@ -106,16 +109,15 @@ impl Cluster {
             return Err(ShardError::OthersNotNamed);
         }
         config.add_nodes(&added);
-        admission.set_added_nodes(added, config.at.node);
+        admission.set_added_nodes(added, config);
         if let Some((configured, recorded)) = config.shape.as_ref().zip(admission.shape()) {
             configured.check_unchanged(recorded)?;
         }
-        let others = config.nodes.iter().map(|node| PeerAddress { node: node.node, ..config.at });
-        let others = others.filter(|other| *other != config.at);
+        let others = config.peers().filter_map(|(peer, exists)| exists.then_some(peer));
         let timing = config.peer_timing();
         let mut peers = Peers::new(timing, admission.session(), others, now.monotonic_us);
         peers.inherit_promises(admission.record_promise(timing.promise_us));
-        admission.await_peers(config.at.shard, peers.addresses());
+        admission.await_peers(config.at.shard, config.own_shards(), peers.addresses());
         if config.planted.is(TestFault::TrustOlderLog) {
             admission.lineage_mut().trust_log();
         }
@@ -135,6 +137,7 @@ impl Cluster {
             other_shape: None,
             spreading: Spreading::new(config.rebuild_after_us),
             courier: Courier::default(),
+            siblings: Siblings::new(config.at),
             planted: config.planted,
         })
     }
@@ -166,6 +169,16 @@ impl Cluster {
         self.admission.lineage_mut().sibling_checked(sibling);
     }
 
+    /// Takes in the greeting of another shard of the node.
+    pub(crate) fn receive_greeting(
+        &mut self,
+        from: PeerAddress,
+        greeting: Greeting,
+        effects: &mut ShardEffects,
+    ) {
+        self.siblings.receive(from, greeting, &mut self.admission, &self.ranges, effects);
+    }
+
     /// Returns the peer that most recently sent another shape of the cluster.
     pub(crate) fn peer_of_other_shape(&self) -> Option<PeerAddress> {
         self.other_shape
@@ -182,6 +195,7 @@ impl Cluster {
         now: Now,
     ) -> bool {
         self.advance_admission(now);
+        self.siblings.greet_first_shard(&self.admission, &self.ranges, effects, now.monotonic_us);
         let earlier_slowness = self.peers.slowness();
         if is_busy {
             self.peers.record_busy(now.monotonic_us);
@@ -319,10 +333,10 @@ impl Cluster {
         outbox: &mut Outbox,
         effects: &mut ShardEffects,
     ) {
-        if envelope.to.node == self.me.node {
+        let next = PeerAddress { node: envelope.to.node, ..self.me };
+        if next == self.me || !self.peers.knows(next) && self.ranges.lacks_shard(next) {
             effects.relays.push(envelope);
         } else {
-            let next = PeerAddress { node: envelope.to.node, ..self.me };
             outbox.send(next, PeerBody::Envelope(Box::new(envelope)));
         }
     }

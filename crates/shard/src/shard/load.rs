@@ -23,7 +23,7 @@ impl Shard {
             _ => u64::from(free_slots) * config.tables.table_bytes as u64,
         };
         let mut report = meter.report(replicas, is_fit.then_some(count), free_bytes);
-        let shards = config.nodes.len() * config.own_shards();
+        let shards = config.nodes.iter().map(|node| usize::from(node.shards())).sum();
         let ranges = cluster.ranges().ranges().len() - 1;
         meter.add_middle_keys(
             &mut report,
