@@ -71,6 +71,8 @@ pub struct SnapshotPart {
 pub enum Append {
     /// An entry. It replaces this group's earlier entries from its index on.
     Entry(Entry),
+    /// A copy of a durable entry, which lets the shard release the original. Later entries stay.
+    EntryCopy(Entry),
     /// The protocol's own state. It replaces the group's earlier state.
     State {
         /// The term or epoch.
@@ -109,7 +111,7 @@ impl Append {
     /// Returns about how many bytes the write takes in the log.
     pub fn bytes(&self) -> u64 {
         let payload = match self {
-            Self::Entry(entry) => return entry.log_bytes(),
+            Self::Entry(entry) | Self::EntryCopy(entry) => return entry.log_bytes(),
             Self::State { payload, .. } => payload,
             Self::Snapshot { part, .. } => &part.payload,
             Self::Removal => return RECORD_OVERHEAD_BYTES,

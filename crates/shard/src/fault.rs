@@ -125,6 +125,8 @@ pub enum TestFault {
     UnsyncedShadow,
     /// A restart forgets which replicas have retired.
     ReviveRetired,
+    /// The copy of an entry in the log replaces the entries after it.
+    CopiesTruncate,
     /// A replication protocol breaks one of its rules.
     Protocol(ProtocolFault),
     /// The storage engine breaks one of its rules.

@@ -39,6 +39,8 @@ struct ReplayedGroup {
     missing: Option<Missing>,
     /// The entries before the gaps that no snapshot covers, in order.
     before_gaps: Vec<Entry>,
+    /// The copies of entries that no later record has replaced, by index.
+    copies: BTreeMap<u64, Entry>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -81,12 +83,12 @@ pub fn record_of(range: RangeId, append: &Append) -> Record<'_> {
     let group = range.0;
     match append {
         Append::Entry(Entry { index, term, kind, payload }) => {
-            let kind = match kind {
-                EntryKind::Command => RecordKind::Entry,
-                EntryKind::Members => RecordKind::Members,
-                EntryKind::Seal => RecordKind::GroupSeal,
-            };
+            let kind = record_kind(*kind);
             Record { kind, group, term: *term, index: *index, part: 0, payload }
+        }
+        Append::EntryCopy(Entry { index, term, kind, payload }) => {
+            let part = record_kind(*kind) as u32;
+            Record { kind: RecordKind::EntryCopy, group, term: *term, index: *index, part, payload }
         }
         Append::State { term, payload } => {
             Record { kind: RecordKind::State, group, term: *term, index: 0, part: 0, payload }
@@ -104,6 +106,20 @@ pub fn record_of(range: RangeId, append: &Append) -> Record<'_> {
             Record { kind: RecordKind::Removal, group, term: 0, index: 0, part: 0, payload: &[] }
         }
     }
+}
+
+fn record_kind(kind: EntryKind) -> RecordKind {
+    match kind {
+        EntryKind::Command => RecordKind::Entry,
+        EntryKind::Members => RecordKind::Members,
+        EntryKind::Seal => RecordKind::GroupSeal,
+    }
+}
+
+/// Returns the kind of entry that the `part` of a copy names.
+fn copied_kind(part: u32) -> EntryKind {
+    let mut kinds = [EntryKind::Members, EntryKind::Seal].into_iter();
+    kinds.find(|kind| record_kind(*kind) as u32 == part).unwrap_or(EntryKind::Command)
 }
 
 impl Replayed {
@@ -124,6 +140,11 @@ impl Replayed {
             RecordKind::Entry => EntryKind::Command,
             RecordKind::Members => EntryKind::Members,
             RecordKind::GroupSeal => EntryKind::Seal,
+            RecordKind::EntryCopy => {
+                let kind = copied_kind(record.part);
+                group.copies.insert(index, Entry { index, term, kind, payload });
+                return;
+            }
             RecordKind::State => {
                 self.bounds.extend(take_bounds(&mut payload).map(|bounds| (range, bounds)));
                 group.recovered.state = Some((term, payload));
@@ -174,7 +195,8 @@ impl Replayed {
     /// [`ReplayError::Gap`] if entries of a group are missing. Not retryable.
     pub fn finish(self) -> Result<Recovered, ReplayError> {
         let mut recovered = Recovered::default();
-        for (range, group) in self.groups {
+        for (range, mut group) in self.groups {
+            group.merge_copies();
             if let Some(Missing { expected, first: index }) = group.missing {
                 return Err(ReplayError::Gap { range, index, expected });
             }
@@ -197,7 +219,9 @@ impl Replayed {
     /// Returns each group up to its first gap, and the groups that have one.
     pub(crate) fn finish_with_gaps(self) -> (BTreeMap<RangeId, RecoveredGroup>, BTreeSet<RangeId>) {
         let (mut groups, mut gaps) = (BTreeMap::new(), BTreeSet::new());
-        for (range, ReplayedGroup { mut recovered, missing, before_gaps, .. }) in self.groups {
+        for (range, mut group) in self.groups {
+            group.merge_copies();
+            let ReplayedGroup { mut recovered, missing, before_gaps, .. } = group;
             if missing.is_some() {
                 let first = recovered.snapshot.as_ref().map_or(0, |snapshot| snapshot.index) + 1;
                 let numbered = before_gaps.into_iter().zip(first..);
@@ -214,11 +238,31 @@ impl Replayed {
 impl ReplayedGroup {
     /// Returns the index that precedes the first of the entries.
     fn base(&self) -> u64 {
-        let of_snapshot = self.recovered.snapshot.as_ref().map_or(0, |snapshot| snapshot.index);
-        self.missing.map_or(of_snapshot, |missing| missing.first.saturating_sub(1))
+        self.missing.map_or(self.snapshot_index(), |missing| missing.first.saturating_sub(1))
+    }
+
+    fn snapshot_index(&self) -> u64 {
+        self.recovered.snapshot.as_ref().map_or(0, |snapshot| snapshot.index)
+    }
+
+    /// Adds the copies to the entries. Their originals may be truncated with the log's head.
+    fn merge_copies(&mut self) {
+        if self.copies.is_empty() {
+            return;
+        }
+        let originals = self.recovered.entries.drain(..);
+        let mut entries: BTreeMap<_, _> = originals.map(|entry| (entry.index, entry)).collect();
+        entries.append(&mut self.copies);
+        self.missing = None;
+        entries.into_values().for_each(|entry| self.push(entry));
     }
 
     fn push(&mut self, entry: Entry) {
+        drop(self.copies.split_off(&entry.index));
+        if entry.index.checked_sub(1) == Some(self.snapshot_index()) {
+            // It replaces the missing entries too.
+            self.missing = None;
+        }
         let (base, index) = (self.base(), entry.index);
         let expected = base + self.recovered.entries.len() as u64 + 1;
         let entries = &mut self.recovered.entries;
@@ -256,9 +300,8 @@ impl ReplayedGroup {
     /// Replaces the entries that the finished snapshot covers, or all entries if `replaces`.
     fn finish_snapshot(&mut self, replaces: bool) {
         let snapshot = std::mem::take(&mut self.unfinished);
-        let known = self.recovered.snapshot.as_ref().map_or(0, |snapshot| snapshot.index);
         // Of two snapshots at one index, the later one counts: it names the tables that exist.
-        if snapshot.index < known {
+        if snapshot.index < self.snapshot_index() {
             return;
         }
         let entries = &mut self.recovered.entries;
@@ -268,6 +311,7 @@ impl ReplayedGroup {
             let held = entries.partition_point(|entry| entry.index <= snapshot.index);
             entries.drain(..held);
         }
+        self.copies.retain(|index, _| !replaces && *index > snapshot.index);
         self.before_gaps.retain(|entry| entry.index > snapshot.index);
         let expected = snapshot.index + 1;
         self.missing = entries.first().filter(|entry| entry.index > expected).map(|entry| {
@@ -296,6 +340,7 @@ impl Recovered {
 #[cfg(test)]
 mod tests {
     use palisade_replication::SnapshotPart;
+    use palisade_wal::{MemoryLog, Remains};
 
     use super::*;
 
@@ -389,6 +434,61 @@ mod tests {
             part(7, 1, 2, true),
         ]);
         assert_eq!(group.snapshot.map(|s| (s.index, s.parts.len())), Some((7, 3)));
+    }
+
+    /// Draws the next writes of a group, and applies them to its entries after the index `base`.
+    fn draw_writes(
+        (base, entries): &mut (u64, Vec<Entry>),
+        term: u64,
+        random: &mut fastrand::Rng,
+    ) -> Vec<Append> {
+        let some = random.usize(..=entries.len());
+        match random.u8(..16) {
+            0 => {
+                *base += entries.drain(..some).count() as u64;
+                return vec![part(*base, term, 0, false), part(*base, term, 1, true)];
+            }
+            1 => {
+                (*base, *entries) = (*base + some as u64, Vec::new());
+                return replacement(*base, term).into();
+            }
+            2..8 => {
+                return entries[some / 2..].iter().rev().cloned().map(Append::EntryCopy).collect();
+            }
+            8 => entries.truncate(some),
+            _ => {}
+        }
+        let kind = [EntryKind::Command, EntryKind::Members, EntryKind::Seal][random.usize(..3)];
+        let index = *base + entries.len() as u64 + 1;
+        let entry = Entry { index, term, kind, payload: term.to_string().into() };
+        entries.push(entry.clone());
+        vec![Append::Entry(entry)]
+    }
+
+    #[test]
+    fn truncated_log_with_copies_replays_to_the_same_entries() {
+        let open = |remains, replayed: &mut Replayed| {
+            MemoryLog::recover(1, 200, remains, false, &mut |it: Record<'_>| replayed.visit(it))
+                .unwrap()
+        };
+        for seed in 0..200 {
+            let (mut random, mut model) = (fastrand::Rng::with_seed(seed), (0, Vec::new()));
+            let mut log = open(Remains::blank(), &mut Replayed::default());
+            for term in 1..100 {
+                for append in draw_writes(&mut model, term, &mut random) {
+                    log.append(&record_of(RangeId(1), &append));
+                    log.synced(log.end());
+                }
+                let mut replayed = Replayed::default();
+                let reopened = open(log.remains().clone(), &mut replayed);
+                let group = replayed.finish().unwrap().groups.remove(&RangeId(1));
+                assert_eq!(group.unwrap_or_default().entries, model.1, "seed {seed}");
+                if random.u8(..8) == 0 {
+                    log = reopened;
+                }
+            }
+            assert!(log.first() > 0);
+        }
     }
 
     #[test]

@@ -508,7 +508,9 @@ impl<L: ShardLog, T: ShardTables> Runtime<L, T> {
                 || self.shard.needs_release(self.log.space(), room)
         });
         if gains || self.log.is_long(state.total_bytes) {
-            self.shard.compact(&self.retained());
+            let retained = self.retained();
+            self.shard.copy_entries(self.log.space(), &retained, now_us);
+            self.shard.compact(&retained);
         }
         self.reclaim_space(now_us);
         Some(prepared)

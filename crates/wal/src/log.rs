@@ -558,6 +558,7 @@ impl Log {
             from: at(needs.first),
             unfinished: needs.unfinished.map(at),
             unapplied: needs.unapplied.map(at),
+            last_index: needs.last_index,
         })
     }
 

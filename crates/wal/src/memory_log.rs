@@ -221,6 +221,7 @@ impl MemoryLog {
             from: at(needs.first),
             unfinished: needs.unfinished.map(at),
             unapplied: needs.unapplied.map(at),
+            last_index: needs.last_index,
         })
     }
 

@@ -7,9 +7,10 @@
 //!      8      4  crc of the record before (the chain)
 //!     12      4  group
 //!     16      1  kind: 1 entry, 2 state, 3 seal, 4 members, 5 snapshot, 6 end of a snapshot,
-//!               7 end of a snapshot that replaces the log, 8 removal of the group
+//!               7 end of a snapshot that replaces the log, 8 removal of the group,
+//!               9 seal of the group, 10 copy of an entry
 //!     17      3  zero
-//!     20      4  part of a snapshot
+//!     20      4  part of a snapshot, or the kind of a copied entry
 //!     24      8  term (Raft) or epoch (chain)
 //!     32      8  index
 //!     40      8  position known to be durable when this record was written
@@ -68,6 +69,9 @@ pub enum RecordKind {
     Removal = 8,
     /// An entry that ends the group's log in one replication mode. The other mode continues it.
     GroupSeal = 9,
+    /// A copy of an entry that the group holds. It replaces only the earlier records of that entry.
+    /// From data format 10 on.
+    EntryCopy = 10,
 }
 
 impl RecordKind {
@@ -82,6 +86,7 @@ impl RecordKind {
             7 => Some(Self::Replacement),
             8 => Some(Self::Removal),
             9 => Some(Self::GroupSeal),
+            10 => Some(Self::EntryCopy),
             _ => None,
         }
     }
@@ -98,7 +103,7 @@ pub struct Record<'a> {
     pub term: u64,
     /// Index of an entry, or the last index that a snapshot covers; 0 for other kinds.
     pub index: u64,
-    /// Number of the part of a snapshot, from 0; 0 for other kinds.
+    /// Number of the part of a snapshot, from 0, or the kind of a copied entry; otherwise 0.
     pub part: u32,
     /// The payload: at most [`MAX_PAYLOAD_BYTES`] bytes, which the log does not interpret.
     pub payload: &'a [u8],

@@ -8,7 +8,8 @@
 //! - the last state;
 //! - the last complete snapshot, from its first part on, and the parts of one that is being
 //!   written;
-//! - the entries after that snapshot.
+//! - the entries after that snapshot, or their copies. Copies release a segment only if they are
+//!   written from the last entry downwards.
 //!
 //! Only durable records count: if a crash loses a record, the records that it replaced are needed
 //! again. These rules must match those of replay; the simulator checks that.
@@ -27,8 +28,10 @@ pub struct Retained {
     /// Where the snapshot that is being written begins, if there is one. Once it is complete, the
     /// log is kept from here on, or from the first entry that it does not cover.
     pub unfinished: Option<Position>,
-    /// Where entries begin that are not applied. No checkpoint releases them.
+    /// Where entries begin that are not applied. Only their copies release them.
     pub unapplied: Option<Position>,
+    /// Index of the last entry that is needed, or 0.
+    pub last_index: u64,
 }
 
 /// The fields of a record that decide what is needed.
@@ -60,6 +63,8 @@ pub(crate) struct NeededSegments {
     pub(crate) unfinished: Option<u64>,
     /// The first segment with entries that are not applied. A checkpoint does not release it.
     pub(crate) unapplied: Option<u64>,
+    /// Index of the last entry that is needed, or 0.
+    pub(crate) last_index: u64,
 }
 
 /// The segments that one group needs. Kept small, because there are many groups and most are idle.
@@ -72,12 +77,14 @@ struct Needs {
     unfinished: Option<Box<UnfinishedSnapshot>>,
     /// Segments with entries, in order.
     entries: Vec<Entries>,
+    /// The highest `last_index` in `entries`, or 0.
+    last_index: u64,
 }
 
 #[derive(Debug)]
 struct Entries {
     sequence: u64,
-    /// Index of the group's last entry in the segment that no later segment has replaced.
+    /// The segment is not needed for entries above this index: later ones replace or copy them.
     last_index: u64,
 }
 
@@ -147,7 +154,8 @@ impl Retention {
             let applied = applied(*group);
             let unapplied = needs.entries.iter().find(|entries| entries.last_index > applied);
             let unapplied = unapplied.map(|entries| entries.sequence);
-            Some((*group, NeededSegments { first: needs.oldest()?, unfinished, unapplied }))
+            let (first, last_index) = (needs.oldest()?, needs.last_index);
+            Some((*group, NeededSegments { first, unfinished, unapplied, last_index }))
         })
     }
 
@@ -167,7 +175,7 @@ impl Retention {
 
 impl Needs {
     fn oldest(&self) -> Option<u64> {
-        let Self { state, snapshot, unfinished, entries } = self;
+        let Self { state, snapshot, unfinished, entries, .. } = self;
         let snapshot = snapshot.map(|(sequence, _)| sequence);
         let unfinished = unfinished.as_ref().map(|unfinished| unfinished.sequence);
         let entries = entries.first().map(|entries| entries.sequence);
@@ -179,6 +187,7 @@ impl Needs {
             RecordKind::Entry | RecordKind::Members | RecordKind::GroupSeal => {
                 self.observe_entry(note);
             }
+            RecordKind::EntryCopy => self.observe_copy(note),
             RecordKind::State => self.state = Some(note.sequence),
             RecordKind::Snapshot | RecordKind::SnapshotEnd | RecordKind::Replacement => {
                 self.observe_part(note);
@@ -190,11 +199,29 @@ impl Needs {
     fn observe_entry(&mut self, note: Note) {
         let Note { index, sequence, .. } = note;
         // This entry replaces all earlier ones at or above its index.
-        for earlier in self.entries.iter_mut().rev().take_while(|e| e.last_index >= index) {
+        if index <= self.last_index {
+            self.last_index = index.saturating_sub(1);
+            for earlier in &mut self.entries {
+                earlier.last_index = earlier.last_index.min(self.last_index);
+            }
+        }
+        self.keep_entry(index, sequence);
+    }
+
+    fn observe_copy(&mut self, note: Note) {
+        let Note { index, sequence, .. } = note;
+        for earlier in self.entries.iter_mut().filter(|earlier| earlier.last_index == index) {
             earlier.last_index = index.saturating_sub(1);
         }
+        let covered_index = self.snapshot.map_or(0, |(_, index)| index);
+        self.entries.retain(|entries| entries.last_index > covered_index);
+        self.keep_entry(index, sequence);
+    }
+
+    fn keep_entry(&mut self, index: u64, sequence: u64) {
+        self.last_index = self.last_index.max(index);
         match self.entries.last_mut().filter(|last| last.sequence == sequence) {
-            Some(last) => last.last_index = index,
+            Some(last) => last.last_index = last.last_index.max(index),
             None => {
                 if self.entries.is_empty() {
                     self.entries.reserve_exact(1);
@@ -222,6 +249,9 @@ impl Needs {
                 self.snapshot = Some((from, index));
                 let replaces = note.kind == RecordKind::Replacement;
                 self.entries.retain(|entries| !replaces && entries.last_index > index);
+                if self.entries.is_empty() {
+                    self.last_index = 0;
+                }
             }
         }
     }
@@ -302,7 +332,9 @@ mod tests {
         let [first, _] = snapshot(1, 5, 4, 4);
         log.observe(first);
         let needed = |applied| log.groups(|_| applied).map(|(_, needed)| needed).next();
-        let needs = |unapplied| Some(NeededSegments { first: 0, unfinished: Some(4), unapplied });
+        let needs = |unapplied| {
+            Some(NeededSegments { first: 0, unfinished: Some(4), unapplied, last_index: 9 })
+        };
         assert_eq!(needed(0), needs(Some(0)));
         assert_eq!(needed(1), needs(Some(2)));
         assert_eq!(needed(5), needs(Some(3)));
@@ -315,6 +347,15 @@ mod tests {
         let mut log = retention(&[entry(1, 2, 0), entry(1, 9, 1), entry(1, 3, 2), entry(1, 4, 2)]);
         snapshot(1, 3, 3, 3).into_iter().for_each(|note| log.observe(note));
         assert_eq!(log.first_needed(), Some(2));
+    }
+
+    #[test]
+    fn segment_is_released_once_all_of_its_entries_are_copied() {
+        let mut log = retention(&[entry(1, 1, 0), entry(1, 2, 0), entry(1, 3, 1)]);
+        for (index, sequence, first) in [(3, 4, 0), (2, 5, 0), (1, 5, 4)] {
+            log.observe(note(RecordKind::EntryCopy, 1, index, 1, sequence));
+            assert_eq!(log.first_needed(), Some(first));
+        }
     }
 
     #[test]

@@ -13,7 +13,8 @@ use bytes::Bytes;
 use palisade_clock::Timestamp;
 use palisade_shard::ConnectionId;
 use palisade_wire::{
-    Mode, Operation, Outcome, PeerAddress, RangeId, ReadKind, Request, Role, SessionId, TxnId,
+    ClusterVersion, Mode, Operation, Outcome, PeerAddress, RangeId, ReadKind, Request, Role,
+    SessionId, TxnId,
 };
 
 use crate::{
@@ -338,11 +339,12 @@ fn is_blocked(world: &World, range: RangeId) -> bool {
     !all_work(world) && views.any(|(at, view)| view.undecided() > 0 || is_pinned(world, at))
 }
 
-/// Returns true if a shard keeps its log for the entries of a range that can't commit them. It may
-/// have no room for those of other ranges.
+/// Returns true if a shard keeps its log for a range that can't work: its version has no copies of
+/// entries, or the replica waits for a repair. It may have no room for the entries of other ranges.
 fn is_pinned(world: &World, at: PeerAddress) -> bool {
-    let mut views = world.shard(at).into_iter().flat_map(|shard| shard.views());
-    views.any(|view| !can_work(world, view.range()))
+    let Some(shard) = world.shard(at) else { return false };
+    let has_copies = shard.versions().cluster >= ClusterVersion::RECORDED_VERSIONS;
+    shard.views().any(|view| (!has_copies || view.is_damaged()) && !can_work(world, view.range()))
 }
 
 /// Returns a description of a replica that should be in the same state as the latest one, and is

@@ -83,7 +83,9 @@ pub(crate) fn write(write: &Append, state: impl FnOnce(u64, &Bytes) -> String) -
     match write {
         Append::Entry(written) => entry(written),
         Append::State { term, payload } => state(*term, payload),
-        Append::Snapshot { .. } | Append::Removal => unreachable!("no protocol asks for it here"),
+        Append::EntryCopy(_) | Append::Snapshot { .. } | Append::Removal => {
+            unreachable!("no protocol asks for it here")
+        }
     }
 }
 

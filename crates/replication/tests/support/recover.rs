@@ -14,7 +14,9 @@ pub(crate) fn recover(writes: &[Append]) -> RecoveredGroup {
             Append::State { term, payload } => {
                 recovered.state = Some((*term, payload.clone()));
             }
-            Append::Snapshot { .. } | Append::Removal => unreachable!("these tests need none"),
+            Append::EntryCopy(_) | Append::Snapshot { .. } | Append::Removal => {
+                unreachable!("these tests need none")
+            }
         }
     }
     recovered

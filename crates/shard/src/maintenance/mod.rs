@@ -1,6 +1,7 @@
 //! Background work: decides whose checkpoint, flush, merge, eviction or scrub runs next.
 
 pub(crate) mod checkpoints;
+mod entry_copies;
 mod eviction;
 mod file_growth;
 mod histories;
@@ -19,6 +20,7 @@ use crate::{
     throttle::{Throttle, thresholds::MemoryLimits},
     turn::{TICK_US, Turn},
 };
+use entry_copies::EntryCopies;
 use eviction::Eviction;
 use file_growth::FileGrowth;
 use histories::Histories;
@@ -35,6 +37,7 @@ pub(crate) struct Maintenance {
     growth: FileGrowth,
     space: DiskSpace,
     histories: Histories,
+    copies: EntryCopies,
 }
 
 impl Maintenance {
@@ -53,6 +56,7 @@ impl Maintenance {
             growth: FileGrowth::default(),
             space: DiskSpace::new(config),
             histories: Histories::new(config),
+            copies: EntryCopies::default(),
         }
     }
 
@@ -96,6 +100,10 @@ impl Maintenance {
     ) -> Option<u64> {
         let writes_us = self.writes.next_us(replicas, throttle.stalls_writes(replicas, disk));
         writes_us.or(self.space.is_working().then_some(TICK_US))
+    }
+
+    pub(crate) fn copies_mut(&mut self) -> &mut EntryCopies {
+        &mut self.copies
     }
 
     pub(crate) fn space(&self) -> &DiskSpace {

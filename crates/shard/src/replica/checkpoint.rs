@@ -190,8 +190,7 @@ impl Checkpoints {
         is_stalled: bool,
         rewrites: &mut Vec<Rewrite>,
     ) {
-        let Retained { from, unfinished, unapplied, .. } = retained;
-        rewrites.extend(unapplied.map(|from| Rewrite { from, bytes: u64::MAX }));
+        let Retained { from, unfinished, .. } = retained;
         // A checkpoint that was just taken releases the log up to its own beginning.
         let was_taken = !self.schedule.is_durable(durable);
         if self.is_taking() || was_taken {

@@ -126,6 +126,6 @@ impl CheckpointSchedule {
 fn bytes_of(append: &Append) -> u64 {
     match append {
         Append::Entry(_) | Append::State { .. } => append.bytes(),
-        Append::Snapshot { .. } | Append::Removal => 0,
+        Append::EntryCopy(_) | Append::Snapshot { .. } | Append::Removal => 0,
     }
 }

@@ -5,6 +5,7 @@
 
 use std::mem;
 
+use palisade_replication::Entry;
 use palisade_storage::Disk;
 use palisade_wal::Retained;
 
@@ -108,7 +109,20 @@ impl Replica {
         self.checkpoints.left_bytes(self.state_bytes())
     }
 
-    /// Adds what must be rewritten before the log can be released that is kept for this replica.
+    /// Returns at most how many bytes the copies of the unapplied entries take. `None` if they
+    /// would not release the log: no checkpoint can follow, or the group has removed some.
+    pub(crate) fn copy_bytes(&self, retained: &Retained) -> Option<u64> {
+        let releases = self.can_take_checkpoint() && retained.last_index <= self.group.last_index();
+        releases.then(|| with_headers(self.backlog.unapplied_bytes()))
+    }
+
+    /// Returns an entry that is durable and not applied, unless a checkpoint is in progress.
+    pub(crate) fn entry_to_copy(&self, index: u64) -> Option<&Entry> {
+        let is_due = self.applied_index() < index && index <= self.group.durable_index();
+        self.group.entry(index).filter(|_| is_due && !self.is_taking_checkpoint())
+    }
+
+    /// Adds the checkpoints that must be written to release the log that is kept for this replica.
     /// The shard's first `durable` writes are durable.
     pub(crate) fn rewrites(&self, retained: Retained, durable: u64, rewrites: &mut Vec<Rewrite>) {
         let is_stalled =

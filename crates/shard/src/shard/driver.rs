@@ -39,13 +39,30 @@ impl Shard {
     /// Makes the groups that need the beginning of the log rewrite their state, so that it can be
     /// released.
     ///
-    /// Entries that are not applied can't be released. While a group has some at the beginning of
+    /// No checkpoint releases unapplied entries. While a group has some at the beginning of
     /// the log, rewriting would be in vain.
     pub fn compact(&mut self, retained: &[Retained]) {
         let durable_appends = self.outbox.durable_appends();
         if self.throttle.release_head(retained, &mut self.replicas, durable_appends) {
             self.cluster.rewrite_record();
         }
+    }
+
+    /// Requests copies of the unapplied entries that pin the beginning of the log.
+    pub(crate) fn copy_entries(&mut self, space: LogSpace, retained: &[Retained], now_us: u64) {
+        let first = retained.iter().map(|retained| retained.from).min();
+        if first.is_some_and(|first| first < self.copied_before(space)) {
+            let pinning = retained.iter().filter(|retained| retained.unapplied == first);
+            let max_bytes = self.throttle.log().room.max_checkpoint_bytes(self.log_reserve());
+            let Self { maintenance, replicas, outbox, .. } = self;
+            maintenance.copies_mut().request(pinning, max_bytes, replicas, outbox, now_us);
+        }
+    }
+
+    /// Returns the position before which copies can release unapplied entries.
+    fn copied_before(&self, space: LogSpace) -> Position {
+        let has_copies = self.cluster.versions().cluster >= ClusterVersion::RECORDED_VERSIONS;
+        if has_copies { space.active } else { 0 }
     }
 
     /// Returns true if the groups that pin the beginning of a log with little room should take
@@ -61,8 +78,8 @@ impl Shard {
         retained: impl Iterator<Item = Retained>,
     ) -> LogRoom {
         let record_bytes = self.cluster.admission().record_bytes();
-        let durable_appends = self.outbox.durable_appends();
-        self.throttle.log_room(space, retained, &self.replicas, record_bytes, durable_appends)
+        let (before, durable) = (self.copied_before(space), self.outbox.durable_appends());
+        self.throttle.log_room(space, retained, &self.replicas, record_bytes, before, durable)
     }
 
     /// Returns the limits that follow from the reserve of the log.

@@ -283,13 +283,17 @@ impl Shard {
         effects
     }
 
-    /// Writes this turn's share of SSTables, and after a tick that of checkpoints.
+    /// Writes this turn's share of SSTables, and after a tick that of copies or checkpoints.
     fn write_storage(&mut self, ticked: bool, now: Now) {
-        let (mut turn, Parts { maintenance, replicas, throttle, cluster, requests, .. }) =
+        let planted = self.config.planted;
+        let (mut turn, Parts { maintenance, replicas, throttle, cluster, requests, outbox, .. }) =
             self.lend(now);
         maintenance.write_sstables(replicas, throttle, &mut turn);
         if ticked && cluster.is_admitted() {
             release_memory(replicas, throttle.memory_limits(), &turn);
+            if maintenance.copies_mut().advance(replicas, planted, outbox, &mut turn) {
+                return;
+            }
             advance_checkpoints(
                 replicas,
                 throttle,

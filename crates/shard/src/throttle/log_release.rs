@@ -1,7 +1,7 @@
 //! Requests the checkpoints that release the head of the log, and finds the room that they make.
 
 use palisade_storage::Disk;
-use palisade_wal::Retained;
+use palisade_wal::{Position, Retained};
 use palisade_wire::RangeId;
 
 use super::{
@@ -13,13 +13,14 @@ use crate::{replay::SHARD_RECORD, replica::Urgency, replicas::Replicas};
 
 impl Throttle {
     /// Returns what can still be appended to a log that is kept for the groups in `retained`.
-    /// The shard's own record takes `record_bytes`.
+    /// The shard's own record takes `record_bytes`. Entries before `copied_before` can be copied.
     pub(crate) fn log_room(
         &self,
         space: LogSpace,
         retained: impl Iterator<Item = Retained>,
         replicas: &Replicas,
         record_bytes: u64,
+        copied_before: Position,
         durable_appends: u64,
     ) -> LogRoom {
         let mut rewrites = Vec::new();
@@ -29,6 +30,10 @@ impl Throttle {
                 rewrites.push(Rewrite { from: retained.from, bytes: record_bytes });
             } else if let Some(replica) = replicas.get(range) {
                 replica.rewrites(retained, durable_appends, &mut rewrites);
+                rewrites.extend(retained.unapplied.map(|from| {
+                    let bytes = replica.copy_bytes(&retained).filter(|_| from < copied_before);
+                    Rewrite { from, bytes: bytes.unwrap_or(u64::MAX) }
+                }));
             }
         }
         LogRoom::after_rewrites(space, replicas.state_size(), rewrites, self.reserve)

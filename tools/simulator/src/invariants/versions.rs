@@ -40,6 +40,9 @@ impl Versions {
                 nodes.try_for_each(|known| allows(known.node, version))?;
             }
         }
+        if appends.iter().any(|(_, append)| matches!(append, Append::EntryCopy(_))) {
+            allows(node, ClusterVersion::RECORDED_VERSIONS)?;
+        }
         allows(node, shard.versions().cluster)?;
         // A shard that takes part may receive the proposed entry at any time.
         self.proposed

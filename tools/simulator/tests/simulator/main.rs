@@ -13,6 +13,7 @@ mod modes;
 mod moves;
 mod older_copies;
 mod order_over_ranges;
+mod pinned_logs;
 #[cfg(feature = "planted-faults")]
 mod planted;
 mod promises;

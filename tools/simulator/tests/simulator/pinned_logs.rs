@@ -1,0 +1,92 @@
+//! A range without a majority does not stop the ranges that share its log.
+
+use palisade_simulator::{Parameters, Trace, World};
+use palisade_wire::{ClusterVersion, Commit, Mode, Operation, Outcome, RangeId};
+
+use crate::support::{RANGE, SECOND_US, at, holds, move_range, value};
+
+const OTHER: RangeId = RangeId(2);
+const LOG_BYTES: u64 = 1_000_000;
+const VALUE_BYTES: usize = 5_000;
+
+fn parameters() -> Parameters {
+    Parameters {
+        think_us: 3_600 * SECOND_US,
+        segment_bytes: 30_000,
+        log_limit_bytes: LOG_BYTES,
+        log_reserve_bytes: 100_000,
+        ..Parameters::quiet(7, 5, 1, 1, Some(Mode::Raft))
+    }
+}
+
+fn large_put(world: &mut World, range: RangeId, value: u8) -> Operation {
+    let mut put = world.put_operation(range, value);
+    if let Operation::Commit { request, .. } = &mut put {
+        request.commit = Commit::new().put(world.script_key(range), vec![value; VALUE_BYTES]);
+    }
+    put
+}
+
+/// Returns a cluster in which node 0 alone has the puts of 1 to 9 in [`RANGE`], whose other nodes
+/// are down. [`OTHER`] needs node 0 for its majority.
+fn pinned(parameters: Parameters) -> World {
+    let mut world = World::new(parameters, Trace::Off);
+    world.run_for(2 * SECOND_US);
+    move_range(&mut world, RangeId::CONTROL, &[0, 1, 2], &[]);
+    move_range(&mut world, OTHER, &[0, 1, 4], &[]);
+    move_range(&mut world, RANGE, &[0], &[]);
+    move_range(&mut world, RANGE, &[0, 3, 4], &[]);
+    assert_eq!(world.await_leader(RANGE), at(0));
+    (3..5).for_each(|node| world.crash(node));
+    for value in 1..=9 {
+        let put = large_put(&mut world, RANGE, value);
+        assert_eq!(world.ask(at(0), put, 2_000), None);
+    }
+    world.run_for(2 * SECOND_US);
+    world
+}
+
+/// Returns true if [`OTHER`] commits twice as many bytes as the log holds.
+fn wraps_log(world: &mut World) -> bool {
+    (0..2 * LOG_BYTES / VALUE_BYTES as u64).all(|_| {
+        world.run_for(50_000);
+        let (to, put) = (world.await_leader(OTHER), large_put(world, OTHER, 0));
+        matches!(world.ask(to, put, SECOND_US), Some(Outcome::Committed { .. }))
+    })
+}
+
+fn restart(world: &mut World) {
+    world.crash(0);
+    world.start(0);
+    world.run_for(2 * SECOND_US);
+}
+
+#[test]
+fn other_ranges_commit_and_the_unapplied_entries_survive() {
+    let mut world = pinned(parameters());
+    for _ in 0..2 {
+        assert!(wraps_log(&mut world), "{:?}", world.verdict());
+        restart(&mut world);
+    }
+    world.start(3);
+    assert_eq!(value(&mut world), Some(9));
+    holds(world);
+}
+
+#[test]
+fn log_stays_pinned_until_the_upgrade_is_finalized() {
+    let mut world = pinned(Parameters { first_version: ClusterVersion::OLDEST, ..parameters() });
+    assert!(!wraps_log(&mut world));
+    holds(world);
+}
+
+#[cfg(feature = "planted-faults")]
+#[test]
+fn copies_that_truncate_are_detected() {
+    let planted = palisade_replication::Planted::new(palisade_shard::TestFault::CopiesTruncate);
+    let mut world = pinned(Parameters { planted, ..parameters() });
+    wraps_log(&mut world);
+    restart(&mut world);
+    let violation = world.verdict().unwrap_err().to_string();
+    assert!(violation.contains("which was durable"), "{violation}");
+}
