@@ -148,7 +148,8 @@ impl Spill {
             if cost >= max_bytes {
                 return false;
             }
-            cost += match memtable.change_at_horizon(number) {
+            // A read from a later base skips the segment with the range tombstones.
+            cost += match memtable.visible_change_at_horizon(number) {
                 Some((key, version)) => copy(WriteRef::key(version.ts, key, version.value)),
                 None => PASSED_KEY_BYTES,
             };

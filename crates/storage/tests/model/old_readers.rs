@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
-use palisade_storage::EngineConfig;
+use palisade_storage::{Answer, EngineConfig, Query};
 use palisade_wire::{ScanRequest, Span};
 
 use crate::{
@@ -90,6 +90,41 @@ fn rows_that_are_deleted_beside_a_snapshot_leave_the_memory() {
     assert!(owner.engine.memory(0).all_bytes < 2 * MIB, "{:?}", owner.engine.memory(0));
     let rows = owner.scan(scan_of(all_keys(), 1_000), at_ts).unwrap();
     assert!(rows.len() == 100 && rows.iter().all(|row| row.value == value));
+}
+
+#[test]
+fn spill_does_not_revive_rows_of_a_deleted_span() {
+    // No flush seals the open segment.
+    let mut config = *owner(0).engine.config();
+    config.format.inline_bytes = MIB;
+    let owner = &mut Owner::on(Drive::with_slots(SLOTS), all_keys(), config, 1);
+    let commit = |owner: &mut Owner, keys: Range<u32>, bytes, deleted| {
+        let value = Bytes::from(vec![1; bytes]);
+        let (ts, writes) =
+            (owner.next_ts(), keys.map(|it| (key(it), Some(value.clone()))).collect());
+        owner.commit(Transaction { ts, writes, deleted });
+    };
+    commit(owner, 0..90_000, 230, None);
+    commit(owner, 0..0, 0, Some(all_keys()));
+    open_snapshot(owner);
+    owner.now_us += 1_000_000;
+    // These writes hold much memory, but share their segment with the last deleted rows.
+    commit(owner, 100_000..112_000, 0, None);
+    owner.now_us += 1_000_000;
+    // The spill ends before the deleted rows have left the memory.
+    (0..2).for_each(|_| owner.tick(1 << 28));
+    settle(owner, 2_000);
+    // Copies of the deleted values would cause a later base, which this snapshot would read.
+    let at_ts = open_snapshot(owner);
+    write(owner, 120_000..126_000, &[2; 1_000]);
+    owner.now_us += 1_000_000;
+    settle(owner, 500);
+    assert!(at_ts < owner.engine.horizon_ts());
+    assert_eq!(owner.scan(scan_of(all_keys(), 1_000), at_ts).map(|rows| rows.len()), Some(12_000));
+    for key in (0..90_000).step_by(999).map(key) {
+        let answer = owner.read(Query::Key(key, at_ts));
+        assert!(matches!(&answer, Some(Answer::Value(it)) if it.value.is_none()), "{answer:?}");
+    }
 }
 
 #[test]
