@@ -44,6 +44,16 @@ pub struct Balance {
     uneven_since_us: Option<u64>,
     /// The version of the map and the usable nodes of the last search for such a move.
     searched: Option<(u64, Vec<NodeId>)>,
+    /// What the last look saw, if it left nothing to do or to wait for.
+    at_rest: Option<Situation>,
+}
+
+/// The inputs of a look, apart from the time.
+#[derive(Debug, PartialEq, Eq)]
+struct Situation {
+    map_version: u64,
+    silent: BTreeSet<NodeId>,
+    lost: BTreeSet<NodeId>,
 }
 
 /// Nodes that can receive replicas, with the number of replicas that they should hold.
@@ -75,10 +85,29 @@ impl Balance {
         }
         let lost = self.silent_since_us.iter().filter(|(_, us)| now_us - **us >= patience_us);
         let lost: BTreeSet<_> = lost.map(|(node, _)| *node).collect();
+        let situation = Situation { map_version: map.version(), silent, lost };
+        if self.at_rest.as_ref() == Some(&situation) {
+            return Vec::new();
+        }
+        let changes = self.look(map, &situation, patience_us, now_us);
+        let waits =
+            !self.moves.is_empty() || self.uneven_since_us.is_some() || self.is_paused(now_us);
+        self.at_rest = (changes.is_empty() && !waits).then_some(situation);
+        changes
+    }
+
+    /// Returns the moves to propose, after a few passes over all ranges.
+    fn look(
+        &mut self,
+        map: &RangeMap,
+        Situation { silent, lost, .. }: &Situation,
+        patience_us: u64,
+        now_us: u64,
+    ) -> Vec<(Change, Reason)> {
         let drained = map.nodes().iter().filter(|known| known.is_drained);
         let drained: BTreeSet<_> = drained.map(|known| known.node).collect();
 
-        let mut moving = self.count_moves(map, &silent, now_us);
+        let mut moving = self.count_moves(map, silent, now_us);
         let mut load = Load::new(map, |node| !silent.contains(&node) && !drained.contains(&node));
         let mut ranges: Vec<_> = map
             .ranges()
@@ -111,7 +140,7 @@ impl Balance {
             }
         }
         if patience_us < u64::MAX {
-            let more = load.add_replicas(&ranges, &silent, MAX_MOVES.saturating_sub(moving));
+            let more = load.add_replicas(&ranges, silent, MAX_MOVES.saturating_sub(moving));
             moving += more.len();
             changes.extend(more.into_iter().map(|change| (change, Reason::FewReplicas)));
         }

@@ -1,12 +1,12 @@
 //! The replicas of a shard: which of them run in a turn, and their totals of log and memory.
 //!
 //! Invariants:
-//! - Each range in `touched`, `active` and `unfinished` has a replica.
-//! - The totals are the sums of the replicas' `counted_bytes` and `counted_memory`.
+//! - Each range in `touched`, `active`, `unticked` and `unfinished` has a replica.
+//! - The totals are the sums of the replicas' `counted_bytes`, `counted_memory` and `tally`.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    mem,
+    iter, mem,
     ops::{Bound, Index},
 };
 
@@ -15,7 +15,7 @@ use palisade_clock::Timestamp;
 use palisade_control::MapUpdate;
 use palisade_replication::{Append, Departure};
 use palisade_storage::{Discarded, Disk, Evicted, LoadedRows, TableProgress};
-use palisade_wire::{PeerAddress, RangeId, Role};
+use palisade_wire::{PeerAddress, RangeId};
 
 use crate::{
     config::DamagedTable,
@@ -23,9 +23,12 @@ use crate::{
     protections::Protections,
     protocol::messages::PeerBody,
     replica::Replica,
-    throttle::usage::{MemoryUse, StateSize},
+    throttle::usage::{MemoryUse, StateSize, Tally},
     turn::{ShardEffects, Turn},
 };
+
+/// A tick reaches this many replicas, so that heartbeats and requests do not wait for all of them.
+const TICKED_REPLICAS: usize = 512;
 
 /// All replicas of a shard, ordered by range.
 #[derive(Debug)]
@@ -36,6 +39,10 @@ pub(crate) struct Replicas {
     touched: BTreeSet<RangeId>,
     /// Replicas that need ticks. The others are idle and cost nothing.
     active: BTreeSet<RangeId>,
+    /// Replicas that the current round of ticks has not reached.
+    unticked: BTreeSet<RangeId>,
+    /// True if the next round includes the idle replicas.
+    wakes_all: bool,
     /// Replicas with work that the last turn left over.
     unfinished: BTreeSet<RangeId>,
     /// Replicas whose ranges have moved away.
@@ -55,8 +62,9 @@ pub(crate) struct Replicas {
     /// What rewriting the states of all replicas takes.
     state: StateSize,
     memory: MemoryUse,
-    /// Cached number of ranges whose writes this shard sequences. `None` after a replica has run.
-    leaderships: Option<usize>,
+    tally: Tally,
+    /// How often a replica has ended a turn or was dropped.
+    runs: u64,
 }
 
 impl Replicas {
@@ -65,12 +73,18 @@ impl Replicas {
         mut replicas: BTreeMap<RangeId, Box<Replica>>,
         removals: Vec<RangeId>,
     ) -> Self {
-        replicas.values_mut().for_each(|replica| replica.counted_bytes = replica.state_bytes());
+        let mut tally = Tally::default();
+        for replica in replicas.values_mut() {
+            replica.counted_bytes = replica.state_bytes();
+            replica.count_in(&mut tally);
+        }
         Self {
             state: StateSize::of(replicas.values().map(|replica| replica.counted_bytes)),
             replicas,
             touched: BTreeSet::new(),
             active: BTreeSet::new(),
+            unticked: BTreeSet::new(),
+            wakes_all: false,
             unfinished: BTreeSet::new(),
             leaving: BTreeSet::new(),
             removals,
@@ -80,7 +94,8 @@ impl Replicas {
             last_ended: RangeId::CONTROL,
             last_checkpoint: RangeId::CONTROL,
             memory: MemoryUse::default(),
-            leaderships: None,
+            tally,
+            runs: 0,
         }
     }
 
@@ -124,10 +139,18 @@ impl Replicas {
     }
 
     /// Returns the number of ranges whose writes this shard sequences, or would.
-    pub(crate) fn count_leaderships(&mut self) -> usize {
-        let roles = self.replicas.values().map(|replica| replica.group.role());
-        let leads = |role: &Role| matches!(role, Role::Leader | Role::Head | Role::Single);
-        *self.leaderships.get_or_insert_with(|| roles.filter(leads).count())
+    pub(crate) fn count_leaderships(&self) -> usize {
+        self.tally.leaderships as usize
+    }
+
+    /// Returns true if any replica had a history at the end of its last turn.
+    pub(crate) fn have_history(&self) -> bool {
+        self.tally.histories > 0
+    }
+
+    /// Returns how often a replica has ended a turn or was dropped.
+    pub(crate) fn runs(&self) -> u64 {
+        self.runs
     }
 
     /// Returns a replica for a call whose effects leave at the end of this turn.
@@ -155,7 +178,7 @@ impl Replicas {
         Some(replica)
     }
 
-    /// Makes the next tick reach the replicas for which `wants_tick` returns true.
+    /// Makes the next round of ticks reach the replicas for which `wants_tick` returns true.
     pub(crate) fn activate_if(&mut self, mut wants_tick: impl FnMut(&mut Replica) -> bool) {
         for (range, replica) in &mut self.replicas {
             if wants_tick(replica) {
@@ -171,11 +194,22 @@ impl Replicas {
 
     /// Ticks the active replicas, and the idle ones too if `wakes_all`. Versions that a read at
     /// `oldest_ts` sees are kept.
+    ///
+    /// A round over many replicas takes several ticks. Each of them also reaches range 0, and the
+    /// checkpoint in progress, beside which no other may begin.
     pub(crate) fn tick(&mut self, wakes_all: bool, oldest_ts: Timestamp, turn: &mut Turn<'_>) {
-        if wakes_all {
-            self.touched.extend(self.replicas.keys());
-        } else {
-            self.touched.extend(&self.active);
+        self.wakes_all |= wakes_all;
+        if self.unticked.is_empty() {
+            self.unticked = match mem::take(&mut self.wakes_all) {
+                true => self.ranges().collect(),
+                false => self.active.clone(),
+            };
+        }
+        self.touched.extend(iter::from_fn(|| self.unticked.pop_first()).take(TICKED_REPLICAS));
+        for range in [RangeId::CONTROL, self.last_checkpoint] {
+            if wakes_all || self.active.contains(&range) {
+                self.touch(range);
+            }
         }
         self.for_each_touched(|replica| replica.tick(oldest_ts, turn));
     }
@@ -186,9 +220,7 @@ impl Replicas {
     pub(crate) fn take_due(&mut self) -> (BTreeSet<RangeId>, RangeId) {
         let mut ranges = mem::take(&mut self.touched);
         ranges.append(&mut self.unfinished);
-        if !ranges.is_empty() {
-            self.leaderships = None;
-        }
+        self.runs += ranges.len() as u64;
         (self.owes_reads, self.backlog) = (false, 0);
         (ranges, self.last_ended)
     }
@@ -220,6 +252,7 @@ impl Replicas {
         let state_bytes = replica.state_bytes();
         self.state.replace(replica.counted_bytes, state_bytes);
         replica.counted_bytes = state_bytes;
+        replica.count_in(&mut self.tally);
         replica.count_memory(&mut self.memory);
         replica.engine_mut().set_memory_share(memory_share_bytes);
         if let Some(read_ts) = read_ts {
@@ -377,14 +410,17 @@ impl Replicas {
     pub(crate) fn remove(&mut self, range: RangeId, disk: &mut Disk) -> Option<Departure> {
         let replica = self.replicas.remove(&range)?;
         let departure = replica.group.departure();
-        for ranges in [&mut self.touched, &mut self.active, &mut self.unfinished] {
+        for ranges in
+            [&mut self.touched, &mut self.active, &mut self.unticked, &mut self.unfinished]
+        {
             ranges.remove(&range);
         }
         self.state.replace(replica.counted_bytes, 0);
         self.memory.replace(replica.counted_memory, MemoryUse::default());
+        self.tally.replace(replica.tally, Tally::default());
         self.removals.push(range);
         replica.close(disk, &mut self.dropped);
-        self.leaderships = None;
+        self.runs += 1;
         Some(departure)
     }
 

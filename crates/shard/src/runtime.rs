@@ -218,6 +218,8 @@ pub struct Runtime<L, T> {
     first_limit_bytes: u64,
     syncs: u64,
     maintain_due_us: u64,
+    /// [`Shard::replica_runs`] when the states of all replicas were last measured.
+    measured_runs: u64,
     /// Bytes of the entries that were written since the log was last maintained.
     entry_bytes: u64,
     /// Bytes beyond the end of the log that were last asked for.
@@ -290,6 +292,7 @@ impl<L: ShardLog, T: ShardTables> Runtime<L, T> {
             first_limit_bytes,
             syncs: 0,
             maintain_due_us: 0,
+            measured_runs: 0,
             entry_bytes: 0,
             reserved_bytes: 0,
             empty_due_us: 0,
@@ -491,8 +494,11 @@ impl<L: ShardLog, T: ShardTables> Runtime<L, T> {
         }
         let is_slow = self.room.is_some() || self.shard.is_reclaiming_space();
         self.maintain_due_us = now_us + if is_slow { MAINTAIN_SLOW_US } else { MAINTAIN_US };
-        self.shard.measure_largest();
-        self.log.raise_limit(log_bytes_for_state(self.shard.resident_state(), reserve));
+        if self.measured_runs < self.shard.replica_runs() {
+            self.measured_runs = self.shard.replica_runs();
+            self.shard.measure_largest();
+            self.log.raise_limit(log_bytes_for_state(self.shard.resident_state(), reserve));
+        }
         let state = self.shard.state_size();
         let prepared = self.prepare_log();
         self.tables.retry();

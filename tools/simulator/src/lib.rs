@@ -22,6 +22,7 @@ mod clock;
 mod cold_rows;
 mod compactor;
 mod copies;
+mod costs;
 mod faults;
 mod installation;
 mod interactive;
@@ -50,6 +51,7 @@ mod upgrade;
 mod world;
 
 pub use copies::DirectoryCopy;
+pub use costs::Costs;
 pub use invariants::Violation;
 pub use lost_majority::{RecoverySummary, simulate_recovery};
 pub use parameters::{ALL_FAULTS, FaultKind, Parameters};

@@ -29,6 +29,7 @@ use palisade_wire::{
 use crate::{
     Trace, Violation,
     clients::Clients,
+    costs::Costs,
     invariants::{Invariants, LOG_ROOM},
     lies::Lies,
     network::{ClientLink, Network},
@@ -78,6 +79,8 @@ pub struct World {
     pub(crate) plans: PlanCounter,
     /// The longest work of a turn so far, in microseconds.
     longest_turn_us: u64,
+    /// See [`World::take_costs`].
+    costs: Option<Costs>,
     /// Numbers the requests of scripts.
     pub(crate) next_question: u64,
     together_since_us: u64,
@@ -143,6 +146,7 @@ impl World {
             record_crash: None,
             plans: PlanCounter::default(),
             longest_turn_us: 0,
+            costs: None,
             next_question: 1 << 16,
             together_since_us: u64::MAX,
             have_met: false,
@@ -352,16 +356,22 @@ impl World {
         runtime.log_mut().set_disk_full(is_full);
         runtime.tables_mut().set_disk_full(is_full);
         inputs.into_iter().for_each(|input| place.inbox.push(input));
-        let applied = turn_cost::applied(runtime.shard());
+        let visits_replicas = self.costs.is_none();
+        let applied = visits_replicas.then(|| turn_cost::applied(runtime.shard()));
+        let runs = runtime.shard().replica_runs();
         let effects = runtime.turn(&mut place.inbox, now);
-        let applied = turn_cost::applied(runtime.shard()).saturating_sub(applied);
+        let applied =
+            applied.map_or(0, |it| turn_cost::applied(runtime.shard()).saturating_sub(it));
+        if let Some(costs) = &mut self.costs {
+            costs.add_turn(runtime.shard().replica_runs() - runs, &effects);
+        }
         let takes_us = turn_cost::turn_us(applied, &effects, self.parameters.slowness);
         self.longest_turn_us = self.longest_turn_us.max(takes_us);
         let at = place.at;
         self.record.mix(self.now_us);
         self.record.mix(effects.appends.len() as u64 ^ (effects.sends.len() as u64) << 20);
         // Nothing is promised about the data of a cluster with a liar, or about an older copy.
-        if !self.lies.are_told() && !is_copy && self.violation.is_none() {
+        if visits_replicas && !self.lies.are_told() && !is_copy && self.violation.is_none() {
             self.violation = self.invariants.after_turn(at, runtime.shard(), now).err();
         }
         self.plans.follow(runtime.shard().range_map());
@@ -609,6 +619,12 @@ impl World {
     /// Returns how long the work of the longest turn took so far, in microseconds.
     pub fn longest_turn_us(&self) -> u64 {
         self.longest_turn_us
+    }
+
+    /// Returns the costs since the last call. The first call ends the checks of all replicas after
+    /// each turn, which take too long with thousands of ranges. Make it before the cluster runs.
+    pub fn take_costs(&mut self) -> Costs {
+        self.costs.replace(Costs::default()).unwrap_or_default()
     }
 
     /// Measures the longest turn from now on.

@@ -20,7 +20,7 @@ impl Cluster {
     /// replica must have ended its turn before.
     pub(crate) fn send_heartbeats(
         &mut self,
-        replicas: &mut Replicas,
+        replicas: &Replicas,
         throttle: &Throttle,
         outbox: &mut Outbox,
         now: Now,
@@ -52,7 +52,7 @@ impl Cluster {
     /// Returns the number of ranges that this shard leads, or `u32::MAX` if it should lead no more.
     pub(crate) fn announced_leaderships(
         &self,
-        replicas: &mut Replicas,
+        replicas: &Replicas,
         throttle: &Throttle,
         outbox: &Outbox,
         now: Now,

@@ -2,7 +2,7 @@
 //!
 //! The problem: a node that restarts leads nothing afterwards, and the others have all of its work.
 //! So each heartbeat tells how many ranges the shard leads, and a shard that leads at least two
-//! more than another for some time passes it one. No shard has to know who leads what.
+//! more than another for some time passes it some. No shard has to know who leads what.
 
 use std::collections::BTreeMap;
 
@@ -15,8 +15,14 @@ use crate::{protocol::messages::Hello, replicas::Replicas};
 /// How long leaderships must be uneven, in microseconds. Shorter if replicas move earlier.
 const PATIENCE_US: u64 = 30_000_000;
 
-/// Interval between two transfers, in microseconds.
+/// Interval between two rounds of transfers, in microseconds.
 const INTERVAL_US: u64 = 1_000_000;
+
+/// In one round, all peers together transfer about this part of what a shard lacks.
+const SURPLUS_PART: usize = 8;
+
+/// Limit on a shard's transfers in one round.
+const MAX_TRANSFERS: usize = 64;
 
 /// A sync of the log that takes this long is slow, in microseconds. A write may wait for two, and
 /// leaders give up their leadership then.
@@ -82,7 +88,7 @@ impl Spreading {
         &self,
         is_fit: bool,
         disk_waits_since_us: Option<u64>,
-        replicas: &mut Replicas,
+        replicas: &Replicas,
         now: Now,
     ) -> u32 {
         let is_slow = now.monotonic_us < self.refuses_until_us
@@ -94,39 +100,42 @@ impl Spreading {
         u32::try_from(replicas.count_leaderships()).expect("ranges are numbered so")
     }
 
-    /// Returns a range and the peer with the fewest leaderships, if this shard has had too many for
+    /// Returns ranges and the peers with the fewest leaderships, if this shard has had too many for
     /// some time. Leaves out the ranges for which `is_planned` returns true.
-    pub(super) fn next_transfer(
+    pub(super) fn next_transfers(
         &mut self,
-        replicas: &mut Replicas,
+        replicas: &Replicas,
         is_planned: impl Fn(RangeId) -> bool,
         peers: &Peers,
         random: &mut fastrand::Rng,
         now: Now,
-    ) -> Option<(RangeId, PeerAddress)> {
+    ) -> Vec<(RangeId, PeerAddress)> {
         let now_us = now.monotonic_us;
         if self.rebuild_after_us == u64::MAX || now_us < self.next_look_us {
-            return None;
+            return Vec::new();
         }
         self.next_look_us = now_us + INTERVAL_US;
-        let candidates = self.successors(replicas, is_planned, peers);
+        let mut candidates = self.successors(replicas, is_planned, peers);
         if candidates.is_empty() {
             self.since_us = None;
-            return None;
+            return Vec::new();
         }
         let since_us = *self.since_us.get_or_insert(now_us);
         if now_us - since_us < PATIENCE_US.min(self.rebuild_after_us) {
-            return None;
+            return Vec::new();
         }
-        // Another one each time, as a transfer may be refused.
-        random.choice(candidates)
+        let fewest = self.loads[&candidates[0].1].leaderships as usize;
+        let share = (replicas.count_leaderships() - fewest) / SURPLUS_PART / self.loads.len();
+        let count = share.clamp(1, MAX_TRANSFERS).min(candidates.len());
+        // Others each time, as a transfer may be refused.
+        (0..count).map(|_| candidates.swap_remove(random.usize(0..candidates.len()))).collect()
     }
 
     /// Returns the ranges led here that another voter could lead, which leads at least two fewer
     /// and holds nearly all entries. The voters are those that lead the fewest.
     fn successors(
         &self,
-        replicas: &mut Replicas,
+        replicas: &Replicas,
         is_planned: impl Fn(RangeId) -> bool,
         peers: &Peers,
     ) -> Vec<(RangeId, PeerAddress)> {

@@ -222,17 +222,17 @@ impl Cluster {
         self.spreading.record_sync(took_us, now_us);
     }
 
-    /// Returns a leadership that this shard should transfer, and the next leader.
-    pub(crate) fn next_transfer(
+    /// Returns the leaderships that this shard should transfer, and the next leaders.
+    pub(crate) fn next_transfers(
         &mut self,
-        replicas: &mut Replicas,
+        replicas: &Replicas,
         meter: &LoadMeter,
         random: &mut fastrand::Rng,
         now: Now,
-    ) -> Option<(RangeId, PeerAddress)> {
+    ) -> Vec<(RangeId, PeerAddress)> {
         // The planner chooses the leaders of ranges with load.
         let is_planned = |range| self.ranges.layout().is_automatic() && !meter.is_idle(range);
-        self.spreading.next_transfer(replicas, is_planned, &self.peers, random, now)
+        self.spreading.next_transfers(replicas, is_planned, &self.peers, random, now)
     }
 
     /// Writes the shard's record if it has changed.

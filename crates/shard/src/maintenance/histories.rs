@@ -50,6 +50,11 @@ impl Histories {
         let is_due = self.due_us <= now.monotonic_us;
         if is_due {
             self.due_us = now.monotonic_us + LOOK_US;
+        }
+        if !replicas.have_history() {
+            return;
+        }
+        if is_due {
             self.expire(replicas, protections.history_ts(now), disk, now);
         }
         // Fast writes fill the last eighth of a file before the next look.

@@ -52,7 +52,7 @@ use crate::{
     protocol::messages::PeerBody,
     recorded_bounds::{bounds_prefix, prefix_states},
     state::{Applied, ControlState, Distributed, NotApplied, RangeState, Settling},
-    throttle::usage::MemoryUse,
+    throttle::usage::{MemoryUse, Tally},
     turn::Turn,
 };
 use backlog::Backlog;
@@ -102,6 +102,8 @@ pub(crate) struct Replica {
     pub(crate) counted_bytes: u64,
     /// The memory for rows that the shard's total counts.
     pub(crate) counted_memory: MemoryUse,
+    /// The properties that the shard's total counts.
+    pub(crate) tally: Tally,
     /// Messages of this turn that do not come from the group itself.
     outgoing: Vec<Outgoing<PeerBody>>,
     /// Changes of the range map found in a recovered or received snapshot, to be installed.
@@ -176,6 +178,7 @@ impl Replica {
             recovered_index,
             counted_bytes: 0,
             counted_memory: MemoryUse::default(),
+            tally: Tally::default(),
             outgoing: Vec::new(),
             logged_ts,
         }

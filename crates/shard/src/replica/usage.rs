@@ -8,11 +8,12 @@ use std::mem;
 use palisade_replication::Entry;
 use palisade_storage::Disk;
 use palisade_wal::Retained;
+use palisade_wire::Role;
 
 use super::{Replica, checkpoint::with_headers, leader::Leader};
 use crate::throttle::{
     log_room::Rewrite,
-    usage::{GROUP_OVERHEAD_BYTES, LogShare, MemoryUse},
+    usage::{GROUP_OVERHEAD_BYTES, LogShare, MemoryUse, Tally},
 };
 
 impl Replica {
@@ -28,6 +29,14 @@ impl Replica {
             fixed_bytes: rows.fixed_bytes + entries.fixed_bytes,
         };
         total.replace(mem::replace(&mut self.counted_memory, counted), counted);
+    }
+
+    /// Corrects the part of this replica in the tally of all.
+    pub(crate) fn count_in(&mut self, total: &mut Tally) {
+        let leads = matches!(self.group.role(), Role::Leader | Role::Head | Role::Single);
+        let has_history = self.engine().keeps_history() || self.engine().history_tables() > 0;
+        let tally = Tally { leaderships: leads.into(), histories: has_history.into() };
+        total.replace(mem::replace(&mut self.tally, tally), tally);
     }
 
     fn memory_of_entries(&self) -> MemoryUse {

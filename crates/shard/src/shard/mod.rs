@@ -246,9 +246,9 @@ impl Shard {
                 let _ = replica.group.propose(command.to_bytes(), turn.context());
             });
         }
-        let transfer =
-            self.cluster.next_transfer(&mut self.replicas, &self.meter, &mut self.random, now);
-        if let Some((range, to)) = transfer {
+        let transfers =
+            self.cluster.next_transfers(&self.replicas, &self.meter, &mut self.random, now);
+        for (range, to) in transfers {
             self.with_replica(range, now, |replica, turn| drop(replica.transfer(to, turn)));
         }
     }

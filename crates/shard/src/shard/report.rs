@@ -195,6 +195,11 @@ impl Shard {
         self.cluster.ranges()
     }
 
+    /// Returns how often a replica has ended a turn or was dropped. Idle replicas add nothing.
+    pub fn replica_runs(&self) -> u64 {
+        self.replicas.runs()
+    }
+
     /// Counts the duration of a turn that [wrote](crate::ShardEffects::has_storage_work) to
     /// SSTables or a checkpoint. Only [`Shard::status`] uses it.
     pub fn record_storage_turn(&mut self, duration_us: u64) {

@@ -71,3 +71,20 @@ impl MemoryUse {
         self.fixed_bytes = self.fixed_bytes - before.fixed_bytes + now.fixed_bytes;
     }
 }
+
+/// Numbers of replicas with some property.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Tally {
+    /// Those that sequence their writes, or would.
+    pub(crate) leaderships: u32,
+    /// Those that keep a history, or have the SSTables of one.
+    pub(crate) histories: u32,
+}
+
+impl Tally {
+    /// Replaces the part of one replica in a total.
+    pub(crate) fn replace(&mut self, old: Self, new: Self) {
+        self.leaderships = self.leaderships - old.leaderships + new.leaderships;
+        self.histories = self.histories - old.histories + new.histories;
+    }
+}

@@ -20,6 +20,7 @@ mod promises;
 mod recovery;
 mod repair;
 mod restore;
+mod scale;
 mod splits;
 mod stalls;
 mod storage;

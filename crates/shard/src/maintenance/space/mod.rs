@@ -76,7 +76,7 @@ impl DiskSpace {
         effects: &mut ShardEffects,
         now_us: u64,
     ) -> LogOrder {
-        disk.set_has_history(replicas.values().any(|it| it.engine().keeps_history()));
+        disk.set_has_history(replicas.have_history());
         self.activity.wrote(files.entry_bytes);
         self.log.observe(files);
         if !self.requested.is_empty() {
