@@ -212,7 +212,8 @@ impl<'a> Rules<'a> {
             if lower_bytes < upper_bytes { (upper, lower) } else { (lower, upper) };
         let copied_bytes = lower_bytes.min(upper_bytes);
         let accepts = |at| self.records.shards.get(&at).is_some_and(|it| it.accepts(copied_bytes));
-        let mut receivers = stays.members_on(joins.shard()).chain(stays.members.iter().copied());
+        let stopovers = stays.members_on(joins.shard()).filter(|at| !self.map.lacks_shard(*at));
+        let mut receivers = stopovers.chain(stays.members.iter().copied());
         (may_merge && receivers.all(accepts))
             .then(|| Action::of(joins, merge_or_move(self.map, stays, joins), Reason::Cold))
     }

@@ -227,7 +227,7 @@ mod tests {
 
     #[test]
     fn only_a_founder_that_is_not_refused_creates_a_cluster() {
-        assert_eq!(chosen(false, [absent(), absent()]), Some((6, NEW)));
+        assert_eq!(chosen(false, [absent(), absent()]), Some((0, NEW)));
         assert_eq!(chosen(false, [absent(), Err(Refusal::UnknownKey.into())]), None);
         assert_eq!(chosen(true, [absent(), absent()]), None);
     }

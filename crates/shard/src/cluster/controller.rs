@@ -263,7 +263,7 @@ pub(crate) fn check_change(
     if let Some(shards) = change.layout_shards() {
         // A map with sizes checks the shards itself.
         let has_shards = cluster.ranges().founder_shards().is_some()
-            || shards.iter().all(|it| usize::from(it.0) < config.own_shards());
+            || shards.iter().all(|it| it.0 < config.founder_shards());
         if !has_shards || cluster.versions().cluster < ClusterVersion::RECORDED_VERSIONS {
             return Err(Rejection::InvalidChange);
         }

@@ -13,12 +13,14 @@ mod modes;
 mod moves;
 mod older_copies;
 mod order_over_ranges;
+mod pinned_logs;
 #[cfg(feature = "planted-faults")]
 mod planted;
 mod promises;
 mod recovery;
 mod repair;
 mod restore;
+mod scale;
 mod sizes;
 mod splits;
 mod stalls;
