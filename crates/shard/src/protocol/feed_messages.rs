@@ -27,7 +27,7 @@ pub enum FeedMessage {
 pub enum FeedItem {
     /// A part of the data as of a flush.
     Seed(Bytes),
-    /// That data is complete, and includes the entries up to this index.
+    /// That data is complete, and includes this many entries of the present generation.
     SeedEnd(u64),
     /// The payload of the shadow's next entry.
     Entry(Bytes),

@@ -190,9 +190,12 @@ impl Feed {
             self.ending = Ending::if_sealed(member)?;
         }
         self.queue_ending(member, turn)?;
-        let seed_index = self.indexes.map(|(seed_index, _)| seed_index);
+        // A merge adds up these counts. Whole indexes would double with each split and merge.
+        let origin_index = member.descriptor.origin.as_ref().map_or(0, |origin| origin.index);
+        let count = |index: u64| index.checked_sub(origin_index).ok_or(PlanFailure::Interrupted);
+        let seed_entries = self.indexes.map(|(seed_index, _)| count(seed_index)).transpose()?;
         for (number, target) in self.targets.iter_mut().enumerate() {
-            target.fill_window(number, seed_index, &mut member.applied.engine, turn)?;
+            target.fill_window(number, seed_entries, &mut member.applied.engine, turn)?;
             if let Some(message) = target.window.next_message(now_us) {
                 turn.send_feed((member.descriptor.range, member.config.me), target.at, message);
             }
@@ -296,7 +299,7 @@ impl Target {
     fn fill_window(
         &mut self,
         number: usize,
-        seed_index: Option<u64>,
+        seed_entries: Option<u64>,
         engine: &mut Engine,
         turn: &mut Turn<'_>,
     ) -> Result<(), PlanFailure> {
@@ -309,7 +312,8 @@ impl Target {
                     self.window.push(FeedItem::Seed(part));
                 }
                 SeedPart::End => {
-                    self.window.push(FeedItem::SeedEnd(seed_index.expect("the seed was flushed")));
+                    self.window
+                        .push(FeedItem::SeedEnd(seed_entries.expect("the seed was flushed")));
                     self.seed_items = Some(self.window.queue().pushed());
                 }
             }

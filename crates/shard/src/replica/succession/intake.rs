@@ -39,8 +39,8 @@ pub(crate) struct Intake {
 struct Source {
     at: (RangeId, ShardId),
     items: ItemQueue,
-    /// Index of the last entry in its seed, once that is complete.
-    seed_index: Option<u64>,
+    /// Entries of its present generation in its seed, once that is complete.
+    seed_entries: Option<u64>,
     /// The last answer, unless items have arrived since.
     answered: Option<FeedMessage>,
 }
@@ -62,7 +62,7 @@ impl Intake {
     pub(super) fn begin(predecessors: &[(RangeId, ShardId)], engine: &mut Engine) -> Self {
         engine.begin_seeding(predecessors.len());
         let source =
-            |&at| Source { at, items: ItemQueue::default(), seed_index: None, answered: None };
+            |&at| Source { at, items: ItemQueue::default(), seed_entries: None, answered: None };
         let sources = predecessors.iter().map(source).collect();
         Self { sources, stage: Stage::Seeding, is_unfinished: false, early: Vec::new() }
     }
@@ -132,9 +132,9 @@ impl Intake {
                     {
                         turn.work.keys(1, part.len());
                     }
-                    Some(&FeedItem::SeedEnd(index)) => {
+                    Some(&FeedItem::SeedEnd(entries)) => {
                         engine.end_seed(number);
-                        source.seed_index = Some(index);
+                        source.seed_entries = Some(entries);
                     }
                     _ => break,
                 }
@@ -144,8 +144,9 @@ impl Intake {
         if engine.advance_seeding(turn.disk, turn.work)? {
             engine.request_flush();
             // Index 0 stands for a replica without data.
-            let indexes = self.sources.iter().map(|it| it.seed_index.expect("its seed has ended"));
-            member.applied.index = indexes.sum::<u64>() + 1;
+            let entries =
+                self.sources.iter().map(|it| it.seed_entries.expect("its seed has ended"));
+            member.applied.index = entries.sum::<u64>() + 1;
             member.group.begin_after(member.applied.index, member.config.me.node.0.into());
             self.stage = Stage::Recording;
         }
