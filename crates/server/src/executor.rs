@@ -3,7 +3,7 @@
 use std::{
     cell::{Cell, RefCell},
     collections::BTreeMap,
-    mem, process,
+    process,
     rc::Rc,
     sync::Arc,
     time::Duration,
@@ -509,18 +509,13 @@ impl Executor {
         }
     }
 
-    /// Sends range changes to the other shards. A change that finds a full mailbox is sent again in
-    /// the next turn.
+    /// Sends changes of the map to the other shards, in order. Those that find a full mailbox are
+    /// sent again in the next turn.
     fn send_installs(&self) {
-        let mut unsent = self.unsent.borrow_mut();
-        for (sibling, descriptor) in mem::take(&mut *unsent) {
-            let command = ShardCommand::Install(descriptor.clone());
-            if let Err(error) = self.siblings[sibling].try_send(command)
-                && error.is_retryable()
-            {
-                unsent.push((sibling, descriptor));
-            }
-        }
+        send_in_order(&mut self.unsent.borrow_mut(), |sibling, update| {
+            let sent = self.siblings[sibling].try_send(ShardCommand::Install(update.clone()));
+            !sent.is_err_and(|error| error.is_retryable())
+        });
     }
 
     /// Returns the next sync plan, or `None` if everything is durable.
@@ -619,5 +614,29 @@ impl Executor {
             tracing::info!("{}: drained, leads {} ranges", self.at, runtime.shard().leaderships());
         }
         ends
+    }
+}
+
+/// Removes the messages that `try_send` accepts. None overtakes a refused one to the same receiver,
+/// whose thread may make room at any moment.
+fn send_in_order<T>(unsent: &mut Vec<(usize, T)>, mut try_send: impl FnMut(usize, &T) -> bool) {
+    let mut full = Vec::new();
+    unsent.retain(|(receiver, message)| {
+        if !full.contains(receiver) && !try_send(*receiver, message) {
+            full.push(*receiver);
+        }
+        full.contains(receiver)
+    });
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_message_overtakes_one_that_found_a_full_mailbox() {
+        let mut unsent = vec![(0, 'a'), (0, 'b'), (1, 'b'), (0, 'c'), (1, 'c')];
+        send_in_order(&mut unsent, |receiver, message| (receiver, *message) != (0, 'b'));
+        assert_eq!(unsent, [(0, 'b'), (0, 'c')]);
     }
 }
