@@ -157,8 +157,8 @@ impl Balance {
             self.next_stranded_us = now_us + STRANDED_US;
             let nodes = NodeStates {
                 usable: load.counts.keys().copied().collect(),
-                silent: silent,
-                lost: lost,
+                silent,
+                lost,
                 drained: &drained,
                 adds_replicas: patience_us < u64::MAX,
             };

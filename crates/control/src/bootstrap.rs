@@ -71,8 +71,8 @@ pub fn range_map_of_one_node(node: NodeId, split_keys: &[Bytes]) -> RangeMap {
 }
 
 impl Bootstrap {
-    /// Computes a first range map that splits the key space evenly by the first two bytes of the key.
-    /// Modes alternate, and the first member of the ranges rotates over the nodes.
+    /// Computes a first range map that splits the key space evenly by the first two bytes of the
+    /// key. Modes alternate, and the first member of the ranges rotates over the nodes.
     ///
     /// # Panics
     ///

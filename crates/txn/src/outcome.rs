@@ -508,6 +508,29 @@ mod tests {
     }
 
     #[test]
+    fn successor_unites_the_outcomes_of_a_session_in_any_order() {
+        let (mut lower, mut upper) = (OutcomeTable::new(), OutcomeTable::new());
+        record(&mut lower, txn(1, 1), 0, 10);
+        record(&mut lower, txn(1, 3), 0, 30);
+        record(&mut upper, txn(1, 2), 2, 20);
+        upper.record(&attempt(txn(1, 3), 2, EXPIRES_US), Settled::Aborted);
+        let pieces = [[&lower, &upper], [&upper, &lower]].map(|predecessors| {
+            let mut successor = OutcomeTable::new();
+            for piece in predecessors.into_iter().flat_map(OutcomeTable::to_pieces) {
+                successor.inherit(piece).unwrap();
+            }
+            for sequence in 1..=3 {
+                assert_eq!(look_up(&successor, txn(1, sequence), 40), committed(sequence * 10));
+            }
+            let pieces: Vec<_> = successor.to_pieces().collect();
+            successor.forget_expired(ts(EXPIRES_US + 1));
+            assert_eq!(successor.pieces_bytes(), 0);
+            pieces
+        });
+        assert_eq!(pieces[0], pieces[1]);
+    }
+
+    #[test]
     fn pieces_restore_complete_table() {
         let mut table = OutcomeTable::new();
         for sequence in 1..4 {

@@ -121,7 +121,7 @@ impl Controller {
                 let now_us = turn.now.monotonic_us;
                 match report.finding {
                     Finding::Feeds(plan, progress) => {
-                        self.plans.report(plan, (report.range, from.node), progress, now_us)
+                        self.plans.report(plan, (report.range, from.node), progress, now_us);
                     }
                     _ => self.repairs.report(from, report, now_us),
                 }

@@ -114,8 +114,8 @@ impl Cluster {
         }
     }
 
-    /// Returns false while the map of a restarted shard has ranges whose replicas have retired here.
-    /// An empty replica of such a range could help an old leader to a majority.
+    /// Returns false while the map of a restarted shard has ranges whose replicas have retired
+    /// here. An empty replica of such a range could help an old leader to a majority.
     fn knows_retirements(&self) -> bool {
         self.ranges.layout().number() >= self.admission.layout_floor()
     }

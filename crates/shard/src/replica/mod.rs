@@ -316,7 +316,8 @@ impl Replica {
                 self.group.install(descriptor, turn.context());
             }
             if let Some(early) = self.plan_role.end_shadow() {
-                // The keys are not served until the group has a leader, so nothing waits for a tick.
+                // The keys are not served until the group has a leader, so nothing waits for a
+                // tick.
                 self.group.tick(turn.context());
                 early.into_iter().for_each(|(from, body)| self.receive_of_group(from, body, turn));
             }
@@ -328,10 +329,10 @@ impl Replica {
     pub(crate) fn receive_of_group(&mut self, from: PeerAddress, body: PeerBody, turn: &Turn<'_>) {
         match self.plan_role.pass(from, body) {
             Some(PeerBody::Raft { message, .. }) => {
-                self.group.receive_raft(from, message, turn.context())
+                self.group.receive_raft(from, message, turn.context());
             }
             Some(PeerBody::Chain { message, .. }) => {
-                self.group.receive_chain(from, message, turn.context())
+                self.group.receive_chain(from, message, turn.context());
             }
             _ => {}
         }

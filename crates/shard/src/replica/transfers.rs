@@ -348,7 +348,8 @@ impl Transfers {
         member: &mut Member<'_>,
         turn: &Turn<'_>,
     ) {
-        // The receiver would serve the keys in doubt. The entries that a shadow lacks are only here.
+        // The receiver would serve the keys in doubt. The entries that a shadow lacks are only
+        // here.
         if !member.applied.doubts.is_empty() || member.applied.state.is_shadow() {
             return;
         }

@@ -40,7 +40,8 @@ pub(crate) fn dispatch(
             serving(replicas, range)?.commit(origin, request, claim, turn)
         }
         Operation::CommitDistributed { range, request, claim, participants, protocol } => {
-            // An unknown range would never vote. With a retired one, the commit may have an outcome.
+            // An unknown range would never vote. With a retired one, the commit may have an
+            // outcome.
             let exists = |range| range != RangeId::CONTROL && range < ranges.layout().next_id();
             if !participants.iter().all(|participant| exists(participant.range)) {
                 return Err(Rejection::WrongRange);

@@ -81,7 +81,7 @@ impl Shard {
                     self.add_replica(&new, now);
                 }
                 self.with_replica(range, now, |replica, turn| {
-                    replica.receive_of_group(from, body, turn)
+                    replica.receive_of_group(from, body, turn);
                 });
             }
             PeerBody::Snapshot { range, message } => {
@@ -118,7 +118,7 @@ impl Shard {
         if let RangeMessage::Feed(message) = envelope.message {
             let from = (envelope.from_range, envelope.from.shard);
             self.with_replica(envelope.to_range, now, |it, turn| {
-                it.receive_feed(from, message, turn)
+                it.receive_feed(from, message, turn);
             });
             return;
         }

@@ -66,6 +66,12 @@ impl Distributed {
             && (self.decided.is_empty() || planted.is(TestFault::RetireDecided))
     }
 
+    /// Returns true if a transaction that was prepared or decided before `ts` needs this range.
+    pub(crate) fn has_older_than(&self, ts: Timestamp) -> bool {
+        self.prepared.iter().any(|prepared| prepared.floor_ts < ts)
+            || self.decided.values().any(|decided| decided.commit_ts < ts)
+    }
+
     /// Returns an error if a prepared transaction writes a key that a commit checks or writes. Its
     /// locks prevent that.
     pub(super) fn check_free(&self, commit: &Commit) -> Result<(), NotApplied> {

@@ -1,5 +1,7 @@
 //! Costs and virtual times in clusters of many nodes and ranges.
 
+#![allow(clippy::print_stdout, reason = "the manual quotes these figures")]
+
 use palisade_simulator::{Costs, Parameters, Trace, World};
 use palisade_wire::{Mode, NodeId, Role};
 

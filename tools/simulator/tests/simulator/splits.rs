@@ -128,6 +128,14 @@ fn prepared_transaction_cancels_the_plan() {
 
         assert!(request(&mut world, Kind::Split));
         assert!(world.wait_for(10 * SECOND_US, |it| it.plan_counts().cancelled == 1), "{mode}");
+
+        // Once the transaction is known to be stuck, a plan ends before it seals the range.
+        world.run_for(3 * SECOND_US);
+        let epoch = |it: &World| it.latest_ranges().get(RANGE).map(|known| known.epoch);
+        let before = epoch(&world);
+        assert!(request(&mut world, Kind::Split));
+        assert!(world.wait_for(10 * SECOND_US, |it| it.plan_counts().cancelled == 2), "{mode}");
+        assert_eq!(epoch(&world), before, "{mode}");
         world.hold_syncs(3, false);
         transactions::commit_ts(world.answer(connection, 5 * SECOND_US));
         settle(&mut world);

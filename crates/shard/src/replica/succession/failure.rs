@@ -1,7 +1,10 @@
-//! Names the errors of the storage engine for the control plane.
+//! Failures that both ends of a feed report.
 
 use palisade_control::PlanFailure;
 use palisade_storage::SeedError;
+
+/// A plan fails after this long without progress, in microseconds.
+pub(super) const STALLED_US: u64 = 120_000_000;
 
 /// Returns why the plan of a failed seed is cancelled.
 pub(super) fn failure_of(error: &SeedError) -> PlanFailure {

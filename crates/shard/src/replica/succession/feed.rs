@@ -15,7 +15,7 @@ use palisade_txn::{Command, OutcomePieces, OutcomeTable};
 use palisade_wire::{Commit, NewValue, RangeId, ShardId, Span, Write};
 
 use super::{
-    failure::failure_of,
+    failure::{STALLED_US, failure_of},
     stream::{ItemQueue, Window},
 };
 use crate::{FeedItem, FeedMessage, RangeMessage, TestFault, replica::member::Member, turn::Turn};
@@ -23,8 +23,8 @@ use crate::{FeedItem, FeedMessage, RangeMessage, TestFault, replica::member::Mem
 /// Interval between two reports of the same progress, in microseconds.
 const REPORT_US: u64 = 50_000;
 
-/// A feed fails if no shadow takes an item for this long, in microseconds.
-const STALLED_US: u64 = 120_000_000;
+/// A transaction of this age is not expected to end within a drain, in microseconds.
+const STUCK_TRANSACTION_US: u64 = 3_000_000;
 
 /// The entries that wait for shadows may take this part of the shard's memory for rows.
 const MEMORY_PART: u64 = 4;
@@ -42,7 +42,7 @@ pub(crate) struct Feed {
     indexes: Option<(u64, u64)>,
     ending: Option<Ending>,
     failure: Option<PlanFailure>,
-    /// When a shadow last took an item, or lacked none.
+    /// When a shadow last answered during its seeding, or all followed closely.
     advanced_us: u64,
     /// The last report, when it was sent, and how often before.
     reported: Option<(FeedProgress, u64, u32)>,
@@ -109,7 +109,7 @@ impl Feed {
         match self.indexes {
             _ if self.failure.is_some() => {}
             _ if is_damaged || !member.applied.doubts.were_none() => {
-                self.fail(PlanFailure::Damaged, engine)
+                self.fail(PlanFailure::Damaged, engine);
             }
             None => self.indexes = engine.is_feeding().then_some((index, index)),
             Some((_, fed_index)) if fed_index == index && engine.is_feeding() => {}
@@ -146,9 +146,14 @@ impl Feed {
             return;
         };
         match *message {
-            FeedMessage::Taken(taken) if target.window.acknowledge(taken, now_us) => {
-                self.advanced_us = now_us;
-                if self.targets.iter().all(Target::is_seeded) {
+            FeedMessage::Taken(taken) => {
+                // A shadow takes no item while it joins its seeds, and notices a stall itself.
+                if !target.is_seeded() {
+                    self.advanced_us = now_us;
+                }
+                if target.window.acknowledge(taken, now_us)
+                    && self.targets.iter().all(Target::is_seeded)
+                {
                     engine.release_seed();
                 }
             }
@@ -157,7 +162,7 @@ impl Feed {
                 target.window.acknowledge(u64::MAX, now_us);
             }
             FeedMessage::Failed(failure) => self.fail(failure, engine),
-            FeedMessage::Taken(_) | FeedMessage::Items { .. } => {}
+            FeedMessage::Items { .. } => {}
         }
     }
 
@@ -185,6 +190,9 @@ impl Feed {
         let waiting_bytes: u64 = self.targets.iter().map(|target| target.waiting.bytes()).sum();
         if waiting_bytes > (member.config.memory_bytes / MEMORY_PART).max(CLOSE_BYTES) {
             return Err(PlanFailure::Overloaded);
+        }
+        if self.reported.is_none() && has_stuck_transaction(member, turn) {
+            return Err(PlanFailure::Undecided);
         }
         if self.indexes.is_some() && self.ending.is_none() {
             self.ending = Ending::if_sealed(member)?;
@@ -342,6 +350,12 @@ impl Ending {
         let (outcomes, last) = (data.outcomes.to_pieces(), vec![mark, FeedItem::End(end_ts)]);
         Ok(Some(Self { seal: (seal.index, seal.term), outcomes, last }))
     }
+}
+
+/// Returns true if a seal would pause the range in vain, and use up two of its generations.
+fn has_stuck_transaction(member: &Member<'_>, turn: &Turn<'_>) -> bool {
+    let stuck_ts = turn.now.wall.last_passed().saturating_sub_us(STUCK_TRANSACTION_US);
+    member.applied.state.data().is_some_and(|data| data.distributed.has_older_than(stuck_ts))
 }
 
 /// Returns the payload with those writes of one commit that lie within some bounds.

@@ -13,7 +13,10 @@ use palisade_replication::EntryKind;
 use palisade_storage::{Engine, SeedError};
 use palisade_wire::{PeerAddress, RangeId, ShardId};
 
-use super::{failure::failure_of, stream::ItemQueue};
+use super::{
+    failure::{STALLED_US, failure_of},
+    stream::ItemQueue,
+};
 use crate::{FeedItem, FeedMessage, PeerBody, TestFault, replica::member::Member, turn::Turn};
 
 /// Entries in the log of a shadow that are not applied, at most.
@@ -30,6 +33,8 @@ pub(crate) struct Intake {
     stage: Stage,
     /// True if the last turn had no work left for the items.
     is_unfinished: bool,
+    /// Since when items have waited without any work on them.
+    stalled_since_us: Option<u64>,
     /// Messages of founders that have begun a moment earlier. Without them, the pause would last
     /// until they are repeated.
     early: Vec<(PeerAddress, PeerBody)>,
@@ -64,7 +69,13 @@ impl Intake {
         let source =
             |&at| Source { at, items: ItemQueue::default(), seed_entries: None, answered: None };
         let sources = predecessors.iter().map(source).collect();
-        Self { sources, stage: Stage::Seeding, is_unfinished: false, early: Vec::new() }
+        Self {
+            sources,
+            stage: Stage::Seeding,
+            is_unfinished: false,
+            stalled_since_us: None,
+            early: Vec::new(),
+        }
     }
 
     pub(super) fn is_unfinished(&self) -> bool {
@@ -100,6 +111,7 @@ impl Intake {
         turn: &mut Turn<'_>,
     ) {
         self.is_unfinished = false;
+        let work_left = turn.work.left();
         if self.stage == Stage::Seeding
             && let Err(error) = self.take_seeds(member, turn)
         {
@@ -115,7 +127,17 @@ impl Intake {
             self.take_entries(member, turn);
             self.seal_if_complete(member, turn);
         }
+        self.check_progress(turn.work.left() < work_left, turn.now.monotonic_us);
         self.answer(member, turn);
+    }
+
+    fn check_progress(&mut self, has_worked: bool, now_us: u64) {
+        let has_ended = matches!(self.stage, Stage::Sealed | Stage::Failed(_));
+        if has_worked || has_ended || self.sources.iter().all(|it| it.items.front().is_none()) {
+            self.stalled_since_us = None;
+        } else if *self.stalled_since_us.get_or_insert(now_us) + STALLED_US <= now_us {
+            self.fail(PlanFailure::Late);
+        }
     }
 
     fn take_seeds(

@@ -82,7 +82,7 @@ impl PlanRole {
     ) {
         match (self, message) {
             (Self::Shadow(intake), FeedMessage::Items { first, items }) => {
-                intake.receive(from.0, first, items)
+                intake.receive(from.0, first, items);
             }
             (_, FeedMessage::Items { .. }) => {
                 let answer = FeedMessage::Failed(PlanFailure::Interrupted);
