@@ -58,6 +58,8 @@ fn cli_error_names_invalid_argument() {
     refused(&["compare", "--kill", "7"], "node 7");
     refused(&["bench", "--mode", "paxos"], "paxos");
     refused(&["bench", "--value-bytes", "9000000"], "1048576");
+    refused(&["bench", "--auto-split", "--mode", "mixed"], "raft or chain");
+    refused(&["bench", "--presplit", "2"], "needs --connect");
     refused(&["bench", "--clients", "0"], "0");
     refused(&["nonsense"], "nonsense");
     refused(&[], "Usage");

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use palisade_client::Mode;
 use palisade_cluster::{Cluster, FaultConfig};
-use palisade_compare::{Servers, Trial, check_histories, results::Phase, run_trial};
+use palisade_compare::{KeyLayout, Servers, Trial, check_histories, results::Phase, run_trial};
 use palisade_history::{check_appends, check_timestamps};
 use palisade_load::Workload;
 
@@ -87,6 +87,7 @@ fn checker_detects_stale_final_reads_of_write_only_load() {
             name: "puts".to_owned(),
             phase: Phase::ClosedLoop,
             mode: None,
+            layout: KeyLayout::Existing,
             one_range: false,
             workload: Workload::Put,
             protocol: palisade_client::CommitProtocol::Parallel,

@@ -9,6 +9,7 @@ mod access;
 mod addresses;
 mod backup;
 mod bad_input;
+mod bench;
 #[cfg(feature = "planted-faults")]
 mod checks_say_no;
 mod clocks;

@@ -8,12 +8,12 @@ use palisade_cluster::{
     ClockConfig, ClusterOptions, ExecutorConfig, Floor, LogBackend, LogConfig, ModeConfig,
 };
 use palisade_compare::{
-    Outage, Servers, StolenTime, Trial, check_histories,
-    results::{Phase, Results, Settings},
+    KeyLayout, Outage, Servers, StolenTime, Trial, check_histories,
+    results::{Phase, Results, Run, Settings},
     run_trial, write_history_file, write_results,
 };
 use palisade_control::REPLICAS;
-use palisade_load::{Workload, Ycsb};
+use palisade_load::{Buckets, Workload, Ycsb};
 
 use crate::{
     Failure, connection::Connection, failed, file_argument::no_stream, ids, output::print_line,
@@ -146,6 +146,13 @@ pub(crate) struct Arguments {
     /// Put all keys into one range, whose replicas then limit the load
     #[arg(long)]
     one_range: bool,
+    /// Begin a new cluster with one range, which splits by itself
+    #[arg(long, conflicts_with_all = ["connect", "ranges", "one_range"])]
+    auto_split: bool,
+    /// First give the keys under `palisade-bench/` this many ranges of a running cluster, in the
+    /// chosen mode; the ranges remain
+    #[arg(long, value_name = "RANGES", value_parser = clap::value_parser!(u16).range(1..=i64::from(Buckets::MAX)))]
+    presplit: Option<u16>,
     /// Protocol of commits over several ranges
     #[arg(long, value_enum, default_value = "parallel")]
     commit_protocol: ProtocolArgument,
@@ -212,6 +219,23 @@ pub(crate) struct Arguments {
     history: Option<PathBuf>,
 }
 
+impl Arguments {
+    fn layout(&self) -> Result<KeyLayout, Failure> {
+        if !self.connect.is_empty() {
+            return Ok(self.presplit.map_or(KeyLayout::Existing, KeyLayout::Presplit));
+        }
+        if self.presplit.is_some() {
+            let message = "--presplit needs --connect: --ranges sets the ranges of a new cluster";
+            return Err(Failure::Usage(message.to_owned()));
+        }
+        if self.auto_split && matches!(self.mode, ModeArgument::Mixed) {
+            let message = "--auto-split begins with one range, so --mode must be raft or chain";
+            return Err(Failure::Usage(message.to_owned()));
+        }
+        Ok(if self.auto_split { KeyLayout::Automatic } else { KeyLayout::Fixed })
+    }
+}
+
 /// Parses the argument of `--clock-bound`. A number without a unit is in microseconds.
 pub(crate) fn fixed_clock(text: &str) -> Result<ClockConfig, String> {
     let number = text.trim_end_matches(char::is_alphabetic);
@@ -245,6 +269,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
             ModeArgument::Chain => Some(Mode::Chain),
             ModeArgument::Mixed => None,
         },
+        layout: arguments.layout()?,
         one_range: arguments.one_range,
         workload: arguments.workload.workload(),
         protocol: match arguments.commit_protocol {
@@ -304,7 +329,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
             clock: arguments.clock_bound.unwrap_or_default(),
             ..ClusterOptions::new(program)
         };
-        Servers::start(cluster).map_err(failed)?
+        Servers::start(cluster, trial.layout).map_err(failed)?
     } else {
         let connection = Connection::new(arguments.connect, arguments.key_file);
         let options = ClientOptions { key: connection.options()?.key, ..ClientOptions::default() };
@@ -328,7 +353,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
             runs[0].latency_us.p50 as f64 / floor.commit_us().max(1) as f64
         ))?;
     }
-    for warning in &machine.warnings {
+    for warning in machine.warnings.iter().chain(&ranges_warning(&trial, &runs[0])) {
         print_line(format_args!("warning: {warning}"))?;
     }
     let check = &runs[0].check;
@@ -359,7 +384,19 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     failure.map_or(Ok(()), |message| Err(Failure::Failed(message)))
 }
 
-fn print(run: &palisade_compare::results::Run) -> Result<(), Failure> {
+/// Returns a warning if the keys lay in other ranges than the name of the run suggests.
+fn ranges_warning(trial: &Trial, run: &Run) -> Option<String> {
+    let counts = [run.ranges_at_start, run.ranges_at_end];
+    if trial.one_range && counts != [1, 1] {
+        return Some("the cluster has split the keys of --one-range".to_owned());
+    }
+    (trial.workload.is_distributed() && counts.contains(&1)).then(|| {
+        let which = if counts == [1, 1] { "all" } else { "possibly some" };
+        format!("{} is meant for several ranges, but {which} of it ran in one", run.workload)
+    })
+}
+
+fn print(run: &Run) -> Result<(), Failure> {
     let us = |us: u64| format!("{:.2} ms", us as f64 / 1_000.0);
     let latency = run.latency_us;
     print_line(format_args!(
@@ -384,6 +421,10 @@ fn print(run: &palisade_compare::results::Run) -> Result<(), Failure> {
         us(latency.p99),
         us(latency.p999),
         us(latency.max)
+    ))?;
+    print_line(format_args!(
+        "ranges: {} at the start, {} at the end",
+        run.ranges_at_start, run.ranges_at_end
     ))?;
     if let Some(lost) = run.killed {
         let what = if lost.suspended { "suspended" } else { "killed" };

@@ -45,7 +45,7 @@ pub(crate) struct Arguments {
     #[arg(long, default_value_t = 25, value_parser = clap::value_parser!(u32).range(0..=99))]
     read_percent: u32,
     /// Seconds that each run measures; the runs with a killed, suspended or slow node take twice as
-    /// long
+    /// long, and those with a split half as long
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=86_400))]
     seconds: u64,
     /// Seed for the choice of keys
@@ -55,7 +55,7 @@ pub(crate) struct Arguments {
     #[arg(long, default_value_t = 0, value_parser = ids::node)]
     kill: u16,
     /// Run each load three times, and also with other shares of gets, with clock error bounds of 1
-    /// and 5 ms, with a suspended node and with a slow disk: 90 runs instead of 14
+    /// and 5 ms, with a suspended node and with a slow disk: 96 runs instead of 16
     #[arg(long)]
     full: bool,
     /// Run only one load, such as `kill` or `slow-disk`; a wrong name lists all

@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressStyle};
 use palisade_client::{CommitProtocol, Mode};
-use palisade_cluster::{ClockConfig, ClusterOptions};
+use palisade_cluster::{ClockConfig, ClusterOptions, ModeConfig};
 use palisade_load::Workload;
 
 use crate::{
+    key_layout::KeyLayout,
     machine::machine,
     results::{Phase, Results, Settings},
     stolen_time::StolenTime,
@@ -30,7 +31,7 @@ pub struct CompareOptions {
     /// Share of gets, in percent.
     pub read_percent: u32,
     /// How long each run measures; runs with a killed, suspended or slow node take
-    /// twice as long.
+    /// twice as long. Those with a split take half as long, but at least a second.
     pub duration: Duration,
     /// Seeds the choice of keys and of puts or gets.
     pub seed: u64,
@@ -75,7 +76,11 @@ pub async fn compare(
         if trial.phase == Phase::SlowDisk {
             cluster.slow_disk = Some((options.kill, SLOW_AFTER_SYNCS));
         }
-        let servers = Servers::start(cluster)?;
+        if trial.phase == Phase::Split {
+            let is_chain = trial.mode == Some(Mode::Chain);
+            cluster.mode = if is_chain { ModeConfig::Chain } else { ModeConfig::Raft };
+        }
+        let servers = Servers::start(cluster, trial.layout)?;
         let done = run_trial(servers, trial).await?;
         if progress.is_hidden() {
             // Without a terminal the progress is one line for each run.
@@ -115,6 +120,7 @@ fn plan(options: &CompareOptions) -> Vec<Trial> {
         name: format!("{} {round}", phase.title()),
         phase,
         mode: Some(mode),
+        layout: if phase == Phase::Split { KeyLayout::SplitUnderLoad } else { KeyLayout::Fixed },
         one_range: phase.read_percent().is_some(),
         workload: match phase {
             Phase::Transfers => Workload::Bank,
@@ -131,6 +137,7 @@ fn plan(options: &CompareOptions) -> Vec<Trial> {
         keys: options.keys,
         duration: match phase {
             Phase::Kill | Phase::Pause | Phase::SlowDisk => 2 * options.duration,
+            Phase::Split => (options.duration / 2).max(Duration::from_secs(1)),
             _ => options.duration,
         },
         outage: matches!(phase, Phase::Kill | Phase::Pause)
@@ -159,6 +166,7 @@ fn plan(options: &CompareOptions) -> Vec<Trial> {
             trials.extend(both(phase, round));
         }
         trials.push(trial(Phase::ModeSwitch, round, Mode::Raft));
+        trials.extend(both(Phase::Split, round));
         trials.extend(both(Phase::Transfers, round));
         let transfers = trial(Phase::Transfers, round, Mode::Raft);
         trials.push(Trial { mode: None, ..transfers.clone() });

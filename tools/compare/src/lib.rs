@@ -6,6 +6,7 @@
 
 mod clock;
 mod compare;
+mod key_layout;
 mod machine;
 mod output;
 pub mod report;
@@ -16,6 +17,7 @@ mod trial;
 
 pub use clock::ClockSeen;
 pub use compare::{CompareOptions, compare};
+pub use key_layout::KeyLayout;
 pub use machine::machine;
 pub use output::{OutputError, check_histories, write_all, write_history_file, write_results};
 pub use stolen_time::StolenTime;

@@ -101,6 +101,11 @@ fn charts(results: &Results, phase: Phase) -> String {
             "The Raft ranges become chains one after the other, and later Raft ranges again: how \
              long each stops for it.",
         ),
+        Phase::Split => (
+            "A split under load",
+            "One range holds all keys, and is split in half. It serves while the halves are \
+             prepared, and pauses until they take over.",
+        ),
         Phase::Transfers => (
             "Transactions over two ranges",
             "Each transfers an amount between two accounts: it reads and locks both, and writes \
@@ -149,7 +154,7 @@ fn notes() -> Vec<(&'static str, String)> {
             "A Raft range elects another leader. The control plane removes the node from its chains. \
              Both begin once the heartbeats of the node have stayed away for a quarter of a second.",
         ),
-        ("Gap", "The longest time without a successful put on any one range, around the kill."),
+        ("Gap", "The longest time without a successful put on any one range."),
         (
             "CPU",
             "User and system time of all server processes, divided by the operations. Servers and \
@@ -255,6 +260,7 @@ mod tests {
         let html = render_html(&sample::all_phases());
         assert!(html.contains("Palisade: raft and chain compared"));
         assert!(html.contains("node 2 killed"));
+        assert!(html.contains("split requested"));
         assert_eq!(html.matches("<svg ").count(), 3 * Phase::ALL.len());
         assert_eq!(html.matches("role=\"img\" aria-label=\"").count(), 3 * Phase::ALL.len());
         for text in ["#0072B2", "#D55E00", "prefers-color-scheme: dark", "chain 1.12 x raft"] {

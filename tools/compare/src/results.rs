@@ -99,17 +99,20 @@ pub enum Phase {
     /// An open loop, with clocks that are trusted to within 5 ms.
     #[serde(rename = "clocks-5-ms")]
     Clocks5Ms,
+    /// The only range is split in half under load.
+    Split,
 }
 
 impl Phase {
     /// All phases, in the order they run.
-    pub const ALL: [Phase; 13] = [
+    pub const ALL: [Phase; 14] = [
         Phase::ClosedLoop,
         Phase::OpenLoop,
         Phase::Kill,
         Phase::Pause,
         Phase::SlowDisk,
         Phase::ModeSwitch,
+        Phase::Split,
         Phase::Transfers,
         Phase::Reads0,
         Phase::Reads50,
@@ -128,6 +131,7 @@ impl Phase {
             Phase::Pause => "pause",
             Phase::SlowDisk => "slow disk",
             Phase::ModeSwitch => "mode switch",
+            Phase::Split => "split",
             Phase::Transfers => "transfers",
             Phase::Reads0 => "no reads",
             Phase::Reads50 => "50% reads",
@@ -190,6 +194,12 @@ pub struct Run {
     pub value_bytes: usize,
     /// Distinct keys, a count.
     pub keys: u32,
+    /// Ranges for the keys before they were first written, a count.
+    #[serde(default)]
+    pub ranges_at_start: usize,
+    /// Ranges for the keys after the load, a count.
+    #[serde(default)]
+    pub ranges_at_end: usize,
     /// Length of the measured part, in seconds.
     pub seconds: f64,
     /// Operations that succeeded, a count.
@@ -224,6 +234,8 @@ pub struct Run {
     pub unavailable_ms: f64,
     /// The kill of a node, if there was one.
     pub killed: Option<Kill>,
+    /// The split that was requested under load, if there was one.
+    pub split: Option<Split>,
     /// Processor time (user and system) of all servers per operation, in microseconds; `None` if
     /// the servers were not started for the run.
     pub server_cpu_us_per_op: Option<f64>,
@@ -287,6 +299,15 @@ pub struct Kill {
     pub suspended: bool,
 }
 
+/// A split under load. Its pause is part of [`Run::unavailable_ms`].
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Split {
+    /// When it was requested, in seconds since measuring began.
+    pub at_s: f64,
+    /// Time until the client saw its result, in seconds. The range serves for most of it.
+    pub duration_s: f64,
+}
+
 /// A check of a recorded history.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Check {
@@ -344,7 +365,7 @@ pub struct Summary {
     /// 99.9th percentile of latency, in microseconds.
     pub p999_us: f64,
     /// Longest time without a successful put on any one range, in milliseconds; `None` without a
-    /// kill or a switch of the mode.
+    /// kill, a split or a switch of the mode.
     pub gap_ms: Option<f64>,
     /// Processor time of all servers per operation, in microseconds.
     pub server_cpu_us_per_op: f64,
@@ -400,7 +421,8 @@ impl Results {
 impl Run {
     /// Returns true if ranges had to stop during the run.
     fn has_gap(&self) -> bool {
-        self.killed.is_some() || matches!(self.phase, Phase::ModeSwitch | Phase::SlowDisk)
+        self.killed.is_some()
+            || matches!(self.phase, Phase::ModeSwitch | Phase::SlowDisk | Phase::Split)
     }
 }
 
@@ -469,6 +491,8 @@ pub(crate) mod sample {
             rate: phase.is_open_loop().then_some(10_000),
             value_bytes: 128,
             keys: 1000,
+            ranges_at_start: 1,
+            ranges_at_end: if phase == Phase::Split { 2 } else { 1 },
             seconds: 2.0,
             ops: (ops_per_s * 2.0) as u64,
             ops_per_s,
@@ -488,6 +512,7 @@ pub(crate) mod sample {
                 at_s: 1.0,
                 suspended: phase == Phase::Pause,
             }),
+            split: (phase == Phase::Split).then_some(Split { at_s: 0.6, duration_s: 0.5 }),
             server_cpu_us_per_op: Some(41.5),
             busiest_server_cpu_us_per_op: Some(20.5),
             client_cpu_us_per_op: 12.0,

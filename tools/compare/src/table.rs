@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use comfy_table::{CellAlignment, ContentLineStyle, LineStyle, Table, TableStyle};
 
-use crate::results::{Phase, Results, Summary};
+use crate::results::{Phase, Results, Run, Summary};
 
 /// The headings of the table. Line breaks keep the whole table within 100 columns.
 pub(crate) const HEADINGS: [&str; 11] = [
@@ -84,7 +84,7 @@ pub(crate) fn cells(summary: &Summary) -> [String; 11] {
 }
 
 /// Returns the findings, one sentence each: failed checks first, then loads that the cluster could
-/// not keep up with, then comparisons of the modes.
+/// not keep up with, then splits, then comparisons of the modes.
 pub(crate) fn in_words(results: &Results) -> Vec<String> {
     let summaries = results.summaries();
     let mut lines: Vec<String> = summaries
@@ -93,6 +93,7 @@ pub(crate) fn in_words(results: &Results) -> Vec<String> {
         .map(|violation| format!("CHECK FAILED: {violation}"))
         .collect();
     lines.extend(summaries.iter().filter_map(behind));
+    lines.extend(results.runs.iter().filter_map(split));
     for phase in Phase::ALL {
         let mut modes = summaries.iter().filter(|summary| summary.phase == phase);
         if let Some(base) = modes.next() {
@@ -170,7 +171,9 @@ fn metrics(phase: Phase) -> [Metric; 3] {
     match phase {
         Phase::ClosedLoop => [THROUGHPUT, P99, CPU],
         Phase::OpenLoop | Phase::Clocks1Ms | Phase::Clocks5Ms => [P50, P99, P999],
-        Phase::Kill | Phase::Pause | Phase::SlowDisk | Phase::ModeSwitch => [GAP, THROUGHPUT, P99],
+        Phase::Kill | Phase::Pause | Phase::SlowDisk | Phase::ModeSwitch | Phase::Split => {
+            [GAP, THROUGHPUT, P99]
+        }
         Phase::Transfers => [THROUGHPUT, P50, CPU],
         Phase::Reads0 | Phase::Reads50 | Phase::Reads95 | Phase::Reads100 => {
             [THROUGHPUT, P50, BUSIEST]
@@ -210,6 +213,18 @@ fn behind(summary: &Summary) -> Option<String> {
         let done = count(summary.ops_per_s);
         format!("{title}: {mode} fell behind the load: {done} of {} ops/s", count(rate as f64))
     })
+}
+
+/// Returns a sentence on the split of a run, if it had one.
+fn split(run: &Run) -> Option<String> {
+    let split = run.split?;
+    let effect = if split.at_s + split.duration_s > run.seconds {
+        "and ended after the run, whose gap may lack the pause: raise --seconds".to_owned()
+    } else {
+        let gap = micros(run.unavailable_ms * 1e3);
+        format!("with a longest pause of {gap} and {} errors", run.errors)
+    };
+    Some(format!("{}: {} took {}, {effect}", run.name, run.mode, micros(split.duration_s * 1e6)))
 }
 
 /// Formats microseconds as µs, ms or s, with three significant digits.
@@ -316,6 +331,17 @@ mod tests {
         let results = sample::results(vec![sample::run(Phase::OpenLoop, "raft", 8000.0, 9000)]);
         let words = in_words(&results);
         assert_eq!(words[0], "open loop: raft fell behind the load: 8,000 of 10,000 ops/s");
+    }
+
+    #[test]
+    fn summary_text_states_the_pause_of_a_split_only_if_it_was_measured() {
+        let run = Run { errors: 3, ..sample::run(Phase::Split, "raft", 1.0, 1) };
+        let words = in_words(&sample::results(vec![run.clone(), Run { seconds: 1.0, ..run }]));
+        assert_eq!(
+            words[0],
+            "split 1: raft took 500 ms, with a longest pause of 340 ms and 3 errors"
+        );
+        assert!(words[1].ends_with("raise --seconds"), "{words:?}");
     }
 
     #[test]

@@ -18,7 +18,8 @@ use tokio::task::LocalSet;
 
 use crate::{
     clock::ClockSeen,
-    results::{Bucket, Check, Kill, Latency, Phase, Run},
+    key_layout::KeyLayout,
+    results::{Bucket, Check, Kill, Latency, Phase, Run, Split},
 };
 
 const WARM_UP: Duration = Duration::from_millis(500);
@@ -32,6 +33,8 @@ pub struct Trial {
     pub phase: Phase,
     /// The mode of the ranges under load; all ranges if `None`.
     pub mode: Option<Mode>,
+    /// How the keys are divided among ranges.
+    pub layout: KeyLayout,
     /// Whether all keys are in one range, whose replicas then limit the load.
     pub one_range: bool,
     /// The operations that the clients send.
@@ -117,19 +120,25 @@ pub enum TrialError {
     /// A request outside the load failed.
     #[error("the cluster does not answer: {0}")]
     Client(#[from] ClientError),
-    /// The cluster has no range in the mode, or the number of keys is 0.
-    #[error("the cluster has no range in mode {0}, or no keys were asked for")]
+    /// The ranges could not be changed before or during the load.
+    #[error("the ranges for the load were not changed: {0}")]
+    Ranges(ClientError),
+    /// No range for the keys is in the mode, or the number of keys is 0.
+    #[error(
+        "the cluster has no range in mode {0} for the keys of the load: choose another --mode, or \
+         create such ranges with --presplit"
+    )]
     NoRange(String),
 }
 
 impl Servers {
-    /// Starts the processes of a cluster.
+    /// Starts the processes of a cluster, with the first ranges of a layout.
     ///
     /// # Errors
     ///
     /// Returns [`TrialError::Cluster`] if the processes cannot be started.
-    pub fn start(options: ClusterOptions) -> Result<Self, TrialError> {
-        Ok(Self::Started(Box::new(Cluster::start(options)?)))
+    pub fn start(options: ClusterOptions, layout: KeyLayout) -> Result<Self, TrialError> {
+        Ok(Self::Started(Box::new(Cluster::start(layout.configure(options))?)))
     }
 }
 
@@ -159,8 +168,11 @@ async fn run(servers: Servers, trial: &Trial) -> Result<Finished, TrialError> {
     let options = ClientOptions { commit_protocol: trial.protocol, ..options };
     let client = ClientBuilder::from(options).connect_local_to(addresses).await?;
     client.internal().wait_until_dialed().await;
+    trial.layout.prepare(&client, trial.mode).await.map_err(TrialError::Ranges)?;
     let topology = client.topology().await?;
-    let keys = Keys::new(&topology, trial.mode, trial.keys)
+    let keys = trial
+        .layout
+        .keys(&topology, trial.mode, trial.keys)
         .ok_or_else(|| TrialError::NoRange(trial.mode_name()))?;
     let keys = if trial.one_range { keys.in_one_range() } else { keys };
     let start = Instant::now();
@@ -222,8 +234,9 @@ async fn run(servers: Servers, trial: &Trial) -> Result<Finished, TrialError> {
         }
         Ok::<_, TrialError>(())
     };
-    let (mut measured, killing) = tokio::join!(load, kill);
+    let (mut measured, killing, split) = tokio::join!(load, kill, split_under_load(&client, trial));
     killing?;
+    let split = split.map_err(TrialError::Ranges)?;
     let ops = measured.ops.max(1) as f64;
     let [own_before_us, own_after_us] = own_cpu_us.get();
     let of_servers_us: Vec<_> = match &servers_cpu_us.into_inner()[..] {
@@ -254,6 +267,9 @@ async fn run(servers: Servers, trial: &Trial) -> Result<Finished, TrialError> {
         rate: trial.rate,
         value_bytes: trial.value_bytes,
         keys: trial.keys,
+        ranges_at_start: keys.range_ids(&topology.ranges).len(),
+        // The load has kept the client's map current, and the nodes may be down by now.
+        ranges_at_end: keys.range_ids(&client.topology().await?.ranges).len(),
         seconds: measured.seconds,
         ops: measured.ops,
         ops_per_s: measured.ops as f64 / measured.seconds,
@@ -269,6 +285,7 @@ async fn run(servers: Servers, trial: &Trial) -> Result<Finished, TrialError> {
         get_latency_us: measured.get_latency_us.map(latency),
         unavailable_ms: measured.longest_gap.map_or(0.0, |gap| gap.as_secs_f64() * 1_000.0),
         killed: killed.get(),
+        split,
         server_cpu_us_per_op: meter.map(|_| of_servers_us.iter().sum::<u64>() as f64 / ops),
         busiest_server_cpu_us_per_op: of_servers_us.iter().max().map(|us| *us as f64 / ops),
         client_cpu_us_per_op: (own_after_us - own_before_us) as f64 / ops,
@@ -286,17 +303,26 @@ async fn run(servers: Servers, trial: &Trial) -> Result<Finished, TrialError> {
     Ok(Finished { run, history })
 }
 
+/// Makes the split of a trial, if it has one. Must begin together with the load.
+async fn split_under_load(client: &Client, trial: &Trial) -> Result<Option<Split>, ClientError> {
+    let Some(key) = trial.layout.split_key() else { return Ok(None) };
+    let at = trial.duration.mul_f64(0.3);
+    tokio::time::sleep(WARM_UP + at).await;
+    let start = Instant::now();
+    client.split_range(key).await?;
+    Ok(Some(Split { at_s: at.as_secs_f64(), duration_s: start.elapsed().as_secs_f64() }))
+}
+
 /// Changes the mode of all ranges under load, one after the other.
 async fn switch_modes(client: &Client, keys: &Keys) -> Result<(), ClientError> {
     const LOOK: Duration = Duration::from_millis(5);
-    for place in 0..keys.ranges() {
-        let range = keys.range_id(place);
+    for range in keys.range_ids(&client.topology().await?.ranges) {
         let known = client.fetch_topology().await?.ranges.get(range).cloned();
-        let known = known.expect("ranges are never removed");
+        let known = known.expect("automatic changes are paused");
         let (version, mode) = (known.version, known.mode.other());
         client.change_ranges(&Change::SetMode { range, version, mode }).await?;
         let is_done = |ranges: &RangeMap| {
-            let known = ranges.get(range).expect("ranges are never removed");
+            let known = ranges.get(range).expect("automatic changes are paused");
             known.mode == mode
         };
         while !is_done(&client.fetch_topology().await?.ranges) {

@@ -1,26 +1,65 @@
 //! The keys of a load, spread evenly over the ranges of one mode.
 
+use std::collections::BTreeSet;
+
 use bytes::{Bytes, BytesMut};
-use palisade_client::{Mode, RangeId, Topology};
+use palisade_client::{Mode, RangeDescriptor, RangeId, RangeMap, Topology};
 use rand::{RngExt, rngs::SmallRng};
+
+use crate::buckets::Buckets;
 
 /// The table of the keys of [`Keys::key`].
 const KEYS: &str = "key";
 
 /// The keys of a load, numbered from 0. Key `n` lies in range `n % ranges()`.
+///
+/// A range of the load is a prefix, which usually has a range of the cluster to itself at first.
+/// The keys stay the same when the cluster's ranges split or merge.
 #[derive(Clone, Debug)]
 pub struct Keys {
-    ranges: Vec<(RangeId, Vec<u8>)>,
+    /// The prefix of each range, in ascending order.
+    ranges: Vec<Vec<u8>>,
     count: u32,
 }
 
 impl Keys {
     /// Creates `count` keys, spread over the ranges in `mode`, or over all ranges if it is `None`.
+    /// Each begins with the start of its range, which suits the ranges of `ranges_per_mode`.
     /// Returns `None` if there is no such range or `count` is 0.
     pub fn new(topology: &Topology, mode: Option<Mode>, count: u32) -> Option<Self> {
         let keyed = topology.ranges.ranges().iter().filter(|range| range.range != RangeId::CONTROL);
         let of_mode = keyed.filter(|range| mode.is_none_or(|mode| range.mode == mode));
-        let ranges: Vec<_> = of_mode.map(|range| (range.range, range.start.clone())).collect();
+        Self::with_prefixes(of_mode.map(|range| [&range.start[..], b"\0"].concat()), count)
+    }
+
+    /// Creates `count` text keys, spread over the first bucket and those at which a range begins.
+    /// Leaves out buckets with a range in another mode than `mode`. Returns `None` if no bucket
+    /// remains or `count` is 0.
+    pub fn under(
+        buckets: Buckets,
+        topology: &Topology,
+        mode: Option<Mode>,
+        count: u32,
+    ) -> Option<Self> {
+        let map = &topology.ranges;
+        let begins_range = |key: &[u8]| map.find(key).start == key;
+        let prefixes = (0..Buckets::MAX)
+            .filter(|bucket| *bucket == 0 || begins_range(buckets.start(*bucket).as_bytes()))
+            .map(|bucket| buckets.prefix(bucket))
+            .filter(|prefix| {
+                mode.is_none_or(|mode| holders(map, prefix).all(|it| it.mode == mode))
+            });
+        Self::with_prefixes(prefixes, count)
+    }
+
+    /// Creates `count` text keys, spread over the first `used` buckets in any ranges. Returns
+    /// `None` if either number is 0.
+    pub fn in_buckets(buckets: Buckets, used: u16, count: u32) -> Option<Self> {
+        Self::with_prefixes((0..used).map(|bucket| buckets.prefix(bucket)), count)
+    }
+
+    fn with_prefixes(prefixes: impl Iterator<Item = Vec<u8>>, count: u32) -> Option<Self> {
+        let ranges: Vec<_> = prefixes.collect();
         (!ranges.is_empty() && count > 0).then_some(Self { ranges, count })
     }
 
@@ -45,13 +84,9 @@ impl Keys {
         key as usize % self.ranges.len()
     }
 
-    /// Returns the id of the range with an index.
-    ///
-    /// # Panics
-    ///
-    /// If `place` is not below [`Keys::ranges`].
-    pub fn range_id(&self, place: usize) -> RangeId {
-        self.ranges[place].0
+    /// Returns the ranges of a map that overlap the prefixes of the keys.
+    pub fn range_ids(&self, map: &RangeMap) -> BTreeSet<RangeId> {
+        self.ranges.iter().flat_map(|prefix| holders(map, prefix)).map(|it| it.range).collect()
     }
 
     /// Returns another key, chosen at random, which lies in another range if there are several.
@@ -67,8 +102,7 @@ impl Keys {
         if partner == key { (key + 1) % self.count } else { partner }
     }
 
-    /// Returns the key with a number: the start of its range and a suffix that keeps it below the
-    /// next range.
+    /// Returns the key with a number, such as `user/006/key0000000042`.
     pub fn key(&self, key: u32) -> Bytes {
         self.row(KEYS, key.into())
     }
@@ -104,49 +138,66 @@ impl Keys {
     }
 
     fn prefix(&self, table: &str, range: usize) -> BytesMut {
-        let (_, start) = &self.ranges[range];
-        let mut prefix = BytesMut::with_capacity(start.len() + table.len() + 11);
+        let start = &self.ranges[range];
+        let mut prefix = BytesMut::with_capacity(start.len() + table.len() + 10);
         prefix.extend_from_slice(start);
-        prefix.extend_from_slice(b"\0");
         prefix.extend_from_slice(table.as_bytes());
         prefix
     }
 }
 
-#[cfg(test)]
-impl Keys {
-    /// Returns `count` keys over a number of ranges.
-    pub(crate) fn of_ranges(ranges: u32, count: u32) -> Self {
-        let range = |at: u32| (RangeId(at + 1), at.to_be_bytes().to_vec());
-        Self { ranges: (0..ranges).map(range).collect(), count }
-    }
+/// Returns the ranges that hold keys with a prefix.
+fn holders<'a>(map: &'a RangeMap, prefix: &[u8]) -> impl Iterator<Item = &'a RangeDescriptor> {
+    std::iter::successors(Some(map.find(prefix)), move |range| {
+        range.end.as_ref().filter(|end| end.starts_with(prefix)).map(|end| map.find(end))
+    })
 }
 
 #[cfg(test)]
 mod tests {
-    use palisade_client::{NodeId, RangeDescriptor, RangeMap};
+    use palisade_client::NodeId;
+    use palisade_control::{Bootstrap, Shape};
     use rand::SeedableRng;
 
     use super::*;
 
-    /// Regression: the first range starts with the empty key, and its keys lay in another range.
+    /// Returns a cluster whose ranges alternate between the modes.
+    fn topology(ranges_per_mode: u16, split_keys: &[&str]) -> Topology {
+        let bootstrap =
+            Bootstrap { nodes: vec![NodeId(0)], shards: 1, ranges_per_mode, only: None };
+        let split_keys = split_keys.iter().map(|key| key.as_bytes().to_vec()).collect();
+        let ranges = Shape { split_keys, ..Shape::new(bootstrap) }.range_map();
+        let ranges = RangeMap::from_bytes(&ranges.to_bytes()).unwrap();
+        Topology { cluster_id: 1, nodes: Vec::new(), ranges, now_ts: None }
+    }
+
     #[test]
     fn keys_lie_in_their_assigned_range() {
-        let ranges = palisade_control::Bootstrap {
-            nodes: vec![NodeId(0)],
-            shards: 1,
-            ranges_per_mode: 3,
-            only: None,
-        }
-        .range_map();
-        let ranges = RangeMap::from_bytes(&ranges.to_bytes()).unwrap();
-        let topology = Topology { cluster_id: 1, nodes: Vec::new(), ranges, now_ts: None };
-        for mode in [None, Some(Mode::Raft), Some(Mode::Chain)] {
-            let keys = Keys::new(&topology, mode, 50).unwrap();
-            for key in 0..50 {
-                let found: &RangeDescriptor = topology.ranges.find(&keys.key(key));
-                assert_eq!(found.range, keys.range_id(keys.range_of(key)));
+        let by_bytes = topology(2, &[]);
+        let by_text = topology(0, &["user/001", "user/002", "user/003"]);
+        for (mode, ids) in
+            [(None, &[1, 2, 3, 4][..]), (Some(Mode::Raft), &[1, 3]), (Some(Mode::Chain), &[2, 4])]
+        {
+            for (map, keys) in [
+                (&by_bytes.ranges, Keys::new(&by_bytes, mode, 50).unwrap()),
+                (&by_text.ranges, Keys::under(Buckets::USER, &by_text, mode, 50).unwrap()),
+            ] {
+                assert_eq!(keys.range_ids(map), ids.iter().copied().map(RangeId).collect());
+                for key in 0..50 {
+                    assert_eq!(map.find(&keys.key(key)).range.0, ids[keys.range_of(key)]);
+                }
             }
+        }
+    }
+
+    #[test]
+    fn splits_within_a_bucket_change_no_key() {
+        let split = topology(0, &["a", "user/000/key00000001", "z"]);
+        for (topology, ranges) in [(&topology(0, &[]), 1), (&split, 2)] {
+            let keys = Keys::under(Buckets::USER, topology, None, 200).unwrap();
+            assert_eq!(keys.key(43), "user/000/key0000000043");
+            assert_eq!(keys.range_ids(&topology.ranges).len(), ranges);
+            assert!(Keys::under(Buckets::USER, topology, Some(Mode::Chain), 200).is_none());
         }
     }
 
@@ -154,7 +205,7 @@ mod tests {
     fn partner_is_another_key_and_mostly_in_another_range() {
         let mut random = SmallRng::seed_from_u64(3);
         for (ranges, count) in [(1, 2), (1, 50), (2, 2), (2, 51), (6, 4), (6, 600)] {
-            let keys = Keys::of_ranges(ranges, count);
+            let keys = Keys::in_buckets(Buckets::USER, ranges, count).unwrap();
             let mut elsewhere = 0;
             for key in (0..count).cycle().take(1_000) {
                 let partner = keys.partner(key, &mut random);

@@ -9,6 +9,7 @@
 
 mod appends;
 mod bank;
+mod buckets;
 mod keys;
 mod load;
 mod measure;
@@ -19,6 +20,7 @@ mod value;
 mod workload;
 
 pub use bank::Audit;
+pub use buckets::Buckets;
 pub use keys::Keys;
 pub use load::{LoadError, LoadOptions, preload, read_back, run};
 pub use measure::{Backlog, Measured, Moment, Percentiles, TimeBucket};

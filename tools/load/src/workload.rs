@@ -200,10 +200,11 @@ impl Chooser {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::buckets::Buckets;
 
     #[test]
     fn ycsb_has_its_shares_and_popular_keys() {
-        let keys = Keys::of_ranges(6, 1_000);
+        let keys = Keys::in_buckets(Buckets::USER, 6, 1_000).unwrap();
         for (ycsb, read_percent) in
             [(Ycsb::A, 50), (Ycsb::B, 95), (Ycsb::C, 100), (Ycsb::D, 95), (Ycsb::E, 95)]
         {

@@ -21,7 +21,7 @@ pub(super) fn throughput(results: &Results, phase: Phase) -> LineChart {
         }
     }
     let title = format!("{}: throughput over time, operations per second", phase.title());
-    LineChart { title, log: false, tick: plain, lines, marks: kills(&typical) }
+    LineChart { title, log: false, tick: plain, lines, marks: marks(&typical) }
 }
 
 /// Returns the chart of median and 99th percentile latency over time, of each mode's typical run.
@@ -36,7 +36,7 @@ pub(super) fn latency(results: &Results, phase: Phase) -> LineChart {
         }
     }
     let title = format!("{}: latency over time, logarithmic", phase.title());
-    LineChart { title, log: true, tick: plain_micros, lines, marks: kills(&typical) }
+    LineChart { title, log: true, tick: plain_micros, lines, marks: marks(&typical) }
 }
 
 /// Returns the chart of the percentiles of whole runs, as medians over repeated runs.
@@ -94,6 +94,13 @@ fn points(run: &Run, value: fn(&Bucket) -> f64) -> Vec<(f64, f64)> {
 
 fn describe(lost: &Kill) -> String {
     format!("node {} {}", lost.node, if lost.suspended { "suspended" } else { "killed" })
+}
+
+/// Returns the marks of the kills, and of the split, which all runs request at the same time.
+fn marks(runs: &[(usize, &Run)]) -> Vec<Mark> {
+    let split = runs.iter().find_map(|(_, run)| run.split);
+    let split = split.map(|split| Mark { at_s: split.at_s, label: "split requested".to_owned() });
+    kills(runs).into_iter().chain(split).collect()
 }
 
 /// Returns one mark if all runs lost the same node at the same moment, otherwise one for each mode.

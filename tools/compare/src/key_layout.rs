@@ -1,0 +1,96 @@
+//! The ranges that hold the keys of a run.
+
+use palisade_client::{Client, ClientError, Mode, RangeId, RangeMap, ShardId, Topology};
+use palisade_cluster::ClusterOptions;
+use palisade_load::{Buckets, Keys};
+
+/// How the keys of a run are divided among ranges.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum KeyLayout {
+    /// A new cluster has twice its `ranges_per_mode`, and makes no automatic changes.
+    Fixed,
+    /// A new cluster has one range, which splits by itself.
+    Automatic,
+    /// A new cluster has one range, which is split in half after 30 % of the measured time.
+    SplitUnderLoad,
+    /// The ranges of a running cluster are used as they are.
+    Existing,
+    /// A running cluster first gets this many ranges for the keys, at most [`Buckets::MAX`].
+    Presplit(u16),
+}
+
+impl KeyLayout {
+    /// Returns the options of a new cluster, with the split keys of this layout.
+    pub(crate) fn configure(self, options: ClusterOptions) -> ClusterOptions {
+        let ranges = if self == Self::Fixed { 2 * options.ranges_per_mode } else { 1 };
+        ClusterOptions { split_keys: Some(Buckets::USER.split_keys(ranges)), ..options }
+    }
+
+    /// Makes the changes of the range map that precede a load on `mode`, or on both modes.
+    pub(crate) async fn prepare(
+        self,
+        client: &Client,
+        mode: Option<Mode>,
+    ) -> Result<(), ClientError> {
+        match self {
+            Self::Automatic | Self::Existing => Ok(()),
+            Self::Fixed | Self::SplitUnderLoad => {
+                client.set_automatic_ranges(false).await?;
+                spread_over_shards(client).await
+            }
+            Self::Presplit(count) => {
+                let alternating = [Mode::Raft, Mode::Chain].into_iter().cycle();
+                for (bucket, in_turn) in (0..count).zip(alternating) {
+                    let span = Buckets::BENCH.span(bucket, count);
+                    client.set_span_mode(span, mode.unwrap_or(in_turn)).await?;
+                }
+                Ok(())
+            }
+        }
+    }
+
+    /// Returns `count` keys in ranges of `mode`. `None` if there is no such range, or `count` is 0.
+    pub(crate) fn keys(self, topology: &Topology, mode: Option<Mode>, count: u32) -> Option<Keys> {
+        match self {
+            Self::Fixed | Self::Automatic => Keys::under(Buckets::USER, topology, mode, count),
+            // The gap of each half is measured by itself.
+            Self::SplitUnderLoad => Keys::in_buckets(Buckets::USER, 2, count),
+            // One prefix would reach only one of these ranges, and only one mode.
+            Self::Existing if is_cut_by_two_bytes(&topology.ranges) => {
+                Keys::new(topology, mode, count)
+            }
+            Self::Existing => Keys::under(Buckets::BENCH, topology, mode, count),
+            Self::Presplit(ranges) => Keys::in_buckets(Buckets::BENCH, ranges, count),
+        }
+    }
+
+    /// Returns the key at which a range is split during the load, if any.
+    pub(crate) fn split_key(self) -> Option<String> {
+        (self == Self::SplitUnderLoad).then(|| Buckets::USER.start(1))
+    }
+}
+
+/// Puts range `n` of each mode on shard `n % shards`, like `ranges_per_mode`. A cluster with
+/// `split_keys` may begin with several ranges on one shard while others have none.
+async fn spread_over_shards(client: &Client) -> Result<(), ClientError> {
+    let topology = client.topology().await?;
+    let shards = topology.nodes.first().map_or(1, |node| node.client.len());
+    for mode in [Mode::Raft, Mode::Chain] {
+        let keyed = topology.ranges.ranges().iter().filter(|range| range.range != RangeId::CONTROL);
+        let of_mode = keyed.zip(0..).filter(|(range, _)| range.mode == mode);
+        for ((range, bucket), shard) in of_mode.zip((0..).map(ShardId).take(shards).cycle()) {
+            if range.members.iter().any(|member| member.shard != shard) {
+                client.move_to_shard(Buckets::USER.span(bucket, Buckets::MAX), shard).await?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Returns true if the ranges have the bounds that `ranges_per_mode` gives them.
+fn is_cut_by_two_bytes(map: &RangeMap) -> bool {
+    let bounds = || map.ranges().iter().map(|range| &range.start).filter(|start| !start.is_empty());
+    let ranges = bounds().count() + 1;
+    let even_bound = |at: usize| (((at << 16) / ranges) as u16).to_be_bytes();
+    ranges > 1 && bounds().zip(1..).all(|(bound, at)| *bound == even_bound(at))
+}
