@@ -49,6 +49,11 @@ fn executor() -> ExecutorConfig {
     }
 }
 
+/// Returns the number in an environment variable, or the default if it is not set.
+pub(crate) fn setting(name: &str, default: u64) -> u64 {
+    std::env::var(name).map_or(default, |value| value.parse().expect("it is a number"))
+}
+
 pub(crate) fn options() -> ClusterOptions {
     ClusterOptions {
         executor: executor(),

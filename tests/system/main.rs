@@ -50,6 +50,7 @@ mod range_commands;
 mod recover;
 mod repair;
 mod replaced_nodes;
+mod reshaping;
 mod retention;
 mod routing;
 mod serializability;

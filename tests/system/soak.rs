@@ -8,7 +8,7 @@
 
 use std::{
     collections::BTreeMap,
-    env, mem,
+    mem,
     time::{Duration, Instant},
 };
 
@@ -17,7 +17,7 @@ use palisade_client::{Bytes, Change, Client, NodeId, RangeDescriptor};
 use palisade_cluster::{Cluster, ClusterOptions};
 use palisade_history::{Completion, check_appends};
 
-use crate::support::{append_while, last_words, options, pause, run};
+use crate::support::{append_while, last_words, options, pause, run, setting};
 
 const NODES: u16 = 4;
 
@@ -26,10 +26,6 @@ const ROUND: Duration = Duration::from_secs(15);
 
 /// How long the cluster may take to repair itself after a round.
 const REPAIR: Duration = Duration::from_secs(120);
-
-fn setting(name: &str, default: u64) -> u64 {
-    env::var(name).map_or(default, |value| value.parse().expect("it is a number"))
-}
 
 /// Applies a random fault or range change. At most one node is down at a time.
 async fn disturb(cluster: &mut Cluster, client: &Client, random: &mut Rng) {
