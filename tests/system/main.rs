@@ -9,6 +9,7 @@ mod access;
 mod addresses;
 mod backup;
 mod bad_input;
+mod bench;
 #[cfg(feature = "planted-faults")]
 mod checks_say_no;
 mod clocks;
@@ -50,6 +51,7 @@ mod range_commands;
 mod recover;
 mod repair;
 mod replaced_nodes;
+mod reshaping;
 mod retention;
 mod routing;
 mod serializability;
