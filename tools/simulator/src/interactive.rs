@@ -70,9 +70,17 @@ pub(crate) fn key_of(starts: &[Vec<u8>], cell: usize) -> Bytes {
     cell_key(&starts[place_of_cell(cell)], cell % MAX_CELLS)
 }
 
+/// Stands before the number in the key of each cell.
+const CELL_MARK: &[u8] = b"\0cell";
+
+/// Returns true if a key may lie between two cells, where callers delete spans.
+pub(crate) fn is_among_cells(key: &[u8]) -> bool {
+    key.windows(CELL_MARK.len()).any(|part| part == CELL_MARK)
+}
+
 /// Returns the key of a cell in the range that begins at `start`.
 pub(crate) fn cell_key(start: &[u8], cell: usize) -> Bytes {
-    [start, b"\0cell", &[u8::try_from(cell).expect("cells are few")]].concat().into()
+    [start, CELL_MARK, &[u8::try_from(cell).expect("cells are few")]].concat().into()
 }
 
 /// Returns the locks of a try that has read nothing.

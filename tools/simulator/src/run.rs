@@ -21,6 +21,7 @@ use crate::{
     Parameters, PlanCounts, Trace, Violation, World,
     clients::{ClientSend, put},
     faults::Faults,
+    interactive::is_among_cells,
     invariants::RETENTION,
     node::Node,
     upgrade::Administrator,
@@ -267,7 +268,11 @@ impl Probes {
             for (_, response) in answers.iter().filter(|(to, _)| *to == probe.connection) {
                 match response.outcome {
                     Outcome::Committed { .. } => probe.written = true,
-                    Outcome::Value { value: Some(_), .. } if probe.written => return false,
+                    Outcome::Value { ref value, .. }
+                        if probe.written && (value.is_some() || is_among_cells(&probe.key)) =>
+                    {
+                        return false;
+                    }
                     _ => {}
                 }
             }
