@@ -4,7 +4,7 @@ use palisade_clock::Now;
 use palisade_replication::Revocation;
 use palisade_wire::{Mode, NodeId, NodeVersions, PeerAddress, RangeId};
 
-use super::{Cluster, siblings::may_lack_peers};
+use super::{Cluster, leaderships::Decider, siblings::may_lack_peers};
 use crate::{
     outbox::Outbox,
     protocol::messages::{Hello, PeerBody},
@@ -30,7 +30,8 @@ impl Cluster {
         if due.is_empty() {
             return;
         }
-        let leaderships = self.announced_leaderships(replicas, throttle, outbox, now);
+        let leaderships =
+            self.announced_leaderships(Decider::Peer, replicas, throttle, outbox, now);
         for (to, heartbeat) in due {
             let (incarnation, registered) = self.admission.introduction(to);
             let shape_checksum = self.admission.shape_checksum();
@@ -52,13 +53,20 @@ impl Cluster {
     /// Returns the number of ranges that this shard leads, or `u32::MAX` if it should lead no more.
     pub(crate) fn announced_leaderships(
         &self,
+        decider: Decider,
         replicas: &Replicas,
         throttle: &Throttle,
         outbox: &Outbox,
         now: Now,
     ) -> u32 {
         let is_fit = throttle.accepts_peers() && self.peers.slowness().is_none();
-        self.spreading.announced(is_fit, throttle.disk_waits_since_us(outbox), replicas, now)
+        self.spreading.announced(
+            decider,
+            is_fit,
+            throttle.disk_waits_since_us(outbox),
+            replicas,
+            now,
+        )
     }
 
     /// Queues the revocations of a group in `mode` for the next heartbeats.

@@ -34,6 +34,18 @@ const MAX_MISSING: u64 = 1_000;
 /// How long a shard with a slow disk accepts no leaderships, in microseconds.
 const RECOVERY_US: u64 = 120_000_000;
 
+/// For the planner, each slow sync makes a shard slow for this multiple of its duration.
+const RECOVERY_FACTOR: u64 = 10;
+
+/// Who decides on a transfer of a leadership.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Decider {
+    /// A peer, by the counts in heartbeats.
+    Peer,
+    /// The planner, by load. It backs off by itself, so one slow sync need not stop it for long.
+    Planner,
+}
+
 /// What a peer said in its last heartbeat.
 #[derive(Clone, Copy, Debug)]
 struct PeerLoad {
@@ -52,8 +64,10 @@ pub(super) struct Spreading {
     next_look_us: u64,
     /// Since when this shard has led too many ranges.
     since_us: Option<u64>,
-    /// Until when it accepts no leaderships.
+    /// Until when it accepts no leaderships from its peers.
     refuses_until_us: u64,
+    /// Until when it accepts nothing from the planner.
+    refuses_planner_until_us: u64,
 }
 
 impl Spreading {
@@ -79,19 +93,29 @@ impl Spreading {
     pub(super) fn record_sync(&mut self, took_us: u64, now_us: u64) {
         if took_us >= SLOW_SYNC_US {
             self.refuses_until_us = now_us + RECOVERY_US;
+            let until_us = self.refuses_planner_until_us.max(now_us) + RECOVERY_FACTOR * took_us;
+            self.refuses_planner_until_us = until_us.min(self.refuses_until_us);
         }
     }
 
-    /// Returns the number of leaderships for heartbeats, or `u32::MAX` if this shard should lead no
+    fn refuses(&self, decider: Decider, now_us: u64) -> bool {
+        match decider {
+            Decider::Peer => now_us < self.refuses_until_us,
+            Decider::Planner => now_us < self.refuses_planner_until_us,
+        }
+    }
+
+    /// Returns the number of leaderships for a decider, or `u32::MAX` if this shard should lead no
     /// more. `is_fit` is false if its log lacks room, or it is slower than its peers.
     pub(super) fn announced(
         &self,
+        decider: Decider,
         is_fit: bool,
         disk_waits_since_us: Option<u64>,
         replicas: &Replicas,
         now: Now,
     ) -> u32 {
-        let is_slow = now.monotonic_us < self.refuses_until_us
+        let is_slow = self.refuses(decider, now.monotonic_us)
             || disk_waits_since_us.is_some_and(|us| us + SLOW_SYNC_US <= now.monotonic_us);
         // Damaged replicas are always active.
         if !is_fit || is_slow || replicas.active().any(|replica| replica.is_damaged()) {
@@ -168,5 +192,25 @@ impl Spreading {
         let fewest = candidates.iter().map(|(load, ..)| *load).min();
         candidates.retain(|(load, ..)| Some(*load) == fewest);
         candidates.into_iter().map(|(_, range, peer)| (range, peer)).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SECOND_US: u64 = 1_000_000;
+
+    #[test]
+    fn planner_waits_briefly_after_one_slow_sync_and_long_after_many() {
+        let mut spreading = Spreading::new(0);
+        spreading.record_sync(SECOND_US, SECOND_US);
+        assert!(spreading.refuses(Decider::Planner, 10 * SECOND_US));
+        assert!(!spreading.refuses(Decider::Planner, 11 * SECOND_US));
+        assert!(spreading.refuses(Decider::Peer, 120 * SECOND_US));
+
+        (2..=60).for_each(|second| spreading.record_sync(SECOND_US, second * SECOND_US));
+        assert!(spreading.refuses(Decider::Planner, 179 * SECOND_US));
+        assert!(!spreading.refuses(Decider::Planner, 180 * SECOND_US));
     }
 }

@@ -39,6 +39,7 @@ use crate::{
 use admission::{Admission, ShardRecord};
 use catch_up::CatchUp;
 use courier::Courier;
+pub(crate) use leaderships::Decider;
 use leaderships::Spreading;
 use siblings::Siblings;
 use upgrade::Upgrade;

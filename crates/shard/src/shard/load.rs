@@ -4,7 +4,7 @@ use palisade_clock::Now;
 use palisade_wire::RangeId;
 
 use super::Shard;
-use crate::protocol::range_messages::RangeMessage;
+use crate::{cluster::Decider, protocol::range_messages::RangeMessage};
 
 impl Shard {
     /// Ends the interval of the load if that is due, and reports it while changes are automatic.
@@ -14,7 +14,8 @@ impl Shard {
         if !meter.end_interval(now.monotonic_us) || !cluster.ranges().layout().is_automatic() {
             return;
         }
-        let count = cluster.announced_leaderships(replicas, throttle, outbox, now);
+        let count =
+            cluster.announced_leaderships(Decider::Planner, replicas, throttle, outbox, now);
         let is_fit = count < u32::MAX && !self.requests.drain().hands_over();
         let free_slots = disk.max_slots().saturating_sub(disk.used());
         let free_bytes = match (disk.max_slots(), config.memory_bytes) {
