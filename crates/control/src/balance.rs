@@ -98,10 +98,11 @@ impl Balance {
         if self.at_rest.as_ref() == Some(&situation) {
             return Vec::new();
         }
+        let skips_stranded = map.founder_shards().is_some() && now_us < self.next_stranded_us;
         let changes = self.look(map, &situation, patience_us, now_us);
         let waits =
             !self.moves.is_empty() || self.uneven_since_us.is_some() || self.is_paused(now_us);
-        self.at_rest = (changes.is_empty() && !waits).then_some(situation);
+        self.at_rest = (changes.is_empty() && !waits && !skips_stranded).then_some(situation);
         changes
     }
 

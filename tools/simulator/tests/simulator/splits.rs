@@ -140,6 +140,10 @@ fn prepared_transaction_cancels_the_plan() {
         transactions::commit_ts(world.answer(connection, 5 * SECOND_US));
         settle(&mut world);
         assert_eq!(transactions::read(&mut world, RANGE), Some(7), "{mode}");
+        let is_decided = |it: &World| {
+            (0..3).all(|node| it.view(at(node), RANGE).is_some_and(|it| it.undecided() == 0))
+        };
+        assert!(world.wait_for(SECOND_US, is_decided), "{mode}");
         carry_out(&mut world, Kind::Split);
         holds(world);
     }
