@@ -8,7 +8,7 @@ use std::{
 
 use bytes::BytesMut;
 use palisade_client::{Client, ClientError, ClientOptions, Commit, Expected, Rejection};
-use palisade_cluster::{Cluster, ClusterOptions};
+use palisade_cluster::{Cluster, ClusterOptions, ModeConfig};
 use palisade_control::{Change, MAP_PAGE_BYTES, Predecessor, RangeMap};
 use palisade_wire::{
     ClientHello, Encode, Frame, FrameDecoder, FrameKind, Operation, Refusal, Request, ShardId,
@@ -160,5 +160,17 @@ fn new_client_loads_a_map_of_several_pages() {
         let map = client.topology().await.unwrap().ranges;
         assert_eq!(map.ranges().len(), 12_001);
         assert!(map.to_bytes().len() > MAP_PAGE_BYTES);
+    });
+}
+
+#[test]
+#[ignore = "nightly"]
+fn cold_start_elects_the_leaders_of_ten_thousand_ranges() {
+    run(async {
+        let options = ClusterOptions { mode: ModeConfig::Raft, ranges_per_mode: 5000, ..options() };
+        let mut cluster = Cluster::start(options).unwrap();
+        let client = cluster.wait_until_serving().await.unwrap().with_timeout(PATIENCE);
+        client.put("user/42", "Ada").await.unwrap();
+        assert_eq!(client.scan(..).all().await.unwrap().len(), 1);
     });
 }

@@ -15,7 +15,7 @@ use palisade_clock::Timestamp;
 use palisade_control::MapUpdate;
 use palisade_replication::{Append, Departure};
 use palisade_storage::{Discarded, Disk, Evicted, LoadedRows, TableProgress};
-use palisade_wire::{PeerAddress, RangeId};
+use palisade_wire::{PeerAddress, RangeId, Role};
 
 use crate::{
     config::DamagedTable,
@@ -30,6 +30,9 @@ use crate::{
 /// A tick reaches this many replicas, so that heartbeats and requests do not wait for all of them.
 const TICKED_REPLICAS: usize = 512;
 
+/// Candidates in one round of ticks, if there are more than one tick reaches.
+const RETRIED_ELECTIONS: usize = 64;
+
 /// All replicas of a shard, ordered by range.
 #[derive(Debug)]
 pub(crate) struct Replicas {
@@ -41,6 +44,8 @@ pub(crate) struct Replicas {
     active: BTreeSet<RangeId>,
     /// Replicas that the current round of ticks has not reached.
     unticked: BTreeSet<RangeId>,
+    /// The last candidate in a round that left out others.
+    last_candidate: RangeId,
     /// True if the next round includes the idle replicas.
     wakes_all: bool,
     /// Replicas with work that the last turn left over.
@@ -84,6 +89,7 @@ impl Replicas {
             touched: BTreeSet::new(),
             active: BTreeSet::new(),
             unticked: BTreeSet::new(),
+            last_candidate: RangeId::CONTROL,
             wakes_all: false,
             unfinished: BTreeSet::new(),
             leaving: BTreeSet::new(),
@@ -204,6 +210,9 @@ impl Replicas {
                 true => self.ranges().collect(),
                 false => self.active.clone(),
             };
+            if self.unticked.len() > TICKED_REPLICAS {
+                self.postpone_elections();
+            }
         }
         self.touched.extend(iter::from_fn(|| self.unticked.pop_first()).take(TICKED_REPLICAS));
         for range in [RangeId::CONTROL, self.last_checkpoint] {
@@ -212,6 +221,20 @@ impl Replicas {
             }
         }
         self.for_each_touched(|replica| replica.tick(oldest_ts, turn));
+    }
+
+    /// Leaves most of very many candidates to later rounds. If all repeated their elections, each
+    /// vote would wait behind the other requests until its own election had been given up.
+    fn postpone_elections(&mut self) {
+        let is_candidate = |range: &RangeId| self[*range].group.role() == Role::Candidate;
+        let candidates: BTreeSet<_> = self.active.iter().copied().filter(is_candidate).collect();
+        if candidates.len() > TICKED_REPLICAS {
+            self.unticked.retain(|range| !candidates.contains(range));
+            for range in round_robin(&candidates, self.last_candidate).take(RETRIED_ELECTIONS) {
+                self.unticked.insert(range);
+                self.last_candidate = range;
+            }
+        }
     }
 
     /// Takes the ranges whose turn must end: those that were called, and those with work that the
