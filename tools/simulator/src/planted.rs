@@ -175,7 +175,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("unsynced-confirmation", "", 0, |p| protocol(p, ProtocolFault::UnsyncedConfirmation)),
     fault("commit-by-counting", "", 1, |p| protocol(p, ProtocolFault::CommitByCounting)),
     fault("endless-lease", "", 2, |p| protocol(p, ProtocolFault::EndlessLease)),
-    fault("break-promises", "", 18, |p| protocol(p, ProtocolFault::BreakPromises)),
+    fault("break-promises", "", 2, |p| protocol(p, ProtocolFault::BreakPromises)),
     fault("early-reads", "", 26, |p| protocol(p, ProtocolFault::EarlyReads)),
     // Only groups that grow or shrink replace several voters at once.
     fault("no-joint-consensus", "", 11, |p| {
@@ -236,7 +236,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("hasty-snapshots", TRANSACTIONS, 5, |p| plant(p, TestFault::HastySnapshots)),
     fault("eager-safe-time", TRANSACTIONS, 5, |p| plant(p, TestFault::EagerSafeTime)),
     fault("forget-prepared", "", 2, |p| plant(p, TestFault::ForgetPrepared)),
-    fault("ignore-prepared", TRANSACTIONS, 12, |p| plant(p, TestFault::IgnorePrepared)),
+    fault("ignore-prepared", TRANSACTIONS, 2, |p| plant(p, TestFault::IgnorePrepared)),
     fault("guess-aborts", TRANSACTIONS, 2, |p| plant(p, TestFault::GuessAborts)),
     // A coordinator crashes after it has acknowledged a commit, before its decision is durable.
     fault("abort-prepared", TRANSACTIONS, 3, |p| {
@@ -302,15 +302,15 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("switch-without-prepared", "", 3, |p| switches(p, TestFault::SwitchWithoutPrepared)),
     fault("switch-without-outcomes", "", 0, |p| switches(p, TestFault::SwitchWithoutOutcomes)),
     fault("shadow-misses-write", "", 0, |p| plans(p, TestFault::ShadowMissesWrite, &[])),
-    fault("succeed-without-outcomes", "", 0, |p| {
-        plans(p, TestFault::SucceedWithoutOutcomes, &[FaultKind::CutClients])
+    fault("succeed-without-outcomes", "", 4, |p| {
+        plans(p, TestFault::SucceedWithoutOutcomes, &[FaultKind::CutClients]);
     }),
-    fault("retire-prepared", "", 0, |p| plans(p, TestFault::RetirePrepared, &[])),
+    fault("retire-prepared", "", 13, |p| plans(p, TestFault::RetirePrepared, &[])),
     fault("retire-decided", "", 0, |p| plans(p, TestFault::RetireDecided, &[FaultKind::Partition])),
     fault("unsynced-shadow", "", 0, |p| {
-        plans(p, TestFault::UnsyncedShadow, &[FaultKind::PowerLoss, FaultKind::SlowDisk])
+        plans(p, TestFault::UnsyncedShadow, &[FaultKind::PowerLoss, FaultKind::SlowDisk]);
     }),
-    fault("revive-retired", "", 0, |p| plans(p, TestFault::ReviveRetired, &[FaultKind::PowerLoss])),
+    fault("revive-retired", "", 1, |p| plans(p, TestFault::ReviveRetired, &[FaultKind::PowerLoss])),
     fault("name-unsynced-tables", "", 3, |p| {
         tables(p, TestFault::Storage(StorageFault::NameUnsyncedTables));
     }),
@@ -327,7 +327,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         tables(p, TestFault::Storage(StorageFault::IgnoreDeletedSpans));
     }),
     fault("forget-changes", "", 25, |p| tables(p, TestFault::Storage(StorageFault::ForgetChanges))),
-    fault("read-tables-early", "", 5, |p| {
+    fault("read-tables-early", "", 0, |p| {
         cold_tables(p, TestFault::Storage(StorageFault::ReadTablesEarly));
     }),
     fault("use-replaced-tables", "", 0, |p| {
