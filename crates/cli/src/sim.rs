@@ -39,7 +39,7 @@ pub(crate) struct Arguments {
     /// Run only the clocks of a cluster for each of the seeds instead
     #[arg(long, conflicts_with = "storage")]
     time: bool,
-    /// Split and merge ranges in every run
+    /// Run a short history with many splits and merges for each of the seeds instead
     #[arg(long, conflicts_with_all = ["storage", "time"])]
     splits: bool,
     /// First of the seeds that `--seeds` runs
@@ -58,8 +58,7 @@ pub(crate) struct Arguments {
 
 impl Arguments {
     fn parameters(&self, seed: u64) -> Parameters {
-        let drawn = Parameters::draw(seed);
-        Parameters { splits: drawn.splits || self.splits, ..drawn }
+        if self.splits { Parameters::draw_splits(seed) } else { Parameters::draw(seed) }
     }
 }
 
@@ -68,12 +67,12 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), CommandFailure> {
     if let Some(name) = &arguments.planted {
         return search_planted(name, arguments.output);
     }
-    let Arguments { seed, seeds, first, trace, output, .. } = *arguments;
+    let Arguments { seed, seeds, first, output, .. } = *arguments;
     let (first, count, start) = (seed.unwrap_or(first), seeds.unwrap_or(1), Instant::now());
     let mut json = match seed {
         _ if arguments.storage => run_storage(first, count, output),
         _ if arguments.time => run_time(first, count, output),
-        Some(seed) => run_one(&arguments.parameters(seed), trace, output),
+        Some(seed) => run_one(seed, arguments),
         None => run_many(first, count, arguments),
     }?;
     json["first_seed"] = first.into();
@@ -105,9 +104,10 @@ fn search_planted(name: &str, output: Output) -> Result<(), CommandFailure> {
     Err(CommandFailure::Failed(format!("not caught within {seeds} seeds: {}", missed.join(", "))))
 }
 
-fn run_one(parameters: &Parameters, lines: usize, output: Output) -> Result<Value, CommandFailure> {
+fn run_one(seed: u64, arguments: &Arguments) -> Result<Value, CommandFailure> {
+    let (parameters, output) = (&arguments.parameters(seed), arguments.output);
     output.step(parameters)?;
-    let summary = simulate(parameters, Trace::Off).map_err(|it| explain_failure(&it, lines))?;
+    let summary = simulate(parameters, Trace::Off).map_err(|it| explain_failure(&it, arguments))?;
     output.step(describe(&summary))?;
     let mut total = Total::default();
     total.add(&summary);
@@ -171,11 +171,11 @@ fn failure_of(flag: &str, seed: u64, violation: &Violation) -> CommandFailure {
 }
 
 fn run_many(first: u64, count: u64, arguments: &Arguments) -> Result<Value, CommandFailure> {
-    let Arguments { trace: lines, output, .. } = *arguments;
+    let output = arguments.output;
     let mut total = Total::default();
     let summaries =
         run_seeds(first, count, |seed| simulate(&arguments.parameters(seed), Trace::Off));
-    let summaries = summaries.map_err(|failure| explain_failure(&failure, lines))?;
+    let summaries = summaries.map_err(|failure| explain_failure(&failure, arguments))?;
     summaries.iter().for_each(|summary| total.add(summary));
     output.step(format_args!(
         "{} seeds from {first} on: {} simulated hours, {} operations, {} crashes, {} elections, \
@@ -239,8 +239,8 @@ fn describe(summary: &Summary) -> String {
 }
 
 /// Runs a failed seed again and prints its trace.
-fn explain_failure(failure: &Failure, lines: usize) -> CommandFailure {
-    match explain(&failure.parameters, lines) {
+fn explain_failure(failure: &Failure, arguments: &Arguments) -> CommandFailure {
+    match explain(&failure.parameters, arguments.trace) {
         Some(again) => print_error(format_args!("{again}")),
         None => {
             print_error(format_args!(
@@ -249,7 +249,7 @@ fn explain_failure(failure: &Failure, lines: usize) -> CommandFailure {
         }
     }
     let Failure { parameters, violation, .. } = failure;
-    let flag = if parameters.splits { " --splits" } else { "" };
+    let flag = if arguments.splits { " --splits" } else { "" };
     CommandFailure::Failed(format!(
         "seed {}, commit {}: {violation}; replay with `palisade sim --seed {}{flag}`",
         parameters.seed,

@@ -123,6 +123,10 @@ pub enum TestFault {
     RetireDecided,
     /// A shadow acknowledges its seal before that is durable.
     UnsyncedShadow,
+    /// A merged range continues from the lower timestamp of its predecessors' seals.
+    LowerSeal,
+    /// The sealed predecessors of a cancelled plan do not resume.
+    NoResumption,
     /// A restart forgets which replicas have retired.
     ReviveRetired,
     /// The copy of an entry in the log replaces the entries after it.

@@ -257,6 +257,36 @@ impl Parameters {
         }
     }
 
+    /// Draws a short run in which ranges split, merge and move all the time: by an operator, and by
+    /// themselves at tiny thresholds. Its faults are brief, because a plan needs all replicas.
+    pub fn draw_splits(seed: u64) -> Self {
+        let (small, mut random) = (Self::draw_small(seed), stream(seed, "plans"));
+        let keeps_time = random.u8(0..4) == 0;
+        Self {
+            nodes: small.nodes.min(5),
+            joining_shards: draw_sizes(seed),
+            ranges_per_mode: 1,
+            first_version: ClusterVersion::NEWEST,
+            fault_us: random.u64(3_000..7_000) * 1_000,
+            fault_interval_us: random.u64(200..1_500) * 1_000,
+            fault_length_us: random.u64(20..600) * 1_000,
+            splits: true,
+            thresholds: Some(Thresholds {
+                merge_after_us: 100_000 << random.u32(0..3),
+                report_us: 50_000 << random.u32(0..2),
+                ..tiny_thresholds(&mut random)
+            }),
+            keeps_time,
+            max_offset_us: if keeps_time { 500_000 } else { small.max_offset_us },
+            // Otherwise, few operations would meet a plan.
+            clock_bound_us: small.clock_bound_us.min(50 << random.u32(0..13)),
+            loss: small.loss >> random.u32(0..5),
+            think_us: small.think_us.min(30_000),
+            transaction_percent: random.u32(10..70),
+            ..small
+        }
+    }
+
     /// Draws a run with faults and at most seven nodes.
     pub(crate) fn draw_small(seed: u64) -> Self {
         let mut random = stream(seed, "parameters");
@@ -510,16 +540,21 @@ fn draw_comparisons(seed: u64) -> u64 {
     if random.u8(0..4) == 0 { 1 << random.u32(5..10) } else { NEVER_COMPARE }
 }
 
-/// Draws thresholds that the few rows and callers of a run exceed, for half of the seeds.
+/// Draws [`Parameters::thresholds`] for half of the seeds.
 fn draw_thresholds(seed: u64) -> Option<Thresholds> {
     let mut random = stream(seed, "thresholds");
-    random.bool().then(|| Thresholds {
+    random.bool().then(|| tiny_thresholds(&mut random))
+}
+
+/// Draws thresholds that the few rows and callers of a run exceed.
+fn tiny_thresholds(random: &mut fastrand::Rng) -> Thresholds {
+    Thresholds {
         split_bytes: 2_000 << random.u32(0..4),
         busy_work_per_s: 1_000 << random.u32(0..10),
         merge_after_us: 200_000 << random.u32(0..4),
         report_us: 100_000 << random.u32(0..3),
         ..Thresholds::default()
-    })
+    }
 }
 
 /// Draws [`Parameters::joining_shards`].

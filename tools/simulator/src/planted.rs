@@ -306,11 +306,26 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         plans(p, TestFault::SucceedWithoutOutcomes, &[FaultKind::CutClients]);
     }),
     fault("retire-prepared", "", 13, |p| plans(p, TestFault::RetirePrepared, &[])),
-    fault("retire-decided", "", 0, |p| plans(p, TestFault::RetireDecided, &[FaultKind::Partition])),
-    fault("unsynced-shadow", "", 0, |p| {
-        plans(p, TestFault::UnsyncedShadow, &[FaultKind::PowerLoss, FaultKind::SlowDisk]);
+    // A decision is lost just before the seal of its coordinator.
+    fault("retire-decided", "", 0, |p| {
+        focused(p, TestFault::RetireDecided, Some(Mode::Raft), &[]);
+        (p.splits, p.loss, p.ranges_per_mode) = (true, 1_000, 2);
+        (p.transaction_percent, p.callers, p.think_us) = (70, 8, 2_000);
     }),
-    fault("revive-retired", "", 1, |p| plans(p, TestFault::ReviveRetired, &[FaultKind::PowerLoss])),
+    fault("unsynced-shadow", "shadows are durable", 0, |p| {
+        plans(p, TestFault::UnsyncedShadow, &[FaultKind::SlowDisk]);
+    }),
+    fault("revive-retired", "a retired replica", 1, |p| {
+        plans(p, TestFault::ReviveRetired, &[FaultKind::Crash])
+    }),
+    // The clocks of the two leaders differ by more than a merge pauses.
+    fault("lower-seal", "", 0, |p| {
+        focused(p, TestFault::LowerSeal, None, &[]);
+        (p.splits, p.clock_bound_us, p.callers, p.think_us) = (true, 100_000, 16, 2_000);
+    }),
+    fault("no-resumption", "a healed cluster", 0, |p| {
+        plans(p, TestFault::NoResumption, &[FaultKind::Crash])
+    }),
     fault("name-unsynced-tables", "", 3, |p| {
         tables(p, TestFault::Storage(StorageFault::NameUnsyncedTables));
     }),

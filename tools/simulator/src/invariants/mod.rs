@@ -5,6 +5,7 @@ mod chain_prefix;
 mod clock_order;
 mod counters;
 mod durability;
+mod durable_shadows;
 mod election_safety;
 mod external_consistency;
 mod inherited_rows;
@@ -18,6 +19,7 @@ mod observation;
 mod one_range_per_key;
 mod own_term_commits;
 mod pairs;
+mod retired_replicas;
 mod state_machine_safety;
 mod stored_tables;
 mod transactions;
@@ -40,6 +42,7 @@ use chain_prefix::ChainPrefix;
 pub(crate) use clock_order::ClockOrder;
 pub(crate) use counters::Counter;
 use durability::Durability;
+use durable_shadows::DurableShadows;
 use election_safety::ElectionSafety;
 pub(crate) use external_consistency::ExternalConsistency;
 pub(crate) use inherited_rows::InheritedRows;
@@ -52,6 +55,7 @@ use observation::{Committed, Log, Observation, is_local};
 use one_range_per_key::OneRangePerKey;
 use own_term_commits::OwnTermCommits;
 pub(crate) use pairs::Pairs;
+use retired_replicas::RetiredReplicas;
 use state_machine_safety::StateMachineSafety;
 pub(crate) use stored_tables::StoredTables;
 pub(crate) use transactions::{Seen, Transactions};
@@ -93,6 +97,8 @@ pub(crate) struct Invariants {
     /// The lowest id that is not in the first map.
     first_successor: RangeId,
     owners: OneRangePerKey,
+    shadows: DurableShadows,
+    retired: RetiredReplicas,
     elections: ElectionSafety,
     leases: LeaseExclusivity,
     matching: LogMatching,
@@ -112,6 +118,8 @@ impl Invariants {
             fenced: BTreeSet::new(),
             first_successor: parameters.shape().range_map().layout().next_id(),
             owners: OneRangePerKey::default(),
+            shadows: DurableShadows::default(),
+            retired: RetiredReplicas::default(),
             elections: ElectionSafety::default(),
             leases: LeaseExclusivity::default(),
             matching: LogMatching::default(),
@@ -139,10 +147,16 @@ impl Invariants {
                     && let Some(seen) = replicas.remove(&at)
                 {
                     self.dropped.insert((*range, at), seen.term);
+                    if shard.range_map().is_retired(*range) {
+                        self.retired.note(&seen);
+                    }
                 }
             }
         }
         for view in shard.views() {
+            if view.range() >= self.first_successor {
+                named(DurableShadows::NAME, self.shadows.check(at, &view, shard.range_map()))?;
+            }
             self.look_at(at, &view)?;
             if shard.is_leased(view.range(), now) {
                 let exclusive = self.leases.check(view.range(), at, view.term());
@@ -177,6 +191,7 @@ impl Invariants {
 
     /// Records that a node has crashed: its replicas keep the entries known to be durable.
     pub(crate) fn after_crash(&mut self, node: NodeId) {
+        self.shadows.forget(node);
         for replicas in self.seen.values_mut() {
             for (_, seen) in replicas.iter_mut().filter(|(at, _)| at.node == node) {
                 seen.log.truncate(seen.durable_index);
@@ -189,6 +204,7 @@ impl Invariants {
     /// counts it as a holder of every entry.
     pub(crate) fn after_loss(&mut self, node: NodeId) {
         self.lost.insert(node);
+        self.retired.forget(node);
         for replicas in self.seen.values_mut() {
             replicas.retain(|at, _| at.node != node);
         }
@@ -232,6 +248,7 @@ impl Invariants {
         let from = before.filter(|before| before.is_running).map_or(0, |b| b.commit_index);
         let others = |peer: PeerAddress| replicas.get(&peer);
         let completeness = LeaderCompleteness.check(before, &seen, committed);
+        named(RetiredReplicas::NAME, self.retired.check(&seen))?;
         named(Monotone::NAME, Monotone.check(before, &seen))?;
         named(OwnTermCommits::NAME, OwnTermCommits.check(before, &seen))?;
         named(ElectionSafety::NAME, self.elections.check(&seen))?;

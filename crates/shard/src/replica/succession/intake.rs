@@ -207,8 +207,12 @@ impl Intake {
     /// Seals the log above the ends of all feeds. Those stay unacknowledged, so they are repeated
     /// until the predecessors know of the seal.
     fn seal_if_complete(&mut self, member: &mut Member<'_>, turn: &Turn<'_>) {
+        let takes_lower = member.config.planted.is(TestFault::LowerSeal);
         let highest = self.sources.iter().try_fold(Timestamp::ZERO, |ts, source| {
             match source.items.front() {
+                Some(FeedItem::End(end_ts)) if takes_lower && ts > Timestamp::ZERO => {
+                    Some(ts.min(*end_ts))
+                }
                 Some(FeedItem::End(end_ts)) => Some(ts.max(*end_ts)),
                 _ => None,
             }
