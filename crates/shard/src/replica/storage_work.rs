@@ -224,7 +224,7 @@ impl Replica {
         if !self.loads.is_loading_ahead()
             && let Some(wanted) = self.engine().rows_for_memory(turn.memory_left_bytes, turn.disk)
         {
-            self.load(wanted, Waiter::Memory, turn);
+            self.load(wanted, Waiter::Memory { applied_entries: turn.metrics.applied }, turn);
         }
     }
 
@@ -298,9 +298,13 @@ impl Replica {
                 self.tick_comparison(turn);
             }
             (Waiter::LaterEntry, Ok(rows)) => self.applied.engine.keep(&rows),
-            (Waiter::Memory, Ok(rows)) => {
+            (Waiter::Memory { applied_entries }, Ok(rows)) => {
                 self.applied.engine.keep(&rows);
-                self.fill_memory(turn);
+                // Reads at the disk's full speed would delay the syncs of commits. So the next one
+                // waits for a tick while there are any.
+                if applied_entries == turn.metrics.applied {
+                    self.fill_memory(turn);
+                }
             }
         }
     }
@@ -319,7 +323,7 @@ impl Replica {
             }
             Waiter::Snapshot(to) => self.transfers.end_sending_to(*to),
             Waiter::Comparison => self.comparison.abandon(),
-            Waiter::Entry | Waiter::LaterEntry | Waiter::Memory => {}
+            Waiter::Entry | Waiter::LaterEntry | Waiter::Memory { .. } => {}
         }
     }
 

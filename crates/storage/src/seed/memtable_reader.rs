@@ -15,6 +15,13 @@ use crate::{
 const KEY_BYTES: usize = 16;
 const WRITE_BYTES: usize = 64;
 
+/// Finding a recent write takes up to this long in the same unit. It follows the links between the
+/// versions of its key, which are not in the processor's cache.
+const SEARCH_BYTES: usize = 4_096;
+
+/// A step of any size has room for this many searches.
+const MIN_SEARCHES: usize = 16;
+
 /// Divides the writes of a seed from the fed ones.
 #[derive(Debug, Default)]
 pub(super) struct Cut {
@@ -90,6 +97,7 @@ impl MemtableReader {
                 return false;
             }
             self.read_ts = write.ts;
+            cost += SEARCH_BYTES.min(max_bytes / MIN_SEARCHES);
             cost += if cut.is_late(write) { WRITE_BYTES } else { put(write) };
         }
         true
