@@ -69,15 +69,17 @@ impl PlanProgress {
         Self { round_trip_us, ..Self::default() }
     }
 
-    /// Takes in what the replica of a predecessor on a node reports about a plan.
+    /// Takes in what the replica of a predecessor on a node reports about a plan. Returns true
+    /// unless it repeats the last report.
     pub fn report(
         &mut self,
         plan: RangeId,
         from: (RangeId, NodeId),
         progress: FeedProgress,
         now_us: u64,
-    ) {
-        self.plans.entry(plan).or_default().feeds.insert(from, (now_us, progress));
+    ) -> bool {
+        let last = self.plans.entry(plan).or_default().feeds.insert(from, (now_us, progress));
+        last.is_none_or(|(_, last)| last != progress)
     }
 
     /// Returns the changes to propose now: at most one for each plan.

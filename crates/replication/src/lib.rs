@@ -34,7 +34,7 @@ pub use contract::{
 };
 pub use fault::ProtocolFault;
 pub use group_log::GroupLog;
-pub use liveness::{Heartbeat, PeerTiming, Peers, Revocation, Revoked};
+pub use liveness::{Heartbeat, PeerChanges, PeerTiming, Peers, Revocation, Revoked};
 pub use members::Members;
 pub use palisade_base::Planted;
 pub use stopped::log_of_single_member;

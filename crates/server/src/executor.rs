@@ -266,6 +266,9 @@ impl Executor {
     fn carry_out(&self, effects: ShardEffects) {
         let ShardEffects { appends, mut sends, replies, reconnects, installs, .. } = effects;
         let ShardEffects { relays, slow, storm, invalid, diverged, decisions, .. } = effects;
+        for peer in effects.suspected {
+            tracing::info!("{} suspects {peer}: its heartbeats have ceased", self.at);
+        }
         for damage in effects.damage {
             match damage {
                 Damage::Found(table) => tracing::error!("{}: {table}", self.at),

@@ -22,6 +22,9 @@ use crate::{metrics::ShardReport, shard_command::ShardCommand};
 const FIRST_INTERVAL: Duration = Duration::from_millis(100);
 const INTERVAL: Duration = Duration::from_secs(1);
 
+/// A look visits all replicas. So each such number on a shard adds an interval while it serves.
+const REPLICAS_PER_INTERVAL: usize = 256;
+
 /// How long a node may fail to serve before that is logged.
 const GRACE: Duration = Duration::from_secs(2);
 
@@ -58,10 +61,12 @@ fn watch(node: NodeId, shards: &[Sender<ShardCommand>]) {
         log_clock(&reports[0].status, &mut logged_clock);
         let reasons: Vec<_> = reports.iter().filter_map(ShardReport::not_ready).collect();
         if reasons.is_empty() {
-            (has_served, served) = (true, Instant::now());
             if logged_serving.replace(true) != Some(true) {
                 tracing::info!("node {} serves, {} shards", node.0, shards.len());
             }
+            let replicas = reports.iter().map(|report| report.status.ranges.len()).max();
+            thread::sleep(INTERVAL * (replicas.unwrap_or(0) / REPLICAS_PER_INTERVAL) as u32);
+            (has_served, served) = (true, Instant::now());
         } else if served.elapsed() >= GRACE && logged_serving.replace(false) != Some(false) {
             let reasons = reasons.join("; ");
             tracing::warn!("node {} does not serve all of its ranges: {reasons}", node.0);

@@ -1,7 +1,7 @@
 //! The replicas of a shard: which of them run in a turn, and their totals of log and memory.
 //!
 //! Invariants:
-//! - Each range in `touched`, `active`, `unticked` and `unfinished` has a replica.
+//! - Each range in `touched`, `active`, `dozing`, `unticked` and `unfinished` has a replica.
 //! - The totals are the sums of the replicas' `counted_bytes`, `counted_memory` and `tally`.
 
 use std::{
@@ -30,6 +30,9 @@ use crate::{
 /// A tick reaches this many replicas, so that heartbeats and requests do not wait for all of them.
 const TICKED_REPLICAS: usize = 512;
 
+/// A tick also reaches this many dozing replicas.
+const TICKED_DOZERS: usize = 32;
+
 /// Candidates in one round of ticks, if there are more than one tick reaches.
 const RETRIED_ELECTIONS: usize = 64;
 
@@ -40,8 +43,12 @@ pub(crate) struct Replicas {
     replicas: BTreeMap<RangeId, Box<Replica>>,
     /// Replicas that were called in this turn.
     touched: BTreeSet<RangeId>,
-    /// Replicas that need ticks. The others are idle and cost nothing.
+    /// Replicas that need each tick.
     active: BTreeSet<RangeId>,
+    /// Replicas of which only the engine needs ticks. Those in neither set cost nothing.
+    dozing: BTreeSet<RangeId>,
+    /// The dozing replica that was ticked last.
+    last_dozer: RangeId,
     /// Replicas that the current round of ticks has not reached.
     unticked: BTreeSet<RangeId>,
     /// The last candidate in a round that left out others.
@@ -88,6 +95,8 @@ impl Replicas {
             replicas,
             touched: BTreeSet::new(),
             active: BTreeSet::new(),
+            dozing: BTreeSet::new(),
+            last_dozer: RangeId::CONTROL,
             unticked: BTreeSet::new(),
             last_candidate: RangeId::CONTROL,
             wakes_all: false,
@@ -154,6 +163,11 @@ impl Replicas {
         self.tally.histories > 0
     }
 
+    /// Returns true if any replica was damaged at the end of its last turn.
+    pub(crate) fn have_damage(&self) -> bool {
+        self.tally.damaged > 0
+    }
+
     /// Returns how often a replica has ended a turn or was dropped.
     pub(crate) fn runs(&self) -> u64 {
         self.runs
@@ -193,8 +207,13 @@ impl Replicas {
         }
     }
 
-    /// Returns the replicas that need ticks.
-    pub(crate) fn active(&self) -> impl ExactSizeIterator<Item = &Replica> {
+    /// Returns the number of replicas that need ticks, also those that need only some.
+    pub(crate) fn count_ticked(&self) -> usize {
+        self.active.len() + self.dozing.len()
+    }
+
+    /// Returns the replicas that need each tick.
+    pub(crate) fn active(&self) -> impl Iterator<Item = &Replica> {
         self.active.iter().map(|range| &self[*range])
     }
 
@@ -215,6 +234,10 @@ impl Replicas {
             }
         }
         self.touched.extend(iter::from_fn(|| self.unticked.pop_first()).take(TICKED_REPLICAS));
+        for range in round_robin(&self.dozing, self.last_dozer).take(TICKED_DOZERS) {
+            self.touched.insert(range);
+            self.last_dozer = range;
+        }
         for range in [RangeId::CONTROL, self.last_checkpoint] {
             if wakes_all || self.active.contains(&range) {
                 self.touch(range);
@@ -284,8 +307,13 @@ impl Replicas {
         }
         if replica.wants_ticks(turn) {
             self.active.insert(range);
+            self.dozing.remove(&range);
+        } else if replica.engine().wants_ticks() {
+            self.active.remove(&range);
+            self.dozing.insert(range);
         } else {
             self.active.remove(&range);
+            self.dozing.remove(&range);
             replica.group.shrink_effects();
         }
         outbox.collect(range, replica.group.last_unsynced(), turn);
@@ -433,9 +461,8 @@ impl Replicas {
     pub(crate) fn remove(&mut self, range: RangeId, disk: &mut Disk) -> Option<Departure> {
         let replica = self.replicas.remove(&range)?;
         let departure = replica.group.departure();
-        for ranges in
-            [&mut self.touched, &mut self.active, &mut self.unticked, &mut self.unfinished]
-        {
+        let Self { touched, active, dozing, unticked, unfinished, .. } = self;
+        for ranges in [touched, active, dozing, unticked, unfinished] {
             ranges.remove(&range);
         }
         self.state.replace(replica.counted_bytes, 0);

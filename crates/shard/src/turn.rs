@@ -77,6 +77,8 @@ pub struct ShardEffects {
     /// Peers that messages do not reach. The driver closes its connection to each, and opens
     /// another.
     pub reconnects: Vec<PeerAddress>,
+    /// Peers whose heartbeats have ceased to arrive, for the operator's log.
+    pub suspected: Vec<PeerAddress>,
     /// Changes of the range map, to be installed in every shard of this node, including this one.
     pub installs: Vec<MapUpdate>,
     /// The changes of the range map that were applied here, if this shard leads the control plane's
@@ -212,14 +214,7 @@ impl<'a> Turn<'a> {
         message: FeedMessage,
     ) {
         let (to, message) = (PeerAddress { shard, ..from }, RangeMessage::Feed(message));
-        self.effects.relays.push(RangeEnvelope {
-            from,
-            from_range,
-            to,
-            to_range,
-            redirects: 0,
-            message,
-        });
+        self.effects.relays.push(RangeEnvelope::new((from, from_range), (to, to_range), message));
     }
 
     /// Counts a message that was ignored because no correct peer sends it, and reports it.

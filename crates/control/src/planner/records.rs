@@ -5,13 +5,15 @@ use std::collections::BTreeMap;
 use palisade_wire::{MAX_COUNT, NodeId, PeerAddress, RangeId};
 
 use super::{report::LoadReport, sample::KeyPattern, thresholds::Thresholds};
-use crate::{Plan, RangeDescriptor, RangeMap};
+use crate::{Plan, RangeMap};
 
 /// The shards that have reported recently, and the live ranges that were in any report.
 #[derive(Debug, Default)]
 pub(super) struct Records {
     pub(super) shards: BTreeMap<PeerAddress, ShardRecord>,
     pub(super) ranges: BTreeMap<RangeId, RangeRecord>,
+    /// A version of the map in which all ranges were in place.
+    resting_version: Option<u64>,
 }
 
 #[derive(Debug, Default)]
@@ -110,14 +112,7 @@ impl Records {
         if self.ranges.len() > 2 * map.ranges().len() {
             self.ranges.retain(|range, _| !map.is_retired(*range));
         }
-        // A move that waits for a node keeps no shard waiting.
-        let is_changing = |known: &&RangeDescriptor| {
-            !known.is_in_place() && known.placement.nodes().all(&is_usable)
-        };
-        for known in map.ranges().iter().filter(is_changing) {
-            self.mark_range(known.range, now_us);
-            self.mark_shards(known.members.iter().chain(&known.placement.replicas), now_us);
-        }
+        self.follow_moves(map, is_usable, now_us);
         for plan in map.layout().plans() {
             self.inherit(plan);
             for known in plan.predecessors.iter().filter_map(|it| map.get(it.range)) {
@@ -128,6 +123,21 @@ impl Records {
                         (record.has_plan, record.changed_us) = (true, Some(now_us));
                     });
                 }
+            }
+        }
+    }
+
+    /// Marks the ranges that are not in place, and their shards.
+    fn follow_moves(&mut self, map: &RangeMap, is_usable: impl Fn(NodeId) -> bool, now_us: u64) {
+        if self.resting_version.replace(map.version()) == Some(map.version()) {
+            return;
+        }
+        for known in map.ranges().iter().filter(|known| !known.is_in_place()) {
+            self.resting_version = None;
+            // A move that waits for a node keeps no shard waiting.
+            if known.placement.nodes().all(&is_usable) {
+                self.mark_range(known.range, now_us);
+                self.mark_shards(known.members.iter().chain(&known.placement.replicas), now_us);
             }
         }
     }

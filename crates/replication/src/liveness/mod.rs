@@ -123,6 +123,15 @@ struct PeerState {
     slow_link: bool,
 }
 
+/// The changes that a [`Peers::tick`] has found.
+#[derive(Debug, Default)]
+pub struct PeerChanges {
+    /// True if heartbeats began or ceased to pass either way, or a link became slow or normal.
+    pub any: bool,
+    /// The peers whose heartbeats have ceased to arrive, although they announced no stop.
+    pub suspected: Vec<PeerAddress>,
+}
+
 impl Peers {
     /// Creates the view of a shard whose `session` began now.
     pub fn new(
@@ -346,12 +355,10 @@ impl Peers {
         self.peers.values().filter(|peer| peer.state.heard)
     }
 
-    /// Updates the state of all peers. Returns the peers whose state changed: their heartbeats
-    /// began or ceased to arrive, this shard's began or ceased to reach them, or the link to them
-    /// became slow or normal.
-    pub fn tick(&mut self, now_us: u64) -> Vec<PeerAddress> {
+    /// Updates the state of all peers.
+    pub fn tick(&mut self, now_us: u64) -> PeerChanges {
         let timing = self.timing;
-        let mut changed = Vec::new();
+        let mut changed = PeerChanges::default();
         for (address, peer) in &mut self.peers {
             peer.met_us.get_or_insert(now_us);
             let state = peer.state(&timing, now_us);
@@ -360,10 +367,10 @@ impl Peers {
             } else {
                 peer.steady_since_us = None;
             }
-            if state != peer.state {
-                peer.state = state;
-                changed.push(*address);
+            if peer.state.heard && !state.heard && !peer.draining {
+                changed.suspected.push(*address);
             }
+            changed.any |= mem::replace(&mut peer.state, state) != state;
         }
         changed
     }

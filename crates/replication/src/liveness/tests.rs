@@ -151,7 +151,7 @@ fn suspicion_is_reported_once_and_ends_on_heartbeat() {
     let mut changes = 0;
     for _ in 0..100 {
         now_us += 10_000;
-        changes += a.tick(now_us).len();
+        changes += usize::from(a.tick(now_us).any);
     }
     assert_eq!(changes, 1);
     assert!(!a.is_heard(at(1)) && !a.hears(at(1)));

@@ -12,6 +12,7 @@ use palisade_wire::{ClusterVersion, PeerAddress, RangeId, Rejection};
 
 use super::Cluster;
 use crate::{
+    TestFault,
     config::ShardConfig,
     protocol::range_messages::RangeMessage,
     replicas::Replicas,
@@ -38,7 +39,7 @@ pub(crate) struct Controller {
     rebuild_after_us: u64,
     /// Reports of replicas, if this shard leads the control plane's range.
     repairs: Repairs,
-    /// The same for splits and merges.
+    /// Reports about splits and merges, if this shard leads the control plane's range.
     plans: PlanProgress,
     /// What is known of nodes that are lost, if this shard leads the control plane's range.
     balance: Balance,
@@ -99,21 +100,24 @@ impl Controller {
         turn.send_to_range(RangeId::CONTROL, RangeId::CONTROL, sent, message);
     }
 
-    /// Takes in reports for the control plane, whose range is led here.
+    /// Takes in reports for the control plane, whose range is led here. Returns true if a plan has
+    /// made progress.
     pub(crate) fn receive_reports(
         &mut self,
         from: PeerAddress,
         to_range: RangeId,
         reports: &[u8],
         turn: &mut Turn<'_>,
-    ) {
+    ) -> bool {
+        let mut has_progress = false;
         // A node that can't be worked with would blame the others.
         let node = PeerAddress { node: from.node, ..self.me };
         let is_missing = node != self.me && turn.peers.is_missing(node);
         if to_range == RangeId::CONTROL {
             let Ok(ShardReport { mut ranges, mut lost }) = ShardReport::from_bytes(reports) else {
                 let message = InvalidMessage { from: Some(from), reason: "an invalid report" };
-                return turn.invalid(to_range, message);
+                turn.invalid(to_range, message);
+                return false;
             };
             ranges.retain(|report| !is_missing || !report.blames());
             lost.retain(|node| !is_missing || *node == from.node);
@@ -121,13 +125,15 @@ impl Controller {
                 let now_us = turn.now.monotonic_us;
                 match report.finding {
                     Finding::Feeds(plan, progress) => {
-                        self.plans.report(plan, (report.range, from.node), progress, now_us);
+                        has_progress |=
+                            self.plans.report(plan, (report.range, from.node), progress, now_us);
                     }
                     _ => self.repairs.report(from, report, now_us),
                 }
             }
             lost.into_iter().for_each(|node| self.repairs.report_lost(node, turn.now.monotonic_us));
         }
+        has_progress
     }
 
     /// Takes in the load of a shard for the control plane, whose range is led here.
@@ -195,6 +201,9 @@ impl Controller {
             }
         }
         changes.extend(self.repairs.next_changes(ranges, now_us));
+        if cluster.planted.is(TestFault::NoResumption) {
+            changes.retain(|(change, _)| !matches!(change, Change::BeginGeneration { .. }));
+        }
         propose(changes, proposed_us, replicas, turn);
     }
 

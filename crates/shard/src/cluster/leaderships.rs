@@ -37,7 +37,7 @@ const RECOVERY_US: u64 = 120_000_000;
 /// For the planner, each slow sync makes a shard slow for this multiple of its duration.
 const RECOVERY_FACTOR: u64 = 10;
 
-/// Who decides on a transfer of a leadership.
+/// The component that decides on a transfer of a leadership.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Decider {
     /// A peer, by the counts in heartbeats.
@@ -117,8 +117,7 @@ impl Spreading {
     ) -> u32 {
         let is_slow = self.refuses(decider, now.monotonic_us)
             || disk_waits_since_us.is_some_and(|us| us + SLOW_SYNC_US <= now.monotonic_us);
-        // Damaged replicas are always active.
-        if !is_fit || is_slow || replicas.active().any(|replica| replica.is_damaged()) {
+        if !is_fit || is_slow || replicas.have_damage() {
             return u32::MAX;
         }
         u32::try_from(replicas.count_leaderships()).expect("ranges are numbered so")

@@ -203,9 +203,10 @@ impl Cluster {
         }
         self.peers.watch_speed(disk_waits_since_us, now.monotonic_us);
         let changed = self.peers.tick(now.monotonic_us);
+        effects.suspected.extend(changed.suspected);
         effects.reconnects.extend(self.peers.broken_connections(now.monotonic_us));
         let is_new = self.is_admitted() && !mem::replace(&mut self.was_admitted, true);
-        is_new || !changed.is_empty() || earlier_slowness != self.peers.slowness()
+        is_new || changed.any || earlier_slowness != self.peers.slowness()
     }
 
     /// Ends the wait for the first heartbeats of peers when it is due, and announces its end.
@@ -304,24 +305,15 @@ impl Cluster {
                 if self.ranges.is_retired(to_range)
                     && let Some(message) = message.answer_of_retired()
                 {
-                    let (from, to, (from_range, to_range)) =
-                        (self.me, self.me, (to_range, from_range));
-                    effects.relays.push(RangeEnvelope {
-                        from,
-                        from_range,
-                        to,
-                        to_range,
-                        redirects: 0,
-                        message,
-                    });
+                    let answer =
+                        RangeEnvelope::new((self.me, to_range), (self.me, from_range), message);
+                    effects.relays.push(answer);
                 }
                 continue;
             };
             if let Some(to) = self.courier.sequencer_of(range, tries, config, &self.peers, replicas)
             {
-                let from = self.me;
-                let envelope =
-                    RangeEnvelope { from, from_range, to, to_range, redirects: 0, message };
+                let envelope = RangeEnvelope::new((self.me, from_range), (to, to_range), message);
                 self.post(envelope, outbox, effects);
             }
         }

@@ -4,6 +4,7 @@
 //! its turns, where it applies and sends entries. Flushes and compactions are left out, because
 //! they come in bursts. A replica without work has no counters.
 
+mod census;
 mod sampler;
 
 use std::{cmp::Reverse, collections::BTreeMap, mem};
@@ -13,6 +14,7 @@ use palisade_control::{KeyPattern, LoadReport, REPORTED_RANGES, RangeLoad, Thres
 use palisade_wire::{LoadStatus, Operation, RangeId};
 
 use crate::{replica::Replica, replicas::Replicas};
+use census::Census;
 use sampler::Sampler;
 
 /// The load of each replica in the present interval, and in the last one.
@@ -27,6 +29,7 @@ pub(crate) struct LoadMeter {
     /// The counts of the last interval, for each second.
     rates: BTreeMap<RangeId, Counts>,
     patterns: BTreeMap<RangeId, KeyPattern>,
+    census: Census,
     /// The last range that was reported in turn.
     last_reported: RangeId,
     random: fastrand::Rng,
@@ -58,6 +61,7 @@ impl LoadMeter {
             samplers: BTreeMap::new(),
             rates: BTreeMap::new(),
             patterns: BTreeMap::new(),
+            census: Census::default(),
             last_reported: RangeId::CONTROL,
             random: fastrand::Rng::with_seed(random_seed),
         }
@@ -138,31 +142,26 @@ impl LoadMeter {
                 _ => None,
             },
         };
-        with_keys(replicas).map(status).collect()
+        replicas.iter().filter(|(range, _)| *range != RangeId::CONTROL).map(status).collect()
     }
 
-    /// Returns the report of the last interval. Reads the size and the role of each replica.
+    /// Returns the report of the last interval.
     pub(crate) fn report(
         &mut self,
         replicas: &Replicas,
         leaderships: Option<u32>,
         free_bytes: u64,
     ) -> LoadReport {
-        let work_per_s = self.rates.values().map(|rate| rate.work).sum();
-        let mut report =
-            LoadReport { work_per_s, leaderships, free_bytes, ..LoadReport::default() };
-        let mut led = Vec::new();
-        for (range, replica) in with_keys(replicas) {
-            let data_bytes = replica.engine().rows_bytes();
-            report.data_bytes += data_bytes;
-            report.replicas += 1;
-            if replica.group.orders_writes() {
-                led.push((range, data_bytes));
-            }
+        self.census.update(replicas);
+        let chosen = self.choose(self.census.led.clone()).into_iter();
+        LoadReport {
+            work_per_s: self.rates.values().map(|rate| rate.work).sum(),
+            data_bytes: self.census.data_bytes,
+            free_bytes,
+            replicas: self.census.replicas,
+            leaderships,
+            ranges: chosen.map(|range| self.load_of(range, &replicas[range])).collect(),
         }
-        let chosen = self.choose(led).into_iter();
-        report.ranges = chosen.map(|range| self.load_of(range, &replicas[range])).collect();
-        report
     }
 
     /// Adds the middle keys of at most two ranges that may split by size, because each takes a good
@@ -223,10 +222,6 @@ impl Counts {
             applied_work: rate(self.applied_work),
         }
     }
-}
-
-fn with_keys(replicas: &Replicas) -> impl Iterator<Item = (RangeId, &Replica)> {
-    replicas.iter().filter(|(range, _)| *range != RangeId::CONTROL)
 }
 
 /// Returns the [`REPORTED_RANGES`] items with the highest values, in linear time.

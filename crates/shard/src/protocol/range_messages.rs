@@ -225,6 +225,15 @@ impl RangeMessage {
 }
 
 impl RangeEnvelope {
+    /// Addresses a message from one replica to another.
+    pub(crate) fn new(
+        (from, from_range): (PeerAddress, RangeId),
+        (to, to_range): (PeerAddress, RangeId),
+        message: RangeMessage,
+    ) -> Self {
+        Self { from, from_range, to, to_range, redirects: 0, message }
+    }
+
     /// Returns the shard of `node` that takes this message from another shard of that node. Shard 0
     /// passes on those for other nodes.
     pub fn next_shard(&self, node: NodeId) -> ShardId {

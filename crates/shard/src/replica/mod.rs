@@ -98,6 +98,8 @@ pub(crate) struct Replica {
     state_prefix: Bytes,
     /// Index of the last entry that the log held when the replica was made.
     recovered_index: u64,
+    /// Index of the last entry that was applied before the last tick.
+    ticked_index: u64,
     /// The size of the state that the shard's total counts.
     pub(crate) counted_bytes: u64,
     /// The memory for rows that the shard's total counts.
@@ -176,6 +178,7 @@ impl Replica {
             plan_role: PlanRole::None,
             state_prefix: state_prefix.unwrap_or_default(),
             recovered_index,
+            ticked_index: 0,
             counted_bytes: 0,
             counted_memory: MemoryUse::default(),
             tally: Tally::default(),
@@ -250,6 +253,7 @@ impl Replica {
     /// Runs periodic work: elections, timeouts, garbage collection, snapshot resends. `oldest_ts`
     /// is the lowest timestamp whose versions the shard keeps.
     pub(crate) fn tick(&mut self, oldest_ts: Timestamp, turn: &mut Turn<'_>) {
+        self.ticked_index = self.applied.index;
         self.group.tick(turn.context());
         self.group.move_on(&self.descriptor, turn.context());
         self.seal_if_due(turn);
@@ -290,7 +294,8 @@ impl Replica {
         state.is_some_and(|state| !state.prepared.is_empty() || !state.decided.is_empty())
     }
 
-    /// Returns true if this replica needs ticks.
+    /// Returns true if this replica needs each tick. An engine without new writes can do with
+    /// fewer: mostly it waits for its versions to become old.
     pub(crate) fn wants_ticks(&self, turn: &Turn<'_>) -> bool {
         self.wants_checkpoint()
             || !self.plan_role.is_none()
@@ -298,7 +303,7 @@ impl Replica {
             || self.comparison.wants_ticks()
             || self.transfers.is_sending()
             || self.transfers.is_receiving()
-            || self.engine().wants_ticks()
+            || self.ticked_index != self.applied.index && self.engine().wants_ticks()
             || self.engine().can_fill_memory(turn.memory_left_bytes)
             || self.group.has_surplus_entries()
             || self.leader.as_deref().is_some_and(Leader::wants_ticks)

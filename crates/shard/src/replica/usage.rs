@@ -35,7 +35,11 @@ impl Replica {
     pub(crate) fn count_in(&mut self, total: &mut Tally) {
         let leads = matches!(self.group.role(), Role::Leader | Role::Head | Role::Single);
         let has_history = self.engine().keeps_history() || self.engine().history_tables() > 0;
-        let tally = Tally { leaderships: leads.into(), histories: has_history.into() };
+        let tally = Tally {
+            leaderships: leads.into(),
+            histories: has_history.into(),
+            damaged: self.is_damaged().into(),
+        };
         total.replace(mem::replace(&mut self.tally, tally), tally);
     }
 

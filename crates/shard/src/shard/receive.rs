@@ -131,9 +131,10 @@ impl Shard {
         match message {
             RangeMessage::Reports(reports) => {
                 let (mut turn, Parts { controller, cluster, replicas, clock, .. }) = self.lend(now);
-                controller.receive_reports(from, to_range, &reports, &mut turn);
-                // Sealed ranges wait for this, so it does not wait for a tick.
-                controller.advance_plans(cluster, replicas, clock.wall_us(now), &turn);
+                if controller.receive_reports(from, to_range, &reports, &mut turn) {
+                    // Sealed ranges wait for this, so it does not wait for a tick.
+                    controller.advance_plans(cluster, replicas, clock.wall_us(now), &turn);
+                }
             }
             RangeMessage::Load(report) => {
                 let (mut turn, Parts { controller, cluster, .. }) = self.lend(now);

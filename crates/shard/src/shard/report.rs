@@ -88,6 +88,8 @@ impl Shard {
         let (replicas, metrics) = (self.replicas.values(), &self.metrics);
         let slot_bytes = self.config.tables.table_bytes as u64;
         let runs = replicas.clone().map(|replica| replica.engine().depth()).max();
+        // Shadows hold the rows of their predecessors once more.
+        let serving = replicas.clone().filter(|replica| !replica.is_shadow());
         let damaged = replicas.clone().filter(|replica| replica.is_damaged());
         let history_slots: BTreeSet<_> =
             replicas.clone().flat_map(|replica| replica.engine().history_slots()).collect();
@@ -96,7 +98,7 @@ impl Shard {
             history_bytes: history_slots.len() as u64 * slot_bytes,
             history_us: history_ts.map_or(0, |ts| age_us(ts, now)).min(self.config.history_us),
             shortened_histories: self.disk.counters().shortened_histories,
-            data_bytes: replicas.clone().map(|replica| replica.engine().rows_bytes()).sum(),
+            data_bytes: serving.map(|replica| replica.engine().rows_bytes()).sum(),
             tables: u64::from(self.disk.used()),
             table_bytes: u64::from(self.disk.used()) * slot_bytes,
             table_limit_bytes: u64::from(self.disk.max_slots()) * slot_bytes,
@@ -177,7 +179,7 @@ impl Shard {
 
     /// Returns how many replicas need ticks at present.
     pub fn active_replicas(&self) -> usize {
-        self.replicas.active().len()
+        self.replicas.count_ticked()
     }
 
     /// Returns a read-only view of a replica, or `None` if the range has none here.

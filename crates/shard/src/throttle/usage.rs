@@ -79,6 +79,8 @@ pub(crate) struct Tally {
     pub(crate) leaderships: u32,
     /// Those that keep a history, or have the SSTables of one.
     pub(crate) histories: u32,
+    /// Those that can't read all of their rows.
+    pub(crate) damaged: u32,
 }
 
 impl Tally {
@@ -86,5 +88,6 @@ impl Tally {
     pub(crate) fn replace(&mut self, old: Self, new: Self) {
         self.leaderships = self.leaderships - old.leaderships + new.leaderships;
         self.histories = self.histories - old.histories + new.histories;
+        self.damaged = self.damaged - old.damaged + new.damaged;
     }
 }

@@ -37,6 +37,9 @@ pub(crate) struct DiskSpace {
     log: LogShrinking,
     /// The most slots that were requested at once, in the last period with a request.
     demand: u32,
+    /// [`Replicas::runs`] and [`Disk::can_grow`] when `dirty_bytes` was summed over all replicas.
+    examined: (u64, bool),
+    dirty_bytes: u64,
     truncation: Option<Truncation>,
     requested: RequestedCompactions,
 }
@@ -48,6 +51,8 @@ impl DiskSpace {
             activity: Activity::default(),
             log: LogShrinking::default(),
             demand: 0,
+            examined: (0, false),
+            dirty_bytes: 0,
             truncation: None,
             requested: RequestedCompactions::default(),
         }
@@ -93,11 +98,20 @@ impl DiskSpace {
         if !is_calm {
             return LogOrder { release_before: None, kept_bytes: self.log.kept_bytes(files) };
         }
-        log::flush_dirty_rows(self.config.flush_bytes / DIRTY_PART, replicas, disk);
-        let written_bytes =
-            replicas.state_size().total_bytes.saturating_sub(log::dirty_bytes(replicas, disk));
+        let dirty_bytes = self.flush_dirty_rows(replicas, disk);
+        let written_bytes = replicas.state_size().total_bytes.saturating_sub(dirty_bytes);
         let release_before = log::releasable_position(files, written_bytes);
         LogOrder { release_before, kept_bytes: Some(0) }
+    }
+
+    /// Requests flushes if they move much out of the log. Returns the bytes that they can move.
+    fn flush_dirty_rows(&mut self, replicas: &mut Replicas, disk: &Disk) -> u64 {
+        let state = (replicas.runs(), disk.can_grow());
+        if self.examined != state {
+            log::flush_dirty_rows(self.config.flush_bytes / DIRTY_PART, replicas, disk);
+            (self.examined, self.dirty_bytes) = (state, log::dirty_bytes(replicas, disk));
+        }
+        self.dirty_bytes
     }
 
     fn plan_truncation(&mut self, is_calm: bool, disk: &mut Disk) {
