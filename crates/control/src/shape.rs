@@ -50,9 +50,12 @@ impl Shape {
         if self.bootstrap.ranges_per_mode > 0 {
             return self.bootstrap.range_map();
         }
-        // Each shard of each node leads one range before any leads two.
-        let nodes = self.bootstrap.nodes.len();
-        let mut map = self.bootstrap.cut_at(&self.split_keys, |at| at / nodes + at % nodes);
+        // Nodes and shard numbers both rotate. The numbers skip one whenever the pairs would
+        // repeat, so each shard of each node leads one range before any leads two.
+        let (nodes, shards) = (self.bootstrap.nodes.len(), usize::from(self.bootstrap.shards));
+        let rounds = (1..shards).find(|rounds| (rounds * nodes).is_multiple_of(shards));
+        let period = nodes * rounds.unwrap_or(shards);
+        let mut map = self.bootstrap.cut_at(&self.split_keys, |at| at + at / period);
         let chosen = self.split_keys.iter().cloned().map(LayoutStep::Chosen);
         for step in chosen.chain([LayoutStep::Automatic(true)]) {
             map.step(step, Vec::new());
@@ -143,6 +146,8 @@ impl Shape {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use palisade_wire::NodeId;
 
     use super::*;
@@ -161,12 +166,24 @@ mod tests {
         let shape =
             Shape { split_keys: (1..64).map(|at| vec![b'k', at]).collect(), ..whole.clone() };
         let map = Shape::from_bytes(&shape.to_bytes()).unwrap().range_map();
-        let leaders: std::collections::BTreeSet<_> =
-            map.ranges()[1..].iter().map(|it| it.members[0]).collect();
+        let leaders: BTreeSet<_> = map.ranges()[1..].iter().map(|it| it.members[0]).collect();
         assert_eq!(leaders.len(), 64);
         assert!(map.layout().is_automatic() && map.layout().is_chosen(&[b'k', 1]));
         assert_ne!(shape.checksum(), whole.checksum());
         assert_eq!(shape.check_unchanged(&whole).unwrap_err().setting, "split_keys");
+    }
+
+    #[test]
+    fn split_keys_use_all_shard_numbers_before_any_twice() {
+        for (nodes, shards) in [(1, 4), (3, 16), (4, 6), (6, 4), (5, 1)] {
+            let split_keys = (1..nodes * shards).map(|at: u16| at.to_be_bytes().into()).collect();
+            let (nodes, only) = ((0..nodes).map(NodeId).collect(), Some(Mode::Raft));
+            let whole = Shape::new(Bootstrap { nodes, shards, ranges_per_mode: 0, only });
+            let map = Shape { split_keys, ..whole }.range_map();
+            let leaders = map.ranges()[1..].iter().map(|it| it.members[0]);
+            assert!(leaders.clone().take(shards.into()).map(|at| at.shard.0).eq(0..shards));
+            assert_eq!(leaders.len(), leaders.collect::<BTreeSet<_>>().len());
+        }
     }
 
     #[test]
