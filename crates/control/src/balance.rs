@@ -17,7 +17,9 @@ use std::{
 use palisade_wire::{NodeId, PeerAddress, RangeId, ShardId};
 
 use crate::{
-    Change, RangeDescriptor, RangeMap, Reason, bootstrap::REPLICAS, stranded::NodeStates,
+    Change, RangeDescriptor, RangeMap, Reason,
+    bootstrap::REPLICAS,
+    stranded::{Backoff, NodeStates, STRANDED_US},
     zones::Zones,
 };
 
@@ -34,16 +36,13 @@ const STALLED_US: u64 = 600_000_000;
 /// The length of a pause, in microseconds.
 const PAUSE_US: u64 = 2_000_000;
 
-/// Interval between two rounds of steps for stranded ranges, in microseconds. Their plans may be
-/// cancelled again and again.
-const STRANDED_US: u64 = 2_000_000;
-
 /// Decides on moves.
 #[derive(Debug, Default)]
 pub struct Balance {
     next_look_us: u64,
     paused_until_us: u64,
     next_stranded_us: u64,
+    backoff: Backoff,
     /// Nodes that are silent, with the time since when.
     silent_since_us: BTreeMap<NodeId, u64>,
     /// Ranges that move, with their latest version and the time since when they have it.
@@ -100,8 +99,10 @@ impl Balance {
         }
         let skips_stranded = map.founder_shards().is_some() && now_us < self.next_stranded_us;
         let changes = self.look(map, &situation, patience_us, now_us);
-        let waits =
-            !self.moves.is_empty() || self.uneven_since_us.is_some() || self.is_paused(now_us);
+        let waits = !self.moves.is_empty()
+            || self.uneven_since_us.is_some()
+            || self.is_paused(now_us)
+            || self.backoff.is_waiting(now_us);
         self.at_rest = (changes.is_empty() && !waits && !skips_stranded).then_some(situation);
         changes
     }
@@ -164,6 +165,8 @@ impl Balance {
                 adds_replicas: patience_us < u64::MAX,
             };
             let steps = ranges.iter().filter_map(|range| nodes.next_step(map, range));
+            self.backoff.forget_retired(map);
+            let steps = steps.filter(|(step, _)| self.backoff.admit(step, now_us));
             changes.extend(steps.take(MAX_MOVES.saturating_sub(map.layout().plans().len())));
         }
         if moving == 0 && patience_us < u64::MAX && !self.is_paused(now_us) {
@@ -375,7 +378,7 @@ mod tests {
     use palisade_wire::Mode;
 
     use super::*;
-    use crate::{Bootstrap, NodeLocation};
+    use crate::{Bootstrap, NodeLocation, NodeSize};
 
     const PATIENCE_US: u64 = 1_000_000;
 
@@ -557,5 +560,25 @@ mod tests {
             let Change::Place { placement, .. } = change else { panic!("{change:?}") };
             assert!(placement.nodes().all(|node| node != NodeId(5)));
         }
+    }
+
+    #[test]
+    fn stranded_range_waits_longer_after_each_cancelled_plan() {
+        let (nodes, only) = ((0..3).map(NodeId).collect(), Some(Mode::Raft));
+        let mut map = Bootstrap { nodes, shards: 2, ranges_per_mode: 1, only }.range_map();
+        let (host, size) = ([127, 0, 0, 1].into(), Some(NodeSize { shards: 1, founder_shards: 2 }));
+        let location = NodeLocation { host, client_port: 1, peer_port: 2, size };
+        map.apply(&Change::AddNode { node: NodeId(3), location }).unwrap();
+        map.apply(&Change::Drain { node: NodeId(0), is_drained: true }).unwrap();
+        let (mut balance, mut tries_s) = (Balance::default(), Vec::new());
+        for second in 0..2_300 {
+            for (change, _) in balance.next_changes(&map, |_| true, u64::MAX, second * 1_000_000) {
+                let plan = map.layout().next_id();
+                map.apply(&change).unwrap();
+                tries_s.extend(map.apply(&Change::CancelPlan(plan)).is_ok().then_some(second));
+                crate::testing::complete(&mut map, &change);
+            }
+        }
+        assert_eq!(tries_s, [0, 2, 6, 14, 30, 62, 126, 254, 510, 1_022, 1_622, 2_222]);
     }
 }

@@ -8,11 +8,52 @@
 //! The first step is needed because a change of shard needs all replicas. A live node that is
 //! drained takes part in that change instead. `Balance` takes the last step, as for any range.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use palisade_wire::{NodeId, PeerAddress, ShardId};
+use palisade_wire::{NodeId, PeerAddress, RangeId, ShardId};
 
 use crate::{Change, REPLICAS, RangeDescriptor, RangeMap, Reason};
+
+/// Interval between two rounds of steps, and the first wait after a plan, in microseconds.
+pub(crate) const STRANDED_US: u64 = 2_000_000;
+
+/// The longest wait between two plans for a range, in microseconds.
+const MAX_WAIT_US: u64 = 600_000_000;
+
+/// Doubles the wait after each plan for a range. A plan that is cancelled has copied data, and may
+/// have used two generations. One that succeeds retires the range.
+#[derive(Debug, Default)]
+pub(crate) struct Backoff {
+    waits: BTreeMap<RangeId, Wait>,
+}
+
+#[derive(Debug, Default)]
+struct Wait {
+    length_us: u64,
+    until_us: u64,
+}
+
+impl Backoff {
+    /// Returns true if a step may be proposed now, and counts it as a try then.
+    pub(crate) fn admit(&mut self, step: &Change, now_us: u64) -> bool {
+        let Change::ChangeShard { range, .. } = step else { return true };
+        let wait = self.waits.entry(*range).or_default();
+        let is_due = now_us >= wait.until_us;
+        if is_due {
+            wait.length_us = (2 * wait.length_us).clamp(STRANDED_US, MAX_WAIT_US);
+            wait.until_us = now_us + wait.length_us;
+        }
+        is_due
+    }
+
+    pub(crate) fn is_waiting(&self, now_us: u64) -> bool {
+        self.waits.values().any(|wait| now_us < wait.until_us)
+    }
+
+    pub(crate) fn forget_retired(&mut self, map: &RangeMap) {
+        self.waits.retain(|range, _| map.get(*range).is_some());
+    }
+}
 
 /// The states of the nodes, as `Balance` sees them.
 pub(crate) struct NodeStates<'a> {
