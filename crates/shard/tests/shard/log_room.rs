@@ -1,9 +1,10 @@
 //! A log that fills up empties itself, and an idle one is not written to.
 
+use palisade_control::{Change, RangeDescriptor};
 use palisade_shard::{IDLE_US, ShardLog};
-use palisade_wire::{Commit, Outcome, RangeId, Rejection};
+use palisade_wire::{Commit, Operation, Outcome, RangeId, Rejection};
 
-use crate::support::alone::{Alone, LIMIT_BYTES, VALUE_BYTES, is_committed};
+use crate::support::alone::{Alone, LIMIT_BYTES, VALUE_BYTES, is_committed, scaled};
 
 /// Returns a key of a range, of 24 ranges in all.
 fn range_key(range: u32, number: u64) -> Vec<u8> {
@@ -166,4 +167,24 @@ fn log_of_many_ranges_empties_itself_and_survives_crashes() {
         // Usually in the middle of a checkpoint.
         alone = alone.restart();
     }
+}
+
+#[test]
+fn small_ranges_from_splits_raise_the_limit_of_the_log() {
+    // Together, the rows that stay in the log exceed its configured limit of 768 KiB.
+    let mut alone = Alone::with_least_log(scaled(1));
+    for key in (0..80).map(|number| vec![b'k', number]) {
+        let find = |alone: &Alone| alone.runtime.shard().range_map().find(&key).clone();
+        let RangeDescriptor { range, version, .. } = find(&alone);
+        let shards = Default::default();
+        let split = Change::Split { range, version, key: key.clone(), shards, is_chosen: true };
+        assert_eq!(alone.request(Operation::Control(split.to_bytes())), Outcome::ControlDone);
+        alone.run_plans_for(1_000_000);
+        let upper = find(&alone);
+        assert_eq!(upper.start, key);
+        let outcome =
+            alone.commit_in(upper.range, Commit::new().put(key, vec![7; 3 * VALUE_BYTES]));
+        assert!(is_committed(&outcome), "{}: {outcome:?}", upper.range);
+    }
+    assert!(alone.state_bytes() > 768 << 10, "{}", alone.state_bytes());
 }

@@ -36,6 +36,7 @@ pub(crate) struct Alone {
     pub(crate) clock_bound_us: u64,
     sequence: u64,
     answers: BTreeMap<u64, Outcome>,
+    looped_back: Vec<Input>,
 }
 
 impl Alone {
@@ -96,8 +97,16 @@ impl Alone {
         let runtime = Runtime::recover(config.clone(), ranges, || now(now_us), open).unwrap();
         let (history_us, sequence, answers) = (config.history_us, now_us, BTreeMap::new());
         let clock_bound_us = CLOCK_BOUND_US;
-        let mut alone =
-            Self { runtime, config, history_us, now_us, clock_bound_us, sequence, answers };
+        let mut alone = Self {
+            runtime,
+            config,
+            history_us,
+            now_us,
+            clock_bound_us,
+            sequence,
+            answers,
+            looped_back: Vec::new(),
+        };
         alone.run_for(1_000_000);
         alone
     }
@@ -167,11 +176,22 @@ impl Alone {
         inputs.into_iter().for_each(|input| inbox.push(input));
         let mut now = now(self.now_us);
         now.wall = Interval::around(now.wall.reading_us(), self.clock_bound_us);
-        let ShardEffects { appends, replies, .. } = self.runtime.turn(&mut inbox, now);
+        let ShardEffects { appends, replies, installs, relays, .. } =
+            self.runtime.turn(&mut inbox, now);
         self.runtime.write(appends).expect("the log is never full");
         self.answers
             .extend(replies.into_iter().map(|(_, reply)| (reply.request_id, reply.outcome)));
         let _ = self.runtime.maintain(self.now_us);
+        self.looped_back.extend(installs.into_iter().map(Input::Install));
+        self.looped_back.extend(relays.into_iter().map(|it| Input::Relayed(it.into())));
+    }
+
+    /// Runs like [`Alone::run_for`], and delivers the shard's messages to itself, which plans need.
+    pub(crate) fn run_plans_for(&mut self, us: u64) {
+        for _ in 0..us / TICK_US {
+            let inputs = self.looped_back.split_off(0);
+            self.tick(inputs);
+        }
     }
 
     /// Lets the time of one tick pass, in which a sync ends.
