@@ -264,7 +264,7 @@ async fn remove(client: &Client, node: NodeId, output: Output) -> Result<(), Fai
                 "{node} may hold replicas: run `palisade node drain` first"
             )));
         }
-        if let Some(moving) = topology.ranges.ranges().iter().find(|range| !range.is_in_place()) {
+        if let Some(moving) = topology.ranges.range_that_delays_removals() {
             if awaited.replace(moving.range) != Some(moving.range) {
                 output.step(format_args!("waiting until {} is in place", moving.range))?;
             }

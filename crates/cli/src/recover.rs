@@ -25,6 +25,9 @@ use crate::{
 /// How long the survivors may take to halt and resume.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
+/// Further time for each MiB of the ranges' first keys, which every round carries.
+const TIMEOUT_PER_MIB: Duration = Duration::from_secs(30);
+
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
     /// Numbers of the nodes that are lost for good, comma-separated. All others must run
@@ -107,7 +110,8 @@ impl Cluster {
     }
 
     async fn carry_out(&self, recovery: &mut Recovery) -> Result<(), String> {
-        let deadline = Instant::now() + TIMEOUT;
+        let keys_mib = u32::try_from(recovery.start_bytes() >> 20).unwrap_or(u32::MAX);
+        let deadline = Instant::now() + TIMEOUT + TIMEOUT_PER_MIB * keys_mib;
         loop {
             let surveys = self.ask(recovery.requests()).await?;
             let is_late = Instant::now() >= deadline;

@@ -10,7 +10,7 @@ use thiserror::Error;
 
 use crate::{RangeDescriptor, RangeMap};
 
-/// Limit on the ranges with which a cluster can begin.
+/// Limit on the ranges with keys. The status of a shard that holds them all must fit a frame.
 pub const MAX_RANGES: usize = 32 * 1024;
 
 /// Replicas of a range, or one per node in a smaller cluster.

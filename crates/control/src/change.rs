@@ -171,7 +171,7 @@ pub enum InvalidChange {
     /// The node does not exist. Not retryable.
     #[error("there is no such node")]
     NoSuchNode,
-    /// The node is not drained, or a range is moving or changing its mode. Retryable.
+    /// The node is not drained, or a range that moves may have a replica on it. Retryable.
     #[error("the node is not drained, or a range is still moving: drain it, or retry later")]
     InUse,
     /// The range has another replication mode. Not retryable.
@@ -200,8 +200,7 @@ pub enum InvalidChange {
     /// Another change of the range is under way. Retryable.
     #[error("the range moves, changes its mode or lacks a replica: retry once it is in place")]
     NotNow,
-    /// The range has changed its mode thousands of times, or it is the control plane's own. Not
-    /// retryable.
+    /// The range is the control plane's own. Not retryable.
     #[error("the range can't change its replication mode")]
     FixedMode,
     /// The name of a zone is too long, or has control characters. Not retryable.
@@ -223,6 +222,15 @@ pub enum InvalidChange {
          first nodes: add a node with a new number"
     )]
     FixedSize,
+    /// The range has been sealed thousands of times. Not retryable under its present id.
+    #[error(
+        "the range has used up its generations in thousands of changes of head or mode, or of \
+         cancelled plans: see docs/reference/limits.md"
+    )]
+    NoGenerations,
+    /// A split would exceed [`MAX_RANGES`](crate::MAX_RANGES). Retryable after a merge.
+    #[error("the cluster has 32,768 ranges, which is the limit: merge some first")]
+    TooManyRanges,
 }
 
 impl RangeMap {
@@ -252,7 +260,12 @@ impl RangeMap {
                 self.in_version(range, version)?.clone().place(placement)?
             }
             Change::SetMode { range, version, mode } => {
-                self.in_version(range, version)?.clone().set_mode(mode)?
+                let switching = self.in_version(range, version)?.clone().set_mode(mode)?;
+                // Version 19 keeps no reserve, and its entries must keep their effect.
+                if self.layout().number() > 0 && !switching.has_generations_to_switch() {
+                    return Err(InvalidChange::NoGenerations);
+                }
+                switching
             }
             Change::BeginGeneration { range, epoch, ref origin } => {
                 self.next_generation(range, epoch, origin)?
@@ -402,9 +415,10 @@ impl RangeDescriptor {
         if self.mode == mode {
             return Err(InvalidChange::Done);
         }
-        if self.range == RangeId::CONTROL || Generation::of(self.epoch).next().is_none() {
+        if self.range == RangeId::CONTROL {
             return Err(InvalidChange::FixedMode);
         }
+        Generation::of(self.epoch).next().ok_or(InvalidChange::NoGenerations)?;
         self.is_switching = true;
         Ok(self)
     }
@@ -418,7 +432,7 @@ impl RangeDescriptor {
             return Err(InvalidChange::NotAMember);
         }
         let generation =
-            self.generation_after(self.generation(), mode).ok_or(InvalidChange::FixedMode)?;
+            self.generation_after(self.generation(), mode).ok_or(InvalidChange::NoGenerations)?;
         self.mode = mode;
         self.epoch = generation.first_epoch();
         self.members.clone_from(&origin.founders);

@@ -1,5 +1,6 @@
 //! One range, as the range map describes it.
 
+use bytes::Bytes;
 use palisade_wire::{
     Commit, Generation, MAX_COUNT, Mode, NodeId, Origin, PeerAddress, RangeId, ShardId, Span,
     WireError,
@@ -21,7 +22,7 @@ pub struct RangeDescriptor {
     /// Rises by one with every change of this descriptor.
     pub version: u64,
     /// Rises by one with every change of a chain's members, and with every [`Placement`] of a Raft
-    /// group. Its high part is the [`Generation`]: a change of the mode begins another one.
+    /// group. Its high part is the [`Generation`]: each seal ends one.
     pub epoch: u64,
     /// The first key of the range.
     pub start: Vec<u8>,
@@ -41,7 +42,7 @@ pub struct RangeDescriptor {
     /// True if the last member of a chain has joined, and may lack committed entries. It is no full
     /// copy then.
     pub is_tail_new: bool,
-    /// True until a change of the replication mode has taken effect. The range stops for it.
+    /// True while the range seals its log: for another mode, for another head, or for a plan.
     pub is_switching: bool,
     /// How the present generation began. `None` in the first one.
     pub origin: Option<Origin>,
@@ -79,13 +80,12 @@ impl RangeDescriptor {
     /// Returns the descriptor of a successor's replica before the range map has the range. Its
     /// first generation is a Raft group that never elects.
     pub fn of_shadow(range: RangeId, bounds: &Span, at: PeerAddress) -> Self {
-        let keys = (bounds.begin.to_vec(), bounds.end.as_deref().map(<[u8]>::to_vec));
-        Self::first((range, Mode::Raft), keys, vec![at])
+        Self::first((range, Mode::Raft), keys_of(bounds), vec![at])
     }
 
     /// Returns the keys of the range.
     pub fn bounds(&self) -> Span {
-        Span { begin: self.start.clone().into(), end: self.end.clone().map(Into::into) }
+        span_of(&self.start, self.end.as_deref())
     }
 
     /// Returns the number of the shards that hold the replicas.
@@ -98,7 +98,7 @@ impl RangeDescriptor {
         self.members.iter().map(move |at| PeerAddress { shard, ..*at })
     }
 
-    /// Returns the generation: how often the range has changed its replication mode.
+    /// Returns the generation, which rises after each seal and in each recovery.
     pub fn generation(&self) -> Generation {
         Generation::of(self.epoch)
     }
@@ -161,8 +161,8 @@ impl RangeDescriptor {
         self.is_at(PeerAddress { node, shard: self.members[0].shard })
     }
 
-    /// Returns true if the range has reached its placement, and does not change its replication
-    /// mode. Some of its replicas may be down.
+    /// Returns true if the range has reached its placement, and is not sealing its log. Some of
+    /// its replicas may be down.
     pub fn is_in_place(&self) -> bool {
         !self.is_switching
             && !self.is_moving
@@ -241,4 +241,14 @@ impl RangeDescriptor {
         }
         Ok(())
     }
+}
+
+/// Converts the bounds that the map stores to a span.
+pub(crate) fn span_of(start: &[u8], end: Option<&[u8]>) -> Span {
+    Span { begin: Bytes::copy_from_slice(start), end: end.map(Bytes::copy_from_slice) }
+}
+
+/// Converts a span to the bounds that the map stores.
+pub(crate) fn keys_of(bounds: &Span) -> (Vec<u8>, Option<Vec<u8>>) {
+    (bounds.begin.to_vec(), bounds.end.as_deref().map(<[u8]>::to_vec))
 }

@@ -107,6 +107,7 @@ pub(crate) fn merge_or_move(
         return Change::ChangeShard { range, version, shard: stays.shard() };
     }
     let mut placement = stays.placement.clone();
+    placement.add_learners_of(&joins.placement);
     let Placement { replicas, learners } = &mut placement;
     replicas.iter_mut().chain(learners).for_each(|at| at.shard = joins.shard());
     Change::Place { range, version, placement }
@@ -176,7 +177,7 @@ fn set_head<'a>(map: &'a RangeMap, span: &Span, head: NodeId) -> Next<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{complete, map_of};
+    use crate::testing::{complete, map_of, placement};
 
     /// Takes all steps to a goal, and returns them.
     fn reach(map: &mut RangeMap, goal: &Goal) -> Vec<String> {
@@ -189,6 +190,13 @@ mod tests {
             steps.push(change.to_string());
         }
         steps
+    }
+
+    fn place(map: &mut RangeMap, key: &[u8], replicas: &[u16], learners: &[u16]) {
+        let RangeDescriptor { range, version, .. } = *map.find(key);
+        let change = Change::Place { range, version, placement: placement(replicas, learners) };
+        map.apply(&change).unwrap();
+        complete(map, &change);
     }
 
     fn span(begin: &'static str, end: &'static str) -> Span {
@@ -222,6 +230,18 @@ mod tests {
         assert_eq!(Goal::Merge("n".into()).next_step(&map), Ok(None));
         let steps = reach(&mut map, &Goal::Merge("m".into()));
         assert_eq!(steps, ["r4: moves to n0 n1 n2", "r2: merges with r4"]);
+    }
+
+    #[test]
+    fn merge_keeps_the_learners_of_both_ranges() {
+        for upper_nodes in [[0, 1, 2], [0, 1, 3]] {
+            let mut map = map_of(7, Mode::Raft);
+            reach(&mut map, &Goal::Split("m".into()));
+            place(&mut map, b"a", &[0, 1, 2], &[4, 5]);
+            place(&mut map, b"m", &upper_nodes, &[5, 6]);
+            reach(&mut map, &Goal::Merge("m".into()));
+            assert_eq!(map.find(b"m").placement, placement(&[0, 1, 2], &[4, 5, 6]));
+        }
     }
 
     #[test]

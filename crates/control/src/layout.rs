@@ -129,6 +129,16 @@ impl Layout {
         self.resuming.contains_key(&range)
     }
 
+    /// Returns the ranges that are [resuming](Self::is_resuming), with their chosen heads.
+    pub fn resuming(&self) -> &BTreeMap<RangeId, Option<NodeId>> {
+        &self.resuming
+    }
+
+    /// Returns the keys that are [chosen](Self::is_chosen).
+    pub fn chosen_keys(&self) -> &BTreeSet<Vec<u8>> {
+        &self.chosen_keys
+    }
+
     pub(crate) fn next_head(&self, range: RangeId) -> Option<NodeId> {
         *self.resuming.get(&range)?
     }

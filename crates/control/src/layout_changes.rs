@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use palisade_wire::{MAX_KEY_BYTES, Mode, NodeId, PeerAddress, RangeId, ShardId};
 
 use crate::{
-    InvalidChange, LayoutStep, LayoutUpdate, MapUpdate, Plan, Predecessor, RangeDescriptor,
-    RangeMap, Successor,
+    InvalidChange, LayoutStep, LayoutUpdate, MAX_RANGES, MapUpdate, Plan, Predecessor,
+    RangeDescriptor, RangeMap, Successor,
 };
 
 type Applied = Result<MapUpdate, InvalidChange>;
@@ -30,6 +30,10 @@ impl RangeMap {
             return Err(InvalidChange::InvalidKey);
         }
         if known.start != key {
+            let splits = self.layout().plans().iter().filter(|plan| plan.successors.len() > 1);
+            if self.ranges()[1..].len() + splits.count() >= MAX_RANGES {
+                return Err(InvalidChange::TooManyRanges);
+            }
             let parts = [(known.start.clone(), shards[0]), (key.to_vec(), shards[1])];
             self.plan(&[range], &parts, is_chosen)
         } else if is_chosen && !self.layout().is_chosen(key) {
@@ -53,6 +57,11 @@ impl RangeMap {
         if nodes(lower) != nodes(upper) {
             return Err(InvalidChange::OtherNodes);
         }
+        let mut merged = lower.placement.clone();
+        merged.add_learners_of(&upper.placement);
+        if !merged.is_sound(lower.shard()) {
+            return Err(InvalidChange::InvalidPlacement);
+        }
         self.plan(&ranges, &[(lower.start.clone(), shard)], false)
     }
 
@@ -70,6 +79,7 @@ impl RangeMap {
             _ if chain.mode != Mode::Chain => Err(InvalidChange::OtherMode),
             None => Err(InvalidChange::NotAMember),
             Some(0) => Err(InvalidChange::Done),
+            Some(_) if !chain.has_generations_to_switch() => Err(InvalidChange::NoGenerations),
             Some(_) => {
                 Ok(self.step(LayoutStep::Reordering(range.range, head), vec![switching(chain)]))
             }
@@ -85,6 +95,9 @@ impl RangeMap {
     ) -> Applied {
         let known = predecessors.iter().map(|it| self.at_rest(*it).cloned());
         let known: Vec<_> = known.collect::<Result<_, _>>()?;
+        if !known.iter().all(RangeDescriptor::has_generations_for_plan) {
+            return Err(InvalidChange::NoGenerations);
+        }
         for &(_, shard) in parts {
             let nodes = known.iter().flat_map(|range| range.placement.nodes());
             self.check_shards(nodes.map(|node| PeerAddress { node, shard }))?;
@@ -110,10 +123,12 @@ impl RangeMap {
 
     pub(crate) fn succeed(&mut self, id: RangeId, seal_index: u64, leader: NodeId) -> Applied {
         let (plan, predecessors) = self.current_plan(id, true)?;
+        let mut merged = predecessors[0].clone();
+        predecessors[1..].iter().for_each(|it| merged.placement.add_learners_of(&it.placement));
         // The second half of a split begins at the next node, which spreads the leaderships.
         let first = predecessors[0].members.iter().position(|member| member.node == leader);
         let numbered = plan.successors.iter().zip(first.unwrap_or(0)..);
-        let begun = numbered.map(|(it, first)| it.begun(predecessors[0], first, seal_index));
+        let begun = numbered.map(|(it, first)| it.begun(&merged, first, seal_index));
         Ok(self.step(LayoutStep::Succeeded(id), begun.collect()))
     }
 
@@ -140,9 +155,7 @@ impl RangeMap {
         Predecessor { range, version }: Predecessor,
     ) -> Result<&RangeDescriptor, InvalidChange> {
         let known = self.in_version(range, version)?;
-        if range == RangeId::CONTROL
-            || known.generation_after(known.generation(), known.mode).is_none()
-        {
+        if range == RangeId::CONTROL {
             return Err(InvalidChange::FixedMode);
         }
         self.is_at_rest(known).then_some(known).ok_or(InvalidChange::NotNow)
@@ -165,7 +178,7 @@ fn switching(range: &RangeDescriptor) -> RangeDescriptor {
 
 #[cfg(test)]
 mod tests {
-    use palisade_wire::Origin;
+    use palisade_wire::{LoadStatus, MAX_COUNT, MAX_FRAME_BYTES, Origin, RangeStatus, Role};
 
     use super::*;
     use crate::{Bootstrap, Change};
@@ -274,5 +287,36 @@ mod tests {
             }
         }
         assert!(map.ranges().len() > first_map().ranges().len());
+    }
+
+    #[test]
+    fn splits_end_before_the_status_of_a_shard_exceeds_a_frame() {
+        let ranges_per_mode = u16::try_from(MAX_RANGES / 2 - 1).unwrap();
+        let mut map = Bootstrap { nodes: vec![NodeId(0)], shards: 2, ranges_per_mode, only: None }
+            .range_map();
+        let refusals = [b"a/1", b"b/1", b"c/1"].map(|key| map.apply(&split(&map, key)).err());
+        assert_eq!(refusals, [None, None, Some(InvalidChange::TooManyRanges)]);
+
+        let (range, most) = (RangeId(u32::MAX), MAX_COUNT);
+        let status = RangeStatus {
+            range,
+            mode: Mode::Raft,
+            role: Role::Leader,
+            term: most,
+            epoch: most,
+            last_index: most,
+            commit_index: most,
+            ready: true,
+        };
+        let load = LoadStatus {
+            range,
+            data_bytes: most,
+            requests_per_s: most,
+            work_per_s: most,
+            hot_key: None,
+        };
+        let replica_bytes = postcard::to_stdvec(&(status, load)).unwrap().len();
+        // The last third is for decisions, hot keys and peers.
+        assert!(MAX_RANGES * replica_bytes < MAX_FRAME_BYTES / 3 * 2);
     }
 }

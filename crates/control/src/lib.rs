@@ -19,6 +19,7 @@ mod decision;
 mod descriptor;
 mod endpoint;
 mod goal;
+mod heads;
 mod health;
 mod layout;
 mod layout_changes;
@@ -53,6 +54,7 @@ pub use decision::{Decision, Reason};
 pub use descriptor::RangeDescriptor;
 pub use endpoint::{Endpoint, Host, InvalidAddress};
 pub use goal::{Goal, GoalStep, InvalidGoal};
+pub use heads::{HeadBalance, LEADERSHIP_PATIENCE_US};
 pub use health::Health;
 pub use layout::{Layout, LayoutStep, LayoutUpdate, MAX_PLANS};
 pub use node::{MAX_SHARDS, NodeDescriptor, NodeLocation, NodeSize};
@@ -65,8 +67,9 @@ pub use planner::{
 };
 pub use range_map::RangeMap;
 pub use recovery::{
-    Holding, Loss, PreparedPart, RECOVERY_PAUSE_US, RangePlan, Recovery, RecoveryError,
-    RecoveryPlan, RecoveryRequest, Remnant, ReplicaSurvey, Survey, continuing_ranges,
+    Assembly, Chunk, Holding, Loss, PreparedPart, RECOVERY_PAUSE_US, RangePlan, Recovery,
+    RecoveryCall, RecoveryError, RecoveryPlan, RecoveryRequest, RecoveryResponder, RecoveryStep,
+    Remnant, ReplicaSurvey, Survey, continuing_ranges,
 };
 pub use repair::{Finding, RangeReport, Repairs, ShardReport};
 pub use shape::Shape;

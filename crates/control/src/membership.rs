@@ -3,7 +3,7 @@
 use palisade_wire::NodeId;
 
 use crate::{
-    InvalidChange, NodeDescriptor, NodeLocation, RangeMap, node::MAX_ZONE_BYTES,
+    InvalidChange, NodeDescriptor, NodeLocation, RangeDescriptor, RangeMap, node::MAX_ZONE_BYTES,
     version::FIRST_EPOCH,
 };
 
@@ -14,10 +14,20 @@ impl RangeMap {
         known.ok_or(InvalidChange::NoSuchNode)
     }
 
+    /// Returns a range that must be in place before any node is removed.
+    ///
+    /// A Raft group that moves may have voters of an earlier placement, which only its log shows.
+    /// The map shows all replicas of other ranges. Version 19 waits for those too, and its entries
+    /// must keep their effect: its rule holds until the layout first changes.
+    pub fn range_that_delays_removals(&self) -> Option<&RangeDescriptor> {
+        let waits_for_all = self.layout().number() == 0;
+        self.ranges().iter().find(|range| range.is_moving || waits_for_all && !range.is_in_place())
+    }
+
     /// Removes a node that holds no replicas.
     pub(crate) fn remove_node(&mut self, node: NodeId) -> Result<NodeDescriptor, InvalidChange> {
-        // A range that moves may have voters that the map does not show.
-        let is_empty = self.ranges().iter().all(|range| range.is_in_place() && !range.is_on(node));
+        let is_empty = self.range_that_delays_removals().is_none()
+            && !self.ranges().iter().any(|range| range.is_on(node));
         let known = self.present_node(node)?;
         if !known.is_drained || !is_empty {
             return Err(InvalidChange::InUse);
@@ -89,5 +99,37 @@ impl RangeMap {
         let known = self.present_node(node)?;
         (known.version, known.is_drained) = (known.version + 1, is_drained);
         Ok(known.clone())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use palisade_wire::Mode;
+
+    use super::*;
+    use crate::{
+        Change,
+        testing::{map_of, placement},
+    };
+
+    #[test]
+    fn removal_waits_only_for_moves_that_may_need_the_node() {
+        let removes = |mode, has_layout, node| {
+            let mut map = map_of(5, mode);
+            if has_layout {
+                map.apply(&Change::SetAutomatic(true)).unwrap();
+            }
+            for nodes in [[0, 1, 4], [0, 1, 3]] {
+                let RangeDescriptor { range, version, .. } = map.ranges()[1];
+                map.apply(&Change::Place { range, version, placement: placement(&nodes, &[]) })
+                    .unwrap();
+            }
+            map.drain(NodeId(node), true).unwrap();
+            map.remove_node(NodeId(node)).is_ok()
+        };
+        assert!(removes(Mode::Chain, true, 4));
+        assert!(!removes(Mode::Chain, true, 3), "the chain moves there");
+        assert!(!removes(Mode::Raft, true, 4), "the node may be a voter");
+        assert!(!removes(Mode::Chain, false, 4), "version 19 refuses it");
     }
 }

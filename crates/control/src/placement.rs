@@ -40,6 +40,15 @@ impl Placement {
         Some(moved)
     }
 
+    /// Adds the learners of another placement, unless their nodes have a replica already.
+    pub(crate) fn add_learners_of(&mut self, other: &Self) {
+        for &PeerAddress { node, .. } in &other.learners {
+            if self.nodes().all(|known| known != node) {
+                self.learners.push(PeerAddress { node, ..self.replicas[0] });
+            }
+        }
+    }
+
     /// Returns true if a range can have this placement: it has replicas, all on shards of this
     /// number, and at most one on each node.
     pub(crate) fn is_sound(&self, shard: ShardId) -> bool {

@@ -4,7 +4,7 @@ use palisade_wire::{Generation, Mode, Origin, PeerAddress, RangeId, ShardId, Spa
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use crate::{Placement, RangeDescriptor};
+use crate::{Placement, RangeDescriptor, descriptor::span_of};
 
 /// The term of a shadow's seal. Its earlier entries differ from node to node, so their term is the
 /// number of the node.
@@ -113,7 +113,7 @@ fn joined<'a>(spans: impl Iterator<Item = Bounds<'a>>) -> Option<Bounds<'a>> {
 impl Successor {
     /// Returns the keys of the range.
     pub fn bounds(&self) -> Span {
-        Span { begin: self.start.clone().into(), end: self.end.clone().map(Into::into) }
+        span_of(&self.start, self.end.as_deref())
     }
 
     /// Returns the range as it begins after the seal at `seal_index` of its shadows. It has the

@@ -22,6 +22,8 @@ pub struct RangeMap {
     starts: BTreeMap<RangeId, Vec<u8>>,
     /// Always `changes_of(&ranges)`.
     range_changes: u64,
+    /// Always `start_bytes_of(&ranges)`.
+    start_bytes: u64,
 }
 
 impl RangeMap {
@@ -45,7 +47,8 @@ impl RangeMap {
         nodes: Vec<NodeDescriptor>,
     ) -> Self {
         let starts = ranges.iter().map(|known| (known.range, known.start.clone())).collect();
-        Self { range_changes: changes_of(&ranges), ranges, nodes, layout, starts }
+        let (range_changes, start_bytes) = (changes_of(&ranges), start_bytes_of(&ranges));
+        Self { ranges, nodes, layout, starts, range_changes, start_bytes }
     }
 
     /// Returns the map with other ranges and without plans, after a disaster. Its layout has the
@@ -92,6 +95,11 @@ impl RangeMap {
             && self.get(range).is_none()
             && self.layout.plan_of(range).is_none()
             && !self.is_recovering()
+    }
+
+    /// Returns the bytes of the first keys of all ranges.
+    pub fn start_bytes(&self) -> u64 {
+        self.start_bytes
     }
 
     /// Returns all nodes.
@@ -162,6 +170,8 @@ impl RangeMap {
         let replaced = self.indexes_of(&first.start, last.end.as_deref());
         self.range_changes += changes_of(successors);
         self.range_changes -= changes_of(&self.ranges[replaced.clone()]);
+        self.start_bytes += start_bytes_of(successors);
+        self.start_bytes -= start_bytes_of(&self.ranges[replaced.clone()]);
         for retired in self.ranges.splice(replaced, successors.iter().cloned()) {
             self.starts.remove(&retired.range);
         }
@@ -272,6 +282,10 @@ impl<'de> de::Visitor<'de> for MapVisitor {
 /// Returns how often some ranges have changed. It wraps, because the versions may be unchecked.
 fn changes_of(ranges: &[RangeDescriptor]) -> u64 {
     ranges.iter().map(|range| range.version.wrapping_sub(FIRST_EPOCH)).fold(0, u64::wrapping_add)
+}
+
+fn start_bytes_of(ranges: &[RangeDescriptor]) -> u64 {
+    ranges.iter().map(|range| range.start.len() as u64).sum()
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 use palisade_wire::{Mode, NodeId, Origin, PeerAddress, RangeId, ShardId};
 
-use crate::{Change, RangeDescriptor, RangeMap};
+use crate::{Change, Placement, RangeDescriptor, RangeMap};
 
 /// Returns a map in which range 1 holds all keys, on shard 0 of the first three nodes.
 pub(crate) fn map_of(nodes: u16, mode: Mode) -> RangeMap {
@@ -12,6 +12,13 @@ pub(crate) fn map_of(nodes: u16, mode: Mode) -> RangeMap {
     let first =
         |(id, end)| RangeDescriptor::first(id, (Vec::new(), end), members.clone().collect());
     RangeMap::new(&nodes, ranges.map(first).into())
+}
+
+/// Returns a placement on shard 0 of some nodes.
+pub(crate) fn placement(replicas: &[u16], learners: &[u16]) -> Placement {
+    let at = |node: &u16| PeerAddress { node: NodeId(*node), shard: ShardId(0) };
+    let [replicas, learners] = [replicas, learners].map(|nodes| nodes.iter().map(at).collect());
+    Placement { replicas, learners }
 }
 
 /// Returns the first range that a change concerns.

@@ -7,7 +7,8 @@ use crate::{Mode, PeerAddress};
 /// Position of the generation in a term.
 const SHIFT: u32 = 48;
 
-/// How often a range has changed its replication mode.
+/// A period of a range's log that a seal or a recovery ends. The modes alternate, so a range that
+/// keeps its mode skips one generation.
 ///
 /// It is the high part of the range's Raft terms and chain epochs. So those of a later generation
 /// are above all earlier ones, and a message of another generation is recognized.
@@ -28,11 +29,16 @@ pub struct Generation(u64);
 
 impl Generation {
     /// The last generation. Its terms are below [`MAX_COUNT`](crate::MAX_COUNT).
-    const LAST: Self = Self((1 << 13) - 1);
+    pub const LAST: Self = Self((1 << 13) - 1);
 
     /// Returns the generation of a term or an epoch.
     pub fn of(term: u64) -> Self {
         Self(term >> SHIFT)
+    }
+
+    /// Returns how many generations precede this one.
+    pub fn index(self) -> u64 {
+        self.0
     }
 
     /// Returns the number of a term or an epoch in its generation.

@@ -68,7 +68,8 @@ pub enum Outcome {
     ControlDone,
     /// The versions of the shard. Only answers [`Operation::Versions`](crate::Operation::Versions).
     Versions(NodeVersions),
-    /// The shard's state for a recovery, encoded by the control plane. From version 20 on.
+    /// A chunk of the shard's state for a recovery, encoded by the control plane. From version 20
+    /// on.
     Survey(Bytes),
     /// Only answers [`Operation::Compact`](crate::Operation::Compact).
     Compaction(CompactionProgress),

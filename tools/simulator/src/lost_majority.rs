@@ -10,8 +10,8 @@
 use std::collections::BTreeSet;
 
 use palisade_control::{
-    Loss, RECOVERY_PAUSE_US, REPLICAS, RangeDescriptor, RangePlan, Recovery, RecoveryError,
-    RecoveryPlan, RecoveryRequest, Survey,
+    Loss, RECOVERY_PAUSE_US, REPLICAS, RangeDescriptor, RangePlan, Recovery, RecoveryCall,
+    RecoveryError, RecoveryPlan, RecoveryRequest, Survey,
 };
 use palisade_replication::Planted;
 use palisade_shard::TestFault;
@@ -262,7 +262,7 @@ impl Run {
     ) -> Result<(), Violation> {
         self.summary.interruptions += 1;
         for (to, request) in requests {
-            self.world.send(to, Operation::Recover(request.to_bytes()));
+            self.world.send(to, RecoveryCall::new(&request).operation());
         }
         for node in self.survivors() {
             let after_us = self.random.u64(..100) << self.random.u32(2..10);
@@ -280,15 +280,22 @@ impl Run {
         requests: Vec<(PeerAddress, RecoveryRequest)>,
     ) -> Result<Vec<Survey>, Violation> {
         let send = |(to, request): (_, RecoveryRequest)| {
-            self.world.send(to, Operation::Recover(request.to_bytes()))
+            let call = RecoveryCall::new(&request);
+            (to, self.world.send(to, call.operation()), call)
         };
-        let connections: Vec<_> = requests.into_iter().map(send).collect();
-        let answers = connections.into_iter().map(|at| self.world.answer(at, SECOND_US));
-        let surveys = answers.filter_map(|answer| match answer? {
-            Outcome::Survey(bytes) => Some(Survey::from_bytes(&bytes).expect("it can be read")),
-            _ => None,
-        });
-        let surveys = surveys.collect();
+        let calls: Vec<_> = requests.into_iter().map(send).collect();
+        let mut surveys = Vec::new();
+        for (to, mut connection, mut call) in calls {
+            while let Some(outcome) = self.world.answer(connection, SECOND_US)
+                && !matches!(outcome, Outcome::Rejected(_))
+            {
+                if let Some(survey) = call.receive(&outcome).expect("it can be read") {
+                    surveys.push(survey);
+                    break;
+                }
+                connection = self.world.send(to, call.operation());
+            }
+        }
         self.wait(0).map(|()| surveys)
     }
 

@@ -4,7 +4,7 @@
 //! Each goes to one shard over a connection of its own, because only the handshake shows whether
 //! the node knows the request.
 
-use palisade_control::{RecoveryRequest, Survey};
+use palisade_control::{Endpoint, RecoveryCall, RecoveryRequest, Survey};
 use palisade_wire::{ClusterVersion, NodeVersions, Operation, Outcome, PeerAddress};
 use tokio::time::timeout;
 
@@ -38,7 +38,7 @@ pub async fn finalize_at(client: &Client, at: PeerAddress) -> Result<(), ClientE
 }
 
 /// Sends a request of a recovery to a shard. Returns its survey, or `None` if the
-/// node runs a program of version 19. Needs a Tokio runtime.
+/// node runs a program of version 19. The timeout applies to each MiB. Needs a Tokio runtime.
 ///
 /// # Errors
 ///
@@ -49,13 +49,17 @@ pub async fn recover_at(
     at: PeerAddress,
     request: RecoveryRequest,
 ) -> Result<Option<Survey>, ClientError> {
-    match ask(client, at, Operation::Recover(request.to_bytes())).await? {
-        None => Ok(None),
-        Some(Outcome::Survey(bytes)) => Survey::from_bytes(&bytes)
-            .map(Some)
-            .map_err(|error| ClientError::Protocol(error.to_string())),
-        Some(other) => Err(unexpected(&other)),
+    let endpoint = endpoint_of(client, at).await?;
+    let mut call = RecoveryCall::new(&request);
+    while let Some(outcome) = ask_at(client, at, &endpoint, call.operation()).await? {
+        match call.receive(&outcome) {
+            Ok(None) => {}
+            Ok(survey) => return Ok(survey),
+            Err(_) if matches!(outcome, Outcome::Rejected(_)) => return Err(unexpected(&outcome)),
+            Err(error) => return Err(ClientError::Protocol(error.to_string())),
+        }
     }
+    Ok(None)
 }
 
 /// Returns the outcome of a request, or `None` if the node's program is too old for it.
@@ -64,11 +68,23 @@ async fn ask(
     at: PeerAddress,
     operation: Operation,
 ) -> Result<Option<Outcome>, ClientError> {
+    ask_at(client, at, &endpoint_of(client, at).await?, operation).await
+}
+
+async fn endpoint_of(client: &Client, at: PeerAddress) -> Result<Endpoint, ClientError> {
+    client.internal().topology().await?.client_address(at).ok_or(ClientError::NodeDown)
+}
+
+/// Like [`ask`], without a copy of the range map to find the endpoint.
+async fn ask_at(
+    client: &Client,
+    at: PeerAddress,
+    endpoint: &Endpoint,
+    operation: Operation,
+) -> Result<Option<Outcome>, ClientError> {
     let remote = client.transport.remote().ok_or(ClientError::NodeDown)?;
-    let topology = client.internal().topology().await?;
-    let endpoint = topology.client_address(at).ok_or(ClientError::NodeDown)?;
     let asking = async {
-        let mut opened = remote.dialer.open(at, &endpoint).await.map_err(|it| it.for_caller())?;
+        let mut opened = remote.dialer.open(at, endpoint).await.map_err(|it| it.for_caller())?;
         if opened.node_version() < ClusterVersion::RECORDED_VERSIONS {
             return Ok(None);
         }

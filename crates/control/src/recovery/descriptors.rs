@@ -2,7 +2,7 @@
 
 use palisade_wire::{Generation, Mode, Origin, PeerAddress, RangeId, ShardId, Span, WireError};
 
-use crate::{MapUpdate, RangeDescriptor, RangeMap, Successor};
+use crate::{MapUpdate, RangeDescriptor, RangeMap, Successor, descriptor::keys_of};
 
 /// A recovery sets versions to their generation times `2^VERSION_SHIFT`. That is above the versions
 /// which only the lost nodes and their clients know.
@@ -25,8 +25,7 @@ pub(super) fn leaves_generations(first: Generation) -> bool {
 
 /// Returns the version of the descriptors that a recovery writes, from its first generation.
 pub(super) fn version_of(first: Generation) -> u64 {
-    (first.first_term() / Generation::default().next().map_or(1, Generation::first_term))
-        << VERSION_SHIFT
+    first.index() << VERSION_SHIFT
 }
 
 /// Returns the lowest id that a recovery gives to a new range, from its first generation.
@@ -40,6 +39,26 @@ impl RangeDescriptor {
         self.version >> VERSION_SHIFT > 0
     }
 
+    /// Returns true if the range may seal its log for another head or mode. That ends earlier than
+    /// plans do, whose successors begin with all generations.
+    pub(crate) fn has_generations_to_switch(&self) -> bool {
+        self.resumes_within_quarters(2)
+    }
+
+    /// Returns true if the range may seal its log for a plan, which may be cancelled.
+    pub(crate) fn has_generations_for_plan(&self) -> bool {
+        self.resumes_within_quarters(3)
+    }
+
+    /// Returns true if another seal stays within a share of the generations that the last recovery
+    /// has left. A recovery raises all ranges above the highest one, so a fixed limit would stop
+    /// them all.
+    fn resumes_within_quarters(&self, quarters: u64) -> bool {
+        let last = Generation::LAST.index();
+        let recovered = last.min(self.version >> VERSION_SHIFT);
+        self.generation().index() + 2 <= recovered + (last - recovered) * quarters / 4
+    }
+
     /// Returns a range with another id and other keys, which has the mode and the placement of this
     /// one. It takes the place of a range whose descriptor or data is lost.
     #[must_use]
@@ -49,7 +68,7 @@ impl RangeDescriptor {
 
     /// Returns a [stand-in](Self::stand_in) on the shards of a number.
     pub(super) fn stand_in_on(&self, shard: ShardId, range: RangeId, bounds: &Span) -> Self {
-        let (start, end) = (bounds.begin.to_vec(), bounds.end.as_deref().map(<[u8]>::to_vec));
+        let (start, end) = keys_of(bounds);
         Successor { range, shard, start, end }.begun(self, 0, 0)
     }
 

@@ -9,13 +9,17 @@
 //! - A range resumes from a log that holds every entry which a survivor has applied.
 //! - Each attempt uses generations and versions above those of all earlier attempts.
 
+mod chunks;
 mod descriptors;
+mod exchange;
 mod messages;
 mod plan;
 mod ranges;
 mod remnants;
 mod rounds;
 
+pub use chunks::{Assembly, Chunk};
+pub use exchange::{RecoveryCall, RecoveryResponder, RecoveryStep};
 pub use messages::{PreparedPart, RecoveryRequest, ReplicaSurvey, Survey};
 pub use plan::{Loss, RangePlan, RecoveryError, RecoveryPlan};
 pub use remnants::{Holding, Remnant, continuing_ranges};

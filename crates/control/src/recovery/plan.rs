@@ -48,8 +48,13 @@ pub enum RecoveryError {
     /// with a new plan.
     #[error("{0} has changed since the plan was made")]
     Changed(RangeId),
-    /// Hundreds of recoveries, or thousands of mode changes, have taken place. Not retryable.
-    #[error("the ranges have used up their generations: restore a backup in a new cluster")]
+    /// Earlier recoveries have used the reserve, or a range has changed its mode 8,000 times before
+    /// the layout first changed. Not retryable.
+    #[error(
+        "earlier recoveries or changes of mode have left no generation for a recovery: stop the \
+         survivors, write a backup from their directories with `palisade backup extract`, and \
+         restore it in a new cluster"
+    )]
     NoGenerations,
     /// The ranges of the survivors form no range map. Not retryable.
     #[error("the survivors report ranges that contradict each other: restore a backup")]
@@ -335,7 +340,10 @@ impl Surviving<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Bootstrap;
+    use crate::{
+        Bootstrap, Change, InvalidChange,
+        testing::{complete, map_of},
+    };
 
     /// Returns which log continues a range on the nodes 0, 1 and 2 in epoch 2. The first log is on
     /// node 2, the second on node 3. Each has its last committed entry and its last entry.
@@ -364,5 +372,45 @@ mod tests {
     fn full_copy_of_a_chain_beats_the_longer_log_of_a_removed_member() {
         let logs = [[(1, 4), (1, 5)], [(1, 4), (1, 9)]];
         assert_eq!((best(Mode::Chain, logs), best(Mode::Raft, logs)), (0, 1));
+    }
+
+    fn change_head(map: &mut RangeMap) -> Result<(), InvalidChange> {
+        let RangeDescriptor { range, version, ref members, .. } = map.ranges()[1];
+        let change = Change::SetHead { range, version, head: members[1].node };
+        map.apply(&change).map(|_| complete(map, &change))
+    }
+
+    fn cancel_sealed_plan(map: &mut RangeMap) -> Result<(), InvalidChange> {
+        let (RangeDescriptor { range, version, .. }, plan) =
+            (map.ranges()[1].clone(), map.layout().next_id());
+        let change = Change::ChangeShard { range, version, shard: ShardId(1) };
+        for step in [&change, &Change::SealPlan(plan), &Change::CancelPlan(plan)] {
+            map.apply(step)?;
+        }
+        complete(map, &change);
+        Ok(())
+    }
+
+    #[test]
+    fn seals_leave_generations_for_a_recovery_and_for_plans_after_it() {
+        let mut map = map_of(3, Mode::Chain);
+        let refusals = [change_head, cancel_sealed_plan]
+            .map(|seal| (0..9_000).find_map(|count| Some((count, seal(&mut map).err()?))));
+        assert_eq!(refusals, [2_047, 1_024].map(|it| Some((it, InvalidChange::NoGenerations))));
+        let RangeDescriptor { range, version, .. } = map.ranges()[1];
+        let switch = Change::SetMode { range, version, mode: Mode::Raft };
+        assert_eq!(map.apply(&switch), Err(InvalidChange::NoGenerations));
+        let survey = Survey {
+            at: map.ranges()[0].members[0],
+            cluster_version: ClusterVersion::NEWEST.0,
+            is_admitted: true,
+            heard: Vec::new(),
+            fenced: Vec::new(),
+            is_recovering: false,
+            map,
+            replicas: Vec::new(),
+        };
+        let mut plan = RecoveryPlan::new(&[NodeId(1), NodeId(2)], 1, &[survey]).unwrap().unwrap();
+        assert_eq!(cancel_sealed_plan(&mut plan.map), Ok(()));
     }
 }

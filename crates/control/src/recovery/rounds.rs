@@ -32,6 +32,11 @@ impl Recovery {
         self.has_halted
     }
 
+    /// Returns the bytes of the first keys of all ranges. The messages of a round grow with them.
+    pub fn start_bytes(&self) -> u64 {
+        self.plan.map.start_bytes()
+    }
+
     /// Returns the ranges whose halted replicas have shown transactions in doubt, or damage, that
     /// the confirmed plan lacks.
     pub fn additions(&self) -> impl Iterator<Item = &RangePlan> {

@@ -84,7 +84,7 @@ fn first_pages(replies: &[MapReply]) -> usize {
 
 #[test]
 fn bytes_of_a_split_do_not_grow_with_the_ranges() {
-    let [few, many] = [10, 100_000].map(|ranges| {
+    let [few, many] = [10, 32_000].map(|ranges| {
         let mut source = Source::new(ranges);
         bytes_of(&source.serve(source.map.clone(), |source, _| source.split()))
     });

@@ -4,8 +4,8 @@
 use std::collections::VecDeque;
 
 use palisade_control::{
-    Balance, Change, Decision, Finding, LoadReport, PlanProgress, Planner, Proposal, RangeReport,
-    Reason, Repairs, ShardReport,
+    Balance, Change, ControlCommand, Decision, Finding, HeadBalance, LoadReport, PlanProgress,
+    Planner, Proposal, RangeReport, Reason, Repairs, ShardReport,
 };
 use palisade_replication::InvalidMessage;
 use palisade_wire::{ClusterVersion, PeerAddress, RangeId, Rejection};
@@ -43,6 +43,9 @@ pub(crate) struct Controller {
     plans: PlanProgress,
     /// What is known of nodes that are lost, if this shard leads the control plane's range.
     balance: Balance,
+    heads: HeadBalance,
+    /// The commands of a recovery that are not proposed yet.
+    recovery: VecDeque<ControlCommand>,
     /// The load of all shards, if this shard leads the control plane's range.
     planner: Planner,
     /// The latest changes of the range map, if this shard has a replica of the control plane's
@@ -60,6 +63,8 @@ impl Controller {
             repairs: Repairs::new(config.round_trip_us),
             plans: PlanProgress::new(config.round_trip_us),
             balance: Balance::default(),
+            heads: HeadBalance::default(),
+            recovery: VecDeque::new(),
             planner: Planner::new(config.thresholds),
             decisions: VecDeque::new(),
             next_report: (0, 0),
@@ -151,11 +156,42 @@ impl Controller {
         self.planner.report(from, report, cluster.ranges(), turn.now.monotonic_us);
     }
 
-    /// Records an administrator's request. A node can be removed only while no range moves, so that
-    /// request pauses the moves that can wait.
+    /// Records an administrator's request. Moves delay the removal of a node, so that request
+    /// pauses the moves that can wait.
     pub(crate) fn record_request(&mut self, change: &Change, now_us: u64) {
         if matches!(change, Change::RemoveNode { .. }) {
             self.balance.pause(now_us);
+        }
+    }
+
+    /// Begins to propose the commands of a recovery, in place of earlier ones.
+    pub(crate) fn recover(
+        &mut self,
+        commands: Vec<ControlCommand>,
+        replicas: &mut Replicas,
+        turn: &Turn<'_>,
+    ) {
+        self.recovery = commands.into();
+        self.propose_recovery(replicas, turn);
+    }
+
+    /// Proposes the commands of a recovery up to the next chunk: a turn may write only a few MiB.
+    fn propose_recovery(&mut self, replicas: &mut Replicas, turn: &Turn<'_>) {
+        let control = replicas.touch(RangeId::CONTROL).expect("it has resumed here");
+        while let Some(command) = self.recovery.front() {
+            let is_large =
+                matches!(command, ControlCommand::Recover { chunk, .. } if !chunk.is_last);
+            if is_large && !turn.log_room.accepts_failover(turn.log_reserve) {
+                return;
+            }
+            if control.group.propose(command.to_bytes(), turn.context()).is_err() {
+                // The next round of the recovery repeats them.
+                return self.recovery.clear();
+            }
+            self.recovery.pop_front();
+            if is_large {
+                return;
+            }
         }
     }
 
@@ -170,6 +206,8 @@ impl Controller {
     ) {
         if !replicas.sequences(RangeId::CONTROL) {
             self.balance.clear();
+            self.heads = HeadBalance::default();
+            self.recovery.clear();
             self.planner.clear();
             return self.repairs.clear();
         }
@@ -177,6 +215,9 @@ impl Controller {
         let control = &replicas[RangeId::CONTROL].group;
         if control.commit_index() < control.last_index() {
             return;
+        }
+        if !self.recovery.is_empty() {
+            return self.propose_recovery(replicas, turn);
         }
         let (ranges, peers, now_us) = (cluster.ranges(), turn.peers, turn.now.monotonic_us);
         let (repairs, silent) = (&self.repairs, peers.silent_nodes());
@@ -187,6 +228,9 @@ impl Controller {
         let mut changes = self.balance.next_changes(ranges, is_live, patience_us, now_us);
         // Repairs and drains come first.
         if changes.is_empty() && !self.balance.is_paused(now_us) {
+            if cluster.versions().cluster >= ClusterVersion::RECORDED_VERSIONS {
+                changes = self.heads.next_changes(ranges, is_live, patience_us, now_us);
+            }
             match self.planner.next_proposal(ranges, is_live, now_us) {
                 Some(Proposal::Change(change, reason)) => changes.push((change, reason)),
                 Some(Proposal::Transfer { range, to, tries }) => {

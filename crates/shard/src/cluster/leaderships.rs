@@ -7,13 +7,11 @@
 use std::collections::BTreeMap;
 
 use palisade_clock::Now;
+use palisade_control::LEADERSHIP_PATIENCE_US;
 use palisade_replication::Peers;
 use palisade_wire::{PeerAddress, RangeId, Role};
 
 use crate::{protocol::messages::Hello, replicas::Replicas};
-
-/// How long leaderships must be uneven, in microseconds. Shorter if replicas move earlier.
-const PATIENCE_US: u64 = 30_000_000;
 
 /// Interval between two rounds of transfers, in microseconds.
 const INTERVAL_US: u64 = 1_000_000;
@@ -144,7 +142,7 @@ impl Spreading {
             return Vec::new();
         }
         let since_us = *self.since_us.get_or_insert(now_us);
-        if now_us - since_us < PATIENCE_US.min(self.rebuild_after_us) {
+        if now_us - since_us < LEADERSHIP_PATIENCE_US.min(self.rebuild_after_us) {
             return Vec::new();
         }
         let fewest = self.loads[&candidates[0].1].leaderships as usize;

@@ -1,8 +1,8 @@
 //! Answers the requests of a recovery from a lost majority: see `docs/design/recovery.md`.
 
 use palisade_control::{
-    Change, Decision, MapUpdate, NodeDescriptor, RangeDescriptor, RangeMap, Reason,
-    RecoveryRequest, ReplicaSurvey, Survey,
+    Change, Chunk, ControlCommand, Decision, MapUpdate, NodeDescriptor, RangeDescriptor, RangeMap,
+    Reason, RecoveryRequest, RecoveryResponder, ReplicaSurvey, Survey,
 };
 use palisade_wire::{ClusterVersion, Generation, PeerAddress, RangeId, Rejection};
 
@@ -15,10 +15,15 @@ use crate::{
     turn::{ShardEffects, Turn},
 };
 
-/// Prepared transactions in a survey, at most, and as many decisions. A survey must fit a frame.
+/// Prepared transactions in a survey, at most, and as many decisions.
 const MAX_TRANSACTIONS: usize = 8 * 1_024;
 
 impl Cluster {
+    /// Returns the exchange with the command that runs a recovery.
+    pub(crate) fn responder_mut(&mut self) -> &mut RecoveryResponder {
+        &mut self.responder
+    }
+
     /// Decodes a request of a recovery, and checks that this shard can carry it out.
     pub(crate) fn check_recovery(&self, request: &[u8]) -> Result<RecoveryRequest, Rejection> {
         let is_foreign = |empty: &RangeDescriptor| {
@@ -92,7 +97,7 @@ impl Cluster {
         effects.installs.push(update);
     }
 
-    /// Continues range 0 from the replica here. Once that leads, proposes the parts of `map` that
+    /// Continues range 0 from the replica here. Returns the commands for the parts of `map` that
     /// its log lacks. The ranges come last, so this replica stays the only voter.
     pub(crate) fn resume(
         &self,
@@ -100,7 +105,7 @@ impl Cluster {
         proposed_us: u64,
         replicas: &mut Replicas,
         turn: &mut Turn<'_>,
-    ) -> Result<(), Rejection> {
+    ) -> Result<Vec<ControlCommand>, Rejection> {
         let next = &map.ranges()[0];
         let control = replicas.get(RangeId::CONTROL).filter(|control| {
             let (last_term, last_index) = control.survey().last();
@@ -112,26 +117,27 @@ impl Cluster {
             generation == next.generation()
                 || generation < next.generation() && control.group.is_halted() && is_origin
         });
-        let mut logged = control.and_then(|it| it.logged_map()).ok_or(Rejection::InvalidChange)?;
-        let missing = map.updates().into_iter().filter(|update| logged.supersede(update));
-        let control = replicas.touch(RangeId::CONTROL).expect("its map was just read");
-        control.install(next, turn);
-        for update in missing {
+        let logged = control.and_then(|it| it.logged_control()).ok_or(Rejection::InvalidChange)?;
+        replicas.touch(RangeId::CONTROL).expect("its map was just read").install(next, turn);
+        let nodes = map.nodes().iter().cloned().map(MapUpdate::Node);
+        let nodes = nodes.filter(|update| logged.map.lacks(update)).map(|update| {
             let change = Change::Recover(update.into());
-            let decision = Decision { change, reason: Reason::Requested, proposed_us };
-            if control.group.propose(decision.to_bytes(), turn.context()).is_err() {
-                break;
-            }
-        }
-        Ok(())
+            ControlCommand::Decide(Decision { change, reason: Reason::Requested, proposed_us })
+        });
+        let lacks_ranges = logged.map.layout().number() < map.layout().number();
+        let chunks = lacks_ranges.then(|| Chunk::cut(&map.to_bytes())).into_iter().flatten();
+        let chunks = chunks.filter(|it| it.number >= logged.recovered.count_of(it.checksum));
+        Ok(nodes
+            .chain(chunks.map(|chunk| ControlCommand::Recover { chunk, proposed_us }))
+            .collect())
     }
 
     /// Returns the state of this shard, from which a recovery is planned.
     pub(crate) fn survey(&self, replicas: &Replicas) -> Survey {
         let mut map = self.ranges.clone();
         let recorded = self.admission.added_nodes();
-        let logged = replicas.get(RangeId::CONTROL).and_then(|it| it.logged_map());
-        logged.iter().for_each(|logged| map.absorb(logged));
+        let logged = replicas.get(RangeId::CONTROL).and_then(|it| it.logged_control());
+        logged.iter().for_each(|logged| map.absorb(&logged.map));
         recorded.iter().for_each(|node| map.install(&MapUpdate::Node(node.clone())));
         let replicas = replicas.values().map(|replica| {
             let unmapped = Some(&replica.descriptor).filter(|it| map.get(it.range).is_none());

@@ -19,7 +19,7 @@ use std::mem;
 
 use palisade_base::Planted;
 use palisade_clock::{Hlc, Now};
-use palisade_control::{MapJournal, RangeMap};
+use palisade_control::{MapJournal, RangeMap, RecoveryResponder};
 use palisade_replication::Peers;
 use palisade_wire::{PeerAddress, RangeId, ShardId};
 
@@ -61,6 +61,7 @@ pub(crate) struct Cluster {
     ranges_version: u64,
     journal: MapJournal,
     catch_up: CatchUp,
+    responder: RecoveryResponder,
     /// The lowest id that the cluster's first map lacks.
     first_successor: RangeId,
     /// The ranges that have retired in this turn.
@@ -130,6 +131,7 @@ impl Cluster {
             ranges,
             journal: MapJournal::default(),
             catch_up: CatchUp::new(config.round_trip_us),
+            responder: RecoveryResponder::default(),
             upgrade: Upgrade::new(admission.version()),
             admission,
             was_admitted: false,

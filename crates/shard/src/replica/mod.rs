@@ -38,7 +38,7 @@ use std::mem;
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
-use palisade_control::{MapUpdate, Plan, RangeDescriptor, RangeMap, ReplicaSurvey};
+use palisade_control::{MapUpdate, Plan, RangeDescriptor, ReplicaSurvey};
 use palisade_replication::{Effects, Entry, InvalidMessage, Outgoing};
 use palisade_storage::{Discarded, Disk, Engine};
 use palisade_txn::Prepared;
@@ -66,7 +66,7 @@ use proposals::Proposals;
 use reads::{Reads, answers::ReadContext};
 use row_checks::CheckedCommits;
 use succession::PlanRole;
-use survey::{logged_map, survey};
+use survey::{logged_control, survey};
 use transfers::Transfers;
 
 pub(crate) use checkpoint_schedule::{CheckpointSchedule, Urgency};
@@ -418,9 +418,9 @@ impl Replica {
         survey(self.descriptor.range, &self.applied, &self.group, self.is_damaged(), &self.config)
     }
 
-    /// Returns the range map after all entries in the log, or `None` for a range with keys.
-    pub(crate) fn logged_map(&self) -> Option<RangeMap> {
-        logged_map(&self.applied, &self.group)
+    /// Returns the state of range 0 after all entries in the log, or `None` for a range with keys.
+    pub(crate) fn logged_control(&self) -> Option<ControlState> {
+        logged_control(&self.applied, &self.group)
     }
 
     /// Ends the turn: applies committed entries and answers requests, as far as the turn's work

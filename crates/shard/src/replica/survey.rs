@@ -4,26 +4,26 @@
 use std::collections::BTreeMap;
 
 use palisade_clock::Timestamp;
-use palisade_control::{ControlCommand, Holding, PreparedPart, RangeMap, ReplicaSurvey};
+use palisade_control::{ControlCommand, Holding, PreparedPart, ReplicaSurvey};
 use palisade_replication::{Entry, EntryKind};
 use palisade_txn::{Command, Prepare};
 use palisade_wire::{RangeId, TxnId};
 
-use crate::{TestFault, config::ReplicaConfig, group::Group, state::Applied};
+use crate::{
+    TestFault,
+    config::ReplicaConfig,
+    group::Group,
+    state::{Applied, ControlState},
+};
 
 /// Bytes of a key that a survey shows, at most.
 const SHOWN_KEY_BYTES: usize = 64;
 
-/// Returns the range map after all entries in the log, or `None` for a range with keys.
-pub(super) fn logged_map(applied: &Applied, group: &Group) -> Option<RangeMap> {
-    let mut map = applied.state.control()?.map.clone();
-    for entry in unapplied_commands(applied, group) {
-        if let Ok(ControlCommand::Decide(decision)) = ControlCommand::from_bytes(&entry.payload) {
-            // An invalid change has no effect.
-            let _ = map.apply(&decision.change);
-        }
-    }
-    Some(map)
+/// Returns the state of range 0 after all entries in the log, or `None` for a range with keys.
+pub(super) fn logged_control(applied: &Applied, group: &Group) -> Option<ControlState> {
+    let entries = unapplied_commands(applied, group);
+    let commands = entries.filter_map(|entry| ControlCommand::from_bytes(&entry.payload).ok());
+    Some(applied.state.control()?.after(commands))
 }
 
 /// Describes the log for the plan of a recovery.

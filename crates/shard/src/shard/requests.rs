@@ -1,7 +1,7 @@
 //! The order in which a request passes the owners of a shard.
 
 use palisade_clock::Now;
-use palisade_control::{Decision, RangeDescriptor, Reason, RecoveryRequest};
+use palisade_control::{Decision, RangeDescriptor, Reason, RecoveryRequest, RecoveryStep};
 use palisade_wire::{Generation, Operation, Outcome, PeerAddress, RangeId, Rejection, Request};
 
 use super::{Parts, Shard};
@@ -197,20 +197,26 @@ impl Shard {
         served.unwrap_or(Err(Rejection::NotHere))
     }
 
-    /// Carries out a request of a recovery, and answers it with a survey.
-    fn recover(&mut self, request: &[u8], now: Now) -> Result<Served, Rejection> {
-        match self.cluster.check_recovery(request)? {
+    /// Carries out a request of a recovery once it is complete, and answers it with a survey.
+    fn recover(&mut self, payload: &[u8], now: Now) -> Result<Served, Rejection> {
+        let request = match self.cluster.responder_mut().receive(payload)? {
+            RecoveryStep::Reply(outcome) => return Ok(Served::Done(outcome)),
+            RecoveryStep::CarryOut(request) => request,
+        };
+        match self.cluster.check_recovery(&request)? {
             RecoveryRequest::Survey => {}
             RecoveryRequest::Halt { first_term, lost, empty } => {
                 self.cluster.fence(lost, &mut self.config, &mut self.effects)?;
                 self.halt(Generation::of(first_term), &empty, now)?;
             }
             RecoveryRequest::Resume(map) => {
-                let (mut turn, Parts { cluster, replicas, clock, .. }) = self.lend(now);
-                cluster.resume(&map, clock.wall_us(now), replicas, &mut turn)?;
+                let (mut turn, Parts { cluster, controller, replicas, clock, .. }) = self.lend(now);
+                let commands = cluster.resume(&map, clock.wall_us(now), replicas, &mut turn)?;
+                controller.recover(commands, replicas, &turn);
             }
         }
-        Ok(Served::Done(Outcome::Survey(self.cluster.survey(&self.replicas).to_bytes())))
+        let survey = self.cluster.survey(&self.replicas);
+        Ok(Served::Done(self.cluster.responder_mut().respond(&survey)))
     }
 
     /// Halts all replicas below the generation `first`, and creates those of `empty`.

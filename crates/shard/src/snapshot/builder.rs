@@ -4,7 +4,7 @@ use std::mem;
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
-use palisade_control::RangeMap;
+use palisade_control::{Assembly, RangeMap};
 use palisade_replication::RecoveredSnapshot;
 use palisade_storage::{Disk, RecordDecoder, RecordError, StoredData};
 use palisade_wire::{ClusterVersion, RangeId, WireError};
@@ -25,6 +25,7 @@ pub(super) struct StateBuilder {
     /// The pages of the range map before its last one.
     map_pages: Vec<u8>,
     map: Option<RangeMap>,
+    recovered: Assembly,
     version: ClusterVersion,
     digest: u32,
     last_ts: Timestamp,
@@ -82,6 +83,7 @@ impl StateBuilder {
             data: Box::default(),
             map_pages: Vec::new(),
             map: None,
+            recovered: Assembly::default(),
             version: ClusterVersion::OLDEST,
             digest: 0,
             last_ts: Timestamp::ZERO,
@@ -117,6 +119,7 @@ impl StateBuilder {
                 self.map_pages.extend_from_slice(&last);
                 self.map = Some(RangeMap::from_bytes(&mem::take(&mut self.map_pages))?);
             }
+            (StateItem::Recovered(chunk), true) => drop(self.recovered.add(chunk)?),
             (StateItem::ClusterVersion(version), true) => self.version = version,
             _ => return Err(OTHER_KIND),
         }
@@ -130,7 +133,11 @@ impl StateBuilder {
     /// [`WireError`] if a snapshot of range 0 has no range map.
     pub(super) fn finish(self, data: StoredData, index: u64) -> Result<Built, WireError> {
         let state = match self.map {
-            Some(map) => RangeState::Control(ControlState { map, version: self.version }),
+            Some(map) => RangeState::Control(ControlState {
+                map,
+                version: self.version,
+                recovered: self.recovered,
+            }),
             None if self.range != RangeId::CONTROL => RangeState::Data(self.data),
             None => return Err(WireError::Invalid("a snapshot has no range map")),
         };
@@ -141,7 +148,7 @@ impl StateBuilder {
 #[cfg(test)]
 mod tests {
     use palisade_base::{Planted, Work};
-    use palisade_control::Change;
+    use palisade_control::{Change, Chunk, ControlCommand};
     use palisade_storage::item;
     use palisade_txn::CommitCommand;
     use palisade_wire::{Commit, CommitRequest, MAX_ENTRY_BYTES, MAX_KEY_BYTES, SessionId, TxnId};
@@ -232,6 +239,23 @@ mod tests {
         }
         assert!(build(RangeId::CONTROL, parts[1..].to_vec()).is_err(), "a page is missing");
         assert_eq!(build(RangeId::CONTROL, parts).unwrap().state.control().unwrap().map, map);
+    }
+
+    #[test]
+    fn recovered_map_is_completed_after_a_checkpoint_between_its_chunks() {
+        let keys: Vec<_> = (1..=130).map(|byte| vec![byte; MAX_KEY_BYTES].into()).collect();
+        let [first, mut map] = [&[][..], &keys]
+            .map(|it| palisade_control::range_map_of_one_node(Default::default(), it));
+        map.apply(&Change::SetAutomatic(true)).unwrap();
+        let chunks = Chunk::cut(&map.to_bytes()).into_iter();
+        let mut commands = chunks.map(|chunk| ControlCommand::Recover { chunk, proposed_us: 0 });
+        let state = ControlState::new(first.clone()).after(commands.by_ref().take(1));
+        assert_eq!(state.map, first);
+        let state = Applied::in_memory(RangeState::Control(state), StoredData::default(), 0);
+        let mut reader = StateReader::new(&state, SNAPSHOT_PART_BYTES, Planted::default());
+        let (part, _) = reader.next_part(&state.engine).unwrap();
+        let built = build(RangeId::CONTROL, vec![part]).unwrap();
+        assert!(built.state.control().unwrap().after(commands).map == map);
     }
 
     #[test]

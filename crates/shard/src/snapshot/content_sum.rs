@@ -7,7 +7,10 @@
 use std::{mem, net::IpAddr};
 
 use palisade_clock::Timestamp;
-use palisade_control::{Host, NodeDescriptor, NodeLocation, Placement, RangeDescriptor};
+use palisade_control::{
+    Host, NodeDescriptor, NodeLocation, Placement, Plan, Predecessor, RangeDescriptor, RangeMap,
+    Successor,
+};
 use palisade_storage::{Engine, LoadedRows, RowReader, Wanted, row_bytes};
 use palisade_txn::{CommitCommand, Fingerprint, OutcomePieces, Prepare, Prepared};
 use palisade_wire::{Mode, Origin, PeerAddress, RangeId, RestoreMark, Span, TxnId};
@@ -27,6 +30,9 @@ const VERSION: u8 = 23;
 const FIELD: u8 = 24;
 /// An optional field without a value, or the end of a list.
 const NONE: u8 = 25;
+const LAYOUT: u8 = 26;
+const PLAN: u8 = 27;
+const RECOVERED: u8 = 28;
 
 /// The checksum of a state as it was at the start, computed in parts while the state changes.
 #[derive(Debug)]
@@ -57,10 +63,14 @@ impl ContentSum {
                 }
                 outcomes.to_pieces()
             }
-            RangeState::Control(ControlState { map, version }) => {
+            RangeState::Control(ControlState { map, version, recovered }) => {
                 sum.add_numbers(VERSION, [version.0.into()]);
                 map.ranges().iter().for_each(|range| add_range(&mut sum, range));
                 map.nodes().iter().for_each(|node| add_node(&mut sum, node));
+                if map.layout().number() > 0 {
+                    add_layout(&mut sum, map);
+                }
+                recovered.chunks().iter().for_each(|chunk| sum.add(RECOVERED, &chunk.bytes));
                 OutcomePieces::default()
             }
         };
@@ -161,6 +171,29 @@ fn add_range(sum: &mut Fingerprint, descriptor: &RangeDescriptor) {
     }
 }
 
+fn add_layout(sum: &mut Fingerprint, map: &RangeMap) {
+    let layout = map.layout();
+    let (next_id, is_automatic) = (layout.next_id().0.into(), layout.is_automatic().into());
+    sum.add_numbers(LAYOUT, [layout.number(), map.version(), next_id, is_automatic]);
+    let resuming = layout.resuming().iter();
+    add_list(
+        sum,
+        resuming.map(|(range, head)| [range.0.into(), head.map_or(u64::MAX, |it| it.0.into())]),
+    );
+    layout.chosen_keys().iter().for_each(|key| sum.add(FIELD, key));
+    for Plan { predecessors, successors, is_chosen, is_sealing } in layout.plans() {
+        sum.add_numbers(PLAN, [*is_chosen, *is_sealing].map(u64::from));
+        add_list(
+            sum,
+            predecessors.iter().map(|Predecessor { range, version }| [range.0.into(), *version]),
+        );
+        for Successor { range, shard, start, end } in successors {
+            sum.add_numbers(FIELD, [range.0.into(), shard.0.into()]);
+            add_span(sum, start, end.as_deref());
+        }
+    }
+}
+
 fn add_node(sum: &mut Fingerprint, descriptor: &NodeDescriptor) {
     let NodeDescriptor { node, version, is_drained, is_removed, zone, location, registrars } =
         descriptor;
@@ -204,7 +237,9 @@ fn add_list<const N: usize>(sum: &mut Fingerprint, list: impl IntoIterator<Item 
 
 #[cfg(test)]
 mod tests {
-    use palisade_control::Bootstrap;
+    use std::collections::BTreeSet;
+
+    use palisade_control::{Bootstrap, Change, range_map_of_one_node};
     use palisade_storage::StoredData;
     use palisade_txn::Command;
     use palisade_wire::{Commit, CommitRequest, NodeId, SessionId};
@@ -254,6 +289,27 @@ mod tests {
         assert_eq!(sum_of(&keys("Ann", "Cy"), 1), sum);
         assert_ne!(sum_of(&keys("Amy", "Cy"), 1 << 20), sum);
         assert_ne!(sum_of(&keys("Ann", "Di"), 1 << 20), sum);
+    }
+
+    #[test]
+    fn checksum_of_range_0_follows_the_layout() {
+        let first = range_map_of_one_node(NodeId(0), &["m".into()]);
+        let (range, shards) = (RangeId(2), Default::default());
+        let splits = ["m", "n", "o"].map(|key| Change::Split {
+            range,
+            version: 1,
+            key: key.into(),
+            shards,
+            is_chosen: true,
+        });
+        let changes = splits.into_iter().chain([true, false].map(Change::SetAutomatic));
+        let sums = changes.map(|change| {
+            let mut state = ControlState::new(first.clone());
+            state.map.apply(&change).unwrap();
+            assert_eq!(state.map.ranges(), first.ranges());
+            sum_of(&Applied::in_memory(RangeState::Control(state), StoredData::default(), 9), 1)
+        });
+        assert_eq!(sums.collect::<BTreeSet<_>>().len(), 5);
     }
 
     /// Programs of two releases compare these during an upgrade, and stop a node that differs.

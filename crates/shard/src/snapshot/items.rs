@@ -9,6 +9,7 @@
 //! | 2 | outcomes of a session's transactions | bytes |
 //! | 4 | range map, or its last page | bytes |
 //! | 41 | an earlier page of the range map, from version 20 on | bytes |
+//! | 48 | a chunk of a recovered range map, from version 20 on | bytes |
 //! | 5 | timestamp of the last commit | `u64` |
 //! | 6 | prepared transaction | bytes |
 //! | 40 | the range has not applied all that it inherits, from version 20 on | |
@@ -20,7 +21,7 @@ use std::iter;
 
 use bytes::{BufMut, Bytes, BytesMut};
 use palisade_clock::Timestamp;
-use palisade_control::{MAP_PAGE_BYTES, RangeMap};
+use palisade_control::{Chunk, MAP_PAGE_BYTES, RangeMap};
 use palisade_storage::{RecordItem, item};
 use palisade_wire::{
     ClusterVersion, Decode, Encode, MAX_ENTRY_BYTES, Reader, RestoreMark, WireError,
@@ -30,6 +31,7 @@ const DIGEST: u8 = 1;
 pub(crate) const OUTCOMES: u8 = 2;
 pub(crate) const RANGE_MAP: u8 = 4;
 const MAP_PAGE: u8 = 41;
+pub(crate) const RECOVERED: u8 = 48;
 const LAST_TS: u8 = 5;
 pub(crate) const PREPARED: u8 = 6;
 pub(crate) const DECIDED: u8 = 7;
@@ -55,6 +57,7 @@ pub(crate) enum StateItem {
     Decided(Bytes),
     MapPage(Bytes),
     RangeMap(Bytes),
+    Recovered(Chunk),
     Restore(RestoreMark),
     Shadow,
     ClusterVersion(ClusterVersion),
@@ -77,6 +80,7 @@ fn take_item(part: &mut Bytes) -> Result<Item, WireError> {
         DECIDED => StateItem::Decided(reader.bytes()?),
         MAP_PAGE => StateItem::MapPage(reader.bytes()?),
         RANGE_MAP => StateItem::RangeMap(reader.bytes()?),
+        RECOVERED => StateItem::Recovered(Chunk::from_bytes(&reader.bytes()?)?),
         SHADOW => StateItem::Shadow,
         RESTORE => StateItem::Restore(RestoreMark::decode(reader)?),
         CLUSTER_VERSION => {

@@ -17,7 +17,8 @@ use palisade_txn::OutcomePieces;
 use palisade_wire::{Encode, RestoreMark};
 
 use super::items::{
-    DECIDED, OUTCOMES, PREPARED, SHADOW, first_items, map_items, restore_item, version_item,
+    DECIDED, OUTCOMES, PREPARED, RECOVERED, SHADOW, first_items, map_items, restore_item,
+    version_item,
 };
 use crate::{
     fault::TestFault,
@@ -55,9 +56,10 @@ impl StateReader {
                     pieces = outcomes.to_pieces();
                 }
             }
-            RangeState::Control(ControlState { map, version }) => {
+            RangeState::Control(ControlState { map, version, recovered }) => {
                 items.extend(map_items(map));
                 items.extend(version_item(*version));
+                items.extend(recovered.chunks().iter().map(|it| item(RECOVERED, &it.to_bytes())));
             }
         }
         let items = items.into_iter().map(SharedItem::from).collect();

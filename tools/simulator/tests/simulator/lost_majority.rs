@@ -3,14 +3,14 @@
 use std::ops::Range;
 
 use palisade_control::{
-    Loss, RECOVERY_PAUSE_US, RangeDescriptor, Recovery, RecoveryError, RecoveryPlan,
-    RecoveryRequest, Survey,
+    Change, Loss, RECOVERY_PAUSE_US, RangeDescriptor, Recovery, RecoveryCall, RecoveryError,
+    RecoveryPlan, RecoveryRequest, Survey,
 };
 use palisade_replication::Planted;
 use palisade_simulator::{Parameters, RecoverySummary, Trace, Victims, World, simulate_recovery};
 use palisade_wire::{
-    ClusterVersion, Commit, CommitProtocol, Mode, NodeId, Operation, Outcome, PeerAddress, RangeId,
-    ReadKind, Rejection, Row,
+    ClusterVersion, Commit, CommitProtocol, MAX_FRAME_BYTES, MAX_KEY_BYTES, Mode, NodeId,
+    Operation, Outcome, PeerAddress, RangeId, ReadKind, Rejection, Row,
 };
 
 use crate::support::{
@@ -102,6 +102,31 @@ fn recovery_keeps_all_rows_after_some_records_of_a_plan() {
 #[ignore = "nightly"]
 fn recovery_keeps_all_rows_after_each_record_of_a_plan() {
     recover_amid_plans(1);
+}
+
+#[test]
+#[ignore = "nightly"]
+fn recovery_commits_a_map_that_exceeds_a_frame() {
+    let mut world = filled(Parameters { shards: 1, ..plans::parameters(Mode::Raft) });
+    let before = rows(&mut world, ReadKind::Latest);
+    // Each pass halves all ranges of the one before.
+    for step in (0..9).rev().map(|bit| 1_u16 << bit) {
+        for number in (step..360).step_by(2 * usize::from(step)) {
+            let key = [&[b'k'; MAX_KEY_BYTES - 2][..], &number.to_be_bytes()].concat();
+            let RangeDescriptor { range, version, .. } = *world.latest_ranges().find(&key);
+            let split =
+                Change::Split { range, version, key, shards: Default::default(), is_chosen: true };
+            let control = world.await_leader(RangeId::CONTROL);
+            let outcome = world.ask(control, Operation::Control(split.to_bytes()), SECOND_US);
+            assert_eq!(outcome, Some(Outcome::ControlDone));
+        }
+        world.run_for(SECOND_US / 10);
+        settle(&mut world);
+    }
+    let mut world = world.recover(&[1, 2]).unwrap();
+    assert!(world.latest_ranges().to_bytes().len() > MAX_FRAME_BYTES);
+    assert_serves(&mut world, &[0], &before);
+    holds(world);
 }
 
 /// The survivor restarts with the first map, and holds only the upper half of a split.
@@ -239,7 +264,7 @@ fn invalid_halt_is_refused_and_changes_nothing() {
     ] {
         let lost = plan.lost().cloned().collect();
         let halt = RecoveryRequest::Halt { first_term: generation << 48, lost, empty };
-        let answer = world.ask(at(0), Operation::Recover(halt.to_bytes()), SECOND_US);
+        let answer = world.ask(at(0), RecoveryCall::new(&halt).operation(), SECOND_US);
         assert!(answer == Some(Outcome::Rejected(Rejection::InvalidChange)), "{generation}");
         assert_eq!(survey_all(&mut world), before);
     }
@@ -266,10 +291,9 @@ fn survey_all(world: &mut World) -> Vec<Survey> {
 }
 
 fn ask(world: &mut World, at: PeerAddress, request: &RecoveryRequest) -> Survey {
-    match world.ask(at, Operation::Recover(request.to_bytes()), SECOND_US) {
-        Some(Outcome::Survey(bytes)) => Survey::from_bytes(&bytes).unwrap(),
-        other => panic!("{other:?}"),
-    }
+    let mut call = RecoveryCall::new(request);
+    let outcome = world.ask(at, call.operation(), SECOND_US).unwrap();
+    call.receive(&outcome).unwrap().expect("a small survey has one chunk")
 }
 
 #[test]
@@ -284,7 +308,7 @@ fn cluster_of_version_19_refuses_a_recovery() {
     let plan = RecoveryPlan::new(&[NodeId(1), NodeId(2)], 1, &surveys);
     assert_eq!(plan.unwrap_err(), RecoveryError::OldVersion(NodeId(0)));
     let halt = RecoveryRequest::Halt { first_term: 8 << 48, lost: Vec::new(), empty: Vec::new() };
-    let answer = world.ask(at(0), Operation::Recover(halt.to_bytes()), SECOND_US);
+    let answer = world.ask(at(0), RecoveryCall::new(&halt).operation(), SECOND_US);
     assert_eq!(answer, Some(Outcome::Rejected(Rejection::InvalidChange)));
 }
 

@@ -6,7 +6,7 @@ use palisade_control::{Change, RangeDescriptor};
 use palisade_simulator::{Parameters, Trace, World};
 use palisade_wire::{Mode, NodeId, Operation, Outcome, RangeId, Role};
 
-use crate::support::{RANGE, SECOND_US, add_node, ask, at, holds, move_range, place, value};
+use crate::support::{RANGE, SECOND_US, add_node, ask, at, holds, move_range, place, plans, value};
 
 /// Returns a cluster of six nodes, with clients, in one mode.
 fn six_nodes(mode: Mode) -> World {
@@ -393,6 +393,27 @@ fn leaderships_return_to_a_node_that_restarts() {
     let elections = world.elections();
     world.run_for(60 * SECOND_US);
     assert_eq!(world.elections(), elections, "leaderships go back and forth");
+    holds(world);
+}
+
+#[test]
+fn heads_spread_again_after_a_rolling_restart() {
+    let quiet = Parameters::quiet(11, 3, 1, 3, Some(Mode::Chain));
+    let parameters = Parameters { rebuild_after_us: 10 * SECOND_US, callers: 0, ..quiet };
+    let mut world = World::new(parameters, Trace::Off);
+    world.run_for(2 * SECOND_US);
+    let heads = |world: &World| {
+        let chains = &world.latest_ranges().ranges()[1..];
+        [0, 1, 2].map(|node| chains.iter().filter(|it| it.members[0] == at(node)).count())
+    };
+    for node in [1, 2] {
+        world.crash(node);
+        world.run_for(2 * SECOND_US);
+        world.start(node);
+        plans::settle(&mut world);
+    }
+    assert_eq!(heads(&world), [6, 0, 0]);
+    assert!(world.wait_for(30 * SECOND_US, |it| heads(it) == [2; 3] && is_settled(it)));
     holds(world);
 }
 
