@@ -17,7 +17,10 @@
 //! The bound is on sessions and outcomes together. The table is a function of the applied commands
 //! alone, and so is the queue that decides which session is forgotten next.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::{
+    collections::{BTreeSet, VecDeque},
+    iter,
+};
 
 use bytes::{BufMut, Bytes, BytesMut};
 use palisade_clock::Timestamp;
@@ -294,9 +297,12 @@ impl OutcomeTable {
         Ok(())
     }
 
-    /// Returns true if the session in a piece fits a table together with another such piece.
-    pub fn can_unite(piece: &[u8]) -> bool {
-        piece.len() <= HEAD_BYTES + MAX_OUTCOMES / 2 * OUTCOME_BYTES
+    /// Returns true if each session that has not expired at `now_ts` has at most 32,768 outcomes.
+    /// Two such tables can be [inherited](OutcomeTable::inherit) by one successor.
+    pub fn can_unite(&self, now_ts: Timestamp) -> bool {
+        let fits = |outcomes| outcomes <= MAX_OUTCOMES / 2;
+        fits(self.entries)
+            || self.sessions.values().all(|it| it.expires_ts < now_ts || fits(it.outcomes.len()))
     }
 
     fn insert(&mut self, id: SessionId, session: SessionOutcomes) {
@@ -314,6 +320,13 @@ pub struct OutcomePieces {
 }
 
 impl OutcomePieces {
+    /// Returns the next piece, but skips the sessions that [`OutcomeTable::forget_expired`] may
+    /// forget at `now_ts`.
+    pub fn next_unexpired(&mut self, now_ts: Timestamp) -> Option<Bytes> {
+        let encode = |id, it: &SessionOutcomes| (it.expires_ts >= now_ts).then(|| it.to_piece(id));
+        iter::from_fn(|| self.sessions.visit_next(&mut self.visited, encode)).flatten().next()
+    }
+
     /// Adds the values of the next session to a checksum, instead of encoding them. Returns about
     /// how many bytes they take, or `None` after the last session. Replicas compare the result, so
     /// it changes only with a cluster version.

@@ -37,6 +37,10 @@ impl<V: Clone> SharedSessions<V> {
         self.len
     }
 
+    pub(crate) fn values(&self) -> impl Iterator<Item = &V> {
+        self.buckets.values().flat_map(|bucket| bucket.values())
+    }
+
     pub(crate) fn get(&self, id: SessionId) -> Option<&V> {
         self.buckets.get(&(id.0 % BUCKETS))?.get(&id)
     }

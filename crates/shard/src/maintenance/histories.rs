@@ -2,7 +2,7 @@
 //! present rows of any range need. Divides the limit of all histories among the ranges.
 
 use palisade_clock::{Now, Timestamp};
-use palisade_storage::Disk;
+use palisade_storage::{Disk, Engine};
 use palisade_wire::RangeId;
 
 use crate::{
@@ -54,12 +54,10 @@ impl Histories {
         if !replicas.have_history() {
             return;
         }
-        if is_due {
-            self.expire(replicas, protections.history_ts(now), disk, now);
-        }
+        let found_tables = is_due && self.expire(replicas, protections.history_ts(now), disk, now);
         // Fast writes fill the last eighth of a file before the next look.
         let lacks_slots = disk.used() > disk.max_slots() / 8 * 7;
-        let lacks_room = lacks_slots || is_due && throttle.history_fills_log(replicas, disk);
+        let lacks_room = lacks_slots || found_tables && throttle.history_fills_log(replicas, disk);
         if lacks_room && self.may_cut(replicas, disk, now) {
             self.cut_largest(replicas, protections.backup_ts(), durable_appends, now);
         }
@@ -96,27 +94,52 @@ impl Histories {
         }
     }
 
-    fn expire(&self, replicas: &mut Replicas, protected_ts: Timestamp, disk: &Disk, now: Now) {
-        let max_tables = self.max_tables.map(|max| with_shared_tables(max, replicas, disk));
-        let total_weight: u64 = replicas.iter().map(|(_, replica)| weight(replica)).sum();
-        replicas.activate_if(|replica| {
-            if let Some(max_tables) = max_tables {
-                let share = max_tables.saturating_mul(weight(replica)) / total_weight;
+    /// Divides the limit, and requests the checkpoints that are due. Returns false if no history
+    /// has SSTables of its own. Each replica is visited only once then.
+    fn expire(
+        &self,
+        replicas: &mut Replicas,
+        protected_ts: Timestamp,
+        disk: &Disk,
+        now: Now,
+    ) -> bool {
+        let visit = |replica: &mut Replica, share: Option<u64>| {
+            if let Some(share) = share {
                 replica.engine_mut().limit_history(share as usize);
             }
             replica.request_expiry(protected_ts, now)
+        };
+        let count = replicas.len() as u64;
+        let equal_share = self.max_tables.and_then(|max| max.checked_div(count));
+        let (mut own_tables, mut has_tables) = (0, false);
+        replicas.activate_if(|replica| {
+            let engine = replica.engine();
+            own_tables += engine.own_history_tables() as u64;
+            has_tables |= own_tables > 0 || engine.has_earlier_tables();
+            !has_tables && visit(replica, equal_share)
         });
+        if has_tables {
+            let max_tables =
+                self.max_tables.map(|max| with_shared_tables(max, own_tables, replicas, disk));
+            let total_weight = own_tables + count * LEAST_WEIGHT;
+            replicas.activate_if(|replica| {
+                let share = max_tables.map(|it| it.saturating_mul(weight(replica)) / total_weight);
+                visit(replica, share)
+            });
+        }
+        has_tables
     }
 }
 
 /// Converts a limit on slots into one on the sum of the histories' own SSTables. That sum counts an
 /// SSTable once for each range that has inherited it.
-fn with_shared_tables(max_slots: u64, replicas: &Replicas, disk: &Disk) -> u64 {
-    let engines = replicas.values().map(|replica| replica.engine());
-    let counted: u64 = engines.clone().map(|engine| engine.own_history_tables() as u64).sum();
-    let row_tables = engines.map(|engine| engine.row_tables() as u64).sum();
-    let slots = u64::from(disk.used()).saturating_sub(row_tables).max(1);
-    max_slots.max(max_slots.saturating_mul(counted) / slots)
+fn with_shared_tables(max_slots: u64, own_tables: u64, replicas: &Replicas, disk: &Disk) -> u64 {
+    // While no history exceeds its share, the slots of all rows are not worth counting.
+    if own_tables + replicas.len() as u64 * LEAST_WEIGHT <= max_slots {
+        return max_slots;
+    }
+    let slots = Engine::retained_slots(replicas.values().map(Replica::engine), disk).max(1);
+    max_slots.max(max_slots.saturating_mul(own_tables) / slots)
 }
 
 fn weight(replica: &Replica) -> u64 {

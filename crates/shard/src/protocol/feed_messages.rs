@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use palisade_clock::Timestamp;
 use palisade_control::PlanFailure;
+use palisade_storage::Damaged;
 
 /// A message of a feed. It may be lost, late or doubled.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,6 +21,8 @@ pub enum FeedMessage {
     Sealed(u64),
     /// To the predecessor: the shadow will never be complete.
     Failed(PlanFailure),
+    /// To the predecessor: the shadow has failed, because this SSTable of its shard is damaged.
+    Damaged(Damaged),
 }
 
 /// A part of what a shadow inherits. The kinds come in this order.

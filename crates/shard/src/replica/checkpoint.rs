@@ -278,7 +278,7 @@ impl Checkpoints {
         cx: &mut CheckpointContext<'_>,
         turn: &mut Turn<'_>,
     ) -> Option<Box<Checkpoint>> {
-        let receivers = cx.transfers.waiting();
+        let receivers = cx.transfers.next_receivers(&cx.member.applied.engine);
         // On a full disk, a record that does not fit would take the rest of the log, and never end.
         let max_bytes = turn.log_room.max_checkpoint_bytes(turn.log_reserve);
         let max_record_bytes = cx.max_engine_record_bytes(max_bytes);

@@ -353,7 +353,7 @@ impl Replica {
         // After a restart, the log may be ahead of the map.
         let plan = plan.filter(|_| self.group.is_current(self.descriptor.epoch));
         let Parts { mut member, plan_role, .. } = self.parts();
-        plan_role.feed(plan, &mut member, turn.now.monotonic_us);
+        plan_role.feed(plan, &mut member, turn.now);
     }
 
     /// Handles a message of a predecessor or of a shadow on this node.
@@ -363,8 +363,8 @@ impl Replica {
         message: FeedMessage,
         turn: &mut Turn<'_>,
     ) {
-        let Parts { mut member, plan_role, .. } = self.parts();
-        plan_role.receive(from, message, &mut member, turn);
+        let Parts { mut member, plan_role, repair, .. } = self.parts();
+        plan_role.receive(from, message, repair, &mut member, turn);
     }
 
     /// Rejects all requests that wait, because the range has retired. Drop the replica next.

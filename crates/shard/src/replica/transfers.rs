@@ -4,7 +4,7 @@
 //! and are resent if no acknowledgement arrives. After the last part, the receiver writes a
 //! checkpoint, and installs the state with that. The last part counts as received only then.
 //!
-//! A range with tables or a history sends its tables as they are:
+//! A range with tables, a history or old versions sends its tables as they are:
 //!
 //! ```text
 //! probe ── acknowledged ── checkpoint with all rows in tables ── each table ── the record
@@ -19,7 +19,7 @@ use bytes::Bytes;
 use palisade_clock::Timestamp;
 use palisade_replication::{After, InvalidMessage, SnapshotPart};
 use palisade_storage::{Damaged, Disk, Engine, ImportError, LoadedRows, TableReadId, Wanted};
-use palisade_wire::{PeerAddress, RangeId, WireError};
+use palisade_wire::{ClusterVersion, PeerAddress, RangeId, WireError};
 
 use super::{damage::Repair, member::Member};
 use crate::{
@@ -180,19 +180,36 @@ impl Transfers {
         self.table_transfers.get(&to).is_some_and(|(count, _)| *count >= MAX_TABLE_TRANSFERS)
     }
 
+    fn extend_waits(&mut self, now_us: u64) {
+        self.waiting.values_mut().for_each(|until_us| *until_us = now_us + CHECKPOINT_US);
+    }
+
     /// Returns the replicas that have waited for too long. `last_write` is the shard's last write
     /// of a table: while other checkpoints advance, this one's turn will come.
     fn waited_in_vain(&mut self, last_write: u64, now_us: u64) -> Vec<PeerAddress> {
         if std::mem::replace(&mut self.seen_write, last_write) != last_write {
-            self.waiting.values_mut().for_each(|until_us| *until_us = now_us + CHECKPOINT_US);
+            self.extend_waits(now_us);
         }
         let late = self.waiting.iter().filter(|(_, until_us)| **until_us <= now_us);
         late.map(|(to, _)| *to).collect()
     }
 
-    /// Returns the replicas that wait for a checkpoint.
-    pub(super) fn waiting(&self) -> Vec<PeerAddress> {
-        self.waiting.keys().copied().collect()
+    /// Returns the replicas that receive a checkpoint which begins now.
+    pub(super) fn next_receivers(&self, engine: &Engine) -> Vec<PeerAddress> {
+        self.waiting.keys().copied().filter(|_| engine.can_export()).collect()
+    }
+
+    /// Makes the engine collect its old versions while replicas wait for a checkpoint. Returns true
+    /// once that checkpoint can begin.
+    fn prepare_export(&self, member: &mut Member<'_>, turn: &Turn<'_>) -> bool {
+        let is_awaited = !self.waiting.is_empty() && self.sends_old_versions(turn);
+        member.applied.engine.await_export(is_awaited, turn.disk);
+        member.applied.engine.can_export()
+    }
+
+    /// Returns true if receivers keep old versions even without a retention.
+    fn sends_old_versions(&self, turn: &Turn<'_>) -> bool {
+        self.range != RangeId::CONTROL && turn.version >= ClusterVersion::RECORDED_VERSIONS
     }
 
     /// Returns the next parts to send to a replica, and what must be read for those after them.
@@ -354,10 +371,11 @@ impl Transfers {
             return;
         }
         let to: Vec<_> = to.into_iter().filter(|to| self.can_send_to(*to)).collect();
+        let engine = &member.applied.engine;
+        let has_versions =
+            engine.keeps_history() || engine.has_old_versions() && self.sends_old_versions(turn);
         // A damaged replica may still have all rows: in memory, or outside the damaged blocks.
-        let sends_tables = (member.applied.engine.has_tables()
-            || member.applied.engine.keeps_history())
-            && !repair.is_damaged();
+        let sends_tables = (engine.has_tables() || has_versions) && !repair.is_damaged();
         for to in to {
             let has_failed = self.has_tried_tables(to, turn.now.monotonic_us);
             let content = if sends_tables && !has_failed { Content::Probe } else { Content::Rows };
@@ -424,9 +442,9 @@ impl Transfers {
                 self.send_state(to, Content::Rows, member, turn);
                 continue;
             }
-            let state = (checkpoint.snapshot.index, checkpoint.snapshot.reader.without_rows());
-            let content = Content::Tables(member.applied.engine.export());
-            self.begin_transfer(to, state, content, member, turn);
+            let (export, items) = member.applied.engine.export();
+            let state = (checkpoint.snapshot.index, checkpoint.snapshot.reader.for_export(items));
+            self.begin_transfer(to, state, Content::Tables(export), member, turn);
         }
     }
 
@@ -444,7 +462,9 @@ impl Transfers {
             return None;
         }
         if self.end_probe(to, now_us) {
-            member.applied.engine.request_flush();
+            if self.prepare_export(member, turn) {
+                member.applied.engine.request_flush();
+            }
             return None;
         }
         self.send_parts(to, None, member, turn)
@@ -494,6 +514,9 @@ impl Transfers {
         let now_us = turn.now.monotonic_us;
         for (to, message) in self.due_parts(now_us) {
             member.send_snapshot(to, message, After::Nothing);
+        }
+        if !self.prepare_export(member, turn) {
+            self.extend_waits(now_us);
         }
         for to in self.waited_in_vain(turn.disk.last_write(), now_us) {
             self.send_state(to, Content::Rows, member, turn);

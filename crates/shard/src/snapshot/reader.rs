@@ -82,10 +82,11 @@ impl StateReader {
         self.rows = rows;
     }
 
-    /// Returns a reader of the same parts, of a state that has no rows but those in tables.
-    pub(crate) fn without_rows(&self) -> Self {
-        let reader = Self::of_items(VecDeque::new(), self.part_bytes);
-        Self { items: self.items.clone(), outcomes: self.outcomes.clone(), ..reader }
+    /// Returns a reader of the same items and those of an export, for a state that has no rows but
+    /// those in tables.
+    pub(crate) fn for_export(&self, export_items: Vec<SharedItem>) -> Self {
+        let items = self.items.iter().cloned().chain(export_items).collect();
+        Self { outcomes: self.outcomes.clone(), ..Self::of_items(items, self.part_bytes) }
     }
 
     /// Returns the timestamp that is read at. Versions visible there must be kept.

@@ -48,7 +48,7 @@ impl Receiving {
             last_us: now_us,
             builder: StateBuilder::new(range),
             items: VecDeque::new(),
-            import: Import::new(config.tables),
+            import: Import::new(&config.of_engine(range)),
         }
     }
 

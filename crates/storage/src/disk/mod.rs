@@ -75,7 +75,8 @@ pub struct Disk {
     obsolete: VecDeque<(u64, Vec<Arc<Slot>>)>,
     /// Slots that the disk has damaged. They are not used again until the next start.
     damaged: BTreeMap<u32, Arc<Slot>>,
-    /// The SSTables that several engines may list, by their slots. Their type builds on this one.
+    /// The SSTables that several engines may list, by their slots. They are `Any`, because `sst`
+    /// imports this module.
     shared: BTreeMap<u32, Weak<dyn Any + Send + Sync>>,
     /// SSTables written since the start.
     writes: u64,

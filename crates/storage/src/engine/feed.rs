@@ -32,16 +32,24 @@ impl Engine {
     ///
     /// See [`Engine::begin_seeding`] for an example.
     ///
+    /// # Errors
+    ///
+    /// [`SeedError::PinnedReader`], only for a merge. Retryable once that reader has ended.
+    ///
     /// # Panics
     ///
     /// If a target has no key of this engine.
-    pub fn begin_feed(&mut self, targets: Vec<SeedTarget>) {
+    pub fn begin_feed(&mut self, targets: Vec<SeedTarget>) -> Result<(), SeedError> {
         for SeedTarget { bounds, .. } in &targets {
-            let overlaps = self.bounds.within(&bounds.begin, bounds.end.as_deref()).is_some();
-            assert!(overlaps, "a successor has no key of its predecessor");
+            let inherited = self.bounds.within(&bounds.begin, bounds.end.as_deref());
+            let is_merge = inherited.expect("a successor overlaps its predecessor") != *bounds;
+            if is_merge && self.history.pinned_ts().is_some() {
+                return Err(SeedError::PinnedReader);
+            }
         }
         self.feed = Feed::new(targets);
         self.request_cut();
+        Ok(())
     }
 
     /// Returns true if the next flush cuts the feed. A history that is being filled lacks writes.
@@ -68,9 +76,6 @@ impl Engine {
     /// Fixes the content of the seeds, if they have waited for the record that was just taken.
     pub(super) fn begin_seeds(&mut self, flush: Option<&HistoryFlush>, disk: &mut Disk) {
         let Some((targets, last_ts)) = self.feed.flushing() else { return };
-        if self.history.has_pin() {
-            return self.feed.fail(SeedError::PinnedReader);
-        }
         let targets = targets.to_vec();
         // With the new SSTables, the successors need not write the same rows again.
         self.renew_readable_tables();

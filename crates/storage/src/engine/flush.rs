@@ -18,7 +18,6 @@ use crate::{
     history::HistoryFlush,
     manifest::{Obsolete, ReadableManifests},
     read::RowReader,
-    record::Export,
     seed::SeedError,
     sst::Damaged,
 };
@@ -221,6 +220,7 @@ impl Engine {
                 is_in_tables,
                 ..FlushRecord::default()
             },
+            export_items: self.is_export_due().then(Vec::new),
             protected_ts: at_ts,
             taken_bytes,
             backlog,
@@ -414,20 +414,18 @@ impl Engine {
             self.begin_merge(disk);
         }
         if let Some(history) = &mut history {
-            let items = self.end_history_flush(history, protected_ts, now);
-            record.history_bytes = items.iter().map(|item| item.len() as u64).sum();
-            record.items.extend(items.into_iter().map(SharedItem::from));
+            self.end_history_flush(history, protected_ts, now);
+            let flush = self.flushes.current.as_mut().expect("it is still in progress");
+            if !self.history.is_volatile() {
+                let items = self.history.to_items(history);
+                record.history_bytes = items.iter().map(|item| item.len() as u64).sum();
+                record.items.extend(items.into_iter().map(SharedItem::from));
+            } else if let Some(items) = &mut flush.export_items {
+                items.extend(self.history.to_items(history).into_iter().map(SharedItem::from));
+            }
         }
         self.begin_seeds(history.as_ref(), disk);
         record
-    }
-
-    /// Returns the SSTables of the record that was just taken.
-    pub fn export(&mut self) -> Export {
-        match self.history.is_volatile() {
-            true => Export::new(self.new_ticket(), self.manifest.tables()),
-            false => Export::new(self.new_ticket(), self.all_tables()),
-        }
     }
 
     /// Ends a flush whose record is in the log. `rows` are those of the record.

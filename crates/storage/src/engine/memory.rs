@@ -18,7 +18,7 @@ const LITTLE_GARBAGE: usize = 100_000;
 /// The memory of an engine, in bytes, about.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct EngineMemory {
-    /// The memtable and the history.
+    /// The memtable, the history and the seeds.
     pub all_bytes: u64,
     /// Changed rows that the flush in progress has not written yet.
     pub flushing_bytes: u64,

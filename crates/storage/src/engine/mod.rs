@@ -1,6 +1,7 @@
 //! The engine: all data of one replica.
 
 mod damage;
+mod export;
 mod feed;
 mod flush;
 mod loads;
@@ -112,6 +113,8 @@ struct Flushes {
     is_requested: bool,
     /// True if the next one is to compact, even if few rows have changed.
     is_compaction_requested: bool,
+    /// See [`Engine::await_export`].
+    awaits_export: bool,
     /// The rows that compaction has written in this round, if all were counted.
     counted_rows: Option<LiveData>,
     kept_changes: Option<KeptChanges>,
@@ -140,6 +143,8 @@ struct CurrentFlush {
     /// The rows that are being written to SSTables.
     rows: Option<Box<Flush>>,
     record: FlushRecord,
+    /// The items of a volatile history, once the record is taken. `None` if no export awaits them.
+    export_items: Option<Vec<SharedItem>>,
     /// The horizon must not pass this, because rows are left to read.
     protected_ts: Timestamp,
     /// Size of the changed rows that it has taken over, and not written to SSTables.
@@ -262,6 +267,7 @@ impl Engine {
     pub fn replace(&mut self, data: StoredData, disk: &mut Disk) {
         let replaced = self.install(data);
         self.replaced.0.push(replaced);
+        self.readers.await_renewals();
         if self.has_tables() {
             disk.count().flushed_bytes += self.rows_bytes();
         }

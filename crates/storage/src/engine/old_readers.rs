@@ -21,9 +21,10 @@ impl Engine {
         readers_ts.max(self.readers.released_ts())
     }
 
-    /// Moves what old readers need to the history once they hold much memory, and drops it after
-    /// the last one. No reader is below `readers_ts`. Versions above `recent_ts` stay in memory for
-    /// readers that are not known yet. Call it before each [`Engine::tick`].
+    /// Moves what old readers need to the history once they hold much memory or an export is
+    /// awaited, and drops it after the last one. No reader is below `readers_ts`. Versions above
+    /// `recent_ts` stay in memory for readers that are not known yet. Call it before each
+    /// [`Engine::tick`].
     pub fn serve_readers(
         &mut self,
         (readers_ts, recent_ts): (Timestamp, Timestamp),
@@ -33,6 +34,12 @@ impl Engine {
         let budget_bytes = (self.memory_share_bytes / HELD_PART).max(self.least_released_bytes());
         self.readers.update(readers_ts, &self.memtable, budget_bytes);
         self.history.release_pin(readers_ts);
+        let are_known = self.readers.are_known(recent_ts);
+        if !are_known && self.history.is_volatile() {
+            // The horizon does not wait for unknown readers.
+            self.readers.release(self.horizon_ts());
+        }
+        let is_needed = !are_known || self.readers.are_passed() || self.flushes.awaits_export;
         let hold_much = disk.max_slots() > 0 && self.readers.held_bytes(recent_ts) > budget_bytes;
         if self.history.is_spilling() {
             let bytes = (work.left_bytes() / SPILL_PART) as usize;
@@ -40,12 +47,12 @@ impl Engine {
             self.advance_spill(bytes);
         } else if hold_much && self.keeps_history() {
             self.readers.release(recent_ts.min(self.last_ts()));
-        } else if hold_much && self.feed.flushing().is_none() {
+        } else if (hold_much || !self.can_export()) && self.feed.flushing().is_none() {
             // A seed could not inherit a history that begins during its flush.
             self.obsolete.extend(self.history.clear());
             *self.history =
                 History::for_readers(&self.memtable, self.readable.current(), &self.config);
-        } else if self.history.is_volatile() && !self.readers.are_passed() {
+        } else if self.history.is_volatile() && !is_needed {
             self.end_volatile_history();
         }
     }

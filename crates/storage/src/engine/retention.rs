@@ -32,7 +32,7 @@ impl Engine {
         self.history.tables().len()
     }
 
-    /// Returns their slots. Other engines of the disk may share some.
+    /// Returns the slots of the history's SSTables. Other engines of the disk may share some.
     pub fn history_slots(&self) -> impl Iterator<Item = u32> {
         self.history.tables().iter().map(|table| table.slot.number())
     }
@@ -194,18 +194,17 @@ impl Engine {
         written.unwrap_or(0)
     }
 
-    /// Takes in durable segments, drops expired ones, and returns the items for the record.
+    /// Takes in durable segments, and drops expired ones.
     pub(super) fn end_history_flush(
         &mut self,
         flush: &mut HistoryFlush,
         protected_ts: Timestamp,
         now: Now,
-    ) -> Vec<Bytes> {
+    ) {
         self.history.end_flush(flush, &self.manifest);
         let expired = self.history.expire(self.oldest_kept_ts(protected_ts, now));
         self.obsolete.extend(expired);
         self.obsolete.extend(self.history.enforce_limit(protected_ts, &self.manifest));
-        self.history.to_items(flush)
     }
 
     /// Begins a read below the horizon. Returns `None` if the history does not have its versions.

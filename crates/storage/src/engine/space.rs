@@ -1,5 +1,7 @@
 //! Runs the work that returns disk space: samples, full compactions and relocations.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 
 use super::{Engine, Health};
@@ -114,12 +116,14 @@ impl Engine {
         self.readable.has_later()
     }
 
-    /// Returns the number of SSTables with the present rows.
-    pub fn row_tables(&self) -> usize {
-        self.manifest.len()
+    /// Returns how many slots of a disk hold no present rows of its engines: those of histories,
+    /// and obsolete ones.
+    pub fn retained_slots<'a>(engines: impl Iterator<Item = &'a Self>, disk: &Disk) -> u64 {
+        let row_slots: BTreeSet<_> = engines.flat_map(Self::row_slots).collect();
+        u64::from(disk.used()).saturating_sub(row_slots.len() as u64)
     }
 
-    /// Returns their slots. Other engines of the disk may share some.
+    /// Returns the slots of the SSTables with the present rows. Other engines may share some.
     pub fn row_slots(&self) -> impl Iterator<Item = u32> {
         self.manifest.tables().map(|table| table.slot.number())
     }

@@ -2,26 +2,33 @@
 
 use std::{collections::VecDeque, sync::Arc};
 
+use palisade_clock::Timestamp;
 use palisade_wire::Span;
 
 use super::{
-    History, flush::HistoryFlush, parts::Base, union::HistoryUnion, write_log::WriteLog,
-    writes::Writes,
+    History, flush::HistoryFlush, parts::Base, read::Source, union::HistoryUnion,
+    write_log::WriteLog, writes::Writes,
 };
 use crate::manifest::Manifest;
 
 impl History {
     /// Returns the history as of a flush that has just ended, without the SSTables outside
     /// `bounds`. The others keep their foreign keys, so reads must stay within the bounds.
+    ///
+    /// A pin becomes the first base and its segments. Writes are missing after those, so the
+    /// successor must call [`History::pin_first_base`].
     pub(crate) fn within(&self, bounds: &Span, flush: &HistoryFlush) -> Self {
         let mut bases = VecDeque::new();
-        for Base { at_ts, first_segment, tables, .. } in &self.bases {
+        let pinned = self.pin.iter().map(|pin| &pin.base);
+        for Base { at_ts, first_segment, tables, .. } in pinned.chain(&self.bases) {
             let tables = tables.overlapping(bounds);
             bases.push_back(Base::new(*at_ts, *first_segment, tables, bases.back()));
         }
+        let first_kept = self.bases.front().map_or(0, |base| base.first_segment);
+        let pinned = self.pin.iter().flat_map(|pin| &pin.sources).filter_map(Source::segment);
+        let segments = pinned.filter(|it| it.number < first_kept).chain(&self.segments);
         // The keys of an SSTable do not show how far its range tombstones reach.
-        let segments =
-            self.segments.iter().filter(|it| it.has_spans() || it.table.overlaps(bounds));
+        let segments = segments.filter(|it| it.has_spans() || it.table.overlaps(bounds));
         let mut open = Writes::new(flush.open_number(), 0);
         flush.open_writes().filter_map(|write| write.within(bounds)).for_each(|it| open.add(it));
         let (segments, log) = (segments.cloned().collect(), WriteLog::new(open));
@@ -30,9 +37,18 @@ impl History {
         history
     }
 
-    /// Returns true if a reader needs a state before the first base. That is not passed on.
-    pub(crate) fn has_pin(&self) -> bool {
-        self.pin.is_some()
+    /// Returns the highest timestamp that the pin serves, if there is one.
+    pub(crate) fn pinned_ts(&self) -> Option<Timestamp> {
+        self.pin.as_ref().map(|pin| pin.until_ts)
+    }
+
+    /// Restores the pin of a history from [`History::within`].
+    pub(crate) fn pin_first_base(&mut self, until_ts: Timestamp) {
+        if self.has_several_bases() {
+            self.pin = Some(Box::new(self.pin_of(self.bases[0].clone(), until_ts)));
+            // No record of this engine lists the slots.
+            self.drop_bases(1);
+        }
     }
 
     /// Adds the writes within `bounds` to a union, and returns the base that they follow. Returns

@@ -111,10 +111,22 @@ pub(crate) struct History {
 #[derive(Debug)]
 struct Pin {
     base: Base,
-    /// The segments with all writes from the base up to `until_ts`.
+    /// The segments with all writes from the base up to `until_ts`. Those in memory are also in
+    /// the log of the history.
     sources: Vec<Source>,
     until_ts: Timestamp,
     tables: Vec<Arc<SsTable>>,
+}
+
+impl Pin {
+    /// Replaces the segments in memory below `open_number` by the SSTables of a flush.
+    fn use_written(&mut self, written: &[Segment], open_number: u64) {
+        let needed = written.iter().filter(|it| it.period.first_ts <= self.until_ts);
+        self.tables.extend(needed.clone().map(|it| it.table.clone()));
+        self.sources.retain(|it| !matches!(it, Source::Memory(it) if it.number < open_number));
+        let end = self.sources.partition_point(|it| it.table().is_some());
+        self.sources.splice(end..end, needed.cloned().map(Source::SsTable));
+    }
 }
 
 /// Why a history must lose versions.
@@ -276,6 +288,9 @@ impl History {
     /// Takes in a flush whose SSTables are durable. `state` is its manifest.
     pub(crate) fn end_flush(&mut self, flush: &mut HistoryFlush, state: &Manifest) {
         let (segments, base_ts) = flush.take_written();
+        if let Some(pin) = &mut self.pin {
+            pin.use_written(&segments, flush.open_number());
+        }
         self.segments.extend(segments);
         self.log.release_below(flush.open_number());
         // This bounds the memory of the range tombstones that reads have decoded.
@@ -290,7 +305,7 @@ impl History {
         self.list_tables();
     }
 
-    /// Returns the items for the record of a flush that has ended.
+    /// Returns the items that list the history as of a flush that has ended.
     pub(crate) fn to_items(&self, flush: &HistoryFlush) -> Vec<Bytes> {
         self.items_with(flush.open_items())
     }
@@ -302,7 +317,7 @@ impl History {
     }
 
     fn items_with(&self, open: Vec<Bytes>) -> Vec<Bytes> {
-        if self.bases.is_empty() || self.is_volatile {
+        if self.bases.is_empty() {
             return Vec::new();
         }
         let bases = self.bases.iter().flat_map(|base| base.items.iter().cloned());

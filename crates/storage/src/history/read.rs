@@ -63,8 +63,12 @@ pub(crate) struct HistoryRead {
 }
 
 impl Source {
+    pub(super) fn segment(&self) -> Option<&Segment> {
+        if let Self::SsTable(segment) = self { Some(segment) } else { None }
+    }
+
     pub(super) fn table(&self) -> Option<&Arc<SsTable>> {
-        if let Self::SsTable(segment) = self { Some(&segment.table) } else { None }
+        self.segment().map(|segment| &segment.table)
     }
 
     pub(super) fn period(&self) -> Period {

@@ -37,6 +37,19 @@ const COPIED_WRITE_BYTES: usize = 128;
 /// A spill copies this many bytes for each byte that is written meanwhile, so that it catches up.
 const CATCH_UP_FACTOR: usize = 4;
 
+/// Time after an import within which all readers have renewed their protection, in microseconds.
+const RENEWAL_US: u64 = 5_000_000;
+
+/// Whether imported data may have unknown readers: clients need a moment to find a new node.
+#[derive(Debug, Default)]
+enum Renewals {
+    #[default]
+    Complete,
+    /// The wait begins with the next tick.
+    Awaited,
+    AwaitedUntil(Timestamp),
+}
+
 /// The old readers of an engine, and the memory that they hold.
 #[derive(Debug, Default)]
 pub(crate) struct Readers {
@@ -51,6 +64,7 @@ pub(crate) struct Readers {
     updated_bytes: (u64, u64),
     /// Values of `written_bytes`, each with the last timestamp at that time.
     samples: VecDeque<(Timestamp, u64)>,
+    renewals: Renewals,
 }
 
 impl Readers {
@@ -88,6 +102,22 @@ impl Readers {
     pub(crate) fn held_bytes(&self, recent_ts: Timestamp) -> u64 {
         let held = self.samples.partition_point(|(ts, _)| *ts <= recent_ts);
         held.checked_sub(1).map_or(0, |last| self.samples[last].1 - self.free_bytes)
+    }
+
+    /// Begins to wait for the readers of imported data.
+    pub(crate) fn await_renewals(&mut self) {
+        self.renewals = Renewals::Awaited;
+    }
+
+    /// Returns false until `recent_ts` has risen by [`RENEWAL_US`] since an import.
+    pub(crate) fn are_known(&mut self, recent_ts: Timestamp) -> bool {
+        let until_ts = match self.renewals {
+            Renewals::Complete => return true,
+            Renewals::Awaited => recent_ts.saturating_add_us(RENEWAL_US),
+            Renewals::AwaitedUntil(until_ts) => until_ts,
+        };
+        self.renewals = Renewals::AwaitedUntil(until_ts);
+        until_ts <= recent_ts
     }
 
     /// Returns true if the horizon may have passed a reader.

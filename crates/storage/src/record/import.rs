@@ -14,9 +14,10 @@ use super::{
     stored::StoredData,
 };
 use crate::{
+    config::EngineConfig,
     disk::{Disk, MAX_PENDING_TABLES, SlotRoom},
     format::{Item, RecordItem, SharedItem, TABLE},
-    sst::{NoSlot, Scrub, SsTable, SsTableRecord, TableFormat},
+    sst::{NoSlot, Scrub, SsTable, SsTableRecord},
 };
 
 /// SSTables that are being written, at most: more than a flush may have, so that the flush of
@@ -44,6 +45,7 @@ pub enum ImportError {
 #[derive(Debug)]
 pub struct Import {
     table_bytes: usize,
+    has_retention: bool,
     decoder: RecordDecoder,
     rows: BulkWriter,
     /// The SSTables that no item has listed yet, by their slots at the source.
@@ -53,12 +55,14 @@ pub struct Import {
 }
 
 impl Import {
-    /// Begins an import into SSTables of this format.
-    pub fn new(format: TableFormat) -> Self {
+    /// Begins an import for an engine with these settings. Without a retention, an imported history
+    /// is kept only for old readers, and is in no record.
+    pub fn new(config: &EngineConfig) -> Self {
         Self {
-            table_bytes: format.table_bytes,
+            table_bytes: config.format.table_bytes,
+            has_retention: config.history_us > 0,
             decoder: RecordDecoder::default(),
-            rows: BulkWriter::new(format),
+            rows: BulkWriter::new(config.format),
             tables: BTreeMap::new(),
             has_manifest: false,
         }
@@ -133,7 +137,7 @@ impl Import {
         last_ts: Timestamp,
         disk: &mut Disk,
     ) -> Result<(StoredData, Vec<SharedItem>), ImportError> {
-        let Self { mut decoder, rows, has_manifest, .. } = self;
+        let Self { mut decoder, rows, has_manifest, has_retention, .. } = self;
         if has_manifest && !rows.is_empty() {
             return Err(WireError::Invalid("a snapshot has tables and rows").into());
         }
@@ -143,7 +147,7 @@ impl Import {
         if !rows.manifest.is_empty() {
             decoder.set_manifest(rows.manifest, rows.live);
         }
-        let data = decoder.finish(last_ts)?;
+        let mut data = decoder.finish(last_ts)?;
         if data.memtable.is_in_memory() != data.manifest.is_empty() {
             return Err(
                 WireError::Invalid("a snapshot lacks the position of its compaction").into()
@@ -152,7 +156,11 @@ impl Import {
         if has_manifest && !data.manifest.is_empty() {
             items = data.manifest.to_record(data.memtable.live());
         }
-        items.extend(data.history.to_all_items().into_iter().map(SharedItem::from));
+        if has_retention {
+            items.extend(data.history.to_all_items().into_iter().map(SharedItem::from));
+        } else {
+            data.history.make_volatile();
+        }
         Ok((data, items))
     }
 }

@@ -52,14 +52,18 @@ impl Assembly {
         config: EngineConfig,
         ticket: Ticket,
         disk: &Disk,
-    ) -> Result<Self, WireError> {
+    ) -> Result<Self, SeedError> {
         let heads = seeds.iter().map(|(_, writes)| &writes.head);
         let begins = heads.clone().map(|it| Some(&it.bounds.begin)).chain([bounds.end.as_ref()]);
         let ends = heads.clone().map(|it| it.bounds.end.as_ref());
         if !begins.eq([Some(&bounds.begin)].into_iter().chain(ends)) {
-            return Err(WireError::Invalid("its keys are not those of the new range"));
+            return Err(SeedError::Invalid("its keys are not those of the new range"));
         }
         let is_merge = seeds.len() > 1;
+        if is_merge && heads.clone().any(|it| it.pinned_ts.is_some()) {
+            // The history was shortened after its feed began.
+            return Err(SeedError::PinnedReader);
+        }
         let mut assembly = Self {
             rows: is_merge
                 .then(|| Rewrite::new(seeds.iter().map(rows_of).collect(), config.format)),
@@ -180,8 +184,9 @@ impl Assembly {
         data
     }
 
-    pub(super) fn memtable(&self) -> &Memtable {
-        &self.data.memtable
+    pub(super) fn memory_bytes(&self) -> u64 {
+        let buffered_bytes: u64 = self.writes.iter().map(SeedWrites::memory_bytes).sum();
+        buffered_bytes + self.data.memtable.memory_bytes()
     }
 
     pub(super) fn into_memtable(self) -> Memtable {

@@ -11,11 +11,11 @@ use super::{
     part::{Head, LAST, WRITES},
 };
 use crate::{
+    config::EngineConfig,
     disk::Disk,
     format::{Item, RecordItem, TABLE, WriteRef},
     memtable::{AppliedWrite, RecentWrite},
     record::{Import, StoredData, has_room_for_tables},
-    sst::TableFormat,
 };
 
 /// A seed, as far as it has arrived.
@@ -41,8 +41,8 @@ pub(super) struct SeedWrites {
 }
 
 impl IncomingSeed {
-    pub(super) fn new(format: TableFormat) -> Self {
-        let (writes, import) = (VecDeque::new(), Import::new(format));
+    pub(super) fn new(config: &EngineConfig) -> Self {
+        let (writes, import) = (VecDeque::new(), Import::new(config));
         Self { head: None, writes, import, has_last_part: false, has_ended: false }
     }
 
@@ -73,17 +73,30 @@ impl IncomingSeed {
         Ok(true)
     }
 
+    /// Returns the size of the writes that have arrived.
+    pub(super) fn memory_bytes(&self) -> u64 {
+        self.writes.iter().map(|part| part.len() as u64).sum()
+    }
+
     /// Returns the manifest with the history, and the writes that the manifest lacks.
     pub(super) fn finish(self, disk: &mut Disk) -> Result<(StoredData, SeedWrites), SeedError> {
         let head = self.head.filter(|_| self.has_last_part);
         let head = head.ok_or(SeedError::Invalid("the last part is missing"))?;
-        let (data, _) = self.import.finish(head.last_ts, disk)?;
+        let (mut data, _) = self.import.finish(head.last_ts, disk)?;
+        if let Some(until_ts) = head.pinned_ts {
+            data.history.pin_first_base(until_ts);
+        }
         let (are_in_history, taken_ts) = (data.history_ts().is_some(), Timestamp::ZERO);
         Ok((data, SeedWrites { head, are_in_history, parts: self.writes, taken_ts }))
     }
 }
 
 impl SeedWrites {
+    /// Returns the size of the writes that are left.
+    pub(super) fn memory_bytes(&self) -> u64 {
+        self.parts.iter().map(|part| part.len() as u64).sum()
+    }
+
     /// Removes the next write. It shares the memory of its part.
     pub(super) fn take(&mut self) -> Result<Option<AppliedWrite>, WireError> {
         let Some(part) = self.parts.front_mut() else { return Ok(None) };

@@ -39,6 +39,8 @@ pub(super) struct Head {
     pub(super) last_ts: Timestamp,
     /// The rows within the bounds, about.
     pub(super) live: LiveData,
+    /// Set if the first base of the history is a pin, which serves no read above this.
+    pub(super) pinned_ts: Option<Timestamp>,
 }
 
 impl Head {
@@ -51,6 +53,8 @@ impl Head {
         for number in [self.horizon_ts.to_bits(), self.last_ts.to_bits(), keys, bytes] {
             out.put_u64_le(number);
         }
+        out.put_u8(self.pinned_ts.is_some().into());
+        self.pinned_ts.iter().for_each(|ts| out.put_u64_le(ts.to_bits()));
         out.freeze()
     }
 
@@ -63,6 +67,14 @@ impl Head {
         let end = if reader.bool()? { Some(reader.bytes()?) } else { None };
         let [horizon_ts, last_ts] = [reader.u64()?, reader.u64()?].map(Timestamp::from_bits);
         let live = LiveData { keys: reader.u64()?, bytes: reader.u64()? };
-        Ok(Self { bounds: Span { begin, end }, shares_tables, horizon_ts, last_ts, live })
+        let pinned_ts = reader.bool()?.then(|| reader.u64()).transpose()?.map(Timestamp::from_bits);
+        Ok(Self {
+            bounds: Span { begin, end },
+            shares_tables,
+            horizon_ts,
+            last_ts,
+            live,
+            pinned_ts,
+        })
     }
 }

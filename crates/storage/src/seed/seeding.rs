@@ -29,7 +29,7 @@ pub(crate) struct Seeding {
 
 impl Seeding {
     pub(crate) fn new(sources: usize, bounds: Span, config: EngineConfig, ticket: Ticket) -> Self {
-        let incoming = (0..sources).map(|_| IncomingSeed::new(config.format)).collect();
+        let incoming = (0..sources).map(|_| IncomingSeed::new(&config)).collect();
         Self { incoming, assembly: None, health: Ok(()), bounds, config, ticket }
     }
 
@@ -87,9 +87,10 @@ impl Seeding {
         }
     }
 
-    /// Returns the memory of the memtable that is being filled, in bytes.
+    /// Returns the memory of the buffered writes and of the memtable that they fill, in bytes.
     pub(crate) fn memory_bytes(&self) -> u64 {
-        self.assembly.as_ref().map_or(0, |it| it.memtable().memory_bytes())
+        let incoming = self.incoming.iter().map(IncomingSeed::memory_bytes);
+        incoming.chain(self.assembly.as_ref().map(Assembly::memory_bytes)).sum()
     }
 
     pub(crate) fn into_memtable(self) -> Option<Memtable> {

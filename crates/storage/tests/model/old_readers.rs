@@ -128,6 +128,28 @@ fn spill_does_not_revive_rows_of_a_deleted_span() {
 }
 
 #[test]
+fn imported_versions_wait_for_their_reader_and_end_with_it() {
+    let owner = &mut owner(0);
+    overwrite(owner, 0..1);
+    let at_ts = open_snapshot(owner);
+    write(owner, 0..50, b"later");
+    assert!(!owner.engine.keeps_history());
+    owner.copies_itself = true;
+    while owner.copies_itself {
+        settle(owner, 1);
+    }
+    assert_eq!(owner.engine.history_record_bytes(), 0);
+    for (snapshots, round) in [(vec![], Some(0)), (vec![at_ts], Some(0)), (vec![], None)] {
+        owner.snapshots = snapshots;
+        for _ in 0..4 {
+            owner.now_us += 1_000_000;
+            settle(owner, 100);
+        }
+        assert_eq!(round_at(owner, at_ts), round);
+    }
+}
+
+#[test]
 fn history_ends_beside_a_reader_that_keeps_up() {
     let owner = &mut owner(0);
     open_snapshot(owner);

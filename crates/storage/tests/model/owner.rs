@@ -6,9 +6,9 @@ use bytes::{Bytes, BytesMut};
 use palisade_base::Work;
 use palisade_clock::{Interval, Now, Timestamp};
 use palisade_storage::{
-    Answer, Completion, Discarded, Disk, Engine, EngineConfig, FlushOptions, FlushStep, Import,
-    LoadedRows, Miss, Query, RecordDecoder, RecordItem, RowReader, Started, StoredData, TableRead,
-    Ticket, Wanted, put_row,
+    Answer, Completion, Discarded, Disk, Engine, EngineConfig, Export, FlushOptions, FlushStep,
+    Import, LoadedRows, Miss, Query, RecordDecoder, RecordItem, RowReader, Started, StoredData,
+    TableRead, Ticket, Wanted, put_row,
 };
 use palisade_wire::{RangeId, Row, ScanRequest, Span};
 
@@ -33,6 +33,8 @@ struct Record {
     transactions: usize,
     last_ts: Timestamp,
     items: Bytes,
+    /// True if its flush began for an export.
+    is_exported: bool,
 }
 
 pub(crate) struct Owner {
@@ -218,20 +220,22 @@ impl Owner {
     }
 
     fn advance_flush(&mut self, bytes: usize) {
+        self.engine.await_export(self.copies_itself, &self.drive.borrow().disk);
         if self.flushing.is_none() {
             let is_due = self.engine.is_flush_requested()
                 || self.engine.unflushed_bytes() > self.engine.flush_bytes();
-            let options = FlushOptions {
-                prefers_tables: self.copies_itself,
-                max_record_bytes: Some(u64::MAX),
-            };
+            let has_file = self.disk().max_slots() > 0;
+            let is_exported = self.copies_itself && has_file && self.engine.can_export();
+            let options =
+                FlushOptions { prefers_tables: is_exported, max_record_bytes: Some(u64::MAX) };
             if is_due
                 && let Some(plan) =
                     self.engine.plan_flush(options, self.now(), &mut self.drive.borrow_mut().disk)
             {
                 self.engine.begin_flush(plan, 0);
                 let (transactions, last_ts) = (self.log.len(), self.engine.last_ts());
-                self.flushing = Some(Record { transactions, last_ts, ..Record::default() });
+                self.flushing =
+                    Some(Record { transactions, last_ts, is_exported, ..Record::default() });
             }
         } else if self.engine.is_flush_durable(&mut self.drive.borrow_mut().disk) {
             self.end_flush();
@@ -254,10 +258,12 @@ impl Owner {
             true
         };
         while !self.engine.read_rows(&mut record.rows, &mut take).unwrap() {}
+        let (export, export_items) = self.engine.export();
         self.engine.end_flush(record.rows);
-        let mut logged = Record { items: items.freeze(), ..self.flushing.take().unwrap() };
-        if self.copies_itself && record.is_in_tables && logged.transactions == self.log.len() {
-            logged.items = self.replace_by_copy(&logged);
+        let mut logged = Record { items: items.clone().freeze(), ..self.flushing.take().unwrap() };
+        if logged.is_exported && record.is_in_tables && logged.transactions == self.log.len() {
+            export_items.iter().for_each(|item| item.put(&mut items));
+            logged.items = self.replace_by_copy(export, items.freeze(), logged.last_ts);
         }
         let drive = &mut *self.drive.borrow_mut();
         drive.records += 1;
@@ -266,23 +272,20 @@ impl Owner {
     }
 
     /// Replaces the data by an import of its export. Returns the items of the new record.
-    fn replace_by_copy(&mut self, record: &Record) -> Bytes {
-        let (mut export, mut import) =
-            (self.engine.export(), Import::new(self.engine.config().format));
+    fn replace_by_copy(&mut self, mut export: Export, items: Bytes, last_ts: Timestamp) -> Bytes {
+        let mut import = Import::new(self.engine.config());
         let others = mem::take(self.drive.borrow_mut().reads_of(self.number));
         while export.read_next(&mut self.drive.borrow_mut().disk) {}
         let reads = mem::replace(self.drive.borrow_mut().reads_of(self.number), others).into_iter();
         let tables: Vec<_> =
             reads.map(|read| export.complete_read(read.id, self.content(read)).unwrap()).collect();
-        for item in tables.into_iter().chain([record.items.clone()]).flat_map(items_of) {
+        for item in tables.into_iter().chain([items]).flat_map(items_of) {
             import.add(item, &mut self.drive.borrow_mut().disk).unwrap();
         }
-        let (data, items) =
-            import.finish(record.last_ts, &mut self.drive.borrow_mut().disk).unwrap();
+        let (data, items) = import.finish(last_ts, &mut self.drive.borrow_mut().disk).unwrap();
         self.drive.borrow_mut().sync_file();
         self.engine.replace(data, &mut self.drive.borrow_mut().disk);
         self.copies_itself = false;
-        self.lose_snapshots();
         let mut bytes = BytesMut::new();
         items.iter().for_each(|item| item.put(&mut bytes));
         bytes.freeze()

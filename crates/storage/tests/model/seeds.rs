@@ -5,7 +5,8 @@ use std::slice;
 use bytes::Bytes;
 use palisade_base::Work;
 use palisade_storage::{
-    Disk, EngineConfig, RecordDecoder, RecordError, SeedError, SeedPart, SeedTarget, TableFormat,
+    Disk, Engine, EngineConfig, RecordDecoder, RecordError, SeedError, SeedPart, SeedTarget,
+    TableFormat,
 };
 use palisade_wire::Span;
 
@@ -85,13 +86,14 @@ fn assert_about(found: u64, expected: u64) {
 fn split_on_one_disk_neither_reads_nor_writes_an_sstable() {
     let old = large(u64::MAX);
     let (before, rows_bytes) = (old.disk().counters(), old.engine.rows_bytes());
-    let (tables, segments) = (old.engine.row_tables() as u64, old.engine.history_tables() as u64);
+    let (tables, segments) =
+        (old.engine.row_slots().count() as u64, old.engine.history_tables() as u64);
     let upper = split(old, ROWS / 4, None).remove(1);
     for (new, quarters) in split(upper, ROWS / 2, None).iter().zip([1, 2]) {
         let after = new.disk().counters();
         assert_eq!((after.written_bytes, after.reads), (before.written_bytes, before.reads));
         assert_about(new.engine.rows_bytes(), rows_bytes * quarters / 4);
-        assert_about(new.engine.row_tables() as u64, tables * quarters / 4);
+        assert_about(new.engine.row_slots().count() as u64, tables * quarters / 4);
         assert_about(new.engine.history_tables() as u64, segments * quarters / 4);
     }
 }
@@ -224,26 +226,72 @@ fn damaged_sstable_fails_a_copy_or_a_rewrite() {
 }
 
 #[test]
-fn reader_of_a_shortened_history_fails_the_feed_until_it_ends() {
-    let mut old = [large(u64::MAX)];
-    let (at_ts, targets) = (old[0].engine.last_ts(), vec![(all_keys(), old[0].drive.clone())]);
-    old[0].snapshots.push(at_ts);
+fn reader_of_a_shortened_history_outlives_a_split_and_refuses_a_merge() {
+    let mut old = large(u64::MAX);
     // A low limit makes each flush a base.
-    old[0].engine.limit_history(1);
-    old = old.map(|owner| filled(owner, 1));
-    old[0].engine.shorten_history(None);
-    settle(&mut old[0]);
-    assert_eq!(prepare(&mut old, targets.clone()).err(), Some(SeedError::PinnedReader));
-    assert_eq!(old[0].scan(scan_of(all_keys(), 500), at_ts).unwrap().len() as u32, ROWS);
-    old[0].snapshots.clear();
-    settle(&mut old[0]);
-    assert_eq!(prepare(&mut old, targets).err(), None);
+    old.engine.limit_history(1);
+    put(&mut old, key(1), 1);
+    put(&mut old, key(ROWS - 1), 1);
+    let at_ts = old.engine.last_ts();
+    old.snapshots.push(at_ts);
+    let rows = old.scan(scan_of(all_keys(), 500), at_ts).unwrap();
+    // With so many writes, the horizon passes the reader.
+    (0..ROWS).for_each(|number| put(&mut old, key(number), 100));
+    old = filled(old, 1);
+    let dropped_ts = old.engine.last_ts().previous();
+    old.engine.shorten_history(None);
+    settle(&mut old);
+    assert!(dropped_ts < old.engine.horizon_ts());
+
+    let mut new = split(old, ROWS / 2, Some(Drive::with_slots(SLOTS)));
+    let (merged, mut found) =
+        (vec![SeedTarget { bounds: all_keys(), shares_tables: false }], vec![]);
+    for owner in &mut new {
+        settle(owner);
+        found.extend(owner.scan(scan_of(all_keys(), 500), at_ts).unwrap());
+        assert_eq!(owner.scan(scan_of(all_keys(), 500), dropped_ts), None);
+        assert_eq!(owner.engine.begin_feed(merged.clone()), Err(SeedError::PinnedReader));
+        assert!(!owner.engine.is_flush_requested());
+        let used = owner.disk().used();
+        owner.snapshots.clear();
+        settle(owner);
+        assert!(owner.disk().used() < used);
+        assert_eq!(owner.engine.begin_feed(merged.clone()), Ok(()));
+    }
+    assert_eq!(found, rows);
+}
+
+#[test]
+fn shared_rows_do_not_hide_retained_slots() {
+    let old = large(u64::MAX);
+    let before = Engine::retained_slots([&old.engine].into_iter(), &old.disk());
+    let mut new = split(old, ROWS / 2, None);
+    new.iter_mut().for_each(settle);
+    assert!(before > 0 && new[0].engine.row_slots().any(|it| new[1].engine.reads_slot(it)));
+    assert_eq!(Engine::retained_slots(new.iter().map(|it| &it.engine), &new[0].disk()), before);
+}
+
+#[test]
+fn buffered_writes_of_a_seed_count_as_memory() {
+    let mut old = filled(empty(0, Drive::with_slots(0)), 1);
+    let mut new = old.successor(all_keys(), old.drive.clone()).engine;
+    old.engine.begin_feed(vec![SeedTarget { bounds: all_keys(), shares_tables: true }]).unwrap();
+    settle(&mut old);
+    new.begin_seeding(1);
+    let disk = &mut old.drive.borrow_mut().disk;
+    while let Ok(SeedPart::Part(part)) = old.engine.next_seed_part(0, disk) {
+        assert_eq!(new.add_seed_part(0, part, disk), Ok(true));
+    }
+    assert_about(new.memory(0).all_bytes, old.engine.rows_bytes());
+    new.end_seed(0);
+    assert_eq!(new.advance_seeding(disk, &mut Work::new(0)), Ok(false));
+    assert_about(new.memory(0).all_bytes, old.engine.rows_bytes());
 }
 
 #[test]
 fn abandoned_flush_fails_the_feed() {
     let mut old = large(0);
-    old.engine.begin_feed(vec![SeedTarget { bounds: all_keys(), shares_tables: true }]);
+    old.engine.begin_feed(vec![SeedTarget { bounds: all_keys(), shares_tables: true }]).unwrap();
     while !old.engine.is_feeding() {
         old.step(1_000);
     }
@@ -256,7 +304,7 @@ fn abandoned_flush_fails_the_feed() {
 fn incomplete_misplaced_or_released_seed_is_refused() {
     let mut old = large(0);
     let (drive, config, mut parts) = (old.drive.clone(), *old.engine.config(), Vec::new());
-    old.engine.begin_feed(vec![SeedTarget { bounds: all_keys(), shares_tables: true }]);
+    old.engine.begin_feed(vec![SeedTarget { bounds: all_keys(), shares_tables: true }]).unwrap();
     settle(&mut old);
     while let Ok(SeedPart::Part(it)) = old.engine.next_seed_part(0, &mut drive.borrow_mut().disk) {
         parts.push(it);

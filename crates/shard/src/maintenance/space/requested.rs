@@ -4,9 +4,7 @@
 //! - A request is served by a compaction that begins after it. All that wait share the next one.
 //! - Each compaction ends, also if the disk hangs or a replica can take no checkpoint.
 
-use std::collections::BTreeSet;
-
-use palisade_storage::Disk;
+use palisade_storage::{Disk, Engine};
 use palisade_wal::Position;
 use palisade_wire::{CompactionProgress, CompactionState, Outcome, Rejection, Response};
 
@@ -206,10 +204,9 @@ impl Compaction {
             true => CompactionState::Complete,
             false => CompactionState::Incomplete,
         };
-        let row_slots = replicas.values().flat_map(|it| it.engine().row_slots());
-        let row_tables = BTreeSet::from_iter(row_slots).len() as u64;
+        let retained_slots = Engine::retained_slots(replicas.values().map(Replica::engine), disk);
         let slot_bytes = files.sstables.bytes / u64::from(disk.file_slots().max(1));
-        let retained_bytes = u64::from(disk.used()).saturating_sub(row_tables) * slot_bytes;
+        let retained_bytes = retained_slots * slot_bytes;
         CompactionProgress { state, retained_bytes, ..running(ticket, files) }
     }
 }

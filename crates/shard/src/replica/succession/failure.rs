@@ -9,9 +9,8 @@ pub(super) const STALLED_US: u64 = 120_000_000;
 /// Returns why the plan of a failed seed is cancelled.
 pub(super) fn failure_of(error: &SeedError) -> PlanFailure {
     match error {
-        SeedError::Full | SeedError::FlushLacksRoom | SeedError::PinnedReader => {
-            PlanFailure::NoRoom
-        }
+        SeedError::Full | SeedError::FlushLacksRoom => PlanFailure::NoRoom,
+        SeedError::PinnedReader => PlanFailure::PinnedReader,
         SeedError::Damaged(_) | SeedError::FlushDamaged | SeedError::Invalid(_) => {
             PlanFailure::Damaged
         }

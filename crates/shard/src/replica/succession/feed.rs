@@ -9,16 +9,21 @@
 //! shadows of all nodes end at the same index, wherever their seeds were taken.
 
 use bytes::Bytes;
+use palisade_clock::{Now, Timestamp};
 use palisade_control::{FeedProgress, Finding, Plan, PlanFailure, RangeReport, ShardReport};
 use palisade_storage::{AppliedWrite, Engine, SeedPart, SeedTarget};
-use palisade_txn::{Command, OutcomePieces, OutcomeTable};
+use palisade_txn::{Command, OutcomePieces};
 use palisade_wire::{Commit, NewValue, RangeId, ShardId, Span, Write};
 
 use super::{
     failure::{STALLED_US, failure_of},
     stream::{ItemQueue, Window},
 };
-use crate::{FeedItem, FeedMessage, RangeMessage, TestFault, replica::member::Member, turn::Turn};
+use crate::{
+    FeedItem, FeedMessage, RangeMessage, TestFault,
+    replica::{damage::Repair, member::Member},
+    turn::Turn,
+};
 
 /// Interval between two reports of the same progress, in microseconds.
 const REPORT_US: u64 = 50_000;
@@ -36,6 +41,7 @@ const CLOSE_BYTES: u64 = 256 * 1024;
 #[derive(Debug)]
 pub(crate) struct Feed {
     plan: RangeId,
+    is_merge: bool,
     targets: Vec<Target>,
     /// Index of the last entry in the seed, and of the last one that was fed. `None` until the
     /// flush of the seed begins.
@@ -68,29 +74,48 @@ struct Ending {
     /// Index and term of the predecessor's seal.
     seal: (u64, u64),
     outcomes: OutcomePieces,
+    /// The same on all nodes. Successors refuse commits that expire below it, so they need not
+    /// inherit the outcomes of those.
+    end_ts: Timestamp,
     /// The items after the outcomes, until they are queued.
     last: Vec<FeedItem>,
 }
 
 impl Feed {
-    pub(super) fn begin(plan: &Plan, member: &mut Member<'_>, now_us: u64) -> Self {
+    pub(super) fn begin(plan: &Plan, member: &mut Member<'_>, now: Now) -> Self {
         let successors = plan.successors.iter();
-        let targets: Vec<_> =
-            successors.map(|it| Target::new((it.range, it.shard), it.bounds())).collect();
-        let of_seed = |it: &Target| SeedTarget {
-            bounds: it.bounds.clone(),
-            shares_tables: it.at.1 == member.config.me.shard,
-        };
-        member.applied.engine.begin_feed(targets.iter().map(of_seed).collect());
-        Self {
+        let mut feed = Self {
             plan: plan.id(),
-            targets,
+            is_merge: plan.predecessors.len() > 1,
+            targets: successors.map(|it| Target::new((it.range, it.shard), it.bounds())).collect(),
             indexes: None,
             ending: None,
             failure: None,
-            advanced_us: now_us,
+            advanced_us: now.monotonic_us,
             reported: None,
+        };
+        if let Err(failure) = feed.request_seeds(member, now.wall.last_passed()) {
+            feed.fail(failure, &mut member.applied.engine);
         }
+        feed
+    }
+
+    /// Requests the flush of the seeds, unless the plan is bound to fail. Its seal would then pause
+    /// the range in vain, and use up two of its generations.
+    fn request_seeds(&self, member: &mut Member<'_>, now_ts: Timestamp) -> Result<(), PlanFailure> {
+        if let Some(data) = member.applied.state.data() {
+            if data.distributed.has_older_than(now_ts.saturating_sub_us(STUCK_TRANSACTION_US)) {
+                return Err(PlanFailure::Undecided);
+            }
+            if self.is_merge && !data.outcomes.can_unite(now_ts) {
+                return Err(PlanFailure::ManyOutcomes);
+            }
+        }
+        let targets = self.targets.iter().map(|it| SeedTarget {
+            bounds: it.bounds.clone(),
+            shares_tables: it.at.1 == member.config.me.shard,
+        });
+        member.applied.engine.begin_feed(targets.collect()).map_err(|error| failure_of(&error))
     }
 
     pub(super) fn plan(&self) -> RangeId {
@@ -139,9 +164,11 @@ impl Feed {
         &mut self,
         from: RangeId,
         message: &FeedMessage,
-        engine: &mut Engine,
-        now_us: u64,
+        repair: &mut Repair,
+        member: &mut Member<'_>,
+        turn: &mut Turn<'_>,
     ) {
+        let (engine, now_us) = (&mut member.applied.engine, turn.now.monotonic_us);
         let Some(target) = self.targets.iter_mut().find(|target| target.at.0 == from) else {
             return;
         };
@@ -162,6 +189,13 @@ impl Feed {
                 target.window.acknowledge(u64::MAX, now_us);
             }
             FeedMessage::Failed(failure) => self.fail(failure, engine),
+            FeedMessage::Damaged(damaged) => {
+                let shares_tables = target.at.1 == member.config.me.shard;
+                self.fail(PlanFailure::Damaged, engine);
+                if shares_tables {
+                    repair.repair_if_named(damaged, member, turn);
+                }
+            }
             FeedMessage::Items { .. } => {}
         }
     }
@@ -191,13 +225,10 @@ impl Feed {
         if waiting_bytes > (member.config.memory_bytes / MEMORY_PART).max(CLOSE_BYTES) {
             return Err(PlanFailure::Overloaded);
         }
-        if self.reported.is_none() && has_stuck_transaction(member, turn) {
-            return Err(PlanFailure::Undecided);
-        }
         if self.indexes.is_some() && self.ending.is_none() {
-            self.ending = Ending::if_sealed(member)?;
+            self.ending = Ending::if_sealed(member, self.is_merge)?;
         }
-        self.queue_ending(member, turn)?;
+        self.queue_ending(member, turn);
         // A merge adds up these counts. Whole indexes would double with each split and merge.
         let origin_index = member.descriptor.origin.as_ref().map_or(0, |origin| origin.index);
         let count = |index: u64| index.checked_sub(origin_index).ok_or(PlanFailure::Interrupted);
@@ -212,21 +243,12 @@ impl Feed {
     }
 
     /// Queues the next entry with outcomes, and the last items after the last one.
-    fn queue_ending(
-        &mut self,
-        member: &Member<'_>,
-        turn: &mut Turn<'_>,
-    ) -> Result<(), PlanFailure> {
-        let Some(ending) = self.ending.as_mut().filter(|it| !it.last.is_empty()) else {
-            return Ok(());
-        };
+    fn queue_ending(&mut self, member: &Member<'_>, turn: &mut Turn<'_>) {
+        let Some(ending) = self.ending.as_mut().filter(|it| !it.last.is_empty()) else { return };
         let (mut pieces, mut bytes) = (Vec::new(), 0);
         while bytes < member.config.part_bytes
-            && let Some(piece) = ending.outcomes.next()
+            && let Some(piece) = ending.outcomes.next_unexpired(ending.end_ts)
         {
-            if !OutcomeTable::can_unite(&piece) {
-                return Err(PlanFailure::Overloaded);
-            }
             bytes += piece.len();
             pieces.push(piece);
         }
@@ -241,7 +263,6 @@ impl Feed {
         for target in &mut self.targets {
             items.iter().for_each(|item| target.waiting.push(item.clone()));
         }
-        Ok(())
     }
 
     fn fail(&mut self, failure: PlanFailure, engine: &mut Engine) {
@@ -338,7 +359,7 @@ impl Target {
 
 impl Ending {
     /// Returns the end of the feed once all entries before a seal are applied.
-    fn if_sealed(member: &Member<'_>) -> Result<Option<Self>, PlanFailure> {
+    fn if_sealed(member: &Member<'_>, is_merge: bool) -> Result<Option<Self>, PlanFailure> {
         let Member { applied, group, config, .. } = member;
         let seal = group.held_seal().filter(|seal| seal.index == applied.index + 1);
         let Some((seal, data)) = seal.zip(applied.state.data()) else { return Ok(None) };
@@ -346,16 +367,14 @@ impl Ending {
             return Err(PlanFailure::Undecided);
         }
         let end_ts = Command::proposed_ts_of(&seal.payload).max(applied.engine.last_ts());
+        // A session may have grown since the plan began.
+        if is_merge && !data.outcomes.can_unite(end_ts) {
+            return Err(PlanFailure::ManyOutcomes);
+        }
         let mark = FeedItem::Entry(Command::MarkRestore(data.restore).to_payload());
         let (outcomes, last) = (data.outcomes.to_pieces(), vec![mark, FeedItem::End(end_ts)]);
-        Ok(Some(Self { seal: (seal.index, seal.term), outcomes, last }))
+        Ok(Some(Self { seal: (seal.index, seal.term), outcomes, end_ts, last }))
     }
-}
-
-/// Returns true if a seal would pause the range in vain, and use up two of its generations.
-fn has_stuck_transaction(member: &Member<'_>, turn: &Turn<'_>) -> bool {
-    let stuck_ts = turn.now.wall.last_passed().saturating_sub_us(STUCK_TRANSACTION_US);
-    member.applied.state.data().is_some_and(|data| data.distributed.has_older_than(stuck_ts))
 }
 
 /// Returns the payload with those writes of one commit that lie within some bounds.

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use palisade_clock::Timestamp;
 use palisade_control::{PlanFailure, SHADOW_TERM};
 use palisade_replication::EntryKind;
-use palisade_storage::{Engine, SeedError};
+use palisade_storage::{Damaged, Engine, SeedError};
 use palisade_wire::{PeerAddress, RangeId, ShardId};
 
 use super::{
@@ -61,6 +61,8 @@ enum Stage {
     /// The log ends with a seal.
     Sealed,
     Failed(PlanFailure),
+    /// Failed at an SSTable, which a predecessor may share and must then repair.
+    Damaged(Damaged),
 }
 
 impl Intake {
@@ -115,7 +117,10 @@ impl Intake {
         if self.stage == Stage::Seeding
             && let Err(error) = self.take_seeds(member, turn)
         {
-            self.fail(failure_of(&error));
+            self.stage = match error {
+                SeedError::Damaged(damaged) => Stage::Damaged(damaged),
+                error => Stage::Failed(failure_of(&error)),
+            };
         }
         if self.stage == Stage::Recording
             && !takes_checkpoint
@@ -132,7 +137,7 @@ impl Intake {
     }
 
     fn check_progress(&mut self, has_worked: bool, now_us: u64) {
-        let has_ended = matches!(self.stage, Stage::Sealed | Stage::Failed(_));
+        let has_ended = matches!(self.stage, Stage::Sealed | Stage::Failed(_) | Stage::Damaged(_));
         if has_worked || has_ended || self.sources.iter().all(|it| it.items.front().is_none()) {
             self.stalled_since_us = None;
         } else if *self.stalled_since_us.get_or_insert(now_us) + STALLED_US <= now_us {
@@ -231,6 +236,7 @@ impl Intake {
         for source in &mut self.sources {
             let answer = match self.stage {
                 Stage::Failed(failure) => FeedMessage::Failed(failure),
+                Stage::Damaged(damaged) => FeedMessage::Damaged(damaged),
                 Stage::Sealed if is_durable => FeedMessage::Sealed(last_index),
                 _ => FeedMessage::Taken(source.items.popped()),
             };

@@ -5,6 +5,7 @@ mod feed;
 mod intake;
 mod stream;
 
+use palisade_clock::Now;
 use palisade_control::{Plan, PlanFailure};
 use palisade_storage::Engine;
 use palisade_wire::{PeerAddress, RangeId, ShardId};
@@ -46,13 +47,13 @@ impl PlanRole {
     }
 
     /// Feeds the successors of `plan`, and those of no other.
-    pub(super) fn feed(&mut self, plan: Option<&Plan>, member: &mut Member<'_>, now_us: u64) {
+    pub(super) fn feed(&mut self, plan: Option<&Plan>, member: &mut Member<'_>, now: Now) {
         if matches!(self, Self::Predecessor(feed) if plan.map(Plan::id) != Some(feed.plan())) {
             member.applied.engine.end_feed();
             *self = Self::None;
         }
         if let Some(plan) = plan.filter(|_| self.is_none()) {
-            *self = Self::Predecessor(Box::new(Feed::begin(plan, member, now_us)));
+            *self = Self::Predecessor(Box::new(Feed::begin(plan, member, now)));
         }
     }
 
@@ -77,6 +78,7 @@ impl PlanRole {
         &mut self,
         from: (RangeId, ShardId),
         message: FeedMessage,
+        repair: &mut Repair,
         member: &mut Member<'_>,
         turn: &mut Turn<'_>,
     ) {
@@ -89,7 +91,7 @@ impl PlanRole {
                 turn.send_feed((member.descriptor.range, member.config.me), from, answer);
             }
             (Self::Predecessor(feed), answer) => {
-                feed.receive(from.0, &answer, &mut member.applied.engine, turn.now.monotonic_us);
+                feed.receive(from.0, &answer, repair, member, turn);
             }
             _ => {}
         }

@@ -1,0 +1,45 @@
+//! Prepares the data for another replica, with the old versions that its readers will need.
+//!
+//! A record lists the history of a retention. Without a retention, the old versions are in the
+//! memtable or in a volatile history. An export then waits for a spill, and lists that history.
+
+use super::Engine;
+use crate::{disk::Disk, format::SharedItem, record::Export};
+
+impl Engine {
+    /// Returns true if the memtable serves reads below the last transaction.
+    pub fn has_old_versions(&self) -> bool {
+        self.horizon_ts() < self.last_ts()
+    }
+
+    /// Sets whether an export with all old versions is awaited, and requests its flush once the
+    /// engine [can export](Engine::can_export). Repeat the call with each tick.
+    pub fn await_export(&mut self, is_awaited: bool, disk: &Disk) {
+        self.flushes.awaits_export = is_awaited && disk.max_slots() > 0;
+        self.flushes.is_requested |= self.is_export_due() && self.flushes.current.is_none();
+    }
+
+    /// Returns false while a flush that begins now would lack versions for the awaited export.
+    pub fn can_export(&self) -> bool {
+        let has_all = match self.keeps_history() {
+            true => !self.history.is_spilling(),
+            false => !self.has_old_versions(),
+        };
+        has_all || !self.flushes.awaits_export
+    }
+
+    pub(super) fn is_export_due(&self) -> bool {
+        self.flushes.awaits_export && self.can_export()
+    }
+
+    /// Returns the SSTables of the record that was just taken, and the items that must follow those
+    /// of the record. These list a volatile history, if the export was awaited.
+    pub fn export(&mut self) -> (Export, Vec<SharedItem>) {
+        let items = self.flushes.current.as_ref().and_then(|it| it.export_items.clone());
+        let (items, ticket) = (items.unwrap_or_default(), self.new_ticket());
+        match self.history.is_volatile() && items.is_empty() {
+            true => (Export::new(ticket, self.manifest.tables()), items),
+            false => (Export::new(ticket, self.all_tables()), items),
+        }
+    }
+}
