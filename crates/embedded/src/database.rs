@@ -91,7 +91,7 @@ impl Database {
     ) -> Result<Self, OpenError> {
         if let Some(path) = directory {
             // Invalid options must not cause a migration.
-            Sharding::new(shards.count, &storage.split_keys)?;
+            Sharding::new(shards.count, &storage.split_keys)?.check_migration(path)?;
             migration::complete(path, storage, |copy, storage, client| {
                 let retention = RetentionOptions::of(storage);
                 Self::serve(&recover(copy, storage, retention, ShardOptions::default(), client)?)

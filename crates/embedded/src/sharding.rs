@@ -60,6 +60,17 @@ impl Sharding {
         }
     }
 
+    /// Fails if a directory has data format 2, and its migration would not give it these shards.
+    /// That format has one, and a migration adds one for each split key.
+    pub(crate) fn check_migration(&self, directory: &Path) -> Result<(), OpenError> {
+        let given = self.shards();
+        if usize::from(given) > self.split_keys.len() + 1 && palisade_legacy::is_embedded(directory)
+        {
+            return Err(OpenError::ShardsChanged { given, recorded: 1 });
+        }
+        Ok(())
+    }
+
     /// Reads the files of a directory.
     pub(crate) fn read(directory: &Path) -> Result<Self, SplitKeysError> {
         let split_keys = split_keys::read(&directory.join(split_keys::FILE))?.unwrap_or_default();

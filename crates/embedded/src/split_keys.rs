@@ -17,7 +17,7 @@ use thiserror::Error;
 /// The file in the directory of the database.
 pub(crate) const FILE: &str = "split-keys";
 
-/// Limit on the shards of a database: as many ranges as one commit may cover.
+/// Limit on the shards of a database. Each has a log and two threads.
 pub(crate) const MAX_SHARDS: usize = 64;
 
 /// Why a database can't be split at the keys of its [`StorageOptions`](crate::StorageOptions).

@@ -82,9 +82,12 @@ impl DatabaseBuilder {
     /// log and two threads, and writes of different shards run at the same time. The shards share
     /// the limits of [`StorageOptions`] equally.
     ///
-    /// With several shards, ranges split, change their shard and merge by themselves. A commit over
-    /// several ranges takes longer than one within a range. By default there is one shard, whose
-    /// range never splits, or one for each part between [`StorageOptions::split_keys`].
+    /// In a database that is created with a `count` above 1, ranges split, change their shard and
+    /// merge by themselves. A commit over several ranges takes longer than one within a range.
+    ///
+    /// By default there is one shard, whose range never splits, or one for each part between
+    /// [`StorageOptions::split_keys`]. Those ranges change by themselves only after
+    /// [`Client::set_automatic_ranges`], even if a later open has this option.
     ///
     /// Opening fails if there are fewer shards than such parts, or if an existing database has
     /// another number. An existing database does not need this option.

@@ -71,6 +71,15 @@ fn split_keys_and_encryption_keys_apply_to_the_migrated_database() {
 }
 
 #[test]
+fn other_number_of_shards_is_refused_before_the_migration() {
+    let (_dir, path, _) = fixture();
+    let before = checksums(&path);
+    let error = palisade::DatabaseBuilder::new().shards(4).open_directory(&path).unwrap_err();
+    assert!(matches!(error, Error::Embedded(EmbeddedError::ShardsChanged { .. })), "{error}");
+    assert_eq!(checksums(&path), before);
+}
+
+#[test]
 fn directory_that_is_in_use_or_damaged_is_refused_and_not_changed() {
     let (_dir, path, _) = fixture();
     damage_log(&path);
