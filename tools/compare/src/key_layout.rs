@@ -70,15 +70,16 @@ impl KeyLayout {
     }
 }
 
-/// Puts range `n` of each mode on shard `n % shards`, like `ranges_per_mode`. A cluster with
-/// `split_keys` may begin with several ranges on one shard while others have none.
+/// Puts each range on the shard that [`shard_of`] chooses. A cluster with `split_keys` may begin
+/// with several ranges on one shard while others have none.
 async fn spread_over_shards(client: &Client) -> Result<(), ClientError> {
     let topology = client.topology().await?;
     let shards = topology.nodes.first().map_or(1, |node| node.client.len());
     for mode in [Mode::Raft, Mode::Chain] {
         let keyed = topology.ranges.ranges().iter().filter(|range| range.range != RangeId::CONTROL);
         let of_mode = keyed.zip(0..).filter(|(range, _)| range.mode == mode);
-        for ((range, bucket), shard) in of_mode.zip((0..).map(ShardId).take(shards).cycle()) {
+        for (number, (range, bucket)) in of_mode.enumerate() {
+            let shard = shard_of(number, topology.nodes.len(), shards);
             if range.members.iter().any(|member| member.shard != shard) {
                 client.move_to_shard(Buckets::USER.span(bucket, Buckets::MAX), shard).await?;
             }
@@ -87,10 +88,34 @@ async fn spread_over_shards(client: &Client) -> Result<(), ClientError> {
     Ok(())
 }
 
+/// Returns the shard of a mode's range, which node `number % nodes` leads. The shards take turns,
+/// and skip one whenever the pairs of node and shard would repeat.
+fn shard_of(number: usize, nodes: usize, shards: usize) -> ShardId {
+    let repeats = (1..=number).filter(|at| at % nodes == 0 && at % shards == 0).count();
+    ShardId(u16::try_from((number + repeats) % shards).expect("shards are numbered by u16"))
+}
+
 /// Returns true if the ranges have the bounds that `ranges_per_mode` gives them.
 fn is_cut_by_two_bytes(map: &RangeMap) -> bool {
     let bounds = || map.ranges().iter().map(|range| &range.start).filter(|start| !start.is_empty());
     let ranges = bounds().count() + 1;
     let even_bound = |at: usize| (((at << 16) / ranges) as u16).to_be_bytes();
     ranges > 1 && bounds().zip(1..).all(|(bound, at)| *bound == even_bound(at))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn each_shard_of_each_node_leads_a_range_before_any_leads_two() {
+        for (nodes, shards) in [(3, 2), (3, 3), (3, 8), (4, 6), (8, 8)] {
+            let leaders = (0..nodes * shards).map(|at| (at % nodes, shard_of(at, nodes, shards)));
+            let first: BTreeSet<_> = leaders.clone().take(shards).map(|(_, shard)| shard).collect();
+            assert_eq!(first.len(), shards);
+            assert_eq!(leaders.collect::<BTreeSet<_>>().len(), nodes * shards);
+        }
+    }
 }
