@@ -12,7 +12,7 @@ use std::{
 use hyper::body::Bytes;
 use palisade_client::{Client, ClientBuilder, ClientError, ClientOptions};
 use palisade_control::{
-    ClockVerdict, Endpoint, Health, RangeDescriptor, RangeMap, RangeUsage, Topology,
+    ClockVerdict, Endpoint, Health, RangeDescriptor, RangeMap, RangeUsage, Reason, Topology,
 };
 use palisade_wire::{AccessKey, Mode, NodeId, PeerAddress, RangeId, ShardId, ShardStatus};
 use serde::Serialize;
@@ -33,6 +33,10 @@ const KEEP_CLIENT: Duration = Duration::from_secs(30);
 
 /// Time limit for the answer of a shard.
 const TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Further looks at the cluster for one response, at most, and the pause before each.
+const MAX_RECHECKS: usize = 2;
+const RECHECK_PAUSE: Duration = Duration::from_millis(100);
 
 /// How the client reaches the cluster.
 #[derive(Debug)]
@@ -57,10 +61,12 @@ struct CacheState {
     client: Option<Client>,
     viewed: Option<Instant>,
     latest: Option<(Instant, Bytes)>,
+    /// The problems of the latest response.
+    problems: Vec<String>,
 }
 
 /// What the page shows.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Default, Serialize)]
 struct ClusterOverview {
     /// As text: numbers in JavaScript have 53 bits.
     cluster_id: String,
@@ -74,6 +80,8 @@ struct ClusterOverview {
     ranges: Vec<RangeOverview>,
     /// True if ranges split, merge and move by themselves.
     is_automatic: bool,
+    /// The reason of decisions that only continue a change. The page leaves them out.
+    later_step_reason: String,
 }
 
 #[derive(Debug, Serialize)]
@@ -147,7 +155,8 @@ impl OverviewCache {
                 client
             }
         };
-        let overview = self.take(&client).await?;
+        let overview = recheck_new_problems(&open.problems, || self.take(&client)).await?;
+        open.problems.clone_from(&overview.problems);
         let overview = Bytes::from(serde_json::to_vec(&overview).expect("it always encodes"));
         open.latest = Some((Instant::now(), overview.clone()));
         Ok(overview)
@@ -203,9 +212,27 @@ impl OverviewCache {
             nodes: nodes.collect(),
             ranges: map.ranges().iter().map(overview).collect(),
             is_automatic: map.layout().is_automatic(),
+            later_step_reason: Reason::StepDone.to_string(),
             problems: health.problems,
         })
     }
+}
+
+/// Takes an overview, and another one if it has new problems. The map and the statuses are read at
+/// different times, so a range that retires between them seems to have no replicas.
+async fn recheck_new_problems<F: Future<Output = Result<ClusterOverview, ClientError>>>(
+    shown: &[String],
+    mut take: impl FnMut() -> F,
+) -> Result<ClusterOverview, ClientError> {
+    let (mut before, mut overview) = (shown.to_vec(), take().await?);
+    for _ in 0..MAX_RECHECKS {
+        if overview.problems.iter().all(|problem| before.contains(problem)) {
+            break;
+        }
+        sleep(RECHECK_PAUSE).await;
+        (before, overview) = (overview.problems, take().await?);
+    }
+    Ok(overview)
 }
 
 fn shards(topology: &Topology) -> impl Iterator<Item = PeerAddress> {
@@ -236,6 +263,29 @@ impl RangeOverview {
             data_bytes: usage.map(|it| it.data_bytes),
             requests_per_s: usage.map(|it| it.requests_per_s),
             work_per_s: usage.map(|it| it.work_per_s),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::ready;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn problem_is_shown_once_two_looks_have_found_it() {
+        let (healthy, outage) = (Vec::new(), vec!["1 of 2 ranges do not serve".to_owned()]);
+        for (shown, looks, expected) in [
+            (&healthy, vec![&outage, &healthy], &healthy),
+            (&healthy, vec![&outage, &outage], &outage),
+            (&outage, vec![&outage], &outage),
+        ] {
+            let mut looks = looks.into_iter().cloned();
+            let take = || {
+                ready(Ok(ClusterOverview { problems: looks.next().unwrap(), ..Default::default() }))
+            };
+            assert_eq!(recheck_new_problems(shown, take).await.unwrap().problems, *expected);
         }
     }
 }
