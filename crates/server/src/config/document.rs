@@ -39,7 +39,7 @@ impl<'a> Document<'a> {
         let mut document = Self { text, offsets: BTreeMap::new() };
         // The library's integers borrow their digits.
         let numbers = Arena::new();
-        let mut table = DeTable::parse(text).map_err(|error| document.explain(&error))?;
+        let mut table = DeTable::parse(text).map_err(|error| document.explain_syntax(&error))?;
         // A copy that has failed must not start a new, empty database.
         if table.get_ref().is_empty() {
             return Err(
@@ -63,6 +63,17 @@ impl<'a> Document<'a> {
             (Some(offset), _) => self.with_line(*offset, message),
             (None, Some((table, _))) => self.locate(table, message),
             (None, None) => message.to_owned(),
+        }
+    }
+
+    /// Also names a space that TOML does not accept, as in text that was copied from a web page.
+    fn explain_syntax(&self, error: &toml::de::Error) -> String {
+        let message = self.explain(error);
+        let rest = error.span().and_then(|span| self.text.get(span.start..)).unwrap_or_default();
+        let mut line = rest.chars().take_while(|it| *it != '\n');
+        match line.find(|it| it.is_whitespace() && !it.is_ascii()).map(u32::from) {
+            Some(space) => format!("{message}: replace the invisible U+{space:04X} by a space"),
+            None => message,
         }
     }
 

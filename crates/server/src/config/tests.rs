@@ -112,6 +112,8 @@ fn error_names_the_line_and_the_cause_also_with_data() {
     for (text, cause) in [
         ("\nnode = 4", "node 4 exactly once"),
         ("\nshards = 0", "shards must be between"),
+        ("shards =\u{a0}1", "invisible U+00A0"),
+        ("shards\u{a0}= 1", "invisible U+00A0"),
         ("shards = -1", "a whole number"),
         ("\n\nshrads = 2", "unknown field `shrads`"),
         #[cfg(not(feature = "planted-faults"))]
