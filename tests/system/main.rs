@@ -36,6 +36,7 @@ mod forks;
 mod forwarding;
 mod full_disk;
 mod gray_failures;
+mod interleavings;
 mod limits;
 mod log_room;
 mod manual;

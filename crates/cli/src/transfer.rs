@@ -11,8 +11,9 @@ use crate::{
     output::Output,
 };
 
-/// Interval between two looks at the next leader.
-const LOOK: Duration = Duration::from_millis(10);
+/// Bounds of the interval between two looks at the next leader, which grows with the wait.
+const MIN_LOOK: Duration = Duration::from_millis(10);
+const MAX_LOOK: Duration = Duration::from_millis(500);
 
 pub(crate) async fn transfer(
     client: &Client,
@@ -41,7 +42,7 @@ pub(crate) async fn transfer(
         if start.elapsed() > MAX_SILENCE {
             return Err(failed(format!("the transfer began, but {node} does not lead {range}")));
         }
-        tokio::time::sleep(LOOK).await;
+        tokio::time::sleep((start.elapsed() / 2).clamp(MIN_LOOK, MAX_LOOK)).await;
     }
     output.result(format_args!("{node} leads {range}"), &json)
 }

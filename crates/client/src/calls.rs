@@ -74,6 +74,9 @@ pub enum Call {
     Topology,
     /// Takes in the topology that some shard knows, and returns that of the router.
     FetchTopology,
+    /// Like [`Call::FetchTopology`], with every change that was committed before the call. Needs
+    /// the leader of range 0, and the key of an administrator.
+    ConfirmTopology,
     /// Transfers the leadership of a range.
     Transfer {
         /// The range.
@@ -116,6 +119,7 @@ impl Call {
             | Self::KeepLocks { .. }
             | Self::Topology
             | Self::FetchTopology
+            | Self::ConfirmTopology
             | Self::Transfer { .. }
             | Self::MarkRestore { .. }
             | Self::Compact { .. }
@@ -137,6 +141,7 @@ impl Call {
             | Self::KeepLocks { .. }
             | Self::Topology
             | Self::FetchTopology
+            | Self::ConfirmTopology
             | Self::Transfer { .. }
             | Self::MarkRestore { .. }
             | Self::Status(_)

@@ -6,6 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use bytes::Bytes;
 use futures_timer::Delay;
 use futures_util::future::join_all;
 use palisade_control::{
@@ -15,43 +16,52 @@ use palisade_wire::{Admission, ClusterVersion, PeerAddress, RangeId, ShardId, Sh
 
 use crate::{Client, ClientError, Rejection};
 
-/// Interval between two looks at the range map.
-const LOOK: Duration = Duration::from_millis(20);
+/// Bounds of the interval between two looks at the cluster. Each look copies the whole range map.
+const MIN_LOOK: Duration = Duration::from_millis(20);
+const MAX_LOOK: Duration = Duration::from_millis(500);
 
 /// Interval between two checks of the nodes, and between two tries of a step. The map of any live
 /// shard shows an accepted change by then.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// How often a step is begun, if its plan is cancelled each time.
+/// How often a step is begun, if it is cancelled or undone each time.
 const TRIES: u32 = 4;
 
 /// Changes the range map until it has reached a goal.
 pub(crate) async fn reach(client: &Client, goal: &Goal) -> Result<(), ClientError> {
     let mut progress =
         Progress { client, accepted: None, checked_at: Instant::now(), refused_since: None };
+    let (mut goal, start) = (goal.clone(), Instant::now());
+    // A restarting shard has an old map, in which the goal may seem to be reached.
+    let mut topology = client.internal().confirm_topology().await?;
     loop {
-        let topology = client.internal().fetch_topology().await?;
         if client.transport.is_in_process() {
-            check_embedded(goal, &topology)?;
+            check_embedded(&goal, &topology)?;
         }
-        check_shard(goal, &topology)?;
+        check_shard(&goal, &topology)?;
         let map = topology.ranges;
-        let step = match *goal {
-            // This map may lag, and the switch must hold also if it seems to be set already.
-            Goal::Automatic(is_on) if progress.accepted.is_none() => {
-                Some(GoalStep::set_automatic(&map, is_on))
-            }
-            _ => goal.next_step(&map).map_err(refused)?,
-        };
-        let Some(GoalStep { ranges, change }) = step else {
+        let Some(GoalStep { ranges, change }) = goal.next_step(&map).map_err(refused)? else {
             return Ok(());
         };
+        if let Goal::Shard(span, _) | Goal::Head(span, _) = &mut goal
+            && *span.begin < *ranges[0].start
+        {
+            // One pass: automatic changes may move the earlier ranges back.
+            span.begin = Bytes::copy_from_slice(&ranges[0].start);
+        }
         match change {
             Some(change) => progress.propose(&change, ranges, &map).await?,
             None => progress.watch(ranges, &map).await?,
         }
-        Delay::new(LOOK).await;
+        let step_start = progress.accepted.as_ref().map_or(start, |last| last.at);
+        Delay::new(next_look(step_start.elapsed())).await;
+        topology = client.internal().fetch_topology().await?;
     }
+}
+
+/// Returns the pause before the next look. It prolongs a long wait by at most a quarter.
+fn next_look(waited: Duration) -> Duration {
+    (waited / 4).clamp(MIN_LOOK, MAX_LOOK)
 }
 
 /// Fails if an embedded database can't reach a goal.
@@ -99,9 +109,9 @@ struct Progress<'a> {
 }
 
 /// The last change that range 0 has accepted.
-#[derive(Clone, Copy)]
 struct Accepted {
-    step: (Discriminant<Change>, RangeId),
+    /// Its kind, and the first key of its range. A range that is moved back has a new id.
+    step: (Discriminant<Change>, Vec<u8>),
     /// The id of its plan, if it has one.
     plan: RangeId,
     tries: u32,
@@ -129,8 +139,8 @@ impl Progress<'_> {
         ranges: &[RangeDescriptor],
         map: &RangeMap,
     ) -> Result<(), ClientError> {
-        let step = (discriminant(change), ranges[0].range);
-        let tries = match self.accepted.filter(|last| last.step == step) {
+        let step = (discriminant(change), ranges[0].start.clone());
+        let tries = match self.accepted.as_ref().filter(|last| last.step == step) {
             Some(last) if last.at.elapsed() < PAUSE => return Ok(()),
             Some(last) if last.tries == TRIES => {
                 let cause = self.failure_of(last.plan, map).await;
@@ -192,7 +202,7 @@ impl Progress<'_> {
                             "all replicas of {range} are needed, and {node} {problem}"
                         )));
                     }
-                    Delay::new(LOOK).await;
+                    Delay::new(next_look(start.elapsed())).await;
                 }
             }
         }
@@ -224,5 +234,18 @@ impl Progress<'_> {
         let members = map.ranges()[0].members.iter();
         let answers = join_all(members.map(|at| self.client.internal().shard_status(*at))).await;
         answers.into_iter().flatten().collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::iter::successors;
+
+    use super::*;
+
+    #[test]
+    fn long_step_takes_few_looks() {
+        let looks = successors(Some(Duration::ZERO), |at| Some(*at + next_look(*at)));
+        assert!(looks.take_while(|at| at.as_secs() < 60).count() < 150);
     }
 }

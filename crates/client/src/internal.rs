@@ -62,6 +62,14 @@ impl InternalClient<'_> {
         self.topology_of(Call::FetchTopology).await
     }
 
+    /// Returns a topology with every change that was committed before the call. The client's later
+    /// topologies have them too. Fails like [`Client::change_ranges`], and changes nothing.
+    pub async fn confirm_topology(self) -> Result<Topology, ClientError> {
+        // An embedded database replays range 0 before it serves.
+        let is_current = self.0.transport.is_in_process();
+        self.topology_of(if is_current { Call::FetchTopology } else { Call::ConfirmTopology }).await
+    }
+
     async fn topology_of(self, call: Call) -> Result<Topology, ClientError> {
         match self.0.call(call).await? {
             Outcome::RangeMap(bytes) => Topology::from_bytes(&bytes)

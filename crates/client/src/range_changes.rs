@@ -22,7 +22,7 @@ impl Client {
     ///   shard, its upgrade is not finalized, or no key lies below `key`.
     /// - [`ClientError::Rejected`]: the key is empty or too long, or the client has no key of an
     ///   administrator. Not retryable.
-    /// - [`ClientError::Deadline`]: range 0 does not answer. Retryable.
+    /// - [`ClientError::Deadline`]: the leader of range 0 does not answer. Retryable.
     /// - [`ClientError::Closed`] and [`ClientError::Protocol`]. Not retryable.
     ///
     /// # Examples
@@ -56,7 +56,8 @@ impl Client {
     }
 
     /// Moves each range with keys in `span` to another shard of its nodes, under a new id. Splits
-    /// none. Waits like [`Client::split_range`].
+    /// none. Waits like [`Client::split_range`]. Makes one pass in the order of the keys, during
+    /// which automatic changes may move earlier ranges again.
     ///
     /// # Errors
     ///

@@ -1,6 +1,6 @@
 //! Keeps other clients from the data while all of it is replaced.
 
-use std::mem;
+use std::{mem, time::Instant};
 
 use futures_util::future::try_join_all;
 use palisade_clock::Timestamp;
@@ -10,6 +10,9 @@ use crate::{Client, ClientError, Rejection, calls::Call, error::unexpected};
 
 /// Ranges that are marked side by side.
 const MAX_CONCURRENT_MARKS: usize = 64;
+
+/// How often the same keys are tried, if their range retires each time.
+const MAX_ROUNDS: u32 = 16;
 
 /// A restore of all data; see [`Client::prepare_restore`].
 ///
@@ -65,8 +68,8 @@ impl Restore {
     ///
     /// # Errors
     ///
-    /// - [`ClientError::Deadline`]: a range does not answer, and others may refuse clients already.
-    ///   Retryable.
+    /// - [`ClientError::Deadline`]: a range does not answer, or is replaced 16 times in a row.
+    ///   Others may refuse clients already. Retryable.
     /// - [`ClientError::Rejected`] with `Restoring`: a later restore has begun. With
     ///   `NotPermitted`: the key is not that of an administrator. Not retryable.
     /// - [`ClientError::Closed`] and [`ClientError::Protocol`]. Not retryable.
@@ -89,7 +92,8 @@ impl Restore {
     /// a marked range stay marked.
     async fn mark(&self, mark: RestoreMark) -> Result<(), ClientError> {
         let mut unmarked = vec![(Vec::new(), None::<Vec<u8>>)];
-        while !unmarked.is_empty() {
+        let begun_at = Instant::now();
+        for _ in 0..MAX_ROUNDS {
             let map = self.client.internal().topology().await?.ranges;
             let mut ranges = Vec::new();
             for (start, end) in mem::take(&mut unmarked) {
@@ -102,8 +106,12 @@ impl Restore {
                 let retired = batch.iter().zip(results).filter(|(_, is_marked)| !is_marked);
                 unmarked.extend(retired.map(|(known, _)| (known.start.clone(), known.end.clone())));
             }
+            if unmarked.is_empty() {
+                return Ok(());
+            }
         }
-        Ok(())
+        let reason = "the ranges keep changing: pause that with `palisade range auto off`";
+        Err(ClientError::Deadline { after: begun_at.elapsed(), reason, outcome_unknown: true })
     }
 
     /// Marks a range. Returns false if it is retired; the client knows its successors then.

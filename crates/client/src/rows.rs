@@ -26,7 +26,7 @@ impl Scan {
     /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub fn rows(self) -> Rows {
-        Rows { page: Vec::new().into_iter(), next: Next::after(self) }
+        Rows { page: Vec::new().into_iter(), next: Next::after(self.across_ranges()) }
     }
 }
 
@@ -70,7 +70,7 @@ impl Next {
     fn after(scan: Scan) -> Self {
         Self::Reading(Box::pin(async move {
             let mut scan = scan;
-            let page = scan.read_page(true).await;
+            let page = scan.next_page().await;
             (scan, page)
         }))
     }

@@ -5,7 +5,11 @@ use std::mem;
 use futures_lite::future::yield_now;
 use palisade_wire::{Outcome, Page, Rejection, Row};
 
-use crate::{Client, ClientError, KeySpan, Prefix, Snapshot, calls::ScanSpan, error::unexpected};
+use crate::{
+    Client, ClientError, KeySpan, Prefix, Snapshot,
+    calls::{Call, ScanSpan},
+    error::unexpected,
+};
 
 impl Client {
     /// Returns a scan of a span of keys, in order, in a new [`Client::snapshot`]. It reads nothing
@@ -67,12 +71,12 @@ impl Snapshot {
 
 /// A scan of a snapshot; see [`Client::scan`]. All pages are at one timestamp.
 ///
-/// A page has at least one row, all of one range. It ends after
+/// A page has at least one row, by default all of one range. It ends after
 /// [`MAX_PAGE_ROWS`](crate::MAX_PAGE_ROWS) rows, or once its keys and values have
 /// [`MAX_PAGE_BYTES`](crate::MAX_PAGE_BYTES) bytes. A bound may be empty, and has at most
 /// [`MAX_KEY_BYTES`](crate::MAX_KEY_BYTES) bytes.
 ///
-/// [`Scan::rows`] and [`Scan::all`] read ranges with few rows side by side.
+/// [`Scan::rows`] and [`Scan::all`] always read [across ranges](Scan::across_ranges).
 #[derive(Clone, Debug)]
 pub struct Scan {
     snapshot: Snapshot,
@@ -82,6 +86,8 @@ pub struct Scan {
     max_rows: usize,
     /// True once a page was read.
     has_begun: bool,
+    /// True if a page may have the rows of several ranges.
+    is_wide: bool,
     /// Whether the bounds have the size of a key.
     checked: Result<(), Rejection>,
 }
@@ -89,7 +95,14 @@ pub struct Scan {
 impl Scan {
     fn new(snapshot: Snapshot, span: ScanSpan) -> Self {
         let checked = span.check();
-        Self { snapshot, checked, left: Some(span), max_rows: usize::MAX, has_begun: false }
+        Self {
+            snapshot,
+            checked,
+            left: Some(span),
+            max_rows: usize::MAX,
+            has_begun: false,
+            is_wide: false,
+        }
     }
 
     /// Makes the scan return keys in descending order.
@@ -139,6 +152,22 @@ impl Scan {
         self
     }
 
+    /// Lets a page have the rows of several ranges. Up to 64 ranges with few rows are then read
+    /// side by side. A page that has rows ends before a range that is slow or down.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
+    /// let first = client.scan_prefix("users/").across_ranges().next_page().await?;
+    /// # Ok::<(), Error>(()) }).unwrap();
+    /// ```
+    #[must_use]
+    pub fn across_ranges(mut self) -> Self {
+        self.is_wide = true;
+        self
+    }
+
     /// Returns true if the last page reached the end of the span. For typed tables; no part of the
     /// public API.
     #[doc(hidden)]
@@ -177,14 +206,6 @@ impl Scan {
     /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn next_page(&mut self) -> Result<Option<Vec<Row>>, ClientError> {
-        self.read_page(false).await
-    }
-
-    /// Returns the next rows. If `is_wide`, they may be those of several ranges.
-    pub(crate) async fn read_page(
-        &mut self,
-        is_wide: bool,
-    ) -> Result<Option<Vec<Row>>, ClientError> {
         self.checked.map_err(ClientError::rejected)?;
         while self.max_rows > 0
             && let Some(span) = self.left.clone().filter(|span| !span.is_empty())
@@ -195,12 +216,10 @@ impl Scan {
             }
             let max_rows = u32::try_from(self.max_rows).unwrap_or(u32::MAX).min(span.max_rows);
             let span = ScanSpan { max_rows, ..span };
-            let outcome = if is_wide {
-                self.snapshot.wide_page(&span).await?
-            } else {
-                self.snapshot.page(&span).await?
+            let call = |span, mode| {
+                if self.is_wide { Call::WideScan { span, mode } } else { Call::Scan { span, mode } }
             };
-            let Page { rows, resume, .. } = match outcome {
+            let Page { rows, resume, .. } = match self.snapshot.page(&span, call).await? {
                 Outcome::Page { page, .. } => *page,
                 other => return Err(unexpected(&other)),
             };
@@ -228,9 +247,9 @@ impl Scan {
     /// let bytes: usize = rows.iter().map(|row| row.value.len()).sum();
     /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
-    pub async fn all(mut self) -> Result<Vec<Row>, ClientError> {
-        let mut all = Vec::new();
-        while let Some(mut rows) = self.read_page(true).await? {
+    pub async fn all(self) -> Result<Vec<Row>, ClientError> {
+        let (mut scan, mut all) = (self.across_ranges(), Vec::new());
+        while let Some(mut rows) = scan.next_page().await? {
             all.append(&mut rows);
         }
         Ok(all)

@@ -234,15 +234,14 @@ impl Snapshot {
         Ok(values)
     }
 
-    pub(crate) async fn page(&self, span: &ScanSpan) -> Result<Outcome, ClientError> {
+    /// Reads a page. `call` makes the request, unless the rows can be read immediately.
+    pub(crate) async fn page(
+        &self,
+        span: &ScanSpan,
+        call: impl Fn(ScanSpan, ReadMode) -> Call,
+    ) -> Result<Outcome, ClientError> {
         let immediate = |kind| self.client.transport.page(span, kind);
-        self.read(immediate, |mode| Call::Scan { span: span.clone(), mode }).await
-    }
-
-    /// Reads a page that may cover several ranges.
-    pub(crate) async fn wide_page(&self, span: &ScanSpan) -> Result<Outcome, ClientError> {
-        let immediate = |kind| self.client.transport.page(span, kind);
-        self.read(immediate, |mode| Call::WideScan { span: span.clone(), mode }).await
+        self.read(immediate, |mode| call(span.clone(), mode)).await
     }
 
     /// Returns true if the database runs in this process.

@@ -1,5 +1,6 @@
 //! Interactive transactions, which read, compute and write.
 
+mod batches;
 pub(crate) mod tries;
 mod usage;
 
@@ -11,8 +12,7 @@ use std::{
 use bytes::Bytes;
 use palisade_clock::Timestamp;
 use palisade_wire::{
-    self as wire, Basis, BytesLike, Commit, Condition, NewValue, Outcome, Span, Write, check_key,
-    check_value,
+    self as wire, Basis, BytesLike, Commit, Outcome, Span, check_key, check_value,
 };
 
 use crate::{
@@ -350,34 +350,6 @@ impl Transaction {
         Ok(())
     }
 
-    /// Buffers the writes of a commit if all of its conditions hold.
-    async fn write_if_all_hold(&mut self, commit: &Commit) -> Result<(), ClientError> {
-        let written: BTreeSet<_> = commit.writes.iter().map(|write| &write.key).collect();
-        for (condition, Condition { key, expected }) in commit.conditions.iter().enumerate() {
-            let (version_ts, found) = self.read_locked(key.clone(), written.contains(key)).await?;
-            if !matches(expected, Some(version_ts), found.as_ref()) {
-                return Err(ClientError::ConditionFailed { condition });
-            }
-        }
-        for (write, Write { key, value }) in commit.writes.iter().enumerate() {
-            let value = match value {
-                NewValue::Computed(change) => {
-                    let is_deleted = commit.deleted_spans().iter().any(|span| span.holds(key));
-                    let before = match self.writes.get(key) {
-                        None if is_deleted => None,
-                        _ => self.read(key.clone(), true).await?,
-                    };
-                    let new = change.new_value(before.as_deref());
-                    Some(new.ok_or(ClientError::NotInteger { write })?)
-                }
-                known => known.clone().stored(),
-            };
-            self.write(key.clone(), value)?;
-        }
-        self.deleted_spans = commit.deleted_spans().to_vec();
-        Ok(())
-    }
-
     async fn read(&mut self, key: Bytes, exclusive: bool) -> Result<Option<Bytes>, ClientError> {
         if let Some(own) = self.writes.get(&key) {
             return Ok(own.clone());
@@ -449,7 +421,13 @@ impl Transaction {
             let _in_progress = transactions.call(self.locks.owner, tokens);
             self.client.call_until(call, self.deadline).await
         };
-        match &result {
+        self.record(&result);
+        result
+    }
+
+    /// Records the failure of a call, or the lock that it was granted.
+    fn record(&mut self, result: &Result<Outcome, ClientError>) {
+        match result {
             Err(ClientError::Aborted) => {
                 self.is_aborted = true;
                 // The range that has answered so holds none of its locks.
@@ -461,7 +439,7 @@ impl Transaction {
             Ok(_) => {}
         }
         let mut granted = None;
-        if let Ok(Outcome::Value { basis, .. } | Outcome::Page { basis, .. }) = &result
+        if let Ok(Outcome::Value { basis, .. } | Outcome::Page { basis, .. }) = result
             && let Basis::Locked(grant) = basis
         {
             granted = Some(grant.token.range);
@@ -472,7 +450,6 @@ impl Transaction {
             }
         }
         self.usage.end_call(granted, Instant::now());
-        result
     }
 
     /// The transaction's own writes, ordered by key.

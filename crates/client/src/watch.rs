@@ -11,8 +11,12 @@ use palisade_clock::Timestamp;
 use palisade_wire::{Basis, Outcome};
 
 use crate::{
-    Client, ClientError, KeySpan, WatchEvent, calls::ScanSpan, error::unexpected,
-    open_snapshots::OpenSnapshot, routing::WatchLoop, transport::block_on,
+    Client, ClientError, KeySpan, WatchEvent,
+    calls::{Call, ScanSpan},
+    error::unexpected,
+    open_snapshots::OpenSnapshot,
+    routing::WatchLoop,
+    transport::block_on,
 };
 
 /// A watch of a span of keys; see [`Client::watch`].
@@ -48,7 +52,7 @@ impl Client {
         let (span, snapshot) = (ScanSpan::over(span), self.snapshot());
         span.check().map_err(ClientError::rejected)?;
         let any_row = ScanSpan { max_rows: 1, ..ScanSpan::new(span.begin.clone(), None) };
-        match snapshot.page(&any_row).await? {
+        match snapshot.page(&any_row, |span, mode| Call::Scan { span, mode }).await? {
             Outcome::Page { basis: Basis::AsOf(now_ts), .. } => {
                 Ok(self.watch_of(WatchLoop::from_present(span, now_ts, 0)))
             }

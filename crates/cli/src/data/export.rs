@@ -106,7 +106,7 @@ impl Export {
             return Ok(None);
         }
         let snapshot = client.snapshot();
-        let mut scan = snapshot.scan(self.span.bounds());
+        let mut scan = snapshot.scan(self.span.bounds()).across_ranges();
         while let Some(page) = scan.next_page().await.map_err(|error| self.explain(&error))? {
             let lines: String = page.iter().map(|row| self.line(row) + "\n").collect();
             if self.progress.bar().suspend(|| write(lines.as_bytes()))?.is_break() {

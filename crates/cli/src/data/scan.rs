@@ -49,7 +49,8 @@ pub(crate) async fn run(mut arguments: Arguments) -> Result<(), Failure> {
     arguments.selection.prefix = arguments.bare_prefix.take().or(arguments.selection.prefix);
     let span = arguments.selection.span(arguments.spelling)?;
     let print = async |client: &Client| {
-        let scan = client.scan(span.bounds()).limit(arguments.limit.unwrap_or(usize::MAX));
+        let scan =
+            client.scan(span.bounds()).across_ranges().limit(arguments.limit.unwrap_or(usize::MAX));
         let mut scan = if arguments.reverse { scan.backward() } else { scan };
         if arguments.count {
             let mut count = 0;

@@ -38,7 +38,7 @@ mod waves;
 mod wide_scans;
 mod windows;
 
-use std::{collections::BTreeMap, mem, time::Duration};
+use std::{mem, time::Duration};
 
 use palisade_clock::Timestamp;
 use palisade_control::Topology;
@@ -53,7 +53,7 @@ use pending::{NewCall, Pending, PendingCommit, Requests};
 use refreshes::{Fetch, Refreshes};
 use retries::{RetryBudget, pause_us, reason};
 use routes::Routes;
-use wide_scans::WideScan;
+use wide_scans::WideScans;
 use windows::{WindowKey, Windows};
 
 pub use watch_loop::WatchLoop;
@@ -223,7 +223,7 @@ pub struct Router {
     routes: Routes,
     sessions: Sessions,
     requests: Requests,
-    wide_scans: BTreeMap<CallId, WideScan>,
+    wide_scans: WideScans,
     windows: Windows,
     /// Windows in which places have become free for requests that wait.
     freed: Vec<WindowKey>,
@@ -253,7 +253,7 @@ impl Router {
             routes: Routes::new(topology, random),
             sessions: Sessions::new(session, now_ts, now_us),
             requests: Requests::default(),
-            wide_scans: BTreeMap::new(),
+            wide_scans: WideScans::default(),
             windows: Windows::new(first_window),
             freed: Vec::new(),
             next_request: 1,
@@ -312,7 +312,8 @@ impl Router {
     /// pass. Each step may change it. The tick may find that nothing is due yet.
     pub fn next_due_us(&self) -> Option<u64> {
         let retry_us = self.requests.next_retry_us().max(self.retry_budget.ready_us());
-        let due_us = retry_us.min(self.requests.next_deadline_us());
+        let due_us =
+            retry_us.min(self.requests.next_deadline_us()).min(self.wide_scans.next_due_us());
         let due_us = due_us.min(self.routes.links.next_due_us()).min(self.refreshes.due_us());
         (due_us < u64::MAX).then_some(due_us)
     }
@@ -395,7 +396,7 @@ impl Router {
     fn dispatch(&mut self, request_id: u64, range: Option<RangeId>) {
         let Some(pending) = self.requests.get_mut(request_id) else { return };
         if mem::replace(&mut pending.tried_range, range) != range {
-            // The failures of a predecessor say nothing about this range.
+            // Tries are counted for each range: a successor begins with short pauses.
             pending.tries = 0;
             pending.collected_at.clear();
         }
@@ -409,7 +410,9 @@ impl Router {
         pending.at = self.routes.target(&pending.call, range);
         pending.sent_us = self.now_us;
         let mut open = pending.at.filter(|at| self.routes.links.is_open(*at));
-        pending.is_forwarded = pending.tries >= FORWARD_AFTER;
+        // A shard that passes on a confirmation may have an older map than the leader.
+        let may_forward = !matches!(pending.call, Call::ConfirmTopology);
+        pending.is_forwarded = may_forward && pending.tries >= FORWARD_AFTER;
         if open.is_none() && pending.is_forwarded {
             open = range.and_then(|range| self.routes.member(range, &[]));
             pending.at = open.or(pending.at);
@@ -502,6 +505,9 @@ impl Router {
             Rejection::NotHere | Rejection::WrongRange => {
                 self.refresh_at(from);
                 self.try_elsewhere(request_id, reason(rejection));
+            }
+            Rejection::InvalidChange if matches!(pending.call, Call::ConfirmTopology) => {
+                self.fetch_confirmed(from, request_id);
             }
             Rejection::Aborted if has_no_locks => self.try_commit_again(request_id),
             Rejection::Aborted => self.finish(request_id, Err(ClientError::Aborted)),
@@ -609,6 +615,7 @@ impl Router {
     /// Ends the calls whose deadline has passed, sends the requests whose pause is over, and closes
     /// the connections to silent shards.
     fn tick(&mut self) {
+        self.end_slow_scans();
         for request_id in self.requests.late(self.now_us) {
             if let Some(pending) = self.requests.get_mut(request_id) {
                 let error = pending.late();
@@ -636,8 +643,8 @@ impl Router {
     /// already.
     fn finish(&mut self, request_id: u64, result: Result<Outcome, ClientError>) {
         let Some(id) = self.remove(request_id).and_then(|pending| pending.id) else { return };
-        match self.wide_scans.remove_entry(&id) {
-            Some(scan) => self.join_read(scan, request_id, result),
+        match self.wide_scans.remove(id) {
+            Some(scan) => self.join_read(id, scan, request_id, result),
             None => self.complete(Some(id), result),
         }
     }

@@ -14,8 +14,9 @@ use std::{collections::BTreeSet, time::Duration};
 
 use hashbrown::HashMap;
 use palisade_clock::Timestamp;
+use palisade_control::Change;
 use palisade_wire::{
-    Commit, CommitRequest, LockClaim, Operation, Participant, PeerAddress, RangeId, Request,
+    Commit, CommitRequest, LockClaim, Mode, Operation, Participant, PeerAddress, RangeId, Request,
     ScanRequest, TxnId,
 };
 
@@ -25,6 +26,10 @@ use crate::{
     calls::{Call, CallId, MAX_PENDING, MAX_PENDING_BYTES, ScanSpan},
     sessions::Sessions,
 };
+
+/// A change that every map refuses. The leader of range 0 does so when it applies the entry, so its
+/// map has all earlier changes by then.
+const BARRIER: Change = Change::SetMode { range: RangeId::CONTROL, version: 0, mode: Mode::Chain };
 
 /// Requests from which on deadlines are not checked at once.
 const MANY: usize = 1024;
@@ -186,6 +191,7 @@ impl Pending {
             &Call::MarkRestore { range, mark } => Operation::MarkRestore { range, mark },
             Call::Status(_) => Operation::Status,
             &Call::Compact { ticket, .. } => Operation::Compact { ticket },
+            Call::ConfirmTopology => Operation::Control(BARRIER.to_bytes()),
             Call::Control(change) => Operation::Control(change.clone()),
         }
     }

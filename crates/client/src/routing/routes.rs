@@ -78,7 +78,7 @@ impl Routes {
         added
     }
 
-    /// Returns true if the map has a range. The other functions take only such ranges.
+    /// Returns true if the map has a range. Choosing a replica of any other range panics.
     pub(super) fn is_live(&self, range: RangeId) -> bool {
         self.topology.ranges.get(range).is_some()
     }
@@ -109,7 +109,7 @@ impl Routes {
             | Call::KeepLocks { range, .. }
             | Call::MarkRestore { range, .. }
             | Call::Transfer { range, .. } => Some(*range),
-            Call::Control(_) => Some(RangeId::CONTROL),
+            Call::Control(_) | Call::ConfirmTopology => Some(RangeId::CONTROL),
             // The router names a commit with its range, and makes several calls of a rollback.
             Call::Commit { .. } | Call::Rollback(_) => None,
             Call::Topology | Call::FetchTopology | Call::Status(_) | Call::Compact { .. } => None,

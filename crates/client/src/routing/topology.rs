@@ -78,6 +78,16 @@ impl Router {
         self.fetch_from(at, self.map_request(), Progress::default());
     }
 
+    /// Continues a [`ConfirmTopology`](super::Call::ConfirmTopology) whose barrier `leader` has
+    /// applied. Replaces the fetch in flight, which may return an older map.
+    pub(super) fn fetch_confirmed(&mut self, leader: PeerAddress, request_id: u64) {
+        let mut progress = self.take_progress(request_id);
+        if let Some(replaced) = self.fetch.take() {
+            progress.waiting.extend(replaced.progress.waiting);
+        }
+        self.fetch_from(leader, self.map_request(), progress);
+    }
+
     /// Returns the first request of a refresh.
     pub(super) fn map_request(&self) -> Operation {
         if self.expects_old_nodes {

@@ -19,7 +19,7 @@ impl Router {
             && let Some(id) = call.id
             && self.routes.next_bound(&span).is_some()
         {
-            return self.send_wave(id, WideScan::new(span, mode, at_ts, call));
+            return self.send_wave(id, WideScan::new(span, mode, at_ts, call, self.now_us));
         }
         self.begin(Call::Scan { span, mode }, None, call);
     }
@@ -42,17 +42,29 @@ impl Router {
     /// Takes in the result of a read of a scan, which was removed from `wide_scans`.
     pub(super) fn join_read(
         &mut self,
-        (id, mut scan): (CallId, WideScan),
+        id: CallId,
+        mut scan: WideScan,
         request_id: u64,
         result: Result<Outcome, ClientError>,
     ) {
-        match scan.ended(request_id, result) {
-            Ok(Needs::Results) => drop(self.wide_scans.insert(id, scan)),
+        match scan.ended(request_id, result, self.now_us) {
+            Ok(Needs::Results) => self.wide_scans.insert(id, scan),
             Ok(Needs::Wave) => self.send_wave(id, scan),
-            ended @ (Ok(Needs::Nothing) | Err(_)) => {
-                scan.requests().for_each(|request_id| drop(self.remove(request_id)));
-                self.complete(Some(id), ended.map(|_| scan.into_outcome()));
-            }
+            Ok(Needs::Nothing) => self.end_scan(id, scan, Ok(())),
+            Err(error) => self.end_scan(id, scan, Err(error)),
         }
+    }
+
+    /// Returns the pages whose next range is slow.
+    pub(super) fn end_slow_scans(&mut self) {
+        while let Some((id, scan)) = self.wide_scans.take_due(self.now_us) {
+            self.end_scan(id, scan, Ok(()));
+        }
+    }
+
+    /// Drops the pending reads of a scan, and completes its call.
+    fn end_scan(&mut self, id: CallId, scan: WideScan, result: Result<(), ClientError>) {
+        scan.requests().for_each(|request_id| drop(self.remove(request_id)));
+        self.complete(Some(id), result.map(|()| scan.into_outcome()));
     }
 }

@@ -9,10 +9,13 @@
 //! page     |     17 rows        | resumes here, because these rows do not fit
 //! ```
 //!
+//! A page with rows also ends before a range that is slow or fails: they may be all that the caller
+//! needs.
+//!
 //! Invariant: the joined page covers the span up to its resume key without a gap, also if ranges
 //! split or merge meanwhile. Each read has its own bounds, and an incomplete one ends the page.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
@@ -21,14 +24,52 @@ use palisade_wire::{Basis, MAX_PAGE_BYTES, MAX_PAGE_ROWS, Outcome, Page};
 use super::pending::NewCall;
 use crate::{
     ClientError,
-    calls::{ReadMode, ScanSpan},
+    calls::{CallId, ReadMode, ScanSpan},
     error::unexpected,
 };
 
 /// Ranges that are read at once, at most. A call ends after such a wave.
 const MAX_WAVE: usize = 64;
 
+/// Bounds of the time for which a page with rows waits for its next read, in microseconds.
+const MIN_PATIENCE_US: u64 = 50_000;
+const MAX_PATIENCE_US: u64 = 1_000_000;
+
 type CallResult = Result<Outcome, ClientError>;
+
+/// The scans that wait for reads.
+#[derive(Debug, Default)]
+pub(super) struct WideScans {
+    scans: BTreeMap<CallId, WideScan>,
+    /// The scans that have a `due_us`, by that time.
+    due: BTreeSet<(u64, CallId)>,
+}
+
+impl WideScans {
+    pub(super) fn insert(&mut self, id: CallId, scan: WideScan) {
+        self.due.extend(scan.due_us.map(|due_us| (due_us, id)));
+        self.scans.insert(id, scan);
+    }
+
+    pub(super) fn remove(&mut self, id: CallId) -> Option<WideScan> {
+        let scan = self.scans.remove(&id)?;
+        if let Some(due_us) = scan.due_us {
+            self.due.remove(&(due_us, id));
+        }
+        Some(scan)
+    }
+
+    /// Returns when the next page ends without its pending reads, or `u64::MAX`.
+    pub(super) fn next_due_us(&self) -> u64 {
+        self.due.first().map_or(u64::MAX, |(due_us, _)| *due_us)
+    }
+
+    /// Removes a scan whose rows have waited long enough.
+    pub(super) fn take_due(&mut self, now_us: u64) -> Option<(CallId, WideScan)> {
+        let &(_, id) = self.due.first().filter(|(due_us, _)| *due_us <= now_us)?;
+        Some((id, self.remove(id)?))
+    }
+}
 
 /// A [`WideScan`](super::Call::WideScan) that covers several ranges.
 #[derive(Debug)]
@@ -44,6 +85,9 @@ pub(super) struct WideScan {
     wave: VecDeque<Read>,
     /// The ranges of the next wave.
     width: usize,
+    start_us: u64,
+    /// When the page ends without its pending reads. `None` while it may not end early.
+    due_us: Option<u64>,
 }
 
 #[derive(Debug)]
@@ -67,12 +111,29 @@ pub(super) enum Needs {
 
 impl WideScan {
     /// Returns a scan without reads. `at_ts` is the timestamp of `mode`.
-    pub(super) fn new(span: ScanSpan, mode: ReadMode, at_ts: Timestamp, call: NewCall) -> Self {
+    pub(super) fn new(
+        span: ScanSpan,
+        mode: ReadMode,
+        at_ts: Timestamp,
+        call: NewCall,
+        now_us: u64,
+    ) -> Self {
         let (rows, deletes, deleted_spans) = Default::default();
         let page = Page { as_of_ts: at_ts, rows, deletes, deleted_spans, resume: None };
         let width = if span.after_ts.is_some() { MAX_WAVE } else { 1 };
         let (basis, wave) = (Basis::AsOf(at_ts), VecDeque::new());
-        Self { call, mode, span, basis, page, page_bytes: 0, wave, width }
+        Self {
+            call,
+            mode,
+            span,
+            basis,
+            page,
+            page_bytes: 0,
+            wave,
+            width,
+            start_us: now_us,
+            due_us: None,
+        }
     }
 
     /// Begins a wave. Returns the span that is left, and how many of its ranges are to be read.
@@ -92,11 +153,17 @@ impl WideScan {
         &mut self,
         request_id: u64,
         result: CallResult,
+        now_us: u64,
     ) -> Result<Needs, ClientError> {
         if let Some(read) = self.wave.iter_mut().find(|read| read.request_id == request_id) {
             read.result = Some(result);
         }
-        Ok(match self.join()? {
+        let goes_on = self.join()?;
+        // The time so far includes a round trip, so a distant cluster does not count as slow.
+        let patience_us =
+            (2 * now_us.saturating_sub(self.start_us)).clamp(MIN_PATIENCE_US, MAX_PATIENCE_US);
+        self.due_us = self.may_end_early().then_some(now_us + patience_us);
+        Ok(match goes_on {
             true if !self.wave.is_empty() => Needs::Results,
             true if self.wants_wave() => Needs::Wave,
             _ => Needs::Nothing,
@@ -126,6 +193,11 @@ impl WideScan {
         self.span.max_rows.clamp(1, MAX_PAGE_ROWS) as usize
     }
 
+    /// Returns true if the page has rows, and is not that of a watch.
+    fn may_end_early(&self) -> bool {
+        self.span.after_ts.is_none() && !self.page.rows.is_empty()
+    }
+
     fn wants_wave(&self) -> bool {
         self.width <= MAX_WAVE
             && 2 * self.page.rows.len() < self.max_rows()
@@ -140,8 +212,7 @@ impl WideScan {
             let goes_on = match result {
                 Ok(Outcome::Page { page, .. }) => self.add(*page, bound.as_ref()),
                 Ok(other) => return Err(unexpected(&other)),
-                // The rows before a failed range may be all that the caller needs.
-                Err(_) if self.span.after_ts.is_none() && !self.page.rows.is_empty() => false,
+                Err(_) if self.may_end_early() => false,
                 Err(error) => return Err(error),
             };
             if !goes_on {

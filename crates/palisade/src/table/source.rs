@@ -91,7 +91,7 @@ async fn snapshot_page(
     is_backward: bool,
     max_rows: u32,
 ) -> Result<Page, ClientError> {
-    let scan = snapshot.scan(span).page_rows(max_rows);
+    let scan = snapshot.scan(span).across_ranges().page_rows(max_rows);
     let mut scan = if is_backward { scan.backward() } else { scan };
     let rows = scan.next_page().await?.unwrap_or_default();
     let pairs = rows.into_iter().map(|row| (row.key, row.value)).collect();

@@ -133,3 +133,20 @@ fn silent_range_ends_a_page_with_rows_and_fails_an_empty_one() {
     );
     assert_eq!(ended(&[]), deadline("the shard did not answer", false));
 }
+
+#[test]
+fn rows_wait_for_a_silent_range_only_briefly_and_longer_at_a_distance() {
+    for (round_trip_us, end_us) in [(100, 50_100), (60_000, 180_000)] {
+        let mut cluster = of_ranges(9);
+        let (_, request) = sent(cluster.start(wide(ScanSpan::over(..))));
+        let Operation::Scan { scan, .. } = &request.operation else { panic!("{request:?}") };
+        cluster.now_us = round_trip_us;
+        let (late, _) = ids(&cluster.answer(request.request_id, page_of(scan, &[key(1)])));
+        let Ok(Outcome::Page { page, .. }) = result(cluster.wait()) else { panic!("no page") };
+        assert_eq!((page.rows.len(), page.resume, cluster.now_us), (1, Some(key(10)), end_us));
+        for request_id in late {
+            assert_eq!(cluster.answer(request_id, page_of(scan, &[])), []);
+        }
+        assert_eq!(cluster.router.next_due_us(), None);
+    }
+}

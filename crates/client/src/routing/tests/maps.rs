@@ -62,3 +62,29 @@ fn interrupted_fetch_is_repeated_and_an_invalid_one_fails() {
     let failed = result(cluster.answer(request_id, Outcome::MapPart("no part".into())));
     assert!(matches!(failed, Err(ClientError::Protocol(_))), "{failed:?}");
 }
+
+#[test]
+fn confirmed_map_comes_from_the_leader_that_has_applied_a_barrier() {
+    let mut cluster = Cluster::new(Mode::Raft);
+    let [mut stale, mut leader] =
+        [(); 2].map(|()| Source(cluster.router.topology().ranges.clone(), MapJournal::default()));
+    leader.0.apply(&Change::SetAutomatic(true)).unwrap();
+    let (_, Request { request_id, operation, .. }) = sent(cluster.start(Call::ConfirmTopology));
+    let Operation::Control(barrier) = &operation else { panic!("{operation:?}") };
+    let barrier = Change::from_bytes(barrier).unwrap();
+    assert!(barrier.is_for_administrators() && leader.0.apply(&barrier).is_err());
+
+    let of_stale = cluster.reject(request_id, Rejection::NotHere);
+    assert_eq!(sent(cluster.wait()).0, node(1));
+    assert_eq!(asked(&cluster.reject(request_id, Rejection::InvalidChange)).0, node(1));
+    assert_eq!(stale.answer(&mut cluster, &of_stale[..1]), []);
+
+    // The next leader has to apply a barrier of its own.
+    cluster.step(RouterInput::Disconnected(node(1)));
+    assert!(cluster.wait().iter().all(is_refresh));
+    let (to, again) = sent(cluster.wait());
+    assert_eq!((to, again.operation, again.may_forward), (node(2), operation, false));
+    let of_leader = cluster.reject(request_id, Rejection::InvalidChange);
+    assert!(result(leader.answer(&mut cluster, &of_leader)).is_ok());
+    assert_eq!(cluster.router.topology().ranges, leader.0);
+}
