@@ -92,6 +92,16 @@ fn init_writes_a_cluster_that_starts_and_overwrites_nothing() {
 }
 
 #[test]
+fn init_states_when_automatic_changes_are_off() {
+    for (flags, is_off) in [("mixed", true), ("mixed --split-keys m", false), ("chain", false)] {
+        let dir = tempfile::tempdir().unwrap();
+        let done = palisade(dir.path(), &format!("init --mode {flags}")).output().unwrap();
+        assert!(done.status.success(), "{flags}");
+        assert_eq!(text(&done).contains("range auto on"), is_off, "{flags}");
+    }
+}
+
+#[test]
 fn typed_file_finds_its_data_from_anywhere_and_a_hangup_drains_unless_it_is_ignored() {
     let (dir, port) = (tempfile::tempdir().unwrap(), free_ports(3).unwrap());
     let (config, log) = (dir.path().join("node.toml"), dir.path().join("log"));

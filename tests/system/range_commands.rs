@@ -43,6 +43,8 @@ fn commands_change_ranges_and_name_their_obstacles() {
         expect(&cluster, r"split -e \x00", 1, "no key lies below").await;
         expect(&cluster, "set-span-mode chain", 2, "--prefix").await;
         expect(&cluster, "list", 0, "splits at \"log0\", because an administrator").await;
+        expect(&cluster, "split z\"ë", 0, r#"begins at "z\"\xc3\xab""#).await;
+        expect(&cluster, r#"merge -e z\"\xc3\xab!"#, 2, r#"at "z\"\xc3\xab!""#).await;
 
         // This call also waits until the client's own map shows the chain.
         client.set_span_mode("log/".."log0", Mode::Chain).await.unwrap();
@@ -57,6 +59,7 @@ fn commands_change_ranges_and_name_their_obstacles() {
         for key in keys {
             assert_eq!(client.get(key).await.unwrap().unwrap().value, key);
         }
+        expect(&cluster, "list", 0, r#" z\"\xc3\xab "#).await;
         expect(&cluster, "auto on", 0, "are on").await;
         expect(&cluster, "auto off --json", 0, r#"{"automatic":false}"#).await;
 

@@ -19,6 +19,7 @@ use crate::{
     new_files::{NewFile, create_all},
     node_file::{NodeFile, cluster_address, shards_by_cores},
     output::{Output, print_line},
+    range_changes::AUTOMATIC_IS_OFF,
 };
 
 const SECRET: &str = "cluster.secret";
@@ -95,7 +96,11 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
         "\nThen look at the cluster, also at {}:\n  palisade status --connect {address} --key-file {}",
         nodes[0].web_page(),
         key.display()
-    ))
+    ))?;
+    if matches!(arguments.mode, ModeArgument::Mixed) && arguments.split_keys.is_none() {
+        print_line(format_args!("\n{AUTOMATIC_IS_OFF}"))?;
+    }
+    Ok(())
 }
 
 impl Arguments {

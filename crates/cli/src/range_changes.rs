@@ -1,25 +1,30 @@
 //! The commands that split and merge ranges, and choose their shards, heads and modes.
 
-use palisade_client::{Bytes, Client, Mode, NodeId, RangeId, ShardId, Span};
+use palisade_client::{
+    Bytes, Client, ClientError, Mode, NodeId, RangeId, Rejection, ShardId, Span,
+};
 use palisade_control::{Goal, RangeMap};
 use serde_json::json;
 
 use crate::{Failure, escape::escape, failed, moves::find_range, output::Output};
 
+/// The advice of `init` and `dev` for a cluster whose ranges do not change by themselves.
+pub(crate) const AUTOMATIC_IS_OFF: &str =
+    "Automatic splits, merges and moves by load are off: `palisade range auto on` enables them.";
+
 pub(crate) async fn split(client: &Client, key: Bytes, output: Output) -> Result<(), Failure> {
     client.split_range(key.clone()).await.map_err(failed)?;
     let map = fetch_map(client).await?;
-    let (lower, upper, key) =
-        (map.find_before(Some(&key)).range, map.find(&key).range, escape(&key));
+    let (lower, upper) = (map.find_before(Some(&key)).range, map.find(&key).range);
     output.result(
-        format_args!("{lower} ends and {upper} begins at \"{key}\""),
-        &json!({ "key": key, "ranges": [lower, upper] }),
+        format_args!("{lower} ends and {upper} begins at \"{}\"", key.escape_ascii()),
+        &json!({ "key": escape(&key), "ranges": [lower, upper] }),
     )
 }
 
 pub(crate) async fn merge(client: &Client, key: Bytes, output: Output) -> Result<(), Failure> {
-    let text = escape(&key);
-    if fetch_map(client).await?.find(&key).start != key {
+    let text = key.escape_ascii();
+    if confirm_map(client).await?.find(&key).start != key {
         return Err(Failure::Usage(format!(
             "no range begins at \"{text}\": `palisade range list` shows the first keys, as \
              --escaped reads them"
@@ -29,7 +34,7 @@ pub(crate) async fn merge(client: &Client, key: Bytes, output: Output) -> Result
     let range = fetch_map(client).await?.find(&key).range;
     output.result(
         format_args!("{range} holds the keys on both sides of \"{text}\""),
-        &json!({ "key": text, "ranges": [range] }),
+        &json!({ "key": escape(&key), "ranges": [range] }),
     )
 }
 
@@ -79,13 +84,21 @@ pub(crate) async fn set_automatic(
     if let Some(is_on) = is_on {
         client.set_automatic_ranges(is_on).await.map_err(failed)?;
     }
-    let map = fetch_map(client).await?;
+    let map = confirm_map(client).await?;
     output.result(automatic_state(&map), &json!({ "automatic": map.layout().is_automatic() }))
 }
 
 pub(crate) fn automatic_state(map: &RangeMap) -> String {
     let state = if map.layout().is_automatic() { "on" } else { "off" };
     format!("automatic splits, merges and moves by load are {state}")
+}
+
+/// Returns the present map. Without the key of an administrator, returns that of any shard.
+async fn confirm_map(client: &Client) -> Result<RangeMap, Failure> {
+    match client.internal().confirm_topology().await {
+        Err(ClientError::Rejected(Rejection::NotPermitted)) => fetch_map(client).await,
+        confirmed => Ok(confirmed.map_err(failed)?.ranges),
+    }
 }
 
 async fn fetch_map(client: &Client) -> Result<RangeMap, Failure> {
@@ -97,7 +110,7 @@ async fn bounds_of(client: &Client, range: RangeId) -> Result<Span, Failure> {
         let rule = "holds the range map, and stays in Raft mode on shard 0";
         return Err(Failure::Usage(format!("{range} {rule}")));
     }
-    Ok(find_range(&fetch_map(client).await?, range)?.bounds())
+    Ok(find_range(&confirm_map(client).await?, range)?.bounds())
 }
 
 /// Returns the ids of the ranges with keys of a span, also as text.

@@ -7,9 +7,7 @@ use palisade_control::{RangeDescriptor, RangeMap, RangeUsage, Reason};
 use serde::Serialize;
 
 use crate::{
-    Failure,
-    escape::escape,
-    failed,
+    Failure, failed,
     output::{Output, print_line},
     range_changes::automatic_state,
     status::{print_decisions, print_hot_keys},
@@ -79,8 +77,12 @@ fn table(ranges: &[Listed<'_>], map: &RangeMap) -> Table {
         let is_control = known.range == RangeId::CONTROL;
         table.add_row([
             known.range.to_string(),
-            if is_control { "(the range map)".to_owned() } else { escape(&known.start) },
-            known.end.as_deref().map(escape).unwrap_or_default(),
+            if is_control {
+                "(the range map)".to_owned()
+            } else {
+                known.start.escape_ascii().to_string()
+            },
+            known.end.as_deref().unwrap_or_default().escape_ascii().to_string(),
             known.mode.to_string(),
             Generation::number_of(known.epoch).to_string(),
             addresses(&known.members),

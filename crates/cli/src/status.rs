@@ -12,7 +12,6 @@ use palisade_wire::{
 use crate::{
     Failure,
     connection::Connection,
-    escape::escape,
     output::print_line,
     status_json::to_json,
     status_summary::summary,
@@ -158,7 +157,7 @@ fn print(
 
 pub(crate) fn print_hot_keys(nodes: &[NodeStatus]) -> Result<(), Failure> {
     for (range, usage) in RangeUsage::of(nodes.iter().flat_map(|node| &node.shards)) {
-        if let Some(key) = usage.hot_key.as_deref().map(escape) {
+        if let Some(key) = usage.hot_key.as_deref().map(<[u8]>::escape_ascii) {
             print_line(format_args!(
                 "{range}: the hot key \"{key}\" has half of its requests or more, which no split \
                  can spread"

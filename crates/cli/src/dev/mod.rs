@@ -7,7 +7,7 @@ use std::{path::PathBuf, time::Duration};
 
 use clap::{Args, value_parser};
 use palisade_client::ClientBuilder;
-use palisade_control::{Health, Host};
+use palisade_control::{Health, Host, RangeMap};
 use palisade_server::{DEFAULT_CLIENT_PORT, MAX_SHARDS, ModeConfig, new_cluster_id, stop_signals};
 use serde_json::json;
 use signal_hook::iterator::Signals;
@@ -20,6 +20,7 @@ use crate::{
     failed,
     node_file::{NodeFile, cluster_address, shards_by_cores},
     output::{Output, print_line},
+    range_changes::AUTOMATIC_IS_OFF,
 };
 
 const DEFAULT_NODES: u16 = 3;
@@ -70,11 +71,14 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
     let banner = arguments.banner(&dir, &files, &nodes);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.map_err(failed)?.block_on(async {
-        tokio::select! {
+        let map = tokio::select! {
             healthy = wait_until_healthy(&files) => healthy?,
             stopped = supervise(&mut nodes, &mut signals) => return stopped,
-        }
+        };
         print_line(format_args!("{banner}"))?;
+        if !map.layout().is_automatic() && !arguments.output.json {
+            print_line(format_args!("{AUTOMATIC_IS_OFF}"))?;
+        }
         supervise(&mut nodes, &mut signals).await
     })?;
     // Dropping a node kills it, which is enough if its data is removed next.
@@ -94,7 +98,8 @@ async fn supervise(nodes: &mut [NodeProcess], signals: &mut Signals) -> Result<(
     Ok(())
 }
 
-async fn wait_until_healthy(files: &[NodeFile]) -> Result<(), Failure> {
+/// Returns the range map once the cluster is healthy.
+async fn wait_until_healthy(files: &[NodeFile]) -> Result<RangeMap, Failure> {
     let builder = ClientBuilder::new().cluster_id(files[0].cluster_id);
     let mut problems = "no node answers".to_owned();
     let waiting = async {
@@ -105,13 +110,15 @@ async fn wait_until_healthy(files: &[NodeFile]) -> Result<(), Failure> {
                 Err(_) => sleep(LOOK).await,
             }
         };
-        while !problems.is_empty() {
+        loop {
             sleep(LOOK).await;
             problems = match client.internal().cluster_status().await {
                 Ok((topology, nodes)) => {
-                    Health::of(&topology, nodes.iter().flat_map(|it| &it.shards))
-                        .problems
-                        .join("; ")
+                    let health = Health::of(&topology, nodes.iter().flat_map(|it| &it.shards));
+                    if health.problems.is_empty() {
+                        break topology.ranges;
+                    }
+                    health.problems.join("; ")
                 }
                 Err(error) => error.to_string(),
             };
