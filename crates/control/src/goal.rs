@@ -83,7 +83,7 @@ impl Goal {
 
 impl<'a> GoalStep<'a> {
     /// Returns the step that switches automatic changes on or off.
-    pub fn set_automatic(map: &'a RangeMap, is_on: bool) -> Self {
+    fn set_automatic(map: &'a RangeMap, is_on: bool) -> Self {
         Self { ranges: &map.ranges()[..1], change: Some(Change::SetAutomatic(is_on)) }
     }
 }

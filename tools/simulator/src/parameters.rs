@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use palisade_client::routing::RouterFault;
 use palisade_control::Bootstrap;
 use palisade_replication::Planted;
 use palisade_shard::{
@@ -226,6 +227,8 @@ pub struct Parameters {
     pub suspends: bool,
     /// A rule that the production code breaks on purpose.
     pub planted: Planted<TestFault>,
+    /// A rule that the clients' routers break on purpose.
+    pub router_fault: Planted<RouterFault>,
     /// Fault: recovery truncates a log at the first damage instead of refusing it.
     pub trust_damage: bool,
     /// Fault: the oldest segments of a long log are released even if they are needed.
@@ -387,6 +390,7 @@ impl Parameters {
             slow_tables: false,
             suspends: false,
             planted: Planted::default(),
+            router_fault: Planted::default(),
             trust_damage: false,
             cut_early: false,
             monotonic_first: false,
@@ -643,6 +647,9 @@ impl fmt::Display for Parameters {
             self.timeout_us / 1_000,
             self.first_window
         )?;
+        if let Some(fault) = self.router_fault.get() {
+            write!(f, "\nplanted in the clients: {fault:?}")?;
+        }
         let Self { planted, trust_damage, cut_early, clock_lie_us, monotonic_first, .. } = self;
         let planted = planted.get();
         if planted.is_some() || *trust_damage || *cut_early || *clock_lie_us > 0 || *monotonic_first

@@ -10,6 +10,7 @@ use std::{
     thread,
 };
 
+use palisade_client::routing::RouterFault;
 use palisade_replication::{Planted, ProtocolFault};
 use palisade_shard::{Compression, StorageFault, TableFormat, TestFault};
 use palisade_wire::{ClusterVersion, Mode};
@@ -130,6 +131,23 @@ fn plans(parameters: &mut Parameters, fault: TestFault, faults: &[FaultKind]) {
     plant(parameters, fault);
     parameters.faults = [faults, &[FaultKind::Pause]].concat();
     (parameters.splits, parameters.shards, parameters.transaction_percent) = (true, 2, 50);
+}
+
+/// Plants a fault in clients whose connections often break while ranges split and merge.
+fn retries(parameters: &mut Parameters, fault: RouterFault) {
+    *parameters = Parameters {
+        router_fault: Planted::new(fault),
+        splits: true,
+        faults: vec![FaultKind::CutClients],
+        fault_us: 10_000_000,
+        fault_interval_us: 300_000,
+        fault_length_us: 300_000,
+        duplication: 500,
+        delay_tail_us: 3_000,
+        callers: 12,
+        think_us: 5_000,
+        ..Parameters::quiet(parameters.seed, 3, 2, 1, None)
+    };
 }
 
 /// Plants a fault in shards that read most rows from tables.
@@ -316,15 +334,17 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         plans(p, TestFault::UnsyncedShadow, &[FaultKind::SlowDisk]);
     }),
     fault("revive-retired", "a retired replica", 1, |p| {
-        plans(p, TestFault::ReviveRetired, &[FaultKind::Crash])
+        plans(p, TestFault::ReviveRetired, &[FaultKind::Crash]);
     }),
-    // The clocks of the two leaders differ by more than a merge pauses.
-    fault("lower-seal", "", 0, |p| {
-        focused(p, TestFault::LowerSeal, None, &[]);
-        (p.splits, p.clock_bound_us, p.callers, p.think_us) = (true, 100_000, 16, 2_000);
+    fault("lower-seal", "successors continue", 0, |p| plans(p, TestFault::LowerSeal, &[])),
+    fault("cut-retries-again", "", 0, |p| retries(p, RouterFault::CutRetriesAgain)),
+    fault("settle-inherited", "", 0, |p| retries(p, RouterFault::SettleInherited)),
+    fault("drop-retired-tokens", TRANSACTIONS, 0, |p| {
+        retries(p, RouterFault::DropRetiredTokens);
+        p.transaction_percent = 90;
     }),
     fault("no-resumption", "a healed cluster", 0, |p| {
-        plans(p, TestFault::NoResumption, &[FaultKind::Crash])
+        plans(p, TestFault::NoResumption, &[FaultKind::Crash]);
     }),
     fault("name-unsynced-tables", "", 3, |p| {
         tables(p, TestFault::Storage(StorageFault::NameUnsyncedTables));

@@ -24,6 +24,7 @@
 //! Left out: sockets, threads and the clock, which a driver owns, and the checks of sizes.
 #![warn(clippy::disallowed_methods, clippy::disallowed_types, reason = "time is an input here")]
 
+mod fault;
 mod links;
 mod pending;
 mod redirects;
@@ -40,6 +41,7 @@ mod windows;
 
 use std::{mem, time::Duration};
 
+use palisade_base::Planted;
 use palisade_clock::Timestamp;
 use palisade_control::Topology;
 use palisade_wire::{
@@ -56,6 +58,7 @@ use routes::Routes;
 use wide_scans::WideScans;
 use windows::{WindowKey, Windows};
 
+pub use fault::RouterFault;
 pub use watch_loop::WatchLoop;
 pub use windows::FIRST_WINDOW;
 
@@ -266,6 +269,11 @@ impl Router {
             now_us,
             effects: Vec::new(),
         }
+    }
+
+    /// Makes the router break a rule, in tests.
+    pub fn plant(&mut self, fault: Planted<RouterFault>) {
+        self.routes.planted = fault;
     }
 
     /// Processes an input at the monotonic time `now_us`, and appends its effects.

@@ -22,6 +22,7 @@ use palisade_wire::{Commit, Outcome, RangeId, Rejection};
 
 use super::{
     Router,
+    fault::RouterFault,
     pending::{NewCall, Pending},
     routes::Routes,
 };
@@ -66,7 +67,9 @@ impl Router {
         windows.retain(|range| routes.is_live(range));
         let mut waiting = Vec::new();
         for (request_id, pending) in requests.iter_mut() {
-            if let Some(commit) = pending.commit.as_ref().filter(|it| !routes.is_live(it.range)) {
+            if let Some(commit) = pending.commit.as_ref().filter(|it| !routes.is_live(it.range))
+                && !routes.planted.is(RouterFault::SettleInherited)
+            {
                 sessions.inherit(commit.txn);
             }
             pending.window.take_if(|(_, range)| !routes.is_live(*range));
@@ -109,8 +112,10 @@ impl Pending {
             if named.ranges().all(|range| routes.is_live(range)) {
                 return Next::Send(Some(named.range));
             }
+            let may_have_run =
+                self.may_have_run && !routes.planted.is(RouterFault::CutRetriesAgain);
             // A coordinator's part is empty only if the transaction writes nothing.
-            return match any_key(commit).filter(|_| self.may_have_run) {
+            return match any_key(commit).filter(|_| may_have_run) {
                 Some(key) => Next::Send(Some(routes.range_of(key))),
                 None if locks.is_some() => Next::Abort,
                 None => Next::Rename,

@@ -9,10 +9,11 @@ use std::{
 };
 
 use bytes::Bytes;
+use palisade_base::Planted;
 use palisade_control::{NodeAddress, RangeDescriptor, Topology};
 use palisade_wire::{Commit, LockToken, Mode, PeerAddress, RangeId, ShardId, Span};
 
-use super::links::Links;
+use super::{fault::RouterFault, links::Links};
 use crate::calls::{Call, ScanSpan};
 
 /// Requests in flight at a replica from which on further reads go to another one.
@@ -35,6 +36,7 @@ pub(super) struct Routes {
     /// The shards whose last connection was a tunnel.
     pub(super) tunnels: BTreeSet<PeerAddress>,
     pub(super) random: fastrand::Rng,
+    pub(super) planted: Planted<RouterFault>,
 }
 
 impl Routes {
@@ -42,7 +44,8 @@ impl Routes {
         let shards = topology.nodes.iter().flat_map(shards_of);
         let (shards, links) = (shards.collect(), Links::default());
         let (serving, reading) = (BTreeMap::new(), BTreeMap::new());
-        Self { topology, shards, links, serving, reading, tunnels: BTreeSet::new(), random }
+        let (tunnels, planted) = (BTreeSet::new(), Planted::default());
+        Self { topology, shards, links, serving, reading, tunnels, random, planted }
     }
 
     /// Takes in the nodes that a shard lists, and forgets those that the range map has removed.

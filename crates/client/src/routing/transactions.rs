@@ -11,6 +11,7 @@ use palisade_wire::{
 
 use super::{
     Router,
+    fault::RouterFault,
     pending::{NewCall, PendingCommit},
 };
 use crate::{
@@ -44,10 +45,12 @@ impl Router {
         {
             return Ok(self.named(range, Vec::new()));
         }
-        if !self.routes.are_live(tokens) {
+        let mut locked: Vec<_> = tokens.iter().map(|token| token.range).collect();
+        if self.routes.planted.is(RouterFault::DropRetiredTokens) {
+            locked.retain(|range| self.routes.is_live(*range));
+        } else if !self.routes.are_live(tokens) {
             return Err(ClientError::Aborted);
         }
-        let locked: Vec<_> = tokens.iter().map(|token| token.range).collect();
         let mut ranges: BTreeSet<_> = locked.iter().copied().collect();
         ranges.extend(self.routes.ranges_of(commit));
         let range = self.routes.coordinator(commit, &ranges, &locked);

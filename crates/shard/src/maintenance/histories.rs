@@ -24,6 +24,8 @@ pub(super) struct Histories {
     max_tables: Option<u64>,
     /// When the histories are looked at next, on the monotonic clock.
     due_us: u64,
+    /// [`Replicas::runs`] at the last look, if no history had anything that time could expire.
+    resting_runs: Option<u64>,
     /// The range of the last cut, and the time from which on the next one waits for nothing.
     cut_range: Option<RangeId>,
     cut_due_us: u64,
@@ -34,7 +36,7 @@ impl Histories {
         let is_limited = config.history_us > 0 && config.history_limit_bytes < u64::MAX;
         let max_tables =
             is_limited.then(|| config.history_limit_bytes / config.tables.table_bytes as u64);
-        Self { max_tables, due_us: 0, cut_range: None, cut_due_us: 0 }
+        Self { max_tables, due_us: 0, resting_runs: None, cut_range: None, cut_due_us: 0 }
     }
 
     /// Requests the checkpoints that drop old versions.
@@ -95,14 +97,17 @@ impl Histories {
     }
 
     /// Divides the limit, and requests the checkpoints that are due. Returns false if no history
-    /// has SSTables of its own. Each replica is visited only once then.
+    /// has SSTables of its own. No replica is visited again then, until one has run.
     fn expire(
-        &self,
+        &mut self,
         replicas: &mut Replicas,
         protected_ts: Timestamp,
         disk: &Disk,
         now: Now,
     ) -> bool {
+        if self.resting_runs == Some(replicas.runs()) {
+            return false;
+        }
         let visit = |replica: &mut Replica, share: Option<u64>| {
             if let Some(share) = share {
                 replica.engine_mut().limit_history(share as usize);
@@ -127,6 +132,7 @@ impl Histories {
                 visit(replica, share)
             });
         }
+        self.resting_runs = (!has_tables).then(|| replicas.runs());
         has_tables
     }
 }

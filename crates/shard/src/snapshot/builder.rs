@@ -133,11 +133,11 @@ impl StateBuilder {
     /// [`WireError`] if a snapshot of range 0 has no range map.
     pub(super) fn finish(self, data: StoredData, index: u64) -> Result<Built, WireError> {
         let state = match self.map {
-            Some(map) => RangeState::Control(ControlState {
+            Some(map) => RangeState::Control(Box::new(ControlState {
                 map,
                 version: self.version,
                 recovered: self.recovered,
-            }),
+            })),
             None if self.range != RangeId::CONTROL => RangeState::Data(self.data),
             None => return Err(WireError::Invalid("a snapshot has no range map")),
         };
@@ -225,7 +225,7 @@ mod tests {
         let key = [&[1, 2][..], &[0; MAX_KEY_BYTES - 2]].concat();
         map.apply(&Change::Split { range, version: 1, key, shards, is_chosen: false }).unwrap();
         assert!(map.to_bytes().len() > MAX_ENTRY_BYTES);
-        let state = RangeState::Control(ControlState::new(map.clone()));
+        let state = RangeState::Control(Box::new(ControlState::new(map.clone())));
         let state = Applied::in_memory(state, StoredData::default(), 0);
         let mut reader = StateReader::new(&state, SNAPSHOT_PART_BYTES, Planted::default());
         let mut parts = Vec::new();
@@ -251,7 +251,8 @@ mod tests {
         let mut commands = chunks.map(|chunk| ControlCommand::Recover { chunk, proposed_us: 0 });
         let state = ControlState::new(first.clone()).after(commands.by_ref().take(1));
         assert_eq!(state.map, first);
-        let state = Applied::in_memory(RangeState::Control(state), StoredData::default(), 0);
+        let state =
+            Applied::in_memory(RangeState::Control(Box::new(state)), StoredData::default(), 0);
         let mut reader = StateReader::new(&state, SNAPSHOT_PART_BYTES, Planted::default());
         let (part, _) = reader.next_part(&state.engine).unwrap();
         let built = build(RangeId::CONTROL, vec![part]).unwrap();

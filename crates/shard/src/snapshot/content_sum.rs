@@ -63,7 +63,8 @@ impl ContentSum {
                 }
                 outcomes.to_pieces()
             }
-            RangeState::Control(ControlState { map, version, recovered }) => {
+            RangeState::Control(control) => {
+                let ControlState { map, version, recovered } = &**control;
                 sum.add_numbers(VERSION, [version.0.into()]);
                 map.ranges().iter().for_each(|range| add_range(&mut sum, range));
                 map.nodes().iter().for_each(|node| add_node(&mut sum, node));
@@ -307,7 +308,10 @@ mod tests {
             let mut state = ControlState::new(first.clone());
             state.map.apply(&change).unwrap();
             assert_eq!(state.map.ranges(), first.ranges());
-            sum_of(&Applied::in_memory(RangeState::Control(state), StoredData::default(), 9), 1)
+            sum_of(
+                &Applied::in_memory(RangeState::Control(Box::new(state)), StoredData::default(), 9),
+                1,
+            )
         });
         assert_eq!(sums.collect::<BTreeSet<_>>().len(), 5);
     }
@@ -317,7 +321,7 @@ mod tests {
     fn checksums_of_version_20_never_change() {
         let nodes = (0..3).map(NodeId).collect();
         let map = Bootstrap { nodes, shards: 2, ranges_per_mode: 1, only: None }.range_map();
-        let control = RangeState::Control(ControlState::new(map));
+        let control = RangeState::Control(Box::new(ControlState::new(map)));
         let states = [keys("Ann", "Cy"), Applied::in_memory(control, StoredData::default(), 9)];
         assert_eq!(states.map(|state| sum_of(&state, 1 << 20)), [1_084_818_475, 4_237_543_286]);
     }

@@ -56,7 +56,8 @@ impl StateReader {
                     pieces = outcomes.to_pieces();
                 }
             }
-            RangeState::Control(ControlState { map, version, recovered }) => {
+            RangeState::Control(control) => {
+                let ControlState { map, version, recovered } = &**control;
                 items.extend(map_items(map));
                 items.extend(version_item(*version));
                 items.extend(recovered.chunks().iter().map(|it| item(RECOVERED, &it.to_bytes())));

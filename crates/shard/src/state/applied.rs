@@ -26,7 +26,7 @@ use crate::fault::TestFault;
 #[derive(Debug)]
 pub(crate) enum RangeState {
     Data(Box<DataState>),
-    Control(ControlState),
+    Control(Box<ControlState>),
 }
 
 /// The state of a range after the entries up to an index.
@@ -58,7 +58,7 @@ impl Built {
     /// Returns the state before the first entry. `first` is the cluster's first range map.
     pub(crate) fn initial(range: RangeId, first: &RangeMap, config: &EngineConfig) -> Self {
         let state = match range {
-            RangeId::CONTROL => RangeState::Control(ControlState::new(first.clone())),
+            RangeId::CONTROL => RangeState::Control(Box::new(ControlState::new(first.clone()))),
             _ => RangeState::Data(Box::default()),
         };
         Self {

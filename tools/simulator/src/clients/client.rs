@@ -67,6 +67,7 @@ impl Client {
             random: random.fork(),
             fresh_session: Box::new(move || sessions.bool().then(|| SessionId(sessions.u64(..)))),
         });
+        router.plant(parameters.router_fault);
         router.refresh_while_idle();
         Self {
             router,

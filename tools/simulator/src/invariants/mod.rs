@@ -20,6 +20,7 @@ mod one_range_per_key;
 mod own_term_commits;
 mod pairs;
 mod retired_replicas;
+mod seal_order;
 mod state_machine_safety;
 mod stored_tables;
 mod transactions;
@@ -56,6 +57,7 @@ use one_range_per_key::OneRangePerKey;
 use own_term_commits::OwnTermCommits;
 pub(crate) use pairs::Pairs;
 use retired_replicas::RetiredReplicas;
+use seal_order::SealOrder;
 use state_machine_safety::StateMachineSafety;
 pub(crate) use stored_tables::StoredTables;
 pub(crate) use transactions::{Seen, Transactions};
@@ -98,6 +100,7 @@ pub(crate) struct Invariants {
     first_successor: RangeId,
     owners: OneRangePerKey,
     shadows: DurableShadows,
+    seals: SealOrder,
     retired: RetiredReplicas,
     elections: ElectionSafety,
     leases: LeaseExclusivity,
@@ -119,6 +122,7 @@ impl Invariants {
             first_successor: parameters.shape().range_map().layout().next_id(),
             owners: OneRangePerKey::default(),
             shadows: DurableShadows::default(),
+            seals: SealOrder::default(),
             retired: RetiredReplicas::default(),
             elections: ElectionSafety::default(),
             leases: LeaseExclusivity::default(),
@@ -164,7 +168,7 @@ impl Invariants {
                 named(OneRangePerKey::NAME, self.owners.check(view.range(), at, "has a lease"))?;
             }
         }
-        Ok(())
+        named(SealOrder::NAME, self.seals.check(at, shard))
     }
 
     /// Checks what a shard has replayed at its start, and compares later changes with it.

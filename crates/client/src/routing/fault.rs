@@ -1,0 +1,13 @@
+//! Faults of the router that tests plant to prove that their checks can fail.
+
+/// A rule that the router breaks on purpose. Planted only in builds with the feature
+/// `planted-faults` of `palisade-base`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RouterFault {
+    /// A commit that may have run in a retired range is renamed, and cut by the new map.
+    CutRetriesAgain,
+    /// Later commits settle the outcome that a successor has inherited for a pending one.
+    SettleInherited,
+    /// A transaction commits without its locks in retired ranges.
+    DropRetiredTokens,
+}
