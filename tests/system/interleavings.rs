@@ -120,8 +120,33 @@ fn batch_runs_again_if_it_loses_a_lock_between_two_reads_of_a_range() {
         older.map_or(Ok(()), |older| older.commit().map(drop))
     }));
     let absent = |commit: Commit, key| commit.expect(key, Expected::Absent).put(key, "new");
-    let result = block_on(client.commit(["x", "y", "a"].into_iter().fold(Commit::new(), absent)));
-    assert_eq!(result, Err(ClientError::ConditionFailed { condition: 0 }));
+    let batch = ["a", "x", "y"].into_iter().fold(Commit::new(), absent);
+    let result = futures_lite::future::block_on(client.commit(batch));
+    assert_eq!(result, Err(ClientError::ConditionFailed { condition: 1 }));
+}
+
+#[test]
+fn false_condition_does_not_wait_for_later_keys() {
+    // "i" exists, "j" and "z" are locked, and "b" must not be read.
+    for (keys, condition) in
+        [(["i", "b", "z"], 0), (["a", "i", "z"], 1), (["a", "i", "j"], 1), (["a", "a", "i"], 2)]
+    {
+        let db = ThreeRanges::new();
+        db.client().put("i", "taken").unwrap();
+        let mut older = db.client().begin();
+        older.get_for_update("j").unwrap();
+        older.get_for_update("z").unwrap();
+        let client = db.hooked(Box::new(|call| {
+            assert!(!reads(call, "b"));
+            Ok(())
+        }));
+        let absent = |commit: Commit, key| commit.expect(key, Expected::Absent);
+        let batch = keys.into_iter().fold(Commit::new(), absent).compute("b", Arithmetic::Add(1));
+        let failed = Err(ClientError::ConditionFailed { condition });
+        assert_eq!(block_on(client.commit(batch.clone())), failed);
+        assert_eq!(futures_lite::future::block_on(client.commit(batch)), failed);
+        older.commit().expect("it has kept its locks");
+    }
 }
 
 #[test]

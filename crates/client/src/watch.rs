@@ -131,7 +131,7 @@ impl Watch {
     /// Nothing is read before the next call, so a slow caller needs no memory here. The cluster
     /// keeps the changes between two calls for as long as a [`Snapshot`](crate::Snapshot) stays
     /// readable. With a retention of one second, they may be lost once all replicas of a range have
-    /// restarted or moved. A future that is dropped loses no change.
+    /// restarted, or moved at cluster version 19. A future that is dropped loses no change.
     ///
     /// # Errors
     ///
