@@ -137,6 +137,7 @@ pub enum Change {
         shard: ShardId,
     },
     /// Makes another member the head of a chain. Its log is sealed first.
+    /// With automatic changes off, [`crate::HeadBalance`] spreads uneven heads again after 30 s.
     SetHead {
         /// The range.
         range: RangeId,

@@ -19,6 +19,9 @@ const INTERVAL_US: u64 = 1_000_000;
 /// Limit on the changes of one round. Each pauses its chain.
 const MAX_CHANGES: usize = 8;
 
+/// How long a shard counts as unfit after it has said so, in microseconds: five of its reports.
+const UNFIT_US: u64 = 10_000_000;
+
 /// Decides on changes of heads, which need cluster version 20. Only the leader of range 0 has one.
 #[derive(Debug, Default)]
 pub struct HeadBalance {
@@ -28,9 +31,17 @@ pub struct HeadBalance {
     at_rest: Option<(u64, BTreeSet<NodeId>)>,
     /// The heads that the last round has proposed.
     proposed: Vec<(RangeId, NodeId)>,
+    /// The unfit shards, each with the time of its last report.
+    unfit: BTreeMap<PeerAddress, u64>,
 }
 
 impl HeadBalance {
+    /// Records that a shard is slow, full or damaged. Its chains keep their heads for ten seconds,
+    /// because a seal waits for every member.
+    pub fn report_unfit(&mut self, shard: PeerAddress, now_us: u64) {
+        self.unfit.insert(shard, now_us);
+    }
+
     /// Returns the changes to propose now: none if `rebuild_after_us` is `u64::MAX`.
     pub fn next_changes(
         &mut self,
@@ -47,13 +58,15 @@ impl HeadBalance {
             return Vec::new();
         }
         self.next_look_us = now_us + INTERVAL_US;
+        self.unfit.retain(|_, reported_us| now_us < *reported_us + UNFIT_US);
         let usable = map.nodes().iter().filter(|known| !known.is_drained && is_live(known.node));
         let seen = (map.version(), usable.map(|known| known.node).collect());
         if self.at_rest.as_ref() == Some(&seen) {
             return Vec::new();
         }
-        let better = better_heads(map, &seen.1);
-        self.at_rest = better.is_empty().then_some(seen);
+        let better =
+            better_heads(map, |at| seen.1.contains(&at.node) && !self.unfit.contains_key(at));
+        self.at_rest = (better.is_empty() && self.unfit.is_empty()).then_some(seen);
         let has_failed =
             |(range, head)| map.get(range).is_some_and(|it| it.members[0].node != head);
         // Each try uses generations, so a failure begins the wait again.
@@ -75,16 +88,17 @@ impl HeadBalance {
 }
 
 /// Returns the chains of the next round, each with its next head.
-fn better_heads<'a>(
-    map: &'a RangeMap,
-    usable: &BTreeSet<NodeId>,
-) -> Vec<(&'a RangeDescriptor, NodeId)> {
+fn better_heads(
+    map: &RangeMap,
+    is_usable: impl Fn(&PeerAddress) -> bool,
+) -> Vec<(&RangeDescriptor, NodeId)> {
     let chains = map.ranges().iter().filter(|known| known.mode == Mode::Chain);
     let mut counts = BTreeMap::<PeerAddress, usize>::new();
     chains.clone().for_each(|chain| *counts.entry(chain.members[0]).or_default() += 1);
     let free = chains.filter(|chain| {
-        let is_usable = chain.members.iter().all(|at| usable.contains(&at.node));
-        is_usable && map.is_at_rest(chain) && chain.has_generations_to_switch()
+        chain.members.iter().all(&is_usable)
+            && map.is_at_rest(chain)
+            && chain.has_generations_to_switch()
     });
     let better = free.filter_map(|chain| {
         let counted = chain.members.iter().map(|at| (counts.get(at).copied().unwrap_or(0), *at));
@@ -136,6 +150,21 @@ mod tests {
         }
         let on = |node| map.ranges()[1..].iter().filter(|it| it.members[0].node.0 == node).count();
         assert_eq!(([0, 1, 2].map(on), changes), ([10; 3], 20));
+    }
+
+    #[test]
+    fn heads_stay_until_every_member_is_fit() {
+        let map = uneven();
+        for &member in &map.ranges()[1].members {
+            let mut heads = HeadBalance::default();
+            let first_round = (0..100).find(|&second| {
+                if second <= 40 {
+                    heads.report_unfit(member, second * INTERVAL_US);
+                }
+                !heads.next_changes(&map, |_| true, REBUILD_US, second * INTERVAL_US).is_empty()
+            });
+            assert_eq!(first_round, Some(80));
+        }
     }
 
     #[test]

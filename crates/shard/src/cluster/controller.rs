@@ -153,6 +153,9 @@ impl Controller {
             let message = InvalidMessage { from: Some(from), reason: "an invalid report of load" };
             return turn.invalid(RangeId::CONTROL, message);
         };
+        if report.leaderships.is_none() {
+            self.heads.report_unfit(from, turn.now.monotonic_us);
+        }
         self.planner.report(from, report, cluster.ranges(), turn.now.monotonic_us);
     }
 

@@ -1,22 +1,29 @@
 //! Sends the load of a shard to the planner in range 0.
 
 use palisade_clock::Now;
-use palisade_wire::RangeId;
+use palisade_wire::{ClusterVersion, Mode, RangeId};
 
 use super::Shard;
 use crate::{cluster::Decider, protocol::range_messages::RangeMessage};
 
 impl Shard {
     /// Ends the interval of the load if that is due, and reports it while changes are automatic.
-    /// They can be switched on only from cluster version 20 on.
+    /// Otherwise only an unfit member of a chain reports, so that no head changes there.
     pub(super) fn measure_load(&mut self, now: Now) {
         let Self { meter, cluster, replicas, throttle, outbox, disk, config, .. } = self;
-        if !meter.end_interval(now.monotonic_us) || !cluster.ranges().layout().is_automatic() {
+        if !meter.end_interval(now.monotonic_us) {
             return;
         }
-        let count =
-            cluster.announced_leaderships(Decider::Planner, replicas, throttle, outbox, now);
+        let is_automatic = cluster.ranges().layout().is_automatic();
+        let decider = if is_automatic { Decider::Planner } else { Decider::Peer };
+        let count = cluster.announced_leaderships(decider, replicas, throttle, outbox, now);
         let is_fit = count < u32::MAX && !self.requests.drain().hands_over();
+        let has_chain = || replicas.iter().any(|(_, it)| it.descriptor.mode == Mode::Chain);
+        let heads_spread = cluster.versions().cluster >= ClusterVersion::RECORDED_VERSIONS
+            && config.rebuild_after_us < u64::MAX;
+        if !is_automatic && (is_fit || !heads_spread || !has_chain()) {
+            return;
+        }
         let free_slots = disk.max_slots().saturating_sub(disk.used());
         let free_bytes = match (disk.max_slots(), config.memory_bytes) {
             // A database in memory has neither an SSTable file nor a limit.
