@@ -114,6 +114,11 @@ impl Engine {
         earliest_ts(now).saturating_sub_us(self.config.history_us).min(protected_ts)
     }
 
+    /// Returns true while nothing may expire, because imported versions may have unknown readers.
+    fn awaits_readers(&self) -> bool {
+        self.history.is_volatile() && self.readers.are_awaited()
+    }
+
     /// Returns true if the next flush should have all rows in SSTables, for the history.
     pub(super) fn needs_base(&self, now: Now) -> bool {
         let is_due = || {
@@ -176,6 +181,9 @@ impl Engine {
 
     /// Returns true if a flush would let versions expire that no read at `protected_ts` needs.
     pub fn can_expire(&self, protected_ts: Timestamp, now: Now) -> bool {
+        if self.awaits_readers() {
+            return false;
+        }
         let can_add_base = !self.has_kept_changes() && self.health != Health::CanNotCompact;
         self.history.can_expire(self.oldest_kept_ts(protected_ts, now))
             || self.history.can_enforce_limit(protected_ts)
@@ -202,6 +210,9 @@ impl Engine {
         now: Now,
     ) {
         self.history.end_flush(flush, &self.manifest);
+        if self.awaits_readers() {
+            return;
+        }
         let expired = self.history.expire(self.oldest_kept_ts(protected_ts, now));
         self.obsolete.extend(expired);
         self.obsolete.extend(self.history.enforce_limit(protected_ts, &self.manifest));

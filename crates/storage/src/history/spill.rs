@@ -116,8 +116,15 @@ impl Readers {
             Renewals::Awaited => recent_ts.saturating_add_us(RENEWAL_US),
             Renewals::AwaitedUntil(until_ts) => until_ts,
         };
-        self.renewals = Renewals::AwaitedUntil(until_ts);
-        until_ts <= recent_ts
+        let are_known = until_ts <= recent_ts;
+        self.renewals =
+            if are_known { Renewals::Complete } else { Renewals::AwaitedUntil(until_ts) };
+        are_known
+    }
+
+    /// Returns true from an import until [`Readers::are_known`] has returned true.
+    pub(crate) fn are_awaited(&self) -> bool {
+        !matches!(self.renewals, Renewals::Complete)
     }
 
     /// Returns true if the horizon may have passed a reader.

@@ -150,6 +150,28 @@ fn imported_versions_wait_for_their_reader_and_end_with_it() {
 }
 
 #[test]
+fn imported_bases_do_not_expire_before_their_reader_is_known() {
+    let owner = &mut owner(0);
+    overwrite(owner, 0..1);
+    let at_ts = open_snapshot(owner);
+    overwrite(owner, 1..9);
+    owner.copies_itself = true;
+    while owner.copies_itself {
+        settle(owner, 1);
+    }
+    assert!(owner.engine.has_several_bases());
+    owner.snapshots.clear();
+    for _ in 0..3 {
+        owner.now_us += 1_000_000;
+        assert!(!owner.engine.can_expire(Timestamp::MAX, owner.now()));
+        owner.engine.request_flush();
+        settle(owner, 100);
+    }
+    owner.snapshots.push(at_ts);
+    assert_eq!(round_at(owner, at_ts), Some(0));
+}
+
+#[test]
 fn history_ends_beside_a_reader_that_keeps_up() {
     let owner = &mut owner(0);
     open_snapshot(owner);

@@ -133,7 +133,7 @@ impl Owner {
         Timestamp::from_physical_us(self.now_us)
     }
 
-    fn now(&self) -> Now {
+    pub(crate) fn now(&self) -> Now {
         let wall = Interval { earliest_us: self.now_us, latest_us: self.now_us };
         Now { monotonic_us: self.now_us, wall }
     }
