@@ -72,6 +72,8 @@ fn commands_change_ranges_and_name_their_obstacles() {
             }
         };
         assert!(error.is_retryable() && error.to_string().contains("does not answer"), "{error}");
+        cluster.kill(1).unwrap();
+        expect(&cluster, "auto", 0, "moves by load are").await;
     });
 }
 

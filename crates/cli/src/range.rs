@@ -104,7 +104,7 @@ enum Command {
         #[command(flatten)]
         connection: Connection,
     },
-    /// Make another member of a chain its head
+    /// Make another member of a chain its head (uneven heads spread again, even with `auto off`)
     SetHead {
         /// Number of the range
         #[arg(value_parser = ids::range)]

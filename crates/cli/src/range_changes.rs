@@ -81,15 +81,15 @@ pub(crate) async fn set_automatic(
     is_on: Option<bool>,
     output: Output,
 ) -> Result<(), Failure> {
-    if let Some(is_on) = is_on {
-        client.set_automatic_ranges(is_on).await.map_err(failed)?;
-    }
-    let map = confirm_map(client).await?;
-    output.result(automatic_state(&map), &json!({ "automatic": map.layout().is_automatic() }))
+    let is_on = match is_on {
+        Some(is_on) => client.set_automatic_ranges(is_on).await.map(|()| is_on).map_err(failed)?,
+        None => fetch_map(client).await?.layout().is_automatic(),
+    };
+    output.result(automatic_state(is_on), &json!({ "automatic": is_on }))
 }
 
-pub(crate) fn automatic_state(map: &RangeMap) -> String {
-    let state = if map.layout().is_automatic() { "on" } else { "off" };
+pub(crate) fn automatic_state(is_on: bool) -> String {
+    let state = if is_on { "on" } else { "off" };
     format!("automatic splits, merges and moves by load are {state}")
 }
 

@@ -48,7 +48,11 @@ pub(crate) async fn list(client: &Client, output: Output) -> Result<(), Failure>
         let json = serde_json::to_string_pretty(&listed).expect("a range always encodes");
         return print_line(format_args!("{json}"));
     }
-    print_line(format_args!("{}\n{}", table(&listed, map), automatic_state(map)))?;
+    print_line(format_args!(
+        "{}\n{}",
+        table(&listed, map),
+        automatic_state(map.layout().is_automatic())
+    ))?;
     print_hot_keys(&nodes)?;
     // The later steps of each change would push out the reasons.
     let later_step = Reason::StepDone.to_string();
