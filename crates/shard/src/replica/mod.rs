@@ -294,16 +294,16 @@ impl Replica {
         state.is_some_and(|state| !state.prepared.is_empty() || !state.decided.is_empty())
     }
 
-    /// Returns true if this replica needs each tick. An engine without new writes can do with
-    /// fewer: mostly it waits for its versions to become old.
+    /// Returns true if this replica needs each tick.
     pub(crate) fn wants_ticks(&self, turn: &Turn<'_>) -> bool {
+        let has_new_writes = self.ticked_index != self.applied.index;
         self.wants_checkpoint()
             || !self.plan_role.is_none()
             || self.repair.is_in_progress()
             || self.comparison.wants_ticks()
             || self.transfers.is_sending()
             || self.transfers.is_receiving()
-            || self.ticked_index != self.applied.index && self.engine().wants_ticks()
+            || (has_new_writes || self.engine().uses_each_tick()) && self.engine().wants_ticks()
             || self.engine().can_fill_memory(turn.memory_left_bytes)
             || self.group.has_surplus_entries()
             || self.leader.as_deref().is_some_and(Leader::wants_ticks)

@@ -39,8 +39,8 @@ pub(crate) struct RowsToPlace {
     pub(crate) is_in_memory: bool,
     /// The rows among `all_bytes` that may have been deleted.
     pub(crate) deleted_bytes: u64,
-    /// True if the last flush needed more slots than were planned.
-    pub(crate) was_underestimated: bool,
+    /// The slots that were too few for the last flush, if that was abandoned for lack of them.
+    pub(crate) exhausted_slots: Option<u32>,
     /// Slots that the flush needs for the history.
     pub(crate) history_slots: u64,
     /// The rows that compaction rewrites even if none has changed.
@@ -121,6 +121,8 @@ impl RowsToPlace {
         let writes_all = self.tables == 0 || changed_bytes + slice_bytes >= all_bytes;
         let written_bytes = if writes_all { all_bytes } else { changed_bytes + slice_bytes };
         let needed = written_bytes / self.usable_bytes() + self.few_tables() + self.history_slots;
+        // The sizes are estimates, above all after a split. Each try gets more room than the last.
+        let needed = needed.max(self.exhausted_slots.map_or(0, u64::from) * 3 / 2);
         match disk.room_for(u32::try_from(needed).unwrap_or(u32::MAX)) {
             SlotRoom::Ready if writes_all => RowsPlan::AllToTables,
             SlotRoom::Ready => RowsPlan::Tables { slice_bytes, changed: ChangedRows::Tables },
@@ -166,8 +168,11 @@ impl RowsToPlace {
     /// the next SSTable, and two neighbouring SSTables hold more than one slot could.
     fn usable_bytes(self) -> u64 {
         let half_bytes = self.table_bytes / 2;
-        let unused_bytes =
-            if self.was_underestimated { half_bytes } else { self.mean_bytes.min(half_bytes) };
+        let unused_bytes = if self.exhausted_slots.is_some() {
+            half_bytes
+        } else {
+            self.mean_bytes.min(half_bytes)
+        };
         // The index takes about a hundredth.
         self.table_bytes - unused_bytes - self.table_bytes / 32
     }
@@ -187,7 +192,7 @@ mod tests {
         inline_bytes: 5_000,
         is_in_memory: true,
         deleted_bytes: 0,
-        was_underestimated: false,
+        exhausted_slots: None,
         history_slots: 0,
         idle_slice_bytes: 0,
         overlap: Overlap::Bytes(0),
@@ -210,6 +215,13 @@ mod tests {
         // Unless many SSTables are obsolete.
         let tables = RowsPlan::Tables { slice_bytes: 12_500, changed: ChangedRows::Tables };
         assert_eq!(RowsToPlace { tables: 300, ..few }.plan(slots), tables);
+    }
+
+    #[test]
+    fn flush_is_not_repeated_with_the_slots_that_were_too_few() {
+        let again = RowsToPlace { exhausted_slots: Some(100), ..ROWS };
+        assert_eq!(again.plan(&mut slots(100, false)), RowsPlan::Wait);
+        assert!(again.plan(&mut slots(150, false)).flushes_all());
     }
 
     #[test]

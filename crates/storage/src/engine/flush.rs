@@ -169,6 +169,7 @@ impl Engine {
             compacts: matches!(rows, RowsPlan::Tables { slice_bytes: 1.., .. }),
             rows_bytes: self.memtable.kept_rows_bytes(),
         });
+        self.flushes.planned_slots = disk.available();
         Some(FlushPlan { rows, history, is_in_tables: record_bytes == 0 })
     }
 
@@ -250,7 +251,7 @@ impl Engine {
             inline_bytes: if needs_tables { 0 } else { sizes.inline_bytes },
             is_in_memory: memtable.is_in_memory(),
             deleted_bytes: memtable.rows_bytes() - memtable.kept_rows_bytes(),
-            was_underestimated: self.flushes.was_underestimated,
+            exhausted_slots: self.flushes.exhausted_slots,
             history_slots,
             idle_slice_bytes,
             overlap: self.overlap(),
@@ -326,7 +327,7 @@ impl Engine {
     /// Adds the SSTables of a flush, and those of a merge that is done, to the manifest.
     fn add_run(&mut self, flushed: Flushed, disk: &mut Disk) -> FlushStep {
         let Flushed { written, run, changed, counted, has_ended_round } = flushed;
-        (self.flushes.was_underestimated, self.flushes.counted_rows) = (false, counted);
+        (self.flushes.exhausted_slots, self.flushes.counted_rows) = (None, counted);
         let has_merged = self.install_merge();
         // Also without a new SSTable, others may be obsolete.
         let has_moved = run.written != *self.manifest.cursor();
@@ -366,12 +367,14 @@ impl Engine {
 
     /// Leaves the changes to the next flush. A seed that waits for this one fails with `error`.
     fn abandon_flush(&mut self, error: SeedError) -> FlushStep {
+        if matches!(error, SeedError::FlushLacksRoom) {
+            self.flushes.exhausted_slots = Some(self.flushes.planned_slots);
+        }
         if self.feed.flushing().is_some() {
             self.feed.fail(error);
         }
         let rows = self.flushes.current.take().and_then(|flush| flush.rows);
         self.memtable.put_back(rows.expect("they are being written").abandon());
-        self.flushes.was_underestimated = true;
         self.request_flush();
         FlushStep::Abandoned
     }

@@ -89,6 +89,8 @@ pub struct Engine {
     merge: Option<(Ticket, Box<Merge>)>,
     /// True if a merge waits until the file has grown.
     merge_waits: bool,
+    /// True if the last collection has left garbage that it could have dropped.
+    has_due_garbage: bool,
     scrub: Option<(Ticket, Box<Scrub>)>,
     last_ticket: Ticket,
     /// By the ticket of their present step, so that late parts of an earlier one are ignored.
@@ -118,8 +120,10 @@ struct Flushes {
     /// The rows that compaction has written in this round, if all were counted.
     counted_rows: Option<LiveData>,
     kept_changes: Option<KeptChanges>,
-    /// True if the last one needed more slots than were planned.
-    was_underestimated: bool,
+    /// The slots that were available when the last one was planned.
+    planned_slots: u32,
+    /// That number, if the flush has run out of slots.
+    exhausted_slots: Option<u32>,
     /// True if the history was cut, and no record shows that yet.
     has_cut: bool,
     /// Number of loads in progress for flushes, also for an abandoned one.
@@ -244,6 +248,7 @@ impl Engine {
             space: SpaceWork::default(),
             merge: None,
             merge_waits: false,
+            has_due_garbage: false,
             scrub: None,
             last_ticket: first_ticket,
             loads: BTreeMap::new(),
@@ -388,7 +393,8 @@ impl Engine {
         let oldest_ts = if self.history.is_spilling() { Timestamp::ZERO } else { oldest_ts };
         let flush = self.flushes.current.as_ref();
         let horizon_ts = flush.map_or(oldest_ts, |flush| flush.protected_ts.min(oldest_ts));
-        self.memtable.collect(horizon_ts.min(self.feed.protected_ts()), max_steps);
+        self.has_due_garbage =
+            self.memtable.collect(horizon_ts.min(self.feed.protected_ts()), max_steps);
     }
 
     /// Frees what no read at `oldest_ts` or later needs. Call it periodically while the engine
@@ -404,6 +410,15 @@ impl Engine {
             self.renew_readable_tables();
         }
         self.request_cut();
+    }
+
+    /// Returns true if each tick advances some work. Otherwise an engine that
+    /// [wants ticks](Engine::wants_ticks) waits for a later time, and can do with fewer.
+    pub fn uses_each_tick(&self) -> bool {
+        self.has_due_garbage
+            || self.history.is_spilling()
+            || self.is_relocating()
+            || self.is_compaction_requested()
     }
 
     /// Returns true if time alone gives the engine work.
