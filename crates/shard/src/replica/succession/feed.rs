@@ -332,9 +332,11 @@ impl Target {
         engine: &mut Engine,
         turn: &mut Turn<'_>,
     ) -> Result<(), PlanFailure> {
-        while self.seed_items.is_none() && self.window.has_room() && turn.work.is_left() {
+        // One part in a turn, because each step of a commit waits for a turn on some node. The
+        // shadow's answer causes the next turn.
+        if self.seed_items.is_none() && self.window.has_room() && turn.work.is_left() {
             match engine.next_seed_part(number, turn.disk).map_err(|error| failure_of(&error))? {
-                SeedPart::Wait => break,
+                SeedPart::Wait => {}
                 SeedPart::Part(part) => {
                     // A short part may have passed over many foreign keys.
                     turn.work.keys(1, part.len().max(engine.config().format.table_bytes / 4));
