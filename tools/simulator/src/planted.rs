@@ -324,12 +324,6 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         plans(p, TestFault::SucceedWithoutOutcomes, &[FaultKind::CutClients]);
     }),
     fault("retire-prepared", "", 13, |p| plans(p, TestFault::RetirePrepared, &[])),
-    // A decision is lost just before the seal of its coordinator.
-    fault("retire-decided", "", 0, |p| {
-        focused(p, TestFault::RetireDecided, Some(Mode::Raft), &[]);
-        (p.splits, p.loss, p.ranges_per_mode) = (true, 1_000, 2);
-        (p.transaction_percent, p.callers, p.think_us) = (70, 8, 2_000);
-    }),
     fault("unsynced-shadow", "shadows are durable", 0, |p| {
         plans(p, TestFault::UnsyncedShadow, &[FaultKind::SlowDisk]);
     }),
@@ -339,7 +333,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("lower-seal", "successors continue", 0, |p| plans(p, TestFault::LowerSeal, &[])),
     fault("cut-retries-again", "", 0, |p| retries(p, RouterFault::CutRetriesAgain)),
     fault("settle-inherited", "", 0, |p| retries(p, RouterFault::SettleInherited)),
-    fault("drop-retired-tokens", TRANSACTIONS, 0, |p| {
+    fault("drop-retired-tokens", TRANSACTIONS, 1, |p| {
         retries(p, RouterFault::DropRetiredTokens);
         p.transaction_percent = 90;
     }),

@@ -1,5 +1,7 @@
 //! Ranges that split, merge and change their shards, as scripts. `tests/FAULTS.md` lists them.
 
+use palisade_replication::Planted;
+use palisade_shard::TestFault;
 use palisade_simulator::{Parameters, PlanCounts, Trace, Victims, World, simulate};
 use palisade_wire::{
     Commit, CommitProtocol, CommitRequest, Mode, Operation, Outcome, RangeId, ReadKind,
@@ -147,6 +149,45 @@ fn prepared_transaction_cancels_the_plan() {
         carry_out(&mut world, Kind::Split);
         holds(world);
     }
+}
+
+/// Requests a split of a coordinator whose decision to commit does not reach its participant.
+/// Returns how the plan has ended, and the participant's value once it is connected again.
+fn split_with_unknown_decision(planted: Planted<TestFault>) -> (PlanCounts, Option<u8>) {
+    let participant = RangeId(2);
+    let mut world = filled(Parameters { nodes: 4, shards: 1, planted, ..parameters(Mode::Raft) });
+    move_range(&mut world, participant, &[3], &[]);
+    transactions::read(&mut world, participant);
+    let to = world.await_sequencer(RANGE);
+    let both =
+        transactions::commit_over(&world, &[RANGE, participant], 1, 7, CommitProtocol::Classic);
+    let connection = world.send(to, both);
+    let is_prepared = |it: &World| it.view(at(3), participant).is_some_and(|it| it.undecided() > 0);
+    assert!((0..10_000).any(|_| {
+        world.run_for(20);
+        is_prepared(&world)
+    }));
+    (0..3).for_each(|node| world.cut(node, 3));
+    transactions::commit_ts(world.answer(connection, SECOND_US));
+
+    assert!(request(&mut world, Kind::Split));
+    assert!(world.wait_for(2 * SECOND_US, |it| it.plan_counts() != PlanCounts::default()));
+    world.mend();
+    assert!(world.wait_for(10 * SECOND_US, |it| !is_prepared(it)));
+    (world.plan_counts(), transactions::read(&mut world, participant))
+}
+
+#[test]
+fn decision_that_a_participant_lacks_cancels_the_plan() {
+    let (plans, value) = split_with_unknown_decision(Planted::default());
+    assert_eq!((plans.cancelled, value), (1, Some(7)));
+}
+
+#[cfg(feature = "planted-faults")]
+#[test]
+fn check_detects_retired_decision() {
+    let (plans, value) = split_with_unknown_decision(Planted::new(TestFault::RetireDecided));
+    assert_eq!((plans.splits, value), (1, None));
 }
 
 /// Crashes after a record of a plan. Returns false if the plan has fewer records.
