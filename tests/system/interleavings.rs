@@ -120,9 +120,10 @@ fn batch_runs_again_if_it_loses_a_lock_between_two_reads_of_a_range() {
         older.map_or(Ok(()), |older| older.commit().map(drop))
     }));
     let absent = |commit: Commit, key| commit.expect(key, Expected::Absent).put(key, "new");
-    let batch = ["a", "x", "y"].into_iter().fold(Commit::new(), absent);
+    // The first eight conditions are read one by one.
+    let batch = ["a"; 8].into_iter().chain(["x", "y"]).fold(Commit::new(), absent);
     let result = futures_lite::future::block_on(client.commit(batch));
-    assert_eq!(result, Err(ClientError::ConditionFailed { condition: 1 }));
+    assert_eq!(result, Err(ClientError::ConditionFailed { condition: 8 }));
 }
 
 #[test]

@@ -72,11 +72,6 @@ impl Transport {
         matches!(self.target, Target::InProcess(_))
     }
 
-    /// Returns true if starting a call on this thread waits for its answer.
-    pub(crate) fn is_blocking(&self) -> bool {
-        self.is_in_process() && MAY_BLOCK.get()
-    }
-
     /// Returns the target, unless this is a forked child.
     fn target(&self) -> Option<&Target> {
         (!self.creator.is_another()).then_some(&self.target)

@@ -1,8 +1,8 @@
 //! Runs a commit whose conditions or computed values lie in several ranges, as a transaction.
 //!
-//! Its keys are known in advance, so they are read side by side. The first read goes alone: its
-//! grant sets the age of the transaction, which must be the same in all ranges.
-//! Answers are judged in the order of the conditions, so a false one never waits for a later key.
+//! Its keys are known in advance, so they are read in waves. The first read goes alone: its grant
+//! sets the age of the transaction, which must be the same in all ranges. Each wave is awaited
+//! whole, because a range does not vote on a transaction whose read still waits for a lock.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,6 +20,12 @@ use crate::{
 /// Limit on the pending reads of one commit.
 const MAX_CONCURRENT_READS: usize = 128;
 
+/// So many conditions are read one by one, so that a false one never waits for a later key.
+const SINGLE_CONDITIONS: usize = 8;
+
+/// The answer to the read of each key.
+type Answers<'a> = BTreeMap<&'a Bytes, Result<Outcome, ClientError>>;
+
 /// The stored value of each key that was read.
 type Found<'a> = BTreeMap<&'a Bytes, Option<Bytes>>;
 
@@ -28,7 +34,7 @@ impl Transaction {
     pub(super) async fn write_if_all_hold(&mut self, commit: &Commit) -> Result<(), ClientError> {
         let found = self.read_while_all_hold(commit).await.inspect_err(|error| {
             // A false condition needs its tokens to confirm reads of several ranges. Other locks
-            // are released by key: a pending read may have a newer token.
+            // are released by key: a later read may have a newer token.
             if !matches!(error, ClientError::ConditionFailed { .. }) || self.locks.tokens.len() < 2
             {
                 self.locks.tokens.clear();
@@ -54,42 +60,17 @@ impl Transaction {
     }
 
     /// Reads and locks the keys of a commit. Returns at the first false condition or failed read in
-    /// their order, while later reads may be pending.
+    /// their order.
     async fn read_while_all_hold<'a>(
         &mut self,
         commit: &'a Commit,
     ) -> Result<Found<'a>, ClientError> {
-        let (client, reads) = (self.client.clone(), reads_of(commit));
-        let (mut pending, mut answers) = (FuturesUnordered::new(), BTreeMap::new());
-        let (mut requested, mut judged_ranges) = (BTreeSet::new(), BTreeSet::new());
-        let (mut found, mut next) = (Found::new(), 0);
+        let (reads, mut answers) = (reads_of(commit), Answers::new());
+        let (mut found, mut judged_ranges) = (Found::new(), BTreeSet::new());
         for (index, &(key, _)) in reads.iter().enumerate() {
-            let end = if client.transport.is_blocking() {
-                next.max(index + 1)
-            } else {
-                read_ahead_end(index, commit.conditions.len()).min(reads.len())
-            };
-            for &(key, exclusive) in &reads[next..end] {
-                if requested.insert(key) {
-                    match self.begin_read(key, exclusive).await {
-                        Ok(call) => {
-                            let read = client.call_until(call, self.deadline);
-                            pending.push(read.map(move |result| (key, result)));
-                        }
-                        Err(error) => drop(answers.insert(key, Err(error))),
-                    }
-                }
-            }
-            next = end;
-            while !answers.contains_key(key) {
-                let _in_progress =
-                    client.state.transactions.call(self.locks.owner, &self.locks.tokens);
-                let (key, result) = pending.next().await.expect("the key was requested");
-                let result = result.and_then(|outcome| self.check_token(outcome));
-                if result.is_ok() {
-                    self.record(&result);
-                }
-                answers.insert(key, result);
+            if !answers.contains_key(key) {
+                let end = wave_end(index, commit.conditions.len()).min(reads.len());
+                self.read_wave(&reads[index..end], &mut answers).await;
             }
             let (version_ts, value) = match &answers[key] {
                 Ok(Outcome::Value { version_ts, value, basis: Basis::Locked(grant), .. }) => {
@@ -111,6 +92,32 @@ impl Transaction {
             found.insert(key, value.clone());
         }
         Ok(found)
+    }
+
+    /// Reads those keys side by side that have no answer yet, and waits for all of them.
+    async fn read_wave<'a>(&mut self, reads: &[(&'a Bytes, bool)], answers: &mut Answers<'a>) {
+        let client = self.client.clone();
+        let (mut pending, mut requested) = (FuturesUnordered::new(), BTreeSet::new());
+        for &(key, exclusive) in reads {
+            if answers.contains_key(key) || !requested.insert(key) {
+                continue;
+            }
+            match self.begin_read(key, exclusive).await {
+                Ok(call) => {
+                    pending.push(client.call_until(call, self.deadline).map(move |it| (key, it)))
+                }
+                Err(error) => drop(answers.insert(key, Err(error))),
+            }
+        }
+        while !pending.is_empty() {
+            let _in_progress = client.state.transactions.call(self.locks.owner, &self.locks.tokens);
+            let (key, result) = pending.next().await.expect("a read is pending");
+            let result = result.and_then(|outcome| self.check_token(outcome));
+            if result.is_ok() {
+                self.record(&result);
+            }
+            answers.insert(key, result);
+        }
     }
 
     /// Returns the call that locks a key, and notes the key for a rollback.
@@ -136,14 +143,15 @@ impl Transaction {
     }
 }
 
-/// Returns how many reads may have begun once `judged` have passed. Conditions go in waves of 1, 2,
-/// 4 and so on. The keys of computed writes wait for all of them.
-fn read_ahead_end(judged: usize, conditions: usize) -> usize {
+/// Returns the end of the wave that begins once `judged` reads have passed. Waves of conditions
+/// double, and the keys of computed writes wait for all of them.
+fn wave_end(judged: usize, conditions: usize) -> usize {
     let end = judged + MAX_CONCURRENT_READS;
     match judged {
         0 => 1,
-        _ if judged < conditions => end.min(2 * judged + 1).min(conditions),
-        _ => end,
+        _ if judged >= conditions => end,
+        1..SINGLE_CONDITIONS => judged + 1,
+        _ => end.min(2 * judged).min(conditions),
     }
 }
 
