@@ -1,5 +1,7 @@
 //! Replicating entries (thesis §3.5) and committing them (§3.6).
 
+use std::iter;
+
 use palisade_wire::PeerAddress;
 
 use super::{Body, Leader, Message, Raft, RoleState};
@@ -34,9 +36,19 @@ impl Raft {
     ) {
         let Incoming { from, previous, commit_index, round, mut entries } = incoming;
         let (mut previous_index, previous_term) = previous;
-        let (base_index, _) = self.log.base();
+        let (base_index, base_term) = self.log.base();
+        let mut sent = iter::once(previous).chain(entries.iter().map(|it| (it.index, it.term)));
+        if previous_index <= base_index
+            && sent.any(|(index, term)| index == base_index && term != base_term)
+        {
+            // The checkpoint is that of a shadow, whose entries differ from node to node. No index
+            // agrees, so the leader sends a snapshot.
+            let body = Body::Mismatched { previous_index, try_index: 0, round };
+            effects.send(from, self.message(body), After::Appends);
+            return;
+        }
         if previous_index < base_index {
-            // Entries up to the base are committed, so the leader holds the same ones.
+            // Entries up to the base are committed, and need no copy.
             entries.retain(|entry| entry.index > base_index);
             previous_index = base_index;
         } else if self.log.term_at(previous_index) != Some(previous_term) {

@@ -39,3 +39,50 @@ impl Raft {
         self.commit_to(index, effects);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use palisade_wire::{Generation, NodeId, PeerAddress, RangeId};
+
+    use super::*;
+    use crate::{
+        Members, PeerTiming, Peers, Planted, Protocol, RecoveredGroup,
+        raft::{Body, Setup, Timing},
+    };
+
+    #[test]
+    fn checkpoint_of_a_shadow_is_not_continued_with_the_entries_of_another() {
+        let me = PeerAddress::default();
+        let leader = PeerAddress { node: NodeId(2), ..me };
+        let setup = Setup {
+            range: RangeId(8),
+            me,
+            members: Members::default(),
+            generation: Generation::default(),
+            recovered: RecoveredGroup::default(),
+            departure: None,
+            random_seed: 0,
+            planted: Planted::default(),
+        };
+        let mut raft = Raft::new(setup, Timing::default(), 0).unwrap();
+        raft.begin_after(10, 0);
+        let peers = Peers::new(PeerTiming::default(), 1, [leader], 0);
+        for previous_index in [8, 9, 10] {
+            let entry =
+                |index| Entry { index, term: 2, kind: EntryKind::Command, payload: Bytes::new() };
+            let entries = (previous_index + 1..=12).map(entry).collect();
+            let body = Body::Append {
+                previous_index,
+                previous_term: 2,
+                commit_index: 12,
+                round: 0,
+                entries,
+            };
+            let (cx, mut effects) = (Context { now_us: 0, peers: &peers }, Effects::default());
+            raft.receive(leader, Message { term: 3, body }, cx, &mut effects);
+            assert_eq!(raft.last_index(), 10);
+            let wants_snapshot = Body::Mismatched { previous_index, try_index: 0, round: 0 };
+            assert_eq!(effects.sends[0].message.body, wants_snapshot);
+        }
+    }
+}
