@@ -193,10 +193,10 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("unsynced-confirmation", "", 0, |p| protocol(p, ProtocolFault::UnsyncedConfirmation)),
     fault("commit-by-counting", "", 1, |p| protocol(p, ProtocolFault::CommitByCounting)),
     fault("endless-lease", "", 2, |p| protocol(p, ProtocolFault::EndlessLease)),
-    fault("break-promises", "", 2, |p| protocol(p, ProtocolFault::BreakPromises)),
-    fault("early-reads", "", 26, |p| protocol(p, ProtocolFault::EarlyReads)),
+    fault("break-promises", "", 3, |p| protocol(p, ProtocolFault::BreakPromises)),
+    fault("early-reads", "", 107, |p| protocol(p, ProtocolFault::EarlyReads)),
     // Only groups that grow or shrink replace several voters at once.
-    fault("no-joint-consensus", "", 11, |p| {
+    fault("no-joint-consensus", "", 3, |p| {
         protocol(p, ProtocolFault::NoJointConsensus);
         p.nodes = 5;
         p.only = Some(Mode::Raft);
@@ -206,10 +206,10 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("incomplete-leader", "", 2, |p| protocol(p, ProtocolFault::IncompleteLeader)),
     fault("eager-tail", "", 2, |p| protocol(p, ProtocolFault::EagerTail)),
     fault("hasty-epoch", "", 3, |p| removals(p, ProtocolFault::HastyEpoch)),
-    fault("any-epoch", "", 3, |p| removals(p, ProtocolFault::AnyEpoch)),
+    fault("any-epoch", "", 2, |p| removals(p, ProtocolFault::AnyEpoch)),
     fault("endless-lease-of-chain", "", 2, |p| removals(p, ProtocolFault::EndlessLease)),
-    fault("unfed-tail", "", 26, |p| removals(p, ProtocolFault::UnfedTail)),
-    fault("hasty-tail", "", 27, |p| removals(p, ProtocolFault::HastyTail)),
+    fault("unfed-tail", "", 48, |p| removals(p, ProtocolFault::UnfedTail)),
+    fault("hasty-tail", "", 95, |p| removals(p, ProtocolFault::HastyTail)),
     // A leader with a longer timing outlasts a silence in which its followers begin pre-votes. Lost
     // heartbeats let one of them renew its promise before the other.
     fault("stand-unlooked", LEASES, 1, |p| {
@@ -222,7 +222,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("forget-votes", "", 2, |p| plant(p, TestFault::ForgetVotes)),
     fault("forget-outcomes", "", 35, |p| plant(p, TestFault::ForgetOutcomes)),
     // The node that loses its logs must hold what another one missed.
-    fault("trust-empty-log", "", 32, |p| {
+    fault("trust-empty-log", "", 34, |p| {
         plant(p, TestFault::TrustEmptyLog);
         p.nodes = 3;
         p.faults = vec![FaultKind::Wipe, FaultKind::Partition];
@@ -257,14 +257,14 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("ignore-prepared", TRANSACTIONS, 2, |p| plant(p, TestFault::IgnorePrepared)),
     fault("guess-aborts", TRANSACTIONS, 2, |p| plant(p, TestFault::GuessAborts)),
     // A coordinator crashes after it has acknowledged a commit, before its decision is durable.
-    fault("abort-prepared", TRANSACTIONS, 3, |p| {
+    fault("abort-prepared", TRANSACTIONS, 11, |p| {
         focused(p, TestFault::AbortPrepared, Some(Mode::Raft), &[FaultKind::Crash]);
         (p.ranges_per_mode, p.sync_us) = (2, 5_000);
         (p.transaction_percent, p.callers, p.think_us) = (90, 8, 2_000);
     }),
-    fault("eager-votes", TRANSACTIONS, 114, |p| plant(p, TestFault::EagerVotes)),
+    fault("eager-votes", TRANSACTIONS, 24, |p| plant(p, TestFault::EagerVotes)),
     fault("skip-participant", "", 2, |p| plant(p, TestFault::SkipParticipant)),
-    fault("forget-decisions", "", 26, |p| plant(p, TestFault::ForgetDecisions)),
+    fault("forget-decisions", "", 127, |p| plant(p, TestFault::ForgetDecisions)),
     // A chain with a prepared part changes its epoch while another part is delayed.
     fault("forget-read-locks", "", 13, |p| {
         let faults = [FaultKind::OneWay, FaultKind::CutClients];
@@ -288,12 +288,12 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         plant(p, TestFault::IgnorePendingWrites);
         p.only = Some(Mode::Raft);
     }),
-    fault("ignore-pending-writes-chain", "", 3, |p| {
+    fault("ignore-pending-writes-chain", "", 2, |p| {
         plant(p, TestFault::IgnorePendingWrites);
         p.only = Some(Mode::Chain);
     }),
     fault("early-immediate-reads", "", 0, |p| plant(p, TestFault::EarlyImmediateReads)),
-    fault("ignore-dirty-keys", "", 7, |p| {
+    fault("ignore-dirty-keys", "", 123, |p| {
         plant(p, TestFault::IgnoreDirtyKeys);
         p.only = Some(Mode::Chain);
     }),
@@ -304,26 +304,26 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         (p.fault_us, p.fault_interval_us, p.operator_interval_us) = (40_000_000, 400_000, 100_000);
         (p.max_message_bytes, p.delay_us, p.think_us) = (1, 5_000, 200_000);
     }),
-    fault("forget-departures", "", 21, |p| {
+    fault("forget-departures", "", 17, |p| {
         plant(p, TestFault::ForgetDepartures);
         p.only = Some(Mode::Raft);
         p.faults = vec![FaultKind::Pause, FaultKind::Partition, FaultKind::Operator];
         p.operator_interval_us = 300_000;
         p.max_message_bytes = 1;
     }),
-    fault("sealed-reads", "", 25, |p| {
+    fault("sealed-reads", "", 83, |p| {
         switches(p, TestFault::Protocol(ProtocolFault::SealedReads));
     }),
     fault("eager-founders", "", 0, |p| {
         switches(p, TestFault::Protocol(ProtocolFault::EagerFounders));
     }),
-    fault("switch-without-prepared", "", 3, |p| switches(p, TestFault::SwitchWithoutPrepared)),
-    fault("switch-without-outcomes", "", 0, |p| switches(p, TestFault::SwitchWithoutOutcomes)),
+    fault("switch-without-prepared", "", 2, |p| switches(p, TestFault::SwitchWithoutPrepared)),
+    fault("switch-without-outcomes", "", 2, |p| switches(p, TestFault::SwitchWithoutOutcomes)),
     fault("shadow-misses-write", "", 0, |p| plans(p, TestFault::ShadowMissesWrite, &[])),
     fault("succeed-without-outcomes", "", 4, |p| {
         plans(p, TestFault::SucceedWithoutOutcomes, &[FaultKind::CutClients]);
     }),
-    fault("retire-prepared", "", 13, |p| plans(p, TestFault::RetirePrepared, &[])),
+    fault("retire-prepared", "", 2, |p| plans(p, TestFault::RetirePrepared, &[])),
     fault("unsynced-shadow", "shadows are durable", 0, |p| {
         plans(p, TestFault::UnsyncedShadow, &[FaultKind::SlowDisk]);
     }),
@@ -332,30 +332,30 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     }),
     fault("lower-seal", "successors continue", 0, |p| plans(p, TestFault::LowerSeal, &[])),
     fault("cut-retries-again", "", 0, |p| retries(p, RouterFault::CutRetriesAgain)),
-    fault("settle-inherited", "", 0, |p| retries(p, RouterFault::SettleInherited)),
-    fault("drop-retired-tokens", TRANSACTIONS, 1, |p| {
+    fault("settle-inherited", "", 3, |p| retries(p, RouterFault::SettleInherited)),
+    fault("drop-retired-tokens", TRANSACTIONS, 15, |p| {
         retries(p, RouterFault::DropRetiredTokens);
         p.transaction_percent = 90;
     }),
     fault("no-resumption", "a healed cluster", 0, |p| {
         plans(p, TestFault::NoResumption, &[FaultKind::Crash]);
     }),
-    fault("name-unsynced-tables", "", 3, |p| {
+    fault("name-unsynced-tables", "", 0, |p| {
         tables(p, TestFault::Storage(StorageFault::NameUnsyncedTables));
     }),
     fault("reuse-named-slots", "", 2, |p| {
         tables(p, TestFault::Storage(StorageFault::ReuseNamedSlots));
     }),
-    fault("read-obsolete-rows", "", 2, |p| {
+    fault("read-obsolete-rows", "", 27, |p| {
         tables(p, TestFault::Storage(StorageFault::ReadObsoleteRows));
     }),
     fault("ignore-deleted-rows", "", 2, |p| {
         tables(p, TestFault::Storage(StorageFault::IgnoreDeletedRows));
     }),
-    fault("ignore-deleted-spans", "", 13, |p| {
+    fault("ignore-deleted-spans", "", 53, |p| {
         tables(p, TestFault::Storage(StorageFault::IgnoreDeletedSpans));
     }),
-    fault("forget-changes", "", 25, |p| tables(p, TestFault::Storage(StorageFault::ForgetChanges))),
+    fault("forget-changes", "", 2, |p| tables(p, TestFault::Storage(StorageFault::ForgetChanges))),
     fault("read-tables-early", "", 0, |p| {
         cold_tables(p, TestFault::Storage(StorageFault::ReadTablesEarly));
     }),
@@ -372,7 +372,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         (p.callers, p.keys, p.value_bytes, p.read_percent) = (4, 300, 300, 90);
         (p.transaction_percent, p.snapshot_percent, p.pair_percent) = (0, 0, 0);
     }),
-    fault("install-older-state", "", 17, |p| damaged_tables(p, TestFault::InstallOlderState)),
+    fault("install-older-state", "", 8, |p| damaged_tables(p, TestFault::InstallOlderState)),
     // Reads go far back, at replicas that restart and receive snapshots.
     fault("forget-open-segment", "", 2, |p| {
         tables(p, TestFault::Storage(StorageFault::ForgetOpenSegment));
@@ -403,7 +403,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         (p.transaction_percent, p.read_percent) = (0, 20);
     }),
     // Nodes pause often, and clients retry at another replica soon.
-    fault("unconfirmed-aborts", "", 78, |p| {
+    fault("unconfirmed-aborts", "", 60, |p| {
         plant(p, TestFault::UnconfirmedAborts);
         p.nodes = 3;
         p.only = Some(Mode::Raft);
