@@ -75,6 +75,12 @@ impl Planner {
         self.next_look_us.get_or_insert(now_us + self.thresholds.report_us);
     }
 
+    /// Passes the past of predecessors on to their successors. Call it at each step of a plan: that
+    /// of a small range ends between two looks.
+    pub fn follow_plans(&mut self, map: &RangeMap) {
+        map.layout().plans().iter().for_each(|plan| self.records.inherit(plan));
+    }
+
     /// Returns what to do now, at most eight times in each interval of the reports. A proposal may
     /// be lost or refused. `is_live` returns true if a node is available.
     pub fn next_proposal(

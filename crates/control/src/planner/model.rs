@@ -152,6 +152,7 @@ impl Model {
         let mut reasons = Vec::new();
         for _ in 0..seconds * SECOND_US / STEP_US {
             self.now_us += STEP_US;
+            self.planner.follow_plans(&self.map);
             self.end_changes();
             self.measure();
             let (map, now_us, is_live) = (&self.map, self.now_us, |node| Some(node) != self.dead);

@@ -114,7 +114,6 @@ impl Records {
         }
         self.follow_moves(map, is_usable, now_us);
         for plan in map.layout().plans() {
-            self.inherit(plan);
             for known in plan.predecessors.iter().filter_map(|it| map.get(it.range)) {
                 self.mark_range(known.range, now_us);
                 let numbers = plan.successors.iter().map(|it| it.shard).chain([known.shard()]);
@@ -144,7 +143,7 @@ impl Records {
 
     /// Gives the only successor of a plan the past of its predecessors. So a merged range may merge
     /// again at once, and a range that keeps changing its shard rests ever longer.
-    fn inherit(&mut self, plan: &Plan) {
+    pub(super) fn inherit(&mut self, plan: &Plan) {
         let records = plan.predecessors.iter().map(|it| self.ranges.get(&it.range).copied());
         let inherited = match (&records.collect::<Vec<_>>()[..], plan.successors.len()) {
             ([Some(only)], 1) => *only,

@@ -265,6 +265,7 @@ impl Controller {
         if !replicas.sequences(RangeId::CONTROL) {
             return self.plans.clear();
         }
+        self.planner.follow_plans(cluster.ranges());
         let silent = turn.peers.silent_nodes();
         let is_live = |node| !silent.contains(&node);
         let changes = self.plans.next_changes(cluster.ranges(), is_live, turn.now.monotonic_us);

@@ -1,5 +1,6 @@
 //! Ranges that split, merge and change their shards, as scripts. `tests/FAULTS.md` lists them.
 
+use palisade_control::{Change, Thresholds};
 use palisade_replication::Planted;
 use palisade_shard::TestFault;
 use palisade_simulator::{Parameters, PlanCounts, Trace, Victims, World, simulate};
@@ -188,6 +189,19 @@ fn decision_that_a_participant_lacks_cancels_the_plan() {
 fn check_detects_retired_decision() {
     let (plans, value) = split_with_unknown_decision(Planted::new(TestFault::RetireDecided));
     assert_eq!((plans.splits, value), (1, None));
+}
+
+/// Each of these merges ends between two looks of the planner.
+#[test]
+fn merged_ranges_merge_again_without_another_wait() {
+    let merge_after_us = 40 * SECOND_US;
+    let thresholds = Some(Thresholds { merge_after_us, ..Thresholds::default() });
+    let four_ranges = Parameters { shards: 1, ranges_per_mode: 2, ..parameters(Mode::Raft) };
+    let mut world = filled(Parameters { splits: true, thresholds, ..four_ranges });
+    let control = world.await_leader(RangeId::CONTROL);
+    world.send(control, Operation::Control(Change::SetAutomatic(true).to_bytes()));
+    world.run_for(2 * merge_after_us);
+    assert_eq!(world.plan_counts().merges, 3);
 }
 
 /// Crashes after a record of a plan. Returns false if the plan has fewer records.
