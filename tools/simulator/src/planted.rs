@@ -194,7 +194,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("commit-by-counting", "", 1, |p| protocol(p, ProtocolFault::CommitByCounting)),
     fault("endless-lease", "", 2, |p| protocol(p, ProtocolFault::EndlessLease)),
     fault("break-promises", "", 3, |p| protocol(p, ProtocolFault::BreakPromises)),
-    fault("early-reads", "", 107, |p| protocol(p, ProtocolFault::EarlyReads)),
+    fault("early-reads", "", 48, |p| protocol(p, ProtocolFault::EarlyReads)),
     // Only groups that grow or shrink replace several voters at once.
     fault("no-joint-consensus", "", 3, |p| {
         protocol(p, ProtocolFault::NoJointConsensus);
@@ -208,7 +208,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("hasty-epoch", "", 3, |p| removals(p, ProtocolFault::HastyEpoch)),
     fault("any-epoch", "", 2, |p| removals(p, ProtocolFault::AnyEpoch)),
     fault("endless-lease-of-chain", "", 2, |p| removals(p, ProtocolFault::EndlessLease)),
-    fault("unfed-tail", "", 48, |p| removals(p, ProtocolFault::UnfedTail)),
+    fault("unfed-tail", "", 26, |p| removals(p, ProtocolFault::UnfedTail)),
     fault("hasty-tail", "", 95, |p| removals(p, ProtocolFault::HastyTail)),
     // A leader with a longer timing outlasts a silence in which its followers begin pre-votes. Lost
     // heartbeats let one of them renew its promise before the other.
@@ -254,7 +254,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("hasty-snapshots", TRANSACTIONS, 5, |p| plant(p, TestFault::HastySnapshots)),
     fault("eager-safe-time", TRANSACTIONS, 5, |p| plant(p, TestFault::EagerSafeTime)),
     fault("forget-prepared", "", 2, |p| plant(p, TestFault::ForgetPrepared)),
-    fault("ignore-prepared", TRANSACTIONS, 2, |p| plant(p, TestFault::IgnorePrepared)),
+    fault("ignore-prepared", TRANSACTIONS, 5, |p| plant(p, TestFault::IgnorePrepared)),
     fault("guess-aborts", TRANSACTIONS, 2, |p| plant(p, TestFault::GuessAborts)),
     // A coordinator crashes after it has acknowledged a commit, before its decision is durable.
     fault("abort-prepared", TRANSACTIONS, 11, |p| {
@@ -263,7 +263,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         (p.transaction_percent, p.callers, p.think_us) = (90, 8, 2_000);
     }),
     fault("eager-votes", TRANSACTIONS, 24, |p| plant(p, TestFault::EagerVotes)),
-    fault("skip-participant", "", 2, |p| plant(p, TestFault::SkipParticipant)),
+    fault("skip-participant", "", 3, |p| plant(p, TestFault::SkipParticipant)),
     fault("forget-decisions", "", 127, |p| plant(p, TestFault::ForgetDecisions)),
     // A chain with a prepared part changes its epoch while another part is delayed.
     fault("forget-read-locks", "", 13, |p| {
@@ -346,7 +346,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("reuse-named-slots", "", 2, |p| {
         tables(p, TestFault::Storage(StorageFault::ReuseNamedSlots));
     }),
-    fault("read-obsolete-rows", "", 27, |p| {
+    fault("read-obsolete-rows", "", 2, |p| {
         tables(p, TestFault::Storage(StorageFault::ReadObsoleteRows));
     }),
     fault("ignore-deleted-rows", "", 2, |p| {
@@ -356,7 +356,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         tables(p, TestFault::Storage(StorageFault::IgnoreDeletedSpans));
     }),
     fault("forget-changes", "", 2, |p| tables(p, TestFault::Storage(StorageFault::ForgetChanges))),
-    fault("read-tables-early", "", 0, |p| {
+    fault("read-tables-early", "", 1, |p| {
         cold_tables(p, TestFault::Storage(StorageFault::ReadTablesEarly));
     }),
     fault("use-replaced-tables", "", 0, |p| {

@@ -184,10 +184,17 @@ impl Shard {
         self.maintenance.space().is_working()
     }
 
-    /// Requests the checkpoints that release the log before a position.
+    /// Requests the checkpoints that release the log before a position, or before the first group
+    /// that holds it back. Checkpoints beyond that would be repeated until they had filled the log.
     pub(crate) fn release_log_before(&mut self, position: Position, retained: &[Retained]) {
-        let gains =
-            |it: &&Retained| it.from < position && it.unapplied.is_none_or(|at| at >= position);
+        let held_from = |it: &Retained| match self.replicas.get(RangeId(it.group)) {
+            Some(replica) if !replica.can_take_checkpoint() || replica.wants_checkpoint() => {
+                Some(it.from)
+            }
+            _ => it.unapplied,
+        };
+        let position = retained.iter().filter_map(held_from).fold(position, Position::min);
+        let gains = |it: &&Retained| it.from < position;
         for range in retained.iter().filter(gains).map(|retained| RangeId(retained.group)) {
             if range == SHARD_RECORD {
                 self.cluster.rewrite_record();

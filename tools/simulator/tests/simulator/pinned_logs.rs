@@ -80,6 +80,22 @@ fn log_stays_pinned_until_the_upgrade_is_finalized() {
     holds(world);
 }
 
+/// The checkpoints fill more than a segment, so each round of them could call for the next.
+#[test]
+fn idle_shard_does_not_fill_a_pinned_log_with_checkpoints() {
+    let old = Parameters { first_version: ClusterVersion::OLDEST, ..parameters() };
+    let mut world = pinned(Parameters { segment_bytes: 2_000, idle_us: SECOND_US, ..old });
+    for _ in 0..50 {
+        let (to, put) = (world.await_leader(OTHER), large_put(&mut world, OTHER, 0));
+        assert!(matches!(world.ask(to, put, SECOND_US), Some(Outcome::Committed { .. })));
+    }
+    world.run_for(5 * SECOND_US);
+    world.take_costs();
+    world.run_for(5 * SECOND_US);
+    let logged_bytes = world.take_costs().logged_bytes;
+    assert!(logged_bytes < VALUE_BYTES as u64, "{logged_bytes} bytes");
+}
+
 #[cfg(feature = "planted-faults")]
 #[test]
 fn copies_that_truncate_are_detected() {
