@@ -87,7 +87,8 @@ impl DatabaseBuilder {
     ///
     /// By default there is one shard, whose range never splits, or one for each part between
     /// [`StorageOptions::split_keys`]. Those ranges change by themselves only after
-    /// [`Client::set_automatic_ranges`], even if a later open has this option.
+    /// [`set_automatic_ranges`](crate::Client::set_automatic_ranges), even if a later open has
+    /// this option.
     ///
     /// Opening fails if there are fewer shards than such parts, or if an existing database has
     /// another number. An existing database does not need this option.

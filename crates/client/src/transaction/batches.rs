@@ -104,7 +104,7 @@ impl Transaction {
             }
             match self.begin_read(key, exclusive).await {
                 Ok(call) => {
-                    pending.push(client.call_until(call, self.deadline).map(move |it| (key, it)))
+                    pending.push(client.call_until(call, self.deadline).map(move |it| (key, it)));
                 }
                 Err(error) => drop(answers.insert(key, Err(error))),
             }
