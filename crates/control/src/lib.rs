@@ -62,8 +62,8 @@ pub use placement::Placement;
 pub use plan::{Plan, PlanFailure, Predecessor, SHADOW_TERM, Successor};
 pub use plan_progress::{FeedProgress, PlanProgress};
 pub use planner::{
-    KeyPattern, LoadReport, Planner, Proposal, REPORTED_RANGES, RangeLoad, RequestSample,
-    Thresholds,
+    KeyPattern, LoadReport, Planner, PlannerFault, Proposal, REPORTED_RANGES, RangeLoad,
+    RequestSample, Thresholds,
 };
 pub use range_map::RangeMap;
 pub use recovery::{

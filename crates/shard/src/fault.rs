@@ -1,5 +1,6 @@
 //! Faults of the shard that tests plant to prove that their checks can fail.
 
+use palisade_control::PlannerFault;
 use palisade_replication::ProtocolFault;
 use palisade_storage::StorageFault;
 
@@ -129,15 +130,27 @@ pub enum TestFault {
     NoResumption,
     /// A restart forgets which replicas have retired.
     ReviveRetired,
+    /// A sealed shadow founds its group before range 0 has decided the plan.
+    EarlyFounder,
     /// The copy of an entry in the log replaces the entries after it.
     CopiesTruncate,
     /// A replication protocol breaks one of its rules.
     Protocol(ProtocolFault),
+    /// The planner breaks one of its rules.
+    Planner(PlannerFault),
     /// The storage engine breaks one of its rules.
     Storage(StorageFault),
 }
 
 impl TestFault {
+    /// Returns the rule of the planner that is broken.
+    pub(crate) fn of_planner(self) -> Option<PlannerFault> {
+        match self {
+            Self::Planner(fault) => Some(fault),
+            _ => None,
+        }
+    }
+
     /// Returns the rule of the storage engine that is broken.
     pub(crate) fn of_storage(self) -> Option<StorageFault> {
         match self {

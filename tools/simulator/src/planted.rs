@@ -11,6 +11,7 @@ use std::{
 };
 
 use palisade_client::routing::RouterFault;
+use palisade_control::PlannerFault;
 use palisade_replication::{Planted, ProtocolFault};
 use palisade_shard::{Compression, StorageFault, TableFormat, TestFault};
 use palisade_wire::{ClusterVersion, Mode};
@@ -329,6 +330,11 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     }),
     fault("revive-retired", "a retired replica", 1, |p| {
         plans(p, TestFault::ReviveRetired, &[FaultKind::Crash]);
+    }),
+    fault("early-founder", "at most one range", 0, |p| plans(p, TestFault::EarlyFounder, &[])),
+    fault("equal-thresholds", "comes to rest", 0, |p| {
+        *p = Parameters { faults: vec![FaultKind::Pause], ..Parameters::draw_splits(p.seed) };
+        plant(p, TestFault::Planner(PlannerFault::EqualThresholds));
     }),
     fault("lower-seal", "successors continue", 0, |p| plans(p, TestFault::LowerSeal, &[])),
     fault("cut-retries-again", "", 0, |p| retries(p, RouterFault::CutRetriesAgain)),

@@ -24,6 +24,7 @@ mod weight;
 
 use std::{collections::BTreeSet, ops::Bound};
 
+use palisade_base::Planted;
 use palisade_wire::{NodeId, PeerAddress};
 
 use crate::RangeMap;
@@ -31,7 +32,7 @@ use records::Records;
 use rules::{Action, Rules};
 
 pub use report::{LoadReport, REPORTED_RANGES, RangeLoad};
-pub use rules::Proposal;
+pub use rules::{PlannerFault, Proposal};
 pub use sample::{KeyPattern, RequestSample};
 pub use thresholds::Thresholds;
 
@@ -47,18 +48,19 @@ pub struct Planner {
     next_look_us: Option<u64>,
     /// The next look begins after this shard.
     last_examined: PeerAddress,
+    planted: Planted<PlannerFault>,
 }
 
 impl Planner {
     /// Creates a planner that has no reports.
-    pub fn new(thresholds: Thresholds) -> Self {
+    pub fn new(thresholds: Thresholds, planted: Planted<PlannerFault>) -> Self {
         let (records, last_examined) = Default::default();
-        Self { thresholds, records, next_look_us: None, last_examined }
+        Self { thresholds, records, next_look_us: None, last_examined, planted }
     }
 
     /// Forgets all reports: this replica does not lead the control plane's range.
     pub fn clear(&mut self) {
-        *self = Self::new(self.thresholds);
+        *self = Self::new(self.thresholds, self.planted);
     }
 
     /// Takes in the report of a shard. `now_us` never decreases.
@@ -113,7 +115,7 @@ impl Planner {
     /// Returns the most urgent action for the ranges that a shard leads, if one can begin.
     fn examine(&mut self, at: PeerAddress, map: &RangeMap, now_us: u64) -> Option<Action> {
         self.last_examined = at;
-        let rules = Rules::new(at, map, &self.records, &self.thresholds, now_us);
+        let rules = Rules::new(at, map, &self.records, &self.thresholds, self.planted, now_us);
         if let Some(action) = rules.resize() {
             return Some(action);
         }

@@ -81,7 +81,7 @@ impl Model {
             cancels_plans: false,
             dead: None,
             unfit: None,
-            planner: Planner::new(Thresholds::default()),
+            planner: Planner::new(Thresholds::default(), Default::default()),
             balance: Balance::default(),
             leaders: BTreeMap::new(),
             pending: Vec::new(),

@@ -1,5 +1,6 @@
 //! Decides what the report of one shard calls for.
 
+use palisade_base::Planted;
 use palisade_wire::{MAX_KEY_BYTES, Mode, PeerAddress, RangeId};
 
 use super::{
@@ -13,6 +14,13 @@ use crate::{Change, MAX_RANGES, RangeDescriptor, RangeMap, Reason, goal::merge_o
 
 /// A shard with this multiple of the mean load may split a range to give a half away.
 const OVERLOAD: f64 = 1.25;
+
+/// A rule that the planner breaks on purpose, in tests.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PlannerFault {
+    /// A range merges below the size above which it splits.
+    EqualThresholds,
+}
 
 /// What the planner wants done.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,6 +66,7 @@ pub(super) struct Rules<'a> {
     moves: Moves<'a>,
     /// The number of ranges with keys once all plans have succeeded.
     range_count: usize,
+    planted: Planted<PlannerFault>,
     now_us: u64,
 }
 
@@ -68,6 +77,7 @@ impl<'a> Rules<'a> {
         map: &'a RangeMap,
         records: &'a Records,
         thresholds: &'a Thresholds,
+        planted: Planted<PlannerFault>,
         now_us: u64,
     ) -> Self {
         let range_count =
@@ -75,7 +85,7 @@ impl<'a> Rules<'a> {
                 count + plan.successors.len() - plan.predecessors.len()
             });
         let moves = Moves::new(leader, map, records, thresholds);
-        Self { leader, map, records, thresholds, moves, range_count, now_us }
+        Self { leader, map, records, thresholds, moves, range_count, planted, now_us }
     }
 
     /// Returns a split by size or a merge that can begin now.
@@ -204,9 +214,14 @@ impl<'a> Rules<'a> {
         };
         let (lower_bytes, upper_bytes) = (cold_bytes(lower)?, cold_bytes(upper)?);
         let split_bytes = self.split_bytes(self.range_count - 1);
+        let are_small = if self.planted.is(PlannerFault::EqualThresholds) {
+            lower_bytes.max(upper_bytes) < split_bytes
+        } else {
+            lower_bytes + upper_bytes < split_bytes / 4
+        };
         let may_merge = lower.range != upper.range
             && lower.mode == upper.mode
-            && lower_bytes + upper_bytes < split_bytes / 4
+            && are_small
             && !self.map.layout().is_chosen(&upper.start);
         let (stays, joins) =
             if lower_bytes < upper_bytes { (upper, lower) } else { (lower, upper) };

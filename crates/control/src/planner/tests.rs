@@ -39,7 +39,7 @@ fn splits_by_load_end_at_the_limit_for_each_shard() {
     let [limited, unlimited] = [1, usize::MAX].map(|ranges_per_shard| {
         let mut model = Model::new(Mode::Raft, 1, GETS, 0);
         let thresholds = Thresholds { ranges_per_shard, ..Thresholds::default() };
-        model.planner = Planner::new(thresholds);
+        model.planner = Planner::new(thresholds, Default::default());
         (1..=4).for_each(|number| split(&mut model, number));
         model.work.per_s *= 4;
         model.run(120);

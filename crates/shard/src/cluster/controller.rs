@@ -65,7 +65,10 @@ impl Controller {
             balance: Balance::default(),
             heads: HeadBalance::default(),
             recovery: VecDeque::new(),
-            planner: Planner::new(config.thresholds),
+            planner: Planner::new(
+                config.thresholds,
+                config.planted.and_then(TestFault::of_planner),
+            ),
             decisions: VecDeque::new(),
             next_report: (0, 0),
         }

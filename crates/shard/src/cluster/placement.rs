@@ -9,7 +9,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use palisade_base::Work;
 use palisade_clock::Now;
-use palisade_control::{LayoutStep, MapUpdate, NodeDescriptor, Plan, RangeDescriptor, RangeMap};
+use palisade_control::{
+    Change, LayoutStep, MapUpdate, NodeDescriptor, Plan, RangeDescriptor, RangeMap,
+};
 use palisade_replication::{Context, Departure, RecoveredGroup, raft};
 use palisade_storage::Disk;
 use palisade_wire::{
@@ -145,6 +147,18 @@ impl Cluster {
         let predecessors = plan.predecessors.iter().filter_map(|it| self.ranges.get(it.range));
         let descriptor = RangeDescriptor::of_shadow(range, &successor.bounds(), self.me);
         Some((descriptor, predecessors.map(|it| (it.range, it.shard())).collect()))
+    }
+
+    /// Returns the descriptor with which [`TestFault::EarlyFounder`] lets a sealed shadow begin.
+    pub(crate) fn early_founder(&self, shadow: &Replica) -> Option<RangeDescriptor> {
+        if !self.planted.is(TestFault::EarlyFounder) || !shadow.is_shadow() {
+            return None;
+        }
+        let range = shadow.descriptor.range;
+        let (plan, seal_index) = (self.local_plan(range)?.id(), shadow.group.held_seal()?.index);
+        let mut decided = self.ranges.clone();
+        decided.apply(&Change::Succeed { plan, seal_index, leader: NodeId(0) }).ok()?;
+        decided.get(range).cloned()
     }
 
     /// Records that a range has retired. `departure` is that of its replica here, if it had one.

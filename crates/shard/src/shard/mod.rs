@@ -174,9 +174,12 @@ impl Shard {
             if range != SHARD_RECORD {
                 self.cluster.group_write_durable(written);
             }
-            self.with_replica(range, now, |replica, turn| {
-                replica.group.durable(appends, turn.context());
-            });
+            let (mut turn, Parts { cluster, replicas, .. }) = self.lend(now);
+            let Some(replica) = replicas.touch(range) else { continue };
+            replica.group.durable(appends, turn.context());
+            if let Some(descriptor) = cluster.early_founder(replica) {
+                replica.install(&descriptor, &mut turn);
+            }
         }
     }
 
