@@ -332,7 +332,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         plans(p, TestFault::ReviveRetired, &[FaultKind::Crash]);
     }),
     fault("early-founder", "at most one range", 0, |p| plans(p, TestFault::EarlyFounder, &[])),
-    fault("equal-thresholds", "comes to rest", 0, |p| {
+    fault("equal-thresholds", "comes to rest", 77, |p| {
         *p = Parameters { faults: vec![FaultKind::Pause], ..Parameters::draw_splits(p.seed) };
         plant(p, TestFault::Planner(PlannerFault::EqualThresholds));
     }),
