@@ -69,9 +69,6 @@ pub enum PlanFailure {
     /// A predecessor was sealed with an undecided transaction.
     #[error("a transaction over several ranges has not ended in time")]
     Undecided,
-    /// A merge would lose the state that a shortened history keeps for one reader.
-    #[error("a merge would end a snapshot or backup whose history was shortened for lack of space")]
-    PinnedReader,
     /// The outcomes of one client session may not fit the merged range.
     #[error("a client session has too many unsettled commits for a merge")]
     ManyOutcomes,

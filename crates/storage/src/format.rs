@@ -19,10 +19,12 @@
 //! | 17 | write of a key | timestamp, key, 0 for a delete or 1 and the value |
 //! | 18 | delete of a span | timestamp, its beginning, 0 or 1 and its end |
 //! | 19 | a table: its name, then its blocks and its index | bytes |
+//! | 32 | pin of an export, whose base and segments follow: its last timestamp | `u64` |
 //!
 //! An SSTable is named by its slot, the length of its blocks, the length and the checksum of its
 //! index (`u32` each), its first key and its last key. An SSTable holds either rows (3, 8) or
-//! writes (17, 18). Only an export has item 19, before the items that name the SSTables.
+//! writes (17, 18). Only an export has item 19, before the items that name the SSTables. The tags
+//! from 32 on need cluster version 20.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use palisade_clock::Timestamp;
@@ -43,6 +45,7 @@ const OPEN_SEGMENT: u8 = 16;
 const KEY_WRITE: u8 = 17;
 const SPAN_DELETE: u8 = 18;
 pub(crate) const TABLE: u8 = 19;
+const PIN: u8 = 32;
 
 /// Bytes before the key of a row: a tag and a length.
 const KEY_AT: usize = 5;
@@ -68,6 +71,7 @@ pub(crate) enum Item {
     OpenSegment(u64),
     Write(AppliedWrite),
     SsTable(Bytes),
+    Pin(Timestamp),
 }
 
 /// Decodes items, each with its encoding.
@@ -120,6 +124,7 @@ impl Items {
                 }
                 Item::Write(write)
             }
+            PIN => Item::Pin(Timestamp::from_bits(reader.u64()?)),
             TABLE => Item::SsTable(reader.bytes()?),
             tag => return Err(WireError::UnknownTag { what: "part of a snapshot", tag }),
         })
@@ -232,6 +237,11 @@ pub(crate) fn base_item(at_ts: Timestamp, first_segment: u64) -> Bytes {
 /// Encodes the number of the history's open segment.
 pub(crate) fn open_segment_item(number: u64) -> Bytes {
     [&[OPEN_SEGMENT][..], &number.to_le_bytes()].concat().into()
+}
+
+/// Encodes the beginning of a pin that serves reads up to `until_ts`.
+pub(crate) fn pin_item(until_ts: Timestamp) -> Bytes {
+    [&[PIN][..], &until_ts.to_bits().to_le_bytes()].concat().into()
 }
 
 /// A write of the history that borrows its bytes.

@@ -33,13 +33,16 @@ impl Engine {
     }
 
     /// Returns the SSTables of the record that was just taken, and the items that must follow those
-    /// of the record. These list a volatile history, if the export was awaited.
+    /// of the record. These list a volatile history and a pin, if the export was awaited.
     pub fn export(&mut self) -> (Export, Vec<SharedItem>) {
+        let ticket = self.new_ticket();
         let items = self.flushes.current.as_ref().and_then(|it| it.export_items.clone());
-        let (items, ticket) = (items.unwrap_or_default(), self.new_ticket());
-        match self.history.is_volatile() && items.is_empty() {
-            true => (Export::new(ticket, self.manifest.tables()), items),
-            false => (Export::new(ticket, self.all_tables()), items),
+        if self.history.is_volatile() && items.as_ref().is_none_or(Vec::is_empty) {
+            return (Export::new(ticket, self.manifest.tables()), Vec::new());
         }
+        let (pin_items, pinned) =
+            if items.is_some() { self.history.export_pin() } else { Default::default() };
+        let items = items.into_iter().flatten().chain(pin_items.into_iter().map(SharedItem::from));
+        (Export::new(ticket, self.all_tables().chain(&pinned)), items.collect())
     }
 }

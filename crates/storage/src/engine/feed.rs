@@ -32,24 +32,16 @@ impl Engine {
     ///
     /// See [`Engine::begin_seeding`] for an example.
     ///
-    /// # Errors
-    ///
-    /// [`SeedError::PinnedReader`], only for a merge. Retryable once that reader has ended.
-    ///
     /// # Panics
     ///
     /// If a target has no key of this engine.
-    pub fn begin_feed(&mut self, targets: Vec<SeedTarget>) -> Result<(), SeedError> {
+    pub fn begin_feed(&mut self, targets: Vec<SeedTarget>) {
         for SeedTarget { bounds, .. } in &targets {
             let inherited = self.bounds.within(&bounds.begin, bounds.end.as_deref());
-            let is_merge = inherited.expect("a successor overlaps its predecessor") != *bounds;
-            if is_merge && self.history.pinned_ts().is_some() {
-                return Err(SeedError::PinnedReader);
-            }
+            assert!(inherited.is_some(), "a successor has no key of its predecessor");
         }
         self.feed = Feed::new(targets);
         self.request_cut();
-        Ok(())
     }
 
     /// Returns true if the next flush cuts the feed. A history that is being filled lacks writes.

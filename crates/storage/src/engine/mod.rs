@@ -273,6 +273,7 @@ impl Engine {
         let replaced = self.install(data);
         self.replaced.0.push(replaced);
         self.readers.await_renewals();
+        self.history.await_readers(true);
         if self.has_tables() {
             disk.count().flushed_bytes += self.rows_bytes();
         }
@@ -409,6 +410,7 @@ impl Engine {
         if !self.history.is_spilling() && !self.feed.reads_memtable() {
             self.renew_readable_tables();
         }
+        self.history.await_readers(self.readers.are_awaited());
         self.request_cut();
     }
 

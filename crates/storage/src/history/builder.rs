@@ -22,6 +22,16 @@ pub(crate) struct HistoryBuilder {
     segments: VecDeque<Segment>,
     open: Writes,
     newest_ts: Timestamp,
+    pin: Option<ListedPin>,
+}
+
+/// The pin of an export. Its base and its segments are listed last, although they are the oldest.
+#[derive(Clone, Copy, Debug)]
+struct ListedPin {
+    until_ts: Timestamp,
+    /// Numbers of the bases and of the segments that are listed before it.
+    bases: usize,
+    segments: usize,
 }
 
 impl HistoryBuilder {
@@ -55,12 +65,29 @@ impl HistoryBuilder {
         self.open.add(RecentWrite::from(write).into());
     }
 
-    /// Returns the highest timestamp of a base or of a write in the record.
+    /// Assigns the next base and the next segments to a pin.
+    pub(crate) fn begin_pin(&mut self, until_ts: Timestamp) {
+        let (bases, segments) = (self.bases.len(), self.segments.len());
+        self.pin.get_or_insert(ListedPin { until_ts, bases, segments });
+    }
+
+    pub(super) fn pinned_ts(&self) -> Option<Timestamp> {
+        self.pin.map(|pin| pin.until_ts)
+    }
+
+    /// Ends the items. Returns the highest timestamp of a base or of a write in the record.
     ///
     /// # Errors
     ///
     /// [`WireError`] if bases or segments are out of order.
-    pub(crate) fn check(&self) -> Result<Timestamp, WireError> {
+    pub(crate) fn end_items(&mut self) -> Result<Timestamp, WireError> {
+        if let Some(ListedPin { bases, segments, .. }) = self.pin {
+            if bases == 0 || self.bases.len() != bases + 1 {
+                return Err(WireError::Invalid("a pin is not one base after a history"));
+            }
+            self.bases.rotate_left(bases);
+            self.segments.rotate_left(segments);
+        }
         let open = self.open.number;
         let first_segments = self.bases.iter().map(|(_, first_segment, _)| *first_segment);
         let is_ordered = open < MAX_COUNT

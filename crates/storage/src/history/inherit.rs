@@ -1,15 +1,21 @@
-//! Passes a history on to the successors of its engine.
+//! Passes a history on to the successors of its engine, and its pin to other replicas.
 
-use std::{collections::VecDeque, sync::Arc};
+use std::{collections::VecDeque, ops::RangeInclusive, sync::Arc};
 
+use bytes::Bytes;
 use palisade_clock::Timestamp;
 use palisade_wire::Span;
 
 use super::{
-    History, flush::HistoryFlush, parts::Base, read::Source, union::HistoryUnion,
-    write_log::WriteLog, writes::Writes,
+    History, Pin,
+    flush::HistoryFlush,
+    parts::{Base, Segment, segment_items},
+    read::Source,
+    union::HistoryUnion,
+    write_log::WriteLog,
+    writes::Writes,
 };
-use crate::manifest::Manifest;
+use crate::{format::pin_item, manifest::Manifest, sst::SsTable};
 
 impl History {
     /// Returns the history as of a flush that has just ended, without the SSTables outside
@@ -24,9 +30,7 @@ impl History {
             let tables = tables.overlapping(bounds);
             bases.push_back(Base::new(*at_ts, *first_segment, tables, bases.back()));
         }
-        let first_kept = self.bases.front().map_or(0, |base| base.first_segment);
-        let pinned = self.pin.iter().flat_map(|pin| &pin.sources).filter_map(Source::segment);
-        let segments = pinned.filter(|it| it.number < first_kept).chain(&self.segments);
+        let segments = self.only_pinned_segments().chain(&self.segments);
         // The keys of an SSTable do not show how far its range tombstones reach.
         let segments = segments.filter(|it| it.has_spans() || it.table.overlaps(bounds));
         let mut open = Writes::new(flush.open_number(), 0);
@@ -37,12 +41,31 @@ impl History {
         history
     }
 
-    /// Returns the highest timestamp that the pin serves, if there is one.
-    pub(crate) fn pinned_ts(&self) -> Option<Timestamp> {
-        self.pin.as_ref().map(|pin| pin.until_ts)
+    /// Returns the segments of the pin that precede those of the first base.
+    fn only_pinned_segments(&self) -> impl Iterator<Item = &Segment> {
+        let first_kept = self.bases.front().map_or(0, |base| base.first_segment);
+        let pinned = self.pin.iter().flat_map(|pin| &pin.sources).filter_map(Source::segment);
+        pinned.filter(move |it| it.number < first_kept)
     }
 
-    /// Restores the pin of a history from [`History::within`].
+    /// Returns the timestamps that the pin serves, if there is one.
+    pub(crate) fn pinned(&self) -> Option<RangeInclusive<Timestamp>> {
+        self.pin.as_ref().map(|pin| pin.base.at_ts..=pin.until_ts)
+    }
+
+    /// Returns the items that add the pin to those of the history, and the SSTables that they list.
+    pub(crate) fn export_pin(&self) -> (Vec<Bytes>, Vec<Arc<SsTable>>) {
+        let Some(Pin { base, until_ts, .. }) = self.pin.as_deref() else {
+            return Default::default();
+        };
+        let base = Base::new(base.at_ts, base.first_segment, (*base.tables).clone(), None);
+        let segments: VecDeque<_> = self.only_pinned_segments().cloned().collect();
+        let items = [pin_item(*until_ts)].into_iter().chain(base.items);
+        let tables = base.tables.tables().chain(segments.iter().map(|it| &it.table));
+        (items.chain(segment_items(&segments)).collect(), tables.cloned().collect())
+    }
+
+    /// Turns the first base of an inherited history into its pin.
     pub(crate) fn pin_first_base(&mut self, until_ts: Timestamp) {
         if self.has_several_bases() {
             self.pin = Some(Box::new(self.pin_of(self.bases[0].clone(), until_ts)));
@@ -51,21 +74,37 @@ impl History {
         }
     }
 
-    /// Adds the writes within `bounds` to a union, and returns the base that they follow. Returns
-    /// `None` if the history does not reach back far enough.
-    pub(crate) fn add_to(&self, union: &mut HistoryUnion, bounds: &Span) -> Option<Arc<Manifest>> {
-        assert!(self.log.sealed().is_empty(), "a union leaves out segments");
-        let base = self.base_of(union.first_ts())?;
-        let segments = self.segments.iter().filter(|it| it.number >= base.first_segment);
-        union.add_inputs(segments, self.log.open(), bounds);
-        Some(base.tables.clone())
+    /// Returns the base for a timestamp that the history or its pin serves.
+    fn base_or_pin(&self, ts: Timestamp) -> Option<&Base> {
+        self.base_of(ts).or(self.pin.as_ref().map(|pin| &pin.base))
     }
 
-    /// Returns the history of a complete union. `rows` are those of the bases of its inputs.
-    pub(crate) fn from_union(union: HistoryUnion, rows: Manifest) -> Self {
-        let (base, segments, log) = union.finish(rows);
-        let mut history = Self { bases: VecDeque::from([base]), segments, log, ..Self::default() };
+    /// Returns the rows that precede the writes up to a timestamp, which must be served. Returns
+    /// `None` if the history is empty.
+    pub(crate) fn base_rows(&self, ts: Timestamp) -> Option<Arc<Manifest>> {
+        self.base_or_pin(ts).map(|base| base.tables.clone())
+    }
+
+    /// Adds the writes within `bounds` to a union. They follow the [`History::base_rows`].
+    pub(crate) fn add_to(&self, union: &mut HistoryUnion, bounds: &Span) {
+        assert!(self.log.sealed().is_empty(), "a union leaves out segments");
+        let Some(base) = self.base_of(union.first_ts()) else { return };
+        let oldest = union.bases().find_map(|(ts, _)| self.base_or_pin(ts)).unwrap_or(base);
+        let segments = self.only_pinned_segments().chain(&self.segments);
+        let segments = segments.filter(|it| it.number >= oldest.first_segment);
+        union.add_inputs(segments, base.first_segment, self.log.open(), bounds);
+    }
+
+    /// Returns the history of a complete union, with the rows of each of its bases.
+    pub(crate) fn from_union(union: HistoryUnion, rows: impl Iterator<Item = Manifest>) -> Self {
+        let base = |((at_ts, first_segment), rows)| Base::new(at_ts, first_segment, rows, None);
+        let (bases, pinned_ts) = (union.bases().zip(rows).map(base).collect(), union.pinned_ts());
+        let (segments, log) = union.finish();
+        let mut history = Self { bases, segments, log, ..Self::default() };
         history.list_tables();
+        if let Some(until_ts) = pinned_ts {
+            history.pin_first_base(until_ts);
+        }
         history
     }
 

@@ -96,6 +96,8 @@ pub(crate) struct History {
     /// Set while the memtable has writes that the history lacks.
     spill: Option<Spill>,
     pin: Option<Box<Pin>>,
+    /// True while the reader of an imported pin may be unknown.
+    awaits_readers: bool,
     /// Number of SSTables that the last manifest does not have, and its limit if there is one.
     own_tables: usize,
     max_own_tables: Option<usize>,
@@ -147,9 +149,13 @@ impl History {
 
     /// Returns the history that a record holds.
     pub(crate) fn from_builder(builder: HistoryBuilder, manifest: &Manifest) -> Self {
+        let pinned_ts = builder.pinned_ts();
         let (bases, segments, open) = builder.finish();
         let mut history = Self { bases, segments, log: WriteLog::new(open), ..Self::default() };
         history.list_tables();
+        if let Some(until_ts) = pinned_ts {
+            history.pin_first_base(until_ts);
+        }
         history.count_own_tables(manifest);
         history
     }
@@ -406,7 +412,12 @@ impl History {
 
     /// Drops them if no reader is below `readers_ts`, and none above needs them.
     pub(crate) fn release_pin(&mut self, readers_ts: Timestamp) {
-        self.pin.take_if(|pin| pin.until_ts <= readers_ts);
+        self.pin.take_if(|pin| pin.until_ts <= readers_ts && !self.awaits_readers);
+    }
+
+    /// Sets whether some readers may be unknown. The pin is not released meanwhile.
+    pub(crate) fn await_readers(&mut self, are_awaited: bool) {
+        self.awaits_readers = are_awaited;
     }
 
     /// Returns true if a slot holds one of the SSTables.

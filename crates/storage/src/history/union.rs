@@ -2,26 +2,22 @@
 //!
 //! Both may have inherited the same segment from an ancestor. Each contributes only the writes
 //! within its own bounds, so the union has every write once.
+//!
+//! The writes that only a pin needs come first, in segments of their own.
 
-use std::{cmp::Reverse, collections::VecDeque};
+use std::{cmp::Reverse, collections::VecDeque, ops::RangeInclusive};
 
 use bytes::Bytes;
 use palisade_base::Planted;
 use palisade_clock::Timestamp;
 use palisade_wire::Span;
 
-use super::{
-    flush::HistoryFlush,
-    parts::{Base, Segment},
-    write_log::WriteLog,
-    writes::Writes,
-};
+use super::{flush::HistoryFlush, parts::Segment, write_log::WriteLog, writes::Writes};
 use crate::{
     config::EngineConfig,
     disk::{Disk, Ticket},
     fault::StorageFault,
     format::WriteRef,
-    manifest::Manifest,
     sst::{Damaged, NoSlot, SsTableIndex, UNREADABLE},
 };
 
@@ -33,8 +29,12 @@ const WRITE_BYTES: usize = 128;
 pub(crate) struct HistoryUnion {
     /// The union serves reads from this timestamp on.
     first_ts: Timestamp,
-    /// The segments that are left, each with the bounds of its history. The oldest one is last.
-    inputs: Vec<(Segment, Span)>,
+    /// The earlier timestamps that its pin serves.
+    pinned: Option<RangeInclusive<Timestamp>>,
+    /// The first segment after those that only the pin needs.
+    first_segment: u64,
+    /// The segments that are left. The next one is last.
+    inputs: Vec<InputSegment>,
     next_input: Input,
     /// The writes of the open segments, which follow those.
     open_inputs: Option<Writes>,
@@ -45,6 +45,14 @@ pub(crate) struct HistoryUnion {
 }
 
 #[derive(Debug)]
+struct InputSegment {
+    segment: Segment,
+    /// The bounds of its history.
+    bounds: Span,
+    is_only_pinned: bool,
+}
+
+#[derive(Debug)]
 enum Input {
     Unread,
     Reading,
@@ -52,9 +60,15 @@ enum Input {
 }
 
 impl HistoryUnion {
-    pub(crate) fn new(first_ts: Timestamp, config: EngineConfig) -> Self {
+    pub(crate) fn new(
+        first_ts: Timestamp,
+        pinned: Option<RangeInclusive<Timestamp>>,
+        config: EngineConfig,
+    ) -> Self {
         Self {
             first_ts,
+            pinned,
+            first_segment: 0,
             inputs: Vec::new(),
             next_input: Input::Unread,
             open_inputs: None,
@@ -69,15 +83,33 @@ impl HistoryUnion {
         self.first_ts
     }
 
-    /// Adds the segments of a history with these bounds, before the first step.
+    /// Returns the timestamp and the first segment of each base. That of the pin comes first.
+    pub(crate) fn bases(&self) -> impl Iterator<Item = (Timestamp, u64)> + use<> {
+        let pinned = self.pinned.as_ref().map(|pinned| (*pinned.start(), 0));
+        pinned.into_iter().chain([(self.first_ts, self.first_segment)])
+    }
+
+    /// Returns the highest timestamp that the pin serves, if there is one.
+    pub(super) fn pinned_ts(&self) -> Option<Timestamp> {
+        self.pinned.as_ref().map(|pinned| *pinned.end())
+    }
+
+    /// Adds the segments of a history with these bounds, before the first step. Only the pin may
+    /// need those below `first_segment`.
     pub(super) fn add_inputs<'a>(
         &mut self,
         segments: impl Iterator<Item = &'a Segment>,
+        first_segment: u64,
         open: &Writes,
         bounds: &Span,
     ) {
-        self.inputs.extend(segments.map(|segment| (segment.clone(), bounds.clone())));
-        self.inputs.sort_by_key(|(segment, _)| Reverse(segment.period.last_ts));
+        for segment in segments.cloned() {
+            let is_only_pinned = segment.number < first_segment;
+            if !is_only_pinned || self.pinned_ts().is_some_and(|ts| segment.period.first_ts <= ts) {
+                self.inputs.push(InputSegment { segment, bounds: bounds.clone(), is_only_pinned });
+            }
+        }
+        self.inputs.sort_by_key(|it| (it.is_only_pinned, Reverse(it.segment.period.last_ts)));
         let writes = open.iter().filter_map(|(_, write)| write.within(bounds));
         writes.for_each(|write| self.open_inputs.get_or_insert_default().add(write));
     }
@@ -104,7 +136,8 @@ impl HistoryUnion {
         disk: &mut Disk,
     ) -> Result<Option<usize>, Damaged> {
         let (log, config) = (&mut self.log, &self.config);
-        let Some((Segment { table, .. }, bounds)) = self.inputs.last() else {
+        let Some(InputSegment { segment: Segment { table, .. }, bounds, .. }) = self.inputs.last()
+        else {
             let open = self.open_inputs.take().unwrap_or_default();
             return Ok(Some(open.iter().map(|(_, write)| append(write, log, config)).sum()));
         };
@@ -124,10 +157,24 @@ impl HistoryUnion {
         }
         *next_block += 1;
         if *next_block == index.blocks() {
-            self.inputs.pop();
-            self.next_input = Input::Unread;
+            self.end_input();
         }
         Ok(Some(cost))
+    }
+
+    fn end_input(&mut self) {
+        self.next_input = Input::Unread;
+        let was_pinned = self.inputs.pop().is_some_and(|it| it.is_only_pinned);
+        if was_pinned && self.inputs.last().is_none_or(|next| !next.is_only_pinned) {
+            self.seal();
+            self.first_segment = self.log.open().number;
+        }
+    }
+
+    fn seal(&mut self) {
+        if self.log.open().bytes() > 0 {
+            self.log.seal(0);
+        }
     }
 
     /// Takes in the SSTable that was read, or `None` if the disk can't read it.
@@ -136,7 +183,7 @@ impl HistoryUnion {
     ///
     /// [`Damaged`] if it can't be read, or if the checksum of its index is wrong.
     pub(crate) fn read(&mut self, read: Option<Bytes>) -> Result<(), Damaged> {
-        let (Segment { table, .. }, _) = self.inputs.last().expect("it is being read");
+        let table = &self.inputs.last().expect("it is being read").segment.table;
         let content = read.ok_or(table.damaged(UNREADABLE))?;
         let index = table.decode_index(Some(content.slice(table.extent.data_bytes as usize..)))?;
         self.next_input = Input::Read { content, index, next_block: 0 };
@@ -162,14 +209,12 @@ impl HistoryUnion {
         Ok(cost)
     }
 
-    /// Returns the base with these rows, the segments in SSTables, and the others.
-    pub(super) fn finish(mut self, rows: Manifest) -> (Base, VecDeque<Segment>, WriteLog) {
+    /// Returns the segments in SSTables, and the others.
+    pub(super) fn finish(mut self) -> (VecDeque<Segment>, WriteLog) {
         // A later base reads the segment that is open at its flush. That must not have a version
         // whose replacement is in an earlier segment, but these writes are not in the log's order.
-        if self.log.open().bytes() > 0 {
-            self.log.seal(0);
-        }
-        (Base::new(self.first_ts, 0, rows, None), self.written, self.log)
+        self.seal();
+        (self.written, self.log)
     }
 }
 

@@ -78,11 +78,11 @@ impl RecordDecoder {
     ///
     /// [`WireError`] if the SSTables are out of order, or if a version is above `last_ts`.
     pub fn finish(self, last_ts: Timestamp) -> Result<StoredData, WireError> {
-        let Self { mut memtable, manifest, history, newest_ts, .. } = self;
+        let Self { mut memtable, manifest, mut history, newest_ts, .. } = self;
         if !manifest.is_ordered() {
             return Err(WireError::Invalid("the tables of a range are out of order"));
         }
-        if newest_ts.max(history.check()?) > last_ts {
+        if newest_ts.max(history.end_items()?) > last_ts {
             return Err(WireError::Invalid("a snapshot has timestamps above its last commit"));
         }
         memtable.restored(last_ts);
@@ -137,6 +137,7 @@ impl RecordDecoder {
                     self.history.add_segment(number, period, table);
                 }
             }
+            Item::Pin(until_ts) => self.history.begin_pin(until_ts),
             Item::OpenSegment(number) => self.history.begin_open_segment(number),
             Item::Write(write) => self.history.add_write(&write),
             Item::Row { key, row } => {

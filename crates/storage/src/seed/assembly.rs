@@ -3,7 +3,7 @@
 //! One seed brings its manifest and its history along. Those of several seeds are rewritten. The
 //! writes of all seeds then fill one memtable.
 
-use std::{mem, sync::Arc};
+use std::{cmp::Reverse, mem, ops::RangeInclusive, sync::Arc};
 
 use bytes::Bytes;
 use palisade_base::Work;
@@ -30,8 +30,8 @@ const WRITE_BYTES: usize = 3 * KEY_BYTES;
 #[derive(Debug)]
 pub(super) struct Assembly {
     rows: Option<Rewrite>,
-    /// The base and the segments of a history that is rewritten.
-    history: Option<(Rewrite, HistoryUnion)>,
+    /// The bases, the oldest first, and the segments of a history that is rewritten.
+    history: Option<(Vec<Rewrite>, HistoryUnion)>,
     writes: Vec<SeedWrites>,
     data: StoredData,
     horizon_ts: Timestamp,
@@ -60,10 +60,6 @@ impl Assembly {
             return Err(SeedError::Invalid("its keys are not those of the new range"));
         }
         let is_merge = seeds.len() > 1;
-        if is_merge && heads.clone().any(|it| it.pinned_ts.is_some()) {
-            // The history was shortened after its feed began.
-            return Err(SeedError::PinnedReader);
-        }
         let mut assembly = Self {
             rows: is_merge
                 .then(|| Rewrite::new(seeds.iter().map(rows_of).collect(), config.format)),
@@ -140,8 +136,8 @@ impl Assembly {
     }
 
     fn unfinished_rewrite(&mut self) -> Option<&mut Rewrite> {
-        let base = self.history.as_mut().map(|(base, _)| base);
-        self.rows.iter_mut().chain(base).find(|rewrite| rewrite.output().is_none())
+        let bases = self.history.iter_mut().flat_map(|(bases, _)| bases);
+        self.rows.iter_mut().chain(bases).find(|rewrite| rewrite.output().is_none())
     }
 
     /// Adds the next write to the memtable, and returns the cost.
@@ -174,8 +170,8 @@ impl Assembly {
     fn finish(&mut self) -> StoredData {
         let mut data = mem::take(&mut self.data);
         data.memtable.end_inheritance(self.horizon_ts, self.last_ts, self.live);
-        if let Some((base, union)) = self.history.take() {
-            let rows = base.output().expect("it was rewritten").clone();
+        if let Some((bases, union)) = self.history.take() {
+            let rows = bases.iter().map(|base| base.output().expect("it was rewritten").clone());
             *data.history = History::from_union(union, rows);
         }
         if self.config.history_us == 0 {
@@ -203,15 +199,38 @@ fn rows_of((data, writes): &(StoredData, SeedWrites)) -> (Arc<Manifest>, Span) {
 fn merged_history(
     seeds: &[(StoredData, SeedWrites)],
     config: EngineConfig,
-) -> Option<(Rewrite, HistoryUnion)> {
+) -> Option<(Vec<Rewrite>, HistoryUnion)> {
     if !seeds.iter().any(|(_, writes)| writes.are_in_history) {
         return None;
     }
-    let first = seeds.iter().map(|(data, it)| data.history_ts().unwrap_or(it.head.horizon_ts));
-    let mut union = HistoryUnion::new(first.max()?, config);
-    let bases = seeds.iter().map(|seed| {
-        let (rows, bounds) = rows_of(seed);
-        (seed.0.history.add_to(&mut union, &bounds).unwrap_or(rows), bounds)
-    });
-    Some((Rewrite::new(bases.collect(), config.format), union))
+    let first_ts = seeds.iter().map(first_ts_of).max()?;
+    let pinned = merged_pin(seeds).filter(|pinned| *pinned.start() < first_ts);
+    let mut union = HistoryUnion::new(first_ts, pinned, config);
+    seeds.iter().for_each(|(data, it)| data.history.add_to(&mut union, &it.head.bounds));
+    let rewrite = |at_ts| {
+        let bases = seeds.iter().map(|seed| {
+            let (rows, bounds) = rows_of(seed);
+            (seed.0.history.base_rows(at_ts).unwrap_or(rows), bounds)
+        });
+        Rewrite::new(bases.collect(), config.format)
+    };
+    Some((union.bases().map(|(at_ts, _)| rewrite(at_ts)).collect(), union))
+}
+
+/// Returns the timestamp from which on a seed has all versions.
+fn first_ts_of((data, writes): &(StoredData, SeedWrites)) -> Timestamp {
+    data.history_ts().unwrap_or(writes.head.horizon_ts)
+}
+
+/// Returns the timestamps of a pin that all seeds serve, by a pin of their own or otherwise. Of
+/// several pins, it prefers the latest: only a backup is pinned in place of an older reader.
+fn merged_pin(seeds: &[(StoredData, SeedWrites)]) -> Option<RangeInclusive<Timestamp>> {
+    let served_by = |wanted: RangeInclusive<Timestamp>, seed: &(StoredData, SeedWrites)| {
+        let served =
+            [first_ts_of(seed)..=Timestamp::MAX].into_iter().chain(seed.0.history.pinned());
+        let common = served.map(|it| *it.start().max(wanted.start())..=*it.end().min(wanted.end()));
+        common.filter(|it| !it.is_empty()).max_by_key(|it| (*it.end(), Reverse(*it.start())))
+    };
+    let pins = seeds.iter().filter_map(|(data, _)| data.history.pinned());
+    pins.filter_map(|pin| seeds.iter().try_fold(pin, served_by)).max_by_key(|pin| *pin.end())
 }

@@ -24,10 +24,6 @@ pub enum SeedError {
     /// The predecessor's flush has needed a damaged row.
     #[error("the flush for the seed was abandoned, because an SSTable is damaged")]
     FlushDamaged,
-    /// The predecessor has shortened its history for lack of room, but keeps the state of one
-    /// reader. A merge would lose it.
-    #[error("a history has run out of room, and an open snapshot or backup needs what is left")]
-    PinnedReader,
     /// The predecessor has installed an import.
     #[error("the data of the seed was replaced by a snapshot")]
     Replaced,

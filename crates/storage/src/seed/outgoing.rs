@@ -87,7 +87,7 @@ impl OutgoingSeed {
         let (shares_tables, horizon_ts) = (target.shares_tables, memtable.horizon_ts());
         let (shared, copied) = if shares_tables { (tables, vec![]) } else { (vec![], tables) };
         shared.iter().for_each(|table| table.share(disk));
-        let pinned_ts = source.history.and_then(|(history, _)| history.pinned_ts());
+        let pinned_ts = source.history.and_then(|(history, _)| Some(*history.pinned()?.end()));
         let head = Head { bounds, shares_tables, horizon_ts, last_ts, live, pinned_ts };
         Self {
             ready: VecDeque::from([head.to_part()]),

@@ -4,11 +4,12 @@ use std::slice;
 
 use bytes::Bytes;
 use palisade_base::Work;
+use palisade_clock::Timestamp;
 use palisade_storage::{
     Disk, Engine, EngineConfig, RecordDecoder, RecordError, SeedError, SeedPart, SeedTarget,
     TableFormat,
 };
-use palisade_wire::Span;
+use palisade_wire::{Row, Span};
 
 use crate::{
     drive::{Drive, SLOTS, SharedDrive},
@@ -225,40 +226,81 @@ fn damaged_sstable_fails_a_copy_or_a_rewrite() {
     }
 }
 
-#[test]
-fn reader_of_a_shortened_history_outlives_a_split_and_refuses_a_merge() {
-    let mut old = large(u64::MAX);
-    // A low limit makes each flush a base.
-    old.engine.limit_history(1);
-    put(&mut old, key(1), 1);
-    put(&mut old, key(ROWS - 1), 1);
+/// Opens a snapshot of both halves of a range, and overwrites the first `shortened` of them until
+/// only a pin serves it. Returns the halves, the snapshot's timestamp and its rows.
+fn pinned_halves(history_us: u64, shortened: usize) -> (Vec<Owner>, Timestamp, Vec<Row>) {
+    let mut old = empty(history_us, Drive::with_slots(SLOTS));
+    (0..400).for_each(|number| put(&mut old, key(number), 100));
+    settle(&mut old);
+    (100..300).for_each(|number| put(&mut old, key(number), 200));
     let at_ts = old.engine.last_ts();
     old.snapshots.push(at_ts);
-    let rows = old.scan(scan_of(all_keys(), 500), at_ts).unwrap();
-    // With so many writes, the horizon passes the reader.
-    (0..ROWS).for_each(|number| put(&mut old, key(number), 100));
-    old = filled(old, 1);
-    let dropped_ts = old.engine.last_ts().previous();
-    old.engine.shorten_history(None);
-    settle(&mut old);
-    assert!(dropped_ts < old.engine.horizon_ts());
-
-    let mut new = split(old, ROWS / 2, Some(Drive::with_slots(SLOTS)));
-    let (merged, mut found) =
-        (vec![SeedTarget { bounds: all_keys(), shares_tables: false }], vec![]);
-    for owner in &mut new {
+    let rows = rows_at(&mut old, at_ts).unwrap();
+    let mut new = split(old, 200, None);
+    for (owner, first) in new.iter_mut().zip([0, 200]).take(shortened) {
+        owner.now_us += 1_000_000;
+        for _ in 0..3 {
+            // A low limit makes each flush a base.
+            owner.engine.limit_history(1);
+            // With so many bytes, the horizon passes the reader.
+            (0..90).for_each(|number| put(owner, key(first + number % 9 * 20), 12_000));
+            settle(owner);
+        }
+        owner.engine.limit_history(1);
+        (0..4).for_each(|number| put(owner, key(first + number), 12_000));
         settle(owner);
-        found.extend(owner.scan(scan_of(all_keys(), 500), at_ts).unwrap());
-        assert_eq!(owner.scan(scan_of(all_keys(), 500), dropped_ts), None);
-        assert_eq!(owner.engine.begin_feed(merged.clone()), Err(SeedError::PinnedReader));
-        assert!(!owner.engine.is_flush_requested());
-        let used = owner.disk().used();
-        owner.snapshots.clear();
-        settle(owner);
-        assert!(owner.disk().used() < used);
-        assert_eq!(owner.engine.begin_feed(merged.clone()), Ok(()));
+        while owner.engine.history_ts().unwrap() <= at_ts {
+            owner.engine.shorten_history(None);
+            settle(owner);
+        }
+        assert!(at_ts < owner.engine.horizon_ts());
     }
-    assert_eq!(found, rows);
+    (new, at_ts, rows)
+}
+
+fn rows_at(owner: &mut Owner, at_ts: Timestamp) -> Option<Vec<Row>> {
+    owner.scan(scan_of(all_keys(), 500), at_ts)
+}
+
+fn merge(mut old: Vec<Owner>) -> Owner {
+    let targets = vec![(all_keys(), old[0].drive.clone())];
+    prepare(&mut old, targets).unwrap().succeed(old).remove(0)
+}
+
+#[test]
+fn reader_of_a_shortened_history_outlives_merges_and_splits() {
+    for (history_us, shortened) in [(0, 1), (u64::MAX, 1), (u64::MAX, 2)] {
+        let (old, at_ts, rows) = pinned_halves(history_us, shortened);
+        let mut new = merge(old);
+        assert_eq!(rows_at(&mut new, at_ts).as_ref(), Some(&rows));
+        new = merge(split(new, 150, Some(Drive::with_slots(SLOTS))));
+        settle(&mut new);
+        assert_eq!(rows_at(&mut new, at_ts), Some(rows));
+        let dropped_ts = at_ts.saturating_add_us(500_000);
+        assert_eq!(rows_at(&mut new, dropped_ts), None);
+        let used = new.disk().used();
+        new.snapshots.clear();
+        settle(&mut new);
+        assert!(new.disk().used() < used);
+    }
+}
+
+#[test]
+fn exported_pin_waits_for_its_reader_and_ends_with_it() {
+    for history_us in [0, u64::MAX] {
+        let (mut old, at_ts, rows) = pinned_halves(history_us, 1);
+        let owner = &mut old[0];
+        owner.copies_itself = true;
+        while owner.copies_itself {
+            owner.step(400_000);
+        }
+        let kept = Some(&rows[..200]);
+        for (snapshots, expected) in [(vec![], kept), (vec![at_ts], kept), (vec![], None)] {
+            owner.snapshots = snapshots;
+            (0..4).for_each(|_| settle(owner));
+            assert_eq!(rows_at(owner, at_ts).as_deref(), expected);
+        }
+    }
 }
 
 #[test]
@@ -275,7 +317,7 @@ fn shared_rows_do_not_hide_retained_slots() {
 fn buffered_writes_of_a_seed_count_as_memory() {
     let mut old = filled(empty(0, Drive::with_slots(0)), 1);
     let mut new = old.successor(all_keys(), old.drive.clone()).engine;
-    old.engine.begin_feed(vec![SeedTarget { bounds: all_keys(), shares_tables: true }]).unwrap();
+    old.engine.begin_feed(vec![SeedTarget { bounds: all_keys(), shares_tables: true }]);
     settle(&mut old);
     new.begin_seeding(1);
     let disk = &mut old.drive.borrow_mut().disk;
@@ -291,7 +333,7 @@ fn buffered_writes_of_a_seed_count_as_memory() {
 #[test]
 fn abandoned_flush_fails_the_feed() {
     let mut old = large(0);
-    old.engine.begin_feed(vec![SeedTarget { bounds: all_keys(), shares_tables: true }]).unwrap();
+    old.engine.begin_feed(vec![SeedTarget { bounds: all_keys(), shares_tables: true }]);
     while !old.engine.is_feeding() {
         old.step(1_000);
     }
@@ -304,7 +346,7 @@ fn abandoned_flush_fails_the_feed() {
 fn incomplete_misplaced_or_released_seed_is_refused() {
     let mut old = large(0);
     let (drive, config, mut parts) = (old.drive.clone(), *old.engine.config(), Vec::new());
-    old.engine.begin_feed(vec![SeedTarget { bounds: all_keys(), shares_tables: true }]).unwrap();
+    old.engine.begin_feed(vec![SeedTarget { bounds: all_keys(), shares_tables: true }]);
     settle(&mut old);
     while let Ok(SeedPart::Part(it)) = old.engine.next_seed_part(0, &mut drive.borrow_mut().disk) {
         parts.push(it);

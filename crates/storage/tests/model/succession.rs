@@ -41,7 +41,7 @@ impl Succession {
                 bounds: new.bounds.clone(),
                 shares_tables: new.is_on(&old.drive),
             });
-            old.engine.begin_feed(targets.collect()).unwrap();
+            old.engine.begin_feed(targets.collect());
             links.extend((0..successors.len()).map(|target| Link {
                 source,
                 target,

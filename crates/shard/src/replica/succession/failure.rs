@@ -10,7 +10,6 @@ pub(super) const STALLED_US: u64 = 120_000_000;
 pub(super) fn failure_of(error: &SeedError) -> PlanFailure {
     match error {
         SeedError::Full | SeedError::FlushLacksRoom => PlanFailure::NoRoom,
-        SeedError::PinnedReader => PlanFailure::PinnedReader,
         SeedError::Damaged(_) | SeedError::FlushDamaged | SeedError::Invalid(_) => {
             PlanFailure::Damaged
         }

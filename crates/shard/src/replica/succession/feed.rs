@@ -115,7 +115,8 @@ impl Feed {
             bounds: it.bounds.clone(),
             shares_tables: it.at.1 == member.config.me.shard,
         });
-        member.applied.engine.begin_feed(targets.collect()).map_err(|error| failure_of(&error))
+        member.applied.engine.begin_feed(targets.collect());
+        Ok(())
     }
 
     pub(super) fn plan(&self) -> RangeId {
