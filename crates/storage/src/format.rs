@@ -20,6 +20,8 @@
 //! | 18 | delete of a span | timestamp, its beginning, 0 or 1 and its end |
 //! | 19 | a table: its name, then its blocks and its index | bytes |
 //! | 32 | pin of an export, whose base and segments follow: its last timestamp | `u64` |
+//! | 33 | staged chunk: its id (`u64`), its content | bytes |
+//! | 34 | a table with staged chunks: its name, their ids (`u64` each) | bytes |
 //!
 //! An SSTable is named by its slot, the length of its blocks, the length and the checksum of its
 //! index (`u32` each), its first key and its last key. An SSTable holds either rows (3, 8) or
@@ -28,7 +30,7 @@
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use palisade_clock::Timestamp;
-use palisade_wire::{Encode, Reader, Span, WireError, check_key, check_value};
+use palisade_wire::{Encode, MAX_COMMIT_BYTES, Reader, Span, WireError, check_key, check_value};
 
 use crate::memtable::{AppliedWrite, KeyBounds, LiveData, RecentWrite};
 
@@ -46,6 +48,11 @@ const KEY_WRITE: u8 = 17;
 const SPAN_DELETE: u8 = 18;
 pub(crate) const TABLE: u8 = 19;
 const PIN: u8 = 32;
+pub(crate) const CHUNK: u8 = 33;
+pub(crate) const CHUNK_TABLE: u8 = 34;
+
+/// Limit on the size of a [staged](crate::Engine::stage) chunk, in bytes.
+pub const MAX_CHUNK_BYTES: usize = MAX_COMMIT_BYTES + (16 << 10);
 
 /// Bytes before the key of a row: a tag and a length.
 const KEY_AT: usize = 5;
@@ -72,6 +79,8 @@ pub(crate) enum Item {
     Write(AppliedWrite),
     SsTable(Bytes),
     Pin(Timestamp),
+    Chunk(u64, Bytes),
+    ChunkTable(Bytes),
 }
 
 /// Decodes items, each with its encoding.
@@ -125,6 +134,15 @@ impl Items {
                 Item::Write(write)
             }
             PIN => Item::Pin(Timestamp::from_bits(reader.u64()?)),
+            CHUNK => {
+                let mut field = Reader::new(reader.bytes()?);
+                let (id, chunk) = (field.u64()?, field.rest());
+                if !(1..=MAX_CHUNK_BYTES).contains(&chunk.len()) {
+                    return Err(WireError::Invalid("a staged chunk exceeds the limits"));
+                }
+                Item::Chunk(id, chunk)
+            }
+            CHUNK_TABLE => Item::ChunkTable(reader.bytes()?),
             TABLE => Item::SsTable(reader.bytes()?),
             tag => return Err(WireError::UnknownTag { what: "part of a snapshot", tag }),
         })

@@ -30,6 +30,7 @@ mod read;
 mod record;
 mod seed;
 mod sst;
+mod staged;
 
 pub use compaction::{Activity, Pace};
 pub use config::EngineConfig;
@@ -42,7 +43,7 @@ pub use engine::{
     SlotUse, Started,
 };
 pub use fault::StorageFault;
-pub use format::{RecordItem, SharedItem, item, put_row, row_bytes};
+pub use format::{MAX_CHUNK_BYTES, RecordItem, SharedItem, item, put_row, row_bytes};
 pub use history::{Query, READER_ROUNDING_US};
 pub use memtable::{
     AppliedWrite, ChangedKeys, ChangedSize, Collected, Evicted, Generation, KeyBounds, LiveData,

@@ -12,13 +12,16 @@
 //!
 //! Other ranges send their rows, which the receiver writes to tables on arrival. So does a replica
 //! that can't take that checkpoint, or that is damaged. Its receiver then has no history.
+//! The SSTables of staged chunks precede the rows.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
 use palisade_replication::{After, InvalidMessage, SnapshotPart};
-use palisade_storage::{Damaged, Disk, Engine, ImportError, LoadedRows, TableReadId, Wanted};
+use palisade_storage::{
+    Damaged, Disk, Engine, ImportError, LoadedRows, RowReader, TableReadId, Wanted,
+};
 use palisade_wire::{ClusterVersion, PeerAddress, RangeId, WireError};
 
 use super::{damage::Repair, member::Member};
@@ -378,8 +381,11 @@ impl Transfers {
         let sends_tables = (engine.has_tables() || has_versions) && !repair.is_damaged();
         for to in to {
             let has_failed = self.has_tried_tables(to, turn.now.monotonic_us);
-            let content = if sends_tables && !has_failed { Content::Probe } else { Content::Rows };
-            self.send_state(to, content, member, turn);
+            if sends_tables && !has_failed {
+                self.send_probe(to, member, turn);
+            } else {
+                self.send_rows(to, member, turn);
+            }
         }
     }
 
@@ -398,16 +404,23 @@ impl Transfers {
         }
     }
 
-    /// Starts to send the present state.
-    fn send_state(
-        &mut self,
-        to: PeerAddress,
-        content: Content,
-        member: &mut Member<'_>,
-        turn: &Turn<'_>,
-    ) {
+    fn send_probe(&mut self, to: PeerAddress, member: &mut Member<'_>, turn: &Turn<'_>) {
         let reader = member.state_reader().with_rows_at(member.applied.engine.last_ts());
-        self.begin_transfer(to, (member.applied.index, reader), content, member, turn);
+        self.begin_transfer(to, (member.applied.index, reader), Content::Probe, member, turn);
+    }
+
+    /// Starts to send the present state, with its rows and its staged chunks.
+    fn send_rows(&mut self, to: PeerAddress, member: &mut Member<'_>, turn: &Turn<'_>) {
+        let (export, items) = member.applied.engine.export_staged();
+        let mut reader = member.state_reader();
+        reader.add_record(items, RowReader::all(member.applied.engine.last_ts()));
+        self.begin_transfer(
+            to,
+            (member.applied.index, reader),
+            Content::Rows(export),
+            member,
+            turn,
+        );
     }
 
     /// Starts to send a state, which `reader` reads as of an index.
@@ -439,7 +452,7 @@ impl Transfers {
                 continue;
             }
             if !is_in_tables {
-                self.send_state(to, Content::Rows, member, turn);
+                self.send_rows(to, member, turn);
                 continue;
             }
             let (export, items) = member.applied.engine.export();
@@ -519,7 +532,7 @@ impl Transfers {
             self.extend_waits(now_us);
         }
         for to in self.waited_in_vain(turn.disk.last_write(), now_us) {
-            self.send_state(to, Content::Rows, member, turn);
+            self.send_rows(to, member, turn);
         }
     }
 

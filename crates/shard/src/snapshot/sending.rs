@@ -19,8 +19,8 @@ pub(crate) enum Content {
     /// Nothing. The acknowledgement shows that the receiver is live and needs a snapshot, so a
     /// checkpoint for it is not in vain.
     Probe,
-    /// The items of the reader, with all rows.
-    Rows,
+    /// The SSTables of staged chunks, then the items of the reader, with all rows.
+    Rows(Export),
     /// SSTables, then the items of the reader.
     Tables(Export),
 }
@@ -120,11 +120,18 @@ impl Sending {
     }
 
     pub(crate) fn has_requested(&self, id: TableReadId) -> bool {
-        matches!(&self.content, Content::Tables(export) if export.has_requested(id))
+        self.export().is_some_and(|export| export.has_requested(id))
     }
 
     fn pending_reads(&self) -> usize {
-        if let Content::Tables(export) = &self.content { export.pending_reads() } else { 0 }
+        self.export().map_or(0, Export::pending_reads)
+    }
+
+    fn export(&self) -> Option<&Export> {
+        match &self.content {
+            Content::Probe => None,
+            Content::Rows(export) | Content::Tables(export) => Some(export),
+        }
     }
 
     pub(crate) fn next_parts(
@@ -142,7 +149,7 @@ impl Sending {
             && !self.snapshot.finished
             && !self.is_waiting
         {
-            if let Content::Tables(export) = &mut self.content
+            if let Content::Rows(export) | Content::Tables(export) = &mut self.content
                 && export.read_next(disk)
             {
                 continue;
@@ -172,7 +179,7 @@ impl Sending {
         if self.in_flight.is_empty() {
             self.resend_due_us = resend_due_us;
         }
-        let Content::Tables(export) = &mut self.content else {
+        let (Content::Rows(export) | Content::Tables(export)) = &mut self.content else {
             unreachable!("it has requested it")
         };
         let part = self.snapshot.part_with(export.complete_read(id, read)?);

@@ -22,7 +22,7 @@ use crate::{
 pub struct StoppedRange {
     pub(super) descriptor: RangeDescriptor,
     pub(super) applied: Applied,
-    read: ReadTable,
+    pub(super) read: ReadTable,
     /// True if the first map lacks the range.
     pub(super) is_successor: bool,
     /// True if the log may have had later entries.

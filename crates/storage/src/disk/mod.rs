@@ -34,7 +34,7 @@ const MAX_BLOCK_CACHE_BYTES: u64 = 256 << 20;
 /// A file that shrinks keeps this part of the slots in use free, and at least this many. So
 /// compaction can begin on a disk that is full by then.
 const SPARE_PART: u32 = 12;
-const SPARE_SLOTS: u32 = 8;
+pub(crate) const SPARE_SLOTS: u32 = 8;
 
 /// A flush drops a history unless this many slots are free, beyond those for its bytes.
 pub(crate) const HISTORY_SPARE_SLOTS: u32 = SPARE_SLOTS + 1;

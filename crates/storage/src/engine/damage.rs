@@ -15,7 +15,7 @@ use crate::{
 /// What the SSTable in a slot is needed for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SlotUse {
-    /// The present rows.
+    /// The present rows, or staged chunks.
     Rows,
     /// Only the history.
     History,
@@ -24,9 +24,9 @@ pub enum SlotUse {
 }
 
 impl Engine {
-    /// Returns the SSTables of the manifest and of the history. Some may be there twice.
+    /// Returns the SSTables of the manifest, the history and the chunks. Some may be there twice.
     pub(super) fn all_tables(&self) -> impl Iterator<Item = &Arc<SsTable>> {
-        self.manifest.tables().chain(self.history.tables())
+        self.manifest.tables().chain(self.history.tables()).chain(self.staged.tables())
     }
 
     /// Returns the highest slot that the last record lists.
@@ -36,7 +36,7 @@ impl Engine {
 
     /// Returns what the SSTable in a slot is needed for.
     pub fn use_of(&self, slot: u32) -> SlotUse {
-        if self.manifest.has_slot(slot) {
+        if self.manifest.has_slot(slot) || self.staged.has_slot(slot) {
             SlotUse::Rows
         } else if self.history.has_slot(slot) {
             SlotUse::History
@@ -47,7 +47,7 @@ impl Engine {
 
     /// Returns true if loads may read the SSTable in a slot.
     pub fn reads_slot(&self, slot: u32) -> bool {
-        self.readable.current().has_slot(slot)
+        self.readable.current().has_slot(slot) || self.staged.has_slot(slot)
     }
 
     /// Keeps a damaged slot from being written again until the next start.

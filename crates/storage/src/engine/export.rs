@@ -36,13 +36,17 @@ impl Engine {
     /// of the record. These list a volatile history and a pin, if the export was awaited.
     pub fn export(&mut self) -> (Export, Vec<SharedItem>) {
         let ticket = self.new_ticket();
-        let items = self.flushes.current.as_ref().and_then(|it| it.export_items.clone());
+        let flush = self.flushes.current.as_ref();
+        // The record also lists chunks that were dropped during its flush.
+        let chunks = flush.into_iter().flat_map(|it| it.chunks.tables());
+        let tables = self.manifest.tables().chain(chunks);
+        let items = flush.and_then(|it| it.export_items.clone());
         if self.history.is_volatile() && items.as_ref().is_none_or(Vec::is_empty) {
-            return (Export::new(ticket, self.manifest.tables()), Vec::new());
+            return (Export::new(ticket, tables), Vec::new());
         }
         let (pin_items, pinned) =
             if items.is_some() { self.history.export_pin() } else { Default::default() };
         let items = items.into_iter().flatten().chain(pin_items.into_iter().map(SharedItem::from));
-        (Export::new(ticket, self.all_tables().chain(&pinned)), items.collect())
+        (Export::new(ticket, tables.chain(self.history.tables()).chain(&pinned)), items.collect())
     }
 }

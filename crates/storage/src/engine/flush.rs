@@ -6,7 +6,7 @@ use std::mem;
 
 use palisade_clock::{Now, Timestamp};
 
-use super::{CurrentFlush, Engine, FlushRecord, Health, KeptChanges};
+use super::{CurrentFlush, Engine, FlushRecord, Health, KeptChanges, staging::ChunksPlan};
 use crate::{
     compaction::{
         COMPACTION_FACTOR, ChangedRows, Flush, FlushBacklog, Flushed, Overlap, Progress, RowsPlan,
@@ -20,6 +20,7 @@ use crate::{
     read::RowReader,
     seed::SeedError,
     sst::Damaged,
+    staged::ChunkFlush,
 };
 
 /// A flush of many rows is due once this part of them has changed, or of the memory for rows.
@@ -52,6 +53,7 @@ pub struct FlushOptions {
 #[derive(Debug)]
 pub struct FlushPlan {
     rows: RowsPlan,
+    chunks: ChunksPlan,
     history: Option<HistoryFlush>,
     is_in_tables: bool,
 }
@@ -63,7 +65,7 @@ pub enum FlushStep {
     Continues,
     /// The last SSTable is queued.
     Written {
-        /// At most how many bytes the manifest and the rows take in the record.
+        /// At most how many bytes the manifest, the rows and the chunks take in the record.
         record_bytes: u64,
     },
     /// The file is full, so the flush has ended without a record. Another one is requested.
@@ -82,11 +84,15 @@ impl Engine {
     }
 
     /// Returns true if so many rows have changed that a flush is due. After a restart, these may be
-    /// more than the log has grown by.
+    /// more than the log has grown by. So may the rows that come from staged chunks.
     pub fn has_many_changes(&self) -> bool {
-        self.has_tables()
-            && !self.has_kept_changes()
-            && self.changed_bytes() > self.flush_bytes().max(self.config.format.inline_bytes)
+        let rows_bytes = match self.has_tables() {
+            true => self.changed_bytes(),
+            false if self.has_staged() => self.rows_bytes(),
+            false => 0,
+        };
+        let due_bytes = || self.flush_bytes().max(self.config.format.inline_bytes);
+        !self.has_kept_changes() && rows_bytes + self.flushable_chunk_bytes() > due_bytes()
     }
 
     /// Requests a flush, even if none is due.
@@ -132,13 +138,12 @@ impl Engine {
         if self.seeding.is_some() {
             return None;
         }
+        let chunks = self.plan_chunks(disk)?;
         let history_slots = self.reserve_for_history(disk)?;
         // A base consists of SSTables.
         let rows =
             self.plan_rows(history_slots, options.prefers_tables || self.needs_base(now), disk);
-        let fits =
-            options.max_record_bytes.is_some_and(|max_bytes| self.record_bytes() <= max_bytes);
-        if rows == RowsPlan::Wait || !fits && !rows.flushes_all() {
+        if rows == RowsPlan::Wait || !self.fits_record(rows, &chunks, options.max_record_bytes) {
             return None;
         }
         // The memtable would forget how it differs from the SSTables that reads use.
@@ -164,13 +169,30 @@ impl Engine {
         let history = self.begin_history_flush(record_bytes == 0, now);
         let keeps_much =
             is_much && !rows.flushes_all() || record_bytes > self.config.format.inline_bytes;
-        self.flushes.kept_changes = keeps_much.then(|| KeptChanges {
+        let keeps_chunks = self.keeps_many_chunks(&chunks);
+        self.flushes.kept_changes = (keeps_much || keeps_chunks).then(|| KeptChanges {
             free_slots: disk.free_slots(),
-            compacts: matches!(rows, RowsPlan::Tables { slice_bytes: 1.., .. }),
+            compacts: keeps_much && matches!(rows, RowsPlan::Tables { slice_bytes: 1.., .. }),
             rows_bytes: self.memtable.kept_rows_bytes(),
+            has_chunks: keeps_chunks && disk.max_slots() > 0,
         });
         self.flushes.planned_slots = disk.available();
-        Some(FlushPlan { rows, history, is_in_tables: record_bytes == 0 })
+        Some(FlushPlan { rows, chunks, history, is_in_tables: record_bytes == 0 })
+    }
+
+    fn keeps_many_chunks(&self, chunks: &ChunksPlan) -> bool {
+        matches!(chunks, ChunksPlan::Record) && self.flushable_chunk_bytes() > 0
+    }
+
+    /// Returns false if the rows and the chunks that a flush leaves in its record exceed a limit.
+    fn fits_record(&self, rows: RowsPlan, chunks: &ChunksPlan, max_bytes: Option<u64>) -> bool {
+        let record_bytes = match (rows.flushes_all(), self.keeps_many_chunks(chunks)) {
+            (true, false) => return true,
+            (true, true) => self.manifest_bytes() + self.flushable_chunk_bytes(),
+            (false, false) => self.record_bytes() - self.flushable_chunk_bytes(),
+            (false, true) => self.record_bytes(),
+        };
+        max_bytes.is_some_and(|max_bytes| record_bytes <= max_bytes)
     }
 
     /// Begins to flush the present state, for which the log has grown by `logged_bytes`.
@@ -180,7 +202,7 @@ impl Engine {
     /// 2. [`Engine::take_record`]. The owner writes the record to its log.
     /// 3. [`Engine::end_flush`], and [`Engine::free_obsolete_after`].
     pub fn begin_flush(&mut self, plan: FlushPlan, logged_bytes: u64) {
-        let FlushPlan { rows: plan, history, is_in_tables } = plan;
+        let FlushPlan { rows: plan, chunks, history, is_in_tables } = plan;
         let (at_ts, taken_bytes) = (self.last_ts(), self.changed_bytes());
         let backlog = self.flush_backlog(plan, logged_bytes);
         let (memtable, cursor, format) =
@@ -215,6 +237,7 @@ impl Engine {
         }
         self.flushes.current = Some(Box::new(CurrentFlush {
             history,
+            chunks: ChunkFlush::begin(&mut self.staged, chunks.into_writer()),
             rows: rows.map(Box::new),
             record: FlushRecord {
                 rows: RowReader::all(at_ts),
@@ -281,7 +304,8 @@ impl Engine {
 
     /// Returns true while a flush writes SSTables.
     pub fn is_flushing(&self) -> bool {
-        self.flushes.current.as_ref().is_some_and(|it| it.rows.is_some() || it.writes_history())
+        let flush = self.flushes.current.as_ref();
+        flush.is_some_and(|it| it.rows.is_some() || it.writes_history() || it.chunks.is_writing())
     }
 
     /// Returns true if [`Engine::advance_flush`] has something to do, and waits for no read.
@@ -300,6 +324,11 @@ impl Engine {
         let flush = self.flushes.current.as_mut().expect("it is in progress");
         if flush.writes_history() {
             return (self.advance_history_flush(max_bytes, disk), FlushStep::Continues);
+        }
+        if flush.chunks.is_writing() {
+            let bytes = flush.chunks.advance(max_bytes, disk);
+            flush.table_writes = disk.last_write();
+            return (bytes, FlushStep::Continues);
         }
         let rows = flush.rows.as_mut().expect("they are being written");
         if rows.is_finished() {
@@ -362,7 +391,8 @@ impl Engine {
         flush.protected_ts = flush.record.rows.protected_ts();
         (flush.written, flush.backlog) = (differs.then_some(written), FlushBacklog::default());
         flush.table_writes = disk.last_write();
-        FlushStep::Written { record_bytes: flush.taken_bytes + self.manifest.record_bytes() }
+        let other_bytes = self.manifest.record_bytes() + flush.chunks.record_bytes();
+        FlushStep::Written { record_bytes: flush.taken_bytes + other_bytes }
     }
 
     /// Leaves the changes to the next flush. A seed that waits for this one fails with `error`.
@@ -373,7 +403,9 @@ impl Engine {
         if self.feed.flushing().is_some() {
             self.feed.fail(error);
         }
-        let rows = self.flushes.current.take().and_then(|flush| flush.rows);
+        let CurrentFlush { rows, chunks, .. } =
+            *self.flushes.current.take().expect("it is in progress");
+        chunks.abandon(&mut self.staged);
         self.memtable.put_back(rows.expect("they are being written").abandon());
         self.request_flush();
         FlushStep::Abandoned
@@ -412,6 +444,7 @@ impl Engine {
     ) -> FlushRecord {
         let flush = self.flushes.current.as_mut().expect("a flush is in progress");
         let (mut record, mut history) = (mem::take(&mut flush.record), flush.history.take());
+        record.items.extend(flush.chunks.take_items(&mut self.staged));
         if let Some(written) = flush.written.take() {
             self.readable.add(written, self.manifest.clone());
             self.begin_merge(disk);
@@ -433,7 +466,11 @@ impl Engine {
 
     /// Ends a flush whose record is in the log. `rows` are those of the record.
     pub fn end_flush(&mut self, rows: RowReader) {
-        (self.flushes.current, self.flushes.has_cut) = (None, false);
+        if let Some(flush) = self.flushes.current.take() {
+            self.obsolete.extend(flush.chunks.end(&mut self.staged));
+        }
+        self.flushes.has_cut = false;
+        self.request_release_of_chunks();
         self.space.compaction.flushed();
         if let Some(changed) = rows.into_changed() {
             self.memtable.put_back(changed);

@@ -51,6 +51,9 @@ impl Engine {
         is_urgent: bool,
         disk: &mut Disk,
     ) -> Started<LoadedRows> {
+        if let Wanted::Staged(id) = wanted {
+            return self.load_chunk(id, is_urgent, disk);
+        }
         self.continue_load(self.new_load(wanted), Loader::Owner { ticket: None, is_urgent }, disk)
     }
 
@@ -124,6 +127,9 @@ impl Engine {
         if self.space.relocation.as_ref().is_some_and(|(ticket, _)| *ticket == id.ticket) {
             return self.relocation_was_read(content, disk).err().map(Completion::Damaged);
         }
+        if self.chunk_loads.contains_key(&id.ticket) {
+            return self.chunk_was_read(id.ticket, content, disk);
+        }
         if self.feed.has_requested(id) {
             return self.feed.read(id, content).err().map(Completion::Damaged);
         }
@@ -159,8 +165,9 @@ impl Engine {
         }
     }
 
-    /// Adds loaded rows to the memtable, unless they may have changed since.
+    /// Adds loaded rows to the memtable, unless they may have changed since. Keeps loaded chunks.
     pub fn keep(&mut self, rows: &LoadedRows) {
+        rows.chunks().iter().for_each(|(id, chunk)| self.staged.keep(*id, chunk));
         for loaded in rows.of(self.readable.current()) {
             match loaded {
                 Loaded::Key { key, row } => self.memtable.load_key(key, row.clone()),

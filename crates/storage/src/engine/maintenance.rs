@@ -109,7 +109,7 @@ impl Engine {
 
     /// Returns the number of SSTables that can be read as a whole. The file holds all of them.
     pub fn scrubbed_tables(&self) -> usize {
-        self.readable.current().len() + self.history.tables().len()
+        self.readable.current().len() + self.history.tables().len() + self.staged.tables().len()
     }
 
     /// Begins to read the SSTable with a number below [`Engine::scrubbed_tables`].
@@ -117,7 +117,7 @@ impl Engine {
         let current = self.readable.current();
         let table = match number.checked_sub(current.len()) {
             None => current.tables_after(number).next(),
-            Some(number) => self.history.tables().get(number),
+            Some(number) => self.history.tables().iter().chain(self.staged.tables()).nth(number),
         };
         if let Some(table) = table.cloned() {
             self.scrub = Some((self.new_ticket(), Box::new(Scrub::new(table))));

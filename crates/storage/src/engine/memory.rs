@@ -18,13 +18,13 @@ const LITTLE_GARBAGE: usize = 100_000;
 /// The memory of an engine, in bytes, about.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct EngineMemory {
-    /// The memtable, the history and the seeds.
+    /// The memtable, the history, the staged chunks and the seeds.
     pub all_bytes: u64,
-    /// Changed rows that the flush in progress has not written yet.
+    /// Changed rows and chunks that the flush in progress has not written yet.
     pub flushing_bytes: u64,
-    /// Changed rows that another flush would write.
+    /// Changed rows and chunks that another flush would write.
     pub changed_bytes: u64,
-    /// Rows that are too few for a flush.
+    /// Rows and chunks that are too few for a flush.
     pub fixed_bytes: u64,
 }
 
@@ -37,9 +37,13 @@ impl Engine {
     /// Returns the memory in use. The log has grown by `logged_bytes` since the last flush began.
     pub fn memory(&self, logged_bytes: u64) -> EngineMemory {
         let seeded_bytes = self.seeding.as_ref().map_or(0, |it| it.memory_bytes());
+        let flush = self.flushes.current.as_ref();
         let mut memory = EngineMemory {
-            all_bytes: self.memtable.memory_bytes() + self.history.memory_bytes() + seeded_bytes,
-            flushing_bytes: self.flushes.current.as_ref().map_or(0, |it| it.backlog.left_bytes()),
+            all_bytes: self.memtable.memory_bytes()
+                + self.history.memory_bytes()
+                + self.staged.memory_bytes()
+                + seeded_bytes,
+            flushing_bytes: flush.map_or(0, |it| it.backlog.left_bytes() + it.chunks.left_bytes()),
             ..EngineMemory::default()
         };
         let few_bytes = self.least_released_bytes().max(self.config.format.inline_bytes);
@@ -49,6 +53,10 @@ impl Engine {
             memory.fixed_bytes = self.memtable.changed_memory_bytes();
         } else {
             memory.changed_bytes = self.changes_memory_bytes(logged_bytes);
+        }
+        match self.staged.dirty_bytes() {
+            bytes if bytes <= few_bytes => memory.fixed_bytes += bytes,
+            bytes => memory.changed_bytes += bytes,
         }
         memory
     }
@@ -61,7 +69,8 @@ impl Engine {
     /// Returns the memory of the changes since the last flush began. A key that is written again
     /// adds no row, but a log entry and a version that stay until a flush ends.
     fn changes_memory_bytes(&self, logged_bytes: u64) -> u64 {
-        self.memtable.changed_memory_bytes().max(2 * logged_bytes)
+        let of_rows_bytes = logged_bytes.saturating_sub(self.staged.dirty_bytes());
+        self.memtable.changed_memory_bytes().max(2 * of_rows_bytes)
     }
 
     /// Returns the backlog of a flush that begins now.

@@ -14,6 +14,7 @@ mod retention;
 mod scan;
 mod seeding;
 mod space;
+mod staging;
 
 pub use damage::SlotUse;
 pub use flush::{FlushOptions, FlushPlan, FlushStep};
@@ -40,6 +41,7 @@ use crate::{
     record::StoredData,
     seed::{Feed, SeedError, Seeding},
     sst::Scrub,
+    staged::{ChunkFlush, ChunkLoad, Staged},
 };
 
 /// Garbage-collection steps of one tick, at most. Each removes one version or tombstone.
@@ -80,6 +82,7 @@ pub struct Engine {
     manifest: Manifest,
     readable: ReadableManifests,
     history: Box<History>,
+    staged: Box<Staged>,
     readers: Readers,
     /// Slots of SSTables that the next record does not list.
     obsolete: Vec<Arc<Slot>>,
@@ -96,6 +99,8 @@ pub struct Engine {
     /// By the ticket of their present step, so that late parts of an earlier one are ignored.
     loads: BTreeMap<Ticket, (Load, Loader)>,
     history_reads: BTreeMap<Ticket, Box<HistoryRead>>,
+    /// Each with whether it is urgent.
+    chunk_loads: BTreeMap<Ticket, (ChunkLoad, bool)>,
     health: Health,
     /// An equal share of the shard's memory for rows, in bytes.
     memory_share_bytes: u64,
@@ -144,6 +149,8 @@ struct SpaceWork {
 struct CurrentFlush {
     /// The history, whose segments are written before the rows. `None` if none is kept.
     history: Option<HistoryFlush>,
+    /// The staged chunks, which are written before the rows too.
+    chunks: ChunkFlush,
     /// The rows that are being written to SSTables.
     rows: Option<Box<Flush>>,
     record: FlushRecord,
@@ -163,7 +170,7 @@ struct CurrentFlush {
 /// The part of the engine in a record.
 #[derive(Debug, Default)]
 pub struct FlushRecord {
-    /// The manifest and the history.
+    /// The manifest, the history and the staged chunks.
     pub items: Vec<SharedItem>,
     /// The rows that follow the items. They are in memory.
     pub rows: RowReader,
@@ -173,7 +180,7 @@ pub struct FlushRecord {
     pub history_bytes: u64,
 }
 
-/// Changed rows that are in the last record because the file of the SSTables was full.
+/// Changed rows or staged chunks that are in the last record because the file was full.
 #[derive(Debug)]
 struct KeptChanges {
     /// Number of slots that were free.
@@ -182,6 +189,8 @@ struct KeptChanges {
     compacts: bool,
     /// Bytes of all rows, without those that were deleted.
     rows_bytes: u64,
+    /// True if there are many chunks among them, although the disk has a file.
+    has_chunks: bool,
 }
 
 /// What a load is for.
@@ -229,7 +238,7 @@ impl Engine {
         config: EngineConfig,
         first_ticket: Ticket,
     ) -> Self {
-        let StoredData { mut memtable, manifest, history } = data;
+        let StoredData { mut memtable, manifest, history, staged } = data;
         if config.planted.is(StorageFault::ForgetHorizon) {
             let last_ts = memtable.last_ts();
             memtable.restored(Timestamp::ZERO);
@@ -242,6 +251,7 @@ impl Engine {
             readable: ReadableManifests::new(manifest.clone()),
             manifest,
             history,
+            staged,
             readers: Readers::default(),
             obsolete: Vec::new(),
             flushes: Flushes::default(),
@@ -253,6 +263,7 @@ impl Engine {
             last_ticket: first_ticket,
             loads: BTreeMap::new(),
             history_reads: BTreeMap::new(),
+            chunk_loads: BTreeMap::new(),
             health: Health::Sound,
             memory_share_bytes: 0,
             evicting_table: None,
@@ -284,11 +295,12 @@ impl Engine {
     /// Changes to other data, and returns the memtable before.
     fn install(&mut self, data: StoredData) -> Memtable {
         assert!(self.flushes.current.is_none(), "the data of a flush is replaced");
-        let StoredData { memtable, manifest, history } = data;
+        let StoredData { memtable, manifest, history, staged } = data;
         let replaced = mem::replace(&mut self.memtable, memtable);
         self.readable = ReadableManifests::new(manifest.clone());
         self.obsolete.extend(mem::replace(&mut self.manifest, manifest).take());
         self.obsolete.extend(mem::replace(&mut self.history, history).clear());
+        self.obsolete.extend(mem::replace(&mut self.staged, staged).clear());
         (self.merge, self.flushes.counted_rows) = (None, None);
         self.health = self.health.min(Health::InRepair);
         (self.space.sample, self.space.relocation) = (None, None);
@@ -308,6 +320,7 @@ impl Engine {
         self.discard_seeding();
         self.obsolete.extend(self.manifest.take());
         self.obsolete.extend(self.history.clear());
+        self.obsolete.extend(self.staged.clear());
         disk.close(self.obsolete);
         discarded.0.extend(self.replaced.0.into_iter().chain([*self.memtable]));
     }

@@ -13,8 +13,12 @@ impl Engine {
         self.memtable.changed_bytes()
     }
 
-    /// Returns at most how many bytes the rows take that are in no SSTable, and in no flush.
+    /// Returns at most how many bytes the rows and chunks take that are in no SSTable or flush.
     pub fn unflushed_bytes(&self) -> u64 {
+        self.unflushed_rows_bytes() + self.staged.dirty_bytes()
+    }
+
+    fn unflushed_rows_bytes(&self) -> u64 {
         if self.has_rows_in_record() { self.rows_bytes() } else { self.changed_bytes() }
     }
 
@@ -23,7 +27,7 @@ impl Engine {
         !self.manifest.is_empty()
     }
 
-    /// Returns true if the last flush has left many changed rows in its record.
+    /// Returns true if the last flush has left many changed rows or chunks in its record.
     pub fn has_kept_changes(&self) -> bool {
         self.flushes.kept_changes.is_some()
     }
@@ -35,7 +39,7 @@ impl Engine {
             // If the flush in progress is abandoned, its changes are left to the next one.
             false => self.changed_bytes() + self.taken_bytes() + self.manifest.record_bytes(),
         };
-        rows_bytes + self.history_record_bytes()
+        rows_bytes + self.history_record_bytes() + self.staged.record_bytes()
     }
 
     /// Returns the part of [`Engine::record_bytes`] that another flush can move to SSTables, or
@@ -48,25 +52,33 @@ impl Engine {
             !self.has_rows_in_record() && disk.can_grow() && self.health != Health::CanNotCompact;
         let inline_bytes = self.config.format.inline_bytes;
         let much = |bytes, can_leave| if can_leave && bytes > inline_bytes { bytes } else { 0 };
-        much(self.unflushed_bytes(), takes_rows) + much(self.manifest.spans_bytes(), compacts)
+        much(self.unflushed_rows_bytes(), takes_rows)
+            + much(self.staged.dirty_bytes(), takes_rows)
+            + much(self.manifest.spans_bytes(), compacts)
     }
 
     /// Returns the part of [`Engine::record_bytes`] that the flush in progress moves to SSTables.
     pub fn flushing_bytes(&self) -> u64 {
-        if self.has_rows_in_record() || self.has_kept_changes() { 0 } else { self.taken_bytes() }
+        let keeps_rows = self.has_rows_in_record() || self.has_kept_changes();
+        self.staged.flushing_bytes() + if keeps_rows { 0 } else { self.taken_bytes() }
     }
 
-    /// Returns at most how many bytes the manifest and the history take in a record, once
+    /// Returns at most how many bytes the lists of all SSTables take in a record, once
     /// compaction has dropped all but a few range tombstones.
     pub fn manifest_bytes(&self) -> u64 {
         let dropped_bytes =
             self.manifest.spans_bytes().saturating_sub(self.config.format.inline_bytes);
-        self.manifest.record_bytes() - dropped_bytes + self.history_record_bytes()
+        self.manifest.record_bytes() - dropped_bytes
+            + self.history_record_bytes()
+            + self.staged.list_bytes()
     }
 
     /// Requests a flush that frees the larger part of [`Engine::releasable_bytes`].
     pub fn request_smaller_record(&mut self) {
-        let few_bytes = self.changed_bytes().max(self.config.format.inline_bytes);
+        let few_bytes = self
+            .changed_bytes()
+            .max(self.staged.dirty_bytes())
+            .max(self.config.format.inline_bytes);
         self.flushes.is_compaction_requested |= self.manifest.spans_bytes() > few_bytes;
         self.request_flush();
     }

@@ -116,10 +116,11 @@ impl Engine {
         self.readable.has_later()
     }
 
-    /// Returns how many slots of a disk hold no present rows of its engines: those of histories,
-    /// and obsolete ones.
+    /// Returns how many slots of a disk hold no present rows or chunks of its engines: those of
+    /// histories, and obsolete ones.
     pub fn retained_slots<'a>(engines: impl Iterator<Item = &'a Self>, disk: &Disk) -> u64 {
-        let row_slots: BTreeSet<_> = engines.flat_map(Self::row_slots).collect();
+        let tables = engines.flat_map(|it| it.manifest.tables().chain(it.staged.tables()));
+        let row_slots: BTreeSet<_> = tables.map(|table| table.slot.number()).collect();
         u64::from(disk.used()).saturating_sub(row_slots.len() as u64)
     }
 
@@ -167,6 +168,7 @@ impl Engine {
         self.manifest = self.manifest.with_copies(&mut copies);
         self.readable.use_copies(&mut copies);
         self.history.use_copies(&mut copies);
+        self.staged.use_copies(&copies);
         self.obsolete.extend(copies.into_originals());
     }
 }

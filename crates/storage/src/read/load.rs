@@ -39,6 +39,9 @@ pub enum Wanted {
         /// About how many bytes are read of each run.
         bytes: u64,
     },
+    /// The [staged](crate::Engine::stage) chunk with this id. Only for
+    /// [`Engine::load`](crate::Engine::load).
+    Staged(u64),
 }
 
 /// Bytes that a reader of all rows loads at once, about.
@@ -170,6 +173,7 @@ impl Load {
                 }
                 (begin.clone(), end.cloned())
             }
+            Wanted::Staged(_) => unreachable!("no manifest has staged chunks"),
         };
         if planted.is(StorageFault::MissingIsAbsent) {
             candidates.retain(|candidate| candidate.index.is_some());

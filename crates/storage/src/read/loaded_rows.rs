@@ -17,24 +17,34 @@ use crate::{
 /// Rows of one reader that may replace others in memory, at most.
 const FEW_ROWS: usize = 256;
 
-/// Rows that were read from the same SSTables.
+/// Rows that were read from the same SSTables, and staged chunks.
 #[derive(Debug, Default)]
 pub struct LoadedRows {
     tables: Option<Arc<Manifest>>,
     loads: Vec<Loaded>,
+    chunks: Vec<(u64, Bytes)>,
 }
 
 impl LoadedRows {
     pub(crate) fn new(loaded: Loaded, tables: Arc<Manifest>) -> Self {
-        Self { tables: Some(tables), loads: vec![loaded] }
+        Self { tables: Some(tables), loads: vec![loaded], chunks: Vec::new() }
+    }
+
+    pub(crate) fn of_chunk(id: u64, chunk: Option<Bytes>) -> Self {
+        Self { chunks: Vec::from_iter(chunk.map(|chunk| (id, chunk))), ..Self::default() }
+    }
+
+    pub(crate) fn chunks(&self) -> &[(u64, Bytes)] {
+        &self.chunks
     }
 
     /// Adds later rows. Drops the present ones if they were read from another manifest.
     pub fn append(&mut self, mut later: Self) {
+        self.chunks.append(&mut later.chunks);
         if later.tables.as_ref().is_some_and(|tables| self.are_of(tables)) {
             self.loads.append(&mut later.loads);
-        } else {
-            *self = later;
+        } else if later.tables.is_some() {
+            (self.tables, self.loads) = (later.tables, later.loads);
         }
     }
 
@@ -52,6 +62,7 @@ impl LoadedRows {
 
     /// Drops all rows, and no longer keeps their SSTables.
     pub fn clear(&mut self) {
+        self.chunks.clear();
         if self.tables.take().is_some() {
             self.loads.clear();
         }
@@ -59,7 +70,7 @@ impl LoadedRows {
 
     /// Returns true if there are none.
     pub fn is_empty(&self) -> bool {
-        self.loads.is_empty()
+        self.loads.is_empty() && self.chunks.is_empty()
     }
 
     /// Returns true if they may replace others in a full memory. A long scan would replace many.

@@ -10,9 +10,10 @@ use crate::{
     memtable::LiveData,
     read::LatestRow,
     sst::{NoSlot, SsTableWriter, TableFormat},
+    staged::{ChunkWriter, Staged},
 };
 
-/// Writes sorted rows to SSTables, unless they are few enough for a record.
+/// Writes sorted rows and staged chunks to SSTables, unless they are few enough for a record.
 #[derive(Debug)]
 pub struct BulkWriter {
     inline_bytes: u64,
@@ -20,6 +21,11 @@ pub struct BulkWriter {
     few_rows: Option<BytesMut>,
     writer: SsTableWriter,
     live: LiveData,
+    /// The first chunks, which stay in the record, and the writer of the others.
+    staged: Staged,
+    chunks: ChunkWriter,
+    /// The size of all chunks.
+    chunk_bytes: u64,
 }
 
 /// The rows of a [`BulkWriter`]. Their slots stay in use as long as this value.
@@ -29,13 +35,22 @@ pub struct BulkRows {
     pub(crate) inline: Bytes,
     pub(crate) manifest: Manifest,
     pub(crate) live: LiveData,
+    pub(crate) staged: Staged,
 }
 
 impl BulkWriter {
     /// Creates a writer of SSTables in this format.
     pub fn new(format: TableFormat) -> Self {
         let (few_rows, writer) = (Some(BytesMut::new()), SsTableWriter::new(format));
-        Self { inline_bytes: format.inline_bytes, few_rows, writer, live: LiveData::default() }
+        Self {
+            inline_bytes: format.inline_bytes,
+            few_rows,
+            writer,
+            live: LiveData::default(),
+            staged: Staged::default(),
+            chunks: ChunkWriter::new(format),
+            chunk_bytes: 0,
+        }
     }
 
     /// Returns true if no row was added.
@@ -74,13 +89,34 @@ impl BulkWriter {
         self.writer.push(key, row, disk).map(drop)
     }
 
+    /// Returns true if the chunks fit a record with so many more bytes.
+    pub(crate) fn chunks_stay_inline(&self, bytes: usize) -> bool {
+        self.chunk_bytes + bytes as u64 <= self.inline_bytes
+    }
+
+    /// Adds a [staged](crate::Engine::stage) chunk whose id is above all earlier ones.
+    ///
+    /// # Errors
+    ///
+    /// [`NoSlot`] if the file is full. The writer must be dropped.
+    pub fn push_staged(&mut self, id: u64, chunk: &Bytes, disk: &mut Disk) -> Result<(), NoSlot> {
+        if self.chunks_stay_inline(chunk.len()) {
+            self.staged.add(id, Bytes::copy_from_slice(chunk));
+        } else {
+            self.chunks.push(id, chunk, disk)?;
+        }
+        self.chunk_bytes += chunk.len() as u64;
+        Ok(())
+    }
+
     /// Writes the last SSTable.
     ///
     /// # Errors
     ///
     /// [`NoSlot`] if the file is full.
     pub fn finish(mut self, disk: &mut Disk) -> Result<BulkRows, NoSlot> {
-        let mut rows = BulkRows { live: self.live, ..BulkRows::default() };
+        let mut rows = BulkRows { live: self.live, staged: self.staged, ..BulkRows::default() };
+        self.chunks.finish(disk)?.into_iter().for_each(|table| rows.staged.add_table(table));
         match self.few_rows {
             Some(few) => rows.inline = few.freeze(),
             None => {
@@ -93,8 +129,12 @@ impl BulkWriter {
 }
 
 impl BulkRows {
-    /// Returns the items of a record with these rows.
+    /// Returns the items of a record with these rows and chunks.
     pub fn to_items(&self) -> Vec<SharedItem> {
+        self.row_items().into_iter().chain(self.staged.to_items()).collect()
+    }
+
+    pub(crate) fn row_items(&self) -> Vec<SharedItem> {
         if self.manifest.is_empty() {
             return Vec::from_iter((!self.inline.is_empty()).then(|| self.inline.clone().into()));
         }

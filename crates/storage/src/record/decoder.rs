@@ -17,6 +17,7 @@ use crate::{
     manifest::{Cursor, Manifest, RangeTombstones, Run},
     memtable::{LiveData, Memtable},
     sst::{SsTable, SsTableList, SsTableRecord},
+    staged::{ChunkTable, Staged},
 };
 
 /// Why a record can't be decoded. Not retryable.
@@ -39,6 +40,7 @@ pub struct RecordDecoder {
     live: LiveData,
     manifest: Manifest,
     history: HistoryBuilder,
+    staged: Box<Staged>,
     /// The key of the last row. Keys come in order, each once.
     last_key: Option<Bytes>,
     /// The highest timestamp of a version.
@@ -78,7 +80,7 @@ impl RecordDecoder {
     ///
     /// [`WireError`] if the SSTables are out of order, or if a version is above `last_ts`.
     pub fn finish(self, last_ts: Timestamp) -> Result<StoredData, WireError> {
-        let Self { mut memtable, manifest, mut history, newest_ts, .. } = self;
+        let Self { mut memtable, manifest, mut history, staged, newest_ts, .. } = self;
         if !manifest.is_ordered() {
             return Err(WireError::Invalid("the tables of a range are out of order"));
         }
@@ -87,7 +89,7 @@ impl RecordDecoder {
         }
         memtable.restored(last_ts);
         let history = Box::new(History::from_builder(history, &manifest));
-        Ok(StoredData { memtable, manifest, history })
+        Ok(StoredData { memtable, manifest, history, staged })
     }
 
     /// Takes the next item. `claim` returns an SSTable that the item lists.
@@ -143,6 +145,12 @@ impl RecordDecoder {
             Item::Row { key, row } => {
                 self.check_row(&key, row.as_ref().map(|(ts, _)| *ts))?;
                 self.add_row(&key, row);
+            }
+            Item::Chunk(id, chunk) => self.staged.add(id, Bytes::copy_from_slice(&chunk)),
+            Item::ChunkTable(listed) => {
+                let mut reader = Reader::new(listed);
+                let table = claim(SsTableRecord::decode(&mut reader)?)?;
+                self.staged.add_table(ChunkTable::decode(table, &mut reader)?);
             }
             Item::SsTable(_) => return Err(WireError::Invalid("a table is out of place").into()),
         }

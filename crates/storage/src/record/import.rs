@@ -17,7 +17,8 @@ use crate::{
     config::EngineConfig,
     disk::{Disk, MAX_PENDING_TABLES, SlotRoom},
     format::{Item, RecordItem, SharedItem, TABLE},
-    sst::{NoSlot, Scrub, SsTable, SsTableRecord},
+    sst::{NoSlot, Scrub, SsTable, SsTableRecord, TableFormat},
+    staged::ChunkWriter,
 };
 
 /// SSTables that are being written, at most: more than a flush may have, so that the flush of
@@ -44,7 +45,7 @@ pub enum ImportError {
 /// The data of another engine, as far as it has arrived.
 #[derive(Debug)]
 pub struct Import {
-    table_bytes: usize,
+    format: TableFormat,
     has_retention: bool,
     decoder: RecordDecoder,
     rows: BulkWriter,
@@ -52,6 +53,8 @@ pub struct Import {
     tables: BTreeMap<u32, (SsTableRecord, Arc<SsTable>)>,
     /// True if an item has described a manifest or a history.
     has_manifest: bool,
+    /// The id of the last chunk that has arrived outside of SSTables.
+    last_chunk: Option<u64>,
 }
 
 impl Import {
@@ -59,12 +62,13 @@ impl Import {
     /// is kept only for old readers, and is in no record.
     pub fn new(config: &EngineConfig) -> Self {
         Self {
-            table_bytes: config.format.table_bytes,
+            format: config.format,
             has_retention: config.history_us > 0,
             decoder: RecordDecoder::default(),
             rows: BulkWriter::new(config.format),
             tables: BTreeMap::new(),
             has_manifest: false,
+            last_chunk: None,
         }
     }
 
@@ -74,7 +78,9 @@ impl Import {
     ///
     /// [`ImportError::Full`].
     pub fn has_room(&self, part: &[u8], disk: &mut Disk) -> Result<bool, ImportError> {
-        if part.first() != Some(&TABLE) && self.rows.stays_inline(part.len()) {
+        let is_inline =
+            self.rows.stays_inline(part.len()) && self.rows.chunks_stay_inline(part.len());
+        if part.first() != Some(&TABLE) && is_inline {
             return Ok(true);
         }
         has_room_for_tables(disk)
@@ -93,8 +99,9 @@ impl Import {
                 self.rows.push(&key, row, disk).map_err(|NoSlot| ImportError::Full)
             }
             Item::SsTable(table) => self.add_table(table, disk),
+            Item::Chunk(id, chunk) => self.add_chunk(id, &chunk, disk),
             item => {
-                self.has_manifest = true;
+                self.has_manifest |= !matches!(item, Item::ChunkTable(_));
                 self.decoder.add_item(item, &mut |listed| {
                     let arrived = self.tables.remove(&listed.slot).filter(|(it, _)| *it == listed);
                     Ok(arrived.ok_or(WireError::Invalid("a named table has not arrived"))?.1)
@@ -111,11 +118,22 @@ impl Import {
         })
     }
 
+    fn add_chunk(&mut self, id: u64, chunk: &Bytes, disk: &mut Disk) -> Result<(), ImportError> {
+        if self.last_chunk.replace(id) >= Some(id) {
+            return Err(WireError::Invalid("staged chunks are out of order").into());
+        }
+        self.rows.push_staged(id, chunk, disk).map_err(|NoSlot| {
+            // With small slots, a chunk may need more than were requested ahead.
+            disk.request_slots(ChunkWriter::max_slots([chunk.len()].into_iter(), self.format));
+            ImportError::Full
+        })
+    }
+
     /// Checks all of an SSTable, and writes it to a slot.
     fn add_table(&mut self, item: Bytes, disk: &mut Disk) -> Result<(), ImportError> {
         let mut reader = Reader::new(item);
         let (record, content) = (SsTableRecord::decode(&mut reader)?, reader.rest());
-        if content.len() > self.table_bytes {
+        if content.len() > self.format.table_bytes {
             return Err(WireError::Invalid("a table exceeds its slot").into());
         }
         let table = Arc::new(record.clone().into_table(disk.take().ok_or(ImportError::Full)?));
@@ -142,7 +160,7 @@ impl Import {
             return Err(WireError::Invalid("a snapshot has tables and rows").into());
         }
         let rows = rows.finish(disk).map_err(|NoSlot| ImportError::Full)?;
-        let mut items = rows.to_items();
+        let mut items = rows.row_items();
         decoded_rows(rows.inline).for_each(|(key, row)| decoder.add_row(&key, row));
         if !rows.manifest.is_empty() {
             decoder.set_manifest(rows.manifest, rows.live);
@@ -156,6 +174,8 @@ impl Import {
         if has_manifest && !data.manifest.is_empty() {
             items = data.manifest.to_record(data.memtable.live());
         }
+        data.staged.append(rows.staged);
+        items.extend(data.staged.to_items());
         if has_retention {
             items.extend(data.history.to_all_items().into_iter().map(SharedItem::from));
         } else {

@@ -13,6 +13,7 @@ use crate::{
     manifest::Manifest,
     memtable::Memtable,
     sst::{Scrub, SsTable},
+    staged::Staged,
 };
 
 /// The data that a record describes.
@@ -21,6 +22,7 @@ pub struct StoredData {
     pub(crate) memtable: Box<Memtable>,
     pub(crate) manifest: Manifest,
     pub(crate) history: Box<History>,
+    pub(crate) staged: Box<Staged>,
 }
 
 /// An SSTable of a range.
@@ -45,9 +47,11 @@ impl StoredData {
         self.memtable.changed_bytes()
     }
 
-    /// Returns at most how many bytes the manifest and the history take in a record.
+    /// Returns at most how many bytes the manifest, the history and the chunks take in a record.
     pub fn manifest_bytes(&self, config: &EngineConfig) -> u64 {
-        self.manifest.record_bytes() + self.history.record_bytes(config)
+        self.manifest.record_bytes()
+            + self.history.record_bytes(config)
+            + self.staged.record_bytes()
     }
 
     /// Returns the number of sorted runs.
@@ -65,6 +69,11 @@ impl StoredData {
         let current: BTreeSet<_> = self.manifest.tables().map(|it| it.slot.number()).collect();
         let all = self.history.tables().iter().cloned().map(StoredTable);
         all.filter(|table| !current.contains(&table.slot())).collect()
+    }
+
+    /// Returns the SSTables with staged chunks.
+    pub fn staged_tables(&self) -> Vec<StoredTable> {
+        self.staged.tables().cloned().map(StoredTable).collect()
     }
 
     /// Returns the timestamp from which on the history has all versions, if there is one.

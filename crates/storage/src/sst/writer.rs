@@ -67,6 +67,11 @@ impl SsTableWriter {
         }
     }
 
+    /// Returns at most how many bytes stay unused before a block.
+    pub(crate) fn max_padding_bytes(format: TableFormat) -> usize {
+        format.block_bytes / MAX_UNUSED
+    }
+
     /// Takes up to `tables` free slots now, so that no flush counts on them.
     pub(crate) fn reserve(&mut self, tables: u32, disk: &mut Disk) {
         self.reserved.extend((0..tables).map_while(|_| disk.take()));
@@ -121,7 +126,7 @@ impl SsTableWriter {
         {
             self.end_block();
             let unused = self.data.len().next_multiple_of(block_bytes) - self.data.len();
-            if unused <= block_bytes / MAX_UNUSED {
+            if unused <= Self::max_padding_bytes(self.format) {
                 self.data.resize(self.data.len() + unused, 0);
             }
             self.block_at = self.data.len();

@@ -1,5 +1,7 @@
 //! The least owner of an engine: it logs transactions and records, and waits for reads.
 
+mod staged;
+
 use std::{cell::Ref, mem, rc::Rc};
 
 use bytes::{Bytes, BytesMut};

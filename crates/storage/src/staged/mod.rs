@@ -1,0 +1,177 @@
+//! Staged chunks: opaque bytes that the owner of an engine keeps under an id, invisible to reads.
+//!
+//! ```text
+//! stage ──▶ dirty ── a flush begins ──▶ flushing ── it is durable ──▶ in SSTables ◀──▶ loaded
+//! ```
+//!
+//! Invariants:
+//! - A record has exactly the chunks that were staged when its flush began.
+//! - An SSTable is read only once it is durable.
+//! - An SSTable is released with its last chunk. It is obsolete only for a flush that begins later.
+//!
+//! Left out: compaction. One chunk keeps a whole slot in use.
+
+mod chunks;
+mod flush;
+mod load;
+mod table;
+mod writer;
+
+pub(crate) use flush::ChunkFlush;
+pub(crate) use load::ChunkLoad;
+pub(crate) use table::ChunkTable;
+pub(crate) use writer::ChunkWriter;
+
+use std::{mem, sync::Arc};
+
+use bytes::Bytes;
+
+use crate::{
+    disk::Slot,
+    format::SharedItem,
+    sst::{Copies, SsTable, TableFormat},
+};
+use chunks::Chunks;
+
+/// The staged chunks of an engine.
+#[derive(Debug, Default)]
+pub(crate) struct Staged {
+    /// Those in no SSTable, and those that the flush in progress writes.
+    dirty: Chunks,
+    flushing: Chunks,
+    /// Copies of some that are in SSTables.
+    loaded: Chunks,
+    /// In the order in which they were written. Each has a piece of a chunk that is still staged.
+    tables: Vec<ChunkTable>,
+    /// Bytes that listing them takes.
+    list_bytes: u64,
+    /// Slots without a staged chunk that a record may still list, in the order of their release.
+    released: Vec<Arc<Slot>>,
+}
+
+impl Staged {
+    pub(crate) fn add(&mut self, id: u64, chunk: Bytes) {
+        self.dirty.insert(id, chunk);
+    }
+
+    pub(crate) fn add_table(&mut self, table: ChunkTable) {
+        if table.ids.is_empty() {
+            self.released.push(table.table.slot.clone());
+        } else {
+            self.list_bytes += table.record_bytes();
+            self.tables.push(table);
+        }
+    }
+
+    /// Adds the chunks that a bulk writer has stored.
+    pub(crate) fn append(&mut self, other: Self) {
+        self.dirty.append(other.dirty);
+        other.tables.into_iter().for_each(|table| self.add_table(table));
+    }
+
+    /// Returns a chunk if it is in memory.
+    pub(crate) fn get(&self, id: u64) -> Option<&Bytes> {
+        [&self.dirty, &self.flushing, &self.loaded].into_iter().find_map(|chunks| chunks.get(id))
+    }
+
+    pub(crate) fn remove(&mut self, id: u64) {
+        for chunks in [&mut self.dirty, &mut self.flushing, &mut self.loaded] {
+            chunks.remove(id);
+        }
+        let unused = self.tables.extract_if(.., |table| {
+            table.remove(id);
+            table.ids.is_empty()
+        });
+        self.released.extend(unused.map(|it| it.table.slot.clone()));
+        self.list_bytes = self.tables.iter().map(ChunkTable::record_bytes).sum();
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.dirty.is_empty() && self.flushing.is_empty() && self.tables.is_empty()
+    }
+
+    /// Returns the ids of all chunks, in no order. Some may be there several times.
+    pub(crate) fn ids(&self) -> impl Iterator<Item = u64> {
+        let in_memory = self.dirty.iter().chain(self.flushing.iter()).map(|(id, _)| id);
+        in_memory.chain(self.tables.iter().flat_map(|table| &table.ids).copied())
+    }
+
+    pub(crate) fn tables(&self) -> impl ExactSizeIterator<Item = &Arc<SsTable>> {
+        self.tables.iter().map(|it| &it.table)
+    }
+
+    /// Returns the SSTables with the pieces of a chunk, in their order.
+    pub(crate) fn tables_of(&self, id: u64) -> impl Iterator<Item = &Arc<SsTable>> {
+        self.tables.iter().filter(move |it| it.has(id)).map(|it| &it.table)
+    }
+
+    pub(crate) fn has_slot(&self, number: u32) -> bool {
+        self.tables().any(|table| table.slot.number() == number)
+    }
+
+    pub(crate) fn begin_load(&self, id: u64) -> ChunkLoad {
+        match self.get(id) {
+            Some(chunk) => ChunkLoad::of_content(id, chunk),
+            None => ChunkLoad::new(id, self.tables_of(id).cloned().collect()),
+        }
+    }
+
+    /// Keeps a loaded chunk in memory, unless it was dropped meanwhile.
+    pub(crate) fn keep(&mut self, id: u64, chunk: &Bytes) {
+        if self.tables_of(id).next().is_some() {
+            self.loaded.insert(id, chunk.clone());
+        }
+    }
+
+    /// Returns the size of the chunks that are in no SSTable, and in no flush.
+    pub(crate) fn dirty_bytes(&self) -> u64 {
+        self.dirty.bytes()
+    }
+
+    /// Returns the size of the chunks that the flush in progress moves to SSTables.
+    pub(crate) fn flushing_bytes(&self) -> u64 {
+        self.flushing.bytes()
+    }
+
+    pub(crate) fn memory_bytes(&self) -> u64 {
+        self.record_bytes() + self.loaded.bytes()
+    }
+
+    /// Returns how many bytes the list of the SSTables takes in a record.
+    pub(crate) fn list_bytes(&self) -> u64 {
+        self.list_bytes
+    }
+
+    /// Returns the size of [`Staged::to_items`].
+    pub(crate) fn record_bytes(&self) -> u64 {
+        self.list_bytes + self.dirty.bytes() + self.flushing.bytes()
+    }
+
+    /// Returns the items that list the SSTables, and those with the other chunks.
+    pub(crate) fn to_items(&self) -> Vec<SharedItem> {
+        let mut in_memory = self.flushing.clone();
+        in_memory.append(self.dirty.clone());
+        self.tables.iter().map(ChunkTable::to_item).chain(in_memory.to_items()).collect()
+    }
+
+    /// Returns at most how many slots the dirty chunks take.
+    pub(crate) fn needed_slots(&self, format: TableFormat) -> u32 {
+        ChunkWriter::max_slots(self.dirty.iter().map(|(_, chunk)| chunk.len()), format)
+    }
+
+    /// Returns true if a flush would free at least half of the slots.
+    pub(crate) fn is_mostly_released(&self) -> bool {
+        self.released.len() >= self.tables.len().max(1)
+    }
+
+    /// Replaces SSTables by their copies, which must be durable. No flush may be in progress.
+    pub(crate) fn use_copies(&mut self, copies: &Copies) {
+        self.tables.iter_mut().for_each(|it| it.table = copies.of_table(&it.table));
+    }
+
+    /// Drops everything, and returns the slots.
+    pub(crate) fn clear(&mut self) -> Vec<Arc<Slot>> {
+        let Self { tables, released, .. } = mem::take(self);
+        tables.iter().map(|it| it.table.slot.clone()).chain(released).collect()
+    }
+}
