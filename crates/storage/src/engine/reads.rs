@@ -74,7 +74,16 @@ impl Engine {
         self.memtable.newest(key)
     }
 
-    /// Returns true if a key can be written below the horizon without a load of its row.
+    /// Returns the timestamp of the record that was opened or imported. Zero after a seed.
+    ///
+    /// A record may have writes up to this timestamp that came during its flush, and that the owner
+    /// applies again. If one key can have two of them, the engine must [know](Engine::knows) the
+    /// key before each, or the first would hide the second. No other write needs a load.
+    pub fn restored_ts(&self) -> Timestamp {
+        self.memtable.restored_ts()
+    }
+
+    /// Returns true if the memtable has the newest version of a key, or knows that there is none.
     pub fn knows(&self, key: &[u8]) -> bool {
         self.memtable.knows(key)
     }
@@ -96,8 +105,8 @@ impl Engine {
         self.memtable.prefetch_values(keys);
     }
 
-    /// Returns a page of the writes above `after_ts` and up to `at_ts` in the span of a scan. It
-    /// ends after a whole transaction, so it may exceed the limits of a page by one.
+    /// Returns a page of the writes above `after_ts` and up to `at_ts` in the span of a scan. See
+    /// [`ScanRequest::after_ts`] for where it ends.
     ///
     /// # Errors
     ///
@@ -108,7 +117,8 @@ impl Engine {
         (after_ts, at_ts): (Timestamp, Timestamp),
         work: &mut Work,
     ) -> Result<Box<Page>, Miss> {
-        let writes = self.memtable.writes_after(after_ts).map_err(|_| Miss::Collected)?;
+        let writes =
+            self.memtable.writes_after(after_ts, &scan.begin).map_err(|_| Miss::Collected)?;
         Ok(page_of_writes(writes, scan, (after_ts, at_ts), &self.bounds, work))
     }
 

@@ -1,7 +1,8 @@
 //! What a read of the history has found so far, and its answer.
 //!
 //! Segments may be taken in any order. A scan keeps only the first keys that it has seen: its
-//! window shrinks, and later segments are read only there.
+//! window shrinks, and later segments are read only there. A watch keeps the earliest writes: its
+//! period shrinks down to one timestamp, and then its window does.
 
 use std::{
     cmp::Reverse,
@@ -61,8 +62,10 @@ pub(super) struct Found {
     pub(super) max_keys: usize,
     /// The range tombstones of the segments. A watch has none.
     spans: Vec<Arc<SpanIndex>>,
-    /// The writes for a watch.
-    writes: Vec<AppliedWrite>,
+    /// The writes of keys for a watch, the last one on top. All of them are wanted.
+    writes: BinaryHeap<(Timestamp, Bytes, Option<Bytes>)>,
+    /// The range tombstones for a watch.
+    deleted_spans: Vec<AppliedWrite>,
     /// Bytes of the keys and values.
     bytes: usize,
     /// Writes that were looked at since this was last taken.
@@ -86,7 +89,8 @@ impl Found {
             is_cut: false,
             up_to_ts: at_ts,
             rows: BTreeMap::new(),
-            writes: Vec::new(),
+            writes: BinaryHeap::new(),
+            deleted_spans: Vec::new(),
             bytes: 0,
             looked_at: 0,
         }
@@ -142,12 +146,24 @@ impl Found {
     pub(super) fn end_watch_at(&mut self, ts: Timestamp) {
         if self.is_watch() {
             self.up_to_ts = self.up_to_ts.min(ts);
+            while let Some((ts, key, value)) = self.writes.peek()
+                && !self.wants(WriteRef::key(*ts, key, None))
+            {
+                self.bytes -= size(key, value);
+                self.writes.pop();
+            }
         }
+    }
+
+    /// Returns true if the writes up to `last_ts` may be divided among pages by their keys. A watch
+    /// divides only those of its first timestamp.
+    pub(super) fn can_cut(&self, last_ts: Timestamp) -> bool {
+        self.after_ts().is_none_or(|after_ts| after_ts < last_ts && last_ts.previous() == after_ts)
     }
 
     /// Takes in that a segment was read. A watch reads no later ones if its page is full.
     pub(super) fn end_segment(&mut self, period: Period) {
-        if self.writes.len() >= self.max_rows() || self.bytes >= MAX_PAGE_BYTES {
+        if self.writes.len() + self.deleted_spans.len() >= self.max_rows() {
             self.end_watch_at(period.last_ts);
         }
     }
@@ -183,7 +199,7 @@ impl Found {
                 && let Some(Span { begin, end }) =
                     span.within(&self.window.begin, self.window.end.as_deref())
             {
-                self.writes.push(AppliedWrite::DeletedSpan(*ts, (begin, end)));
+                self.deleted_spans.push(AppliedWrite::DeletedSpan(*ts, (begin, end)));
             }
         }
     }
@@ -205,7 +221,8 @@ impl Found {
         let value = value.map(Bytes::copy_from_slice);
         self.bytes += size(key, &value);
         if self.is_watch() {
-            return self.writes.push(AppliedWrite::Key(ts, Bytes::copy_from_slice(key), value));
+            self.writes.push((ts, Bytes::copy_from_slice(key), value));
+            return self.limit_writes();
         }
         let replaced = self.rows.insert(Bytes::copy_from_slice(key), (ts, value));
         self.bytes -= replaced.map_or(0, |(_, value)| size(key, &value));
@@ -213,6 +230,20 @@ impl Found {
         {
             let last = self.last_key().expect("there are several").clone();
             self.cut_at(self.bound_before(last));
+        }
+    }
+
+    /// Drops the last writes of a watch until the others fit a page.
+    fn limit_writes(&mut self) {
+        while let Some((ts, key, value)) = self.writes.peek()
+            && (self.writes.len() > self.max_rows()
+                || self.bytes - size(key, value) >= MAX_PAGE_BYTES)
+        {
+            if self.can_cut(*ts) {
+                self.cut_at(key.clone());
+            } else {
+                self.end_watch_at(ts.previous());
+            }
         }
     }
 
@@ -233,6 +264,9 @@ impl Found {
             self.window.begin = bound;
         } else {
             self.window.end = Some(bound);
+        }
+        if let Some(after_ts) = self.after_ts() {
+            self.end_watch_at(after_ts.next());
         }
         while self.last_key().is_some_and(|key| !self.window.holds(key)) {
             let last =
@@ -276,7 +310,7 @@ impl Found {
     pub(super) fn next_window(&mut self) -> bool {
         self.apply_spans();
         let is_empty = self.is_cut && self.rows.values().all(|(_, value)| value.is_none());
-        let goes_on = is_empty && self.max_keys < MAX_WINDOW_KEYS;
+        let goes_on = is_empty && !self.is_watch() && self.max_keys < MAX_WINDOW_KEYS;
         let Some(scan) = self.scan.as_ref().filter(|_| goes_on) else { return false };
         let (Span { begin, end }, all) = (self.window.clone(), self.span.clone());
         self.window = match scan.backward {
@@ -290,23 +324,13 @@ impl Found {
 
     /// Returns the answer, after the last window.
     pub(super) fn into_answer(mut self, range: &Span, work: &mut Work) -> Answer {
-        let after_ts = self.after_ts();
-        if let (Some(scan), Some(after_ts)) = (&self.scan, after_ts) {
-            // A transaction deletes its spans first.
-            self.writes.sort_by_key(|write| (write.ts(), matches!(write, AppliedWrite::Key(..))));
-            let writes = self.writes.iter().map(RecentWrite::from);
-            return Answer::Page(page_of_writes(
-                writes,
-                scan,
-                (after_ts, self.up_to_ts),
-                range,
-                work,
-            ));
-        }
         let Some(scan) = self.scan.clone() else {
             let (version_ts, value) = self.rows.into_values().next().unwrap_or_default();
             return Answer::Value(FoundValue { version_ts, value });
         };
+        if let Some(after_ts) = scan.after_ts {
+            return Answer::Page(self.into_changes(scan, after_ts, range, work));
+        }
         let all = mem::take(&mut self.rows).into_iter();
         let row = |(key, (version_ts, value)): (_, (_, Option<_>))| {
             Some(Row { key, version_ts, value: value? })
@@ -325,6 +349,27 @@ impl Found {
         let (deletes, deleted_spans) = (Vec::new(), Vec::new());
         let page = Page { as_of_ts: self.at_ts, rows, deletes, deleted_spans, resume };
         Answer::Page(Box::new(page))
+    }
+
+    /// Returns the page of a watch.
+    fn into_changes(
+        self,
+        mut scan: ScanRequest,
+        after_ts: Timestamp,
+        range: &Span,
+        work: &mut Work,
+    ) -> Box<Page> {
+        let keys = self.writes.into_sorted_vec().into_iter();
+        // A transaction deletes its spans first, and the sort is stable.
+        let mut writes = self.deleted_spans;
+        writes.extend(keys.map(|(ts, key, value)| AppliedWrite::Key(ts, key, value)));
+        writes.sort_by_key(AppliedWrite::ts);
+        let cut = self.window.end.filter(|_| self.is_cut);
+        scan.end = cut.clone().or(scan.end);
+        let writes = writes.iter().map(RecentWrite::from);
+        let mut page = page_of_writes(writes, &scan, (after_ts, self.up_to_ts), range, work);
+        page.resume = page.resume.or(cut);
+        page
     }
 
     /// Deletes the rows that a later range tombstone hides.

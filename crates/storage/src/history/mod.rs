@@ -23,6 +23,7 @@ mod builder;
 mod flush;
 mod found;
 mod inherit;
+mod large_transactions;
 mod parts;
 mod read;
 mod segment_read;

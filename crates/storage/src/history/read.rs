@@ -239,7 +239,11 @@ fn order(sources: &mut [Source], found: &Found) {
         sources.reverse();
     } else if found.is_backward() {
         sources.sort_by_cached_key(|it| it.table().map(|table| Reverse(table.last_key.clone())));
-    } else if !found.is_watch() {
-        sources.sort_by_cached_key(|it| it.table().map(|table| table.first_key.clone()));
+    } else {
+        // The segments that can't shrink the window of a watch come last, the oldest first.
+        sources.sort_by_cached_key(|it| {
+            let can_cut = found.can_cut(it.period().last_ts);
+            (!can_cut, it.table().filter(|_| can_cut).map(|table| table.first_key.clone()))
+        });
     }
 }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use palisade_base::Planted;
 use palisade_wire::Span;
 
-use super::{found::Found, parts::Segment, span_index::SpanIndex};
+use super::{found::Found, parts::Segment, span_index::SpanIndex, writes::Period};
 use crate::{
     disk::Part,
     fault::StorageFault,
@@ -49,7 +49,7 @@ impl SegmentRead {
             let Some(index) = &self.index else { return Some(table.index_part(number)) };
             let blocks = match self.lacks_spans {
                 true => &(0..1),
-                false => &*self.blocks.insert(choose_blocks(index, found, max_bytes)),
+                false => &*self.blocks.insert(choose_blocks(index, *period, found, max_bytes)),
             };
             if !blocks.is_empty() {
                 return Some(table.blocks_part(number, index, blocks));
@@ -92,15 +92,20 @@ impl SegmentRead {
     }
 }
 
-/// Returns the blocks with the keys of the window, after cutting that of a scan to `max_bytes`.
-fn choose_blocks(index: &SsTableIndex, found: &mut Found, max_bytes: usize) -> Range<usize> {
+/// Returns the blocks with the keys of the window, after cutting it to `max_bytes` if possible.
+fn choose_blocks(
+    index: &SsTableIndex,
+    period: Period,
+    found: &mut Found,
+    max_bytes: usize,
+) -> Range<usize> {
     let Span { begin, end } = &found.window;
     let mut blocks =
         index.block_of(begin)..end.as_ref().map_or(index.blocks(), |end| index.blocks_before(end));
     if let Some(key) = found.key() {
         return if index.may_contain(key) { blocks } else { 0..0 };
     }
-    if found.is_watch() || blocks.len() < 3 {
+    if !found.can_cut(period.last_ts) || blocks.len() < 3 {
         return blocks;
     }
     // Most keys of the block at the edge may lie outside the window.

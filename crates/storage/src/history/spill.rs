@@ -21,7 +21,12 @@ use std::{collections::VecDeque, mem};
 use palisade_clock::Timestamp;
 
 use super::write_log::WriteLog;
-use crate::{config::EngineConfig, fault::StorageFault, format::WriteRef, memtable::Memtable};
+use crate::{
+    config::EngineConfig,
+    fault::StorageFault,
+    format::WriteRef,
+    memtable::{Memtable, WriteCursor},
+};
 
 /// Memory that a write holds beside its key and value, about.
 const HELD_WRITE_BYTES: u64 = 200;
@@ -143,8 +148,8 @@ impl Readers {
 pub(crate) struct Spill {
     /// The number of the next key of step 1. `None` in step 2.
     next_key: Option<u64>,
-    /// Step 2 has copied the writes up to this timestamp.
-    copied_ts: Timestamp,
+    /// The position of step 2.
+    cursor: WriteCursor,
     /// Work that is due because of later writes, in bytes that are copied.
     due_bytes: usize,
 }
@@ -157,13 +162,13 @@ impl Spill {
         }
         log.end_transaction(config);
         let next_key = (!config.planted.is(StorageFault::SpillWithoutChanges)).then_some(0);
-        Self { next_key, copied_ts: memtable.horizon_ts(), due_bytes: 0 }
+        Self { next_key, cursor: WriteCursor::at_horizon(memtable), due_bytes: 0 }
     }
 
     /// Returns true if the spill is going to copy a new write.
     pub(super) fn takes_over(&mut self, write: WriteRef<'_>) -> bool {
         self.due_bytes += CATCH_UP_FACTOR * (write.bytes() + COPIED_WRITE_BYTES);
-        write.ts > self.copied_ts
+        !self.cursor.has_passed(write)
     }
 
     /// Does the work that is due, and about as much as copying `bytes` more. Returns true at the
@@ -192,14 +197,6 @@ impl Spill {
             };
             self.next_key = Some(number + 1).filter(|next| *next < memtable.key_numbers());
         }
-        for write in memtable.writes_after(self.copied_ts).expect("the horizon waits for the spill")
-        {
-            if cost >= max_bytes && write.ts() > self.copied_ts {
-                return false;
-            }
-            self.copied_ts = write.ts();
-            cost += copy(write.into());
-        }
-        true
+        self.cursor.advance(memtable, Timestamp::MAX, max_bytes.saturating_sub(cost), copy)
     }
 }

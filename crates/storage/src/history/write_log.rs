@@ -2,18 +2,22 @@
 
 use std::{collections::VecDeque, mem, sync::Arc};
 
-use super::writes::{SortedWrites, Writes};
+use super::{
+    large_transactions::LargeTransactions,
+    writes::{SortedWrites, Writes},
+};
 use crate::{config::EngineConfig, format::WriteRef};
 
 /// The latest writes, divided into segments that each fill about one SSTable.
 #[derive(Debug, Default)]
 pub(super) struct WriteLog {
-    /// The next flush writes these to SSTables, the oldest first.
+    /// The next flush writes these to SSTables, the oldest first. A segment may have several parts.
     sealed: VecDeque<Arc<SortedWrites>>,
     sealed_bytes: usize,
     open: Writes,
     /// Bytes of the open segment before the present transaction.
     ended_bytes: usize,
+    large: LargeTransactions,
 }
 
 impl WriteLog {
@@ -65,7 +69,8 @@ impl WriteLog {
     pub(super) fn seal(&mut self, capacity_bytes: usize) {
         let next = Writes::new(self.open.number + 1, capacity_bytes);
         self.sealed_bytes += self.open.bytes();
-        self.sealed.push_back(Arc::new(mem::replace(&mut self.open, next).sort()));
+        let parts = self.large.separate(mem::replace(&mut self.open, next));
+        self.sealed.extend(parts.into_iter().map(Arc::new));
         self.ended_bytes = 0;
     }
 

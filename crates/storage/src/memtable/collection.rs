@@ -54,7 +54,9 @@ impl Memtable {
             due = self.deleted.pop_front_if(is_due);
         }
         let Some((ts, id)) = due else { return false };
-        if self.slots.get(id).is_some_and(|slot| slot.newest == (ts, None)) {
+        // A later step of the same transaction may have reused the slot for another tombstone.
+        let is_garbage = |slot: &Slot| slot.newest == (ts, None) && self.is_written(slot);
+        if self.slots.get(id).is_some_and(is_garbage) {
             self.remove(id);
         }
         true

@@ -10,8 +10,8 @@ const FEW_KEYS: usize = 4;
 
 impl Memtable {
     /// Deletes all keys of a span at a timestamp, as [`Memtable::write_at`] deletes one. It leaves
-    /// what was written at the same timestamp: call it after the writes of a transaction. Spans
-    /// that a transaction deletes must not overlap.
+    /// what was written at the same timestamp, before or after this call. Spans that a transaction
+    /// deletes must not overlap.
     ///
     /// [`Memtable::collect`] then deletes the rows in memory one by one, which no read notices.
     pub fn delete_span_at(&mut self, ts: Timestamp, bounds: KeyBounds) {

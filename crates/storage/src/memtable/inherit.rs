@@ -15,12 +15,15 @@ impl Memtable {
     }
 
     /// Like [`Memtable::change_at_horizon`], with a tombstone for a value that a range tombstone
-    /// hides.
+    /// hides. A tombstone is dated just before its timestamp: it may stem from a range tombstone,
+    /// whose transaction can still write the key. That write must be the later version.
     pub(crate) fn visible_change_at_horizon(&self, number: u64) -> Option<(&[u8], Version<'_>)> {
         let (key, version) = self.change_at_horizon(number)?;
         let deleted_ts = self.range_tombstones.last_delete(key, self.horizon_ts);
         let tombstone = deleted_ts.filter(|ts| *ts > version.ts);
-        Some((key, tombstone.map_or(version, |ts| Version { ts, value: None })))
+        let is_dated_tombstone = version.value.is_none() && version.ts > Timestamp::ZERO;
+        let tombstone = tombstone.or(is_dated_tombstone.then_some(version.ts));
+        Some((key, tombstone.map_or(version, |ts| Version { ts: ts.previous(), value: None })))
     }
 
     /// Adds a copy of a write of a predecessor whose horizon is at `horizon_ts`. The writes up to
@@ -52,6 +55,8 @@ impl Memtable {
         live: LiveData,
     ) {
         self.restored(horizon_ts);
+        // A seed has no version above a fed write of the same key.
+        self.restored_ts = Timestamp::ZERO;
         self.raise(last_ts);
         if let Some(tables) = &mut self.tables {
             (tables.live, tables.stale_rows) = (live.without(self.live), 0);

@@ -479,7 +479,7 @@ mod tests {
 
         /// Returns the values written after a time, as a watch reads them.
         fn written_after(&self, after: u64) -> Vec<(u64, u8, Bytes)> {
-            let writes: Vec<_> = self.memtable.writes_after(ts(after)).unwrap().collect();
+            let writes: Vec<_> = self.memtable.writes_after(ts(after), b"").unwrap().collect();
             assert!(writes.is_sorted_by_key(RecentWrite::ts));
             let (mut values, mut spans) = (Vec::new(), Vec::new());
             for write in writes {

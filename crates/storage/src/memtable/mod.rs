@@ -54,6 +54,7 @@ pub use page::TableRow;
 pub use read_error::{Collected, ReadError};
 pub(crate) use seen::Seen;
 pub use watch::RecentWrite;
+pub(crate) use watch::WriteCursor;
 
 use std::{collections::VecDeque, sync::atomic::AtomicBool};
 
@@ -101,6 +102,8 @@ pub struct Memtable {
     empty_spans: EmptySpans,
     last_ts: Timestamp,
     horizon_ts: Timestamp,
+    /// The last transaction of the checkpoint or snapshot that was restored, or zero.
+    restored_ts: Timestamp,
     /// The rows in memory.
     live: LiveData,
     changes: Changes,
@@ -139,6 +142,7 @@ impl Default for Memtable {
             empty_spans: EmptySpans::default(),
             last_ts: Timestamp::ZERO,
             horizon_ts: Timestamp::ZERO,
+            restored_ts: Timestamp::ZERO,
             live: LiveData::default(),
             changes: Changes::default(),
             tables: None,
@@ -225,24 +229,24 @@ impl Memtable {
     /// below the last transaction: the outcome of a transaction that was prepared before. Its locks
     /// have kept other writes from the key.
     ///
-    /// A snapshot that was read while outcomes were applied may hold later versions of the key. The
-    /// write is then applied again, and has no effect.
+    /// The writes of one timestamp may come in several steps, with any other calls between them.
+    /// They need no loaded row, also below the horizon, unless an SSTable may have a later version
+    /// of the key: see [`Engine::restored_ts`](crate::Engine::restored_ts). The write has no effect
+    /// if that version is in memory.
     ///
     /// # Panics
-    /// Panics if the key has a version above `ts`, unless `ts` lies below the horizon. Panics if
-    /// `ts` lies below the horizon, and the memtable does not know the key.
+    /// Panics if the key has a version above `ts`, unless `ts` lies below the horizon.
     pub fn write_at(&mut self, ts: Timestamp, key: &[u8], value: Option<Bytes>) {
         let deletes = value.is_none();
         let hash = self.index.hash(key);
         let Some(id) = self.find(hash, key) else {
             let is_based = self.coverage.holds(key);
-            assert!(is_based || ts > self.horizon_ts, "a table may have a later version of a key");
             // The delete of a key that does not exist has no effect.
             if !deletes || !is_based {
                 let mut changed_in = 0;
                 self.changes.record(&mut changed_in, key, 0, value.as_ref());
                 let id = self.add(key, hash, (ts, value), changed_in, is_based);
-                self.recent.push(ts, id);
+                self.add_recent(ts, key, id);
                 if deletes {
                     self.deleted.push_back((ts, id));
                 } else {
@@ -263,14 +267,23 @@ impl Memtable {
         }
         let before_bytes = slot.newest.1.as_ref().map_or(0, Bytes::len);
         self.changes.record(&mut slot.changed_in, key, before_bytes, value.as_ref());
-        if slot.newest.0 < ts {
-            self.recent.push(ts, id);
+        let was_deleted = slot.newest.1.is_none();
+        // A tombstone at `ts` may stem from a range tombstone, which lists no keys.
+        if slot.newest.0 < ts || was_deleted {
+            self.add_recent(ts, key, id);
         }
         // Until its sweep, a range tombstone may hide the value in a slot.
-        if !deletes && (slot.newest.1.is_none() || self.range_tombstones.are_unswept()) {
+        if !deletes && (was_deleted || self.range_tombstones.are_unswept()) {
             self.split_empty_span(key);
         }
         self.replace(id, (ts, value));
+    }
+
+    /// Lists a write for watches, which read only above the horizon.
+    fn add_recent(&mut self, ts: Timestamp, key: &[u8], id: SlotId) {
+        if ts > self.horizon_ts {
+            self.recent.push(ts, key, id);
+        }
     }
 
     /// Keeps scans from skipping a key that gets a value.

@@ -30,10 +30,15 @@ impl Memtable {
         }
     }
 
+    /// Returns the last transaction of the checkpoint or snapshot that was restored, or zero.
+    pub(crate) fn restored_ts(&self) -> Timestamp {
+        self.restored_ts
+    }
+
     /// Ends a restore: sets the last transaction and the horizon to `last_ts`. Call this after
     /// every key of the snapshot was restored.
     pub fn restored(&mut self, last_ts: Timestamp) {
-        (self.last_ts, self.horizon_ts) = (last_ts, last_ts);
+        (self.last_ts, self.horizon_ts, self.restored_ts) = (last_ts, last_ts, last_ts);
         if let Some(tables) = &mut self.tables {
             tables.written.get_or_insert_default().at_ts = last_ts;
         }

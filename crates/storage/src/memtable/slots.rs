@@ -16,10 +16,6 @@ use super::{
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct SlotId(u32);
 
-impl SlotId {
-    pub(crate) const MAX: Self = Self(u32::MAX);
-}
-
 /// A key with its newest version.
 #[derive(Debug)]
 pub(crate) struct Slot {

@@ -1,6 +1,8 @@
 //! The parts of a page that do not depend on where its rows are: in the memtable, or in the
 //! history.
 
+use std::iter;
+
 use bytes::Bytes;
 use palisade_base::Work;
 use palisade_clock::Timestamp;
@@ -22,7 +24,10 @@ pub(crate) fn max_rows_of(scan: &ScanRequest) -> usize {
     scan.max_rows.clamp(1, MAX_PAGE_ROWS) as usize
 }
 
-/// Returns a page of the writes up to `at_ts`. They are in order, and all are above `after_ts`.
+/// Returns a page of the writes up to `at_ts`, which are as [`Memtable::writes_after`] returns
+/// them. See [`ScanRequest::after_ts`] for where it ends.
+///
+/// [`Memtable::writes_after`]: crate::Memtable::writes_after
 pub(crate) fn page_of_writes<'a>(
     writes: impl Iterator<Item = RecentWrite<'a>>,
     scan: &ScanRequest,
@@ -30,42 +35,69 @@ pub(crate) fn page_of_writes<'a>(
     bounds: &Span,
     work: &mut Work,
 ) -> Box<Page> {
-    let (watched, max_rows) = (span_of(scan), max_rows_of(scan));
-    let mut rows = PackedRows::new(max_rows);
-    let (mut deletes, mut deleted_spans) = (Vec::new(), Vec::new());
-    let (mut bytes, mut looked_at, mut last_ts) = (0, 0, after_ts);
-    let mut as_of_ts = at_ts;
-    for write in writes.take_while(|write| write.ts() <= at_ts) {
-        let ts = write.ts();
-        let is_full = rows.len() + deletes.len() + deleted_spans.len() >= max_rows
-            || bytes >= MAX_PAGE_BYTES
-            || looked_at >= MAX_PAGE_KEYS;
-        if is_full && ts > last_ts {
-            as_of_ts = last_ts;
-            break;
-        }
-        (last_ts, looked_at) = (ts, looked_at + 1);
-        match write {
-            RecentWrite::Key(key, Version { value, .. }) if watched.holds(key) => {
-                bytes += key.len() + value.map_or(0, Bytes::len);
-                match value {
-                    Some(value) => rows.push(key, ts, value),
-                    None => deletes.push((Bytes::copy_from_slice(key), ts)),
-                }
+    let writes = writes.take_while(|write| write.ts() <= at_ts);
+    let (taken, next) = fill_page(writes, scan, after_ts, work);
+    let (mut watched, mut resume) = (span_of(scan), resume_after(scan, bounds));
+    let as_of_ts = match next {
+        Some(RecentWrite::Key(key, Version { ts, .. })) if ts.previous() == after_ts => {
+            if watched.holds(key) {
+                resume = Some(Bytes::copy_from_slice(key));
+                watched.end.clone_from(&resume);
             }
-            RecentWrite::Key(..) => {}
-            RecentWrite::DeletedSpan(_, (begin, end)) => {
-                let span = Span { begin: begin.clone(), end: end.clone() };
-                let span = span.within(&watched.begin, watched.end.as_deref());
-                bytes += span.as_ref().map_or(0, Span::bytes);
-                deleted_spans.extend(span.map(|span| (span, ts)));
+            ts
+        }
+        Some(next) => next.ts().previous(),
+        None => at_ts,
+    };
+    let mut rows = PackedRows::new(max_rows_of(scan));
+    let (mut deletes, mut deleted_spans) = (Vec::new(), Vec::new());
+    for write in taken.into_iter().take_while(|write| write.ts() <= as_of_ts) {
+        match write {
+            RecentWrite::Key(key, Version { ts, value: Some(value) }) => rows.push(key, ts, value),
+            RecentWrite::Key(key, Version { ts, value: None }) => {
+                deletes.push((Bytes::copy_from_slice(key), ts));
+            }
+            RecentWrite::DeletedSpan(ts, (begin, end)) => {
+                deleted_spans.extend(watched.within(begin, end.as_deref()).map(|span| (span, ts)));
             }
         }
     }
-    work.keys(looked_at, bytes);
-    let resume = resume_after(scan, bounds);
-    let rows = rows.into_rows();
-    Box::new(Page { as_of_ts, rows, deletes, deleted_spans, resume })
+    Box::new(Page { as_of_ts, rows: rows.into_rows(), deletes, deleted_spans, resume })
+}
+
+/// Returns the watched writes that fit a page, and the first write that was not examined.
+fn fill_page<'a>(
+    writes: impl Iterator<Item = RecentWrite<'a>>,
+    scan: &ScanRequest,
+    after_ts: Timestamp,
+    work: &mut Work,
+) -> (Vec<RecentWrite<'a>>, Option<RecentWrite<'a>>) {
+    let (watched, mut writes) = (span_of(scan), writes.peekable());
+    // These range tombstones are exempt from the limits, so that a part has room for keys.
+    let is_exempt = |write: &RecentWrite<'_>| matches!(write, RecentWrite::DeletedSpan(ts, _) if ts.previous() == after_ts);
+    let mut taken: Vec<_> = iter::from_fn(|| writes.next_if(is_exempt)).collect();
+    let (exempt, mut bytes, mut looked_at) = (taken.len(), 0, 0);
+    while taken.len() - exempt < max_rows_of(scan)
+        && bytes < MAX_PAGE_BYTES
+        && looked_at < MAX_PAGE_KEYS
+        && let Some(write) = writes.next()
+    {
+        looked_at += 1;
+        let watched_bytes = match write {
+            RecentWrite::Key(key, Version { value, .. }) => {
+                watched.holds(key).then(|| key.len() + value.map_or(0, Bytes::len))
+            }
+            RecentWrite::DeletedSpan(_, (begin, end)) => {
+                watched.within(begin, end.as_deref()).as_ref().map(Span::bytes)
+            }
+        };
+        if let Some(watched_bytes) = watched_bytes {
+            bytes += watched_bytes;
+            taken.push(write);
+        }
+    }
+    work.keys(exempt + looked_at, bytes);
+    (taken, writes.next())
 }
 
 /// Returns where a scan goes on after a page. `next` is where the rest of it begins in this range.

@@ -96,7 +96,9 @@ impl Feed {
 
     /// Adds a write after the cut.
     pub(crate) fn add_write(&mut self, write: AppliedWrite) {
-        self.cut.add_fed(RecentWrite::from(&write).into());
+        if self.flushing().is_some() || self.reads_memtable() {
+            self.cut.add_fed(RecentWrite::from(&write).into());
+        }
         self.writes.push(write);
     }
 

@@ -8,7 +8,7 @@ use palisade_wire::Span;
 
 use crate::{
     format::WriteRef,
-    memtable::{KeyBounds, Memtable},
+    memtable::{KeyBounds, Memtable, WriteCursor},
 };
 
 /// Passing over a key or a write takes about as long as copying this many bytes.
@@ -52,15 +52,15 @@ pub(super) struct MemtableReader {
     /// The number of the next key whose version at the horizon is read, and of all keys at first.
     next_key: u64,
     keys: u64,
-    /// The writes above the horizon were read up to this timestamp.
-    read_ts: Timestamp,
+    /// The position among the writes above the horizon.
+    cursor: WriteCursor,
 }
 
 impl MemtableReader {
     pub(super) fn new(memtable: &Memtable, bounds: Span) -> Self {
         let spans = memtable.unwritten_spans().map(|(ts, span)| (ts, span.clone())).collect();
-        let (keys, read_ts) = (memtable.key_numbers(), memtable.horizon_ts());
-        Self { bounds, spans, next_key: 0, keys, read_ts }
+        let (keys, cursor) = (memtable.key_numbers(), WriteCursor::at_horizon(memtable));
+        Self { bounds, spans, next_key: 0, keys, cursor }
     }
 
     /// Appends the next writes to `out`. The step costs about as much as copying `max_bytes` bytes.
@@ -91,15 +91,9 @@ impl MemtableReader {
         if cost >= max_bytes {
             return false;
         }
-        let writes = memtable.writes_after(self.read_ts).expect("the horizon waits for the seed");
-        for write in writes.map(WriteRef::from).take_while(|write| write.ts <= cut.last_ts) {
-            if cost >= max_bytes && write.ts > self.read_ts {
-                return false;
-            }
-            self.read_ts = write.ts;
-            cost += SEARCH_BYTES.min(max_bytes / MIN_SEARCHES);
-            cost += if cut.is_late(write) { WRITE_BYTES } else { put(write) };
-        }
-        true
+        let search_bytes = SEARCH_BYTES.min(max_bytes / MIN_SEARCHES);
+        self.cursor.advance(memtable, cut.last_ts, max_bytes - cost, |write| {
+            search_bytes + if cut.is_late(write) { WRITE_BYTES } else { put(write) }
+        })
     }
 }

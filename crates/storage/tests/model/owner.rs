@@ -56,6 +56,8 @@ pub(crate) struct Owner {
     number: u32,
     completion: Option<Completion>,
     log: Vec<Transaction>,
+    /// Number of its first transactions that the two predecessors of a merge have fed.
+    merged_transactions: usize,
     /// The record of the flush in progress, and the logged ones.
     flushing: Option<Record>,
     records: Vec<Record>,
@@ -90,6 +92,7 @@ impl Owner {
             number,
             completion: None,
             log: Vec::new(),
+            merged_transactions: 0,
             flushing: None,
             records: Vec::new(),
         }
@@ -99,6 +102,10 @@ impl Owner {
     pub(crate) fn successor(&mut self, bounds: Span, drive: SharedDrive) -> Self {
         let empty = Self::on(drive, bounds, *self.engine.config(), self.random.u64(..));
         Self { now_us: self.now_us, snapshots: self.snapshots.clone(), ..empty }
+    }
+
+    pub(crate) fn end_merge(&mut self) {
+        self.merged_transactions = self.log.len();
     }
 
     pub(crate) fn close(self) {
@@ -153,8 +160,8 @@ impl Owner {
         let Transaction { ts, mut writes, deleted } = transaction.clone();
         writes.retain(|(key, _)| self.bounds.holds(key));
         let deleted = deleted.and_then(|span| self.clip(&span));
-        for (key, _) in &writes {
-            if ts <= self.engine.horizon_ts() && !self.engine.knows(key) {
+        for (key, _) in writes.iter().filter(|_| self.log.len() < self.merged_transactions) {
+            if ts <= self.engine.restored_ts() && !self.engine.knows(key) {
                 self.engine.load_now(key, &self.drive.borrow().reader()).unwrap();
             }
         }

@@ -19,6 +19,7 @@ use crate::{
     drive::{Drive, SLOTS, SharedDrive},
     owner::{Owner, Transaction, all_keys, key, scan_of},
     succession::{Succession, halves},
+    watching::read_round,
 };
 
 const STEPS: usize = 1_200;
@@ -47,6 +48,8 @@ struct Run {
     versions: BTreeMap<Bytes, Vec<(Timestamp, Option<Bytes>)>>,
     /// Keys that are locked, and the timestamp at which they are going to be written.
     prepared: Option<(Span, Timestamp)>,
+    /// The steps that are left if it is a large transaction, the next one last.
+    steps: Vec<Transaction>,
     /// Number of reads below the horizon.
     history_reads: usize,
     merges: usize,
@@ -77,6 +80,7 @@ impl Run {
             transactions: BTreeMap::new(),
             versions: BTreeMap::new(),
             prepared: None,
+            steps: Vec::new(),
             history_reads: 0,
             merges: 0,
         }
@@ -125,7 +129,11 @@ impl Run {
     }
 
     fn prepare_or_resolve(&mut self) {
+        if !self.steps.is_empty() {
+            return self.install();
+        }
         match self.prepared.take() {
+            None if self.random.bool() => self.prepare_large(),
             Some((span, ts)) => {
                 let writes = vec![(span.begin.clone(), self.value())];
                 self.commit(Transaction { ts, writes, deleted: (!span.is_key()).then_some(span) });
@@ -136,6 +144,28 @@ impl Run {
                 self.prepared = Some((span, self.next_ts()));
             }
         }
+    }
+
+    /// Prepares a transaction that deletes a span in its first step, and writes keys in the others.
+    fn prepare_large(&mut self) {
+        let (first, ts) = (self.random.u32(..self.keys), self.next_ts());
+        let end = self.keys.min(first + self.random.u32(1..80));
+        let span_to = |end| Span { begin: key(first), end: Some(key(end)) };
+        let deleted = (self.random.u8(..4) > 0).then(|| span_to(self.random.u32(first..end) + 1));
+        let mut writes: Vec<_> = (first..end).map(|number| (key(number), self.value())).collect();
+        writes.retain(|_| self.random.u8(..4) > 0);
+        let chunks = writes.chunks(1 + writes.len() / self.random.usize(1..10)).rev();
+        self.steps =
+            chunks.map(|it| Transaction { ts, writes: it.into(), deleted: None }).collect();
+        self.steps.push(Transaction { ts, writes: Vec::new(), deleted });
+        self.prepared = Some((span_to(end), ts));
+    }
+
+    /// Applies the next step of the large transaction.
+    fn install(&mut self) {
+        let step = self.steps.pop().unwrap();
+        self.commit(step);
+        self.prepared.take_if(|_| self.steps.is_empty());
     }
 
     fn commit(&mut self, transaction: Transaction) {
@@ -149,7 +179,9 @@ impl Run {
             self.versions.entry(key).or_default().push((ts, value));
         }
         self.owners.iter_mut().for_each(|owner| owner.commit(transaction.clone()));
-        self.transactions.insert(ts, transaction);
+        let whole = self.transactions.entry(ts).or_default();
+        whole.writes.extend(transaction.writes);
+        whole.deleted = whole.deleted.take().or(transaction.deleted);
     }
 
     /// Returns the rows that the chosen engine must have.
@@ -202,14 +234,16 @@ impl Run {
         Some(())
     }
 
-    /// Checks the first pages of a watch. The delete of a key without a value may be missing.
+    /// Checks the first rounds of a watch. The delete of a key without a value may be missing.
     fn check_changes(&mut self, mut after_ts: Timestamp) -> Option<()> {
         let last_ts = self.owner().engine.last_ts();
+        // A watch may begin just before any later transaction.
+        let large = self.transactions.range(after_ts.next()..).find(|(_, it)| it.writes.len() > 7);
+        after_ts = large.filter(|_| self.random.bool()).map_or(after_ts, |(ts, _)| ts.previous());
         for _ in 0..3 {
-            let scan = ScanRequest { after_ts: Some(after_ts), ..scan_of(all_keys(), 100) };
-            let Answer::Page(mut page) = self.owner().read(Query::Span(scan, last_ts))? else {
-                panic!("a watch returns pages")
-            };
+            let max_rows = self.random.u32(1..50);
+            let scan = ScanRequest { after_ts: Some(after_ts), ..scan_of(all_keys(), max_rows) };
+            let mut page = read_round(self.owner(), scan)?;
             assert!(page.as_of_ts > after_ts || after_ts == last_ts, "a watch stands still");
             let (owner, mut puts, mut spans) = (&self.owners[self.chosen], Vec::new(), Vec::new());
             for (&ts, it) in
@@ -220,7 +254,8 @@ impl Run {
                 );
                 let writes = it.writes.iter().filter(|(key, _)| owner.bounds.holds(key));
                 for (key, value) in BTreeMap::from_iter(writes.cloned()) {
-                    let had_value = !self.rows(&Span::key(&key), ts.previous()).is_empty();
+                    let had_value = !self.rows(&Span::key(&key), ts.previous()).is_empty()
+                        && !it.deleted.as_ref().is_some_and(|span| span.holds(&key));
                     let listed = page.deletes.iter().position(|it| *it == (key.clone(), ts));
                     match (value, listed) {
                         (Some(value), _) => puts.push(Row { key, version_ts: ts, value }),
@@ -229,8 +264,6 @@ impl Run {
                     }
                 }
             }
-            page.rows.sort_by_key(|row| (row.version_ts, row.key.clone()));
-            join_pieces(&mut page.deleted_spans);
             assert_eq!((page.rows, page.deleted_spans, page.deletes), (puts, spans, Vec::new()));
             after_ts = page.as_of_ts;
         }
@@ -342,22 +375,11 @@ impl Run {
             40..60 => self.prepare_or_resolve(),
             60..65 => self.check_all_rows(),
             65..165 => self.read(),
+            165..205 if !self.steps.is_empty() => self.install(),
             165..600 => self.write(),
             _ => (0..10).for_each(|_| owner.step(8_000)),
         }
     }
-}
-
-/// Joins the pieces into which earlier bounds have cut a range tombstone. Duplicates stay.
-fn join_pieces(spans: &mut Vec<(Span, Timestamp)>) {
-    spans.sort_by_key(|(span, ts)| (*ts, span.begin.clone()));
-    spans.dedup_by(|(next, next_ts), (span, ts)| {
-        let touches = ts == next_ts && span.end.as_ref() == Some(&next.begin);
-        if touches {
-            span.end = next.end.take();
-        }
-        touches
-    });
 }
 
 /// Returns the numbers of reads below the horizon, and of merges.

@@ -84,6 +84,9 @@ impl Succession {
 
     /// Closes the predecessors, and returns the successors.
     pub(crate) fn succeed(mut self, predecessors: Vec<Owner>) -> Vec<Owner> {
+        if predecessors.len() > 1 {
+            self.successors.iter_mut().for_each(Owner::end_merge);
+        }
         for old in predecessors {
             for new in &mut self.successors {
                 new.snapshots.retain(|ts| old.snapshots.contains(ts));
