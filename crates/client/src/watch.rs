@@ -126,7 +126,7 @@ impl Watch {
 
     /// Waits for the next changes, without a time limit. Returns those of one or more whole
     /// transactions, in the order of their timestamps, at least one. A transaction deletes spans
-    /// before it writes keys.
+    /// before it writes keys. All of its changes in the span are held in memory, however many.
     ///
     /// Nothing is read before the next call, so a slow caller needs no memory here. The cluster
     /// keeps the changes between two calls for as long as a [`Snapshot`](crate::Snapshot) stays

@@ -25,8 +25,11 @@ pub struct ScanRequest {
     /// Maximum number of rows to return, clamped to 1..=[`MAX_PAGE_ROWS`].
     pub max_rows: u32,
     /// If set, the page has all writes after this timestamp instead of the state, in the order of
-    /// their timestamps. `backward` has no effect then. A page may exceed the limits by one
-    /// transaction.
+    /// their timestamps. `backward` has no effect then.
+    ///
+    /// A page has exactly the writes up to [`Page::as_of_ts`] of the keys below [`Page::resume`].
+    /// It ends at the timestamp before a transaction that does not fit. If that would be
+    /// `after_ts`, it ends at a key of the transaction, whose deleted spans do not count as rows.
     pub after_ts: Option<Timestamp>,
 }
 

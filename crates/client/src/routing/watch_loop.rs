@@ -7,13 +7,16 @@
 //! The present is estimated: a timestamp that had passed, plus the monotonic time since. If 100 ms
 //! had passed at the monotonic time 7 ms, the round that begins at 37 ms reads at 130 ms.
 //!
+//! A transaction that exceeds a page comes in parts, in a round that begins at the timestamp just
+//! before it. Each part resumes at a key, as the page of a range does.
+//!
 //! Invariants:
 //! - `seen_ts` never decreases, and all changes up to it were returned exactly once.
 //! - The delay of one answer does not add to that of the next. An estimate that is wrong, after a
 //!   slow answer, a suspend or by drift, is used for [`ESTIMATE_US`] at most.
 
 use palisade_clock::Timestamp;
-use palisade_wire::{Basis, Outcome, Page, ReadKind, Row};
+use palisade_wire::{Basis, Outcome, Page, ReadKind, Row, Span};
 
 use crate::{
     ClientError, DataChange, Rejection, WatchEvent,
@@ -57,11 +60,14 @@ struct Pace {
 
 #[derive(Debug)]
 struct Round {
+    after_ts: Timestamp,
     at_ts: Timestamp,
     /// The part of the span that is still to be read.
     left: ScanSpan,
     /// All pages so far are complete up to here.
     complete_ts: Timestamp,
+    deleted_spans: Vec<(Span, Timestamp)>,
+    /// The writes of keys.
     events: Vec<WatchEvent>,
 }
 
@@ -102,6 +108,10 @@ impl WatchLoop {
         // For a while, followers do not know everything up to a fresh timestamp.
         let mode = ReadMode::AtTimestamp { kind, anywhere: !self.is_fresh };
         let span = ScanSpan { after_ts: Some(self.seen_ts), ..span.clone() };
+        if self.round.as_ref().is_some_and(Round::may_have_parts) {
+            // A wide scan would read the following ranges, and drop their pages after each part.
+            return Some(Call::Scan { span, mode });
+        }
         (!span.is_empty()).then_some(Call::WideScan { span, mode })
     }
 
@@ -145,12 +155,9 @@ impl WatchLoop {
             self.round = Some(round);
             return Ok(None);
         }
-        let Round { complete_ts, mut events, .. } = round;
-        // A range that has sent only the first of its changes limits all others.
-        events.retain(|event| event.commit_ts <= complete_ts);
-        events.sort_by_key(|event| event.commit_ts);
         // The watch may begin in the future.
-        self.seen_ts = self.seen_ts.max(complete_ts);
+        self.seen_ts = self.seen_ts.max(round.complete_ts);
+        let events = round.into_events();
         self.interval_us =
             if events.is_empty() { (2 * self.interval_us).min(IDLE_US) } else { ACTIVE_US };
         Ok(Some(events))
@@ -165,23 +172,96 @@ impl WatchLoop {
             }
             pace => *pace = Some(Pace::fresh(at_ts, now_us)),
         }
-        Round { at_ts, left: self.span.clone(), complete_ts: at_ts, events: Vec::new() }
+        Round {
+            after_ts: self.seen_ts,
+            at_ts,
+            left: self.span.clone(),
+            complete_ts: at_ts,
+            deleted_spans: Vec::new(),
+            events: Vec::new(),
+        }
     }
 }
 
 impl Round {
-    /// Adds the page of some ranges. Returns true if another range follows.
+    /// Returns true if the round covers one timestamp, as it does after a part of a transaction.
+    fn may_have_parts(&self) -> bool {
+        self.after_ts < self.complete_ts && self.after_ts.next() == self.complete_ts
+    }
+
+    /// Adds the page of some keys. Returns true if more follow.
     fn add(&mut self, page: Page) -> bool {
+        page.deleted_spans.into_iter().for_each(|(span, ts)| self.add_span(span, ts));
         self.complete_ts = self.complete_ts.min(page.as_of_ts);
-        let spans = page.deleted_spans.into_iter();
-        let spans = spans.map(|(span, ts)| (DataChange::DeleteSpan(span), ts));
         let put = |Row { key, value, version_ts }| (DataChange::Put { key, value }, version_ts);
         let writes = page.rows.into_iter().map(put);
         let deletes = page.deletes.into_iter().map(|(key, ts)| (DataChange::Delete { key }, ts));
         let event = |(change, commit_ts)| WatchEvent { change, commit_ts };
-        self.events.extend(spans.chain(writes).chain(deletes).map(event));
+        self.events.extend(writes.chain(deletes).map(event));
         let Some(resume) = page.resume else { return false };
         self.left.begin = resume;
         !self.left.is_empty()
+    }
+
+    /// Adds a deleted span, or extends the one that the last part of its transaction has cut.
+    fn add_span(&mut self, span: Span, ts: Timestamp) {
+        let is_head =
+            |it: &&mut (Span, Timestamp)| it.1 == ts && it.0.end.as_ref() == Some(&span.begin);
+        if self.may_have_parts()
+            && span.begin == self.left.begin
+            && let Some((head, _)) = self.deleted_spans.iter_mut().rfind(is_head)
+        {
+            head.end = span.end;
+        } else {
+            self.deleted_spans.push((span, ts));
+        }
+    }
+
+    /// Returns the whole transactions in order, each with its deleted spans first.
+    fn into_events(self) -> Vec<WatchEvent> {
+        let Self { complete_ts, deleted_spans, mut events, .. } = self;
+        let event =
+            |(span, commit_ts)| WatchEvent { change: DataChange::DeleteSpan(span), commit_ts };
+        events.splice(..0, deleted_spans.into_iter().map(event));
+        // A range that has sent only the first of its changes limits all others.
+        events.retain(|event| event.commit_ts <= complete_ts);
+        events.sort_by_key(|event| event.commit_ts);
+        events
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parts_of_a_transaction_are_returned_together() {
+        let [commit_ts, at_ts] = [10, 20].map(Timestamp::from_physical_us);
+        let span = |begin: &'static str, end: &'static str| Span {
+            begin: begin.into(),
+            end: Some(end.into()),
+        };
+        let page = |deleted: Span, as_of_ts| {
+            let resume = deleted.end.clone().filter(|_| as_of_ts == commit_ts);
+            let deletes = vec![(deleted.begin.clone(), commit_ts), ("later".into(), at_ts)];
+            let deletes = deletes.into_iter().filter(|(_, ts)| *ts <= as_of_ts).collect();
+            let (rows, deleted_spans) = (Vec::new(), vec![(deleted, commit_ts)]);
+            let page = Box::new(Page { as_of_ts, rows, deletes, deleted_spans, resume });
+            Ok(Outcome::Page { basis: Basis::AsOf(at_ts), page })
+        };
+        let mut watch = WatchLoop::after(ScanSpan::over(..), commit_ts.previous());
+        for (begin, end) in [("a", "b"), ("b", "c")] {
+            assert_eq!(watch.answered(page(span(begin, end), commit_ts), 0), Ok(None));
+            assert_eq!(watch.answered(Err(ClientError::Closed), 0), Err(ClientError::Closed));
+            let Some(Call::Scan { span, .. }) = watch.next_call(0) else {
+                panic!("a part is read from one range")
+            };
+            assert_eq!((span.begin, span.after_ts), (end.into(), Some(commit_ts.previous())));
+        }
+        let deletes = ["a", "b", "c"].map(|key| DataChange::Delete { key: key.into() });
+        let changes = [DataChange::DeleteSpan(span("a", "d"))].into_iter().chain(deletes);
+        let events = changes.map(|change| WatchEvent { change, commit_ts }).collect();
+        assert_eq!(watch.answered(page(span("c", "d"), at_ts), 0), Ok(Some(events)));
+        assert_eq!(watch.seen_ts(), commit_ts);
     }
 }
