@@ -209,6 +209,31 @@ impl Run {
         }
     }
 
+    /// Returns a page of a watch, with all parts of a transaction that exceeds it.
+    fn joined_parts(
+        &mut self,
+        mut scan: ScanRequest,
+        up_to_ts: Timestamp,
+    ) -> Result<Result<Page, Outcome>, Violation> {
+        let mut joined = match self.page(&scan, ReadKind::AsOf(up_to_ts))? {
+            Ok(page) => page,
+            Err(other) => return Ok(Err(other)),
+        };
+        while let Some(resume) = joined.resume {
+            assert!(resume > scan.begin, "a watch makes no progress");
+            scan.begin = resume;
+            let part = match self.page(&scan, ReadKind::AsOf(joined.as_of_ts))? {
+                Ok(part) => part,
+                Err(other) => return Ok(Err(other)),
+            };
+            joined.rows.extend(part.rows);
+            joined.deletes.extend(part.deletes);
+            joined.deleted_spans.extend(part.deleted_spans);
+            joined.resume = part.resume;
+        }
+        Ok(Ok(joined))
+    }
+
     fn watch(
         &mut self,
         scan: &ScanRequest,
@@ -217,7 +242,7 @@ impl Run {
         let mut changes = Vec::new();
         while after_ts < up_to_ts {
             let scan = ScanRequest { after_ts: Some(after_ts), ..scan.clone() };
-            let page = match self.page(&scan, ReadKind::AsOf(up_to_ts))? {
+            let page = match self.joined_parts(scan, up_to_ts)? {
                 Ok(page) => page,
                 Err(other) => return Ok(Err(other)),
             };
@@ -234,7 +259,7 @@ impl Run {
             assert!(page.as_of_ts > after_ts, "a watch makes no progress");
             after_ts = page.as_of_ts;
         }
-        changes.sort();
+        model::sort_and_join(&mut changes);
         Ok(Ok(Answer::Changes { required: changes, optional: Vec::new() }))
     }
 }

@@ -19,6 +19,20 @@ pub(super) enum Change {
     DeleteSpan(Bytes, Option<Bytes>),
 }
 
+/// Sorts changes, and joins the adjacent spans of a commit: pages may cut a span into pieces.
+pub(super) fn sort_and_join(changes: &mut Vec<(Moment, Change)>) {
+    changes.sort();
+    changes.dedup_by(|(next_moment, next), (moment, change)| match (change, next) {
+        (Change::DeleteSpan(_, end), Change::DeleteSpan(next_begin, next_end))
+            if moment == next_moment && end.as_ref() == Some(next_begin) =>
+        {
+            *end = next_end.take();
+            true
+        }
+        _ => false,
+    });
+}
+
 /// The answer to a call.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Answer {
@@ -124,7 +138,7 @@ impl Model {
                 spans.iter().filter_map(|it| it.within(&watched.begin, watched.end.as_deref()));
             required.extend(within.map(|span| (moment, Change::DeleteSpan(span.begin, span.end))));
         }
-        required.sort();
+        sort_and_join(&mut required);
         optional.sort();
         Answer::Changes { required, optional }
     }
