@@ -242,10 +242,9 @@ fn aborted_transaction_leaves_no_locks_in_other_ranges() {
     });
 }
 
-/// A range releases the locks of a transaction that stands still for 4 s. This one is busy
-/// elsewhere.
+/// The client renews the locks of a transaction that makes no call for longer than idle locks last.
 #[test]
-fn busy_transaction_keeps_its_locks_in_all_ranges() {
+fn pausing_transaction_keeps_its_locks_in_all_ranges() {
     run(async {
         let mut cluster = Cluster::start(options()).unwrap();
         let client = cluster.wait_until_serving().await.unwrap();
@@ -253,10 +252,8 @@ fn busy_transaction_keeps_its_locks_in_all_ranges() {
         let (one, another) = (keys.key(0), keys.key(1));
         let mut tx = client.with_timeout(Duration::from_secs(60)).begin();
         tx.get_for_update(one.clone()).await.unwrap();
-        for _ in 0..60 {
-            tx.get(another.clone()).await.unwrap();
-            pause(Duration::from_millis(100)).await;
-        }
+        tx.get(another).await.unwrap();
+        pause(Duration::from_secs(6)).await;
         tx.put(one, "kept").unwrap();
         tx.commit().await.unwrap();
     });

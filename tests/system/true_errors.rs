@@ -1,9 +1,6 @@
 //! The errors of calls name their true cause, and are retryable only if a retry can succeed.
 
-use std::{
-    thread,
-    time::{Duration, Instant},
-};
+use std::time::Duration;
 
 use palisade::{
     BlockingClient, ClientError, Commit, DatabaseBuilder, Expected, Prefix, Rejection,
@@ -59,39 +56,12 @@ fn span_may_cross_a_split_key_that_is_the_zero_byte() {
 }
 
 #[test]
-fn transaction_with_too_many_locks_fails_for_good() {
+fn transaction_is_not_limited_by_the_lock_table() {
     let db = open_blocking("mem:").unwrap().with_timeout(Duration::from_secs(30));
-    let read_and_write = |reads: u32, writes: u32| {
-        db.run(|tx| {
-            (0..reads).try_for_each(|key| tx.get(key.to_be_bytes()).map(drop))?;
-            (reads..reads + writes).try_for_each(|key| tx.put(key.to_be_bytes(), "value"))
-        })
-    };
-    for (reads, writes) in [(16_385, 0), (16_380, 5)] {
-        let error = read_and_write(reads, writes).unwrap_err();
-        assert!(error.to_string().contains("16384 locks"), "{error}");
-        assert!(!error.is_retryable() && !error.is_outcome_unknown(), "{error}");
-    }
-    read_and_write(16_380, 4).unwrap();
-}
-
-#[test]
-fn transaction_that_idles_in_each_try_names_the_pause() {
-    let db = open_blocking("mem:").unwrap().with_timeout(Duration::from_secs(20));
-    let mut tries = 0;
-    let idle = db.run(|tx| {
-        tries += 1;
-        tx.get_for_update("key")?;
-        let since = Instant::now();
-        // This waits until the transaction has lost its lock.
-        db.put("key", "other")?;
-        thread::sleep(Duration::from_secs(4).saturating_sub(since.elapsed()));
-        tx.put("key", "own")
-    });
-    let error = idle.unwrap_err();
-    assert!(error.to_string().contains("made no call for"), "{error}");
-    assert!(!error.is_retryable() && !error.is_outcome_unknown(), "{error}");
-    assert_eq!(tries, 2);
+    let mut tx = db.begin();
+    assert_eq!(tx.get_many((0..17_000).map(u32::to_be_bytes)).unwrap().len(), 17_000);
+    tx.put("key", "value").unwrap();
+    tx.commit().unwrap();
 }
 
 #[test]

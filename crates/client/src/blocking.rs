@@ -11,8 +11,8 @@ use palisade_wire::BytesLike;
 use crate::ClientOptions;
 use crate::{
     BlockingScan, BlockingWatch, Client, ClientError, Commit, Committed, Expected, KeySpan,
-    NodeStatus, Snapshot, Versioned, blocking_transaction::BlockingTransaction,
-    transaction::tries::Tries, transport::block_on,
+    NodeStatus, Snapshot, TransactionPriority, Versioned,
+    blocking_transaction::BlockingTransaction, transaction::tries::Tries, transport::block_on,
 };
 
 /// A [`Client`] whose calls block the calling thread, at most for the time limit of
@@ -465,6 +465,24 @@ impl BlockingClient {
     /// ```
     pub fn begin(&self) -> BlockingTransaction {
         BlockingTransaction { transaction: self.client.begin() }
+    }
+
+    /// Begins a transaction with the priority of an earlier try, like
+    /// [`Client::begin_with_priority`].
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
+    /// # let mut tx = client.begin();
+    /// let priority = tx.priority();
+    /// if let Err(ClientError::Aborted) = tx.commit() {
+    ///     let next_try = client.begin_with_priority(priority);
+    /// }
+    /// # Ok::<(), Error>(())
+    /// ```
+    pub fn begin_with_priority(&self, priority: TransactionPriority) -> BlockingTransaction {
+        BlockingTransaction { transaction: self.client.begin_with_priority(priority) }
     }
 
     /// Returns the status of every node, like [`Client::status`]. A database in this process is one

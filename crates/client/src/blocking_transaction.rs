@@ -1,10 +1,13 @@
 //! The blocking form of a transaction.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use palisade_wire::BytesLike;
 
 use crate::{
-    ClientError, Committed, Expected, KeySpan, Transaction, TransactionScan, transport::block_on,
+    ClientError, Committed, Expected, KeySpan, Savepoint, Transaction, TransactionPriority,
+    TransactionScan, transport::block_on,
 };
 
 /// A [`Transaction`] whose calls block the calling thread.
@@ -205,6 +208,218 @@ impl BlockingTransaction {
     /// ```
     pub fn delete_span(&mut self, span: impl KeySpan) -> Result<u64, ClientError> {
         block_on(self.transaction.delete_span(span))
+    }
+
+    /// Reads several keys and locks them against writes, like [`Transaction::get_many`].
+    ///
+    /// # Errors
+    ///
+    /// As for [`Transaction::get_many`].
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
+    /// # let mut tx = client.begin();
+    /// tx.put("one", "1")?;
+    /// assert_eq!(tx.get_many(["one", "other"])?, [Some("1".into()), None]);
+    /// # Ok::<(), Error>(())
+    /// ```
+    pub fn get_many<K: BytesLike>(
+        &mut self,
+        keys: impl IntoIterator<Item = K>,
+    ) -> Result<Vec<Option<Bytes>>, ClientError> {
+        block_on(self.transaction.get_many(keys))
+    }
+
+    /// Reads several keys that will be written, like [`Transaction::get_many_for_update`].
+    ///
+    /// # Errors
+    ///
+    /// As for [`Transaction::get_many_for_update`].
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
+    /// # let mut tx = client.begin();
+    /// if tx.get_many_for_update(["seats/1", "seats/2"])?.iter().all(Option::is_none) {
+    ///     tx.put("seats/1", "ann")?;
+    ///     tx.put("seats/2", "bob")?;
+    /// }
+    /// # Ok::<(), Error>(())
+    /// ```
+    pub fn get_many_for_update<K: BytesLike>(
+        &mut self,
+        keys: impl IntoIterator<Item = K>,
+    ) -> Result<Vec<Option<Bytes>>, ClientError> {
+        block_on(self.transaction.get_many_for_update(keys))
+    }
+
+    /// Adds a number to the integer of a key, like [`Transaction::add`].
+    ///
+    /// # Errors
+    ///
+    /// As for [`Transaction::add`].
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
+    /// # let mut tx = client.begin();
+    /// tx.add("visits", 3)?;
+    /// tx.add("visits", -1)?;
+    /// assert_eq!(tx.get("visits")?.unwrap()[..], 2_i64.to_be_bytes());
+    /// # Ok::<(), Error>(())
+    /// ```
+    pub fn add(&mut self, key: impl BytesLike, number: i64) -> Result<(), ClientError> {
+        self.transaction.add(key, number)
+    }
+
+    /// Writes a number if the key has no value or a larger integer, like [`Transaction::min`].
+    ///
+    /// # Errors
+    ///
+    /// As for [`Transaction::min`].
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
+    /// # let mut tx = client.begin();
+    /// tx.min("fastest_lap_ms", 71_352)?;
+    /// # Ok::<(), Error>(())
+    /// ```
+    pub fn min(&mut self, key: impl BytesLike, number: i64) -> Result<(), ClientError> {
+        self.transaction.min(key, number)
+    }
+
+    /// Writes a number if the key has no value or a smaller integer, like [`Transaction::max`].
+    ///
+    /// # Errors
+    ///
+    /// As for [`Transaction::max`].
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
+    /// # let mut tx = client.begin();
+    /// tx.max("last_seen_s", 1_797_000_000)?;
+    /// # Ok::<(), Error>(())
+    /// ```
+    pub fn max(&mut self, key: impl BytesLike, number: i64) -> Result<(), ClientError> {
+        self.transaction.max(key, number)
+    }
+
+    /// Marks the present state of the writes, like [`Transaction::savepoint`].
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
+    /// # let mut tx = client.begin();
+    /// let savepoint = tx.savepoint();
+    /// tx.put("key", "value")?;
+    /// tx.rollback_to(savepoint)?;
+    /// # Ok::<(), Error>(())
+    /// ```
+    pub fn savepoint(&mut self) -> Savepoint {
+        self.transaction.savepoint()
+    }
+
+    /// Reverts the writes since a savepoint, like [`Transaction::rollback_to`].
+    ///
+    /// # Errors
+    ///
+    /// As for [`Transaction::rollback_to`].
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
+    /// # let mut tx = client.begin();
+    /// let savepoint = tx.savepoint();
+    /// tx.put("key", "value")?;
+    /// tx.rollback_to(savepoint)?;
+    /// assert_eq!(tx.get("key")?, None);
+    /// # Ok::<(), Error>(())
+    /// ```
+    pub fn rollback_to(&mut self, savepoint: Savepoint) -> Result<(), ClientError> {
+        self.transaction.rollback_to(savepoint)
+    }
+
+    /// Ends a savepoint and all later ones, like [`Transaction::release_savepoint`].
+    ///
+    /// # Errors
+    ///
+    /// As for [`Transaction::release_savepoint`].
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
+    /// # let mut tx = client.begin();
+    /// let savepoint = tx.savepoint();
+    /// tx.put("key", "value")?;
+    /// tx.release_savepoint(savepoint)?;
+    /// assert!(tx.rollback_to(savepoint).is_err());
+    /// # Ok::<(), Error>(())
+    /// ```
+    pub fn release_savepoint(&mut self, savepoint: Savepoint) -> Result<(), ClientError> {
+        self.transaction.release_savepoint(savepoint)
+    }
+
+    /// Returns the priority for a later try, like [`Transaction::priority`].
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
+    /// # let mut tx = client.begin();
+    /// let priority = tx.priority();
+    /// if let Err(ClientError::Aborted) = tx.commit() {
+    ///     let next_try = client.begin_with_priority(priority);
+    /// }
+    /// # Ok::<(), Error>(())
+    /// ```
+    pub fn priority(&mut self) -> TransactionPriority {
+        self.transaction.priority()
+    }
+
+    /// Deletes all keys of a span without reading them, like [`Transaction::clear_span`].
+    ///
+    /// # Errors
+    ///
+    /// As for [`Transaction::clear_span`].
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
+    /// # let mut tx = client.begin();
+    /// tx.clear_span(Prefix("prices/"))?;
+    /// tx.put("prices/tea", "3")?;
+    /// assert_eq!(tx.scan_prefix("prices/").all()?.len(), 1);
+    /// # Ok::<(), Error>(())
+    /// ```
+    pub fn clear_span(&mut self, span: impl KeySpan) -> Result<(), ClientError> {
+        self.transaction.clear_span(span)
+    }
+
+    /// Limits the time of each later call, like [`Transaction::set_call_timeout`].
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
+    /// # let mut tx = client.begin();
+    /// tx.set_call_timeout(std::time::Duration::from_secs(2));
+    /// let value = tx.get_for_update("key")?;
+    /// # Ok::<(), Error>(())
+    /// ```
+    pub fn set_call_timeout(&mut self, timeout: Duration) {
+        self.transaction.set_call_timeout(timeout);
     }
 
     /// Commits the transaction, like [`Transaction::commit`].

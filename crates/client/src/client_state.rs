@@ -1,8 +1,11 @@
 //! State that a client and all of its clones share with their driver.
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicU64, Ordering},
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Instant,
 };
 
 use palisade_clock::Timestamp;
@@ -27,12 +30,12 @@ pub struct ClientState {
     pub(crate) snapshots: Arc<OpenSnapshots>,
     /// The snapshots that running backups read. They are among `snapshots` too.
     pub(crate) backups: Arc<OpenSnapshots>,
-    pub(crate) transactions: Arc<OpenTransactions>,
+    pub(crate) transactions: OpenTransactions,
 }
 
 impl ClientState {
     /// Returns what the router must renew about once a second: the versions of the open snapshots,
-    /// and the locks of busy transactions. Shards keep both for at least four seconds.
+    /// and the locks of open transactions. Shards keep both for at least four seconds.
     ///
     /// # Examples
     ///
@@ -40,7 +43,7 @@ impl ClientState {
     /// assert_eq!(palisade_client::ClientState::default().renewals().count(), 0);
     /// ```
     pub fn renewals(&self) -> impl Iterator<Item = RouterInput> {
-        let claims = self.transactions.take_busy();
+        let claims = self.transactions.renew(Instant::now());
         let locks = (!claims.is_empty()).then_some(RouterInput::KeepLocks(claims));
         let backups = self.backups.spaced().into_iter().map(|at_ts| Protection::Backup { at_ts });
         self.versions().chain(backups.map(RouterInput::Protect)).chain(locks)

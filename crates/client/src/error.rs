@@ -4,7 +4,7 @@ use std::{error, fmt, net::SocketAddr, ops::Deref, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
-use palisade_wire::{self as wire, MAX_IDLE_US, MAX_LOCKS, Outcome, PeerAddress, RangeId};
+use palisade_wire::{self as wire, Outcome, PeerAddress, RangeId};
 use thiserror::Error;
 
 use crate::{
@@ -64,37 +64,24 @@ pub enum ClientError {
          result is out of range; nothing was changed"
     )]
     NotInteger {
-        /// The position of the write in the commit, from 0.
+        /// The position of the write in the commit, from 0. Always 0 in a transaction.
         write: usize,
     },
     /// The transaction has lost its locks: to an older transaction, after a change of leader, or
-    /// because it was idle for too long. Nothing was written, and nothing will be.
+    /// because no renewal arrived in time. Nothing was written, and nothing will be.
     /// [`Client::run`](crate::Client::run) runs it again. Retryable as a new transaction.
     #[error(
-        "the transaction has lost its locks (to an older one, with a leader, or after {} s without \
-         a call), and did nothing: run it again",
-        MAX_IDLE_US / 1_000_000
+        "the transaction has lost its locks (to an older one, with a leader, or for lack of a \
+         renewal), and did nothing: run it again"
     )]
     Aborted,
-    /// Two tries of a transaction have lost their locks after 4 seconds without a call. Nothing was
-    /// changed. Not retryable: do the slow work before the first read, or after the commit.
+    /// The savepoint has ended, or belongs to another transaction. The call has changed nothing,
+    /// and its transaction may continue. Not retryable.
     #[error(
-        "the transaction made no call for {idle:.1?}, and locks last for {} s without one: do slow \
-         work outside of it; nothing was changed",
-        MAX_IDLE_US / 1_000_000
+        "the savepoint was released, ended by a rollback to an earlier one, or belongs to another \
+         transaction or try; nothing was changed"
     )]
-    #[non_exhaustive]
-    TransactionIdle {
-        /// The longest pause of the last try.
-        idle: Duration,
-    },
-    /// The transaction needs more than 16,384 locks in one range. Nothing was changed. Not
-    /// retryable: read with scans, or in a snapshot.
-    #[error(
-        "a transaction may take {MAX_LOCKS} locks in a range, one for each read, page of a scan and \
-         written key: read with scans, or in a snapshot; nothing was changed"
-    )]
-    TooManyLocks,
+    InvalidSavepoint,
     /// A leadership can't go to this shard. Nothing was changed. Not retryable.
     #[error("{to} can't lead {range}: {reason}")]
     #[non_exhaustive]
@@ -311,8 +298,7 @@ impl ClientError {
             | Self::SchemaMismatch { .. }
             | Self::Stopped { .. }
             | Self::Forked
-            | Self::TransactionIdle { .. }
-            | Self::TooManyLocks
+            | Self::InvalidSavepoint
             | Self::CannotLead { .. }
             | Self::WrongPort { .. }
             | Self::Closed => false,
@@ -352,8 +338,7 @@ impl ClientError {
             | Self::NoEntropy(_)
             | Self::TooManyCalls
             | Self::Forked
-            | Self::TransactionIdle { .. }
-            | Self::TooManyLocks
+            | Self::InvalidSavepoint
             | Self::CannotLead { .. }
             | Self::CannotChangeRanges { .. }
             | Self::WrongPort { .. }

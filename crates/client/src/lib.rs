@@ -11,8 +11,9 @@
 //! | --- | --- |
 //! | key | 1 to [`MAX_KEY_BYTES`] bytes |
 //! | value | 0 to [`MAX_VALUE_BYTES`] bytes |
-//! | conditions and writes of a commit or a transaction | [`MAX_COMMIT_PARTS`] |
+//! | conditions and writes of a commit | [`MAX_COMMIT_PARTS`] |
 //! | their keys and values | [`MAX_COMMIT_BYTES`] bytes |
+//! | writes of a transaction | see [`Transaction`] |
 //! | page of a scan | [`MAX_PAGE_ROWS`] rows; ends at [`MAX_PAGE_BYTES`] bytes or one row above |
 //! | age of a snapshot | `max_snapshot_age_s` of the database: see [`Snapshot`] |
 //! | time limit of a call | [`ClientOptions::timeout`], 10 seconds by default |
@@ -109,7 +110,7 @@ pub use results::{ClientStats, Committed, Versioned};
 pub use rows::{BlockingScan, Rows};
 pub use scan::Scan;
 pub use snapshot::Snapshot;
-pub use transaction::Transaction;
+pub use transaction::{Transaction, priority::TransactionPriority, savepoints::Savepoint};
 pub use transaction_scan::TransactionScan;
 #[doc(hidden)]
 pub use transport::block_on;

@@ -1,110 +1,95 @@
-//! The transactions of a client that hold locks and make calls.
+//! The transactions of a client that hold locks.
 //!
-//! The problem: a range releases the locks of a transaction that makes no request there for some
-//! seconds, because its client may be dead. The transaction may be busy in another range meanwhile.
-//! So the driver keeps the locks of busy transactions in all of their ranges.
+//! A range releases the locks of a transaction that makes no request there for 4 seconds, because
+//! its client may be dead. So the driver renews the locks of each open transaction until its
+//! deadline. The first round of renewals skips a transaction: a short one costs no request.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, mem, time::Instant};
 
-use palisade_wire::{LockClaim, LockToken, TxnId};
+use palisade_clock::Timestamp;
+use palisade_wire::{LockClaim, LockGrant, LockToken, TxnId};
 use parking_lot::Mutex;
 
-/// The transactions of a client and its clones that have made a call while they held locks.
+/// The transactions of a client and its clones that hold locks.
 #[derive(Debug, Default)]
 pub(crate) struct OpenTransactions {
-    open: Mutex<BTreeMap<TxnId, Open>>,
+    state: Mutex<State>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    open: BTreeMap<TxnId, Open>,
+    /// The start of the youngest transaction so far.
+    youngest_ts: Timestamp,
 }
 
 #[derive(Debug)]
 struct Open {
     tokens: Vec<LockToken>,
-    /// True while a call is in progress.
-    is_calling: bool,
-    /// True if a call was in progress since the locks were kept last.
-    is_busy: bool,
-}
-
-/// A call in progress, until this is dropped.
-#[derive(Debug)]
-pub(crate) struct OpenCall {
-    owner: TxnId,
-    all: Arc<OpenTransactions>,
+    deadline: Instant,
+    /// True until a round of renewals has skipped it.
+    is_new: bool,
 }
 
 impl OpenTransactions {
-    /// Records a call of a transaction that holds locks.
-    pub(crate) fn call(self: &Arc<Self>, owner: TxnId, tokens: &[LockToken]) -> OpenCall {
-        let mut all = self.open.lock();
-        if let Some(open) = all.get_mut(&owner) {
-            (open.is_calling, open.is_busy) = (true, true);
-            if tokens.len() > open.tokens.len() {
-                open.tokens = tokens.to_vec();
-            }
-        } else if !tokens.is_empty() {
-            let open = Open { tokens: tokens.to_vec(), is_calling: true, is_busy: true };
-            all.insert(owner, open);
-        }
-        OpenCall { owner, all: self.clone() }
+    /// Records the first lock of a transaction in a range.
+    pub(crate) fn add(&self, owner: TxnId, grant: LockGrant, deadline: Instant) {
+        let mut state = self.state.lock();
+        state.youngest_ts = state.youngest_ts.max(grant.start_ts);
+        let new = Open { tokens: Vec::new(), deadline, is_new: true };
+        state.open.entry(owner).or_insert(new).tokens.push(grant.token);
+    }
+
+    /// Returns a start at or after `now_ts` that makes a transaction the youngest of this client.
+    pub(crate) fn next_start_ts(&self, now_ts: Timestamp) -> Timestamp {
+        let mut state = self.state.lock();
+        state.youngest_ts = now_ts.max(state.youngest_ts.min(Timestamp::MAX_COMMIT).next());
+        state.youngest_ts
     }
 
     /// Removes a transaction that has ended.
     pub(crate) fn end(&self, owner: TxnId) {
-        self.open.lock().remove(&owner);
+        self.state.lock().open.remove(&owner);
     }
 
-    /// Returns the locks of the transactions that have been busy since the last time.
-    pub(crate) fn take_busy(&self) -> Vec<LockClaim> {
-        let mut claims = Vec::new();
-        for (owner, open) in &mut *self.open.lock() {
-            if std::mem::replace(&mut open.is_busy, open.is_calling) {
-                let tokens = open.tokens.iter();
-                claims.extend(tokens.map(|token| LockClaim {
-                    owner: *owner,
-                    start_ts: None,
-                    token: Some(*token),
-                }));
+    /// Begins a round of renewals, and returns the locks to renew.
+    pub(crate) fn renew(&self, now: Instant) -> Vec<LockClaim> {
+        let (mut state, mut claims) = (self.state.lock(), Vec::new());
+        state.open.retain(|_, open| now < open.deadline);
+        for (&owner, open) in &mut state.open {
+            if !mem::take(&mut open.is_new) {
+                let claim = |&token| LockClaim { owner, start_ts: None, token: Some(token) };
+                claims.extend(open.tokens.iter().map(claim));
             }
         }
         claims
     }
 }
 
-impl Drop for OpenCall {
-    fn drop(&mut self) {
-        if let Some(open) = self.all.open.lock().get_mut(&self.owner) {
-            open.is_calling = false;
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use palisade_wire::{RangeId, SessionId};
 
     use super::*;
 
     #[test]
-    fn locks_are_kept_while_calls_are_made() {
-        let all = Arc::new(OpenTransactions::default());
-        let owner = TxnId { session: SessionId(1), sequence: 1 };
-        let token = |range| LockToken { range: RangeId(range), term: 1, number: 1 };
-        let busy = || all.take_busy().iter().map(|claim| claim.token.unwrap().range.0).collect();
-        let none = Vec::<u32>::new();
-
-        drop(all.call(owner, &[]));
-        assert_eq!(busy(), none, "it holds no locks");
-        drop(all.call(owner, &[token(1)]));
-        assert_eq!(busy(), [1]);
-        assert_eq!(busy(), none, "it stands still");
-        let call = all.call(owner, &[token(1), token(2)]);
-        assert_eq!((busy(), busy()), (vec![1, 2], vec![1, 2]));
-        drop(call);
-        assert_eq!(busy(), [1, 2]);
-        assert_eq!(busy(), none);
-        let call = all.call(owner, &[token(1), token(2)]);
-        assert_eq!(busy(), [1, 2]);
-        all.end(owner);
-        drop(call);
-        assert_eq!(busy(), none);
+    fn locks_are_renewed_from_the_second_round_until_the_end_or_deadline() {
+        let (all, start) = (OpenTransactions::default(), Instant::now());
+        let at = |seconds| start + Duration::from_secs(seconds);
+        let owner = |sequence| TxnId { session: SessionId(1), sequence };
+        let renewed = |seconds| -> Vec<_> {
+            all.renew(at(seconds)).iter().map(|claim| claim.token.unwrap().range.0).collect()
+        };
+        for (sequence, range) in [(1, 1), (1, 2), (2, 3)] {
+            let token = LockToken { range: RangeId(range), term: 1, number: 1 };
+            all.add(owner(sequence), LockGrant { start_ts: Timestamp::ZERO, token }, at(10));
+        }
+        assert!(renewed(1).is_empty());
+        assert_eq!(renewed(2), [1, 2, 3]);
+        all.end(owner(2));
+        assert_eq!(renewed(9), [1, 2]);
+        assert!(renewed(10).is_empty());
     }
 }

@@ -1,18 +1,24 @@
 //! Interactive transactions, which read, compute and write.
 
+mod arithmetic;
 mod batches;
+mod many_reads;
+pub(crate) mod priority;
+pub(crate) mod savepoints;
 pub(crate) mod tries;
-mod usage;
+mod write_buffer;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    time::Instant,
+    mem,
+    time::{Duration, Instant},
 };
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
 use palisade_wire::{
-    self as wire, Basis, BytesLike, Commit, Outcome, Span, check_key, check_value,
+    self as wire, Basis, BytesLike, KeySpan, LockGrant, Outcome, Span, check_bounds, check_key,
+    check_value,
 };
 
 use crate::{
@@ -21,7 +27,7 @@ use crate::{
     error::unexpected,
     results::Committed,
 };
-use usage::Usage;
+use write_buffer::{NOT_INTEGER, WriteBuffer};
 
 /// The reason of a deadline that has passed between two calls.
 const TIME_USED_UP: &str = "all calls of a transaction share this limit, and it had passed";
@@ -43,31 +49,33 @@ fn matches(
 ///
 /// Keys that it reads are locked until it ends, and so are the gaps between the keys of a scan. Its
 /// own reads see its writes at once; other clients see them after the commit. Its keys may lie in
-/// any ranges. Its writes are buffered in memory: at most
-/// [`MAX_COMMIT_PARTS`](crate::MAX_COMMIT_PARTS) keys, and
-/// [`MAX_COMMIT_BYTES`](crate::MAX_COMMIT_BYTES) bytes of keys and values.
+/// any ranges. Its writes are buffered in memory: at most 1,048,576 writes with 288 MiB of keys and
+/// values, and [`MAX_COMMIT_PARTS`](crate::MAX_COMMIT_PARTS) deleted spans.
 ///
-/// All calls of all tries share the deadline of [`Client::run`].
+/// All calls of all tries share the deadline of [`Client::run`]. The client renews the locks until
+/// then, also while the caller blocks its thread. Only a client of `Client::connect_local` needs
+/// that thread for the renewals, and may lose its locks if the thread blocks for 2 seconds.
 #[derive(Debug)]
 pub struct Transaction {
+    /// Its timeout is the limit of one call.
     client: Client,
+    /// The limit of all calls together, which ends at `deadline`.
+    timeout: Duration,
     deadline: Instant,
     locks: Locks,
     /// The last read that takes locks, until its answer has come.
     reading: Option<ScanSpan>,
-    writes: BTreeMap<Bytes, Option<Bytes>>,
-    /// The spans that its commit deletes before these writes. Its own reads do not know of them.
-    deleted_spans: Vec<Span>,
+    writes: WriteBuffer,
     /// The keys on which it has exclusive locks, unless it has lost them.
     read_for_update: BTreeSet<Bytes>,
-    /// The stored values that `get_cached` has read. Their locks keep them current.
+    /// The stored values that `get_cached` has read. Their locks keep them current. The
+    /// transaction's writes never change them, so they outlast a rollback to a savepoint.
     cached: BTreeMap<Bytes, Option<Bytes>>,
     /// True once a call has found that the locks are lost.
     is_aborted: bool,
     /// The last error of a call other than `Aborted`. `commit` returns it, because the body may
     /// have ignored it and computed from a read that failed.
     failed: Option<ClientError>,
-    usage: Usage,
 }
 
 impl Transaction {
@@ -75,23 +83,22 @@ impl Transaction {
         let owner = client.next_owner();
         let (tokens, unanswered) = (Vec::new(), Vec::new());
         Self {
+            timeout: client.timeout,
             client,
             deadline,
             locks: Locks { owner, start_ts, tokens, exclusive: false, waits: true, unanswered },
             reading: None,
-            writes: BTreeMap::new(),
-            deleted_spans: Vec::new(),
+            writes: WriteBuffer::default(),
             read_for_update: BTreeSet::new(),
             cached: BTreeMap::new(),
             is_aborted: false,
             failed: None,
-            usage: Usage::default(),
         }
     }
 
     /// Reads a key and locks it against writes by others. Waits for the locks of older
-    /// transactions, and takes those of younger ones. Reads the transaction's own write of the key
-    /// without a call.
+    /// transactions, and takes those of younger ones. Reads the transaction's own put or delete of
+    /// the key without a call.
     ///
     /// # Errors
     ///
@@ -102,7 +109,8 @@ impl Transaction {
     ///   [`Client::run`] starts.
     /// - [`ClientError::Deadline`]: no answer in time, or others hold the locks for too long.
     ///   Retryable as a new transaction.
-    /// - [`ClientError::TooManyLocks`]. Not retryable.
+    /// - [`ClientError::NotInteger`]: see [`Transaction::add`]. Not retryable, unless that write is
+    ///   replaced or reverted.
     /// - [`ClientError::Closed`] and [`ClientError::Protocol`]. Not retryable.
     /// - [`ClientError::Rejected`] with [`Rejection::KeySize`](crate::Rejection::KeySize): the key
     ///   is empty or longer than [`MAX_KEY_BYTES`](crate::MAX_KEY_BYTES). Not retryable.
@@ -170,11 +178,12 @@ impl Transaction {
         key: impl BytesLike,
     ) -> Result<Option<Bytes>, ClientError> {
         let key = key.into_bytes_like();
-        if let Some(own) = self.writes.get(&key) {
-            return Ok(own.clone());
+        if !self.needs_stored(&key)? {
+            return self.writes.resolve(&key, None);
         }
         let locks = Locks { waits: false, ..self.locks(ScanSpan::new(key.clone(), None), true) };
-        Ok(self.get_locked(key, locks).await?.1)
+        let (_, stored) = self.get_locked(key.clone(), locks).await?;
+        self.writes.resolve(&key, stored)
     }
 
     /// Writes a key. The write is buffered and sent with the commit. Waits for nothing.
@@ -252,7 +261,7 @@ impl Transaction {
     ) -> Result<(), ClientError> {
         let key = key.into_bytes_like();
         let (version_ts, found) = match self.writes.get(&key) {
-            Some(own) => (None, own.clone()),
+            Some(_) => (None, self.read(key.clone(), true).await?),
             None => {
                 let (version_ts, found) = self.read_locked(key.clone(), true).await?;
                 (Some(version_ts), found)
@@ -284,6 +293,57 @@ impl Transaction {
         self.write(key.into_bytes_like(), None)
     }
 
+    /// Deletes all keys of a span without reading them. The delete is buffered, and its cost does
+    /// not depend on the number of stored keys. Later reads and scans see it, and later writes in
+    /// the span take effect.
+    ///
+    /// The span is not locked until the commit, which also deletes keys that others have written
+    /// meanwhile. [`Transaction::delete_span`] locks and counts the keys.
+    ///
+    /// # Errors
+    ///
+    /// [`ClientError::Rejected`], which is not retryable. [`Rejection::KeySize`] states that a
+    /// bound is longer than a key. [`Rejection::CommitSize`] states that the transaction deletes
+    /// more than [`MAX_COMMIT_PARTS`](crate::MAX_COMMIT_PARTS) separate spans. It then does not
+    /// commit.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
+    /// # let mut tx = client.begin();
+    /// tx.clear_span(Prefix("prices/"))?;
+    /// tx.put("prices/tea", "3")?;
+    /// assert_eq!(tx.scan_prefix("prices/").all().await?.len(), 1);
+    /// # Ok::<(), Error>(()) }).unwrap();
+    /// ```
+    pub fn clear_span(&mut self, span: impl KeySpan) -> Result<(), ClientError> {
+        let (begin, end) = span.into_bounds();
+        check_bounds(&begin, end.as_deref()).map_err(ClientError::rejected)?;
+        self.buffer_deleted_span(Span { begin, end })
+    }
+
+    /// Limits the time of each later call. That includes the commit, and each request of a scan.
+    /// The deadline of the transaction still holds, and [`Duration::MAX`] leaves only that.
+    ///
+    /// A call that runs out of time fails with [`ClientError::Deadline`], and [`Client::run`] does
+    /// not retry. After such a read, the transaction does not commit, because the read may still
+    /// wait in its range. For the commit, the error states whether the outcome is unknown. To
+    /// continue without a locked key, use [`Transaction::try_get_for_update`].
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
+    /// # let mut tx = client.begin();
+    /// tx.set_call_timeout(std::time::Duration::from_secs(2));
+    /// let value = tx.get_for_update("key").await?;
+    /// # Ok::<(), Error>(()) }).unwrap();
+    /// ```
+    pub fn set_call_timeout(&mut self, timeout: Duration) {
+        self.client.timeout = timeout.min(self.timeout);
+    }
+
     /// Commits the transaction: all of its writes take effect at once, in all ranges. Returns
     /// `None` if it has neither read nor written anything. Waits as [`Client::commit`] does.
     ///
@@ -292,7 +352,7 @@ impl Transaction {
     /// - [`ClientError::Aborted`]: the locks are lost, and nothing was changed. Retryable as a new
     ///   transaction.
     /// - The last error of an earlier call, even if it was ignored. Nothing was changed. `LockHeld`
-    ///   and errors of sizes and conditions are excepted.
+    ///   and errors of conditions, savepoints and the size of a key or value are excepted.
     /// - Those of [`Client::commit`], except for a failed condition.
     ///
     /// # Examples
@@ -334,27 +394,56 @@ impl Transaction {
         key: &Bytes,
         exclusive: bool,
     ) -> Result<Option<Bytes>, ClientError> {
-        let is_locked = !self.is_aborted && (!exclusive || self.read_for_update.contains(key));
-        let cached = self.cached.get(key).filter(|_| is_locked);
-        if let Some(known) = self.writes.get(key).or(cached) {
-            return Ok(known.clone());
+        if !self.needs_stored(key)? {
+            return self.writes.resolve(key, None);
         }
-        let (_, value) = self.read_locked(key.clone(), exclusive).await?;
-        self.cached.insert(key.clone(), value.clone());
-        Ok(value)
+        if let Some(stored) = self.cached_value(key, exclusive).cloned() {
+            return self.writes.resolve(key, stored);
+        }
+        let (_, stored) = self.read_locked(key.clone(), exclusive).await?;
+        self.cached.insert(key.clone(), stored.clone());
+        self.writes.resolve(key, stored)
+    }
+
+    /// Returns the cached value of a key, if its lock is strong enough.
+    fn cached_value(&self, key: &Bytes, exclusive: bool) -> Option<&Option<Bytes>> {
+        let is_locked = !self.is_aborted && (!exclusive || self.read_for_update.contains(key));
+        self.cached.get(key).filter(|_| is_locked)
     }
 
     fn write(&mut self, key: Bytes, value: Option<Bytes>) -> Result<(), ClientError> {
         check_key(&key).map_err(ClientError::rejected)?;
-        self.writes.insert(key, value);
-        Ok(())
+        self.buffer(|writes| writes.set(key, value))
+    }
+
+    pub(crate) fn buffer_deleted_span(&mut self, span: Span) -> Result<(), ClientError> {
+        self.buffer(|writes| writes.delete_span(span))
+    }
+
+    /// Changes the buffer. A refusal also fails the commit: the write may be one of several that
+    /// belong together, such as a row and its index entries.
+    fn buffer(
+        &mut self,
+        write: impl FnOnce(&mut WriteBuffer) -> Result<(), wire::Rejection>,
+    ) -> Result<(), ClientError> {
+        let result = write(&mut self.writes).map_err(ClientError::rejected);
+        result.inspect_err(|error| self.record_failure(error))
     }
 
     async fn read(&mut self, key: Bytes, exclusive: bool) -> Result<Option<Bytes>, ClientError> {
-        if let Some(own) = self.writes.get(&key) {
-            return Ok(own.clone());
+        if !self.needs_stored(&key)? {
+            return self.writes.resolve(&key, None);
         }
-        Ok(self.read_locked(key, exclusive).await?.1)
+        // The commit would have to upgrade a shared lock on a computed key.
+        let exclusive = exclusive || self.writes.get(&key).is_some();
+        let (_, stored) = self.read_locked(key.clone(), exclusive).await?;
+        self.writes.resolve(&key, stored)
+    }
+
+    /// Checks the size of a key, and returns true if a read needs its stored value.
+    fn needs_stored(&self, key: &[u8]) -> Result<bool, ClientError> {
+        check_key(key).map_err(ClientError::rejected)?;
+        Ok(self.writes.needs_stored(key))
     }
 
     async fn read_locked(
@@ -386,74 +475,74 @@ impl Transaction {
     pub(crate) fn locks(&mut self, span: ScanSpan, exclusive: bool) -> Locks {
         // The future of the read before may have been dropped.
         self.locks.unanswered.extend(self.reading.replace(span));
-        Locks { exclusive, unanswered: Vec::new(), ..self.locks.clone() }
+        Locks { exclusive, tokens: self.locks.tokens.clone(), unanswered: Vec::new(), ..self.locks }
     }
 
-    /// Checks that a call can succeed within the limits of the transaction.
-    async fn admit(&mut self, call: &Call) -> Result<(), ClientError> {
+    /// Returns the deadline of a call that starts now.
+    fn call_deadline(&self) -> Instant {
+        self.deadline.min(self.client.deadline())
+    }
+
+    /// Checks that the transaction has its locks, and time for another call.
+    fn admit(&self) -> Result<(), ClientError> {
         if self.is_aborted {
             return Err(ClientError::Aborted);
         }
-        let now = Instant::now();
-        self.usage.begin_call(now);
-        if now >= self.deadline {
-            let (after, reason) = (self.client.timeout, TIME_USED_UP);
+        if Instant::now() >= self.deadline {
+            let (after, reason) = (self.timeout, TIME_USED_UP);
             return Err(ClientError::Deadline { after, reason, outcome_unknown: false });
-        }
-        if self.usage.is_near_limit(call) {
-            let topology = self.client.internal().topology().await?;
-            if self.usage.exceeds_limit(call, &topology.ranges) {
-                return Err(ClientError::TooManyLocks);
-            }
         }
         Ok(())
     }
 
-    pub(crate) async fn call(&mut self, call: Call) -> Result<Outcome, ClientError> {
-        let result = if let Err(error) = self.admit(&call).await {
-            Err(error)
-        } else {
-            let tokens = match &call {
-                Call::Commit { locks: Some(locks), .. } => &locks.tokens,
-                _ => &self.locks.tokens,
-            };
-            let transactions = &self.client.state.transactions;
-            let _in_progress = transactions.call(self.locks.owner, tokens);
-            self.client.call_until(call, self.deadline).await
+    pub(crate) fn call(
+        &mut self,
+        call: Call,
+    ) -> impl Future<Output = Result<Outcome, ClientError>> {
+        self.call_until(call, self.call_deadline())
+    }
+
+    async fn call_until(&mut self, call: Call, deadline: Instant) -> Result<Outcome, ClientError> {
+        let result = match self.admit() {
+            Ok(()) => self.client.call_until(call, deadline).await,
+            Err(error) => Err(error),
         };
-        self.record(&result);
+        match &result {
+            Ok(
+                Outcome::Value { basis: Basis::Locked(grant), .. }
+                | Outcome::Page { basis: Basis::Locked(grant), .. },
+            ) => self.record_grant(*grant),
+            Ok(_) => {}
+            Err(error) => self.record_failure(error),
+        }
         result
     }
 
-    /// Records the failure of a call, or the lock that it was granted.
-    fn record(&mut self, result: &Result<Outcome, ClientError>) {
-        match result {
-            Err(ClientError::Aborted) => {
+    fn record_failure(&mut self, error: &ClientError) {
+        match error {
+            ClientError::Aborted => {
                 self.is_aborted = true;
                 // The range that has answered so holds none of its locks.
                 self.reading = None;
+                self.client.state.transactions.end(self.locks.owner);
             }
             // The transaction may continue with other keys.
-            Err(ClientError::Rejected(Rejection::LockHeld)) => self.reading = None,
-            Err(error) => self.failed = Some(error.clone()),
-            Ok(_) => {}
+            ClientError::Rejected(Rejection::LockHeld) => self.reading = None,
+            error => self.failed = Some(error.clone()),
         }
-        let mut granted = None;
-        if let Ok(Outcome::Value { basis, .. } | Outcome::Page { basis, .. }) = result
-            && let Basis::Locked(grant) = basis
-        {
-            granted = Some(grant.token.range);
-            self.locks.start_ts = Some(grant.start_ts);
-            self.reading = None;
-            if !self.locks.tokens.contains(&grant.token) {
-                self.locks.tokens.push(grant.token);
-            }
-        }
-        self.usage.end_call(granted, Instant::now());
     }
 
-    /// The transaction's own writes, ordered by key.
-    pub(crate) fn own(&self) -> &BTreeMap<Bytes, Option<Bytes>> {
+    fn record_grant(&mut self, grant: LockGrant) {
+        self.locks.start_ts = Some(grant.start_ts);
+        self.reading = None;
+        if !self.locks.tokens.contains(&grant.token) {
+            self.locks.tokens.push(grant.token);
+            self.client.state.transactions.add(self.locks.owner, grant, self.deadline);
+        }
+    }
+
+    /// The transaction's own writes.
+    pub(crate) fn own(&self) -> &WriteBuffer {
         &self.writes
     }
 
@@ -464,8 +553,7 @@ impl Transaction {
         if self.locks.tokens.len() <= 1 {
             return Ok(());
         }
-        (self.failed, self.writes) = (None, BTreeMap::new());
-        self.deleted_spans.clear();
+        (self.failed, self.writes) = (None, WriteBuffer::default());
         self.commit_writes().await.map(drop)
     }
 
@@ -474,14 +562,29 @@ impl Transaction {
         if let Some(error) = self.failed.take() {
             return Err(error);
         }
-        let mut commit = Commit::new();
-        self.deleted_spans.drain(..).for_each(|span| commit.add_deleted_span(span));
-        for (key, value) in std::mem::take(&mut self.writes) {
-            commit = match value {
-                Some(value) => commit.put(key, value),
-                None => commit.delete(key),
-            };
+        self.writes.release(0);
+        let (deadline, computed) = (self.call_deadline(), self.writes.computed_keys());
+        if !computed.is_empty() {
+            match self.send_commit(self.writes.clone(), deadline).await {
+                // The nodes can't compute this commit. It has had no effect, and the locks stay.
+                Err(ClientError::Rejected(Rejection::WrongRange)) => self.failed = None,
+                // Nodes report an integer that can't be computed as a failed condition.
+                Err(ClientError::ConditionFailed { .. }) => return Err(NOT_INTEGER),
+                result => return result,
+            }
+            // A read replaces a computed write by its result.
+            self.read_many(&computed, true, deadline).await?;
         }
+        let writes = mem::take(&mut self.writes);
+        self.send_commit(writes, deadline).await
+    }
+
+    async fn send_commit(
+        &mut self,
+        writes: WriteBuffer,
+        deadline: Instant,
+    ) -> Result<Option<Committed>, ClientError> {
+        let commit = writes.into_commit()?;
         if !commit.is_empty() {
             commit.check().map_err(ClientError::rejected)?;
         }
@@ -491,7 +594,7 @@ impl Transaction {
         }
         // While the outcome is the cluster's, `drop` must not release these locks. Its rollback of
         // an unanswered read may still abort the commit, as a whole.
-        let tokens = std::mem::take(&mut self.locks.tokens);
+        let tokens = mem::take(&mut self.locks.tokens);
         let mut writes = commit.writes.iter();
         let exclusive = commit.deleted_spans().is_empty()
             && writes.all(|write| self.read_for_update.contains(&write.key));
@@ -499,8 +602,8 @@ impl Transaction {
         let protocol = self.client.commit_protocol;
         let locks_of_call = Some(locks.clone()).filter(Locks::is_any);
         let call = Call::Commit { commit, locks: locks_of_call, protocol };
-        match self.call(call).await {
-            Ok(outcome) => Committed::of(&outcome).map(Some),
+        match self.call_until(call, deadline).await.and_then(|outcome| Committed::of(&outcome)) {
+            Ok(committed) => Ok(Some(committed)),
             Err(error) => {
                 if !error.is_outcome_unknown() {
                     // Some ranges may still hold their locks.
@@ -520,6 +623,8 @@ impl Drop for Transaction {
         // If they are lost in one range, others still hold theirs. An older transaction may even
         // have taken them before this one had the token.
         if self.locks.is_any() || !self.locks.unanswered.is_empty() {
+            // The limit of one call may be too short to release the locks.
+            self.client.timeout = self.timeout;
             self.client.send(Call::Rollback(self.locks.clone()));
         }
     }

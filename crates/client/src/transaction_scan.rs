@@ -1,9 +1,7 @@
 //! Scans of a transaction: the keys of a span, one page at a time, with its own writes.
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
-use palisade_wire::{self as wire, MAX_PAGE_ROWS, Outcome};
+use palisade_wire::{self as wire, MAX_COMMIT_PARTS, MAX_PAGE_ROWS, Outcome, Row, Span};
 
 use crate::{
     ClientError, KeySpan, Prefix, Rejection, Transaction,
@@ -47,18 +45,15 @@ impl Transaction {
         TransactionScan::new(self, ScanSpan::over(Prefix(prefix)))
     }
 
-    /// Deletes the keys of a span one by one, and returns how many it deleted. Reads and locks them
-    /// as [`TransactionScan::for_update`] does.
+    /// Deletes the keys of a span of any size, and returns how many it deleted. To count them, it
+    /// reads and locks them as [`TransactionScan::for_update`] does, one page at a time.
+    /// [`Transaction::clear_span`] reads nothing.
     ///
-    /// The commit fails if the transaction then writes more than
-    /// [`MAX_COMMIT_PARTS`](crate::MAX_COMMIT_PARTS) keys. [`Client::delete_span`] has no such
-    /// limit.
-    ///
-    /// [`Client::delete_span`]: crate::Client::delete_span
+    /// Up to [`MAX_COMMIT_PARTS`] keys are deleted one by one, and more as one span.
     ///
     /// # Errors
     ///
-    /// As for [`Transaction::get`].
+    /// As for [`Transaction::get`] and [`Transaction::clear_span`].
     ///
     /// # Examples
     ///
@@ -70,10 +65,23 @@ impl Transaction {
     /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn delete_span(&mut self, span: impl KeySpan) -> Result<u64, ClientError> {
-        let rows = self.scan(span).for_update().all().await?;
-        let deleted = rows.len() as u64;
-        rows.into_iter().try_for_each(|(key, _)| self.delete(key))?;
-        Ok(deleted)
+        let (begin, end) = span.into_bounds();
+        let span = ScanSpan::new(begin.clone(), end.clone());
+        let mut scan = TransactionScan::new(self, span).for_update();
+        let (mut deleted, mut keys) = (0, Vec::new());
+        while let Some(rows) = scan.next_page().await? {
+            deleted += rows.len();
+            if deleted <= MAX_COMMIT_PARTS {
+                // A copy does not keep the values of the page in memory.
+                keys.extend(rows.iter().map(|(key, _)| Bytes::copy_from_slice(key)));
+            }
+        }
+        if deleted <= MAX_COMMIT_PARTS {
+            keys.into_iter().try_for_each(|key| self.delete(key))?;
+        } else {
+            self.buffer_deleted_span(Span { begin, end })?;
+        }
+        Ok(deleted as u64)
     }
 }
 
@@ -118,8 +126,8 @@ impl<'a> TransactionScan<'a> {
 
     /// Limits the rows that are read and locked at a time: from 1 to
     /// [`MAX_PAGE_ROWS`](crate::MAX_PAGE_ROWS), which is the default. The transaction's own writes
-    /// in the span come on top. Rows that are read but not needed stay locked against writes by
-    /// others.
+    /// in the span come on top, up to that default in total. Rows that are read but not needed stay
+    /// locked against writes by others.
     ///
     /// # Examples
     ///
@@ -220,13 +228,9 @@ impl<'a> TransactionScan<'a> {
         if let Some(span) = &mut self.left {
             span.max_rows = span.max_rows.min(max_rows);
         }
-        let mut page =
+        let page =
             if self.skips_locked { self.next_free_rows().await? } else { self.next_rows().await? };
-        if let Some(rows) = &mut page {
-            // The transaction's own rows come on top.
-            rows.truncate(self.max_rows);
-            self.max_rows -= rows.len();
-        }
+        self.max_rows -= page.as_ref().map_or(0, Vec::len);
         Ok(page)
     }
 
@@ -238,42 +242,83 @@ impl<'a> TransactionScan<'a> {
     }
 
     async fn next_rows(&mut self) -> Result<Option<Vec<(Bytes, Bytes)>>, ClientError> {
+        // The stored rows that own deletes have hidden. Each request grows by their number, so that
+        // a scan with small pages does not pass them one by one.
+        let mut hidden = 0;
         while let Some(span) = self.left.clone().filter(|span| !span.is_empty()) {
-            let mode = ReadMode::Locked(self.transaction.locks(span.clone(), self.exclusive));
-            let call = Call::Scan { span: span.clone(), mode };
-            let page = match self.transaction.call(call).await? {
-                Outcome::Page { page, .. } => page,
-                other => return Err(unexpected(&other)),
-            };
-            let (covered, left) = match page.resume {
-                None => (span, None),
+            let page_rows = span.max_rows.clamp(1, MAX_PAGE_ROWS);
+            let request =
+                ScanSpan { max_rows: MAX_PAGE_ROWS.min(page_rows + hidden), ..span.clone() };
+            let (stored, resume) = self.read_stored(&request).await?;
+            let max_rows = if hidden == 0 { MAX_PAGE_ROWS } else { page_rows };
+            hidden = MAX_PAGE_ROWS.min(hidden + stored.len() as u32);
+            let (covered, left) = match resume {
+                None => (span.clone(), None),
                 Some(resume) => {
-                    let (covered, left) = span.split(resume);
+                    let (covered, left) = span.clone().split(resume);
                     (covered, Some(left))
                 }
             };
-            self.left = left;
-            let ScanSpan { begin, end, backward, .. } = covered;
-            let mut rows: BTreeMap<_, _> =
-                page.rows.into_iter().map(|row| (row.key, row.value)).collect();
-            let before_end = |key: &Bytes| end.as_ref().is_none_or(|end| key < end);
-            let own = self.transaction.own().range(begin..).take_while(|(key, _)| before_end(key));
-            for (key, value) in own {
-                match value {
-                    Some(value) => drop(rows.insert(key.clone(), value.clone())),
-                    None => drop(rows.remove(key)),
-                }
-            }
-            let mut rows: Vec<_> = rows.into_iter().collect();
-            if backward {
-                rows.reverse();
-            }
+            let (rows, is_cut) = self.merge_own(stored, &covered, max_rows)?;
+            self.left = match rows.last() {
+                Some((last, _)) if is_cut => Some(rest_after(span, last)),
+                _ => left,
+            };
             if !rows.is_empty() {
                 return Ok(Some(rows));
             }
         }
         self.left = None;
         Ok(None)
+    }
+
+    /// Returns the first stored rows of a span, and the bound at which the scan resumes. Passes a
+    /// span that the transaction has deleted without a call.
+    async fn read_stored(
+        &mut self,
+        span: &ScanSpan,
+    ) -> Result<(Vec<Row>, Option<Bytes>), ClientError> {
+        let (is_deleted, bound) = self.transaction.own().first_stretch(span);
+        if is_deleted {
+            return Ok((Vec::new(), bound));
+        }
+        let span = bound.clone().map_or_else(|| span.clone(), |bound| span.clone().split(bound).0);
+        let mode = if self.skips_locked {
+            ReadMode::Latest
+        } else {
+            ReadMode::Locked(self.transaction.locks(span.clone(), self.exclusive))
+        };
+        match self.transaction.call(Call::Scan { span, mode }).await? {
+            Outcome::Page { page, .. } => Ok((page.rows, page.resume.or(bound))),
+            other => Err(unexpected(&other)),
+        }
+    }
+
+    /// Applies the transaction's writes to the stored rows of a span. Returns at most one page, and
+    /// true if that ends before the span does.
+    fn merge_own(
+        &self,
+        stored: Vec<Row>,
+        span: &ScanSpan,
+        max_rows: u32,
+    ) -> Result<(Vec<(Bytes, Bytes)>, bool), ClientError> {
+        let mut rows = Vec::with_capacity(stored.len());
+        let mut stored = stored.into_iter().peekable();
+        let mut own = self.transaction.own().rows_in(span).peekable();
+        let precedes =
+            |one: &Bytes, other: &Bytes| if span.backward { one > other } else { one < other };
+        while rows.len() < self.max_rows.min(max_rows as usize) {
+            let own_key = own.peek().map(|(key, _)| *key);
+            let is_next = |row: &Row| own_key.is_none_or(|key| precedes(&row.key, key));
+            if let Some(row) = stored.next_if(is_next) {
+                rows.push((row.key, row.value));
+                continue;
+            }
+            let Some((key, write)) = own.next() else { break };
+            let before = stored.next_if(|row| row.key == key).map(|row| row.value);
+            rows.extend(write.applied_to(before)?.map(|value| (key.clone(), value)));
+        }
+        Ok((rows, stored.peek().is_some() || own.peek().is_some()))
     }
 
     /// Returns the next rows that no other transaction has locked.
@@ -283,13 +328,9 @@ impl<'a> TransactionScan<'a> {
         while let Some(span) = left.filter(|span| !span.is_empty()) {
             let max_rows = span.max_rows.clamp(1, MAX_PAGE_ROWS) as usize;
             let candidates = ScanSpan { max_rows: CANDIDATES, ..span.clone() };
-            let call = Call::Scan { span: candidates, mode: ReadMode::Latest };
-            let page = match self.transaction.call(call).await? {
-                Outcome::Page { page, .. } => page,
-                other => return Err(unexpected(&other)),
-            };
-            left = page.resume.map(|resume| span.clone().split(resume).1);
-            for row in page.rows {
+            let (stored, resume) = self.read_stored(&candidates).await?;
+            left = resume.map(|resume| span.clone().split(resume).1);
+            for row in stored {
                 match self.transaction.try_get_for_update(row.key.clone()).await {
                     Ok(Some(value)) => free.push((row.key.clone(), value)),
                     // It was deleted, or another transaction has locked it.
@@ -297,9 +338,7 @@ impl<'a> TransactionScan<'a> {
                     Err(error) => return Err(error),
                 }
                 if free.len() == max_rows {
-                    // The rest begins after this row, or ends before it.
-                    let after: &[u8] = if span.backward { b"" } else { b"\0" };
-                    self.left = Some(span.split([&row.key, after].concat().into()).1);
+                    self.left = Some(rest_after(span, &row.key));
                     return Ok(Some(free));
                 }
             }
@@ -329,4 +368,10 @@ impl<'a> TransactionScan<'a> {
         }
         Ok(all)
     }
+}
+
+/// Returns the part of a span that its scan reads after a key.
+fn rest_after(span: ScanSpan, key: &[u8]) -> ScanSpan {
+    let after: &[u8] = if span.backward { b"" } else { b"\0" };
+    span.split([key, after].concat().into()).1
 }

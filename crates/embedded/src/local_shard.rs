@@ -28,7 +28,7 @@ use crate::{
     routes::{FirstKey, Routes},
 };
 
-/// Time between two renewals of the open snapshots and busy transactions, in microseconds. Half of
+/// Time between two renewals of the open snapshots and open transactions, in microseconds. Half of
 /// the second for which every version is kept: an immediate read does not extend that.
 pub(crate) const RENEWAL_US: u64 = 500_000;
 

@@ -1,30 +1,21 @@
 //! Runs a commit whose conditions or computed values lie in several ranges, as a transaction.
 //!
 //! Its keys are known in advance, so they are read in waves. The first read goes alone: its grant
-//! sets the age of the transaction, which must be the same in all ranges. Each wave is awaited
-//! whole, because a range does not vote on a transaction whose read still waits for a lock.
+//! sets the age of the transaction, which must be the same in all ranges.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use futures_util::{FutureExt, StreamExt, stream::FuturesUnordered};
 use palisade_wire::{Basis, Commit, NewValue, Outcome, Write};
 
-use super::{Transaction, matches};
-use crate::{
-    ClientError,
-    calls::{Call, Locks, ReadMode, ScanSpan},
-    error::unexpected,
-};
+use super::{Transaction, many_reads::Answers, matches};
+use crate::{ClientError, error::unexpected};
 
 /// Limit on the pending reads of one commit.
 const MAX_CONCURRENT_READS: usize = 128;
 
 /// So many conditions are read one by one, so that a false one never waits for a later key.
 const SINGLE_CONDITIONS: usize = 8;
-
-/// The answer to the read of each key.
-type Answers<'a> = BTreeMap<&'a Bytes, Result<Outcome, ClientError>>;
 
 /// The stored value of each key that was read.
 type Found<'a> = BTreeMap<&'a Bytes, Option<Bytes>>;
@@ -41,21 +32,20 @@ impl Transaction {
             }
         })?;
         self.locks.unanswered.clear();
+        for span in commit.deleted_spans() {
+            self.buffer_deleted_span(span.clone())?;
+        }
         for (write, Write { key, value }) in commit.writes.iter().enumerate() {
             let value = match value {
                 NewValue::Computed(change) => {
-                    let before = match self.writes.get(key) {
-                        Some(own) => own.as_deref(),
-                        None if is_in_deleted_span(commit, key) => None,
-                        None => found[key].as_deref(),
-                    };
-                    Some(change.new_value(before).ok_or(ClientError::NotInteger { write })?)
+                    let before = self.writes.resolve(key, found.get(key).cloned().flatten())?;
+                    let value = change.new_value(before.as_deref());
+                    Some(value.ok_or(ClientError::NotInteger { write })?)
                 }
                 known => known.clone().stored(),
             };
             self.write(key.clone(), value)?;
         }
-        self.deleted_spans = commit.deleted_spans().to_vec();
         Ok(())
     }
 
@@ -70,7 +60,8 @@ impl Transaction {
         for (index, &(key, _)) in reads.iter().enumerate() {
             if !answers.contains_key(key) {
                 let end = wave_end(index, commit.conditions.len()).min(reads.len());
-                self.read_wave(&reads[index..end], &mut answers).await;
+                let wave = unanswered(&reads[index..end], &answers);
+                answers.extend(self.read_wave(wave, self.deadline).await);
             }
             let (version_ts, value) = match &answers[key] {
                 Ok(Outcome::Value { version_ts, value, basis: Basis::Locked(grant), .. }) => {
@@ -78,8 +69,8 @@ impl Transaction {
                     (*version_ts, value)
                 }
                 Ok(other) => return Err(unexpected(other)),
-                failed @ Err(error) => {
-                    self.record(failed);
+                Err(error) => {
+                    self.record_failure(error);
                     return Err(error.clone());
                 }
             };
@@ -93,54 +84,12 @@ impl Transaction {
         }
         Ok(found)
     }
+}
 
-    /// Reads those keys side by side that have no answer yet, and waits for all of them.
-    async fn read_wave<'a>(&mut self, reads: &[(&'a Bytes, bool)], answers: &mut Answers<'a>) {
-        let client = self.client.clone();
-        let (mut pending, mut requested) = (FuturesUnordered::new(), BTreeSet::new());
-        for &(key, exclusive) in reads {
-            if answers.contains_key(key) || !requested.insert(key) {
-                continue;
-            }
-            match self.begin_read(key, exclusive).await {
-                Ok(call) => {
-                    pending.push(client.call_until(call, self.deadline).map(move |it| (key, it)));
-                }
-                Err(error) => drop(answers.insert(key, Err(error))),
-            }
-        }
-        while !pending.is_empty() {
-            let _in_progress = client.state.transactions.call(self.locks.owner, &self.locks.tokens);
-            let (key, result) = pending.next().await.expect("a read is pending");
-            let result = result.and_then(|outcome| self.check_token(outcome));
-            if result.is_ok() {
-                self.record(&result);
-            }
-            answers.insert(key, result);
-        }
-    }
-
-    /// Returns the call that locks a key, and notes the key for a rollback.
-    async fn begin_read(&mut self, key: &Bytes, exclusive: bool) -> Result<Call, ClientError> {
-        let (tokens, unanswered) = (self.locks.tokens.clone(), Vec::new());
-        let mode = ReadMode::Locked(Locks { tokens, exclusive, unanswered, ..self.locks });
-        let call = Call::Get { key: key.clone(), mode };
-        self.admit(&call).await?;
-        self.read_for_update.extend(exclusive.then(|| key.clone()));
-        self.locks.unanswered.push(ScanSpan::new(key.clone(), None));
-        Ok(call)
-    }
-
-    /// Fails if a range has granted two tokens, because the locks of one are lost. The range can't
-    /// detect that in a read which was sent before its first token arrived.
-    fn check_token(&self, outcome: Outcome) -> Result<Outcome, ClientError> {
-        if let Outcome::Value { basis: Basis::Locked(grant), .. } = &outcome
-            && self.locks.claim_in(grant.token.range).token.is_some_and(|it| it != grant.token)
-        {
-            return Err(ClientError::Aborted);
-        }
-        Ok(outcome)
-    }
+/// Returns the reads whose keys have no answer yet.
+fn unanswered(reads: &[(&Bytes, bool)], answers: &Answers) -> BTreeMap<Bytes, bool> {
+    let reads = reads.iter().filter(|(key, _)| !answers.contains_key(*key));
+    reads.map(|&(key, exclusive)| (key.clone(), exclusive)).collect()
 }
 
 /// Returns the end of the wave that begins once `judged` reads have passed. Waves of conditions
@@ -170,5 +119,7 @@ fn reads_of(commit: &Commit) -> Vec<(&Bytes, bool)> {
 }
 
 fn is_in_deleted_span(commit: &Commit, key: &[u8]) -> bool {
-    commit.deleted_spans().iter().any(|span| span.holds(key))
+    let spans = commit.deleted_spans();
+    let begun = spans.partition_point(|span| span.begin <= key);
+    spans[..begun].last().is_some_and(|span| span.holds(key))
 }

@@ -14,14 +14,12 @@ impl Client {
     ///
     /// `body` is run again from its start if the transaction loses its locks, to an older
     /// transaction or to a change of leader. So `body` should have no effects beside calls of the
-    /// transaction. A transaction loses its locks after 4 seconds without a call. If `body` returns
+    /// transaction. It may work between calls for as long as the deadline allows. If it returns
     /// an error, the transaction is rolled back. An error that it returns after the loss of the
     /// locks is discarded, because `body` runs again. All tries together end by the client's
     /// deadline, apart from the time that `body` itself takes.
     ///
-    /// Waits for locks of older transactions, and for the commit as [`Client::commit`] does. A
-    /// transaction holds at most 16,384 locks in a range: one for each read of a key, for each page
-    /// of a scan, and for each key that it writes.
+    /// Waits for locks of older transactions, and for the commit as [`Client::commit`] does.
     ///
     /// The future may be dropped at any time, which releases the locks. If `body` has returned by
     /// then, the commit may still take effect, as a whole.
@@ -30,14 +28,11 @@ impl Client {
     ///
     /// - The errors of `body`. Nothing was changed.
     /// - The last error of a call in `body` other than [`ClientError::Aborted`], even if `body`
-    ///   ignored it. Nothing was changed. `LockHeld` and
-    ///   errors of sizes and conditions are excepted.
+    ///   ignored it. Nothing was changed. [`Transaction::commit`] lists the exceptions.
     /// - [`ClientError::Deadline`]: the time limit passed. Retryable. Its field `outcome_unknown`
     ///   states whether the commit may have taken effect.
-    /// - [`ClientError::TransactionIdle`]: two tries have lost their locks after 4 seconds without
-    ///   a call. [`ClientError::TooManyLocks`]. Nothing was changed. Neither is retryable.
-    /// - Those of [`Client::commit`], except for a failed condition. The limits on the size of a
-    ///   commit hold for all writes of the transaction.
+    /// - Those of [`Client::commit`], except for a failed condition. [`Transaction`] states the
+    ///   limits on the size.
     ///
     /// # Examples
     ///
@@ -154,11 +149,11 @@ impl Client {
 
     /// Begins a transaction that the caller ends, with [`Transaction::commit`] or
     /// [`Transaction::rollback`]. If it loses its locks, its calls fail with
-    /// [`ClientError::Aborted`], and the caller must begin another one. [`Client::run`] does that,
-    /// and lets a transaction that has lost its locks win the next conflicts.
+    /// [`ClientError::Aborted`], and the caller must begin another one, preferably with
+    /// [`Client::begin_with_priority`]. [`Client::run`] does that.
     ///
-    /// All calls of the transaction end by the client's time limit from now. It loses its locks
-    /// after 4 seconds without a call. Waits for nothing.
+    /// All calls of the transaction end by the client's time limit from now. The client renews its
+    /// locks until then. Waits for nothing.
     ///
     /// # Examples
     ///
@@ -202,13 +197,11 @@ pub(crate) struct Tries {
     deadline: Instant,
     /// The first try's start. It is the priority of all tries: older transactions win conflicts.
     start_ts: Option<Timestamp>,
-    /// True if a try has made no call for longer than locks last.
-    was_idle: bool,
 }
 
 impl Tries {
     pub(crate) fn new(client: Client) -> Self {
-        Self { deadline: client.deadline(), client, start_ts: None, was_idle: false }
+        Self { deadline: client.deadline(), client, start_ts: None }
     }
 
     pub(crate) fn begin(&self) -> Transaction {
@@ -223,11 +216,9 @@ impl Tries {
         mut transaction: Transaction,
         result: Result<T, E>,
     ) -> Option<Result<(T, Option<Committed>), E>> {
-        let (failed, was_idle) = (transaction.failed.clone(), transaction.usage.idle().is_some());
+        let failed = transaction.failed.clone();
         match result {
             _ if transaction.is_aborted => {}
-            // The body's own error stays, unless a long pause is the cause.
-            Err(_) if was_idle && failed.as_ref().is_some_and(is_time_used_up) => {}
             Err(error) => match transaction.confirm_reads().await {
                 Ok(()) => return Some(Err(error)),
                 Err(ClientError::Aborted) => {}
@@ -249,21 +240,13 @@ impl Tries {
     ///
     /// The reason why there is no next try.
     fn after_failed_try(&mut self, transaction: &Transaction) -> Result<(), ClientError> {
-        // One long pause may be an accident, such as a suspended process.
-        if let Some(idle) = transaction.usage.idle()
-            && std::mem::replace(&mut self.was_idle, true)
-        {
-            return Err(ClientError::TransactionIdle { idle });
-        }
         let has_lost_locks = transaction.is_aborted || self.start_ts.is_some();
         self.start_ts = transaction.locks.start_ts;
         if Instant::now() < self.deadline {
             self.client.count_rerun();
             return Ok(());
         }
-        let reason = if self.was_idle {
-            "the transaction made no call for longer than its locks last"
-        } else if has_lost_locks {
+        let reason = if has_lost_locks {
             "the transaction lost its locks, and had no time left to run again"
         } else {
             TIME_USED_UP
