@@ -124,6 +124,8 @@ mod open;
 #[cfg(feature = "remote")]
 mod remote;
 mod table;
+#[cfg(all(test, feature = "embedded"))]
+mod tests;
 
 pub use builder::DatabaseBuilder;
 #[cfg(feature = "embedded")]
@@ -145,8 +147,8 @@ pub use palisade_client::{
     Arithmetic, BlockingClient, BlockingScan, BlockingSnapshot, BlockingTransaction,
     BlockingTransactionScan, BlockingWatch, Bytes, BytesLike, Cause, Client, ClientError,
     ClientOptions, ClientStats, Commit, Committed, Condition, DataChange, Expected, KeySpan,
-    NewValue, Prefix, Rejection, Restore, Row, Rows, Scan, Snapshot, Span, Timestamp, Transaction,
-    TransactionScan, Versioned, Watch, WatchEvent, Write,
+    NewValue, Prefix, Rejection, Restore, Row, Rows, Savepoint, Scan, Snapshot, Span, Timestamp,
+    Transaction, TransactionPriority, TransactionScan, Versioned, Watch, WatchEvent, Write,
 };
 
 // The state of a cluster.

@@ -9,6 +9,7 @@ mod key_like;
 mod key_range;
 mod layout;
 mod lifecycle;
+mod many_rows;
 mod pager;
 mod scan;
 mod schema;

@@ -43,18 +43,15 @@ impl Source<'_> {
                 snapshot_page(&client.snapshot(), span, is_backward, max_rows).await
             }
             Self::Transaction(tx, locking) => {
-                let scan = tx.scan(span).page_rows(max_rows);
+                let scan = tx.scan(span).limit(max_rows as usize);
                 let scan = if is_backward { scan.backward() } else { scan };
                 let mut scan = match locking {
                     Locking::Shared => scan,
                     Locking::Exclusive => scan.for_update(),
                     Locking::SkipLocked => scan.skip_locked(),
                 };
-                // The transaction's own writes come on top of `max_rows`.
-                let mut pairs = scan.next_page().await?.unwrap_or_default();
-                let is_last = scan.has_ended() && pairs.len() <= max_rows as usize;
-                pairs.truncate(max_rows as usize);
-                Ok(Page { pairs, is_last })
+                let pairs = scan.next_page().await?.unwrap_or_default();
+                Ok(Page { pairs, is_last: scan.has_ended() })
             }
         }
     }
@@ -99,27 +96,30 @@ async fn snapshot_page(
 }
 
 impl Locking {
-    async fn read_all(
+    pub(super) async fn read_all(
         self,
         tx: &mut Transaction,
         keys: &[Bytes],
     ) -> Result<Vec<Option<Bytes>>, ClientError> {
-        let mut values = Vec::with_capacity(keys.len());
-        for key in keys {
-            values.push(self.read(tx, key).await?);
+        let mut values = Vec::new();
+        match self {
+            Self::Shared => return tx.get_many(keys).await,
+            Self::Exclusive => {
+                // A row's write needs the value again, for its index entries.
+                tx.prefetch_for_update(keys).await?;
+                for key in keys {
+                    values.push(tx.get_cached(key, true).await?);
+                }
+            }
+            Self::SkipLocked => {
+                for key in keys {
+                    values.push(match tx.try_get_for_update(key).await {
+                        Err(ClientError::Rejected(Rejection::LockHeld)) => None,
+                        result => result?,
+                    });
+                }
+            }
         }
         Ok(values)
-    }
-
-    async fn read(self, tx: &mut Transaction, key: &Bytes) -> Result<Option<Bytes>, ClientError> {
-        match self {
-            Self::Shared => tx.get(key).await,
-            // The row's write needs the value again, for its index entries.
-            Self::Exclusive => tx.get_cached(key, true).await,
-            Self::SkipLocked => match tx.try_get_for_update(key).await {
-                Err(ClientError::Rejected(Rejection::LockHeld)) => Ok(None),
-                result => result,
-            },
-        }
     }
 }

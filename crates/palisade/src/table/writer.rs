@@ -10,13 +10,16 @@
 
 use std::sync::Arc;
 
-use palisade_client::{Bytes, Client, ClientError, Commit, Committed, Expected, Transaction};
+use palisade_client::{
+    Bytes, Client, ClientError, Commit, Committed, Expected, Savepoint, Transaction,
+};
 
 use super::{
     encoding::Key,
     index_entries::{Indexer, entry_keys},
     layout::Layout,
     schema::Schema,
+    source::Locking,
     value::Value,
 };
 
@@ -110,11 +113,26 @@ impl<K: Key, V: Value> Writer<K, V> {
         tx: &mut Transaction,
         row_key: &Bytes,
     ) -> Result<Option<Bytes>, ClientError> {
+        self.check_types(tx).await?;
+        tx.get(row_key).await
+    }
+
+    /// Reads rows like `read_row`, side by side.
+    pub(super) async fn read_rows(
+        &self,
+        tx: &mut Transaction,
+        row_keys: &[Bytes],
+    ) -> Result<Vec<Option<Bytes>>, ClientError> {
+        self.check_types(tx).await?;
+        tx.get_many(row_keys).await
+    }
+
+    async fn check_types(&self, tx: &mut Transaction) -> Result<(), ClientError> {
         if self.schema.is_some() {
             let stored = tx.get_cached(self.layout.schema_key(), false).await?;
             Schema::check_stored_types(&self.layout, stored.as_deref(), self.schema.as_deref())?;
         }
-        tx.get(row_key).await
+        Ok(())
     }
 
     /// Reads a row that will be written. With indexes, the transaction keeps the value for that
@@ -133,6 +151,54 @@ impl<K: Key, V: Value> Writer<K, V> {
         }
     }
 
+    /// Reads rows like `lock_row`, side by side.
+    pub(super) async fn lock_rows(
+        &self,
+        tx: &mut Transaction,
+        row_keys: &[Bytes],
+    ) -> Result<Vec<Option<Bytes>>, ClientError> {
+        self.lock_schema(tx).await?;
+        if self.indexes.is_empty() {
+            tx.get_many_for_update(row_keys).await
+        } else {
+            Locking::Exclusive.read_all(tx, row_keys).await
+        }
+    }
+
+    /// Buffers all of the changes or none. Reads their rows and unique entries side by side.
+    pub(super) async fn write_many(
+        &self,
+        tx: &mut Transaction,
+        changes: &[(Bytes, RowChange)],
+    ) -> Result<(), ClientError> {
+        self.lock_schema(tx).await?;
+        let keys = self.keys_read_by(changes)?;
+        tx.prefetch_for_update(&keys).await?;
+        let mut batch = Batch { start: tx.savepoint(), tx, is_complete: false };
+        for (row_key, change) in changes {
+            self.write(batch.tx, row_key, change).await?;
+        }
+        batch.is_complete = true;
+        Ok(())
+    }
+
+    /// Returns the rows and the unique entries that the changes must lock.
+    fn keys_read_by(&self, changes: &[(Bytes, RowChange)]) -> Result<Vec<Bytes>, ClientError> {
+        let mut keys = Vec::new();
+        for (row_key, change) in changes {
+            if !self.indexes.is_empty() || matches!(change, RowChange::Insert(_)) {
+                keys.push(row_key.clone());
+            }
+            if self.indexes.iter().any(|index| index.kind.is_unique) {
+                let entries = self.indexes.iter().zip(self.entry_keys(row_key, change.value())?);
+                keys.extend(
+                    entries.filter_map(|(index, key)| key.filter(|_| index.kind.is_unique)),
+                );
+            }
+        }
+        Ok(keys)
+    }
+
     /// Buffers a change and its index entries in a transaction.
     pub(super) async fn write(
         &self,
@@ -141,7 +207,7 @@ impl<K: Key, V: Value> Writer<K, V> {
         change: &RowChange,
     ) -> Result<(), ClientError> {
         self.lock_schema(tx).await?;
-        if matches!(change, RowChange::Insert(_)) && self.lock_row(tx, row_key).await?.is_some() {
+        if matches!(change, RowChange::Insert(_)) && tx.get_cached(row_key, true).await?.is_some() {
             return Err(self.layout.duplicate_row::<K>(row_key));
         }
         let entries = self.changed_entries(tx, row_key, change.value()).await?;
@@ -223,7 +289,7 @@ impl<K: Key, V: Value> Writer<K, V> {
         entry_key: &Bytes,
         row_key: &Bytes,
     ) -> Result<(), ClientError> {
-        let Some(primary_key) = tx.get_for_update(entry_key).await? else { return Ok(()) };
+        let Some(primary_key) = tx.get_cached(entry_key, true).await? else { return Ok(()) };
         let holder_key = self.layout.row_key_of(&primary_key);
         if holder_key != row_key
             && let Some(value) = tx.get(&holder_key).await?
@@ -240,4 +306,20 @@ impl<K: Key, V: Value> Writer<K, V> {
 struct ChangedEntries {
     removed: Vec<Bytes>,
     added: Vec<Bytes>,
+}
+
+/// Reverts the writes since `start` if it is dropped before it is complete.
+struct Batch<'a> {
+    tx: &'a mut Transaction,
+    start: Savepoint,
+    is_complete: bool,
+}
+
+impl Drop for Batch<'_> {
+    fn drop(&mut self) {
+        if !self.is_complete {
+            self.tx.rollback_to(self.start).expect("only the batch ends its savepoint");
+        }
+        self.tx.release_savepoint(self.start).expect("only the batch ends its savepoint");
+    }
 }

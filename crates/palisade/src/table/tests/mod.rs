@@ -2,6 +2,7 @@
 
 mod formats;
 mod indexes;
+mod many_rows;
 mod programs;
 mod scans;
 mod schemas;

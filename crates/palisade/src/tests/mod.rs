@@ -1,0 +1,17 @@
+//! Tests of transactions, on databases in memory with several ranges.
+
+mod calls;
+mod model;
+
+use crate::{BlockingClient, Bytes, Client, StorageOptions};
+
+/// Returns both clients of a database whose ranges are split at "h" and "p".
+fn database() -> (BlockingClient, Client) {
+    let storage = StorageOptions { split_keys: vec!["h".into(), "p".into()], ..Default::default() };
+    let client = crate::open_memory(storage, Default::default()).unwrap();
+    (client.clone().into(), client)
+}
+
+fn integer(number: i64) -> Bytes {
+    Bytes::copy_from_slice(&number.to_be_bytes())
+}
