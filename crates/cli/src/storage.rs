@@ -85,7 +85,7 @@ fn inspect(
         }
         for range in &ranges {
             let mut listed = Vec::new();
-            for table in range.tables.iter().chain(&range.history_tables) {
+            for table in range.all_tables() {
                 let damage = if verify { table.verify(&*stopped.tables).err() } else { None };
                 // The halves of a split share tables.
                 damaged.extend(damage.map(|_| (shard, table.slot())));

@@ -10,8 +10,8 @@ use palisade_wire::BytesLike;
 #[cfg(feature = "remote")]
 use crate::ClientOptions;
 use crate::{
-    BlockingScan, BlockingWatch, Client, ClientError, Commit, Committed, Expected, KeySpan,
-    NodeStatus, Snapshot, TransactionPriority, Versioned,
+    BlockingScan, BlockingWatch, Client, ClientError, Commit, CommitResults, Committed, Expected,
+    KeySpan, NodeStatus, Snapshot, TransactionPriority, Versioned,
     blocking_transaction::BlockingTransaction, transaction::tries::Tries, transport::block_on,
 };
 
@@ -216,6 +216,24 @@ impl BlockingClient {
     /// ```
     pub fn commit(&self, commit: Commit) -> Result<Committed, ClientError> {
         block_on(self.client.commit(commit))
+    }
+
+    /// Commits, and returns the computed integers, like [`Client::commit_returning`].
+    ///
+    /// # Errors
+    ///
+    /// As for [`Client::commit_returning`].
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
+    /// let next = Commit::new().compute("order/last", Arithmetic::Add(1));
+    /// assert_eq!(client.commit_returning(next)?.get("order/last"), Some(1));
+    /// # Ok::<(), Error>(())
+    /// ```
+    pub fn commit_returning(&self, commit: Commit) -> Result<CommitResults, ClientError> {
+        block_on(self.client.commit_returning(commit))
     }
 
     /// Watches a span of keys from now on, like [`Client::watch`].

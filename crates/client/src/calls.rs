@@ -4,7 +4,7 @@ use bytes::Bytes;
 use palisade_clock::Timestamp;
 use palisade_wire::{
     Commit, CommitProtocol, KeySpan, LockClaim, LockToken, Locking, MAX_PAGE_ROWS, Mode,
-    PeerAddress, RangeId, ReadKind, Rejection, RestoreMark, TxnId, check_bounds,
+    PeerAddress, RangeId, ReadKind, Rejection, RestoreMark, StageRequest, TxnId, check_bounds,
 };
 
 /// Bytes of a request beside its keys and values, about.
@@ -55,6 +55,22 @@ pub enum Call {
     },
     /// Ends a transaction without a commit, and releases its locks.
     Rollback(Locks),
+    /// Stages a chunk. The router makes these calls of a large commit.
+    Stage {
+        /// The range of its keys.
+        range: RangeId,
+        /// The chunk.
+        request: StageRequest,
+    },
+    /// Drops the chunks of a large commit that has failed.
+    Discard {
+        /// The range that has some.
+        range: RangeId,
+        /// The id of the commit.
+        txn: TxnId,
+        /// Its expiry.
+        expires_ts: Timestamp,
+    },
     /// Releases the locks of a transaction in one range. The router makes it of a
     /// [`Call::Rollback`].
     Release {
@@ -109,6 +125,7 @@ impl Call {
     pub(crate) fn bytes(&self) -> usize {
         let bytes = match self {
             Self::Commit { commit, .. } => commit.bytes(),
+            Self::Stage { request, .. } => request.writes.bytes(),
             Self::Get { key, .. } => key.len(),
             Self::Scan { span, .. } | Self::WideScan { span, .. } => {
                 span.begin.len() + span.end.as_ref().map_or(0, Bytes::len)
@@ -123,6 +140,7 @@ impl Call {
             | Self::Transfer { .. }
             | Self::MarkRestore { .. }
             | Self::Compact { .. }
+            | Self::Discard { .. }
             | Self::Status(_) => 0,
         };
         bytes + OVERHEAD_BYTES
@@ -133,6 +151,7 @@ impl Call {
     pub(crate) fn is_urgent(&self) -> bool {
         match self {
             Self::Commit { locks, .. } => locks.is_some(),
+            Self::Stage { .. } => false,
             Self::Get { mode, .. } | Self::Scan { mode, .. } | Self::WideScan { mode, .. } => {
                 matches!(mode, ReadMode::Locked(locks) if !locks.tokens.is_empty())
             }
@@ -146,6 +165,7 @@ impl Call {
             | Self::MarkRestore { .. }
             | Self::Status(_)
             | Self::Compact { .. }
+            | Self::Discard { .. }
             | Self::Control(_) => true,
         }
     }

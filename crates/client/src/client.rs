@@ -251,8 +251,14 @@ impl Client {
     }
 
     /// Commits several writes atomically, if all conditions hold. If several writes have the same
-    /// key, the last one takes effect. If there are conditions or computed integers, and the keys
-    /// lie in several ranges, the commit runs as a transaction that reads those keys first.
+    /// key, the last one takes effect. The ranges evaluate the conditions and compute the integers,
+    /// so the client reads nothing.
+    ///
+    /// A commit has up to [`MAX_TRANSACTION_PARTS`](crate::MAX_TRANSACTION_PARTS) parts and
+    /// [`MAX_TRANSACTION_BYTES`](crate::MAX_TRANSACTION_BYTES) bytes. Beyond
+    /// [`MAX_COMMIT_PARTS`](crate::MAX_COMMIT_PARTS) or
+    /// [`MAX_COMMIT_BYTES`](crate::MAX_COMMIT_BYTES), its writes are sent in chunks, after the
+    /// client has read and locked the keys of its conditions and integers.
     ///
     /// Waits for the syncs of a majority (Raft) or of all members (chain), and until the commit
     /// timestamp has passed: about twice the error bound of the clock from the start.
@@ -303,24 +309,39 @@ impl Client {
         &self,
         commit: wire::Commit,
     ) -> Result<Committed, ClientError> {
-        commit.check().map_err(ClientError::rejected)?;
+        self.commit_with_results(commit).await.map(|(committed, _)| committed)
+    }
+
+    /// Commits, and returns the computed integers too if the answer has them.
+    pub(crate) async fn commit_with_results(
+        &self,
+        mut commit: wire::Commit,
+    ) -> Result<(Committed, Option<Vec<(Bytes, i64)>>), ClientError> {
+        commit.check_transaction().map_err(ClientError::rejected)?;
         let protocol = self.commit_protocol;
         let conditions = commit.conditions.len();
         let conditional = commit.depends_on_state().then(|| commit.clone());
-        let (call, deadline) = (Call::Commit { commit, locks: None, protocol }, self.deadline());
-        match (self.call_until(call, deadline).await, conditional) {
-            // The router does not split such commits.
-            (Err(ClientError::Rejected(Rejection::WrongRange)), Some(commit)) => {
-                self.commit_in_transaction(&commit, deadline).await
-            }
-            // What can't be computed counts as a condition after those of the commit.
-            (outcome, _) => Committed::of(&outcome?).map_err(|error| match error {
-                ClientError::ConditionFailed { condition } if condition >= conditions => {
-                    ClientError::NotInteger { write: condition - conditions }
-                }
-                other => other,
-            }),
+        if conditional.is_none() && commit.parts() > wire::MAX_COMMIT_PARTS {
+            // Otherwise the router would, while other calls wait.
+            commit.sort_writes();
         }
+        let (call, deadline) = (Call::Commit { commit, locks: None, protocol }, self.deadline());
+        let outcome = match (self.call_until(call, deadline).await, conditional) {
+            // The commit is large, or the cluster may have version 19.
+            (Err(ClientError::Rejected(Rejection::WrongRange)), Some(commit)) => {
+                return Ok((self.commit_in_transaction(&commit, deadline).await?, None));
+            }
+            (outcome, _) => outcome?,
+        };
+        // What can't be computed counts as a condition after those of the commit.
+        let committed = Committed::of(&outcome).map_err(|error| match error {
+            ClientError::ConditionFailed { condition } if condition >= conditions => {
+                ClientError::NotInteger { write: condition - conditions }
+            }
+            other => other,
+        })?;
+        let Outcome::Computed { results, .. } = outcome else { return Ok((committed, None)) };
+        Ok((committed, Some(results)))
     }
 
     /// Reads the latest value of a key. Strictly serializable with operations on all keys.

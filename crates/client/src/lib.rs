@@ -11,8 +11,8 @@
 //! | --- | --- |
 //! | key | 1 to [`MAX_KEY_BYTES`] bytes |
 //! | value | 0 to [`MAX_VALUE_BYTES`] bytes |
-//! | conditions and writes of a commit | [`MAX_COMMIT_PARTS`] |
-//! | their keys and values | [`MAX_COMMIT_BYTES`] bytes |
+//! | conditions and writes of a commit | [`MAX_TRANSACTION_PARTS`] |
+//! | their keys and values | [`MAX_TRANSACTION_BYTES`] bytes |
 //! | writes of a transaction | see [`Transaction`] |
 //! | page of a scan | [`MAX_PAGE_ROWS`] rows; ends at [`MAX_PAGE_BYTES`] bytes or one row above |
 //! | age of a snapshot | `max_snapshot_age_s` of the database: see [`Snapshot`] |
@@ -93,8 +93,9 @@ pub use internal::InternalClient;
 pub use palisade_clock::Timestamp;
 pub use palisade_wire::{
     AccessKey, BytesLike, Generation, KeySpan, MAX_COMMIT_BYTES, MAX_COMMIT_PARTS, MAX_KEY_BYTES,
-    MAX_PAGE_BYTES, MAX_PAGE_ROWS, MAX_SNAPSHOT_AGE_US, MAX_VALUE_BYTES, Mode, NodeId, PeerAddress,
-    Prefix, RangeId, Row, ShardId, Span,
+    MAX_PAGE_BYTES, MAX_PAGE_ROWS, MAX_SNAPSHOT_AGE_US, MAX_TRANSACTION_BYTES,
+    MAX_TRANSACTION_PARTS, MAX_VALUE_BYTES, Mode, NodeId, PeerAddress, Prefix, RangeId, Row,
+    ShardId, Span,
 };
 pub use released::{
     Admission, Arithmetic, BoundSource, Change, ClientOptions, Commit, CommitProtocol, Condition,
@@ -106,7 +107,7 @@ pub use released::{
 #[doc(hidden)]
 pub use remote::{resolver, upgrade};
 pub use restore::Restore;
-pub use results::{ClientStats, Committed, Versioned};
+pub use results::{ClientStats, CommitResults, Committed, Versioned};
 pub use rows::{BlockingScan, Rows};
 pub use scan::Scan;
 pub use snapshot::Snapshot;

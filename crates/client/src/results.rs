@@ -1,6 +1,6 @@
 //! What the calls of a client return.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
@@ -45,7 +45,8 @@ impl Committed {
     /// Converts the outcome of a commit.
     pub(crate) fn of(outcome: &Outcome) -> Result<Self, ClientError> {
         match *outcome {
-            Outcome::Committed { commit_ts, waited_us } => {
+            Outcome::Committed { commit_ts, waited_us }
+            | Outcome::Computed { commit_ts, waited_us, .. } => {
                 Ok(Self { commit_ts, waited: Duration::from_micros(u64::from(waited_us)) })
             }
             Outcome::ConditionFailed { condition, .. } => {
@@ -53,6 +54,23 @@ impl Committed {
             }
             _ => Err(unexpected(outcome)),
         }
+    }
+}
+
+/// A commit with the integers that it has computed: see
+/// [`Client::commit_returning`](crate::Client::commit_returning).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CommitResults {
+    /// The commit.
+    pub committed: Committed,
+    pub(crate) results: BTreeMap<Bytes, i64>,
+}
+
+impl CommitResults {
+    /// Returns the integer that the commit has left in a key, or `None` unless its last write of
+    /// the key is computed.
+    pub fn get(&self, key: impl AsRef<[u8]>) -> Option<i64> {
+        self.results.get(key.as_ref()).copied()
     }
 }
 

@@ -32,19 +32,6 @@ use write_buffer::{NOT_INTEGER, WriteBuffer};
 /// The reason of a deadline that has passed between two calls.
 const TIME_USED_UP: &str = "all calls of a transaction share this limit, and it had passed";
 
-/// Returns true if a key with this version and value matches what is expected.
-fn matches(
-    expected: &wire::Expected,
-    version_ts: Option<Timestamp>,
-    found: Option<&Bytes>,
-) -> bool {
-    match expected {
-        wire::Expected::Absent => found.is_none(),
-        wire::Expected::Value(value) => found == Some(value),
-        wire::Expected::Version(ts) => found.is_some() && version_ts == Some(*ts),
-    }
-}
-
 /// A transaction that was begun by [`Client::begin`], or one try of [`Client::run`].
 ///
 /// Keys that it reads are locked until it ends, and so are the gaps between the keys of a scan. Its
@@ -267,7 +254,7 @@ impl Transaction {
                 (Some(version_ts), found)
             }
         };
-        if !matches(&expected.internal(), version_ts, found.as_ref()) {
+        if !expected.internal().matches(version_ts, found.as_ref()) {
             return Err(ClientError::ConditionFailed { condition: 0 });
         }
         self.put(key, value)
@@ -586,7 +573,7 @@ impl Transaction {
     ) -> Result<Option<Committed>, ClientError> {
         let commit = writes.into_commit()?;
         if !commit.is_empty() {
-            commit.check().map_err(ClientError::rejected)?;
+            commit.check_transaction().map_err(ClientError::rejected)?;
         }
         // Without writes and without locks there is nothing to commit.
         if commit.is_empty() && self.locks.tokens.is_empty() {

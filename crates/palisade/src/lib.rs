@@ -146,9 +146,10 @@ pub use palisade_backup as backup;
 pub use palisade_client::{
     Arithmetic, BlockingClient, BlockingScan, BlockingSnapshot, BlockingTransaction,
     BlockingTransactionScan, BlockingWatch, Bytes, BytesLike, Cause, Client, ClientError,
-    ClientOptions, ClientStats, Commit, Committed, Condition, DataChange, Expected, KeySpan,
-    NewValue, Prefix, Rejection, Restore, Row, Rows, Savepoint, Scan, Snapshot, Span, Timestamp,
-    Transaction, TransactionPriority, TransactionScan, Versioned, Watch, WatchEvent, Write,
+    ClientOptions, ClientStats, Commit, CommitResults, Committed, Condition, DataChange, Expected,
+    KeySpan, NewValue, Prefix, Rejection, Restore, Row, Rows, Savepoint, Scan, Snapshot, Span,
+    Timestamp, Transaction, TransactionPriority, TransactionScan, Versioned, Watch, WatchEvent,
+    Write,
 };
 
 // The state of a cluster.
@@ -161,7 +162,7 @@ pub use palisade_client::{
 // Limits.
 pub use palisade_client::{
     MAX_COMMIT_BYTES, MAX_COMMIT_PARTS, MAX_KEY_BYTES, MAX_PAGE_BYTES, MAX_PAGE_ROWS,
-    MAX_SNAPSHOT_AGE_US, MAX_VALUE_BYTES,
+    MAX_SNAPSHOT_AGE_US, MAX_TRANSACTION_BYTES, MAX_TRANSACTION_PARTS, MAX_VALUE_BYTES,
 };
 
 #[cfg(feature = "embedded")]

@@ -135,7 +135,7 @@ fn flaws(directory: &Directory, first: &RangeMap) -> Result<Vec<String>, Salvage
     for (shard, number) in directory.shards.iter().zip(0..) {
         flaws.extend(shard.flaw.clone());
         let ranges = stored_ranges(shard.log.recovered()).map_err(StoppedError::from)?;
-        let tables = ranges.iter().flat_map(|it| it.tables.iter().chain(&it.history_tables));
+        let tables = ranges.iter().flat_map(|it| it.all_tables());
         let damaged =
             tables.filter(|it| it.slot() >= shard.slots || it.verify(&*shard.tables).is_err());
         // The halves of a split share tables.

@@ -132,6 +132,20 @@ pub enum TestFault {
     ReviveRetired,
     /// A sealed shadow founds its group before range 0 has decided the plan.
     EarlyFounder,
+    /// A coordinator commits although the conditions of a participant are false.
+    IgnoreFailedParts,
+    /// A new leader does not lock the keys that prepared transactions only check.
+    ForgetConditionLocks,
+    /// A leader does not lock the staged keys of a transaction.
+    UnlockedStages,
+    /// A new leader does not lock the staged keys of prepared transactions.
+    ForgetStagedLocks,
+    /// The locks of a large transaction end with its decision, before its chunks are written.
+    ReleaseBeforeInstall,
+    /// A new leader does not continue to install large transactions.
+    AbandonInstalls,
+    /// Chunks outlive their expiry.
+    KeepExpiredStages,
     /// The copy of an entry in the log replaces the entries after it.
     CopiesTruncate,
     /// A replication protocol breaks one of its rules.

@@ -31,10 +31,19 @@ pub struct StoredRange {
     pub tables: Vec<StoredTable>,
     /// The tables that only its history has.
     pub history_tables: Vec<StoredTable>,
+    /// The tables with chunks of large transactions.
+    pub staged_tables: Vec<StoredTable>,
     /// The timestamp from which on the history has all versions. `None` if there is no history.
     pub history_ts: Option<Timestamp>,
     /// The timestamp of the checkpoint. Without a history, earlier ones can't be read.
     pub checkpoint_ts: Timestamp,
+}
+
+impl StoredRange {
+    /// Returns all tables that the checkpoint names.
+    pub fn all_tables(&self) -> impl Iterator<Item = &StoredTable> {
+        self.tables.iter().chain(&self.history_tables).chain(&self.staged_tables)
+    }
 }
 
 /// Returns the ranges of a shard, from what its log held.
@@ -56,6 +65,7 @@ pub fn stored_ranges(recovered: Recovered) -> Result<Vec<StoredRange>, ShardErro
             runs: 0,
             tables: Vec::new(),
             history_tables: Vec::new(),
+            staged_tables: Vec::new(),
             history_ts: None,
             checkpoint_ts: Timestamp::ZERO,
         };
@@ -66,6 +76,7 @@ pub fn stored_ranges(recovered: Recovered) -> Result<Vec<StoredRange>, ShardErro
             (stored.data_bytes, stored.changed_bytes) = (data.rows_bytes(), data.changed_bytes());
             (stored.runs, stored.tables) = (data.runs(), data.tables());
             (stored.history_ts, stored.history_tables) = (data.history_ts(), data.history_tables());
+            stored.staged_tables = data.staged_tables();
         }
         Ok(stored)
     });

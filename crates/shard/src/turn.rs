@@ -19,6 +19,7 @@ use crate::{
         range_messages::{RangeEnvelope, RangeMessage},
     },
     throttle::{
+        allowance::Allowance,
         log_room::{Growth, LogRoom},
         thresholds::LogReserve,
     },
@@ -167,6 +168,8 @@ pub(crate) struct Turn<'a> {
     pub(crate) hlc: &'a mut Hlc,
     pub(crate) peers: &'a Peers,
     pub(crate) effects: &'a mut ShardEffects,
+    /// The bytes of large transactions that leaders may install in this interval.
+    pub(crate) installs: &'a mut Allowance,
     /// Whether the state of the shard may grow, such that its log can hold it.
     pub(crate) growth: Growth,
     /// What could still be appended to the log when the turn began.

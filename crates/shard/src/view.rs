@@ -103,7 +103,9 @@ impl<'a> ReplicaView<'a> {
     /// decisions that some participants may not know.
     pub fn undecided(&self) -> usize {
         let state = self.replica.distributed();
-        state.map_or(0, |state| state.prepared.len() + state.decided.len())
+        state.map_or(0, |state| {
+            state.prepared.len() + state.decided.len() + state.stages.iter().count()
+        })
     }
 
     /// Returns a digest of all applied entries, in order.

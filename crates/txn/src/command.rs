@@ -96,6 +96,7 @@ impl CommitCommand {
                 Expected::Absent => hash(1, &[]),
                 Expected::Value(value) => hash(2, value),
                 Expected::Version(ts) => hash(3, &ts.to_bits().to_le_bytes()),
+                Expected::StaysAtLeast(least) => hash(13, &least.to_le_bytes()),
             }
         }
         for Span { begin, end } in commit.deleted_spans() {
@@ -115,6 +116,9 @@ impl CommitCommand {
                 NewValue::Computed(Arithmetic::Max(number)) => hash(9, &number.to_le_bytes()),
             }
         }
+        if commit.is_staged() {
+            hash(14, &commit.staged_chunks.to_le_bytes());
+        }
         fingerprint.finish()
     }
 
@@ -131,7 +135,7 @@ impl CommitCommand {
         reader.finish()?;
         // A transaction that only read has an empty commit.
         let is_within_limits = request.commit.is_empty() || request.commit.check().is_ok();
-        if !is_within_limits || proposed_ts > Timestamp::MAX_COMMIT {
+        if !is_within_limits || request.commit.is_staged() || proposed_ts > Timestamp::MAX_COMMIT {
             return Err(WireError::Invalid("a commit exceeds the limits"));
         }
         Ok(Self { proposed_ts, request })

@@ -15,6 +15,9 @@
 //!   Forget
 //! ```
 //!
+//! A large transaction runs the parallel protocol, also in one range. Its `Stage` entries precede
+//! each `Prepare`, and its `Install` entries precede each `Resolve` that commits.
+//!
 //! The payload of a commit in one range begins with its timestamp. That of these commands begins
 //! with [`Timestamp::MAX`] instead, which no commit has.
 
@@ -22,7 +25,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use palisade_clock::Timestamp;
 use palisade_wire::{
     Commit, CommitRequest, Decode, Encode, ParticipantCount, RangeId, Reader, RestoreMark, Span,
-    TxnId, WireError,
+    StageRequest, TxnId, WireError,
 };
 
 use crate::{
@@ -39,7 +42,8 @@ pub enum Command {
     Prepare(Box<Prepare>),
     /// Decides a transaction whose coordinator is this range.
     Decide(Box<Decide>),
-    /// Keeps a transaction from being prepared here later. Has no effect if it is prepared.
+    /// Keeps a transaction from being prepared here later, and drops its chunks. Has no effect if
+    /// it is prepared.
     Prevent {
         /// The range's next timestamp is above this one.
         proposed_ts: Timestamp,
@@ -57,6 +61,18 @@ pub enum Command {
         txn: TxnId,
         /// The timestamp of its writes, or `None` if it is aborted.
         commit_ts: Option<Timestamp>,
+    },
+    /// Stores a chunk of a large transaction. From cluster version 20 on.
+    Stage(StageRequest),
+    /// Applies the next piece of a large transaction that has committed. From cluster version 20
+    /// on.
+    Install {
+        /// The transaction, which is prepared.
+        txn: TxnId,
+        /// The timestamp of its writes.
+        commit_ts: Timestamp,
+        /// Step 0 records the decision and deletes the spans. Each later one writes a chunk.
+        step: u16,
     },
     /// Drops decisions that all participants have applied.
     Forget(Vec<TxnId>),
@@ -94,8 +110,10 @@ pub struct Prepare {
     pub expires_ts: Timestamp,
     /// The spans that it has read here. They stay locked until the decision is ordered.
     pub reads: Vec<Span>,
-    /// The writes, without conditions.
+    /// The conditions and writes. Before cluster version 20, they are [plain](Commit::is_plain).
     pub writes: Commit,
+    /// True if this range decides, and there are no participants. From cluster version 20 on.
+    pub is_alone: bool,
 }
 
 impl Prepare {
@@ -126,6 +144,9 @@ const PREVENT: u8 = 5;
 const MARK_RESTORE: u8 = 6;
 const INHERIT_WRITES: u8 = 16;
 const INHERIT_OUTCOMES: u8 = 17;
+const STAGE: u8 = 18;
+const PREPARE_ALONE: u8 = 19;
+const INSTALL: u8 = 20;
 
 fn put_ranges(out: &mut BytesMut, ranges: &[RangeId]) {
     ParticipantCount(ranges.len()).encode(out);
@@ -140,7 +161,7 @@ fn ranges(reader: &mut Reader) -> Result<Vec<RangeId>, WireError> {
 impl Prepare {
     /// Returns true if it is the part of the range that decides.
     pub fn is_coordinators(&self) -> bool {
-        !self.participants.is_empty()
+        self.is_alone || !self.participants.is_empty()
     }
 }
 
@@ -157,7 +178,9 @@ impl Command {
                 64 + 4 * prepare.participants.len() + reads + encoded_bytes(&prepare.writes)
             }
             Self::Decide(decide) => encoded_bytes(&decide.request.commit),
-            Self::InheritWrites { writes, .. } => encoded_bytes(writes),
+            Self::InheritWrites { writes, .. } | Self::Stage(StageRequest { writes, .. }) => {
+                encoded_bytes(writes)
+            }
             _ => 0,
         };
         let mut out = BytesMut::with_capacity(64 + bytes);
@@ -170,7 +193,8 @@ impl Command {
         match self {
             Self::Commit(command) => return command.to_payload(),
             Self::Prepare(prepare) => {
-                begin(&mut out, PREPARE, prepare.proposed_ts);
+                let tag = if prepare.is_alone { PREPARE_ALONE } else { PREPARE };
+                begin(&mut out, tag, prepare.proposed_ts);
                 prepare.txn.encode(&mut out);
                 prepare.owner.encode(&mut out);
                 out.put_u64_le(prepare.start_ts.to_bits());
@@ -198,6 +222,15 @@ impl Command {
                 txn.encode(&mut out);
                 out.put_u64_le(expires_ts.to_bits());
                 out.put_u32_le(coordinator.0);
+            }
+            Self::Stage(request) => {
+                begin(&mut out, STAGE, Timestamp::ZERO);
+                request.encode(&mut out);
+            }
+            Self::Install { txn, commit_ts, step } => {
+                begin(&mut out, INSTALL, *commit_ts);
+                txn.encode(&mut out);
+                out.put_u16_le(*step);
             }
             Self::Forget(txns) => {
                 begin(&mut out, FORGET, Timestamp::ZERO);
@@ -231,6 +264,13 @@ impl Command {
         if first_ts == Timestamp::MAX { ts_at(size_of::<u64>()) } else { first_ts }
     }
 
+    /// Returns the transaction and the step of an `Install`. Decodes no other payload.
+    pub fn step_of(payload: &Bytes) -> Option<(TxnId, u16)> {
+        payload.get(2 * size_of::<u64>()).filter(|tag| **tag == INSTALL)?;
+        let Self::Install { txn, step, .. } = Self::of_distributed(payload)? else { return None };
+        Some((txn, step))
+    }
+
     /// Decodes the payload of a command other than a commit in one range. Returns `None` for such a
     /// commit, and for a payload that is no command.
     pub fn of_distributed(payload: &Bytes) -> Option<Self> {
@@ -255,7 +295,7 @@ impl Command {
         }
         let mut has_no_ts = false;
         let command = match reader.u8()? {
-            PREPARE => Self::Prepare(Box::new(Prepare {
+            tag @ (PREPARE | PREPARE_ALONE) => Self::Prepare(Box::new(Prepare {
                 proposed_ts: ts,
                 txn: TxnId::decode(&mut reader)?,
                 owner: TxnId::decode(&mut reader)?,
@@ -269,12 +309,16 @@ impl Command {
                     (0..count).map(|_| Span::decode(&mut reader)).collect::<Result<_, _>>()?
                 },
                 writes: writes(&mut reader)?,
+                is_alone: tag == PREPARE_ALONE,
             })),
             DECIDE => {
                 let commits = reader.bool()?;
                 let participants = ranges(&mut reader)?;
                 let request = CommitRequest::decode(&mut reader)?;
                 check(&request.commit)?;
+                if !request.commit.is_plain() {
+                    return Err(WireError::Invalid("the writes of a decision are not plain"));
+                }
                 Self::Decide(Box::new(Decide { proposed_ts: ts, commits, participants, request }))
             }
             RESOLVE => {
@@ -289,6 +333,19 @@ impl Command {
                 expires_ts: Timestamp::from_bits(reader.u64()?),
                 coordinator: RangeId(reader.u32()?),
             },
+            STAGE => {
+                has_no_ts = true;
+                let request = StageRequest::decode(&mut reader)?;
+                request
+                    .check()
+                    .map_err(|_| WireError::Invalid("no replica stages such a chunk"))?;
+                Self::Stage(request)
+            }
+            INSTALL => Self::Install {
+                txn: TxnId::decode(&mut reader)?,
+                commit_ts: ts,
+                step: reader.u16()?,
+            },
             FORGET => {
                 has_no_ts = true;
                 let count = reader.u16()?;
@@ -297,9 +354,7 @@ impl Command {
             }
             INHERIT_WRITES => match Commit::decode(&mut reader)? {
                 // Spans that were cut at long bounds may exceed the limits of a commit.
-                writes if !writes.depends_on_state() => {
-                    Self::InheritWrites { commit_ts: ts, writes }
-                }
+                writes if writes.is_plain() => Self::InheritWrites { commit_ts: ts, writes },
                 _ => return Err(WireError::Invalid("inherited writes have conditions")),
             },
             INHERIT_OUTCOMES => {
@@ -331,7 +386,7 @@ fn writes(reader: &mut Reader) -> Result<Commit, WireError> {
 
 /// Checks the part of a transaction in one range, which may be empty.
 fn check(commit: &Commit) -> Result<(), WireError> {
-    if commit.depends_on_state() || !commit.is_empty() && commit.check().is_err() {
+    if !commit.is_empty() && commit.check().is_err() {
         return Err(WireError::Invalid("no replica proposes such a part of a transaction"));
     }
     Ok(())
@@ -360,6 +415,7 @@ mod tests {
             start_ts: Timestamp::ZERO,
             coordinator: RangeId(4),
             participants: vec![RangeId(5)],
+            is_alone: false,
             settled_below: 1,
             expires_ts: Timestamp::MAX,
             reads: vec![Span::key(b"a"), Span { begin: "b".into(), end: None }],

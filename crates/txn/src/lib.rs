@@ -14,19 +14,24 @@
 
 mod command;
 mod distributed_command;
+mod escalation;
 mod fingerprint;
+mod footprint;
 mod lock_request;
 mod lock_spans;
 mod lock_table;
 mod outcome;
 mod prepared;
 mod shared_sessions;
+mod stages;
 
 pub use command::CommitCommand;
 pub use distributed_command::{Command, Decide, Prepare};
 pub use fingerprint::Fingerprint;
+pub use footprint::{Chunk, Footprint};
 pub use lock_request::{LockError, LockEvent, LockRequest, Priority};
 pub use lock_spans::Strength;
 pub use lock_table::{IDLE_US, LockTable};
 pub use outcome::{Attempt, OutcomePieces, OutcomeTable, Settled, Verdict};
-pub use prepared::{Prepared, PreparedTable, Until};
+pub use prepared::{Installed, Prepared, PreparedTable, Until};
+pub use stages::StageTable;

@@ -4,7 +4,10 @@ use palisade_clock::Timestamp;
 use palisade_wire::{Span, TxnId};
 use thiserror::Error;
 
-use crate::lock_spans::Strength;
+use crate::{
+    Footprint,
+    lock_spans::{Strength, conflict},
+};
 
 /// The age of a transaction. The smaller value is older, and takes precedence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -29,8 +32,40 @@ pub struct LockRequest {
     /// The spans to lock, none of them empty. [`LockTable::request`](crate::LockTable::request)
     /// sorts them.
     pub wants: Vec<(Span, Strength)>,
+    /// The staged keys to lock too, exclusively.
+    pub footprint: Option<Footprint>,
     /// When waiting ends, in microseconds of the monotonic clock.
     pub deadline_us: u64,
+}
+
+impl LockRequest {
+    /// Returns the request of a transaction that keeps the locks on some spans.
+    pub fn new(
+        ticket: u64,
+        priority: Priority,
+        wants: Vec<(Span, Strength)>,
+        deadline_us: u64,
+    ) -> Self {
+        Self { ticket, priority, keeps: true, wants, footprint: None, deadline_us }
+    }
+
+    /// Returns true if two requests with sorted spans can't both be granted.
+    pub(crate) fn conflicts(&self, other: &Self) -> bool {
+        conflict(&self.wants, &other.wants)
+            || self.stages_any(&other.wants)
+            || other.footprint.as_ref().is_some_and(|footprint| self.meets(footprint))
+    }
+
+    /// Returns true if its staged keys may lie in the span of one of some locks.
+    pub(crate) fn stages_any(&self, locks: &[(Span, Strength)]) -> bool {
+        self.footprint.as_ref().is_some_and(|own| own.meets_any(locks.iter().map(|(span, _)| span)))
+    }
+
+    /// Returns true if it may want a key that another transaction has staged.
+    pub(crate) fn meets(&self, footprint: &Footprint) -> bool {
+        footprint.meets_any(self.wants.iter().map(|(span, _)| span))
+            || self.footprint.as_ref().is_some_and(|own| own.intersects(footprint))
+    }
 }
 
 /// The end of a request that had to wait.

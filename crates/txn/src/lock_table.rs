@@ -15,6 +15,9 @@
 //! requests, or a stream of readers could keep a writer out for ever. Each waiting request is
 //! queued behind exactly one [`Obstacle`], so the end of an obstacle wakes few requests.
 //!
+//! The next request of a transaction with many locks also asks for a few spans that cover them, and
+//! these replace them: see `escalation`.
+//!
 //! Locks live in the leader's memory and end with its leadership. A transaction presents the token
 //! that came with its first lock. If the leader's table does not know the token, the locks are
 //! lost.
@@ -28,12 +31,15 @@ use std::collections::{BTreeMap, VecDeque};
 
 use palisade_clock::Timestamp;
 use palisade_wire::{
-    LockClaim, LockGrant, LockToken, MAX_IDLE_US, MAX_LOCKS, RangeId, Span, TxnId,
+    LockClaim, LockGrant, LockToken, MAX_COMMIT_BYTES, MAX_IDLE_US, MAX_LOCKS, MAX_PREPARE_BYTES,
+    RangeId, Span, TxnId,
 };
 
 use crate::{
+    Footprint,
+    escalation::{MAX_SPANS, cover, covers},
     lock_request::{LockError, LockEvent, LockRequest, Priority},
-    lock_spans::{Hold, LockSpans, Strength, conflict},
+    lock_spans::{Hold, LockSpans, Strength},
 };
 
 /// Limit on registered transactions.
@@ -45,6 +51,9 @@ const MAX_WAITING: usize = 16 * 1024;
 /// Limit on the locks of all transactions, held or waited for.
 const MAX_LOCKS_OF_ALL: usize = 256 * 1024;
 
+/// The locks of a transaction are escalated at this size, so that they fit its `Prepare` entry.
+const MAX_LOCKS_BYTES: usize = MAX_PREPARE_BYTES - MAX_COMMIT_BYTES - 32 * 1024;
+
 /// A transaction without a request for this long, in microseconds, loses its locks. Its client may
 /// be dead.
 pub const IDLE_US: u64 = MAX_IDLE_US;
@@ -55,6 +64,8 @@ pub struct LockTable {
     range: RangeId,
     owners: BTreeMap<TxnId, Owner>,
     spans: LockSpans,
+    /// The staged keys that owners have locked.
+    footprints: Vec<(TxnId, Footprint)>,
     waiting: BTreeMap<Place, Waiting>,
     /// The requests that wait behind each obstacle.
     behind: BTreeMap<Obstacle, Vec<Place>>,
@@ -75,12 +86,30 @@ type Place = (Priority, u64);
 struct Owner {
     token: LockToken,
     priority: Priority,
-    locks: Vec<Span>,
+    locks: Vec<(Span, Strength)>,
+    /// The size of their spans.
+    locks_bytes: usize,
+    /// The ticket of its last request for spans that cover them.
+    escalation: Option<u64>,
     /// Tickets of its waiting requests that keep their locks.
     waiting: Vec<u64>,
     idle_since_us: u64,
     /// If it is prepared, the priority that it had before.
     prepared: Option<Priority>,
+}
+
+impl Owner {
+    fn new(token: LockToken, priority: Priority, idle_since_us: u64) -> Self {
+        let (locks, locks_bytes, escalation, waiting, prepared) = Default::default();
+        Self { token, priority, locks, locks_bytes, escalation, waiting, idle_since_us, prepared }
+    }
+
+    /// Returns true if its locks are to be escalated, in a table with `all_locks`.
+    fn has_too_many(&self, all_locks: usize) -> bool {
+        let most = if all_locks > MAX_LOCKS_OF_ALL / 4 * 3 { 4 * MAX_SPANS } else { MAX_LOCKS };
+        (self.locks.len() >= most || self.locks_bytes >= MAX_LOCKS_BYTES)
+            && self.escalation.is_none_or(|ticket| !self.waiting.contains(&ticket))
+    }
 }
 
 #[derive(Debug)]
@@ -107,6 +136,7 @@ impl LockTable {
             range,
             owners: BTreeMap::new(),
             spans: LockSpans::default(),
+            footprints: Vec::new(),
             waiting: BTreeMap::new(),
             behind: BTreeMap::new(),
             events: VecDeque::new(),
@@ -153,15 +183,7 @@ impl LockTable {
         }
         let start_ts = start_ts.unwrap_or(fresh_ts);
         let token = self.next_token();
-        let owner = Owner {
-            token,
-            priority: Priority { start_ts, txn },
-            locks: Vec::new(),
-            waiting: Vec::new(),
-            idle_since_us: now_us,
-            prepared: None,
-        };
-        self.owners.insert(txn, owner);
+        self.owners.insert(txn, Owner::new(token, Priority { start_ts, txn }, now_us));
         Ok(LockGrant { start_ts, token })
     }
 
@@ -172,8 +194,8 @@ impl LockTable {
     }
 
     /// Returns the spans that a transaction has locked.
-    pub fn spans_of(&self, txn: TxnId) -> &[Span] {
-        self.owners.get(&txn).map_or(&[], |owner| &owner.locks)
+    pub fn spans_of(&self, txn: TxnId) -> impl Iterator<Item = &Span> {
+        self.owners.get(&txn).into_iter().flat_map(|owner| &owner.locks).map(|(span, _)| span)
     }
 
     /// Makes a transaction keep its locks until [`LockTable::resolve`]. Its waiting requests end as
@@ -201,23 +223,18 @@ impl LockTable {
 
     /// Adds a transaction that was prepared under an earlier leader, with its locks. Call this for
     /// all of them before the first request of a term.
-    pub fn restore(&mut self, born: Priority, locks: Vec<(Span, Strength)>) {
-        let txn = born.txn;
-        for (span, strength) in &locks {
-            self.spans.hold(span, Hold { owner: txn, strength: *strength });
-        }
-        self.locks += locks.len();
-        let token = self.next_token();
+    pub fn restore(
+        &mut self,
+        born: Priority,
+        locks: &[(Span, Strength)],
+        footprint: Option<Footprint>,
+    ) {
+        let (txn, token) = (born.txn, self.next_token());
+        let owner = Owner::new(token, Priority { start_ts: Timestamp::ZERO, txn }, 0);
         // A client may have used the name for several transactions.
-        let owner = self.owners.entry(txn).or_insert_with(|| Owner {
-            token,
-            priority: Priority { start_ts: Timestamp::ZERO, txn },
-            locks: Vec::new(),
-            waiting: Vec::new(),
-            idle_since_us: 0,
-            prepared: Some(born),
-        });
-        owner.locks.extend(locks.into_iter().map(|(span, _)| span));
+        self.owners.entry(txn).or_insert(Owner { prepared: Some(born), ..owner });
+        self.lock(txn, locks);
+        self.footprints.extend(footprint.map(|footprint| (txn, footprint)));
     }
 
     /// Returns true if a transaction is prepared.
@@ -254,29 +271,30 @@ impl LockTable {
     ///
     /// # Errors
     ///
-    /// [`LockError::Full`] if the transaction or the table has too many locks, or if too many
-    /// requests wait. Retryable.
+    /// [`LockError::Full`] if the table has too many locks, or if too many requests wait.
+    /// Retryable.
     ///
     /// # Panics
     ///
     /// If the request keeps its locks and its transaction is not registered or has another
     /// priority.
     pub fn request(&mut self, mut request: LockRequest) -> Result<bool, LockError> {
-        request.wants.sort_unstable_by(|(one, _), (other, _)| one.begin.cmp(&other.begin));
+        if self.locks + request.wants.len() > MAX_LOCKS_OF_ALL {
+            return Err(LockError::Full);
+        }
         if request.keeps {
-            let owner = self.owners.get(&request.priority.txn);
+            let owner = self.owners.get_mut(&request.priority.txn);
             let owner = owner.expect("an owner of locks is registered");
             assert_eq!(
                 owner.priority, request.priority,
                 "a priority changes only with a new start"
             );
-            if owner.locks.len() + request.wants.len() > MAX_LOCKS {
-                return Err(LockError::Full);
+            if owner.has_too_many(self.locks) {
+                owner.escalation = Some(request.ticket);
+                request.wants.extend(cover(&owner.locks));
             }
         }
-        if self.locks + request.wants.len() > MAX_LOCKS_OF_ALL {
-            return Err(LockError::Full);
-        }
+        request.wants.sort_unstable_by(|(one, _), (other, _)| one.begin.cmp(&other.begin));
         match self.older_obstacle(&request) {
             None => {
                 let mut gone = VecDeque::new();
@@ -358,11 +376,11 @@ impl LockTable {
 
     /// Returns an older request or an older owner that a request must wait for, if there is one.
     fn older_obstacle(&self, request: &LockRequest) -> Option<Obstacle> {
-        let LockRequest { ticket, priority, keeps, wants, .. } = request;
+        let LockRequest { ticket, priority, keeps, .. } = request;
         let older = self.waiting.range(..(*priority, *ticket)).rev();
         for ((other, ticket), waiting) in older {
             let same = *keeps && waiting.request.keeps && other.txn == priority.txn;
-            if !same && conflict(wants, &waiting.request.wants) {
+            if !same && request.conflicts(&waiting.request) {
                 return Some(Obstacle::Ticket(*ticket));
             }
         }
@@ -377,15 +395,17 @@ impl LockTable {
     /// Returns the owners of locks that conflict with a request. An owner may be returned several
     /// times.
     fn conflicting(&self, request: &LockRequest) -> impl Iterator<Item = TxnId> {
-        let LockRequest { priority, keeps, wants, .. } = request;
-        wants.iter().flat_map(move |(span, strength)| {
-            let holders = self.spans.holders(span);
-            let others = holders.filter(move |hold| {
-                let same = *keeps && hold.owner == priority.txn;
-                !same && hold.strength.conflicts(*strength)
-            });
-            others.map(|hold| hold.owner)
-        })
+        let is_other = |txn: &TxnId| !request.keeps || *txn != request.priority.txn;
+        let of_spans = request.wants.iter().flat_map(|(span, strength)| {
+            self.spans.holders(span).filter(|hold| hold.strength.conflicts(*strength))
+        });
+        let staged =
+            self.footprints.iter().filter(move |(txn, it)| is_other(txn) && request.meets(it));
+        let owners = request.footprint.iter().flat_map(|_| &self.owners);
+        let of_staged =
+            owners.filter(move |(txn, it)| is_other(txn) && request.stages_any(&it.locks));
+        let of_spans = of_spans.map(|hold| hold.owner).filter(is_other);
+        of_spans.chain(staged.map(|(txn, _)| *txn)).chain(of_staged.map(|(txn, _)| *txn))
     }
 
     /// Grants a request that has no older obstacle. Wounds the younger owners that conflict with
@@ -394,15 +414,41 @@ impl LockTable {
         for txn in self.conflicting(request).collect::<Vec<_>>() {
             self.remove(txn, gone);
         }
-        if request.keeps {
-            let txn = request.priority.txn;
-            for (span, strength) in &request.wants {
-                self.spans.hold(span, Hold { owner: txn, strength: *strength });
-            }
-            let locks = request.wants.iter().map(|(span, _)| span.clone());
-            self.owners.get_mut(&txn).expect("it keeps locks").locks.extend(locks);
-            self.locks += request.wants.len();
+        if !request.keeps {
+            return;
         }
+        let txn = request.priority.txn;
+        let owner = self.owners.get_mut(&txn).expect("it keeps locks");
+        if owner.escalation == Some(request.ticket) {
+            owner.locks_bytes = 0;
+            let mut locks = std::mem::take(&mut owner.locks);
+            self.unlock(txn, &locks);
+            // Others were granted while this request waited.
+            let (keys, spans): (Vec<_>, _) = request.wants.iter().partition(|it| it.0.is_key());
+            locks.retain(|lock| !spans.iter().chain(&keys).any(|wanted| covers(wanted, lock)));
+            self.lock(txn, &locks);
+        }
+        self.lock(txn, &request.wants);
+        if let Some(footprint) = &request.footprint {
+            self.footprints.retain(|(other, _)| *other != txn);
+            self.footprints.push((txn, footprint.clone()));
+        }
+    }
+
+    fn lock(&mut self, txn: TxnId, locks: &[(Span, Strength)]) {
+        let owner = self.owners.get_mut(&txn).expect("it keeps locks");
+        for (span, strength) in locks {
+            self.spans.hold(span, Hold { owner: txn, strength: *strength });
+            owner.locks_bytes += span.bytes();
+        }
+        owner.locks.extend_from_slice(locks);
+        self.locks += locks.len();
+    }
+
+    /// Releases all locks of a transaction, which were taken out of its owner.
+    fn unlock(&mut self, txn: TxnId, locks: &[(Span, Strength)]) {
+        locks.iter().for_each(|(span, _)| self.spans.release(span, txn));
+        self.locks -= locks.len();
     }
 
     fn wait(&mut self, request: LockRequest, behind: Obstacle) {
@@ -438,10 +484,8 @@ impl LockTable {
 
     fn remove(&mut self, txn: TxnId, gone: &mut VecDeque<Obstacle>) {
         let Some(owner) = self.owners.remove(&txn) else { return };
-        for span in &owner.locks {
-            self.spans.release(span, txn);
-        }
-        self.locks -= owner.locks.len();
+        self.unlock(txn, &owner.locks);
+        self.footprints.retain(|(other, _)| *other != txn);
         for ticket in owner.waiting {
             self.leave((owner.priority, ticket), gone);
             self.events.push_back((ticket, LockEvent::Wounded));

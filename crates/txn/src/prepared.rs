@@ -14,14 +14,20 @@
 
 use std::{
     collections::BTreeMap,
-    ops::Bound::{Excluded, Included, Unbounded},
+    ops::{
+        Bound::{Excluded, Included, Unbounded},
+        Range,
+    },
 };
 
 use bytes::{BufMut, Bytes, BytesMut};
 use palisade_clock::Timestamp;
-use palisade_wire::{Commit, Reader, TxnId, WireError};
+use palisade_wire::{Commit, Decode, Encode, Evaluation, Reader, TxnId, WireError};
 
-use crate::{Command, Prepare};
+use crate::{Chunk, Command, Footprint, Prepare, StageTable, stages};
+
+/// In a piece, this bit of the index marks a part that is not [plain](Commit::is_plain).
+const HAS_PROGRESS: u64 = 1 << 63;
 
 /// A prepared transaction.
 #[derive(Clone, Debug)]
@@ -32,6 +38,54 @@ pub struct Prepared {
     pub floor_ts: Timestamp,
     /// Its part in this range.
     pub prepare: Box<Prepare>,
+    /// The result of its conditions and arithmetic. Its locks keep that true.
+    pub evaluation: Evaluation,
+    /// The keys of its chunks, if it is staged.
+    pub footprint: Option<Footprint>,
+    /// Set once it is staged and committed. It stays prepared until all chunks are written.
+    pub installed: Option<Installed>,
+}
+
+/// How much of a large transaction is applied.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Installed {
+    /// The timestamp of its writes.
+    pub commit_ts: Timestamp,
+    /// The number of [steps](Command::Install) so far.
+    pub steps: u16,
+}
+
+impl Prepared {
+    /// Returns its staged chunks.
+    pub fn chunks(&self) -> &[Chunk] {
+        self.footprint.as_ref().map_or(&[], Footprint::chunks)
+    }
+
+    /// Returns the chunk that a step writes.
+    pub fn chunk_of(&self, step: u16) -> Option<&Chunk> {
+        self.chunks().get(usize::from(step.checked_sub(1)?))
+    }
+
+    /// Returns the steps that must precede its `Resolve` at `commit_ts`. Below the floor, the part
+    /// is a late copy, and writes nothing.
+    pub fn steps_left(&self, commit_ts: Timestamp) -> Range<u16> {
+        if self.footprint.is_none() || commit_ts < self.floor_ts {
+            return 0..0;
+        }
+        self.installed.map_or(0, |it| it.steps)..self.prepare.writes.staged_chunks + 1
+    }
+
+    /// Returns true if a `Resolve` with this decision leaves all of its writes or none.
+    pub fn can_resolve(&self, commit_ts: Option<Timestamp>) -> bool {
+        self.installed.is_none_or(|installed| Some(installed.commit_ts) == commit_ts)
+            && commit_ts.is_none_or(|commit_ts| self.steps_left(commit_ts).is_empty())
+    }
+
+    /// Returns about how many bytes it takes in a snapshot, without its chunks.
+    fn bytes(&self) -> u64 {
+        // A computed write has an operand and a result.
+        (self.prepare.bytes() + 16 * self.prepare.writes.keys_read().count()) as u64
+    }
 }
 
 /// The prepared transactions of a range.
@@ -42,8 +96,11 @@ pub struct PreparedTable {
     keys: BTreeMap<Bytes, TxnId>,
     /// The spans that they delete, by their first key: the end, and the transaction.
     spans: BTreeMap<Bytes, (Option<Bytes>, TxnId)>,
-    /// The sum of [`Prepare::bytes`].
+    /// The keys that they have staged.
+    footprints: BTreeMap<TxnId, Footprint>,
+    /// The sums of [`Prepared::bytes`] and of [`Chunk::bytes`].
     bytes: u64,
+    chunks_bytes: u64,
 }
 
 /// The transactions that a read must wait for: those prepared up to an entry, and whose floor is
@@ -66,7 +123,9 @@ impl PreparedTable {
         let (txn, writes) = (prepared.prepare.txn, &prepared.prepare.writes);
         let other = self.writer_among(writes);
         assert!(other.is_none(), "{txn:?} and {other:?} are prepared to write one key");
-        self.bytes += prepared.prepare.bytes() as u64;
+        self.bytes += prepared.bytes();
+        self.chunks_bytes += prepared.chunks().iter().map(Chunk::bytes).sum::<u64>();
+        self.footprints.extend(prepared.footprint.clone().map(|footprint| (txn, footprint)));
         self.keys.extend(writes.writes.iter().map(|write| (write.key.clone(), txn)));
         let spans = writes.deleted_spans().iter();
         self.spans.extend(spans.map(|span| (span.begin.clone(), (span.end.clone(), txn))));
@@ -76,7 +135,9 @@ impl PreparedTable {
     /// Removes a transaction that is decided.
     pub fn remove(&mut self, txn: TxnId) -> Option<Prepared> {
         let prepared = self.transactions.remove(&txn)?;
-        self.bytes -= prepared.prepare.bytes() as u64;
+        self.bytes -= prepared.bytes();
+        self.chunks_bytes -= prepared.chunks().iter().map(Chunk::bytes).sum::<u64>();
+        self.footprints.remove(&txn);
         for write in &prepared.prepare.writes.writes {
             self.keys.remove(&write.key);
         }
@@ -84,6 +145,33 @@ impl PreparedTable {
             self.spans.remove(&span.begin);
         }
         Some(prepared)
+    }
+
+    /// Records how much of a prepared transaction is applied.
+    pub fn set_installed(&mut self, txn: TxnId, installed: Installed) {
+        self.transactions.entry(txn).and_modify(|it| it.installed = Some(installed));
+    }
+
+    /// Records that a prepared transaction was evaluated with rows that may be wrong.
+    pub fn doubt(&mut self, txn: TxnId) {
+        self.transactions.entry(txn).and_modify(|it| it.evaluation = Evaluation::Unknown);
+    }
+
+    /// Returns true if a large transaction is prepared.
+    pub fn has_staged(&self) -> bool {
+        !self.footprints.is_empty()
+    }
+
+    /// Returns at most how many bytes [`PreparedTable::chunks_to_pieces`] adds to a snapshot.
+    pub fn chunks_bytes(&self) -> u64 {
+        self.chunks_bytes
+    }
+
+    /// Returns true if a transaction may write one of the keys that another has staged.
+    pub fn intersects(&self, footprint: &Footprint) -> bool {
+        self.keys.keys().any(|key| footprint.holds(key))
+            || self.spans.iter().any(|(begin, (end, _))| footprint.meets(begin, end.as_deref()))
+            || self.footprints.values().any(|other| other.intersects(footprint))
     }
 
     /// Returns a transaction, if it is prepared.
@@ -120,7 +208,8 @@ impl PreparedTable {
         let inside = (Included(begin), end.map_or(Unbounded, Excluded));
         let keys = self.keys.range::<[u8], _>(inside).map(|(_, txn)| txn);
         let spans = self.spans.range::<[u8], _>(inside).map(|(_, (_, txn))| txn);
-        let all = keys.chain(spans).chain(self.deleter_of(begin));
+        let staged = self.footprints.iter().filter(|(_, it)| it.meets(begin, end));
+        let all = keys.chain(spans).chain(self.deleter_of(begin)).chain(staged.map(|(txn, _)| txn));
         all.copied().find(|txn| self.is_due(txn, until))
     }
 
@@ -137,7 +226,8 @@ impl PreparedTable {
     /// Returns the transaction that writes a key, if it must be waited for.
     pub fn writer_of(&self, key: &[u8], until: Until) -> Option<TxnId> {
         let writer = self.keys.get(key).or_else(|| self.deleter_of(key));
-        writer.copied().filter(|txn| self.is_due(txn, until))
+        let staged = self.footprints.iter().filter(|(_, it)| it.holds(key)).map(|(txn, _)| txn);
+        writer.into_iter().chain(staged).copied().find(|txn| self.is_due(txn, until))
     }
 
     /// Returns the transaction that deletes a span with a key.
@@ -149,30 +239,57 @@ impl PreparedTable {
 
     fn is_due(&self, txn: &TxnId, until: Until) -> bool {
         let writer = &self.transactions[txn];
-        writer.index <= until.index && writer.floor_ts <= until.ts
+        match writer.installed {
+            // An earlier read would see a part of it.
+            Some(Installed { commit_ts, .. }) => commit_ts <= until.ts,
+            None => writer.index <= until.index && writer.floor_ts <= until.ts,
+        }
     }
 
     /// Encodes the table for a range's snapshot, one piece for each transaction.
     pub fn to_pieces(&self) -> impl Iterator<Item = Bytes> + '_ {
-        self.iter().map(|Prepared { index, floor_ts, prepare }| {
+        self.iter().map(|Prepared { index, floor_ts, prepare, evaluation, installed, .. }| {
             let payload = Command::Prepare(prepare.clone()).to_payload();
             let mut out = BytesMut::with_capacity(payload.len() + 16);
-            out.put_u64_le(*index);
+            let is_plain = prepare.writes.is_plain();
+            out.put_u64_le(if is_plain { *index } else { index | HAS_PROGRESS });
             out.put_u64_le(floor_ts.to_bits());
+            if !is_plain {
+                evaluation.encode(&mut out);
+                out.put_u16_le(installed.map_or(0, |it| it.steps));
+                installed.iter().for_each(|it| out.put_u64_le(it.commit_ts.to_bits()));
+            }
             out.put_slice(&payload);
             out.freeze()
         })
     }
 
-    /// Adds the transaction in a piece from [`PreparedTable::to_pieces`].
+    /// Encodes the chunks of the transactions for [`StageTable::restore`]. These pieces come first.
+    pub fn chunks_to_pieces(&self) -> impl Iterator<Item = Bytes> {
+        self.iter().flat_map(|prepared| {
+            let stage = (prepared.prepare.txn, prepared.prepare.expires_ts);
+            (0..).zip(prepared.chunks()).map(move |(number, it)| stages::piece(stage, number, it))
+        })
+    }
+
+    /// Adds the transaction in a piece from [`PreparedTable::to_pieces`], and takes its chunks out
+    /// of `stages`.
     ///
     /// # Errors
     ///
     /// [`WireError`] if the piece holds no prepared transaction, or one whose id or key is there
     /// already. Not retryable.
-    pub fn restore(&mut self, piece: Bytes) -> Result<(), WireError> {
+    pub fn restore(&mut self, piece: Bytes, stages: &mut StageTable) -> Result<(), WireError> {
         let mut reader = Reader::new(piece);
         let (index, floor_ts) = (reader.u64()?, Timestamp::from_bits(reader.u64()?));
+        let (mut evaluation, mut installed) = (Evaluation::PLAIN, None);
+        if index & HAS_PROGRESS != 0 {
+            evaluation = Evaluation::decode(&mut reader)?;
+            if let steps @ 1.. = reader.u16()? {
+                installed =
+                    Some(Installed { commit_ts: Timestamp::from_bits(reader.u64()?), steps });
+            }
+        }
         let Command::Prepare(prepare) = Command::from_payload(reader.rest())? else {
             return Err(WireError::Invalid("a command that prepares nothing"));
         };
@@ -180,7 +297,18 @@ impl PreparedTable {
         if is_there || self.writer_among(&prepare.writes).is_some() {
             return Err(WireError::Invalid("a transaction or a key is prepared twice"));
         }
-        self.insert(Prepared { index, floor_ts, prepare });
+        let footprint = stages.footprint(prepare.txn, prepare.writes.staged_chunks);
+        let has_progress = index & HAS_PROGRESS != 0;
+        if footprint.is_some() != prepare.writes.is_staged()
+            || has_progress == prepare.writes.is_plain()
+        {
+            return Err(WireError::Invalid(
+                "a prepared transaction lacks its chunks or its results",
+            ));
+        }
+        stages.remove(prepare.txn);
+        let index = index & !HAS_PROGRESS;
+        self.insert(Prepared { index, floor_ts, prepare, evaluation, footprint, installed });
         Ok(())
     }
 }
@@ -201,12 +329,20 @@ mod tests {
             start_ts: ts,
             coordinator: RangeId(1),
             participants: Vec::new(),
+            is_alone: false,
             settled_below: 0,
             expires_ts: Timestamp::MAX,
             reads: Vec::new(),
             writes,
         };
-        Prepared { index, floor_ts: ts, prepare: Box::new(prepare) }
+        Prepared {
+            index,
+            floor_ts: ts,
+            prepare: Box::new(prepare),
+            evaluation: Evaluation::PLAIN,
+            footprint: None,
+            installed: None,
+        }
     }
 
     #[test]
@@ -214,10 +350,13 @@ mod tests {
         let mut table = PreparedTable::default();
         table.insert(prepared(5, 50, Commit::new().put("b", "1").delete("d")));
         table.insert(prepared(6, 60, Commit::new().put("f", "2").delete_span("x".."y")));
-        let mut restored = PreparedTable::default();
-        table.to_pieces().for_each(|piece| restored.restore(piece).unwrap());
+        let (mut restored, stages) = (PreparedTable::default(), &mut StageTable::default());
+        table.to_pieces().for_each(|piece| restored.restore(piece, stages).unwrap());
         assert_eq!(restored.bytes(), table.bytes());
-        assert!(restored.restore(table.to_pieces().next().unwrap()).is_err(), "it is there");
+        assert!(
+            restored.restore(table.to_pieces().next().unwrap(), stages).is_err(),
+            "it is there"
+        );
         let until = |index, us| Until { index, ts: Timestamp::from_physical_us(us) };
         for table in [&mut table, &mut restored] {
             let writer_of = |key: &[u8], until| table.writer_of(key, until).map(|txn| txn.sequence);

@@ -1,6 +1,8 @@
 //! Checks of the sizes of keys and values.
 
-use crate::{MAX_KEY_BYTES, MAX_VALUE_BYTES, Rejection};
+use crate::{
+    MAX_KEY_BYTES, MAX_TRANSACTION_BYTES, MAX_TRANSACTION_PARTS, MAX_VALUE_BYTES, Rejection,
+};
 
 /// Checks the length of a key.
 ///
@@ -34,6 +36,19 @@ pub fn check_bounds(begin: &[u8], end: Option<&[u8]>) -> Result<(), Rejection> {
 pub fn check_value(value: &[u8]) -> Result<(), Rejection> {
     if value.len() > MAX_VALUE_BYTES {
         return Err(Rejection::ValueSize { bytes: u32::try_from(value.len()).unwrap_or(u32::MAX) });
+    }
+    Ok(())
+}
+
+/// Checks the number of a transaction's conditions and writes, and their total size.
+///
+/// # Errors
+///
+/// [`Rejection::CommitSize`] beyond [`MAX_TRANSACTION_PARTS`] or [`MAX_TRANSACTION_BYTES`]. Not
+/// retryable.
+pub fn check_transaction_size(parts: usize, bytes: usize) -> Result<(), Rejection> {
+    if parts > MAX_TRANSACTION_PARTS || bytes > MAX_TRANSACTION_BYTES {
+        return Err(Rejection::commit_size(parts, bytes));
     }
     Ok(())
 }

@@ -56,6 +56,8 @@ pub const VERSIONS: &[VersionInfo] = &[
             "a commit may cover 1,024 ranges instead of 64",
             "the log removes the files that it no longer needs",
             "ranges split, merge and change their shards",
+            "a transaction may write a million keys or 256 MiB",
+            "conditions and arithmetic over several ranges commit in one round",
         ],
     },
 ];

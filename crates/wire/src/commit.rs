@@ -6,8 +6,9 @@ use palisade_clock::Timestamp;
 use smallvec::SmallVec;
 
 use crate::{
-    Arithmetic, BytesLike, Decode, Encode, KeySpan, MAX_COMMIT_BYTES, MAX_COMMIT_PARTS, Reader,
-    Rejection, Span, TxnId, WireError, check_bounds, check_key, check_value, codec::put_bytes,
+    Arithmetic, BytesLike, Decode, Encode, KeySpan, MAX_CHUNKS, MAX_COMMIT_BYTES, MAX_COMMIT_PARTS,
+    Reader, Rejection, Span, TxnId, WireError, check_bounds, check_key, check_transaction_size,
+    check_value, codec::put_bytes,
 };
 
 /// A commit and the fields that make its retries idempotent.
@@ -36,6 +37,11 @@ pub struct Commit {
     deleted_spans: Vec<Span>,
     /// The writes. If several write the same key, the last one takes effect.
     pub writes: Writes,
+    /// The number of [chunks](crate::StageRequest) that hold the writes instead. Only for a part of
+    /// a two-phase commit, without conditions. From version 20 on.
+    pub staged_chunks: u16,
+    /// True if the answer is to have the computed integers. From version 20 on.
+    pub wants_results: bool,
 }
 
 /// The writes of a commit. Most have one, which takes no allocation.
@@ -51,6 +57,11 @@ pub struct Write {
 }
 
 impl Write {
+    /// Returns the size of its key and its value, in bytes.
+    pub fn bytes(&self) -> usize {
+        self.key.len() + if let NewValue::Bytes(value) = &self.value { value.len() } else { 0 }
+    }
+
     /// Returns true if the value depends on the one before.
     pub fn is_computed(&self) -> bool {
         matches!(self.value, NewValue::Computed(_))
@@ -65,7 +76,7 @@ pub enum NewValue {
     /// Nothing: the key is deleted.
     Deleted,
     /// An integer that is computed from the one before. If that is not possible, the commit fails
-    /// like one whose condition does not hold. Only commits in one range may have such writes.
+    /// like one whose condition does not hold.
     Computed(Arithmetic),
 }
 
@@ -102,6 +113,23 @@ pub enum Expected {
     Value(Bytes),
     /// The key has a value, and that value was written at this timestamp.
     Version(Timestamp),
+    /// After the writes of the commit, the key holds no integer below this one. From version 20 on.
+    StaysAtLeast(i64),
+}
+
+impl Expected {
+    /// Returns true if a key with this version and value matches.
+    pub fn matches(&self, version_ts: Option<Timestamp>, found: Option<&Bytes>) -> bool {
+        match self {
+            Self::Absent => found.is_none(),
+            Self::Value(value) => found == Some(value),
+            Self::Version(ts) => found.is_some() && version_ts == Some(*ts),
+            Self::StaysAtLeast(least) => {
+                let integer = found.and_then(|value| value[..].try_into().ok());
+                integer.is_none_or(|integer| i64::from_be_bytes(integer) >= *least)
+            }
+        }
+    }
 }
 
 impl Commit {
@@ -197,23 +225,49 @@ impl Commit {
     /// Returns what the commit leaves in a key, or `None` if it does not write the key.
     pub fn written(&self, key: &[u8]) -> Option<NewValue> {
         let write = self.writes.iter().rfind(|write| write.key == key);
-        let is_deleted = || self.deleted_spans.iter().any(|span| span.holds(key));
-        write.map(|write| write.value.clone()).or_else(|| is_deleted().then_some(NewValue::Deleted))
+        write
+            .map(|write| write.value.clone())
+            .or_else(|| self.deletes(key).then_some(NewValue::Deleted))
     }
 
-    /// Returns true if the commit writes a value. Deletes write none.
+    /// Returns true if a deleted span holds a key.
+    pub fn deletes(&self, key: &[u8]) -> bool {
+        let before = self.deleted_spans.partition_point(|span| span.begin <= key);
+        self.deleted_spans[..before].last().is_some_and(|span| span.holds(key))
+    }
+
+    /// Returns true if the commit writes a value. Deletes write none, unless they are staged.
     pub fn writes_values(&self) -> bool {
-        self.writes.iter().any(|write| write.value != NewValue::Deleted)
+        self.is_staged() || self.writes.iter().any(|write| write.value != NewValue::Deleted)
     }
 
-    /// Returns true if there are such keys.
+    /// Returns true if its writes are in chunks.
+    pub fn is_staged(&self) -> bool {
+        self.staged_chunks > 0
+    }
+
+    /// Returns true if it has only writes of known values, and deletes.
+    pub fn is_plain(&self) -> bool {
+        !self.depends_on_state() && !self.is_staged() && !self.wants_results
+    }
+
+    /// Returns true if a program of version 19 can decode it.
+    pub fn fits_oldest_version(&self) -> bool {
+        !self.is_staged() && !self.wants_results && self.lower_bounds() == 0
+    }
+
+    fn lower_bounds(&self) -> usize {
+        self.conditions.iter().filter(|it| matches!(it.expected, Expected::StaysAtLeast(_))).count()
+    }
+
+    /// Returns true if it has [keys that it reads](Commit::keys_read).
     pub fn depends_on_state(&self) -> bool {
         self.keys_read().next().is_some()
     }
 
     /// Returns true if there are no conditions, no deleted spans and no writes.
     pub fn is_empty(&self) -> bool {
-        self.parts() == 0
+        self.parts() == 0 && !self.is_staged()
     }
 
     /// Returns the number of conditions, deleted spans and writes.
@@ -225,7 +279,7 @@ impl Commit {
     fn values(&self) -> impl Iterator<Item = &Bytes> {
         let expected = self.conditions.iter().filter_map(|condition| match &condition.expected {
             Expected::Value(value) => Some(value),
-            Expected::Absent | Expected::Version(_) => None,
+            Expected::Absent | Expected::Version(_) | Expected::StaysAtLeast(_) => None,
         });
         expected.chain(self.writes.iter().filter_map(|write| match &write.value {
             NewValue::Bytes(value) => Some(value),
@@ -262,17 +316,59 @@ impl Commit {
             conditions: conditions.collect(),
             deleted_spans: self.deleted_spans.iter().map(Span::detached).collect(),
             writes: writes.collect(),
+            ..*self
         }
     }
 
-    /// Checks the commit against the size limits.
+    /// Checks the commit against the limits of one request.
     ///
     /// # Errors
     ///
     /// [`Rejection::KeySize`], [`Rejection::ValueSize`] or [`Rejection::CommitSize`]. None is
     /// retryable.
     pub fn check(&self) -> Result<(), Rejection> {
+        self.check_each_part()?;
         let (parts, bytes) = (self.parts(), self.bytes());
+        let is_mixed = self.is_staged() && parts > self.deleted_spans.len();
+        let is_large =
+            parts > MAX_COMMIT_PARTS || bytes > MAX_COMMIT_BYTES || self.staged_chunks > MAX_CHUNKS;
+        if self.is_empty() || is_mixed || is_large {
+            return Err(Rejection::commit_size(parts, bytes));
+        }
+        Ok(())
+    }
+
+    /// Checks the commit against the limits of a transaction, whose writes may be staged.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Commit::check`].
+    pub fn check_transaction(&self) -> Result<(), Rejection> {
+        self.check_each_part()?;
+        let (parts, bytes) = (self.parts(), self.bytes());
+        let span_bytes: usize = self.deleted_spans.iter().map(Span::bytes).sum();
+        let unstaged = self.deleted_spans.len() + self.lower_bounds();
+        if parts == 0 || unstaged > MAX_COMMIT_PARTS || span_bytes > MAX_COMMIT_BYTES {
+            return Err(Rejection::commit_size(parts, bytes));
+        }
+        check_transaction_size(parts, bytes)
+    }
+
+    /// Sorts the writes by their keys, and keeps the last one of each key. No write may be
+    /// computed.
+    pub fn sort_writes(&mut self) {
+        if !self.has_sorted_writes() {
+            self.writes.reverse();
+            self.writes.sort_by(|one, other| one.key.cmp(&other.key));
+            self.writes.dedup_by(|one, other| one.key == other.key);
+        }
+    }
+
+    pub(crate) fn has_sorted_writes(&self) -> bool {
+        self.writes.is_sorted_by(|one, next| one.key < next.key)
+    }
+
+    fn check_each_part(&self) -> Result<(), Rejection> {
         self.keys().try_for_each(|key| check_key(key))?;
         let mut spans = self.deleted_spans.iter();
         spans.try_for_each(|span| check_bounds(&span.begin, span.end.as_deref()))?;
@@ -281,12 +377,7 @@ impl Commit {
         if self.deleted_spans.iter().any(is_zero) {
             return Err(Rejection::KeySize { bytes: 0 });
         }
-        self.values().try_for_each(|value| check_value(value))?;
-        if parts == 0 || parts > MAX_COMMIT_PARTS || bytes > MAX_COMMIT_BYTES {
-            let count = |n| u32::try_from(n).unwrap_or(u32::MAX);
-            return Err(Rejection::CommitSize { parts: count(parts), bytes: count(bytes) });
-        }
-        Ok(())
+        self.values().try_for_each(|value| check_value(value))
     }
 }
 
@@ -294,12 +385,17 @@ impl Commit {
 /// need no bytes for them.
 const HAS_DELETED_SPANS: u16 = 1 << 15;
 
+/// The bits for [`Commit::staged_chunks`] and [`Commit::wants_results`].
+const IS_STAGED: u16 = 1 << 14;
+const WANTS_RESULTS: u16 = 1 << 13;
+
 const ABSENT: u8 = 0;
 const VALUE: u8 = 1;
 const VERSION: u8 = 2;
 const ADD: u8 = 3;
 const MIN: u8 = 4;
 const MAX: u8 = 5;
+const AT_LEAST: u8 = 6;
 
 impl Encode for CommitRequest {
     fn encode(&self, out: &mut BytesMut) {
@@ -322,10 +418,15 @@ impl Decode for CommitRequest {
 impl Encode for Commit {
     fn encode(&self, out: &mut BytesMut) {
         let count = |n: usize| u16::try_from(n).expect("checked before it is sent");
-        let Self { conditions, deleted_spans, writes } = self;
+        let Self { conditions, deleted_spans, writes, staged_chunks, wants_results } = self;
         let has_spans = if deleted_spans.is_empty() { 0 } else { HAS_DELETED_SPANS };
-        out.put_u16_le(count(conditions.len()) | has_spans);
+        let is_staged = if self.is_staged() { IS_STAGED } else { 0 };
+        let wants_results = if *wants_results { WANTS_RESULTS } else { 0 };
+        out.put_u16_le(count(conditions.len()) | has_spans | is_staged | wants_results);
         out.put_u16_le(count(writes.len()));
+        if self.is_staged() {
+            out.put_u16_le(*staged_chunks);
+        }
         if !deleted_spans.is_empty() {
             out.put_u16_le(count(deleted_spans.len()));
             deleted_spans.iter().for_each(|span| span.encode(out));
@@ -341,6 +442,10 @@ impl Encode for Commit {
                 Expected::Version(ts) => {
                     out.put_u8(VERSION);
                     out.put_u64_le(ts.to_bits());
+                }
+                Expected::StaysAtLeast(least) => {
+                    out.put_u8(AT_LEAST);
+                    out.put_i64_le(*least);
                 }
             }
         }
@@ -368,7 +473,13 @@ impl Decode for Commit {
     fn decode(reader: &mut Reader) -> Result<Self, WireError> {
         let (conditions, writes) = (reader.u16()?, reader.u16()?);
         // Nothing is reserved from the counts, because they are untrusted.
-        let mut commit = Commit::new();
+        let mut commit = Commit { wants_results: conditions & WANTS_RESULTS != 0, ..Commit::new() };
+        if conditions & IS_STAGED != 0 {
+            commit.staged_chunks = reader.u16()?;
+            if !commit.is_staged() {
+                return Err(WireError::Invalid("a staged commit has no chunks"));
+            }
+        }
         if conditions & HAS_DELETED_SPANS != 0 {
             let spans = reader.u16()?;
             if spans == 0 {
@@ -385,12 +496,13 @@ impl Decode for Commit {
                 commit.deleted_spans.push(span);
             }
         }
-        for _ in 0..conditions & !HAS_DELETED_SPANS {
+        for _ in 0..conditions & !(HAS_DELETED_SPANS | IS_STAGED | WANTS_RESULTS) {
             let key = reader.bytes()?;
             let expected = match reader.u8()? {
                 ABSENT => Expected::Absent,
                 VALUE => Expected::Value(reader.bytes()?),
                 VERSION => Expected::Version(Timestamp::from_bits(reader.u64()?)),
+                AT_LEAST => Expected::StaysAtLeast(reader.u64()?.cast_signed()),
                 tag => return Err(WireError::UnknownTag { what: "condition", tag }),
             };
             commit.conditions.push(Condition { key, expected });

@@ -17,6 +17,7 @@ mod codec;
 mod commit;
 mod compaction;
 mod durations;
+mod evaluation;
 mod frame;
 mod generation;
 mod handshake;
@@ -36,18 +37,20 @@ mod restore_mark;
 mod scan;
 mod shared_copy;
 mod span;
+mod stage;
 mod status;
 mod storage_status;
 
 pub use arithmetic::Arithmetic;
 pub use bytes_like::BytesLike;
-pub use checks::{check_bounds, check_key, check_value};
+pub use checks::{check_bounds, check_key, check_transaction_size, check_value};
 pub use clock_status::{ClockProblem, ClockState, ClockStatus, ControlLease};
 pub use cluster_version::{ClusterVersion, NodeVersions, VERSIONS, VersionInfo};
 pub use codec::{Decode, Encode, Reader, WireError, decode_cold, decode_exact};
 pub use commit::{Commit, CommitRequest, Condition, Expected, NewValue, Write, Writes};
 pub use compaction::{CompactionProgress, CompactionState};
 pub use durations::{DURATION_BUCKETS, Durations};
+pub use evaluation::Evaluation;
 pub use frame::{
     FRAME_HEADER_BYTES, Frame, FrameDecoder, FrameKind, PROTOCOL_VERSION, write_frame,
 };
@@ -62,7 +65,7 @@ pub use limits::{
     DEFAULT_SNAPSHOT_AGE_S, MAX_COMMIT_BYTES, MAX_COMMIT_PARTS, MAX_COUNT, MAX_ENTRY_BYTES,
     MAX_FRAME_BYTES, MAX_IDLE_US, MAX_KEY_BYTES, MAX_LIFETIME_US, MAX_LOCKS,
     MAX_OLDEST_PARTICIPANTS, MAX_PARTICIPANTS, MAX_PREPARE_BYTES, MAX_SNAPSHOT_AGE_US,
-    MAX_VALUE_BYTES,
+    MAX_TRANSACTION_BYTES, MAX_TRANSACTION_PARTS, MAX_VALUE_BYTES,
 };
 pub use load_status::LoadStatus;
 pub use map_transfer::{MapPage, MapQuery, MapReply};
@@ -77,6 +80,7 @@ pub use restore_mark::RestoreMark;
 pub use scan::{MAX_PAGE_BYTES, MAX_PAGE_ROWS, Page, Row, ScanRequest};
 pub use shared_copy::{MAX_SHORT_COPY_BYTES, shared_copy};
 pub use span::Span;
+pub use stage::{MAX_CHUNKS, StageRequest};
 pub use status::{
     Admission, DecisionStatus, ExecutorStatus, NodeStatus, PeerStatus, RangeStatus, Role,
     ShardStatus, Stage,

@@ -6,10 +6,18 @@ pub const MAX_KEY_BYTES: usize = 4 * 1024;
 /// Maximum length of a value, in bytes. A value may be empty.
 pub const MAX_VALUE_BYTES: usize = 1024 * 1024;
 
-/// Maximum number of conditions and writes of a commit, counted together.
+/// Maximum number of conditions and writes of a transaction or a commit, counted together.
+pub const MAX_TRANSACTION_PARTS: usize = 1 << 20;
+
+/// Maximum total size of all keys and values of a transaction or a commit, in bytes: 256 MiB, and
+/// 32 bytes for each key.
+pub const MAX_TRANSACTION_BYTES: usize = (256 << 20) + 32 * MAX_TRANSACTION_PARTS;
+
+/// Maximum number of conditions and writes that commit in one step, counted together. A larger
+/// commit is staged first, which needs cluster version 20.
 pub const MAX_COMMIT_PARTS: usize = 1024;
 
-/// Maximum total size of all keys and values of a commit, in bytes.
+/// Maximum total size of the keys and values that commit in one step, in bytes.
 pub const MAX_COMMIT_BYTES: usize = MAX_KEY_BYTES + MAX_VALUE_BYTES;
 
 /// Limit on the participants of a commit, besides its coordinator.
@@ -22,8 +30,8 @@ pub const MAX_OLDEST_PARTICIPANTS: usize = 63;
 /// keys and spans that it has read.
 pub const MAX_PREPARE_BYTES: usize = MAX_ENTRY_BYTES / 4 * 3;
 
-/// Maximum number of locks of a transaction in one range: one for each read of a key, for each page
-/// of a scan, and for each key that it writes.
+/// Number of locks of a transaction in one range at which they are replaced by a few spans. It has
+/// one for each read of a key, and for each page of a scan.
 pub const MAX_LOCKS: usize = 16 * 1024;
 
 /// A transaction without a request for this long loses its locks, in microseconds.

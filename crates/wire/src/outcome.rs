@@ -4,7 +4,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use palisade_clock::Timestamp;
 
 use crate::{
-    Basis, ClusterVersion, CompactionProgress, Decode, Encode, NodeVersions, Page, Reader,
+    Basis, ClusterVersion, CompactionProgress, Decode, Encode, NodeVersions, Page, RangeId, Reader,
     Rejection, ShardStatus, WireError, codec::put_bytes,
 };
 
@@ -26,6 +26,24 @@ pub enum Outcome {
         commit_ts: Timestamp,
         /// How long the response waited for `commit_ts` to pass, in microseconds.
         waited_us: u32,
+    },
+    /// Like `Committed`, for a commit that [wants results](crate::Commit::wants_results). A retry
+    /// gets `Committed`, because results are not remembered. From version 20 on.
+    Computed {
+        /// The timestamp of the versions that it wrote.
+        commit_ts: Timestamp,
+        /// How long the response waited for `commit_ts` to pass, in microseconds.
+        waited_us: u32,
+        /// Each key whose last write is computed, with its integer.
+        results: Vec<(Bytes, i64)>,
+    },
+    /// Like `ConditionFailed`, for a commit over several ranges. A retry is aborted. From version
+    /// 20 on.
+    PartsFailed {
+        /// The range of each part that has failed, and the index of the condition in that part.
+        conditions: Vec<(RangeId, u16)>,
+        /// No version that was evaluated is above this timestamp.
+        as_of_ts: Timestamp,
     },
     /// A condition did not hold. Nothing was changed, and no retry under this id will change it.
     ConditionFailed {
@@ -55,7 +73,7 @@ pub enum Outcome {
     /// This replica holds no locks for the claim of the request.
     RolledBack,
     /// The versions at the requested timestamp are protected from garbage collection, or the locks
-    /// of the claim are held for some more seconds.
+    /// of the claim are held for some more seconds, or the chunk is staged.
     Kept,
     /// The range map, encoded by the control plane.
     RangeMap(Bytes),
@@ -82,7 +100,10 @@ impl Outcome {
     /// The response must wait until that timestamp has passed.
     pub fn visible_ts(&self) -> Option<Timestamp> {
         match self {
-            Self::Committed { commit_ts, .. } => Some(*commit_ts),
+            Self::Committed { commit_ts, .. } | Self::Computed { commit_ts, .. } => {
+                Some(*commit_ts)
+            }
+            Self::PartsFailed { as_of_ts, .. } => Some(*as_of_ts),
             Self::Value { basis: Basis::AsOf(at_ts), .. } => Some(*at_ts),
             Self::ConditionFailed { as_of_ts: ts, .. } | Self::Value { version_ts: ts, .. } => {
                 Some(*ts)
@@ -128,6 +149,25 @@ impl Encode for Response {
                 out.put_u8(9);
                 basis.encode(out);
                 page.encode(out);
+            }
+            Outcome::Computed { commit_ts, waited_us, results } => {
+                out.put_u8(32);
+                out.put_u64_le(commit_ts.to_bits());
+                out.put_u32_le(*waited_us);
+                out.put_u16_le(results.len().try_into().expect("writes are counted by a u16"));
+                for (key, integer) in results {
+                    put_bytes(out, key);
+                    out.put_i64_le(*integer);
+                }
+            }
+            Outcome::PartsFailed { conditions, as_of_ts } => {
+                out.put_u8(33);
+                out.put_u16_le(conditions.len().try_into().expect("parts are counted by a u16"));
+                for (range, condition) in conditions {
+                    out.put_u32_le(range.0);
+                    out.put_u16_le(*condition);
+                }
+                out.put_u64_le(as_of_ts.to_bits());
             }
             Outcome::RolledBack => out.put_u8(3),
             Outcome::ConditionFailed { condition, as_of_ts } => {
@@ -185,6 +225,19 @@ impl Decode for Response {
             9 => Outcome::Page {
                 basis: Basis::decode(reader)?,
                 page: Box::new(Page::decode(reader)?),
+            },
+            32 => Outcome::Computed {
+                commit_ts: Timestamp::from_bits(reader.u64()?),
+                waited_us: reader.u32()?,
+                results: (0..reader.u16()?)
+                    .map(|_| Ok((reader.bytes()?, reader.u64()?.cast_signed())))
+                    .collect::<Result<_, WireError>>()?,
+            },
+            33 => Outcome::PartsFailed {
+                conditions: (0..reader.u16()?)
+                    .map(|_| Ok((RangeId(reader.u32()?), reader.u16()?)))
+                    .collect::<Result<_, WireError>>()?,
+                as_of_ts: Timestamp::from_bits(reader.u64()?),
             },
             3 => Outcome::RolledBack,
             10 => Outcome::Kept,

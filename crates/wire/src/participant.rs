@@ -21,7 +21,7 @@ pub struct Participant {
     pub settled_below: u64,
     /// The claim of the transaction in this range. Without a token, it has read nothing there.
     pub claim: LockClaim,
-    /// The writes in this range, without conditions. Empty if the transaction has only read there.
+    /// The conditions and writes in this range. Empty if the transaction has only read there.
     pub commit: Commit,
     /// True if the client sends the part itself: see
     /// [`Operation::Prepare`](crate::Operation::Prepare).
@@ -66,8 +66,7 @@ pub fn check_parts<'a>(
     } else if parts - cuts <= MAX_COMMIT_PARTS && bytes - cut_bytes <= MAX_COMMIT_BYTES {
         return Ok(());
     }
-    let count = |n| u32::try_from(n).unwrap_or(u32::MAX);
-    Err(Rejection::CommitSize { parts: count(parts), bytes: count(bytes) })
+    Err(Rejection::commit_size(parts, bytes))
 }
 
 /// The length of a list of participants, at most 65,535. It is encoded as one byte, or from 255 on

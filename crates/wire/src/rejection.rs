@@ -5,8 +5,8 @@ use thiserror::Error;
 
 use crate::{
     Decode, Encode, MAX_COMMIT_BYTES, MAX_COMMIT_PARTS, MAX_KEY_BYTES, MAX_LIFETIME_US,
-    MAX_OLDEST_PARTICIPANTS, MAX_PARTICIPANTS, MAX_PREPARE_BYTES, MAX_VALUE_BYTES, PeerAddress,
-    Reader, WireError,
+    MAX_OLDEST_PARTICIPANTS, MAX_PARTICIPANTS, MAX_PREPARE_BYTES, MAX_TRANSACTION_BYTES,
+    MAX_TRANSACTION_PARTS, MAX_VALUE_BYTES, PeerAddress, Reader, WireError,
 };
 
 /// Why a request was rejected. Unless stated otherwise, the request had no effect.
@@ -143,6 +143,12 @@ pub enum Rejection {
 }
 
 impl Rejection {
+    /// Returns the refusal of a commit with so many parts and bytes.
+    pub fn commit_size(parts: usize, bytes: usize) -> Self {
+        let count = |n| u32::try_from(n).unwrap_or(u32::MAX);
+        Self::CommitSize { parts: count(parts), bytes: count(bytes) }
+    }
+
     /// Returns true if the same request may succeed later or at another replica. False for
     /// [`Rejection::Collected`], although another replica may still have the versions.
     pub fn is_retryable(self) -> bool {
@@ -218,14 +224,19 @@ impl Rejection {
 
 /// Describes the limit that a [`Rejection::CommitSize`] reports.
 fn exceeded_limit(parts: usize, bytes: usize) -> String {
-    if bytes > MAX_COMMIT_BYTES {
+    if parts > MAX_TRANSACTION_PARTS || bytes > MAX_TRANSACTION_BYTES {
         format!(
-            "a commit of {bytes} bytes is too large: split it. Its keys and values may have \
-             {MAX_COMMIT_BYTES} bytes; in each of several ranges, {MAX_PREPARE_BYTES} together with \
-             the keys that its transaction has read"
+            "a commit of {parts} parts and {bytes} bytes is too large: split it. It may have \
+             {MAX_TRANSACTION_PARTS} conditions and writes, and {MAX_TRANSACTION_BYTES} bytes of \
+             keys and values"
         )
-    } else if parts > MAX_COMMIT_PARTS {
-        format!("a commit of {parts} parts is over the limit of {MAX_COMMIT_PARTS}: split it")
+    } else if parts > MAX_COMMIT_PARTS || bytes > MAX_COMMIT_BYTES {
+        format!(
+            "a commit of {parts} parts and {bytes} bytes is too large: split it. Its deleted spans \
+             and lower bounds may be {MAX_COMMIT_PARTS} parts and {MAX_COMMIT_BYTES} bytes. Until \
+             a cluster of version 19 is finalized, that is the limit of the whole commit, and \
+             {MAX_PREPARE_BYTES} bytes together with its reads in each of several ranges"
+        )
     } else if parts == 0 {
         "the commit is empty: it has no condition, no write, and no span that holds a key".into()
     } else {

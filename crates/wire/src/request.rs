@@ -6,8 +6,8 @@ use palisade_clock::Timestamp;
 use crate::{
     ClusterVersion, Commit, CommitProtocol, CommitRequest, Decode, Encode, LockClaim,
     MAX_KEY_BYTES, MapQuery, Participant, ParticipantCount, PeerAddress, Protection, RangeId,
-    ReadKind, Reader, Rejection, RestoreMark, ScanRequest, TxnId, WireError, check_key,
-    check_parts, codec::put_bytes,
+    ReadKind, Reader, Rejection, RestoreMark, ScanRequest, StageRequest, TxnId, WireError,
+    check_key, check_parts, codec::put_bytes,
 };
 
 /// A client's request.
@@ -51,11 +51,12 @@ pub enum Operation {
     CommitDistributed {
         /// The coordinator's range.
         range: RangeId,
-        /// The writes in that range, without conditions.
+        /// The part in that range. Before version 20, all parts are [plain](Commit::is_plain).
         request: CommitRequest,
         /// The claim of the transaction in that range. Without a token, it has read nothing there.
         claim: LockClaim,
-        /// The other ranges: one to [`MAX_PARTICIPANTS`](crate::MAX_PARTICIPANTS), each once.
+        /// The other ranges: one to [`MAX_PARTICIPANTS`](crate::MAX_PARTICIPANTS), each once. A
+        /// staged commit may have none.
         participants: Vec<Participant>,
         /// How the commit becomes certain.
         protocol: CommitProtocol,
@@ -72,6 +73,23 @@ pub enum Operation {
         expires_ts: Timestamp,
         /// The part. Not empty.
         part: Participant,
+    },
+    /// Stores a chunk of a large transaction. [`Rejection::Aborted`] means that the range takes no
+    /// more chunks under this id. From version 20 on.
+    Stage {
+        /// The range that holds all keys.
+        range: RangeId,
+        /// The chunk.
+        request: StageRequest,
+    },
+    /// Drops the chunks of a transaction and aborts it, unless it is prepared. From version 20 on.
+    Discard {
+        /// The range that has the chunks.
+        range: RangeId,
+        /// The id of the commit.
+        txn: TxnId,
+        /// Its expiry.
+        expires_ts: Timestamp,
     },
     /// Reads one key.
     Get {
@@ -169,6 +187,8 @@ impl Operation {
         match self {
             Self::Commit { range, .. }
             | Self::CommitDistributed { range, .. }
+            | Self::Stage { range, .. }
+            | Self::Discard { range, .. }
             | Self::Get { range, .. }
             | Self::Rollback { range, .. }
             | Self::KeepLocks { range, .. }
@@ -193,6 +213,7 @@ impl Operation {
                 request.commit.bytes() + parts.sum::<usize>()
             }
             Self::Prepare { part, .. } => part.commit.bytes(),
+            Self::Stage { request, .. } => request.writes.bytes(),
             Self::Get { key, .. } => key.len(),
             Self::Scan { scan, .. } => scan.begin.len() + scan.end.as_ref().map_or(0, Bytes::len),
             Self::Control(bytes) | Self::Recover(bytes) => bytes.len(),
@@ -212,13 +233,14 @@ impl Operation {
             // A transaction that only read has an empty commit, which checks that its locks are
             // held.
             Self::Commit { request, claim: Some(_), .. } if request.commit.is_empty() => Ok(()),
+            Self::Commit { request, .. } if request.commit.is_staged() => {
+                Err(Rejection::commit_size(0, 0))
+            }
             Self::Commit { request, .. } => request.commit.check(),
             Self::CommitDistributed { range, request, participants, .. } => {
                 check_distributed(*range, &request.commit, participants)
             }
-            Self::Prepare { part, .. } if part.commit.depends_on_state() => {
-                Err(Rejection::CommitSize { parts: 0, bytes: 0 })
-            }
+            Self::Stage { request, .. } => request.check(),
             Self::Prepare { part, .. } => part.commit.check(),
             Self::Get { key, .. } => check_key(key),
             Self::Scan { scan, .. } => {
@@ -231,12 +253,27 @@ impl Operation {
         }
     }
 
-    /// Checks the size of a commit over several ranges against the limits of a cluster version.
+    /// Checks that a cluster version has the form and the size of a commit.
     ///
     /// # Errors
     ///
-    /// [`Rejection::CommitSize`]. Not retryable.
+    /// - [`Rejection::CommitSize`]. Not retryable.
+    /// - [`Rejection::NotServing`] for a form that a client uses only once it has seen a later
+    ///   version. Retryable: the shard will learn of that version too.
     pub fn check_for(&self, version: ClusterVersion) -> Result<(), Rejection> {
+        let is_known = match self {
+            _ if version >= ClusterVersion::RECORDED_VERSIONS => true,
+            Self::Stage { .. } | Self::Discard { .. } => return Err(Rejection::commit_size(0, 0)),
+            Self::Commit { request, .. } => request.commit.fits_oldest_version(),
+            Self::CommitDistributed { request, participants, .. } => {
+                request.commit.is_plain() && participants.iter().all(|part| part.commit.is_plain())
+            }
+            Self::Prepare { part, .. } => part.commit.is_plain(),
+            _ => true,
+        };
+        if !is_known {
+            return Err(Rejection::NotServing { hint: None });
+        }
         let Self::CommitDistributed { request, participants, .. } = self else { return Ok(()) };
         check_parts(participants.iter().map(|part| &part.commit).chain([&request.commit]), version)
     }
@@ -269,14 +306,9 @@ fn check_distributed(
     ranges.sort_unstable();
     ranges.dedup();
     let are_distinct = ranges.len() == participants.len() + 1;
-    let has_conditions = commits.clone().any(Commit::depends_on_state);
-    if participants.is_empty() || !are_distinct || has_conditions {
-        let count = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
-        let parts = count(written.clone().map(Commit::parts).sum());
-        return Err(Rejection::CommitSize {
-            parts,
-            bytes: count(written.map(Commit::bytes).sum()),
-        });
+    if participants.is_empty() && !own.is_staged() || !are_distinct {
+        let parts = written.clone().map(Commit::parts).sum();
+        return Err(Rejection::commit_size(parts, written.map(Commit::bytes).sum()));
     }
     check_parts(commits, ClusterVersion::NEWEST)
 }
@@ -311,6 +343,17 @@ impl Encode for Request {
                 txn.encode(out);
                 out.put_u64_le(expires_ts.to_bits());
                 part.encode(out);
+            }
+            Operation::Stage { range, request } => {
+                out.put_u8(32);
+                out.put_u32_le(range.0);
+                request.encode(out);
+            }
+            Operation::Discard { range, txn, expires_ts } => {
+                out.put_u8(33);
+                out.put_u32_le(range.0);
+                txn.encode(out);
+                out.put_u64_le(expires_ts.to_bits());
             }
             Operation::Get { range, key, kind } => {
                 out.put_u8(2);
@@ -409,6 +452,15 @@ impl Decode for Request {
                 txn: TxnId::decode(reader)?,
                 expires_ts: Timestamp::from_bits(reader.u64()?),
                 part: Participant::decode(reader)?,
+            },
+            32 => Operation::Stage {
+                range: RangeId(reader.u32()?),
+                request: StageRequest::decode(reader)?,
+            },
+            33 => Operation::Discard {
+                range: RangeId(reader.u32()?),
+                txn: TxnId::decode(reader)?,
+                expires_ts: Timestamp::from_bits(reader.u64()?),
             },
             2 => Operation::Get {
                 range: RangeId(reader.u32()?),

@@ -38,7 +38,7 @@ fn outcomes(data: &[u8]) -> bool {
 /// Checks `data` as a prepared transaction.
 fn prepared(data: &[u8]) -> bool {
     let mut table = PreparedTable::default();
-    if table.restore(Bytes::copy_from_slice(data)).is_err() {
+    if table.restore(Bytes::copy_from_slice(data), &mut Default::default()).is_err() {
         return false;
     }
     let pieces: Vec<_> = table.to_pieces().collect();

@@ -16,7 +16,7 @@ pub struct Commit {
     pub conditions: Vec<Condition>,
     /// The writes. If several write the same key, the last one takes effect.
     pub writes: SmallVec<[Write; 1]>,
-    /// The parts that have no public field: the deleted spans. It has no conditions and no writes.
+    /// The parts that have no public field: the deleted spans and the lower bounds.
     rest: wire::Commit,
 }
 
@@ -65,6 +65,17 @@ impl Commit {
     pub fn compute(mut self, key: impl BytesLike, change: Arithmetic) -> Self {
         self.writes.push(Write { key: key.into_bytes_like(), value: NewValue::Computed(change) });
         self
+    }
+
+    /// Adds a number to an integer, on the condition that the commit leaves at least `least` in the
+    /// key. In [`ClientError::ConditionFailed`](crate::ClientError::ConditionFailed), such bounds
+    /// are counted after [`Commit::conditions`]. A commit has at most 1,024 of them and of deleted
+    /// spans. [`Client::commit_returning`](crate::Client::commit_returning) has an example.
+    #[must_use]
+    pub fn add_bounded(mut self, key: impl BytesLike, number: i64, least: i64) -> Self {
+        let key = key.into_bytes_like();
+        self.rest = self.rest.expect(key.clone(), wire::Expected::StaysAtLeast(least));
+        self.compute(key, Arithmetic::Add(number))
     }
 
     /// Adds a condition on a key.
@@ -174,14 +185,16 @@ impl Commit {
     /// [`Rejection::KeySize`], [`Rejection::ValueSize`] or [`Rejection::CommitSize`]. None is
     /// retryable.
     pub fn check(&self) -> Result<(), Rejection> {
-        self.clone().internal().check().map_err(Rejection::of)
+        self.clone().internal().check_transaction().map_err(Rejection::of)
     }
 
     /// Moves the keys and values into a commit of the protocol. The parts have the same sizes in
     /// both, so `collect` reuses their vectors.
     pub(crate) fn internal(self) -> wire::Commit {
         let Self { conditions, writes, rest: mut commit } = self;
-        commit.conditions = conditions.into_iter().map(Condition::internal).collect();
+        let conditions = conditions.into_iter().map(Condition::internal).collect();
+        let lower_bounds = std::mem::replace(&mut commit.conditions, conditions);
+        commit.conditions.extend(lower_bounds);
         commit.writes = if writes.spilled() {
             SmallVec::from_vec(writes.into_vec().into_iter().map(Write::internal).collect())
         } else {

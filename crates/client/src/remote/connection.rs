@@ -82,7 +82,7 @@ impl Connection {
     /// does not know the request.
     pub(crate) fn push(&self, request: &Request) -> bool {
         let request = match (&request.operation, self.is_node_old.get()) {
-            (Operation::Protect(_), true) => return false,
+            (Operation::Protect(_) | Operation::Versions, true) => return false,
             (Operation::MapPart(_), true) => {
                 &Request { operation: Operation::RangeMap, ..*request }
             }

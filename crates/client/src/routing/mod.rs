@@ -24,7 +24,9 @@
 //! Left out: sockets, threads and the clock, which a driver owns, and the checks of sizes.
 #![warn(clippy::disallowed_methods, clippy::disallowed_types, reason = "time is an input here")]
 
+mod cut;
 mod fault;
+mod known_version;
 mod links;
 mod pending;
 mod redirects;
@@ -32,6 +34,8 @@ mod refreshes;
 mod retirements;
 mod retries;
 mod routes;
+mod staged_commit;
+mod staging;
 mod topology;
 mod transactions;
 mod watch_loop;
@@ -39,7 +43,11 @@ mod waves;
 mod wide_scans;
 mod windows;
 
-use std::{mem, time::Duration};
+use std::{
+    collections::{BTreeMap, VecDeque},
+    mem,
+    time::Duration,
+};
 
 use palisade_base::Planted;
 use palisade_clock::Timestamp;
@@ -50,15 +58,18 @@ use palisade_wire::{
 };
 
 use crate::{ClientError, sessions::Sessions};
+use known_version::KnownVersion;
 use links::Due;
 use pending::{NewCall, Pending, PendingCommit, Requests};
 use refreshes::{Fetch, Refreshes};
 use retries::{RetryBudget, pause_us, reason};
 use routes::Routes;
+use staged_commit::StagedCommit;
 use wide_scans::WideScans;
 use windows::{WindowKey, Windows};
 
 pub use fault::RouterFault;
+pub use staged_commit::Chunking;
 pub use watch_loop::WatchLoop;
 pub use windows::FIRST_WINDOW;
 
@@ -227,6 +238,11 @@ pub struct Router {
     sessions: Sessions,
     requests: Requests,
     wide_scans: WideScans,
+    staged: BTreeMap<CallId, StagedCommit>,
+    /// Their requests that have ended in this step.
+    staged_results: VecDeque<(CallId, u64, Result<Outcome, ClientError>)>,
+    chunking: Chunking,
+    version: KnownVersion,
     windows: Windows,
     /// Windows in which places have become free for requests that wait.
     freed: Vec<WindowKey>,
@@ -257,6 +273,10 @@ impl Router {
             sessions: Sessions::new(session, now_ts, now_us),
             requests: Requests::default(),
             wide_scans: WideScans::default(),
+            staged: BTreeMap::new(),
+            staged_results: VecDeque::new(),
+            chunking: Chunking::default(),
+            version: KnownVersion::default(),
             windows: Windows::new(first_window),
             freed: Vec::new(),
             next_request: 1,
@@ -274,6 +294,11 @@ impl Router {
     /// Makes the router break a rule, in tests.
     pub fn plant(&mut self, fault: Planted<RouterFault>) {
         self.routes.planted = fault;
+    }
+
+    /// Makes the router stage small commits, in tests.
+    pub fn set_chunking(&mut self, chunking: Chunking) {
+        self.chunking = chunking;
     }
 
     /// Processes an input at the monotonic time `now_us`, and appends its effects.
@@ -310,8 +335,14 @@ impl Router {
             RouterInput::Found(topology) => self.learn(*topology),
             RouterInput::Tick => self.tick(),
         }
-        while let Some(key) = self.freed.pop() {
-            self.send_held_back(key);
+        loop {
+            if let Some(key) = self.freed.pop() {
+                self.send_held_back(key);
+            } else if let Some((id, request_id, result)) = self.staged_results.pop_front() {
+                self.continue_staged(id, request_id, result);
+            } else {
+                break;
+            }
         }
         mem::swap(&mut self.effects, effects);
     }
@@ -360,6 +391,11 @@ impl Router {
         let named = match call {
             Call::Rollback(locks) => return self.roll_back(&locks, new),
             Call::WideScan { span, mode } => return self.scan_wide(span, mode, new),
+            Call::Commit { commit, locks, .. }
+                if self.chunking.is_large(&commit) && !self.expects_old_nodes =>
+            {
+                return self.stage(commit, locks, new);
+            }
             Call::Commit { ref mut commit, ref locks, .. } => {
                 match self.name_commit(commit, locks.as_ref()) {
                     Ok(named) => Some(named),
@@ -482,6 +518,7 @@ impl Router {
         match outcome {
             Outcome::RangeMap(topology) => self.receive_topology(request_id, &topology),
             Outcome::MapPart(part) => self.receive_map_part(from, request_id, &part),
+            Outcome::Versions(versions) => self.version.report(versions.cluster),
             Outcome::Rejected(rejection) => {
                 self.abandon_fetch(|fetch| fetch.request_id == request_id);
                 self.rejected(from, request_id, rejection);
@@ -498,7 +535,8 @@ impl Router {
         let pending = self.requests.get_mut(request_id);
         let pending = pending.filter(|pending| pending.at == Some(from));
         let Some(pending) = pending else { return };
-        let may_have_run = pending.may_have_run;
+        // A chunk has no effect by itself.
+        let may_have_run = pending.may_have_run && !matches!(pending.call, Call::Stage { .. });
         if rejection.is_retryable() {
             self.retries += 1;
             pending.may_have_run |= rejection.is_outcome_unknown();
@@ -555,10 +593,13 @@ impl Router {
     /// it requests the cluster's time first.
     fn name_new_expiry(&mut self, request_id: u64) {
         self.refresh_now();
+        if self.is_staged(request_id) {
+            return self.finish(request_id, Err(ClientError::Aborted));
+        }
         let mut next_id = Some(request_id);
         let pending = self.requests.get_mut(request_id);
         if let Some(commit) = pending.and_then(|pending| pending.commit.as_mut()) {
-            if commit.participants.is_empty() {
+            if commit.cut.participants.is_empty() {
                 commit.expires_ts = None;
             } else {
                 next_id = self.rename_commit(request_id, None);
@@ -650,7 +691,15 @@ impl Router {
     /// Removes a request and completes its call. An answer to an earlier try may have done so
     /// already.
     fn finish(&mut self, request_id: u64, result: Result<Outcome, ClientError>) {
-        let Some(id) = self.remove(request_id).and_then(|pending| pending.id) else { return };
+        let Some(pending) = self.remove(request_id) else { return };
+        let Some(id) = pending.id else { return };
+        let result = match &pending.commit {
+            Some(commit) => result.and_then(|outcome| commit.cut.whole_outcome(outcome)),
+            None => result,
+        };
+        if self.staged.contains_key(&id) {
+            return self.staged_results.push_back((id, request_id, result));
+        }
         match self.wide_scans.remove(id) {
             Some(scan) => self.join_read(id, scan, request_id, result),
             None => self.complete(Some(id), result),

@@ -12,15 +12,19 @@
 
 use std::{collections::BTreeSet, time::Duration};
 
+use bytes::Bytes;
 use hashbrown::HashMap;
 use palisade_clock::Timestamp;
 use palisade_control::Change;
 use palisade_wire::{
-    Commit, CommitRequest, LockClaim, Mode, Operation, Participant, PeerAddress, RangeId, Request,
+    CommitRequest, LockClaim, Mode, Operation, Participant, PeerAddress, RangeId, Request,
     ScanRequest, TxnId,
 };
 
-use super::windows::{WindowKey, Windows};
+use super::{
+    cut::Cut,
+    windows::{WindowKey, Windows},
+};
 use crate::{
     ClientError,
     calls::{Call, CallId, MAX_PENDING, MAX_PENDING_BYTES, ScanSpan},
@@ -83,21 +87,13 @@ pub(super) struct Pending {
 #[derive(Clone, Debug)]
 pub(super) struct PendingCommit {
     pub(super) txn: TxnId,
-    /// The range of the call's own part. It decides if there are participants.
-    pub(super) range: RangeId,
-    /// The parts in other ranges.
-    pub(super) participants: Vec<(RangeId, Commit)>,
+    pub(super) cut: Cut,
     /// Its age in conflicts, if it was aborted before. Older transactions win.
     pub(super) start_ts: Option<Timestamp>,
     /// `None` before the first send, and when a commit that has expired needs a later expiry.
     pub(super) expires_ts: Option<Timestamp>,
-}
-
-impl PendingCommit {
-    /// Returns the ranges of all parts.
-    pub(super) fn ranges(&self) -> impl Iterator<Item = RangeId> {
-        self.participants.iter().map(|(range, _)| *range).chain([self.range])
-    }
+    /// A key in the chunks of the call's own part, if it has any.
+    pub(super) staged_key: Option<Bytes>,
 }
 
 impl Pending {
@@ -142,8 +138,9 @@ impl Pending {
         let range = range.unwrap_or(RangeId::CONTROL);
         match &self.call {
             Call::Commit { commit, locks, protocol } => {
-                let PendingCommit { txn, range: own, participants, start_ts, expires_ts } =
+                let PendingCommit { txn, cut, start_ts, expires_ts, .. } =
                     self.commit.as_ref().expect("a commit was named");
+                let Cut { range: own, participants, .. } = cut;
                 let (txn, start_ts) = (*txn, *start_ts);
                 let expires_ts = expires_ts.expect("it is set before each send");
                 if range != *own {
@@ -153,7 +150,7 @@ impl Pending {
                 let commit = commit.clone();
                 let request = CommitRequest { txn, settled_below, expires_ts, commit };
                 let claim = locks.as_ref().map(|locks| locks.claim_in(range));
-                if participants.is_empty() {
+                if participants.is_empty() && !request.commit.is_staged() {
                     // Without a token it has read nothing.
                     let claim = claim.filter(|claim| claim.token.is_some());
                     return Operation::Commit { range, request, claim };
@@ -171,6 +168,8 @@ impl Pending {
                 let protocol = *protocol;
                 Operation::CommitDistributed { range, request, claim, participants, protocol }
             }
+            Call::Stage { request, .. } => Operation::Stage { range, request: request.clone() },
+            &Call::Discard { txn, expires_ts, .. } => Operation::Discard { range, txn, expires_ts },
             Call::Get { key, mode } => {
                 Operation::Get { range, key: key.clone(), kind: mode.kind(range) }
             }

@@ -7,6 +7,7 @@
 //! | a commit that may have run | asks a successor for the outcome |
 //! | a commit that has not run | is renamed and cut again, or aborts if it has locks |
 //! | a release or a renewal of locks | succeeds |
+//! | a chunk of a large commit | ends, and its keys are staged again in the successors |
 //! | a restore mark, a transfer | fails, and its caller chooses a range again |
 //!
 //! Invariants:
@@ -67,13 +68,13 @@ impl Router {
         windows.retain(|range| routes.is_live(range));
         let mut waiting = Vec::new();
         for (request_id, pending) in requests.iter_mut() {
-            if let Some(commit) = pending.commit.as_ref().filter(|it| !routes.is_live(it.range))
+            if let Some(commit) = pending.commit.as_ref().filter(|it| !routes.is_live(it.cut.range))
                 && !routes.planted.is(RouterFault::SettleInherited)
             {
                 sessions.inherit(commit.txn);
             }
             pending.window.take_if(|(_, range)| !routes.is_live(*range));
-            let mut parts = pending.commit.iter().flat_map(|commit| commit.ranges());
+            let mut parts = pending.commit.iter().flat_map(|commit| commit.cut.ranges());
             let is_affected =
                 pending.has_tried_retired(routes) || parts.any(|range| !routes.is_live(range));
             if is_affected && pending.at.is_none() && pending.window.is_none() {
@@ -109,13 +110,13 @@ impl Pending {
 
     fn next(&self, routes: &Routes) -> Next {
         if let (Call::Commit { commit, locks, .. }, Some(named)) = (&self.call, &self.commit) {
-            if named.ranges().all(|range| routes.is_live(range)) {
-                return Next::Send(Some(named.range));
+            if named.cut.ranges().all(|range| routes.is_live(range)) {
+                return Next::Send(Some(named.cut.range));
             }
             let may_have_run =
                 self.may_have_run && !routes.planted.is(RouterFault::CutRetriesAgain);
             // A coordinator's part is empty only if the transaction writes nothing.
-            return match any_key(commit).filter(|_| may_have_run) {
+            return match named.staged_key.as_deref().or(any_key(commit)).filter(|_| may_have_run) {
                 Some(key) => Next::Send(Some(routes.range_of(key))),
                 None if locks.is_some() => Next::Abort,
                 None => Next::Rename,
@@ -128,8 +129,8 @@ impl Pending {
                 _ => Next::Send(range),
             },
             _ if range.is_none_or(|range| routes.is_live(range)) => Next::Send(range),
-            Call::Release { .. } => Next::End(Ok(Outcome::RolledBack)),
-            Call::KeepLocks { .. } => Next::End(Ok(Outcome::Kept)),
+            Call::Release { .. } | Call::Discard { .. } => Next::End(Ok(Outcome::RolledBack)),
+            Call::KeepLocks { .. } | Call::Stage { .. } => Next::End(Ok(Outcome::Kept)),
             &Call::Transfer { range, to } => {
                 let reason = "there is no such range";
                 Next::End(Err(ClientError::CannotLead { range, to, reason }))

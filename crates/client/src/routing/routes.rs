@@ -111,6 +111,8 @@ impl Routes {
             Call::Release { range, .. }
             | Call::KeepLocks { range, .. }
             | Call::MarkRestore { range, .. }
+            | Call::Stage { range, .. }
+            | Call::Discard { range, .. }
             | Call::Transfer { range, .. } => Some(*range),
             Call::Control(_) | Call::ConfirmTopology => Some(RangeId::CONTROL),
             // The router names a commit with its range, and makes several calls of a rollback.

@@ -1,17 +1,16 @@
 //! What the router does for transactions: it names their commits, splits those that cover several
 //! ranges, and releases the locks of those that end without a commit.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use palisade_clock::Timestamp;
 use palisade_wire::{
-    ClusterVersion, Commit, LockClaim, Operation, PeerAddress, RangeId, Rejection, Request,
-    check_parts,
+    ClusterVersion, Commit, LockClaim, Operation, PeerAddress, Rejection, Request,
 };
 
 use super::{
     Router,
-    fault::RouterFault,
+    cut::Cut,
     pending::{NewCall, PendingCommit},
 };
 use crate::{
@@ -31,61 +30,43 @@ impl Router {
     ///
     /// # Errors
     ///
-    /// [`Rejection::WrongRange`] if it depends on the state of its keys and covers several ranges.
-    /// [`Rejection::CommitSize`] if it covers too many. [`ClientError::Aborted`] if it has locks in
-    /// a retired range.
+    /// [`Rejection::WrongRange`] if the cluster may lack its form, so that the caller must read.
+    /// [`Rejection::CommitSize`] if it covers too many ranges. [`ClientError::Aborted`] if it has
+    /// locks in a retired range.
     pub(super) fn name_commit(
         &mut self,
         commit: &mut Commit,
         locks: Option<&Locks>,
     ) -> Result<PendingCommit, ClientError> {
-        let tokens = locks.map_or(&[][..], |locks| &locks.tokens);
-        if let Some(range) = self.routes.only_range_of(commit)
-            && tokens.iter().all(|token| token.range == range)
-        {
-            return Ok(self.named(range, Vec::new()));
+        let (is_plain, fits_oldest) = (commit.is_plain(), commit.fits_oldest_version());
+        let cut = Cut::new(commit, locks, &self.routes)?;
+        let is_oldest_form = is_plain || fits_oldest && cut.participants.is_empty();
+        if !is_oldest_form && !self.evaluates_parts() {
+            return Err(ClientError::rejected(Rejection::WrongRange));
         }
-        let mut locked: Vec<_> = tokens.iter().map(|token| token.range).collect();
-        if self.routes.planted.is(RouterFault::DropRetiredTokens) {
-            locked.retain(|range| self.routes.is_live(*range));
-        } else if !self.routes.are_live(tokens) {
-            return Err(ClientError::Aborted);
-        }
-        let mut ranges: BTreeSet<_> = locked.iter().copied().collect();
-        ranges.extend(self.routes.ranges_of(commit));
-        let range = self.routes.coordinator(commit, &ranges, &locked);
-        let mut participants = Vec::new();
-        if ranges.len() > 1 {
-            if commit.depends_on_state() {
-                return Err(ClientError::rejected(Rejection::WrongRange));
-            }
-            ranges.remove(&range);
-            let mut whole = std::mem::take(commit);
-            let mut parts: BTreeMap<_, Commit> = BTreeMap::new();
-            for write in std::mem::take(&mut whole.writes) {
-                parts.entry(self.routes.range_of(&write.key)).or_default().writes.push(write);
-            }
-            let spans = whole.deleted_spans().iter().flat_map(|span| self.routes.parts_of(span));
-            for (range, span) in spans {
-                parts.entry(range).or_default().add_deleted_span(span);
-            }
-            *commit = parts.remove(&range).unwrap_or_default();
-            let part_of = |range| (range, parts.remove(&range).unwrap_or_default());
-            participants.extend(ranges.into_iter().map(part_of));
-            let all = participants.iter().map(|(_, part)| part).chain([&*commit]);
-            check_parts(all, self.request_version()).map_err(ClientError::rejected)?;
-        }
-        Ok(self.named(range, participants))
-    }
-
-    fn named(&mut self, range: RangeId, participants: Vec<(RangeId, Commit)>) -> PendingCommit {
-        let mut ranges = participants.iter().map(|(range, _)| *range).chain([range]);
-        if ranges.any(|range| self.sessions.is_wide(range)) {
+        cut.check(commit, self.request_version())?;
+        if cut.ranges().any(|range| self.sessions.is_wide(range)) {
             self.renew_session();
         }
-        let txn = self.sessions.begin(range);
-        participants.iter().for_each(|(range, _)| self.sessions.join(txn, *range));
-        PendingCommit { txn, range, participants, start_ts: None, expires_ts: None }
+        let txn = self.sessions.begin(cut.range);
+        cut.participants.iter().for_each(|(range, _)| self.sessions.join(txn, *range));
+        Ok(PendingCommit { txn, cut, start_ts: None, expires_ts: None, staged_key: None })
+    }
+
+    /// Returns true if the cluster is known to have version 20. Otherwise asks, for later commits.
+    fn evaluates_parts(&mut self) -> bool {
+        if self.expects_old_nodes {
+            return false;
+        }
+        let is_known = self.version.evaluates_parts(&self.routes.topology.ranges);
+        if !is_known
+            && self.version.take_inquiry(self.now_us)
+            && let Some(at) = self.routes.random_open_shard()
+        {
+            let request = Request::new(self.next_request_id(), Operation::Versions);
+            self.send(at, request);
+        }
+        is_known
     }
 
     /// Returns the parts of a commit that go directly to their participants, and where. The shard
@@ -125,7 +106,8 @@ impl Router {
     /// needs, or a range is retired. It keeps its age from now on, so that it wins in the end.
     pub(super) fn try_commit_again(&mut self, request_id: u64) {
         let named = self.requests.get_mut(request_id).and_then(|pending| pending.commit.as_ref());
-        let has_conflict = named.is_some_and(|it| it.ranges().all(|at| self.routes.is_live(at)));
+        let has_conflict =
+            named.is_some_and(|it| it.cut.ranges().all(|at| self.routes.is_live(at)));
         let now_ts = self.sessions.now_ts(self.now_us);
         let Some(renamed) = self.rename_commit(request_id, Some(now_ts)) else { return };
         if has_conflict {
@@ -139,22 +121,24 @@ impl Router {
     /// `start_ts` becomes its age in conflicts, if it has none yet.
     ///
     /// Returns the id of a new request, so that no late answer about the first name ends it.
-    /// Returns `None` if the call has ended with an error of [`Router::name_commit`].
+    /// Returns `None` if the call has ended with an error of [`Router::name_commit`], or if it is
+    /// a large commit, which stages its chunks again.
     pub(super) fn rename_commit(
         &mut self,
         request_id: u64,
         start_ts: Option<Timestamp>,
     ) -> Option<u64> {
+        if self.is_staged(request_id) {
+            self.finish(request_id, Err(ClientError::Aborted));
+            return None;
+        }
         let mut pending = self.requests.remove(request_id)?;
         pending.leave(&mut self.windows, &mut self.freed);
         if let Call::Commit { commit, locks, .. } = &mut pending.call
             && let Some(earlier) = pending.commit.take()
         {
             self.end_commit(&earlier);
-            for (_, part) in earlier.participants {
-                part.deleted_spans().iter().for_each(|span| commit.add_deleted_span(span.clone()));
-                commit.writes.extend(part.writes);
-            }
+            earlier.cut.join(commit);
             let start_ts = earlier.start_ts.or(start_ts);
             match self.name_commit(commit, locks.as_ref()) {
                 Ok(named) => pending.commit = Some(PendingCommit { start_ts, ..named }),
@@ -172,7 +156,7 @@ impl Router {
 
     /// Records that a commit has an outcome, or that nothing waits for it.
     pub(super) fn end_commit(&mut self, commit: &PendingCommit) {
-        for range in commit.ranges() {
+        for range in commit.cut.ranges() {
             self.sessions.end(commit.txn, range);
         }
     }

@@ -1,4 +1,5 @@
-//! Runs a commit whose conditions or computed values lie in several ranges, as a transaction.
+//! Runs a commit as a transaction, if the nodes can't evaluate it: it is large, or the cluster may
+//! have version 19.
 //!
 //! Its keys are known in advance, so they are read in waves. The first read goes alone: its grant
 //! sets the age of the transaction, which must be the same in all ranges.
@@ -6,9 +7,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use palisade_wire::{Basis, Commit, NewValue, Outcome, Write};
+use palisade_wire::{Basis, Commit, Evaluation, NewValue, Outcome, Write};
 
-use super::{Transaction, many_reads::Answers, matches};
+use super::{Transaction, many_reads::Answers};
 use crate::{ClientError, error::unexpected};
 
 /// Limit on the pending reads of one commit.
@@ -75,7 +76,7 @@ impl Transaction {
                 }
             };
             if let Some(condition) = commit.conditions.get(index)
-                && !matches(&condition.expected, Some(version_ts), value.as_ref())
+                && !Evaluation::holds(condition, commit, version_ts, value.as_ref())
             {
                 self.locks.tokens.retain(|token| judged_ranges.contains(&token.range));
                 return Err(ClientError::ConditionFailed { condition: index });
@@ -110,16 +111,10 @@ fn reads_of(commit: &Commit) -> Vec<(&Bytes, bool)> {
     let (mut computed, mut written) = (Vec::new(), BTreeSet::new());
     for Write { key, value } in &commit.writes {
         let is_first = written.insert(key);
-        if is_first && matches!(value, NewValue::Computed(_)) && !is_in_deleted_span(commit, key) {
+        if is_first && matches!(value, NewValue::Computed(_)) && !commit.deletes(key) {
             computed.push((key, true));
         }
     }
     let conditions = commit.conditions.iter().map(|it| (&it.key, written.contains(&it.key)));
     conditions.chain(computed).collect()
-}
-
-fn is_in_deleted_span(commit: &Commit, key: &[u8]) -> bool {
-    let spans = commit.deleted_spans();
-    let begun = spans.partition_point(|span| span.begin <= key);
-    spans[..begun].last().is_some_and(|span| span.holds(key))
 }

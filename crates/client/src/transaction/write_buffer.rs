@@ -14,7 +14,9 @@ use std::{
 };
 
 use bytes::Bytes;
-use palisade_wire::{Arithmetic, Commit, MAX_COMMIT_PARTS, NewValue, Rejection, Span, Write};
+use palisade_wire::{
+    Arithmetic, Commit, MAX_COMMIT_PARTS, NewValue, Rejection, Span, Write, check_transaction_size,
+};
 
 use crate::{ClientError, calls::ScanSpan};
 
@@ -73,12 +75,11 @@ impl Size {
 
     /// Checks the limits of a transaction. Each write passes the size that it would leave.
     fn check(self) -> Result<(), Rejection> {
+        let parts = self.writes + self.spans;
         if self.spans > MAX_COMMIT_PARTS {
-            let count = |n| u32::try_from(n).unwrap_or(u32::MAX);
-            let (parts, bytes) = (count(self.writes + self.spans), count(self.bytes));
-            return Err(Rejection::CommitSize { parts, bytes });
+            return Err(Rejection::commit_size(parts, self.bytes));
         }
-        Ok(())
+        check_transaction_size(parts, self.bytes)
     }
 }
 

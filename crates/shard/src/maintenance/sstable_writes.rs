@@ -77,7 +77,9 @@ impl SsTableWrites {
         throttle: &Throttle,
         turn: &mut Turn<'_>,
     ) {
-        let (elapsed_us, grown_bytes) = self.next_turn(turn.now.monotonic_us, throttle.log().bytes);
+        // The entry that installs a chunk stands for all of its rows.
+        let log_bytes = throttle.log().bytes + turn.metrics.installed_bytes;
+        let (elapsed_us, grown_bytes) = self.next_turn(turn.now.monotonic_us, log_bytes);
         // Reads wait meanwhile, so this is no more than necessary.
         let by_time =
             throttle.reserve().checkpoint_turn_bytes() * elapsed_us.min(TICK_US) / TICK_US;

@@ -26,9 +26,10 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 use palisade_clock::Timestamp;
+use palisade_txn::Prepared;
 use palisade_wire::{
-    Decode, Encode, NodeId, Participant, PeerAddress, RangeId, Reader, Rejection, ShardId, TxnId,
-    WireError,
+    Decode, Encode, Evaluation, NodeId, Participant, PeerAddress, RangeId, Reader, Rejection,
+    ShardId, TxnId, WireError,
 };
 
 use super::feed_messages::FeedMessage;
@@ -157,7 +158,7 @@ pub struct PrepareRequest {
 }
 
 /// A participant's vote.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Vote {
     /// The transaction.
     pub txn: TxnId,
@@ -165,6 +166,8 @@ pub struct Vote {
     pub expires_ts: Timestamp,
     /// The floor of the prepared transaction, or why it is not prepared.
     pub vote: Result<Timestamp, Rejection>,
+    /// The result of the prepared part's conditions and arithmetic. From version 20 on.
+    pub evaluation: Evaluation,
     /// `None` if the part is prepared in the log.
     pub promise: Option<Promise>,
     /// True if an older transaction waits for its locks. It may hold locks that this one waits for
@@ -177,7 +180,16 @@ pub struct Vote {
 impl Vote {
     /// Returns a first vote, which is no promise.
     pub fn new(txn: TxnId, expires_ts: Timestamp, vote: Result<Timestamp, Rejection>) -> Self {
-        Self { txn, expires_ts, vote, promise: None, blocks_older: false, is_repeated: false }
+        let (evaluation, promise) = (Evaluation::PLAIN, None);
+        Self { txn, expires_ts, vote, evaluation, promise, blocks_older: false, is_repeated: false }
+    }
+
+    /// Returns the first vote for a prepared part.
+    pub(crate) fn of(Prepared { prepare, floor_ts, evaluation, .. }: &Prepared) -> Self {
+        Self {
+            evaluation: evaluation.clone(),
+            ..Self::new(prepare.txn, prepare.expires_ts, Ok(*floor_ts))
+        }
     }
 }
 
@@ -282,11 +294,17 @@ impl Encode for RangeEnvelope {
                 txn,
                 expires_ts,
                 vote,
+                evaluation,
                 promise,
                 blocks_older,
                 is_repeated,
             }) => {
-                out.put_u8(2);
+                if *evaluation == Evaluation::PLAIN {
+                    out.put_u8(2);
+                } else {
+                    out.put_u8(14);
+                    evaluation.encode(out);
+                }
                 txn.encode(out);
                 out.put_u64_le(expires_ts.to_bits());
                 out.put_u8(u8::from(promise.is_some()));
@@ -365,7 +383,13 @@ impl Decode for RangeEnvelope {
                 ballot: Ballot::decode(reader)?,
                 may_promise: reader.bool()?,
             })),
-            2 => RangeMessage::Vote(Vote {
+            tag @ (2 | 14) => RangeMessage::Vote(Vote {
+                evaluation: match (tag == 14).then(|| Evaluation::decode(reader)).transpose()? {
+                    Some(evaluation) if evaluation == Evaluation::PLAIN => {
+                        return Err(WireError::Invalid("a plain vote has the long form"));
+                    }
+                    evaluation => evaluation.unwrap_or(Evaluation::PLAIN),
+                },
                 txn: TxnId::decode(reader)?,
                 expires_ts: Timestamp::from_bits(reader.u64()?),
                 promise: if reader.bool()? {

@@ -6,7 +6,7 @@
 use std::collections::VecDeque;
 
 use palisade_replication::{Append, Entry};
-use palisade_storage::{Damaged, LoadedRows, Wanted};
+use palisade_storage::{Damaged, LoadedRows};
 
 use super::{
     damage::Repair,
@@ -102,7 +102,7 @@ impl Backlog {
         member: &mut Member<'_>,
         turn: &mut Turn<'_>,
     ) -> bool {
-        if member.applied.engine.is_in_memory() {
+        if member.applied.engine.is_in_memory() && !member.applied.engine.has_staged() {
             self.next_rows.clear();
             return true;
         }
@@ -114,8 +114,8 @@ impl Backlog {
                 self.next_rows.clear();
                 return true;
             }
-            for key in missing {
-                let (wanted, engine) = (Wanted::Key(key), &mut member.applied.engine);
+            for wanted in missing {
+                let engine = &mut member.applied.engine;
                 if let Some((rows, _)) = loads.begin(wanted, Waiter::Entry, engine, turn.disk) {
                     self.loaded_for_entry(rows, repair, member, turn);
                 }
@@ -143,8 +143,8 @@ impl Backlog {
             missing.extend(member.applied.missing(&entry.payload));
         }
         self.requested_index = last_index;
-        for key in missing {
-            let (wanted, engine) = (Wanted::Key(key), &mut member.applied.engine);
+        for wanted in missing {
+            let engine = &mut member.applied.engine;
             match loads.begin(wanted, Waiter::LaterEntry, engine, turn.disk) {
                 Some((Ok(rows), _)) => engine.keep(&rows),
                 Some((Err(damaged), _)) => repair.begin_repair(damaged, member, turn),

@@ -147,8 +147,10 @@ struct Parts<'a> {
 impl<'a> Parts<'a> {
     #[inline]
     fn for_leader(self) -> (&'a mut Option<Box<Leader>>, LeaderContext<'a>) {
-        let Self { member, leader, proposals, reads, loads, repair, checkpoints, .. } = self;
-        (leader, LeaderContext { member, proposals, reads, loads, repair, checkpoints })
+        let Self {
+            member, leader, proposals, reads, loads, repair, checkpoints, plan_role, ..
+        } = self;
+        (leader, LeaderContext { member, proposals, reads, loads, repair, checkpoints, plan_role })
     }
 }
 
@@ -287,11 +289,13 @@ impl Replica {
         reads.tick_timestamp_reads(&mut cx, turn);
     }
 
-    /// Returns true if the state holds prepared transactions, or decisions that some participants
-    /// may not know.
+    /// Returns true if the state holds staged or prepared transactions, or decisions that some
+    /// participants may not know.
     fn has_undecided(&self) -> bool {
         let state = self.applied.state.distributed();
-        state.is_some_and(|state| !state.prepared.is_empty() || !state.decided.is_empty())
+        state.is_some_and(|it| {
+            !it.prepared.is_empty() || !it.decided.is_empty() || !it.stages.is_empty()
+        })
     }
 
     /// Returns true if this replica needs each tick.
@@ -581,9 +585,12 @@ impl Replica {
                 let (reads, mut cx) = self.reading();
                 reads.answer_reads_behind(txn, &mut cx, turn);
             }
+            if let Settling::Installed { written_bytes, .. } = settling {
+                turn.metrics.installed_bytes += u64::from(written_bytes);
+            }
             // An earlier try may have committed, and the range may have forgotten that.
             if outcome == Some(Outcome::Rejected(Rejection::Aborted)) {
-                outcome = refusal.map(Outcome::Rejected).or(outcome);
+                outcome = refusal.or(outcome);
             }
         }
         turn.metrics.applied += 1;

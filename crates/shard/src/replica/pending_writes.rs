@@ -5,6 +5,7 @@
 
 use std::collections::VecDeque;
 
+use bytes::Bytes;
 use hashbrown::{HashTable, hash_table::Entry};
 use palisade_wire::{Commit, Span};
 
@@ -25,6 +26,10 @@ impl PendingWrites {
         commit.writes.iter().for_each(|write| self.push(index, &write.key));
         let spans = commit.deleted_spans().iter();
         self.spans.extend(spans.map(|span| (index, span.detached())));
+        // Its keys are not in the entry. Other reads wait for one round of replication at most.
+        if commit.is_staged() {
+            self.spans.push_back((index, Span { begin: Bytes::new(), end: None }));
+        }
     }
 
     fn push(&mut self, index: u64, key: &[u8]) {

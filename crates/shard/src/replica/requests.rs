@@ -7,7 +7,8 @@ use palisade_storage::{LoadedRows, Miss};
 use palisade_txn::{Command, Verdict};
 use palisade_wire::{
     CommitProtocol, CommitRequest, LockClaim, Locking, MAX_LIFETIME_US, MAX_PAGE_ROWS, Outcome,
-    Participant, PeerAddress, RangeId, ReadKind, Rejection, RestoreMark, Role, ScanRequest, TxnId,
+    Participant, PeerAddress, RangeId, ReadKind, Rejection, RestoreMark, Role, ScanRequest,
+    StageRequest, TxnId,
 };
 
 use super::{
@@ -86,16 +87,38 @@ impl Replica {
         turn: &mut Turn<'_>,
     ) -> Result<Served, Rejection> {
         self.lead(turn)?;
-        if turn.now.wall.beyond_us(expires_ts) > MAX_LIFETIME_US {
-            return Err(Rejection::LifetimeTooLong);
-        }
-        if turn.hlc.tick(turn.now.wall) >= expires_ts {
-            return Err(Rejection::Expired);
-        }
+        check_expiry(expires_ts, turn)?;
         let ballot = Ballot::default();
         let request = PrepareRequest { txn, expires_ts, part, ballot, may_promise: false };
         self.receive_txn(coordinator, RangeMessage::Prepare(Box::new(request)), turn);
         Ok(Served::Done(Outcome::Kept))
+    }
+
+    /// Orders a chunk of a large transaction.
+    pub(crate) fn stage(
+        &mut self,
+        origin: RequestOrigin,
+        request: StageRequest,
+        turn: &mut Turn<'_>,
+    ) -> Result<Served, Rejection> {
+        if !self.descriptor.holds_all_of(&request.writes) {
+            return Err(Rejection::WrongRange);
+        }
+        check_expiry(request.expires_ts, turn)?;
+        self.lead(turn)?.stage(origin, request, turn)
+    }
+
+    /// Drops the chunks of a transaction, unless it is prepared. If the entry is lost, they expire.
+    pub(crate) fn discard(
+        &mut self,
+        txn: TxnId,
+        expires_ts: Timestamp,
+        turn: &mut Turn<'_>,
+    ) -> Result<Served, Rejection> {
+        self.distributed().ok_or(Rejection::WrongRange)?;
+        check_expiry(expires_ts, turn)?;
+        self.lead(turn)?.discard(txn, expires_ts, turn);
+        Ok(Served::Done(Outcome::RolledBack))
     }
 
     /// Handles a message of another range.
@@ -317,4 +340,15 @@ impl Replica {
         }
         Ok(Served::Done(Outcome::ControlDone))
     }
+}
+
+/// Checks that a request has not expired, and will within the longest lifetime.
+fn check_expiry(expires_ts: Timestamp, turn: &mut Turn<'_>) -> Result<(), Rejection> {
+    if turn.now.wall.beyond_us(expires_ts) > MAX_LIFETIME_US {
+        return Err(Rejection::LifetimeTooLong);
+    }
+    if turn.hlc.tick(turn.now.wall) >= expires_ts {
+        return Err(Rejection::Expired);
+    }
+    Ok(())
 }

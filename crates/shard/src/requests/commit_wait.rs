@@ -88,7 +88,9 @@ impl CommitWait {
             };
             let waited = now.monotonic_us.saturating_sub(since_us);
             durations.record(waited);
-            if let Outcome::Committed { waited_us, .. } = &mut response.outcome {
+            if let Outcome::Committed { waited_us, .. } | Outcome::Computed { waited_us, .. } =
+                &mut response.outcome
+            {
                 *waited_us = u32::try_from(waited).unwrap_or(u32::MAX);
             }
             replies.push((connection, response));

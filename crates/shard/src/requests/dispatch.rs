@@ -1,7 +1,7 @@
 //! Passes clients' requests to the replicas that they are for.
 
 use palisade_control::RangeMap;
-use palisade_wire::{CommitProtocol, Mode, Operation, Participant, RangeId, Rejection};
+use palisade_wire::{Commit, CommitProtocol, Mode, Operation, Participant, RangeId, Rejection};
 
 use crate::{
     replica::Replica,
@@ -12,7 +12,9 @@ use crate::{
 /// Rejects a commit that another replica sequences. The limits of this shard's log do not concern
 /// such a commit.
 pub(crate) fn check_sequencer(operation: &Operation, replicas: &Replicas) -> Result<(), Rejection> {
-    if let Operation::Commit { range, .. } | Operation::CommitDistributed { range, .. } = operation
+    if let Operation::Commit { range, .. }
+    | Operation::CommitDistributed { range, .. }
+    | Operation::Stage { range, .. } = operation
         && let Some(replica) = replicas.get(*range)
         && !replica.group.orders_writes()
     {
@@ -46,7 +48,7 @@ pub(crate) fn dispatch(
             if !participants.iter().all(|participant| exists(participant.range)) {
                 return Err(Rejection::WrongRange);
             }
-            let protocol = protocol_for(&participants, ranges).unwrap_or(protocol);
+            let protocol = protocol_for(&request.commit, &participants, ranges).unwrap_or(protocol);
             let replica = serving(replicas, range)?;
             replica.commit_distributed(origin, request, claim, (participants, protocol), turn)
         }
@@ -58,6 +60,12 @@ pub(crate) fn dispatch(
             }
             let replica = serving(replicas, part.range)?;
             replica.prepare_for_client(coordinator, (txn, expires_ts), part, turn)
+        }
+        Operation::Stage { range, request } => {
+            serving(replicas, range)?.stage(origin, request, turn)
+        }
+        Operation::Discard { range, txn, expires_ts } => {
+            serving(replicas, range)?.discard(txn, expires_ts, turn)
         }
         Operation::Get { range, key, kind } => {
             serving(replicas, range)?.get(origin, &key, kind, turn)
@@ -97,7 +105,15 @@ fn serving(replicas: &mut Replicas, range: RangeId) -> Result<&mut Replica, Reje
 /// Returns the protocol of a commit if only one is sensible. Where a transaction has only read,
 /// a leader votes without an entry in the classic protocol, so there is nothing to replicate in
 /// parallel. The head of a chain needs one.
-fn protocol_for(participants: &[Participant], ranges: &RangeMap) -> Option<CommitProtocol> {
+fn protocol_for(
+    own: &Commit,
+    participants: &[Participant],
+    ranges: &RangeMap,
+) -> Option<CommitProtocol> {
+    // Only a `Prepare` entry evaluates a part, or binds its chunks.
+    if !own.is_plain() || participants.iter().any(|part| !part.commit.is_plain()) {
+        return Some(CommitProtocol::Parallel);
+    }
     let is_raft = |range| ranges.get(range).is_some_and(|known| known.mode == Mode::Raft);
     let mut parts = participants.iter();
     let have_read = parts.all(|part| part.commit.is_empty() && is_raft(part.range));

@@ -211,6 +211,7 @@ fn continues_transaction(operation: &Operation) -> bool {
         Operation::Commit { claim, .. } => claim.is_some(),
         Operation::CommitDistributed { .. }
         | Operation::Prepare { .. }
+        | Operation::Discard { .. }
         | Operation::Rollback { .. }
         | Operation::KeepLocks { .. } => true,
         Operation::Get { kind, .. } | Operation::Scan { kind, .. } => {

@@ -37,7 +37,7 @@ use crate::{
     replica::Replica,
     replicas::{Replicas, round_robin},
     requests::{Requests, forwarding::is_peer},
-    throttle::Throttle,
+    throttle::{Throttle, allowance::Allowance},
     turn::{Input, ShardEffects, Turn},
 };
 
@@ -64,6 +64,8 @@ pub struct Shard {
     effects: ShardEffects,
     /// The work that this turn may still do.
     work: Work,
+    /// See [`Turn::installs`].
+    installs: Allowance,
     /// True if this turn had a tick. Only such turns write checkpoint parts.
     ticked: bool,
     /// The last turn has left inputs in the inbox, or reads whose timestamps have passed.
@@ -130,6 +132,7 @@ impl Shard {
             meter: LoadMeter::new(config.thresholds, config.random_seed, now.monotonic_us),
             effects,
             work: Work::new(config.turn_work),
+            installs: Allowance::default(),
             ticked: false,
             inputs_wait: false,
             scratch: BytesMut::new(),
@@ -389,6 +392,7 @@ impl Shard {
             log_room: &self.throttle.log().room,
             log_reserve: self.throttle.reserve(),
             work: &mut self.work,
+            installs: &mut self.installs,
             disk: &mut self.disk,
             memory_left_bytes: self.maintenance.memory_left_bytes(),
             exceeds_memory: self.maintenance.exceeds_memory(),

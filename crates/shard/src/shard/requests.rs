@@ -64,7 +64,7 @@ impl Shard {
             self.request(origin, operation, now);
         }
         self.requests.cover_reads(now);
-        self.throttle.begin_interval(&mut self.replicas, &self.disk, now);
+        self.throttle.begin_interval(&mut self.installs, &mut self.replicas, &self.disk, now);
         while self.work.is_below_eighths(WAITING_EIGHTHS)
             && let Some((verdict, held)) = self.throttle.next_write(now)
         {

@@ -110,7 +110,10 @@ impl StateBuilder {
             (StateItem::Digest(digest), _) => self.digest = digest,
             (StateItem::LastTs(last_ts), _) => self.last_ts = last_ts,
             (StateItem::Outcomes(piece), false) => self.data.outcomes.restore(piece)?,
-            (StateItem::Prepared(piece), false) => self.data.distributed.prepared.restore(piece)?,
+            (StateItem::Staged(piece), false) => self.data.distributed.stages.restore(piece)?,
+            (StateItem::Prepared(piece), false) => {
+                self.data.distributed.prepared.restore(piece, &mut self.data.distributed.stages)?;
+            }
             (StateItem::Decided(piece), false) => self.data.distributed.restore_decided(piece)?,
             (StateItem::Shadow, false) => self.data.is_shadow = true,
             (StateItem::Restore(mark), false) => self.data.restore = mark,

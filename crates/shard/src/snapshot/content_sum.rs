@@ -12,8 +12,8 @@ use palisade_control::{
     Successor,
 };
 use palisade_storage::{Engine, LoadedRows, RowReader, Wanted, row_bytes};
-use palisade_txn::{CommitCommand, Fingerprint, OutcomePieces, Prepare, Prepared};
-use palisade_wire::{Mode, Origin, PeerAddress, RangeId, RestoreMark, Span, TxnId};
+use palisade_txn::{CommitCommand, Fingerprint, Installed, OutcomePieces, Prepare, Prepared};
+use palisade_wire::{Evaluation, Mode, Origin, PeerAddress, RangeId, RestoreMark, Span, TxnId};
 
 use crate::state::{Applied, ControlState, DataState, Decided, RangeState};
 
@@ -33,6 +33,8 @@ const NONE: u8 = 25;
 const LAYOUT: u8 = 26;
 const PLAN: u8 = 27;
 const RECOVERED: u8 = 28;
+const STAGED: u8 = 29;
+const EVALUATION: u8 = 30;
 
 /// The checksum of a state as it was at the start, computed in parts while the state changes.
 #[derive(Debug)]
@@ -56,6 +58,10 @@ impl ContentSum {
                 sum.add_numbers(RESTORE, [begun_ts.to_bits()]);
                 add_list(&mut sum, ended_ts.map(|ts| [ts.to_bits()]));
                 distributed.prepared.iter().for_each(|prepared| add_prepared(&mut sum, prepared));
+                for (txn, expires_ts) in distributed.stages.iter() {
+                    sum.add_numbers(STAGED, [expires_ts.to_bits()]);
+                    add_txn(&mut sum, txn);
+                }
                 for (txn, Decided { commit_ts, expires_ts, participants }) in &distributed.decided {
                     sum.add_numbers(DECIDED, [commit_ts.to_bits(), expires_ts.to_bits()]);
                     add_txn(&mut sum, *txn);
@@ -121,7 +127,8 @@ impl ContentSum {
     }
 }
 
-fn add_prepared(sum: &mut Fingerprint, Prepared { index, floor_ts, prepare }: &Prepared) {
+fn add_prepared(sum: &mut Fingerprint, prepared: &Prepared) {
+    let Prepared { index, floor_ts, prepare, evaluation, footprint: _, installed } = prepared;
     let Prepare {
         proposed_ts,
         txn,
@@ -133,6 +140,7 @@ fn add_prepared(sum: &mut Fingerprint, Prepared { index, floor_ts, prepare }: &P
         expires_ts,
         reads,
         writes,
+        is_alone,
     } = &**prepare;
     let writes = CommitCommand::fingerprint(writes);
     sum.add_numbers(PREPARED, [*index, coordinator.0.into(), *settled_below, writes.into()]);
@@ -142,6 +150,19 @@ fn add_prepared(sum: &mut Fingerprint, Prepared { index, floor_ts, prepare }: &P
     add_ranges(sum, participants);
     for Span { begin, end } in reads {
         add_span(sum, begin, end.as_deref());
+    }
+    for chunk in prepared.chunks() {
+        sum.add_numbers(STAGED, [chunk.index, (*is_alone).into()]);
+    }
+    if let Some(Installed { commit_ts, steps }) = *installed {
+        sum.add_numbers(STAGED, [commit_ts.to_bits(), steps.into()]);
+    }
+    match evaluation {
+        Evaluation::Holds(all) => {
+            all.iter().for_each(|it| sum.add_numbers(FIELD, [it.cast_unsigned()]))
+        }
+        Evaluation::Fails(condition) => sum.add_numbers(EVALUATION, [(*condition).into()]),
+        Evaluation::Unknown => sum.add_numbers(EVALUATION, []),
     }
 }
 
@@ -263,6 +284,7 @@ mod tests {
             start_ts: ts(1),
             coordinator: RangeId(2),
             participants: vec![RangeId(5)],
+            is_alone: false,
             settled_below: 0,
             expires_ts: ts(100),
             reads: vec![Span { begin: "a".into(), end: None }],

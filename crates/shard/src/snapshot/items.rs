@@ -11,6 +11,7 @@
 //! | 41 | an earlier page of the range map, from version 20 on | bytes |
 //! | 48 | a chunk of a recovered range map, from version 20 on | bytes |
 //! | 5 | timestamp of the last commit | `u64` |
+//! | 49 | the description of a staged chunk, from version 20 on | bytes |
 //! | 6 | prepared transaction | bytes |
 //! | 40 | the range has not applied all that it inherits, from version 20 on | |
 //! | 7 | decided transaction | bytes |
@@ -33,6 +34,7 @@ pub(crate) const RANGE_MAP: u8 = 4;
 const MAP_PAGE: u8 = 41;
 pub(crate) const RECOVERED: u8 = 48;
 const LAST_TS: u8 = 5;
+pub(crate) const STAGED: u8 = 49;
 pub(crate) const PREPARED: u8 = 6;
 pub(crate) const DECIDED: u8 = 7;
 const RESTORE: u8 = 20;
@@ -53,6 +55,7 @@ pub(crate) enum StateItem {
     Digest(u32),
     LastTs(Timestamp),
     Outcomes(Bytes),
+    Staged(Bytes),
     Prepared(Bytes),
     Decided(Bytes),
     MapPage(Bytes),
@@ -76,6 +79,7 @@ fn take_item(part: &mut Bytes) -> Result<Item, WireError> {
         DIGEST => StateItem::Digest(reader.u32()?),
         LAST_TS => StateItem::LastTs(Timestamp::from_bits(reader.u64()?)),
         OUTCOMES => StateItem::Outcomes(reader.bytes()?),
+        STAGED => StateItem::Staged(reader.bytes()?),
         PREPARED => StateItem::Prepared(reader.payload()?),
         DECIDED => StateItem::Decided(reader.bytes()?),
         MAP_PAGE => StateItem::MapPage(reader.bytes()?),

@@ -17,7 +17,7 @@ use palisade_txn::OutcomePieces;
 use palisade_wire::{Encode, RestoreMark};
 
 use super::items::{
-    DECIDED, OUTCOMES, PREPARED, RECOVERED, SHADOW, first_items, map_items, restore_item,
+    DECIDED, OUTCOMES, PREPARED, RECOVERED, SHADOW, STAGED, first_items, map_items, restore_item,
     version_item,
 };
 use crate::{
@@ -48,6 +48,7 @@ impl StateReader {
                 let DataState { outcomes, distributed, restore, is_shadow } = &**data;
                 items.extend(is_shadow.then(|| Bytes::from_static(&[SHADOW])));
                 items.extend((*restore != RestoreMark::NONE).then(|| restore_item(*restore)));
+                items.extend(distributed.chunks_to_pieces().map(|piece| item(STAGED, &piece)));
                 if !planted.is(TestFault::ForgetPrepared) {
                     items.extend(distributed.prepared.to_pieces().map(|it| item(PREPARED, &it)));
                 }

@@ -8,7 +8,7 @@ use palisade_clock::Timestamp;
 use palisade_control::{ControlCommand, MapUpdate, RangeDescriptor, RangeMap};
 use palisade_replication::{Entry, EntryKind};
 use palisade_storage::{
-    Disk, Engine, EngineConfig, LoadedRows, MAX_PREFETCHED_KEYS, Miss, StoredData, Ticket,
+    Disk, Engine, EngineConfig, LoadedRows, MAX_PREFETCHED_KEYS, Miss, StoredData, Ticket, Wanted,
 };
 use palisade_txn::{Attempt, Command, CommitCommand, Settled, Verdict};
 use palisade_wire::{Page, RangeId, ScanRequest, Span, TxnId};
@@ -198,8 +198,8 @@ impl Applied {
         applied
     }
 
-    /// Returns the keys whose rows must be loaded before an entry is applied.
-    pub(crate) fn missing(&self, payload: &Bytes) -> Vec<Bytes> {
+    /// See [`DataState::missing`].
+    pub(crate) fn missing(&self, payload: &Bytes) -> Vec<Wanted> {
         self.state.data().map(|data| data.missing(&self.engine, payload)).unwrap_or_default()
     }
 

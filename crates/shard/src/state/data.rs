@@ -1,28 +1,18 @@
 //! The state of a range with keys, beside its rows, and the commands that change both.
 
-use std::mem;
-
 use bytes::Bytes;
 use palisade_base::{Planted, Work};
 use palisade_clock::Timestamp;
-use palisade_storage::Engine;
+use palisade_storage::{Engine, Wanted};
 use palisade_txn::{Attempt, Command, CommitCommand, OutcomeTable, Settled, Verdict};
-use palisade_wire::{
-    Commit, Condition, Expected, NewValue, Outcome, Rejection, RestoreMark, Write,
-};
+use palisade_wire::{Commit, Evaluation, Outcome, Rejection, RestoreMark};
 
 use super::{
     distributed::{Distributed, Parts},
     effect::{Effect, NotApplied},
-    writes::{compute, write},
+    writes::{WRITE_KEYS, evaluate, keep, write},
 };
 use crate::fault::TestFault;
-
-/// Writing a key takes about as long as reading this many.
-const WRITE_KEYS: usize = 4;
-
-/// Deleting a span takes about as long as writing this many keys.
-const SPAN_WRITES: usize = 4;
 
 /// What a range with keys knows of its transactions.
 #[derive(Debug)]
@@ -63,7 +53,7 @@ impl DataState {
         let Self { outcomes, distributed, restore, is_shadow } = self;
         let payload_bytes = payload.len();
         let parts = Parts { engine, outcomes, distributed, oldest_ts, planted };
-        let mut command = match Command::from_payload(payload)? {
+        let mut command = match Command::from_payload(payload.clone())? {
             Command::Commit(command) => command,
             Command::Prepare(mut prepare) => {
                 keep(&mut prepare.writes, payload_bytes, work);
@@ -76,8 +66,10 @@ impl DataState {
             Command::Prevent { proposed_ts, txn, expires_ts, coordinator } => {
                 return Ok(parts.prevent(proposed_ts, (txn, expires_ts), coordinator));
             }
-            Command::Resolve { txn, commit_ts } => {
-                return Ok(parts.resolve(txn, commit_ts));
+            Command::Resolve { txn, commit_ts } => return parts.resolve(txn, commit_ts),
+            Command::Stage(request) => return Ok(parts.stage((index, payload), &request, work)),
+            Command::Install { txn, commit_ts, step } => {
+                return parts.install(txn, commit_ts, step, work);
             }
             Command::MarkRestore(mark) => {
                 *restore = mark.max(*restore);
@@ -118,19 +110,29 @@ impl DataState {
         Ok(Effect { outcome, ..Effect::done() })
     }
 
-    /// Returns the keys whose rows must be loaded before an entry is applied.
-    pub(crate) fn missing(&self, engine: &Engine, payload: &Bytes) -> Vec<Bytes> {
+    /// Returns the rows or the chunk that must be loaded before an entry is applied.
+    pub(crate) fn missing(&self, engine: &Engine, payload: &Bytes) -> Vec<Wanted> {
+        if let Some((txn, step)) = Command::step_of(payload) {
+            let chunk = self.distributed.prepared.get(txn).and_then(|it| it.chunk_of(step));
+            let missing = chunk.filter(|chunk| engine.staged(chunk.index).is_none());
+            return missing.map(|chunk| Wanted::Staged(chunk.index)).into_iter().collect();
+        }
+        self.missing_keys(engine, payload).into_iter().map(Wanted::Key).collect()
+    }
+
+    pub(super) fn missing_keys(&self, engine: &Engine, payload: &Bytes) -> Vec<Bytes> {
         if engine.is_in_memory() {
             return Vec::new();
         }
+        let unread = |commit: &Commit| {
+            commit.keys_read().filter(|key| engine.newest(key).is_none()).cloned().collect()
+        };
         match Command::from_payload(payload.clone()) {
-            Ok(Command::Commit(CommitCommand { request, .. })) => {
-                let missing = request.commit.keys_read().filter(|key| engine.newest(key).is_none());
-                missing.cloned().collect()
-            }
+            Ok(Command::Commit(CommitCommand { request, .. })) => unread(&request.commit),
+            Ok(Command::Prepare(prepare)) => unread(&prepare.writes),
             // After a restart, the tables may have what later entries wrote to the same keys.
             Ok(Command::Resolve { txn, commit_ts: Some(commit_ts) })
-                if commit_ts <= engine.horizon_ts() =>
+                if commit_ts <= engine.restored_ts() =>
             {
                 let prepared = self.distributed.prepared.get(txn);
                 let writes = prepared.iter().flat_map(|prepared| &prepared.prepare.writes.writes);
@@ -138,7 +140,7 @@ impl DataState {
                 keys.filter(|key| !engine.knows(key)).cloned().collect()
             }
             Ok(Command::InheritWrites { commit_ts, writes })
-                if commit_ts <= engine.horizon_ts() =>
+                if commit_ts <= engine.restored_ts() =>
             {
                 writes.keys().filter(|key| !engine.knows(key)).cloned().collect()
             }
@@ -207,50 +209,24 @@ fn apply_commit(
     engine.begin(commit_ts);
     outcomes.forget_expired(commit_ts);
     let attempt = Attempt::new(&request);
-    let mut commit = request.commit;
+    let commit = request.commit;
     if let Some(outcome) = settled(outcomes.look_up(&attempt, commit_ts)) {
         return outcome;
     }
-    let failed = commit.conditions.iter().position(|condition| !holds(engine, condition));
-    let conditions = commit.conditions.len();
-    let uncomputed = || compute(engine, &mut commit).err().map(|at| conditions + at);
-    if let Some(at) = failed.or_else(uncomputed) {
-        let condition = u16::try_from(at).expect("conditions are counted by a u16");
-        let failed = Settled::Failed { condition, as_of_ts };
-        outcomes.record(&attempt, failed);
+    let evaluation = evaluate(engine, &commit);
+    if let Evaluation::Fails(condition) = evaluation {
+        outcomes.record(&attempt, Settled::Failed { condition, as_of_ts });
         return Outcome::ConditionFailed { condition, as_of_ts };
     }
     outcomes.record(&attempt, Settled::Committed(commit_ts));
-    write(engine, commit_ts, commit, oldest_ts);
-    Outcome::Committed { commit_ts, waited_us: 0 }
-}
-
-/// Counts the work of a commit, and detaches small values from the payload that it arrived in.
-fn keep(commit: &mut Commit, payload_bytes: usize, work: &mut Work) {
-    let written = commit.writes.len() + SPAN_WRITES * commit.deleted_spans().len();
-    work.keys(commit.conditions.len() + WRITE_KEYS * written, 0);
-    for Write { value, .. } in &mut commit.writes {
-        if let NewValue::Bytes(value) = value {
-            *value = kept(mem::take(value), payload_bytes);
-        }
-    }
-}
-
-/// Returns a value for the engine, which may keep it for long. A value shares the memory of the
-/// payload in which it arrived, as the log does until a checkpoint. Unless it is nearly all of
-/// that, it is copied: only its own bytes count as memory for rows.
-fn kept(value: Bytes, payload_bytes: usize) -> Bytes {
-    let shares = value.len() >= payload_bytes - payload_bytes / 16;
-    if shares { value } else { Bytes::copy_from_slice(&value) }
-}
-
-fn holds(engine: &Engine, condition: &Condition) -> bool {
-    let found = engine.newest(&condition.key).expect("its row was loaded");
-    match &condition.expected {
-        Expected::Absent => found.value.is_none(),
-        Expected::Value(value) => found.value == Some(value),
-        Expected::Version(ts) => found.value.is_some() && found.ts == *ts,
-    }
+    let outcome = if commit.wants_results {
+        let results = evaluation.results(&commit).into_iter().collect();
+        Outcome::Computed { commit_ts, waited_us: 0, results }
+    } else {
+        Outcome::Committed { commit_ts, waited_us: 0 }
+    };
+    write(engine, commit_ts, evaluation.fill_in(commit).expect("its rows were loaded"), oldest_ts);
+    outcome
 }
 
 #[cfg(test)]

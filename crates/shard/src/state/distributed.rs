@@ -15,15 +15,17 @@ use palisade_clock::Timestamp;
 use palisade_storage::Engine;
 use palisade_txn::{
     Attempt, CommitCommand, Decide, OutcomeTable, Prepare, Prepared, PreparedTable, Settled,
-    Verdict,
+    StageTable, Verdict,
 };
 use palisade_wire::{
-    Commit, Decode, Encode, Outcome, ParticipantCount, RangeId, Reader, Rejection, TxnId, WireError,
+    Commit, Decode, Encode, Evaluation, Outcome, ParticipantCount, RangeId, Reader, Rejection,
+    TxnId, WireError,
 };
 
 use super::{
     effect::{Effect, NotApplied, Settling},
-    writes::write,
+    key_spans::written_by,
+    writes::{evaluate, write},
 };
 use crate::TestFault;
 
@@ -34,6 +36,8 @@ pub(crate) struct Distributed {
     pub(crate) prepared: PreparedTable,
     /// Those that it has decided to commit, and that a participant may not have applied.
     pub(crate) decided: BTreeMap<TxnId, Decided>,
+    /// The chunks of large transactions that are not prepared.
+    pub(crate) stages: StageTable,
 }
 
 /// A decision to commit.
@@ -60,15 +64,17 @@ impl Distributed {
         self.prepared.get(txn).filter(|prepared| prepared.prepare.is_coordinators())
     }
 
-    /// Returns true if no transaction needs this range any more, so that it may retire.
+    /// Returns true if no transaction needs this range any more, so that it may retire. The client of
+    /// one that is not prepared stages its chunks again.
     pub(crate) fn is_drained(&self, planted: Planted<TestFault>) -> bool {
         (self.prepared.is_empty() || planted.is(TestFault::RetirePrepared))
             && (self.decided.is_empty() || planted.is(TestFault::RetireDecided))
     }
 
-    /// Returns true if a transaction that was prepared or decided before `ts` needs this range.
+    /// Returns true if a transaction that was prepared or decided before `ts` waits for another
+    /// range.
     pub(crate) fn has_older_than(&self, ts: Timestamp) -> bool {
-        self.prepared.iter().any(|prepared| prepared.floor_ts < ts)
+        self.prepared.iter().any(|prepared| prepared.floor_ts < ts && prepared.installed.is_none())
             || self.decided.values().any(|decided| decided.commit_ts < ts)
     }
 
@@ -83,7 +89,18 @@ impl Distributed {
 
     /// Returns about how many bytes the state takes in a snapshot.
     pub(super) fn bytes(&self) -> u64 {
-        self.prepared.bytes() + self.decided.len() as u64 * 64
+        let chunks_bytes = self.prepared.chunks_bytes() + self.stages.bytes();
+        self.prepared.bytes() + chunks_bytes + self.decided.len() as u64 * 64
+    }
+
+    /// Encodes the descriptions of all chunks for a snapshot. They precede the transactions.
+    pub(crate) fn chunks_to_pieces(&self) -> impl Iterator<Item = Bytes> {
+        self.stages.to_pieces().chain(self.prepared.chunks_to_pieces())
+    }
+
+    /// Drops the chunks of a transaction that will never be prepared.
+    fn discard(&mut self, txn: TxnId, engine: &mut Engine) {
+        self.stages.remove(txn).into_iter().for_each(|index| engine.unstage(index));
     }
 
     /// Encodes the decisions for a snapshot, one piece for each.
@@ -114,7 +131,8 @@ impl Distributed {
 }
 
 impl Parts<'_> {
-    /// Prepares a transaction, unless it has expired or is decided.
+    /// Prepares a transaction, unless it has expired, is decided or lacks chunks. A false condition
+    /// is a part of its vote.
     pub(super) fn prepare(self, index: u64, prepare: Box<Prepare>) -> Result<Effect, NotApplied> {
         let Self { engine, outcomes, distributed, .. } = self;
         let (txn, owner, coordinator) = (prepare.txn, prepare.owner, prepare.coordinator);
@@ -122,18 +140,28 @@ impl Parts<'_> {
         if !is_prepared {
             distributed.check_free(&prepare.writes)?;
         }
+        let footprint = distributed.stages.footprint(txn, prepare.writes.staged_chunks);
+        if footprint.as_ref().is_some_and(|footprint| distributed.prepared.intersects(footprint)) {
+            return Err(NotApplied::Contradiction("a key is staged that a transaction has locked"));
+        }
         let floor_ts = prepare.proposed_ts.max(engine.last_ts().next());
         engine.begin(floor_ts);
         outcomes.forget_expired(floor_ts);
         let verdict = outcomes.look_up(&attempt(&prepare), floor_ts);
         let settling = if is_prepared {
             Settling::Prepared(txn)
-        } else if verdict == Verdict::New {
-            distributed.prepared.insert(Prepared { index, floor_ts, prepare });
+        } else if verdict == Verdict::New && footprint.is_some() == prepare.writes.is_staged() {
+            if footprint.is_some() {
+                distributed.stages.remove(txn);
+            }
+            let (evaluation, installed) = (evaluate(engine, &prepare.writes), None);
+            let prepared = Prepared { index, floor_ts, prepare, evaluation, footprint, installed };
+            distributed.prepared.insert(prepared);
             Settling::Prepared(txn)
         } else {
             Settling::Refused { txn, owner, coordinator }
         };
+        distributed.discard(txn, engine);
         Ok(Effect::of(settling))
     }
 
@@ -150,6 +178,7 @@ impl Parts<'_> {
         outcomes.forget_expired(now_ts);
         let attempt = Attempt::new(&request);
         let (txn, expires_ts) = (attempt.txn, attempt.expires_ts);
+        distributed.discard(txn, engine);
         // The session may have settled a commit that some participants do not know.
         let decided = distributed.decided.get(&txn).map(|decided| decided.commit_ts);
         let known = decided.map(Settled::Committed).or_else(|| outcomes.outcome_of(txn));
@@ -200,6 +229,7 @@ impl Parts<'_> {
         if distributed.prepared.get(txn).is_some() {
             return Effect::of(Settling::Prepared(txn));
         }
+        distributed.discard(txn, engine);
         if let Some(Settled::Committed(_)) = outcomes.outcome_of(txn) {
             return Effect::done();
         }
@@ -213,39 +243,56 @@ impl Parts<'_> {
     ///
     /// A late copy of a request can prepare a transaction once more whose decision was applied and
     /// forgotten. Its new floor is above the decision, and nothing is written again.
-    pub(super) fn resolve(self, txn: TxnId, commit_ts: Option<Timestamp>) -> Effect {
+    pub(super) fn resolve(
+        self,
+        txn: TxnId,
+        commit_ts: Option<Timestamp>,
+    ) -> Result<Effect, NotApplied> {
         let Self { engine, outcomes, distributed, oldest_ts, planted } = self;
-        let Some(Prepared { prepare, floor_ts, .. }) = distributed.prepared.remove(txn) else {
+        if distributed.prepared.get(txn).is_some_and(|it| !it.can_resolve(commit_ts)) {
+            return Err(NotApplied::Contradiction("a transaction ends before it is installed"));
+        }
+        let Some(prepared) = distributed.prepared.remove(txn) else {
             // The client of a refused part asks again.
-            return Effect { outcome: Outcome::Rejected(Rejection::Unknown), ..Effect::done() };
+            return Ok(Effect { outcome: Outcome::Rejected(Rejection::Unknown), ..Effect::done() });
         };
-        let attempt = attempt(&prepare);
+        if prepared.installed.is_none() {
+            prepared.chunks().iter().for_each(|chunk| engine.unstage(chunk.index));
+        }
+        let Prepared { prepare, floor_ts, evaluation, installed, .. } = prepared;
         let settled = commit_ts.map_or(Settled::Aborted, Settled::Committed);
-        outcomes.record_decided(&attempt, settled);
-        if let Some(commit_ts) = commit_ts.filter(|commit_ts| *commit_ts >= floor_ts) {
+        outcomes.record_decided(&attempt(&prepare), settled);
+        let decides = prepare.is_coordinators();
+        let Prepare { coordinator, expires_ts, participants, writes, .. } = *prepare;
+        let mut lost = None;
+        if let Some(commit_ts) = commit_ts.filter(|ts| *ts >= floor_ts && installed.is_none()) {
             // Later commits get higher timestamps than this one.
             if !planted.is(TestFault::LowDecisions) {
                 engine.raise(commit_ts);
             }
-            write(engine, commit_ts, prepare.writes, oldest_ts);
+            if evaluation == Evaluation::Unknown {
+                lost = Some((commit_ts, written_by(&writes).collect()));
+            }
+            write(engine, commit_ts, evaluation.fill_in(writes).unwrap_or_default(), oldest_ts);
         }
-        if prepare.participants.is_empty() {
-            return Effect::of(Settling::Resolved { txn, coordinator: prepare.coordinator });
+        if !decides {
+            return Ok(Effect { lost, ..Effect::of(Settling::Resolved { txn, coordinator }) });
         }
         // This range decides: the entry is the decision.
-        let Prepare { expires_ts, participants, .. } = *prepare;
         let mut outcome = Outcome::Rejected(Rejection::Aborted);
         if let Some(commit_ts) = commit_ts {
             outcome = Outcome::Committed { commit_ts, waited_us: 0 };
-            let participants = participants.clone();
-            distributed.decided.insert(txn, Decided { commit_ts, expires_ts, participants });
+            if !participants.is_empty() {
+                let participants = participants.clone();
+                distributed.decided.insert(txn, Decided { commit_ts, expires_ts, participants });
+            }
         }
         let settling = Settling::Decided { txn, expires_ts, commit_ts, participants };
-        Effect { outcome, ..Effect::of(settling) }
+        Ok(Effect { outcome, lost, ..Effect::of(settling) })
     }
 }
 
-fn attempt(prepare: &Prepare) -> Attempt {
+pub(super) fn attempt(prepare: &Prepare) -> Attempt {
     Attempt {
         txn: prepare.txn,
         fingerprint: CommitCommand::fingerprint(&prepare.writes),

@@ -78,10 +78,24 @@ impl Doubts {
         payload: &Bytes,
         apply: impl FnOnce(&mut DataState, &mut Engine) -> Result<Effect, NotApplied>,
     ) -> Result<Effect, NotApplied> {
-        if !mem::take(&mut self.lacks_rows) && self.is_empty() {
-            return apply(state, engine);
+        let mut effect = if !mem::take(&mut self.lacks_rows) && self.is_empty() {
+            apply(state, engine)?
+        } else {
+            self.apply_in_doubt((state, engine), payload, apply)?
+        };
+        if let Some((commit_ts, spans)) = effect.lost.take() {
+            self.add(spans.into_iter(), commit_ts);
         }
-        let missing = state.missing(engine, payload);
+        Ok(effect)
+    }
+
+    fn apply_in_doubt(
+        &mut self,
+        (state, engine): (&mut DataState, &mut Engine),
+        payload: &Bytes,
+        apply: impl FnOnce(&mut DataState, &mut Engine) -> Result<Effect, NotApplied>,
+    ) -> Result<Effect, NotApplied> {
+        let missing = state.missing_keys(engine, payload);
         let DataState { outcomes, distributed, .. } = state;
         self.commits.retain(|_, expires_ts| *expires_ts >= engine.last_ts());
         let mut resolved_ts = None;
@@ -103,11 +117,17 @@ impl Doubts {
                 }
                 request.commit
             }
+            Command::Prepare(prepare) if self.decide(&prepare.writes) => {
+                return apply(state, engine)
+                    .inspect(|_| state.distributed.prepared.doubt(prepare.txn));
+            }
             Command::Decide(decide) => decide.request.commit,
             Command::Resolve { txn, commit_ts: Some(commit_ts) } => {
                 missing.iter().for_each(|key| engine.assume_absent(key));
                 resolved_ts = Some(commit_ts);
                 let prepared = distributed.prepared.get(txn).filter(|it| it.floor_ts <= commit_ts);
+                // Its `Install` entries have written it, and may have lacked a chunk.
+                let prepared = prepared.filter(|it| it.footprint.is_none());
                 prepared.map(|prepared| prepared.prepare.writes.clone()).unwrap_or_default()
             }
             Command::InheritWrites { commit_ts, writes } => {
@@ -120,7 +140,8 @@ impl Doubts {
         let effect = apply(state, engine)?;
         // The copy of an earlier commit has an earlier timestamp, and writes nothing.
         let has_committed = matches!(effect.outcome,
-            Outcome::Committed { commit_ts, .. } if commit_ts == engine.last_ts());
+            Outcome::Committed { commit_ts, .. } | Outcome::Computed { commit_ts, .. }
+                if commit_ts == engine.last_ts());
         if has_committed || resolved_ts.is_some() {
             for span in written_by(&writes) {
                 if self.keys.overlaps(&span) {

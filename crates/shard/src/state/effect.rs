@@ -2,7 +2,7 @@
 
 use palisade_clock::Timestamp;
 use palisade_control::{Decision, MapUpdate};
-use palisade_wire::{Outcome, RangeId, TxnId, WireError};
+use palisade_wire::{Outcome, RangeId, Span, TxnId, WireError};
 
 /// What follows from an entry that was applied.
 #[derive(Debug)]
@@ -13,11 +13,13 @@ pub(crate) struct Effect {
     pub(crate) changed: Option<(MapUpdate, Decision)>,
     /// What a distributed transaction needs next.
     pub(crate) settling: Option<Settling>,
+    /// Committed writes that can't be applied, because stored data is lost: see `doubts`.
+    pub(crate) lost: Option<(Timestamp, Vec<Span>)>,
 }
 
 impl Effect {
     pub(crate) fn done() -> Self {
-        Self { outcome: Outcome::ControlDone, changed: None, settling: None }
+        Self { outcome: Outcome::ControlDone, changed: None, settling: None, lost: None }
     }
 
     pub(super) fn of(settling: Settling) -> Self {
@@ -41,6 +43,8 @@ pub(crate) enum Settling {
     },
     /// The transaction is not prepared and never will be: tell the coordinator.
     Prevented { txn: TxnId, expires_ts: Timestamp, coordinator: RangeId },
+    /// A step of a large transaction is applied: order the next. Step 0 records the decision.
+    Installed { txn: TxnId, commit_ts: Timestamp, step: u16, written_bytes: u32 },
     /// The decision is applied: tell the coordinator.
     Resolved { txn: TxnId, coordinator: RangeId },
 }

@@ -7,6 +7,7 @@ mod distributed;
 mod doubts;
 mod effect;
 mod key_spans;
+mod staged;
 mod writes;
 
 pub(crate) use applied::{Applied, Built, RangeState};

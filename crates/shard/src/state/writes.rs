@@ -1,36 +1,22 @@
 //! Writes commits to the engine.
 
-use std::collections::BTreeMap;
+use std::mem;
 
 use bytes::Bytes;
+use palisade_base::Work;
 use palisade_clock::Timestamp;
 use palisade_storage::{Engine, MAX_PREFETCHED_KEYS};
-use palisade_wire::{Commit, NewValue, Span, Write};
+use palisade_wire::{Commit, Evaluation, NewValue, Span, Write};
 
-/// Computes the values that depend on the state. Each write sees those before it.
-///
-/// # Errors
-///
-/// The place of a write whose value can't be computed.
-pub(super) fn compute(engine: &Engine, commit: &mut Commit) -> Result<(), usize> {
-    if !commit.writes.iter().any(Write::is_computed) {
-        return Ok(());
-    }
-    let spans = commit.deleted_spans().to_vec();
-    let mut earlier: BTreeMap<Bytes, Option<Bytes>> = BTreeMap::new();
-    for (at, Write { key, value }) in commit.writes.iter_mut().enumerate() {
-        if let NewValue::Computed(change) = value {
-            let before = match earlier.get(key) {
-                Some(written) => written.as_ref(),
-                None if spans.iter().any(|span| span.holds(key)) => None,
-                None => engine.newest(key).expect("its row was loaded").value,
-            };
-            let new = change.new_value(before.map(|value| &value[..]));
-            *value = NewValue::Bytes(new.ok_or(at)?);
-        }
-        earlier.insert(key.clone(), value.clone().stored());
-    }
-    Ok(())
+/// Writing a key takes about as long as reading this many.
+pub(super) const WRITE_KEYS: usize = 4;
+
+/// Deleting a span takes about as long as writing this many keys.
+const SPAN_WRITES: usize = 4;
+
+/// Evaluates the conditions and the arithmetic of a commit, whose rows were loaded if possible.
+pub(super) fn evaluate(engine: &Engine, commit: &Commit) -> Evaluation {
+    Evaluation::of(commit, |key| engine.newest(key).map(|found| (found.ts, found.value)))
 }
 
 /// Writes the keys of a commit at its timestamp, and collects garbage.
@@ -59,4 +45,23 @@ pub(super) fn write(
         engine.delete_span(commit_ts, span);
     }
     engine.collect(oldest_ts, collect);
+}
+
+/// Counts the work of a commit, and detaches small values from the payload that it arrived in.
+pub(super) fn keep(commit: &mut Commit, payload_bytes: usize, work: &mut Work) {
+    let written = commit.writes.len() + SPAN_WRITES * commit.deleted_spans().len();
+    work.keys(commit.conditions.len() + WRITE_KEYS * written, 0);
+    for Write { value, .. } in &mut commit.writes {
+        if let NewValue::Bytes(value) = value {
+            *value = kept(mem::take(value), payload_bytes);
+        }
+    }
+}
+
+/// Returns a value for the engine, which may keep it for long. A value shares the memory of the
+/// payload in which it arrived, as the log does until a checkpoint. Unless it is nearly all of
+/// that, it is copied: only its own bytes count as memory for rows.
+fn kept(value: Bytes, payload_bytes: usize) -> Bytes {
+    let shares = value.len() >= payload_bytes - payload_bytes / 16;
+    if shares { value } else { Bytes::copy_from_slice(&value) }
 }

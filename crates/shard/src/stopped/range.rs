@@ -7,7 +7,7 @@ use palisade_base::{Planted, Work};
 use palisade_clock::Timestamp;
 use palisade_control::{RangeDescriptor, RangeMap};
 use palisade_replication::{Entry, EntryKind, RecoveredGroup};
-use palisade_storage::{Damaged, Disk, EngineConfig, ReadTable, SalvagedSpan, TableRow};
+use palisade_storage::{Damaged, Disk, EngineConfig, ReadTable, SalvagedSpan, TableRow, Wanted};
 use palisade_wire::{RangeId, Span};
 use thiserror::Error;
 
@@ -22,7 +22,7 @@ use crate::{
 pub struct StoppedRange {
     pub(super) descriptor: RangeDescriptor,
     pub(super) applied: Applied,
-    pub(super) read: ReadTable,
+    read: ReadTable,
     /// True if the first map lacks the range.
     pub(super) is_successor: bool,
     /// True if the log may have had later entries.
@@ -167,9 +167,13 @@ impl StoppedRange {
     }
 
     fn apply(&mut self, entry: &Entry) -> Result<(), UnreadableEntry> {
-        for key in self.applied.missing(&entry.payload) {
-            self.applied.doubts.lacks_rows |=
-                self.applied.engine.load_now(&key, &self.read).is_err();
+        for wanted in self.applied.missing(&entry.payload) {
+            let loaded = match wanted {
+                Wanted::Staged(id) => self.applied.engine.load_staged_now(id, &self.read),
+                Wanted::Key(key) => self.applied.engine.load_now(&key, &self.read),
+                other => unreachable!("no entry needs {other:?}"),
+            };
+            self.applied.doubts.lacks_rows |= loaded.is_err();
         }
         let (range, work) = (self.descriptor.range, &mut Work::new(u32::MAX));
         match self.applied.apply(range, entry, Timestamp::ZERO, Planted::default(), work) {

@@ -32,8 +32,8 @@ impl Rewriter {
         Self { format, disk, written: Vec::new() }
     }
 
-    /// Passes the tables with the `rows` of a range and with its intact staged chunks to `write`.
-    /// Returns the writes to the log, which name them.
+    /// Passes the tables with the `rows` of a range to `write`. Returns the writes to the log,
+    /// which name them.
     ///
     /// # Errors
     ///
@@ -47,11 +47,6 @@ impl Rewriter {
         let mut writer = BulkWriter::new(self.format);
         for (key, ts, value) in rows {
             writer.push(&key, Some((ts, &value)), &mut self.disk).expect(HAS_SLOTS);
-            self.disk.take_writes().into_iter().try_for_each(&mut write)?;
-        }
-        for (id, chunk) in range.applied.engine.salvage_staged(&range.read) {
-            let Ok(chunk) = chunk else { continue };
-            writer.push_staged(id, &chunk, &mut self.disk).expect(HAS_SLOTS);
             self.disk.take_writes().into_iter().try_for_each(&mut write)?;
         }
         let written = writer.finish(&mut self.disk).expect(HAS_SLOTS);

@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 
 use palisade_clock::Timestamp;
-use palisade_txn::{Command, Prepare, Prepared, Settled};
-use palisade_wire::RangeId;
+use palisade_txn::{Command, Footprint, Prepare, Prepared, Settled};
+use palisade_wire::{Evaluation, RangeId};
 
 use super::range::{Loss, LossKind, StoppedRange};
 use crate::state::written_by;
@@ -20,39 +20,61 @@ enum Decision {
 }
 
 /// Applies a decision to each prepared part in the `ranges`, which are all ranges of a database. A
-/// part whose decision may be lost is aborted, and its keys are reported as a [`Loss`].
+/// part whose decision may be lost is aborted, and its keys are reported as a [`Loss`]. No staged
+/// chunk remains.
 pub fn decide_transactions(ranges: &mut [StoppedRange]) {
     let mut ranges: Ranges<'_> = ranges.iter_mut().map(|it| (it.descriptor.range, it)).collect();
     let mut decided = Vec::new();
     for (id, range) in &ranges {
         let parts = range.applied.state.distributed().into_iter().flat_map(|it| it.prepared.iter());
-        decided.extend(parts.map(|part| (*id, part.clone(), decision(&ranges, &part.prepare))));
+        decided.extend(parts.map(|part| (*id, part.clone(), decision(&ranges, part))));
     }
-    for (id, Prepared { prepare, floor_ts, .. }, decision) in decided {
+    for (id, part, decision) in decided {
+        let Prepared { ref prepare, floor_ts, ref footprint, .. } = part;
         let range = ranges.get_mut(&id).expect("it has the part");
         let commit_ts = match decision {
-            Decision::Commit(commit_ts) => Some(commit_ts),
+            Decision::Commit(commit_ts) => {
+                for step in part.steps_left(commit_ts) {
+                    range.apply_payload(
+                        Command::Install { txn: prepare.txn, commit_ts, step }.to_payload(),
+                    );
+                }
+                Some(commit_ts)
+            }
             Decision::Abort => None,
             Decision::Unknown => {
                 let kind = LossKind::CommitsAfter(floor_ts.previous());
                 let cause = "the decision about a transaction over several ranges is lost";
                 let loss = |span| Loss { span, kind, cause: cause.to_owned() };
-                range.losses.extend(written_by(&prepare.writes).map(loss));
+                let staged = footprint.as_ref().map(Footprint::bounds);
+                range.losses.extend(written_by(&prepare.writes).chain(staged).map(loss));
                 None
             }
         };
         range.apply_payload(Command::Resolve { txn: prepare.txn, commit_ts }.to_payload());
     }
+    for (&coordinator, range) in &mut ranges {
+        let stages = range.applied.state.distributed().into_iter().flat_map(|it| it.stages.iter());
+        for (txn, expires_ts) in stages.collect::<Vec<_>>() {
+            let proposed_ts = Timestamp::ZERO;
+            range.apply_payload(
+                Command::Prevent { proposed_ts, txn, expires_ts, coordinator }.to_payload(),
+            );
+        }
+    }
 }
 
-fn decision(ranges: &Ranges<'_>, part: &Prepare) -> Decision {
-    let Prepare { txn, coordinator, expires_ts, .. } = *part;
+fn decision(ranges: &Ranges<'_>, part: &Prepared) -> Decision {
+    let Prepare { txn, coordinator, expires_ts, .. } = *part.prepare;
     let prepared_in = |id: &RangeId| {
         let found = ranges.get(id)?.applied.state.distributed()?.prepared.get(txn);
         found.filter(|it| {
             (it.prepare.coordinator, it.prepare.expires_ts) == (coordinator, expires_ts)
         })
     };
+    if let Some(installed) = part.installed.or_else(|| prepared_in(&coordinator)?.installed) {
+        return Decision::Commit(installed.commit_ts);
+    }
     let without = |id: &RangeId| match ranges.get(id) {
         Some(range) if range.is_cut => Decision::Unknown,
         // A range retires without transactions, but it may also be lost as a whole.
@@ -73,10 +95,12 @@ fn decision(ranges: &Ranges<'_>, part: &Prepare) -> Decision {
         return without(&coordinator);
     };
     let mut commit_ts = own.floor_ts;
-    for participant in &own.prepare.participants {
-        match prepared_in(participant) {
-            Some(prepared) => commit_ts = commit_ts.max(prepared.floor_ts),
-            None => return without(participant),
+    for range in own.prepare.participants.iter().chain([&coordinator]) {
+        let Some(prepared) = prepared_in(range) else { return without(range) };
+        match prepared.evaluation {
+            Evaluation::Holds(_) => commit_ts = commit_ts.max(prepared.floor_ts),
+            Evaluation::Fails(_) => return Decision::Abort,
+            Evaluation::Unknown => return Decision::Unknown,
         }
     }
     Decision::Commit(commit_ts)

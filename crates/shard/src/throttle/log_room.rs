@@ -299,8 +299,14 @@ impl LogRoom {
             Operation::Prepare { part, .. } if !part.commit.writes_values() => {
                 self.accepts_part(&part.commit, reserve)
             }
-            _ => self.room_bytes >= reserve.0,
+            Operation::Discard { .. } => self.accepts_peers(reserve),
+            _ => self.accepts_values(reserve),
         }
+    }
+
+    /// Returns true if writes are accepted that make the state larger.
+    pub(crate) fn accepts_values(self, reserve: LogReserve) -> bool {
+        self.room_bytes >= reserve.0
     }
 
     /// Returns true if a delete is accepted, or a part of a commit over several ranges.

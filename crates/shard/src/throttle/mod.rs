@@ -1,5 +1,6 @@
 //! Decides which writes a shard accepts, and how fast, as its log and its memory fill up.
 
+pub(crate) mod allowance;
 pub(crate) mod limits;
 mod log_release;
 pub(crate) mod log_room;
@@ -23,6 +24,7 @@ use crate::{
     replicas::Replicas,
     turn::RequestOrigin,
 };
+use allowance::Allowance;
 use log_room::Growth;
 use pacing::{Paced, Pacing, Verdict, Votes};
 use thresholds::{LogReserve, MemoryLimits};
@@ -167,15 +169,23 @@ impl Throttle {
     ) -> bool {
         match message {
             RangeMessage::Prepare(request) => self.pacing.holds_part(range, request.txn),
-            RangeMessage::Vote(vote) => self.pacing.hold_vote(range, from, *vote),
+            RangeMessage::Vote(vote) => self.pacing.hold_vote(range, from, vote),
             _ => false,
         }
     }
 
     /// Grants the allowances of the next interval, if that is due.
-    pub(crate) fn begin_interval(&mut self, replicas: &mut Replicas, disk: &Disk, now: Now) {
+    pub(crate) fn begin_interval(
+        &mut self,
+        installs: &mut Allowance,
+        replicas: &mut Replicas,
+        disk: &Disk,
+        now: Now,
+    ) {
         if self.pacing.is_interval_due(now) {
-            self.pacing.begin_interval(self.allowances(replicas, disk), now);
+            let allowances = self.allowances(replicas, disk);
+            installs.grant(allowances.chunk_bytes());
+            self.pacing.begin_interval(allowances, now);
             self.release_changes(replicas, disk);
         }
     }

@@ -6,6 +6,7 @@
 //! Invariants:
 //! - Each part of a commit over several ranges is paced once, by the shard that orders it.
 //! - Deletes never wait behind values: they have their own allowance and queue.
+//! - Values never wait behind the chunks of large transactions, for the same reason.
 //! - A vote does not overtake its waiting commit. The coordinator would abort the transaction.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -13,6 +14,7 @@ use std::collections::{BTreeMap, VecDeque};
 use palisade_clock::Now;
 use palisade_wire::{Commit, Operation, RangeId, TxnId};
 
+use super::allowance::Allowance;
 use crate::{
     protocol::range_messages::{PrepareRequest, Vote},
     turn::RequestOrigin,
@@ -36,6 +38,7 @@ const OVERHEAD_BYTES: i64 = 128;
 pub(crate) struct Pacing {
     values: Queue,
     deletes: Queue,
+    chunks: Queue,
     next_interval_us: u64,
     /// The transactions that wait with a part in a range, and the votes that have arrived for them.
     transactions: BTreeMap<(RangeId, TxnId), Votes>,
@@ -50,6 +53,13 @@ pub(crate) struct Allowances {
     pub(crate) value_bytes: Option<u64>,
     /// For commits that write no values.
     pub(crate) delete_bytes: Option<u64>,
+}
+
+impl Allowances {
+    /// Returns the allowance for staging chunks, which is also that for installing them.
+    pub(super) fn chunk_bytes(self) -> Option<u64> {
+        self.value_bytes.map(|bytes| bytes.div_ceil(2))
+    }
 }
 
 /// Work that may add an entry to the log.
@@ -73,9 +83,7 @@ pub(crate) enum Verdict {
 
 #[derive(Debug, Default)]
 struct Queue {
-    /// Bytes that may still be written in this interval; below zero if the last write was larger
-    /// than what was left. `None` if there is no limit.
-    allowance_bytes: Option<i64>,
+    allowance: Allowance,
     waiting: VecDeque<Waiting>,
     waiting_bytes: i64,
 }
@@ -99,26 +107,35 @@ impl Pacing {
     /// Begins an interval.
     pub(crate) fn begin_interval(&mut self, allowances: Allowances, now: Now) {
         self.next_interval_us = now.monotonic_us + INTERVAL_US;
-        self.values.grant(allowances.value_bytes);
-        self.deletes.grant(allowances.delete_bytes);
+        self.chunks.allowance.grant(allowances.chunk_bytes());
+        self.values.allowance.grant(allowances.value_bytes);
+        self.deletes.allowance.grant(allowances.delete_bytes);
     }
 
     /// Makes values wait until the next interval.
     pub(crate) fn hold_values(&mut self) {
-        self.values.allowance_bytes = Some(self.values.debt_bytes());
+        self.values.allowance.grant(Some(0));
+        self.chunks.allowance.grant(Some(0));
     }
 
     /// Decides about a write at once, or queues it and returns `None`.
     pub(crate) fn pass(&mut self, mut write: Paced, now: Now) -> Option<Verdict> {
+        let is_chunk = matches!(write, Paced::Request(_, Operation::Stage { .. }));
         let Some(commit) = write.commit_mut().filter(|commit| !commit.is_empty()) else {
             return Some(Verdict::Admitted(write));
         };
-        let queue = if commit.writes_values() { &mut self.values } else { &mut self.deletes };
-        if queue.allowance_bytes.is_none() {
+        let queue = if is_chunk {
+            &mut self.chunks
+        } else if commit.writes_values() {
+            &mut self.values
+        } else {
+            &mut self.deletes
+        };
+        if !queue.allowance.is_limited() {
             return Some(Verdict::Admitted(write));
         }
         let bytes = i64::try_from(commit.bytes()).unwrap_or(i64::MAX / 2) + OVERHEAD_BYTES;
-        if queue.waiting.is_empty() && queue.take(bytes) {
+        if queue.waiting.is_empty() && queue.allowance.take(bytes) {
             return Some(Verdict::Admitted(write));
         }
         if queue.waiting.len() >= MAX_WAITING || queue.waiting_bytes + bytes > MAX_WAITING_BYTES {
@@ -147,15 +164,19 @@ impl Pacing {
     }
 
     /// Keeps a participant's vote if its commit waits. Returns false if it does not.
-    pub(crate) fn hold_vote(&mut self, coordinator: RangeId, from: RangeId, vote: Vote) -> bool {
+    pub(crate) fn hold_vote(&mut self, coordinator: RangeId, from: RangeId, vote: &Vote) -> bool {
         let votes = self.transactions.get_mut(&(coordinator, vote.txn));
-        votes.map(|votes| votes.insert(from, vote)).is_some()
+        votes.map(|votes| votes.insert(from, vote.clone())).is_some()
     }
 
     /// Removes and returns a write that may be served or has waited for too long, with its range
     /// and the votes that must follow it.
     pub(crate) fn next(&mut self, now: Now) -> Option<(Verdict, Option<(RangeId, Votes)>)> {
-        let verdict = self.deletes.next(now).or_else(|| self.values.next(now))?;
+        let verdict = self
+            .deletes
+            .next(now)
+            .or_else(|| self.values.next(now))
+            .or_else(|| self.chunks.next(now))?;
         let (Verdict::Admitted(write) | Verdict::Refused(write)) = &verdict;
         let held = write.transaction().and_then(|key| self.transactions.remove_entry(&key));
         Some((verdict, held.map(|((range, _), votes)| (range, votes))))
@@ -163,43 +184,25 @@ impl Pacing {
 
     /// Returns the microseconds until a write may be served, or `None` if none waits.
     pub(crate) fn next_us(&self, now: Now) -> Option<u64> {
-        let queues = [&self.values, &self.deletes].into_iter().filter(|it| !it.waiting.is_empty());
-        let due_us = queues.map(|it| if it.has_allowance() { 0 } else { self.next_interval_us });
+        let queues = self.queues().filter(|it| !it.waiting.is_empty());
+        let due_us =
+            queues.map(|it| if it.allowance.is_left() { 0 } else { self.next_interval_us });
         due_us.min().map(|due_us| due_us.saturating_sub(now.monotonic_us))
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.values.waiting.is_empty() && self.deletes.waiting.is_empty()
+        self.queues().all(|queue| queue.waiting.is_empty())
+    }
+
+    fn queues(&self) -> impl Iterator<Item = &Queue> {
+        [&self.values, &self.deletes, &self.chunks].into_iter()
     }
 }
 
 impl Queue {
-    fn grant(&mut self, allowance_bytes: Option<u64>) {
-        let granted = allowance_bytes.map(|bytes| i64::try_from(bytes).unwrap_or(i64::MAX));
-        self.allowance_bytes = granted.map(|bytes| bytes + self.debt_bytes());
-    }
-
-    /// Returns the part of the allowance that is below zero.
-    fn debt_bytes(&self) -> i64 {
-        self.allowance_bytes.unwrap_or(0).min(0)
-    }
-
-    fn has_allowance(&self) -> bool {
-        self.allowance_bytes.is_none_or(|left_bytes| left_bytes > 0)
-    }
-
-    /// Takes `bytes` of the allowance. Returns false if none is left.
-    fn take(&mut self, bytes: i64) -> bool {
-        let has_allowance = self.has_allowance();
-        if has_allowance {
-            self.allowance_bytes = self.allowance_bytes.map(|left_bytes| left_bytes - bytes);
-        }
-        has_allowance
-    }
-
     fn next(&mut self, now: Now) -> Option<Verdict> {
         let Waiting { bytes, since_us, .. } = *self.waiting.front()?;
-        let is_admitted = self.take(bytes);
+        let is_admitted = self.allowance.take(bytes);
         if !is_admitted && now.monotonic_us < since_us + MAX_WAIT_US {
             return None;
         }
@@ -218,6 +221,7 @@ impl Paced {
                 Operation::Commit { request, .. } | Operation::CommitDistributed { request, .. },
             ) => Some(&mut request.commit),
             Self::Request(_, Operation::Prepare { part, .. }) => Some(&mut part.commit),
+            Self::Request(_, Operation::Stage { request, .. }) => Some(&mut request.writes),
             Self::Request(..) => None,
             Self::Part { request, .. } => Some(&mut request.part.commit),
         }

@@ -370,8 +370,8 @@ impl Engine {
         self.memtable.write_at(ts, key, value);
     }
 
-    /// Writes a range tombstone, after the other writes of its transaction. Those stay. The range
-    /// tombstones of one transaction must not overlap.
+    /// Writes a range tombstone, before or after the other writes of its transaction. Those stay.
+    /// The range tombstones of one transaction must not overlap.
     pub fn delete_span(&mut self, ts: Timestamp, span: Span) {
         if !span.is_empty() {
             let bounds = (span.begin, span.end);

@@ -84,17 +84,17 @@ impl Engine {
         Ok(())
     }
 
-    /// Returns all staged chunks in the order of their ids. Reads them on the caller's thread, and
-    /// goes on behind damage.
-    pub fn salvage_staged<'a>(
-        &'a self,
-        read: &'a ReadTable,
-    ) -> impl Iterator<Item = (u64, Result<Bytes, Damaged>)> {
-        let ids: BTreeSet<_> = self.staged.ids().collect();
-        ids.into_iter().filter_map(|id| Some((id, self.read_chunk(id, read).transpose()?)))
+    /// Returns the ids of all staged chunks.
+    pub fn staged_ids(&self) -> BTreeSet<u64> {
+        self.staged.ids().collect()
     }
 
-    fn read_chunk(&self, id: u64, read: &ReadTable) -> Result<Option<Bytes>, Damaged> {
+    /// Returns a staged chunk, which it reads on the caller's thread. `None` for an unknown id.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Engine::load_staged_now`].
+    pub fn read_chunk(&self, id: u64, read: &ReadTable) -> Result<Option<Bytes>, Damaged> {
         let mut load = self.staged.begin_load(id);
         while let Some(Part { slot, offset, bytes, .. }) = load.next_part() {
             load.read(read(slot, offset..offset + bytes))?;

@@ -99,7 +99,12 @@ impl BulkWriter {
     /// # Errors
     ///
     /// [`NoSlot`] if the file is full. The writer must be dropped.
-    pub fn push_staged(&mut self, id: u64, chunk: &Bytes, disk: &mut Disk) -> Result<(), NoSlot> {
+    pub(crate) fn push_staged(
+        &mut self,
+        id: u64,
+        chunk: &Bytes,
+        disk: &mut Disk,
+    ) -> Result<(), NoSlot> {
         if self.chunks_stay_inline(chunk.len()) {
             self.staged.add(id, Bytes::copy_from_slice(chunk));
         } else {

@@ -1,7 +1,13 @@
 use palisade_wire::SessionId;
 
 use super::*;
-use crate::lock_spans::Strength::{Exclusive, Shared};
+use crate::{
+    footprint::tests::{footprint, key},
+    lock_spans::{
+        Strength::{Exclusive, Shared},
+        conflict,
+    },
+};
 
 fn txn(number: u64) -> TxnId {
     TxnId { session: SessionId(number), sequence: 1 }
@@ -39,12 +45,21 @@ impl Desk {
         }
         self.tickets += 1;
         let (ticket, deadline_us) = (self.tickets, self.now_us + 1_000);
-        let request = LockRequest { ticket, priority, keeps, wants, deadline_us };
+        let request =
+            LockRequest { keeps, ..LockRequest::new(ticket, priority, wants, deadline_us) };
         (ticket, self.table.request(request).unwrap())
     }
 
     fn lock(&mut self, number: u64, key: &[u8], strength: Strength) -> (u64, bool) {
         self.ask(number, true, vec![(Span::key(key), strength)])
+    }
+
+    fn lock_staged(&mut self, number: u64, footprint: Footprint) -> (u64, bool) {
+        let (ticket, _) = self.ask(number, true, Vec::new());
+        let priority = Priority { start_ts: ts(number), txn: txn(number) };
+        let mut request = LockRequest::new(ticket, priority, Vec::new(), u64::MAX);
+        request.footprint = Some(footprint);
+        (ticket, self.table.request(request).unwrap())
     }
 
     fn events(&mut self) -> Vec<(u64, LockEvent)> {
@@ -289,7 +304,7 @@ fn restored_transaction_excludes_others() {
     desk.table.begin_term(3);
     let born = Priority { start_ts: ts(5), txn: txn(5) };
     let locks = vec![(Span::key(b"r"), Shared), (Span::key(b"w"), Exclusive)];
-    desk.table.restore(born, locks);
+    desk.table.restore(born, &locks, None);
     assert!(desk.lock(2, b"r", Shared).1 && !desk.lock(2, b"w", Shared).1);
     assert!(!desk.lock(1, b"r", Exclusive).1 && desk.table.blocks_older(txn(5)));
     desk.table.resolve(txn(5));
@@ -304,10 +319,51 @@ fn lock_is_free_if_no_other_transaction_holds_or_awaits_it() {
     let is_free = |number, strength| {
         let priority = Priority { start_ts: ts(number), txn: txn(number) };
         let wants = vec![(Span::key(b"k"), strength)];
-        let request = LockRequest { ticket: 99, priority, keeps: true, wants, deadline_us: 0 };
+        let request = LockRequest::new(99, priority, wants, 0);
         desk.table.is_free(&request)
     };
     assert!(is_free(1, Shared) && is_free(5, Exclusive));
     // An older transaction could take the lock, but that would end the younger one.
     assert!(!is_free(1, Exclusive) && !is_free(9, Shared));
+}
+
+#[test]
+fn staged_keys_are_locked_by_wound_wait_and_leave_the_keys_between_them_free() {
+    let mut desk = Desk::new();
+    for (number, locked) in [(1, 10), (5, 20), (6, 21)] {
+        assert!(desk.lock(number, &key(locked), Shared).1);
+    }
+    let (staged, is_granted) = desk.lock_staged(2, footprint((0..100).step_by(2)));
+    assert!(!is_granted, "an older transaction has read a key");
+    let (reader, is_granted) = desk.lock(7, &key(30), Shared);
+    assert!(!is_granted && desk.lock(8, &key(31), Exclusive).1);
+
+    desk.table.release(txn(1));
+    assert_eq!(desk.events(), [(staged, LockEvent::Granted)]);
+    assert!(!desk.holds(5) && desk.holds(6) && desk.holds(8));
+    assert!(desk.lock_staged(9, footprint([41, 43])).1);
+    let (second, _) = desk.lock_staged(10, footprint([45, 46]));
+
+    desk.table.release(txn(2));
+    assert_eq!(desk.events(), [(reader, LockEvent::Granted), (second, LockEvent::Granted)]);
+}
+
+#[test]
+fn many_locks_become_spans_and_none_is_lost() {
+    let mut desk = Desk::new();
+    assert!(desk.lock(1, &key(3), Exclusive).1);
+    let mut numbers = (0..3 * MAX_LOCKS as u32).step_by(2);
+    let mut reads = numbers.by_ref().map(|number| desk.lock(2, &key(number), Shared));
+    let (escalation, _) = reads.find(|(_, is_granted)| !is_granted).expect("a gap is locked");
+    assert!(desk.lock(2, b"meanwhile", Exclusive).1);
+
+    desk.table.release(txn(1));
+    assert_eq!(desk.events(), [(escalation, LockEvent::Granted)]);
+    assert!(desk.table.locks <= MAX_SPANS + 2);
+    assert!(numbers.all(|number| desk.lock(2, &key(number), Shared).1));
+    assert!(desk.lock(3, &key(4), Shared).1 && desk.lock(3, b"zone", Exclusive).1);
+    assert!(!desk.lock(4, &key(6), Exclusive).1 && !desk.lock(5, b"meanwhile", Shared).1);
+
+    (2..=5).for_each(|number| desk.table.release(txn(number)));
+    assert!(desk.table.spans.is_empty() && desk.table.locks == 0);
 }

@@ -29,8 +29,8 @@ fn check_range(
     stored: &StoredRange,
     content: &impl Fn(u32, Range<u32>) -> Bytes,
 ) -> Result<(), String> {
-    let StoredRange { range, tables, history_tables, checkpoint_ts, .. } = stored;
-    for table in tables.iter().chain(history_tables) {
+    let StoredRange { range, tables, checkpoint_ts, .. } = stored;
+    for table in stored.all_tables() {
         let verified = table.verify(|slot, part| Some(content(slot, part)));
         verified.map_err(|what| format!("{range}, slot {}: {what}", table.slot()))?;
     }

@@ -91,7 +91,7 @@ impl Model {
         let holds = commit.conditions.iter().all(|condition| match &condition.expected {
             Expected::Absent => value_of(&condition.key).is_none(),
             Expected::Value(value) => value_of(&condition.key).as_ref() == Some(value),
-            Expected::Version(_) => unreachable!("calls have no timestamps"),
+            Expected::Version(_) | Expected::StaysAtLeast(_) => unreachable!("no call draws them"),
         });
         if !holds {
             return Answer::Refused;

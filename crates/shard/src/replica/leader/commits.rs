@@ -2,10 +2,10 @@
 //! writes. `transactions` explains the rules.
 
 use palisade_clock::Timestamp;
-use palisade_txn::{Attempt, Priority};
+use palisade_txn::{Attempt, Command, Priority};
 use palisade_wire::{
     CommitProtocol, CommitRequest, LockClaim, MAX_LIFETIME_US, Outcome, Participant, Rejection,
-    TxnId,
+    StageRequest, TxnId,
 };
 
 use super::{
@@ -68,10 +68,11 @@ impl Leading<'_> {
                 Claimed::Lost => return self.sequencer.confirm_abort(origin, attempt),
             },
         };
-        let result = match self.sequencer.transactions.lock_commit(commit, priority, now_us)? {
-            Some(commit) => self.sequencer.order(commit, turn),
-            None => Ok(Served::Pending),
-        };
+        let result =
+            match self.sequencer.transactions.lock_commit(commit, None, priority, now_us)? {
+                Some(commit) => self.sequencer.order(commit, turn),
+                None => Ok(Served::Pending),
+            };
         self.continue_locked(turn);
         result
     }
@@ -111,6 +112,30 @@ impl Leading<'_> {
         };
         self.continue_locked(turn);
         begun.map(|()| Served::Pending)
+    }
+
+    /// Orders a chunk of a large transaction. It needs no locks, because it has no effect yet.
+    pub(crate) fn stage(
+        &mut self,
+        origin: RequestOrigin,
+        request: StageRequest,
+        turn: &Turn<'_>,
+    ) -> Result<Served, Rejection> {
+        let sequencer = &mut self.sequencer;
+        let state = sequencer.applied.state.distributed().ok_or(Rejection::WrongRange)?;
+        state.stages.check_room(request.txn)?;
+        sequencer.check_commit_restored(origin, turn)?;
+        sequencer.check_not_retiring()?;
+        sequencer.check_growth(true, turn)?;
+        sequencer.proposals.check_room()?;
+        let at = sequencer.propose_new(Command::Stage(request).to_payload(), turn)?;
+        sequencer.proposals.push(at, origin, turn);
+        Ok(Served::Pending)
+    }
+
+    /// Drops the chunks of a transaction and aborts it, unless it is prepared.
+    pub(crate) fn discard(&mut self, txn: TxnId, expires_ts: Timestamp, turn: &mut Turn<'_>) {
+        self.participation.discard((txn, expires_ts), &mut self.sequencer, turn);
     }
 
     /// Releases the locks of a transaction that commits nothing.

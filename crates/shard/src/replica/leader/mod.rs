@@ -13,6 +13,7 @@
 mod commit_timestamps;
 mod commits;
 mod coordinator;
+mod installs;
 mod locked_reads;
 mod participant;
 mod promises;
@@ -23,7 +24,7 @@ mod transactions;
 use bytes::Bytes;
 use palisade_clock::Timestamp;
 use palisade_txn::{Command, LockTable, Prepare};
-use palisade_wire::{RangeId, Rejection, TxnId};
+use palisade_wire::{Outcome, RangeId, Rejection, TxnId};
 
 use super::{
     checkpoint::Checkpoints,
@@ -36,6 +37,7 @@ use super::{
         pending::{Confirmation, Level, PendingRead, Read},
     },
     restoring::find_unapplied_mark,
+    succession::PlanRole,
     survey::last_proposed_ts,
 };
 use crate::{
@@ -87,6 +89,7 @@ pub(super) struct LeaderContext<'a> {
     pub(super) loads: &'a Loads,
     pub(super) repair: &'a Repair,
     pub(super) checkpoints: &'a Checkpoints,
+    pub(super) plan_role: &'a PlanRole,
 }
 
 /// A [`Leader`] that has borrowed its context, and can serve requests.
@@ -137,7 +140,7 @@ impl Leader {
 
     #[inline]
     pub(super) fn with<'a>(&'a mut self, cx: LeaderContext<'a>) -> Leading<'a> {
-        let LeaderContext { member, proposals, reads, loads, repair, checkpoints } = cx;
+        let LeaderContext { member, proposals, reads, loads, repair, checkpoints, plan_role } = cx;
         let Member { descriptor, config, group, applied, .. } = member;
         let sequencer = Sequencer {
             transactions: &mut self.transactions,
@@ -153,6 +156,7 @@ impl Leader {
             loads,
             repair,
             checkpoints,
+            plan_role,
         };
         Leading {
             coordinator: &mut self.coordinator,
@@ -183,7 +187,7 @@ impl Leader {
 
     /// Returns true if [`Leading::decide_ready`] has work.
     pub(super) fn can_decide(&self) -> bool {
-        self.coordinator.has_ready()
+        self.coordinator.has_ready() || self.participation.can_install()
     }
 
     /// Returns the bytes of the commits that were admitted, and are not in the log yet.
@@ -278,7 +282,7 @@ impl Leading<'_> {
     /// Does what follows from an entry that was applied. It orders nothing, because the group's
     /// turn has ended: locks are released with the next tick. Returns why a transaction was
     /// aborted, if this replica knows it.
-    pub(super) fn settle(&mut self, settling: &Settling, turn: &mut Turn<'_>) -> Option<Rejection> {
+    pub(super) fn settle(&mut self, settling: &Settling, turn: &mut Turn<'_>) -> Option<Outcome> {
         self.participation.entry_applied(settling, &self.sequencer, turn);
         match *settling {
             Settling::Prepared(txn) => {
@@ -301,16 +305,21 @@ impl Leading<'_> {
                     turn,
                 );
             }
-            Settling::Refused { .. } | Settling::Prevented { .. } | Settling::Resolved { .. } => {}
+            Settling::Refused { .. }
+            | Settling::Prevented { .. }
+            | Settling::Resolved { .. }
+            | Settling::Installed { .. } => {}
         }
         None
     }
 
-    /// Decides the transactions whose last part was prepared since the last turn.
+    /// Decides the transactions whose last part was prepared since the last turn, and continues to
+    /// install large ones.
     pub(super) fn decide_ready(&mut self, turn: &mut Turn<'_>) {
         for txn in self.coordinator.take_ready() {
             self.coordinator.decide(txn, self.participation, &mut self.sequencer, turn);
         }
+        self.participation.install(&mut self.sequencer, turn);
         self.continue_locked(turn);
     }
 
@@ -319,6 +328,8 @@ impl Leading<'_> {
         self.tick_participant(turn);
         self.participation.promises().tick(&mut self.sequencer, turn);
         self.coordinator.tick(self.participation, &mut self.sequencer, turn);
+        self.participation.discard_expired(&mut self.sequencer, turn);
+        self.participation.install(&mut self.sequencer, turn);
     }
 
     /// Releases the locks of transactions that were not prepared after all, and repeats the votes
@@ -336,8 +347,8 @@ impl Leading<'_> {
     /// Repeats the vote for a prepared part.
     fn repeat_vote(&mut self, txn: TxnId, tries: u32, turn: &mut Turn<'_>) {
         let Some(prepared) = self.sequencer.prepared_part(txn) else { return };
-        let Prepare { coordinator, expires_ts, owner, .. } = *prepared.prepare;
-        let first = Vote::new(txn, expires_ts, Ok(prepared.floor_ts));
+        let Prepare { coordinator, owner, .. } = *prepared.prepare;
+        let first = Vote::of(prepared);
         let blocks_older = self.sequencer.transactions.blocks_older(owner);
         if blocks_older && self.sequencer.config.planted.is(TestFault::ReleasePrepared) {
             self.sequencer.transactions.resolve(owner);

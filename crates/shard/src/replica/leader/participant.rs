@@ -16,16 +16,17 @@ use std::{
 };
 
 use palisade_clock::Timestamp;
-use palisade_txn::{Command, Prepare, Prepared, Priority, Settled, Strength, Until};
+use palisade_txn::{Command, Installed, Prepare, Prepared, Priority, Settled, Until};
 use palisade_wire::{
     CommitRequest, MAX_PREPARE_BYTES, Participant, RangeId, Rejection, Span, TxnId,
 };
 
 use super::{
+    installs::Installs,
     promises::Promises,
     repeat::Repeat,
     sequencer::Sequencer,
-    transactions::{CommitRole, PendingCommit, Transactions, written_spans},
+    transactions::{CommitRole, PendingCommit, Transactions},
 };
 use crate::{
     TestFault,
@@ -58,6 +59,7 @@ pub(super) struct Participation {
     preparing: BTreeSet<TxnId>,
     /// Those whose `Resolve` is ordered and not applied.
     resolving: BTreeMap<TxnId, Resolving>,
+    installs: Installs,
     /// The index of the last `Prevent` that was ordered for each transaction, until it is applied.
     preventing: BTreeMap<TxnId, u64>,
     /// The votes for transactions that have only read here, without a log entry.
@@ -90,9 +92,14 @@ impl Participation {
         self.preparing.contains(&txn)
     }
 
-    /// Returns true if the `Resolve` of a transaction is ordered and not applied.
+    /// Returns true if the decision about a prepared transaction is ordered.
     pub(super) fn is_resolving(&self, txn: TxnId) -> bool {
-        self.resolving.contains_key(&txn)
+        self.resolving.contains_key(&txn) || self.installs.contains(txn)
+    }
+
+    /// Returns true if [`Participation::install`] has work before the next tick.
+    pub(super) fn can_install(&self) -> bool {
+        self.installs.can_advance()
     }
 
     /// Returns true if an entry after `applied_index` may prepare a transaction.
@@ -115,7 +122,8 @@ impl Participation {
         let asking = self.asking.iter_mut();
         let due = asking.filter_map(|(txn, repeat)| Some((*txn, repeat.next(now_us)?)));
         // The decision is known, and a replica may be missing that must confirm its entry.
-        due.filter(|(txn, _)| !self.resolving.contains_key(txn)).collect()
+        due.filter(|(txn, _)| !self.resolving.contains_key(txn) && !self.installs.contains(*txn))
+            .collect()
     }
 
     /// Returns true if this range has prepared its own part of a transaction that it decides, or
@@ -141,8 +149,7 @@ impl Participation {
             if prepared.prepare.coordinator != coordinator {
                 return Err(Rejection::Aborted);
             }
-            let (expires_ts, floor_ts) = (prepared.prepare.expires_ts, prepared.floor_ts);
-            sequencer.vote(coordinator, txn, expires_ts, Ok(floor_ts), turn);
+            sequencer.vote_for(coordinator, prepared, turn);
             return Ok(());
         }
         match sequencer.applied.state.outcome_of(txn) {
@@ -163,9 +170,14 @@ impl Participation {
         if !commit.is_empty() {
             commit.check()?;
         }
-        if !sequencer.descriptor.holds_all_of(commit) || commit.depends_on_state() {
+        if !sequencer.descriptor.holds_all_of(commit) {
             return Err(Rejection::WrongRange);
         }
+        // An entry of an earlier term may hold a chunk. The coordinator asks again.
+        if commit.is_staged() && sequencer.applied.index < sequencer.transactions.begun_at() {
+            return Ok(());
+        }
+        let footprint = sequencer.footprint(txn, commit)?;
         let grows = commit.writes_values();
         sequencer.check_growth(grows, turn)?;
         let now_us = turn.now.monotonic_us;
@@ -179,7 +191,7 @@ impl Participation {
         let request = CommitRequest { txn, settled_below, expires_ts, commit };
         let role = CommitRole::Participant { coordinator, start_ts };
         let commit = PendingCommit { origin: None, request, owner: Some(claim.owner), role };
-        match sequencer.transactions.lock_commit(commit, priority, now_us)? {
+        match sequencer.transactions.lock_commit(commit, footprint, priority, now_us)? {
             Some(commit) => self.order_prepare(commit, sequencer, turn),
             None => Ok(()),
         }
@@ -252,14 +264,16 @@ impl Participation {
             return Err(Rejection::Overloaded);
         }
         sequencer.check_not_draining()?;
+        if request.commit.is_staged() {
+            sequencer.check_not_retiring()?;
+        }
         turn.check_log_room(&request.commit)?;
         let CommitRequest { txn, settled_below, expires_ts, commit: writes } = request;
         let reads = sequencer.read_spans(owner, &writes);
         let bytes = reads.iter().map(Span::bytes).sum::<usize>() + writes.bytes();
         if reads.len() > usize::from(u16::MAX) || bytes > MAX_PREPARE_BYTES {
             // The transaction has read too much to be prepared.
-            let count = |n| u32::try_from(n).unwrap_or(u32::MAX);
-            return Err(Rejection::CommitSize { parts: count(reads.len()), bytes: count(bytes) });
+            return Err(Rejection::commit_size(reads.len(), bytes));
         }
         let proposed_ts = if sequencer.config.planted.is(TestFault::FloorsWithoutClock) {
             sequencer.applied.engine.last_ts().next()
@@ -272,6 +286,7 @@ impl Participation {
             owner,
             start_ts,
             coordinator,
+            is_alone: coordinator == sequencer.descriptor.range && participants.is_empty(),
             participants,
             settled_below,
             expires_ts,
@@ -308,16 +323,49 @@ impl Participation {
         let owner = prepared.prepare.owner;
         let is_other_attempt = (prepared.prepare.coordinator, prepared.prepare.expires_ts)
             != (coordinator, expires_ts);
-        if is_other_attempt || self.resolving.contains_key(&txn) {
+        if !is_other_attempt && prepared.installed.is_some() {
+            return sequencer.send_to_range(coordinator, 0, RangeMessage::Done { txn }, turn);
+        }
+        if is_other_attempt || self.is_resolving(txn) {
             return;
         }
         // If that fails, the decision is sent again.
-        self.order_resolve(txn, owner, commit_ts, sequencer, turn);
+        self.order_decision(txn, owner, commit_ts, sequencer, turn);
     }
 
-    /// Orders the decision about a prepared part, and releases its locks: the log now defines the
-    /// order. Returns the index and term of the entry, or `None` if it is not ordered.
-    pub(super) fn order_resolve(
+    /// Orders the decision about a prepared part. Returns the index and term of the entry, or
+    /// `None` if it is not ordered.
+    pub(super) fn order_decision(
+        &mut self,
+        txn: TxnId,
+        owner: TxnId,
+        commit_ts: Option<Timestamp>,
+        sequencer: &mut Sequencer<'_>,
+        turn: &Turn<'_>,
+    ) -> Option<(u64, u64)> {
+        match commit_ts.zip(sequencer.prepared_part(txn)) {
+            Some((commit_ts, prepared)) if !prepared.steps_left(commit_ts).is_empty() => {
+                if sequencer.config.planted.is(TestFault::ReleaseBeforeInstall) {
+                    sequencer.transactions.resolve(owner);
+                }
+                self.installs.order((txn, commit_ts), 0, sequencer, turn)
+            }
+            _ => self.order_resolve(txn, owner, commit_ts, sequencer, turn),
+        }
+    }
+
+    /// Orders the next steps of large transactions, and the `Resolve` after the last one.
+    pub(super) fn install(&mut self, sequencer: &mut Sequencer<'_>, turn: &mut Turn<'_>) {
+        for (txn, commit_ts) in self.installs.advance(sequencer, turn) {
+            let owner = sequencer.prepared_part(txn).expect("it has steps").prepare.owner;
+            if self.order_resolve(txn, owner, Some(commit_ts), sequencer, turn).is_some() {
+                self.installs.end(txn);
+            }
+        }
+    }
+
+    /// Orders the end of a prepared part, and releases its locks: the log now defines the order.
+    fn order_resolve(
         &mut self,
         txn: TxnId,
         owner: TxnId,
@@ -369,11 +417,8 @@ impl Participation {
         turn: &mut Turn<'_>,
     ) {
         let Some(state) = sequencer.applied.state.distributed() else { return };
-        let applied_index = sequencer.applied.index;
-        self.preventing.retain(|_, index| *index > applied_index);
         if let Some(prepared) = state.prepared.get(txn) {
-            let (expires_ts, floor_ts) = (prepared.prepare.expires_ts, prepared.floor_ts);
-            return sequencer.vote(coordinator, txn, expires_ts, Ok(floor_ts), turn);
+            return sequencer.vote_for(coordinator, prepared, turn);
         }
         match sequencer.applied.state.outcome_of(txn) {
             // The coordinator's range has lost its decision. That timestamp is the highest floor.
@@ -385,21 +430,48 @@ impl Participation {
                 let message = RangeMessage::Prevented { txn, expires_ts };
                 sequencer.send_to_range(coordinator, 0, message, turn);
             }
-            // It votes once the entry is applied.
-            None if self.preparing.contains(&txn) => {}
-            // It answers once the entry is applied.
-            None if self.preventing.contains_key(&txn) => {}
-            None => {
-                let Ok(proposed_ts) = sequencer.next_commit_ts(turn) else { return };
-                let prevent = Command::Prevent { proposed_ts, txn, expires_ts, coordinator };
-                // If that fails, the question is sent again.
-                if let Ok((index, _)) =
-                    sequencer.group.propose(prevent.to_payload(), turn.context())
-                {
-                    sequencer.commit_timestamps.raise(proposed_ts);
-                    self.preventing.insert(txn, index);
-                }
-            }
+            None => self.order_prevent(coordinator, (txn, expires_ts), sequencer, turn),
+        }
+    }
+
+    /// Drops the chunks of a transaction and aborts it, unless it is prepared.
+    pub(super) fn discard(
+        &mut self,
+        (txn, expires_ts): (TxnId, Timestamp),
+        sequencer: &mut Sequencer<'_>,
+        turn: &mut Turn<'_>,
+    ) {
+        if sequencer.prepared_part(txn).is_none() {
+            self.order_prevent(sequencer.descriptor.range, (txn, expires_ts), sequencer, turn);
+        }
+    }
+
+    /// Drops the chunks of transactions that can no longer be prepared.
+    pub(super) fn discard_expired(&mut self, sequencer: &mut Sequencer<'_>, turn: &mut Turn<'_>) {
+        let state = sequencer.applied.state.distributed();
+        let state = state.filter(|_| !sequencer.config.planted.is(TestFault::KeepExpiredStages));
+        let stages = state.into_iter().flat_map(|state| state.stages.iter());
+        let expired: Vec<_> = stages.filter(|(_, ts)| turn.now.wall.has_passed(*ts)).collect();
+        expired.into_iter().for_each(|stage| self.discard(stage, sequencer, turn));
+    }
+
+    /// Orders a `Prevent`, unless that or the `Prepare` is ordered already. The caller tries again.
+    fn order_prevent(
+        &mut self,
+        coordinator: RangeId,
+        (txn, expires_ts): (TxnId, Timestamp),
+        sequencer: &mut Sequencer<'_>,
+        turn: &mut Turn<'_>,
+    ) {
+        self.preventing.retain(|_, index| *index > sequencer.applied.index);
+        if self.preparing.contains(&txn) || self.preventing.contains_key(&txn) {
+            return;
+        }
+        let Ok(proposed_ts) = sequencer.next_commit_ts(turn) else { return };
+        let prevent = Command::Prevent { proposed_ts, txn, expires_ts, coordinator };
+        if let Ok((index, _)) = sequencer.group.propose(prevent.to_payload(), turn.context()) {
+            sequencer.commit_timestamps.raise(proposed_ts);
+            self.preventing.insert(txn, index);
         }
     }
 
@@ -414,13 +486,13 @@ impl Participation {
         let all = Until { index: u64::MAX, ts: Timestamp::MAX };
         let txn = prepared.writer_of(key, all)?;
         let Resolving { index, commit_ts } = *self.resolving.get(&txn)?;
-        let Prepared { floor_ts, prepare, .. } = prepared.get(txn)?;
+        let Prepared { floor_ts, prepare, evaluation, .. } = prepared.get(txn)?;
         // Below the floor, it is a late copy, and writes nothing.
         let commit_ts = commit_ts.filter(|commit_ts| commit_ts >= floor_ts)?;
-        if sequencer.transactions.last_write_of(key) != index {
+        if sequencer.transactions.last_write_of(key) != index || prepare.writes.is_staged() {
             return None;
         }
-        Some(DecidedVersion { commit_ts, value: prepare.writes.written(key)?.stored() })
+        Some(DecidedVersion { commit_ts, value: evaluation.written(&prepare.writes, key)? })
     }
 
     /// Updates the parts of this range after an entry was applied, and informs their coordinators.
@@ -433,12 +505,11 @@ impl Participation {
         match *settling {
             Settling::Prepared(txn) => {
                 self.preparing.remove(&txn);
-                if let Some(Prepared { prepare, floor_ts, .. }) = sequencer.prepared_part(txn)
-                    && !prepare.is_coordinators()
+                if let Some(prepared) = sequencer.prepared_part(txn)
+                    && !prepared.prepare.is_coordinators()
                 {
                     self.asking.insert(txn, sequencer.repeat(turn.now.monotonic_us));
-                    let Prepare { coordinator, expires_ts, .. } = **prepare;
-                    sequencer.vote(coordinator, txn, expires_ts, Ok(*floor_ts), turn);
+                    sequencer.vote_for(prepared.prepare.coordinator, prepared, turn);
                 }
             }
             Settling::Refused { txn, owner, coordinator } => {
@@ -453,6 +524,14 @@ impl Participation {
                     sequencer.vote(coordinator, txn, Timestamp::ZERO, refusal, turn);
                 }
             }
+            Settling::Installed { txn, commit_ts, step, .. } => {
+                self.installs.step_applied();
+                if let Some(prepared) = sequencer.prepared_part(txn).filter(|_| step == 0) {
+                    announce_decision(&prepared.prepare, commit_ts, sequencer, turn);
+                }
+            }
+            Settling::Prevented { coordinator, .. }
+                if coordinator == sequencer.descriptor.range => {}
             Settling::Prevented { txn, expires_ts, coordinator } => {
                 let message = RangeMessage::Prevented { txn, expires_ts };
                 sequencer.send_to_range(coordinator, 0, message, turn);
@@ -472,33 +551,59 @@ impl Participation {
     /// after it. Call this when a term begins, before any other lock is granted.
     pub(super) fn restore_prepared(&mut self, now_us: u64, sequencer: &mut Sequencer<'_>) {
         let Some(state) = sequencer.applied.state.distributed() else { return };
-        let mut prepared: BTreeMap<_, _> =
-            state.prepared.iter().map(|known| (known.prepare.txn, known.prepare.clone())).collect();
-        for (txn, prepare) in &prepared {
-            if !prepare.is_coordinators() {
-                self.asking.insert(*txn, sequencer.repeat(now_us));
+        let (mut prepared, mut stages) = (BTreeMap::new(), state.stages.clone());
+        for Prepared { prepare, footprint, installed, .. } in state.prepared.iter() {
+            prepared.insert(prepare.txn, (prepare.clone(), footprint.clone()));
+            if let Some(installed) = *installed {
+                self.installs.resume(prepare.txn, installed);
+            } else if !prepare.is_coordinators() {
+                self.asking.insert(prepare.txn, sequencer.repeat(now_us));
             }
         }
         for index in sequencer.applied.index + 1..=sequencer.group.last_index() {
             let Some(entry) = sequencer.group.entry(index) else { continue };
             match Command::of_distributed(&entry.payload) {
+                Some(Command::Stage(request)) => drop(stages.add(index, &request)),
                 Some(Command::Prepare(prepare)) => {
                     self.preparing.insert(prepare.txn);
-                    prepared.entry(prepare.txn).or_insert(prepare);
+                    let footprint = stages.footprint(prepare.txn, prepare.writes.staged_chunks);
+                    prepared.entry(prepare.txn).or_insert((prepare, footprint));
+                }
+                Some(Command::Install { txn, commit_ts, step }) => {
+                    self.installs
+                        .resume(txn, Installed { commit_ts, steps: step.saturating_add(1) });
                 }
                 Some(Command::Resolve { txn, commit_ts }) => {
                     self.resolving.insert(txn, Resolving { index, commit_ts });
+                    self.installs.end(txn);
                     prepared.remove(&txn);
                 }
                 _ => {}
             }
         }
-        for prepare in prepared.into_values() {
-            let reads = prepare.reads.into_iter().map(|span| (span, Strength::Shared));
-            let writes = written_spans(&prepare.writes);
-            let writes = writes.map(|span| (span, Strength::Exclusive));
-            let born = Priority { start_ts: prepare.start_ts, txn: prepare.owner };
-            sequencer.transactions.restore(born, reads.chain(writes).collect());
+        if sequencer.config.planted.is(TestFault::AbandonInstalls) {
+            self.installs = Installs::default();
         }
+        for (prepare, footprint) in prepared.into_values() {
+            sequencer.transactions.restore(*prepare, footprint);
+        }
+    }
+}
+
+/// Informs the other ranges of a large transaction whose decision is applied here. They need not
+/// wait until its chunks are written.
+fn announce_decision(
+    prepare: &Prepare,
+    commit_ts: Timestamp,
+    sequencer: &Sequencer<'_>,
+    turn: &mut Turn<'_>,
+) {
+    let Prepare { txn, expires_ts, coordinator, .. } = *prepare;
+    if !prepare.is_coordinators() {
+        sequencer.send_to_range(coordinator, 0, RangeMessage::Done { txn }, turn);
+    }
+    for range in &prepare.participants {
+        let decision = RangeMessage::Decision { txn, expires_ts, commit_ts: Some(commit_ts) };
+        sequencer.send_to_range(*range, 0, decision, turn);
     }
 }

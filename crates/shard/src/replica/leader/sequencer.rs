@@ -7,7 +7,7 @@ use bytes::Bytes;
 use palisade_clock::Timestamp;
 use palisade_control::RangeDescriptor;
 use palisade_replication::MAX_UNCOMMITTED_BYTES;
-use palisade_txn::{Attempt, Command, CommitCommand, Decide, Prepared};
+use palisade_txn::{Attempt, Command, CommitCommand, Decide, Footprint, Prepared};
 use palisade_wire::{Commit, CommitRequest, RangeId, Rejection, Span, TxnId};
 
 use super::{
@@ -27,6 +27,7 @@ use crate::{
         proposals::{Proposals, refused},
         reads::{Reads, pending::Confirmation},
         restoring::check_restored,
+        succession::PlanRole,
     },
     state::{Applied, Decided},
     throttle::log_room::Growth,
@@ -50,6 +51,7 @@ pub(super) struct Sequencer<'a> {
     pub(super) loads: &'a Loads,
     pub(super) repair: &'a Repair,
     pub(super) checkpoints: &'a Checkpoints,
+    pub(super) plan_role: &'a PlanRole,
 }
 
 impl Sequencer<'_> {
@@ -145,6 +147,23 @@ impl Sequencer<'_> {
         self.drains_since_us.map_or(Ok(()), |_| Err(Rejection::NotServing { hint: None }))
     }
 
+    /// Refuses a large transaction shortly before the range retires. It would delay that.
+    pub(super) fn check_not_retiring(&self) -> Result<(), Rejection> {
+        if self.plan_role.is_seeded() { Err(Rejection::NotServing { hint: None }) } else { Ok(()) }
+    }
+
+    /// Returns the staged keys of a part, or `Aborted` if the applied state lacks a chunk.
+    pub(super) fn footprint(
+        &self,
+        txn: TxnId,
+        part: &Commit,
+    ) -> Result<Option<Footprint>, Rejection> {
+        let state = self.applied.state.distributed().filter(|_| part.is_staged());
+        state
+            .map(|it| it.stages.footprint(txn, part.staged_chunks).ok_or(Rejection::Aborted))
+            .transpose()
+    }
+
     /// Returns `Overloaded` if too many reads wait.
     pub(super) fn check_read_room(&self) -> Result<(), Rejection> {
         self.reads.check_room(self.loads)
@@ -176,18 +195,18 @@ impl Sequencer<'_> {
         self.confirm(Confirmation::Abort { origin, lost })
     }
 
-    /// Returns the spans that a transaction has locked, without those that it writes.
+    /// Returns the spans that a transaction has locked, without those that its part names.
     pub(super) fn read_spans(&self, owner: TxnId, writes: &Commit) -> Vec<Span> {
         if self.config.planted.is(TestFault::ForgetReadLocks) {
             return Vec::new();
         }
-        let written = writes.written_keys();
-        let is_written = |span: &Span| {
-            let is_key = span.is_key() && written.binary_search(&&span.begin).is_ok();
+        let mut keys: Vec<_> = writes.keys().collect();
+        keys.sort_unstable();
+        let is_named = |span: &Span| {
+            let is_key = span.is_key() && keys.binary_search(&&span.begin).is_ok();
             is_key || writes.deleted_spans().contains(span)
         };
-        let spans = self.transactions.spans_of(owner).iter();
-        spans.filter(|span| !is_written(span)).cloned().collect()
+        self.transactions.spans_of(owner).filter(|span| !is_named(span)).cloned().collect()
     }
 
     /// Returns the part of a transaction that is prepared here.
@@ -214,6 +233,11 @@ impl Sequencer<'_> {
     ) {
         let vote = Vote::new(txn, expires_ts, vote);
         self.send_to_range(coordinator, 0, RangeMessage::Vote(vote), turn);
+    }
+
+    /// Votes for a part that is prepared.
+    pub(super) fn vote_for(&self, coordinator: RangeId, part: &Prepared, turn: &mut Turn<'_>) {
+        self.send_to_range(coordinator, 0, RangeMessage::Vote(Vote::of(part)), turn);
     }
 
     /// Returns the resend timer of a message that is sent to another range now.

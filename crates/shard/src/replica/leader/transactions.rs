@@ -27,7 +27,9 @@ use std::collections::{BTreeMap, VecDeque};
 
 use palisade_base::Planted;
 use palisade_clock::Timestamp;
-use palisade_txn::{LockError, LockEvent, LockRequest, LockTable, Priority, Strength};
+use palisade_txn::{
+    Footprint, LockError, LockEvent, LockRequest, LockTable, Prepare, Priority, Strength,
+};
 use palisade_wire::{
     Commit, CommitProtocol, CommitRequest, LockClaim, LockGrant, LockToken, Participant, RangeId,
     Rejection, Span, TxnId,
@@ -263,6 +265,7 @@ impl Transactions {
     pub(super) fn lock_commit(
         &mut self,
         commit: PendingCommit,
+        footprint: Option<Footprint>,
         priority: Priority,
         now_us: u64,
     ) -> Result<Option<PendingCommit>, Rejection> {
@@ -282,7 +285,8 @@ impl Transactions {
         }
         let keeps = commit.owner.is_some();
         let deadline_us = now_us + MAX_LOCK_WAIT_US;
-        if self.lock(LockRequest { ticket, priority, keeps, wants, deadline_us })? {
+        let footprint = footprint.filter(|_| !self.planted.is(TestFault::UnlockedStages));
+        if self.lock(LockRequest { ticket, priority, keeps, wants, footprint, deadline_us })? {
             return Ok(Some(commit));
         }
         let mut commit = commit;
@@ -298,8 +302,7 @@ impl Transactions {
     /// Returns true if a transaction can lock a span without waiting, and without taking locks from
     /// others.
     pub(super) fn is_free(&self, lock: (Span, Strength), priority: Priority) -> bool {
-        let (wants, deadline_us) = (vec![lock], u64::MAX);
-        let request = LockRequest { ticket: u64::MAX, priority, keeps: true, wants, deadline_us };
+        let request = LockRequest::new(u64::MAX, priority, vec![lock], u64::MAX);
         self.planted.is(TestFault::IgnoreLocks) || self.locks.is_free(&request)
     }
 
@@ -315,7 +318,7 @@ impl Transactions {
         let ticket = self.ticket();
         let wants = lock.into_iter().collect();
         let deadline_us = now_us + MAX_LOCK_WAIT_US;
-        if self.lock(LockRequest { ticket, priority, keeps: true, wants, deadline_us })? {
+        if self.lock(LockRequest::new(ticket, priority, wants, deadline_us))? {
             return Ok(Some(read));
         }
         self.waiting.insert(ticket, (Step::Read(read), now_us));
@@ -393,7 +396,7 @@ impl Transactions {
     }
 
     /// Returns the spans that a transaction has locked.
-    pub(super) fn spans_of(&self, owner: TxnId) -> &[Span] {
+    pub(super) fn spans_of(&self, owner: TxnId) -> impl Iterator<Item = &Span> {
         self.locks.spans_of(owner)
     }
 
@@ -413,8 +416,15 @@ impl Transactions {
     }
 
     /// Takes the locks of a transaction that was prepared in an earlier term.
-    pub(super) fn restore(&mut self, born: Priority, locks: Vec<(Span, Strength)>) {
-        self.locks.restore(born, locks);
+    pub(super) fn restore(&mut self, prepare: Prepare, footprint: Option<Footprint>) {
+        let Prepare { start_ts, owner, reads, writes, .. } = prepare;
+        let checked = writes.conditions.iter().map(|condition| Span::key(&condition.key));
+        let checked = checked.filter(|_| !self.planted.is(TestFault::ForgetConditionLocks));
+        let shared = reads.into_iter().chain(checked).map(|span| (span, Strength::Shared));
+        let exclusive = written_spans(&writes).map(|span| (span, Strength::Exclusive));
+        let locks: Vec<_> = shared.chain(exclusive).collect();
+        let footprint = footprint.filter(|_| !self.planted.is(TestFault::ForgetStagedLocks));
+        self.locks.restore(Priority { start_ts, txn: owner }, &locks, footprint);
     }
 
     /// Returns true if an older transaction waits for the locks of a prepared one.
@@ -506,7 +516,7 @@ impl Step {
 }
 
 /// Returns the spans that a commit writes or deletes. Each key that it writes is one.
-pub(super) fn written_spans(writes: &Commit) -> impl Iterator<Item = Span> {
+fn written_spans(writes: &Commit) -> impl Iterator<Item = Span> {
     let keys = writes.written_keys().into_iter().map(|key| Span::key(key));
     keys.chain(writes.deleted_spans().iter().map(Span::detached))
 }

@@ -123,6 +123,11 @@ impl Feed {
         self.plan
     }
 
+    /// Returns true once all shadows have their seeds.
+    pub(super) fn is_seeded(&self) -> bool {
+        self.failure.is_none() && self.targets.iter().all(Target::is_seeded)
+    }
+
     /// Returns true if items are left that only the work of a turn holds back.
     pub(super) fn is_unfinished(&self) -> bool {
         self.ending.as_ref().is_some_and(|ending| !ending.last.is_empty())
@@ -217,6 +222,12 @@ impl Feed {
         turn: &mut Turn<'_>,
     ) -> Result<(), PlanFailure> {
         let now_us = turn.now.monotonic_us;
+        let old_ts = turn.now.wall.last_passed().saturating_sub_us(STALLED_US);
+        let mut prepared =
+            member.applied.state.distributed().into_iter().flat_map(|it| it.prepared.iter());
+        if prepared.any(|it| it.floor_ts < old_ts) {
+            return Err(PlanFailure::Undecided);
+        }
         if self.follow_closely() {
             self.advanced_us = now_us;
         } else if self.advanced_us + STALLED_US <= now_us {
@@ -294,7 +305,14 @@ impl Feed {
                 leads: member.group.holds_proposals(),
             };
         }
-        if self.follow_closely() { FeedProgress::Following } else { FeedProgress::Copying }
+        // A large transaction would outlast the drain. The leader prepares no further one by now.
+        let installs =
+            member.applied.state.distributed().is_some_and(|it| it.prepared.has_staged());
+        if self.follow_closely() && !installs {
+            FeedProgress::Following
+        } else {
+            FeedProgress::Copying
+        }
     }
 
     fn report(&mut self, member: &Member<'_>, turn: &mut Turn<'_>) {

@@ -37,6 +37,11 @@ impl PlanRole {
         matches!(self, Self::Predecessor(_))
     }
 
+    /// Returns true in a predecessor that could soon be sealed.
+    pub(super) fn is_seeded(&self) -> bool {
+        matches!(self, Self::Predecessor(feed) if feed.is_seeded())
+    }
+
     /// Returns true if work is left over that needs no further input.
     pub(super) fn is_unfinished(&self) -> bool {
         match self {

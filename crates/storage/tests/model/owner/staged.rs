@@ -65,7 +65,8 @@ fn load(owner: &mut Owner, id: u64) -> Option<Bytes> {
 
 fn all_chunks(owner: &Owner) -> Chunks {
     let read = owner.drive.borrow().reader();
-    owner.engine.salvage_staged(&read).map(|(id, chunk)| (id, chunk.unwrap())).collect()
+    let chunk = |id| (id, owner.engine.read_chunk(id, &read).unwrap().unwrap());
+    owner.engine.staged_ids().into_iter().map(chunk).collect()
 }
 
 fn assert_no_slot_leaks(owner: &mut Owner) {

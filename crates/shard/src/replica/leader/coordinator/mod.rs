@@ -28,8 +28,8 @@
 //!   without knowing it cannot contradict the next one.
 //! - Until it has ordered a decision, this replica keeps the transaction's locks in its own range.
 //!   If it has lost them, the decision is an abort.
-//! - A transaction whose parts are all prepared is aborted only by the leader that has begun it,
-//!   and only if that has not answered the client.
+//! - A transaction whose parts are all prepared, and whose conditions hold, is aborted only by the
+//!   leader that has begun it, and only if that has not answered the client.
 //! - A decision to commit is repeated until every participant has applied it.
 //!
 //! The client may send the parts to their participants itself, so a vote may come before the
@@ -37,6 +37,7 @@
 //! answered with its abort.
 
 mod in_doubt;
+mod voting;
 
 use std::{
     collections::{BTreeMap, BTreeSet, btree_map},
@@ -46,10 +47,11 @@ use std::{
 use palisade_clock::Timestamp;
 use palisade_txn::{Attempt, Command, Priority, Settled};
 use palisade_wire::{
-    Commit, CommitProtocol, CommitRequest, LockClaim, LockToken, MAX_LIFETIME_US, Outcome,
+    Commit, CommitProtocol, CommitRequest, Evaluation, LockClaim, MAX_LIFETIME_US, Outcome,
     Participant, RangeId, Rejection, TxnId,
 };
 
+use self::voting::{OwnPart, Voter, Voting};
 use super::{
     participant::{Part, Participation},
     promises::{answer_promise, keeps_reads_until},
@@ -60,7 +62,7 @@ use super::{
 use crate::{
     TestFault,
     metrics::SlowRequest,
-    protocol::range_messages::{Ballot, PrepareRequest, Promise, RangeMessage, Vote},
+    protocol::range_messages::{Ballot, PrepareRequest, RangeMessage, Vote},
     state::{Decided, Distributed, settled},
     turn::{RequestOrigin, Served, Turn},
 };
@@ -96,54 +98,13 @@ pub(super) struct Coordinator {
     /// Those whose own part an earlier leader has prepared, and whose votes are not asked for yet.
     in_doubt: BTreeSet<TxnId>,
     /// Aborts that are ordered and not applied, with the reason for the client.
-    aborting: BTreeMap<TxnId, Rejection>,
+    aborting: BTreeMap<TxnId, Outcome>,
     /// Commits that some participants have not confirmed.
     telling: BTreeMap<TxnId, Telling>,
     /// Commits that all participants have applied.
     forgotten: Vec<TxnId>,
     /// First votes that came before the request of the client, and when, on the monotonic clock.
     early: BTreeMap<(TxnId, RangeId), (Vote, u64)>,
-}
-
-/// A transaction that waits for votes.
-#[derive(Debug)]
-struct Voting {
-    /// The client that waits for it. `None` if it asked an earlier leader.
-    origin: Option<RequestOrigin>,
-    expires_ts: Timestamp,
-    ballot: Ballot,
-    /// The owner of its locks.
-    owner: TxnId,
-    own: OwnPart,
-    participants: Vec<Voter>,
-    /// Why the transaction must be aborted, if it must be.
-    refusal: Option<Rejection>,
-    /// When it began, on the monotonic clock.
-    since_us: u64,
-    repeat: Repeat,
-}
-
-/// The part of a transaction in the coordinator's range.
-#[derive(Debug)]
-enum OwnPart {
-    /// The entry of the decision will hold it. Until then, this replica keeps its locks.
-    Locked { request: CommitRequest, token: LockToken },
-    /// It is prepared like those of the participants, at this floor once the entry is applied.
-    Prepared { floor_ts: Option<Timestamp> },
-}
-
-/// Another range of a transaction.
-#[derive(Debug)]
-struct Voter {
-    range: RangeId,
-    /// The part to prepare. `None` if an earlier leader has sent it.
-    part: Option<Box<Participant>>,
-    /// The floor of its vote, once it has voted.
-    floor_ts: Option<Timestamp>,
-    /// The end of its promise, if the vote is one: see `promises`.
-    promised_ts: Option<Timestamp>,
-    /// True if only a vote in the log counts: there is one, or a promise was too short.
-    must_log: bool,
 }
 
 #[derive(Debug)]
@@ -252,6 +213,12 @@ impl Coordinator {
         if !has_room || self.voting.len() >= MAX_VOTING {
             return Err(Rejection::Overloaded);
         }
+        let Ok(footprint) = sequencer.footprint(txn, &request.commit) else {
+            // A later leader may have the chunks. The retry finds the abort, if that is applied.
+            let request = CommitRequest { commit: Commit::new(), ..request };
+            self.order_abort(request, Vec::new(), sequencer, turn);
+            return Err(Rejection::Unknown);
+        };
         let start_ts = match claim.token {
             None => {
                 let entered = sequencer.transactions.enter(claim, fresh_ts, now_us);
@@ -275,7 +242,7 @@ impl Coordinator {
         let role = CommitRole::Coordinator { participants, protocol, start_ts, is_fresh };
         let commit =
             PendingCommit { origin: Some(origin), request, owner: Some(claim.owner), role };
-        let locked = sequencer.transactions.lock_commit(commit, priority, now_us)?;
+        let locked = sequencer.transactions.lock_commit(commit, footprint, priority, now_us)?;
         Ok(locked.map_or(Admitted::Waiting, Admitted::Locked))
     }
 
@@ -419,7 +386,10 @@ impl Coordinator {
             Ok(floor_ts) => {
                 let voter = voting.participants.iter_mut().find(|voter| voter.range == from);
                 if let Some(voter) = voter {
-                    voter.count(floor_ts, vote.promise);
+                    let is_ignored = sequencer.config.planted.is(TestFault::IgnoreFailedParts)
+                        && matches!(vote.evaluation, Evaluation::Fails(_));
+                    let evaluation = if is_ignored { Evaluation::PLAIN } else { vote.evaluation };
+                    voter.count(floor_ts, vote.promise, evaluation);
                 }
             }
         }
@@ -448,7 +418,10 @@ impl Coordinator {
                 (Some(decided), _) => Some(decided.commit_ts),
                 // Only the attempt whose own part is prepared can still commit.
                 (None, Some(own)) if own.prepare.expires_ts != expires_ts => None,
-                (None, Some(_)) => return,
+                (None, Some(own)) => match own.installed {
+                    Some(installed) => Some(installed.commit_ts),
+                    None => return,
+                },
                 (None, None) if sequencer.config.planted.is(TestFault::GuessAborts) => None,
                 // No correct client names two coordinators.
                 (None, None) if state.prepared.get(txn).is_some() => None,
@@ -484,8 +457,9 @@ impl Coordinator {
             return;
         }
         // The client may have sent the part itself, and its commit may be under way.
+        let is_against = vote.vote.is_err();
         let may_begin = self.keep_early(from, vote, turn.now.monotonic_us);
-        if may_begin || vote.vote.is_err() {
+        if may_begin || is_against {
             return;
         }
         let request = CommitRequest { txn, settled_below: 0, expires_ts, commit: Commit::new() };
@@ -504,7 +478,7 @@ impl Coordinator {
         let txn = request.txn;
         let Ok(proposed_ts) = sequencer.next_commit_ts(turn) else { return };
         if sequencer.order_decision(false, participants, request, proposed_ts, turn).is_ok() {
-            self.aborting.insert(txn, Rejection::Aborted);
+            self.aborting.insert(txn, Outcome::Rejected(Rejection::Aborted));
         }
     }
 
@@ -580,7 +554,7 @@ impl Coordinator {
             }
             (Ok(_), _) => unreachable!("its own part was not prepared"),
             (Err(refusal), _) => {
-                self.aborting.insert(txn, refusal);
+                self.aborting.insert(txn, Outcome::Rejected(refusal));
                 sequencer.transactions.end(Some(voting.owner));
             }
         }
@@ -615,25 +589,32 @@ impl Coordinator {
         turn: &mut Turn<'_>,
     ) {
         let Some(voting) = self.voting.get(&txn) else { return };
-        let owner = voting.owner;
-        let Some(at) = participation.order_resolve(txn, owner, decision.ok(), sequencer, turn)
-        else {
+        let decision = match (decision, sequencer.prepared_part(txn)) {
+            (Err(refusal), _) => Err(Outcome::Rejected(refusal)),
+            (Ok(_), None) => return,
+            (Ok(commit_ts), Some(own)) => match voting.failure(own, commit_ts) {
+                // Its rows may have been readable when an earlier leader answered the client.
+                Some(Outcome::Rejected(_)) if voting.is_inherited() => return,
+                Some(failure) => Err(failure),
+                None if sequencer.config.planted.is(TestFault::AnswerFloor) => {
+                    Ok((commit_ts, voting.success(own, own.floor_ts)))
+                }
+                None => Ok((commit_ts, voting.success(own, commit_ts))),
+            },
+        };
+        let (owner, commit_ts) = (voting.owner, decision.as_ref().ok().map(|(ts, _)| *ts));
+        let Some(at) = participation.order_decision(txn, owner, commit_ts, sequencer, turn) else {
             return;
         };
         let Some(voting) = self.end(txn) else { return };
         match (decision, voting.origin) {
-            (Ok(commit_ts), Some(origin)) => {
+            (Ok((_, outcome)), Some(origin)) => {
                 turn.metrics.done(SlowRequest::Commit {
                     range: sequencer.descriptor.range,
                     ordered_after_us: voting.since_us.saturating_sub(origin.since_us),
                     done_after_us: turn.now.monotonic_us.saturating_sub(origin.since_us),
                 });
-                let answers_floor = sequencer.config.planted.is(TestFault::AnswerFloor);
-                let commit_ts = match voting.own {
-                    OwnPart::Prepared { floor_ts: Some(floor_ts) } if answers_floor => floor_ts,
-                    _ => commit_ts,
-                };
-                turn.reply(origin, Outcome::Committed { commit_ts, waited_us: 0 });
+                turn.reply(origin, outcome);
             }
             (Ok(_), None) => {}
             (Err(refusal), origin) => {
@@ -655,7 +636,7 @@ impl Coordinator {
         participants: &[RangeId],
         sequencer: &Sequencer<'_>,
         turn: &mut Turn<'_>,
-    ) -> Option<Rejection> {
+    ) -> Option<Outcome> {
         let refusal = self.aborting.remove(&txn);
         self.take_early(txn);
         match commit_ts {
@@ -808,117 +789,5 @@ impl Coordinator {
     fn tell(&mut self, txn: TxnId, decided: &Decided, repeat: Repeat) {
         let Decided { commit_ts, expires_ts, participants } = decided.clone();
         self.telling.insert(txn, Telling { commit_ts, expires_ts, left: participants, repeat });
-    }
-}
-
-impl Voter {
-    /// Begins to wait for the vote of a range. `part` is what it has to prepare, unless an earlier
-    /// leader has sent it.
-    fn new(range: RangeId, part: Option<Box<Participant>>) -> Self {
-        Self { range, part, floor_ts: None, promised_ts: None, must_log: false }
-    }
-
-    /// Returns true if the vote may be a promise.
-    fn may_promise(&self) -> bool {
-        !self.must_log && self.has_only_read()
-    }
-
-    /// Returns true if the transaction has written nothing there.
-    fn has_only_read(&self) -> bool {
-        self.part.as_ref().is_some_and(|part| part.commit.is_empty())
-    }
-
-    /// Records a vote.
-    fn count(&mut self, floor_ts: Timestamp, promise: Option<Promise>) {
-        let promised_ts = promise.map(|promise| promise.until_ts);
-        match promised_ts {
-            // It is late.
-            Some(_) if self.must_log || self.promised_ts > promised_ts => return,
-            Some(_) => {}
-            None => self.must_log = true,
-        }
-        (self.floor_ts, self.promised_ts) = (Some(floor_ts), promised_ts);
-    }
-}
-
-impl Voting {
-    /// Returns the highest floor of all parts, or `None` if one is not prepared.
-    fn commit_floor_ts(&self) -> Option<Timestamp> {
-        let own_ts = match self.own {
-            OwnPart::Locked { .. } => Timestamp::ZERO,
-            OwnPart::Prepared { floor_ts } => floor_ts?,
-        };
-        self.participants.iter().try_fold(own_ts, |ts, voter| Some(ts.max(voter.floor_ts?)))
-    }
-
-    /// Removes the promises that end before `commit_ts`. Returns true if there were any.
-    fn drop_short_promises(&mut self, commit_ts: Timestamp) -> bool {
-        let promises = self.participants.iter_mut();
-        let mut short = promises
-            .filter(|voter| voter.promised_ts.is_some_and(|promised_ts| promised_ts < commit_ts))
-            .peekable();
-        let is_any = short.peek().is_some();
-        for voter in short {
-            (voter.floor_ts, voter.promised_ts, voter.must_log) = (None, None, true);
-        }
-        is_any
-    }
-
-    /// Returns true if the transaction writes nothing, and each vote is a promise.
-    fn has_only_read(&self) -> bool {
-        let is_own_empty = match &self.own {
-            OwnPart::Locked { request, .. } => request.commit.is_empty(),
-            OwnPart::Prepared { .. } => false,
-        };
-        is_own_empty && self.participants.iter().all(|voter| voter.promised_ts.is_some())
-    }
-
-    /// Returns true if an earlier leader has begun it. That one may have answered the client.
-    fn is_inherited(&self) -> bool {
-        self.participants.iter().any(|voter| voter.part.is_none())
-    }
-
-    fn bytes(&self) -> usize {
-        let parts = self.participants.iter().filter_map(|voter| voter.part.as_ref());
-        parts.map(|part| part.commit.bytes()).sum()
-    }
-
-    fn locked_bytes(&self) -> usize {
-        match &self.own {
-            OwnPart::Locked { request, .. } => request.commit.bytes(),
-            OwnPart::Prepared { .. } => 0,
-        }
-    }
-
-    /// Copies the writes for the participants out of the receive buffers that hold them.
-    fn detach(&mut self) {
-        for part in self.participants.iter_mut().filter_map(|voter| voter.part.as_mut()) {
-            part.commit = part.commit.detached();
-        }
-    }
-
-    /// Returns why the client gets no answer from this leader.
-    fn left(&self) -> Rejection {
-        match self.own {
-            OwnPart::Locked { .. } => Rejection::NotServing { hint: None },
-            // The next leader may commit it.
-            OwnPart::Prepared { .. } => Rejection::Unknown,
-        }
-    }
-
-    /// Lets participants release the locks of a transaction that has only read there.
-    fn release_promises(
-        &self,
-        txn: TxnId,
-        commit_ts: Timestamp,
-        sequencer: &Sequencer<'_>,
-        turn: &mut Turn<'_>,
-    ) {
-        let ballot = self.ballot;
-        // A promise may also be under way, or have been too short. Others ignore the release.
-        for voter in self.participants.iter().filter(|voter| voter.has_only_read()) {
-            let release = RangeMessage::Release { txn, ballot, commit_ts };
-            sequencer.send_to_range(voter.range, 0, release, turn);
-        }
     }
 }

@@ -1,0 +1,110 @@
+//! Cuts a commit into its parts for each range.
+
+use std::{collections::BTreeMap, mem};
+
+use palisade_wire::{ClusterVersion, Commit, Outcome, RangeId, check_parts};
+
+use super::{fault::RouterFault, routes::Routes};
+use crate::{ClientError, calls::Locks, error::unexpected};
+
+/// The parts of a commit beside the one that stays in its call.
+#[derive(Clone, Debug)]
+pub(super) struct Cut {
+    /// The range of the call's own part. It decides if there are participants.
+    pub(super) range: RangeId,
+    /// The parts in other ranges.
+    pub(super) participants: Vec<(RangeId, Commit)>,
+    /// If there are participants, the range of each condition and then of each write.
+    places: Vec<RangeId>,
+}
+
+impl Cut {
+    /// Cuts a commit by the present map, and leaves only the coordinator's part in it.
+    ///
+    /// # Errors
+    ///
+    /// [`ClientError::Aborted`] if it has locks in a retired range.
+    pub(super) fn new(
+        commit: &mut Commit,
+        locks: Option<&Locks>,
+        routes: &Routes,
+    ) -> Result<Self, ClientError> {
+        let tokens = locks.map_or(&[][..], |locks| &locks.tokens);
+        if let Some(range) = routes.only_range_of(commit)
+            && tokens.iter().all(|token| token.range == range)
+        {
+            return Ok(Self { range, participants: Vec::new(), places: Vec::new() });
+        }
+        let mut locked: Vec<_> = tokens.iter().map(|token| token.range).collect();
+        if routes.planted.is(RouterFault::DropRetiredTokens) {
+            locked.retain(|range| routes.is_live(*range));
+        } else if !routes.are_live(tokens) {
+            return Err(ClientError::Aborted);
+        }
+        let places: Vec<_> = commit.keys().map(|key| routes.range_of(key)).collect();
+        let mut parts: BTreeMap<_, _> =
+            locked.iter().map(|range| (*range, Commit::new())).collect();
+        for (range, span) in commit.deleted_spans().iter().flat_map(|span| routes.parts_of(span)) {
+            parts.entry(range).or_default().add_deleted_span(span);
+        }
+        let ranges = parts.keys().chain(&places).copied().collect();
+        let range = routes.coordinator(commit, &ranges, &locked);
+        let Commit { conditions, writes, wants_results, .. } = mem::take(commit);
+        let (checked, written) = places.split_at(conditions.len());
+        for (condition, range) in conditions.into_iter().zip(checked) {
+            parts.entry(*range).or_default().conditions.push(condition);
+        }
+        for (write, range) in writes.into_iter().zip(written) {
+            parts.entry(*range).or_default().writes.push(write);
+        }
+        *commit = parts.remove(&range).unwrap_or_default();
+        commit.wants_results = wants_results;
+        Ok(Self { range, participants: parts.into_iter().collect(), places })
+    }
+
+    /// Returns the ranges of all parts.
+    pub(super) fn ranges(&self) -> impl Iterator<Item = RangeId> {
+        self.participants.iter().map(|(range, _)| *range).chain([self.range])
+    }
+
+    /// Checks the number and the total size of the parts.
+    pub(super) fn check(&self, own: &Commit, version: ClusterVersion) -> Result<(), ClientError> {
+        if self.participants.is_empty() {
+            return Ok(());
+        }
+        let all = self.participants.iter().map(|(_, part)| part).chain([own]);
+        check_parts(all, version).map_err(ClientError::rejected)
+    }
+
+    /// Puts the other parts back into the coordinator's, in their first order.
+    pub(super) fn join(self, commit: &mut Commit) {
+        if self.participants.is_empty() {
+            return;
+        }
+        let own = mem::take(commit);
+        commit.wants_results = own.wants_results;
+        let mut parts = BTreeMap::new();
+        for (range, part) in self.participants.into_iter().chain([(self.range, own)]) {
+            part.deleted_spans().iter().for_each(|span| commit.add_deleted_span(span.clone()));
+            parts.insert(range, (part.conditions.into_iter(), part.writes.into_iter()));
+        }
+        for range in self.places {
+            let (conditions, writes) = parts.get_mut(&range).expect("it has a part");
+            match conditions.next() {
+                Some(condition) => commit.conditions.push(condition),
+                None => commit.writes.extend(writes.next()),
+            }
+        }
+    }
+
+    /// Turns the failures of parts into the first failure of the whole commit.
+    pub(super) fn whole_outcome(&self, outcome: Outcome) -> Result<Outcome, ClientError> {
+        let Outcome::PartsFailed { ref conditions, as_of_ts } = outcome else { return Ok(outcome) };
+        let place = |&(range, at): &(RangeId, u16)| {
+            (0..).zip(&self.places).filter(|(_, it)| **it == range).nth(at.into())
+        };
+        let (condition, _) =
+            conditions.iter().filter_map(place).min().ok_or_else(|| unexpected(&outcome))?;
+        Ok(Outcome::ConditionFailed { condition, as_of_ts })
+    }
+}

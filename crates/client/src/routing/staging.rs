@@ -1,0 +1,102 @@
+//! Makes the requests of large commits: see [`StagedCommit`].
+//!
+//! All requests of a commit carry the id of its call. Their results are queued, and handled at the
+//! end of the step: a request may end while the next one is made.
+
+use palisade_clock::Timestamp;
+use palisade_wire::{Commit, Outcome, RangeId, Rejection, TxnId};
+
+use super::{Router, pending::NewCall, staged_commit::StagedCommit};
+use crate::{
+    ClientError,
+    calls::{CallId, Locks},
+};
+
+/// How long a range is asked to drop chunks, in microseconds. Otherwise they expire.
+const DISCARD_US: u64 = 2_000_000;
+
+impl Router {
+    /// Starts a large commit.
+    pub(super) fn stage(&mut self, commit: Commit, locks: Option<Locks>, call: NewCall) {
+        let (Some(id), true) = (call.id, commit.is_plain()) else {
+            return self.complete(call.id, Err(ClientError::rejected(Rejection::WrongRange)));
+        };
+        let (name, start_ts) = (self.name_staged(call), self.sessions.now_ts(self.now_us));
+        self.staged.insert(id, StagedCommit::new((commit, locks), call, name, start_ts));
+        self.send_staged(id);
+    }
+
+    /// Returns true if a request belongs to a large commit.
+    pub(super) fn is_staged(&mut self, request_id: u64) -> bool {
+        let id = self.requests.get_mut(request_id).and_then(|pending| pending.id);
+        id.is_some_and(|id| self.staged.contains_key(&id))
+    }
+
+    /// Returns the id and the expiry of a try. No range may settle it, because its ranges change.
+    fn name_staged(&mut self, call: NewCall) -> (TxnId, Timestamp) {
+        let txn = self.sessions.begin(RangeId::CONTROL);
+        self.sessions.inherit(txn);
+        (txn, self.sessions.expires_ts(call.deadline_us.saturating_sub(self.now_us), self.now_us))
+    }
+
+    fn send_staged(&mut self, id: CallId) {
+        while let Some(staged) = self.staged.get_mut(&id) {
+            match staged.next_call(self.chunking, &self.routes) {
+                Ok(Some((call, named))) => {
+                    let new = staged.call;
+                    let request_id = self.begin(call, named, new);
+                    self.staged.entry(id).and_modify(|it| it.requests.push(request_id));
+                }
+                Ok(None) => return,
+                Err(error) => self.end_staged(id, Err(error)),
+            }
+        }
+    }
+
+    /// Continues a large commit after one of its requests has ended.
+    pub(super) fn continue_staged(
+        &mut self,
+        id: CallId,
+        request_id: u64,
+        result: Result<Outcome, ClientError>,
+    ) {
+        let staged = self.staged.get_mut(&id).filter(|it| it.requests.contains(&request_id));
+        let Some(staged) = staged else { return };
+        staged.requests.retain(|other| *other != request_id);
+        match result {
+            Ok(Outcome::Kept) => self.send_staged(id),
+            // A cluster of version 19 sees only one chunk.
+            Err(ClientError::Rejected(crate::Rejection::CommitSize { parts: 0, .. })) => {
+                let (parts, bytes) = staged.size();
+                self.end_staged(
+                    id,
+                    Err(ClientError::rejected(Rejection::commit_size(parts, bytes))),
+                );
+            }
+            result => self.end_staged(id, result),
+        }
+    }
+
+    /// Ends the present try. Begins another if it was aborted, and has read nothing.
+    fn end_staged(&mut self, id: CallId, result: Result<Outcome, ClientError>) {
+        let Some(mut staged) = self.staged.remove(&id) else { return };
+        staged.requests.drain(..).for_each(|request_id| drop(self.remove(request_id)));
+        self.sessions.end(staged.txn(), RangeId::CONTROL);
+        if result.is_err() {
+            let (deadline_us, timeout_us) = (self.now_us + DISCARD_US, DISCARD_US);
+            for call in staged.discards() {
+                self.begin(
+                    call,
+                    None,
+                    NewCall { id: None, deadline_us, timeout_us, ..staged.call },
+                );
+            }
+        }
+        if result != Err(ClientError::Aborted) || staged.has_locks() {
+            return self.complete(Some(id), result);
+        }
+        staged.rename(self.name_staged(staged.call));
+        self.staged.insert(id, staged);
+        self.send_staged(id);
+    }
+}

@@ -1,0 +1,193 @@
+//! The keys of a large transaction, in four bytes each.
+//!
+//! Its writes are on disk, and a lock for each key would not fit the memory. One lock from its
+//! first key to its last would stall all keys in between. So each chunk keeps its bounds and the
+//! hashes of its keys:
+//!
+//! ```text
+//! chunk 0: user/1 to user/1999, 512 hashes        chunk 1: user/2003 to user/4000, 512 hashes
+//! ```
+//!
+//! A key of the transaction is always found. With 512 keys in a chunk, one in eight million other
+//! keys within its bounds is found too, and waits. A span conflicts with each chunk that it meets.
+
+use std::{cmp::Ordering, sync::Arc};
+
+use bytes::{BufMut, Bytes, BytesMut};
+use palisade_wire::{Commit, Decode, Encode, Reader, Span, WireError};
+
+/// Describes a chunk of staged writes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Chunk {
+    /// Index of the entry that staged it, which is its id in the storage engine.
+    pub index: u64,
+    /// Size of its keys and values.
+    pub written_bytes: u32,
+    first_key: Bytes,
+    last_key: Bytes,
+    /// The CRC-32 of each key, big-endian and ascending.
+    hashes: Bytes,
+}
+
+/// All chunks of a transaction in one range, in the order of their keys. Never empty.
+#[derive(Clone, Debug)]
+pub struct Footprint(Arc<[Chunk]>);
+
+impl Chunk {
+    /// Describes the writes of a [checked](palisade_wire::StageRequest::check) request.
+    pub(crate) fn new(index: u64, commit: &Commit) -> Self {
+        let writes = &commit.writes;
+        let mut hashes: Vec<_> = writes.iter().map(|write| crc32fast::hash(&write.key)).collect();
+        hashes.sort_unstable();
+        Self {
+            index,
+            written_bytes: commit.bytes().try_into().expect("a chunk fits an entry"),
+            first_key: Bytes::copy_from_slice(&writes[0].key),
+            last_key: Bytes::copy_from_slice(&writes[writes.len() - 1].key),
+            hashes: hashes.into_iter().flat_map(u32::to_be_bytes).collect(),
+        }
+    }
+
+    /// Returns the shortest span that holds its keys.
+    pub fn bounds(&self) -> Span {
+        Span { begin: self.first_key.clone(), ..Span::key(&self.last_key) }
+    }
+
+    /// Returns at most how many bytes this description takes in a snapshot.
+    pub(crate) fn bytes(&self) -> u64 {
+        (self.first_key.len() + self.last_key.len() + self.hashes.len() + 64) as u64
+    }
+
+    fn hashes(&self) -> &[[u8; 4]] {
+        self.hashes.as_chunks().0
+    }
+
+    fn intersects(&self, other: &Self) -> bool {
+        if self.last_key < other.first_key || other.last_key < self.first_key {
+            return false;
+        }
+        let (mut own, mut others) = (self.hashes(), other.hashes());
+        while let ([one, own_rest @ ..], [another, other_rest @ ..]) = (own, others) {
+            match u32::from_be_bytes(*one).cmp(&u32::from_be_bytes(*another)) {
+                Ordering::Less => own = own_rest,
+                Ordering::Greater => others = other_rest,
+                Ordering::Equal => return true,
+            }
+        }
+        false
+    }
+}
+
+impl Footprint {
+    /// Returns `None` unless there are chunks, and their keys ascend.
+    pub(crate) fn new(chunks: Arc<[Chunk]>) -> Option<Self> {
+        let ascend = chunks.is_sorted_by(|one, next| one.last_key < next.first_key);
+        (ascend && !chunks.is_empty()).then_some(Self(chunks))
+    }
+
+    /// Returns the chunks.
+    pub fn chunks(&self) -> &[Chunk] {
+        &self.0
+    }
+
+    /// Returns the shortest span that holds its keys.
+    pub fn bounds(&self) -> Span {
+        Span { begin: self.0[0].first_key.clone(), ..self.0[self.0.len() - 1].bounds() }
+    }
+
+    /// Returns true if the transaction may write a key.
+    pub(crate) fn holds(&self, key: &[u8]) -> bool {
+        let chunk = self.first_reaching(key).filter(|chunk| chunk.first_key <= key);
+        chunk.is_some_and(|it| {
+            it.hashes().binary_search(&crc32fast::hash(key).to_be_bytes()).is_ok()
+        })
+    }
+
+    /// Returns true if the transaction may write a key from `begin` on and below `end`.
+    pub(crate) fn meets(&self, begin: &[u8], end: Option<&[u8]>) -> bool {
+        if end.and_then(|end| end.strip_suffix(&[0])) == Some(begin) {
+            return self.holds(begin);
+        }
+        self.first_reaching(begin).is_some_and(|chunk| end.is_none_or(|end| chunk.first_key < end))
+    }
+
+    /// Returns true if the transaction may write a key of one of some spans.
+    pub(crate) fn meets_any<'a>(&self, spans: impl IntoIterator<Item = &'a Span>) -> bool {
+        spans.into_iter().any(|span| self.meets(&span.begin, span.end.as_deref()))
+    }
+
+    /// Returns true if two transactions may write the same key.
+    pub(crate) fn intersects(&self, other: &Self) -> bool {
+        let (mut own, mut others) = (self.chunks(), other.chunks());
+        while let ([one, own_rest @ ..], [another, other_rest @ ..]) = (own, others) {
+            if one.intersects(another) {
+                return true;
+            }
+            if one.last_key < another.last_key { own = own_rest } else { others = other_rest }
+        }
+        false
+    }
+
+    fn first_reaching(&self, key: &[u8]) -> Option<&Chunk> {
+        self.0.get(self.0.partition_point(|chunk| chunk.last_key < key))
+    }
+}
+
+impl Encode for Chunk {
+    fn encode(&self, out: &mut BytesMut) {
+        out.put_u64_le(self.index);
+        out.put_u32_le(self.written_bytes);
+        self.first_key.encode(out);
+        self.last_key.encode(out);
+        self.hashes.encode(out);
+    }
+}
+
+impl Decode for Chunk {
+    fn decode(reader: &mut Reader) -> Result<Self, WireError> {
+        let (index, written_bytes) = (reader.u64()?, reader.u32()?);
+        let mut copy = || reader.bytes().map(|bytes| Bytes::copy_from_slice(&bytes));
+        let (first_key, last_key, hashes) = (copy()?, copy()?, copy()?);
+        let chunk = Self { index, written_bytes, first_key, last_key, hashes };
+        if chunk.first_key > chunk.last_key || !chunk.hashes().is_sorted() {
+            return Err(WireError::Invalid("the keys of a chunk are not in order"));
+        }
+        Ok(chunk)
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use super::*;
+
+    pub(crate) fn key(number: u32) -> Vec<u8> {
+        format!("user/{number:05}").into_bytes()
+    }
+
+    /// Returns the footprint of some keys, in chunks of ten.
+    pub(crate) fn footprint(numbers: impl IntoIterator<Item = u32>) -> Footprint {
+        let numbers: Vec<_> = numbers.into_iter().collect();
+        let writes = |some: &[u32]| some.iter().fold(Commit::new(), |all, n| all.delete(key(*n)));
+        Footprint::new(numbers.chunks(10).map(|it| Chunk::new(1, &writes(it))).collect()).unwrap()
+    }
+
+    #[test]
+    fn keys_between_those_of_the_transaction_are_free() {
+        let even = footprint((100..1_000).step_by(2));
+        for number in 0..1_100 {
+            let is_written = (100..1_000).contains(&number) && number % 2 == 0;
+            assert_eq!(even.meets_any([&Span::key(&key(number))]), is_written, "{number}");
+            let other = footprint([number, 2_000]);
+            assert_eq!([even.intersects(&other), other.intersects(&even)], [is_written; 2]);
+        }
+        assert!(!even.intersects(&footprint((1..2_000).step_by(2))));
+    }
+
+    #[test]
+    fn span_meets_the_bounds_of_chunks() {
+        let two = footprint((10..20).chain(50..60));
+        let spans = [(0, 10), (0, 11), (19, 50), (20, 50), (59, 70), (60, 70)];
+        let met = spans.map(|(begin, end)| two.meets(&key(begin), Some(&key(end))));
+        assert_eq!(met, [false, true, true, false, true, false]);
+    }
+}
