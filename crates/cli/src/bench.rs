@@ -3,7 +3,9 @@
 use std::{path::PathBuf, time::Duration};
 
 use clap::{Args, ValueEnum};
-use palisade_client::{ClientOptions, CommitProtocol, Mode};
+use palisade_client::{
+    ClientOptions, CommitProtocol, MAX_TRANSACTION_BYTES, MAX_TRANSACTION_PARTS, Mode,
+};
 use palisade_cluster::{
     ClockConfig, ClusterOptions, ExecutorConfig, Floor, LogBackend, LogConfig, ModeConfig,
 };
@@ -13,7 +15,7 @@ use palisade_compare::{
     run_trial, write_history_file, write_results,
 };
 use palisade_control::REPLICAS;
-use palisade_load::{Buckets, Workload, Ycsb};
+use palisade_load::{Buckets, LargeTransaction, RowUpdate, Workload, Ycsb};
 
 use crate::{
     Failure, connection::Connection, failed, file_argument::no_stream, ids, output::print_line,
@@ -65,10 +67,25 @@ enum WorkloadArgument {
     Append,
     /// Half gets, half puts, of random keys; their history is checked
     Register,
+    /// Like bank, as one-shot commits with a lower bound; values are integers of 8 bytes
+    BankOneShot,
+    /// Like tpcb, as one-shot commits; values are integers of 8 bytes
+    TpcbOneShot,
+    /// Transactions over two ranges that all change one integer, by `add`; the total is checked
+    HotAdd,
+    /// Like hot-add, by `get_for_update` and `put`
+    HotUpdate,
+    /// Like hot-add, with a random row in place of the shared one
+    DistinctAdd,
+    /// Like hot-update, with a random row in place of the shared one
+    DistinctUpdate,
+    /// Puts; after 30% of the time, another client commits large transactions between their keys,
+    /// and reads them back
+    Large,
 }
 
 impl WorkloadArgument {
-    fn workload(self) -> Workload {
+    fn workload(self, large: LargeTransaction) -> Workload {
         match self {
             Self::Put => Workload::Put,
             Self::Get => Workload::Get,
@@ -84,6 +101,13 @@ impl WorkloadArgument {
             Self::Tpcb => Workload::Tpcb,
             Self::Append => Workload::Append,
             Self::Register => Workload::Mixed { read_percent: 50, by_key: false },
+            Self::BankOneShot => Workload::BankOneShot,
+            Self::TpcbOneShot => Workload::TpcbOneShot,
+            Self::HotAdd => Workload::HotRow(RowUpdate::Add),
+            Self::HotUpdate => Workload::HotRow(RowUpdate::ReadAndWrite),
+            Self::DistinctAdd => Workload::DistinctRows(RowUpdate::Add),
+            Self::DistinctUpdate => Workload::DistinctRows(RowUpdate::ReadAndWrite),
+            Self::Large => Workload::Large(large),
         }
     }
 }
@@ -174,6 +198,12 @@ pub(crate) struct Arguments {
     /// Number of keys; each is written once before the run
     #[arg(long, default_value_t = 10_000, value_parser = clap::value_parser!(u32).range(1..=100_000_000))]
     keys: u32,
+    /// Number of keys in each transaction of the workload `large`
+    #[arg(long, value_name = "KEYS", default_value_t = 100_000, value_parser = clap::value_parser!(u32).range(1..=MAX_TRANSACTION_PARTS as i64))]
+    large_keys: u32,
+    /// Size of a value in those transactions, in bytes
+    #[arg(long, value_name = "BYTES", default_value_t = 256, value_parser = value_bytes)]
+    large_value_bytes: usize,
     /// Seed for the choice of keys
     #[arg(long, default_value_t = 1)]
     seed: u64,
@@ -220,6 +250,17 @@ pub(crate) struct Arguments {
 }
 
 impl Arguments {
+    fn large_transaction(&self) -> Result<LargeTransaction, Failure> {
+        let (rows, value_bytes) = (self.large_keys, self.large_value_bytes);
+        if value_bytes.saturating_mul(rows as usize) > MAX_TRANSACTION_BYTES {
+            return Err(Failure::Usage(format!(
+                "a transaction has at most {MAX_TRANSACTION_BYTES} bytes: lower --large-keys or \
+                 --large-value-bytes"
+            )));
+        }
+        Ok(LargeTransaction { rows, value_bytes })
+    }
+
     fn layout(&self) -> Result<KeyLayout, Failure> {
         if !self.connect.is_empty() {
             return Ok(self.presplit.map_or(KeyLayout::Existing, KeyLayout::Presplit));
@@ -271,7 +312,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         },
         layout: arguments.layout()?,
         one_range: arguments.one_range,
-        workload: arguments.workload.workload(),
+        workload: arguments.workload.workload(arguments.large_transaction()?),
         protocol: match arguments.commit_protocol {
             ProtocolArgument::Parallel => CommitProtocol::Parallel,
             ProtocolArgument::Classic => CommitProtocol::Classic,
@@ -297,7 +338,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     if trial.record && !has_history {
         return Err(Failure::Usage(format!("{name} has no history that can be checked")));
     }
-    if trial.keys < 2 && matches!(trial.workload, Workload::PutPair | Workload::Bank) {
+    if trial.keys < 2 && trial.workload.is_of_pairs() {
         return Err(Failure::Usage(format!("{name} needs two keys")));
     }
     if let Some(Outage { node, .. }) = trial.outage
@@ -426,6 +467,20 @@ fn print(run: &Run) -> Result<(), Failure> {
         "ranges: {} at the start, {} at the end",
         run.ranges_at_start, run.ranges_at_end
     ))?;
+    if let Some(large) = &run.large {
+        let [committed_ms, readable_ms] = large.medians_ms();
+        print_line(format_args!(
+            "{} transactions of {} values of {} bytes: committed after {committed_ms:.1} ms, \
+             readable after {readable_ms:.1} ms (medians)",
+            large.committed_ms.len(),
+            large.keys,
+            large.value_bytes
+        ))?;
+        for (when, puts) in [("before", large.puts_before_us), ("during", large.puts_during_us)] {
+            let [p50, p99, max] = [puts.p50, puts.p99, puts.max].map(us);
+            print_line(format_args!("puts {when} them: p50 {p50}, p99 {p99}, max {max}"))?;
+        }
+    }
     if let Some(lost) = run.killed {
         let what = if lost.suspended { "suspended" } else { "killed" };
         print_line(format_args!(

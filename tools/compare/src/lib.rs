@@ -7,6 +7,7 @@
 mod clock;
 mod compare;
 mod key_layout;
+mod large_writer;
 mod machine;
 mod output;
 pub mod report;

@@ -236,6 +236,10 @@ pub struct Run {
     pub killed: Option<Kill>,
     /// The split that was requested under load, if there was one.
     pub split: Option<Split>,
+    /// The transactions of the workload `large`. All other figures count only its puts as
+    /// operations.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub large: Option<Large>,
     /// Processor time (user and system) of all servers per operation, in microseconds; `None` if
     /// the servers were not started for the run.
     pub server_cpu_us_per_op: Option<f64>,
@@ -306,6 +310,31 @@ pub struct Split {
     pub at_s: f64,
     /// Time until the client saw its result, in seconds. The range serves for most of it.
     pub duration_s: f64,
+}
+
+/// Large transactions, and their effect on puts to other keys.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Large {
+    /// Keys of each transaction, a count.
+    pub keys: u32,
+    /// Size of each of their values, in bytes.
+    pub value_bytes: usize,
+    /// For each transaction, the time until its commit returned, in milliseconds.
+    pub committed_ms: Vec<f64>,
+    /// For each transaction, the time from the call until its rows were readable, in milliseconds.
+    pub readable_ms: Vec<f64>,
+    /// Latency of the puts before the first transaction, in microseconds.
+    pub puts_before_us: Latency,
+    /// Latency of the puts during the times of `readable_ms`, in microseconds.
+    pub puts_during_us: Latency,
+}
+
+impl Large {
+    /// Returns the medians of `committed_ms` and `readable_ms`; NaN without a transaction.
+    pub fn medians_ms(&self) -> [f64; 2] {
+        [&self.committed_ms, &self.readable_ms]
+            .map(|times| median(times.iter().copied()).unwrap_or(f64::NAN))
+    }
 }
 
 /// A check of a recorded history.
@@ -513,6 +542,7 @@ pub(crate) mod sample {
                 suspended: phase == Phase::Pause,
             }),
             split: (phase == Phase::Split).then_some(Split { at_s: 0.6, duration_s: 0.5 }),
+            large: None,
             server_cpu_us_per_op: Some(41.5),
             busiest_server_cpu_us_per_op: Some(20.5),
             client_cpu_us_per_op: 12.0,

@@ -19,6 +19,7 @@ use tokio::task::LocalSet;
 use crate::{
     clock::ClockSeen,
     key_layout::KeyLayout,
+    large_writer::{LargeCommits, LargeWriter},
     results::{Bucket, Check, Kill, Latency, Phase, Run, Split},
 };
 
@@ -129,6 +130,9 @@ pub enum TrialError {
          create such ranges with --presplit"
     )]
     NoRange(String),
+    /// The runtime for the client of large transactions could not be created.
+    #[error("the client for large transactions did not start: {0}")]
+    Runtime(std::io::Error),
 }
 
 impl Servers {
@@ -158,15 +162,15 @@ async fn run(servers: Servers, trial: &Trial) -> Result<Finished, TrialError> {
         Servers::Started(mut cluster) => {
             cluster.wait_until_serving().await?;
             let (addresses, options) = (
-                cluster.addresses().into_iter().map(Endpoint::from).collect(),
+                cluster.addresses().into_iter().map(Endpoint::from).collect::<Vec<_>>(),
                 cluster.client_options(),
             );
             (Some(cluster), addresses, options)
         }
         Servers::Running(addresses, options) => (None, addresses, options),
     };
-    let options = ClientOptions { commit_protocol: trial.protocol, ..options };
-    let client = ClientBuilder::from(options).connect_local_to(addresses).await?;
+    let client_options = ClientOptions { commit_protocol: trial.protocol, ..options };
+    let client = ClientBuilder::from(client_options).connect_local_to(addresses.clone()).await?;
     client.internal().wait_until_dialed().await;
     trial.layout.prepare(&client, trial.mode).await.map_err(TrialError::Ranges)?;
     let topology = client.topology().await?;
@@ -176,7 +180,12 @@ async fn run(servers: Servers, trial: &Trial) -> Result<Finished, TrialError> {
         .ok_or_else(|| TrialError::NoRange(trial.mode_name()))?;
     let keys = if trial.one_range { keys.in_one_range() } else { keys };
     let start = Instant::now();
-    let mut preloaded = palisade_load::preload(&client, &keys, trial.value_bytes, start).await?;
+    let mut preloaded = if trial.workload.is_of_integers() {
+        palisade_load::preload_integers(&client, &keys).await?;
+        Vec::new()
+    } else {
+        palisade_load::preload(&client, &keys, trial.value_bytes, start).await?
+    };
     let record = trial.record && trial.workload.is_of_single_keys();
     if !record {
         preloaded.clear();
@@ -198,6 +207,7 @@ async fn run(servers: Servers, trial: &Trial) -> Result<Finished, TrialError> {
     let meter = cluster.as_ref().map(|cluster| cluster.cpu_meter());
     let servers_cpu_us = RefCell::new(Vec::new());
     let own_cpu_us = Cell::new([0; 2]);
+    let (large_writer, large) = (Cell::new(None), Cell::new(None));
     let on = async |moment| {
         let begins = moment == Moment::MeasuringBegins;
         if begins {
@@ -210,6 +220,14 @@ async fn run(servers: Servers, trial: &Trial) -> Result<Finished, TrialError> {
         own_cpu_us.set([last_us, palisade_cluster::own_cpu_us()]);
         if !begins {
             *after.borrow_mut() = client.internal().status().await.unwrap_or_default();
+        }
+        if begins && let Workload::Large(size) = trial.workload {
+            let (addresses, keys) = (addresses.clone(), keys.clone());
+            let writer = LargeWriter::start(size, addresses, client_options, keys, trial.duration);
+            large_writer.set(Some(writer));
+        } else if let Some(writer) = large_writer.take() {
+            // The puts go on until this returns.
+            large.set(Some(writer.finish().await));
         }
     };
     let load = palisade_load::run(&client, &keys, options, start, preloaded, on);
@@ -236,6 +254,7 @@ async fn run(servers: Servers, trial: &Trial) -> Result<Finished, TrialError> {
     };
     let (mut measured, killing, split) = tokio::join!(load, kill, split_under_load(&client, trial));
     killing?;
+    let large = large.take().transpose()?;
     let split = split.map_err(TrialError::Ranges)?;
     let ops = measured.ops.max(1) as f64;
     let [own_before_us, own_after_us] = own_cpu_us.get();
@@ -265,7 +284,11 @@ async fn run(servers: Servers, trial: &Trial) -> Result<Finished, TrialError> {
         shards: topology.nodes.first().map_or(0, |node| node.client.len() as u32),
         clients: trial.clients,
         rate: trial.rate,
-        value_bytes: trial.value_bytes,
+        value_bytes: if trial.workload.is_of_integers() {
+            size_of::<i64>()
+        } else {
+            trial.value_bytes
+        },
         keys: trial.keys,
         ranges_at_start: keys.range_ids(&topology.ranges).len(),
         // The load has kept the client's map current, and the nodes may be down by now.
@@ -286,6 +309,7 @@ async fn run(servers: Servers, trial: &Trial) -> Result<Finished, TrialError> {
         unavailable_ms: measured.longest_gap.map_or(0.0, |gap| gap.as_secs_f64() * 1_000.0),
         killed: killed.get(),
         split,
+        large: large.as_ref().map(|large| large.figures(&measured, start)),
         server_cpu_us_per_op: meter.map(|_| of_servers_us.iter().sum::<u64>() as f64 / ops),
         busiest_server_cpu_us_per_op: of_servers_us.iter().max().map(|us| *us as f64 / ops),
         client_cpu_us_per_op: (own_after_us - own_before_us) as f64 / ops,
@@ -296,7 +320,7 @@ async fn run(servers: Servers, trial: &Trial) -> Result<Finished, TrialError> {
         entries_per_sync: totals.entries as f64 / totals.syncs.max(1) as f64,
         kernel_entries: totals.kernel_entries,
         executor,
-        check: check(measured.audit.as_ref()),
+        check: large.as_ref().map_or_else(|| check(measured.audit.as_ref()), LargeCommits::check),
         series: series(&measured),
         history: None,
     };
@@ -385,7 +409,7 @@ fn check(audit: Option<&Audit>) -> Check {
     Check { name: name.to_owned(), verdict }
 }
 
-fn latency(percentiles: Percentiles) -> Latency {
+pub(crate) fn latency(percentiles: Percentiles) -> Latency {
     let Percentiles { p50, p90, p99, p999, max } = percentiles;
     Latency { p50, p90, p99, p999, max }
 }

@@ -5,8 +5,10 @@ use bytes::{Bytes, BytesMut};
 use palisade_client::{Client, ClientError, Transaction};
 
 use crate::{
+    integers,
     keys::Keys,
     value::{NUMBER_BYTES, number},
+    workload::Workload,
 };
 
 /// Transfers an amount from the first account to the second.
@@ -42,13 +44,20 @@ pub struct Audit {
     pub violation: Option<String>,
     /// The rows whose balances are added, and those whose balances are subtracted, as prefixes.
     balances: [Vec<Bytes>; 2],
+    is_of_integers: bool,
     total: Option<u64>,
 }
 
 impl Audit {
     /// Reads the total before the transactions begin.
-    pub(crate) async fn begin(client: &Client, balances: [Vec<Bytes>; 2]) -> Self {
-        let mut audit = Self { snapshots: 0, violation: None, balances, total: None };
+    pub(crate) async fn begin(
+        client: &Client,
+        workload: Workload,
+        balances: [Vec<Bytes>; 2],
+    ) -> Self {
+        let is_of_integers = workload.is_of_integers();
+        let mut audit =
+            Self { snapshots: 0, violation: None, balances, is_of_integers, total: None };
         audit.check(client, true).await;
         audit
     }
@@ -72,6 +81,10 @@ impl Audit {
         }
     }
 
+    fn balance(&self, value: &[u8]) -> u64 {
+        if self.is_of_integers { integers::balance(value).cast_unsigned() } else { number(value) }
+    }
+
     async fn read(&self, client: &Client) -> Result<u64, ClientError> {
         let snapshot = client.snapshot();
         let mut totals = [0_u64; 2];
@@ -79,7 +92,7 @@ impl Audit {
             for prefix in prefixes {
                 let mut rows = snapshot.scan_prefix(prefix.clone());
                 while let Some(page) = rows.next_page().await? {
-                    let balances = page.iter().map(|row| number(&row.value));
+                    let balances = page.iter().map(|row| self.balance(&row.value));
                     *total = balances.fold(*total, u64::wrapping_add);
                 }
             }

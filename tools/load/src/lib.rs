@@ -10,7 +10,9 @@
 mod appends;
 mod bank;
 mod buckets;
+mod integers;
 mod keys;
+mod large;
 mod load;
 mod measure;
 mod pacer;
@@ -21,7 +23,9 @@ mod workload;
 
 pub use bank::Audit;
 pub use buckets::Buckets;
+pub use integers::preload_integers;
 pub use keys::Keys;
+pub use large::{LargeCommit, LargeTransaction};
 pub use load::{LoadError, LoadOptions, preload, read_back, run};
 pub use measure::{Backlog, Measured, Moment, Percentiles, TimeBucket};
-pub use workload::{Workload, Ycsb};
+pub use workload::{RowUpdate, Workload, Ycsb};

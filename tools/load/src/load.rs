@@ -20,6 +20,7 @@ use tokio::{
 use crate::{
     appends::Lists,
     bank::Audit,
+    integers,
     keys::Keys,
     measure::{Measured, Moment, Recorder},
     pacer::Pacer,
@@ -68,6 +69,9 @@ pub enum LoadError {
     /// The keys could not be written before the load.
     #[error("the keys could not be written before the load: {0}")]
     Preload(ClientError),
+    /// A large transaction could not be committed or read back.
+    #[error("a large transaction could not be committed or read back: {0}")]
+    LargeTransaction(ClientError),
     /// A key could not be read after the load.
     #[error("key {key} could not be read back after the load: {source}")]
     ReadBack {
@@ -181,10 +185,13 @@ pub async fn run(
     if let Some(timeout) = options.timeout {
         shared.recorder.borrow_mut().limit(timeout);
     }
+    if matches!(options.workload, Workload::Large(_)) {
+        shared.recorder.borrow_mut().keep_times();
+    }
     let local = LocalSet::new();
     let measuring = async {
         if let Some(balances) = balances(options.workload, &shared.keys) {
-            let audit = Audit::begin(&shared.client, balances).await;
+            let audit = Audit::begin(&shared.client, options.workload, balances).await;
             spawn_local(check_total(shared.clone(), audit));
         }
         match options.rate {
@@ -216,6 +223,12 @@ fn balances(workload: Workload, keys: &Keys) -> Option<[Vec<Bytes>; 2]> {
     match workload {
         Workload::Bank => Some([keys.key_prefixes(), Vec::new()]),
         Workload::Tpcb => Some([keys.prefixes(tpcb::TELLERS), keys.prefixes(tpcb::BRANCHES)]),
+        Workload::BankOneShot | Workload::HotRow(_) | Workload::DistinctRows(_) => {
+            Some([keys.prefixes(integers::ACCOUNTS), Vec::new()])
+        }
+        Workload::TpcbOneShot => {
+            Some([keys.prefixes(integers::TELLERS), keys.prefixes(integers::BRANCHES)])
+        }
         _ => None,
     }
 }

@@ -1,6 +1,6 @@
 //! The figures that a load measures while it runs.
 
-use std::time::Duration;
+use std::{ops::Range, time::Duration};
 
 use hdrhistogram::Histogram;
 use palisade_client::ClientError;
@@ -89,6 +89,24 @@ pub struct Measured {
     pub history: Vec<Operation>,
     /// Every transaction of the workload `append`, warm-up included.
     pub transactions: Vec<Transaction>,
+    times_ns: Vec<Range<u64>>,
+}
+
+impl Measured {
+    /// Returns the latency of the operations that overlap one of some ascending periods, which count
+    /// from the `start` of the load. Includes failed operations, and those after the measured time.
+    /// Only [`Workload::Large`](crate::Workload::Large) keeps the times for this.
+    pub fn latency_during(&self, periods: &[Range<Duration>]) -> Percentiles {
+        let mut latencies = histogram();
+        for time_ns in &self.times_ns {
+            let [start, end] = [time_ns.start, time_ns.end].map(Duration::from_nanos);
+            let next = periods.get(periods.partition_point(|period| period.end <= start));
+            if next.is_some_and(|period| period.start < end) {
+                latencies.saturating_record(time_ns.end.saturating_sub(time_ns.start) / 1_000);
+            }
+        }
+        percentiles(&latencies)
+    }
 }
 
 /// Returns how a call ended, for its history.
@@ -118,6 +136,8 @@ pub(crate) struct Recorder {
     /// The longest time without a successful put on any one range.
     longest_gap_ns: u64,
     buckets: Vec<Histogram<u32>>,
+    /// The start and the end of each operation after the warm-up, if they are kept.
+    times_ns: Option<Vec<Range<u64>>>,
     pub(crate) history: Vec<Operation>,
     pub(crate) transactions: Vec<Transaction>,
 }
@@ -138,6 +158,7 @@ impl Recorder {
             last_put_ns: vec![0; ranges],
             longest_gap_ns: 0,
             buckets: Vec::new(),
+            times_ns: None,
             history,
             transactions: Vec::new(),
         }
@@ -145,6 +166,10 @@ impl Recorder {
 
     pub(crate) fn limit(&mut self, limit: Duration) {
         self.limit_us = u64::try_from(limit.as_micros()).unwrap_or(u64::MAX);
+    }
+
+    pub(crate) fn keep_times(&mut self) {
+        self.times_ns = Some(Vec::new());
     }
 
     pub(crate) fn begin(&mut self, now_ns: u64) {
@@ -175,6 +200,9 @@ impl Recorder {
 
     /// Records an operation that ended. Its latency counts from `since_ns`.
     pub(crate) fn ended(&mut self, range: usize, put: bool, ok: bool, since_ns: u64, now_ns: u64) {
+        if let (Some(times_ns), Some(_)) = (&mut self.times_ns, self.begin_ns) {
+            times_ns.push(since_ns..now_ns);
+        }
         let (Some(begin_ns), None) = (self.begin_ns, self.end_ns) else { return };
         let latency_us = (now_ns.saturating_sub(since_ns) / 1_000).clamp(1, MAX_LATENCY_US);
         if !ok || latency_us > self.limit_us {
@@ -228,6 +256,7 @@ impl Recorder {
             series: series.collect(),
             history: self.history,
             transactions: self.transactions,
+            times_ns: self.times_ns.unwrap_or_default(),
         }
     }
 }

@@ -10,7 +10,7 @@ use palisade_history::{Action, Completion, Operation, Transaction as Recorded};
 
 use crate::{
     appends::Lists,
-    bank,
+    bank, integers,
     keys::Keys,
     measure::{Backlog, Recorder, completion},
     tpcb, value,
@@ -107,6 +107,22 @@ impl Shared {
                 (account, WRITE, self.transact(add).await)
             }
             Step::Append(seed) => self.append(process, seed).await,
+            Step::TransferOneShot(accounts) => {
+                let amount = i64::from(accounts[0] % 10) + 1;
+                let commit = integers::transfer(&self.keys, accounts, amount);
+                (accounts[0], WRITE, self.one_shot(commit).await)
+            }
+            Step::TpcbOneShot { account, teller, amount } => {
+                let row = self.unique_value();
+                let commit = tpcb::one_shot(&self.keys, [account, teller, amount], row);
+                (account, WRITE, self.one_shot(commit).await)
+            }
+            Step::Pay(accounts, update) => {
+                let pay = async |tx: &mut Transaction| {
+                    integers::pay(tx, &self.keys, accounts, update).await
+                };
+                (accounts[0], WRITE, self.transact(pay).await)
+            }
         };
         self.ended(process, key, action, outcome, start_ns, since_ns)
     }
@@ -149,6 +165,10 @@ impl Shared {
             .put(one, value::encode(value, self.value_bytes))
             .put(other, value::encode(value, self.value_bytes));
         (keys[0], Action::Write(value), self.committed(self.client.commit(commit).await))
+    }
+
+    async fn one_shot(&self, commit: Commit) -> Completion {
+        self.committed(self.client.commit_returning(commit).await.map(|results| results.committed))
     }
 
     /// Runs a transaction, and counts how often it runs again.

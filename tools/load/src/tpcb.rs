@@ -3,9 +3,9 @@
 //! The accounts are the keys of the load: 100,000 of them for each branch, which has 10 tellers.
 //! The rows of each table are spread over all ranges.
 
-use palisade_client::{ClientError, Transaction};
+use palisade_client::{Arithmetic, ClientError, Commit, Transaction};
 
-use crate::{bank::add, keys::Keys};
+use crate::{bank::add, integers, keys::Keys};
 
 const ACCOUNTS_PER_BRANCH: u32 = 100_000;
 const TELLERS_PER_BRANCH: u32 = 10;
@@ -36,4 +36,16 @@ pub(crate) async fn add_amount(
     }
     let record = [account, teller, branch, amount].map(u32::to_le_bytes).concat();
     tx.put(keys.row(HISTORY, row), record)
+}
+
+/// Returns the changes of [`add_amount`] as a one-shot commit, on tables of integers.
+pub(crate) fn one_shot(keys: &Keys, [account, teller, amount]: [u32; 3], row: u64) -> Commit {
+    let branch = teller / TELLERS_PER_BRANCH;
+    let change = Arithmetic::Add(amount.into());
+    let record = [account, teller, branch, amount].map(u32::to_le_bytes).concat();
+    Commit::new()
+        .compute(integers::account(keys, account), change)
+        .compute(keys.row(integers::TELLERS, teller.into()), change)
+        .compute(keys.row(integers::BRANCHES, branch.into()), change)
+        .put(keys.row(HISTORY, row), record)
 }

@@ -4,7 +4,7 @@ use rand::{RngExt, SeedableRng, rngs::SmallRng};
 use rand_distr::{Distribution, Zipf};
 use serde::{Deserialize, Serialize};
 
-use crate::keys::Keys;
+use crate::{keys::Keys, large::LargeTransaction};
 
 /// The exponent of the zipfian distribution in YCSB.
 const ZIPF_EXPONENT: f64 = 0.99;
@@ -42,6 +42,29 @@ pub enum Workload {
     Tpcb,
     /// Transactions that append to lists and read them, in all ranges. They are always recorded.
     Append,
+    /// Like [`Workload::Bank`], as one-shot commits with a lower bound that return the balances.
+    BankOneShot,
+    /// Like [`Workload::Tpcb`], as one-shot commits that return the balances.
+    TpcbOneShot,
+    /// Transactions that all pay into one account, from accounts in other ranges if there are
+    /// several. The total is checked.
+    HotRow(RowUpdate),
+    /// Like [`Workload::HotRow`], but each pays into a random account of that range.
+    DistinctRows(RowUpdate),
+    /// Only puts, whose times are kept for
+    /// [`Measured::latency_during`](crate::Measured::latency_during). The caller commits these
+    /// transactions beside them.
+    Large(LargeTransaction),
+}
+
+/// How a transaction changes an integer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum RowUpdate {
+    /// By `add`, without a read.
+    Add,
+    /// By `get_for_update` and `put`.
+    ReadAndWrite,
 }
 
 /// The core workloads of YCSB (Cooper et al., SoCC 2010, §4). Keys follow a zipfian distribution
@@ -81,6 +104,13 @@ impl Workload {
             Self::Bank => "bank",
             Self::Tpcb => "tpcb",
             Self::Append => "append",
+            Self::BankOneShot => "bank-one-shot",
+            Self::TpcbOneShot => "tpcb-one-shot",
+            Self::HotRow(RowUpdate::Add) => "hot-add",
+            Self::HotRow(RowUpdate::ReadAndWrite) => "hot-update",
+            Self::DistinctRows(RowUpdate::Add) => "distinct-add",
+            Self::DistinctRows(RowUpdate::ReadAndWrite) => "distinct-update",
+            Self::Large(_) => "large",
         }
     }
 
@@ -92,7 +122,15 @@ impl Workload {
             Self::Ycsb(Ycsb::B | Ycsb::D | Ycsb::E) => 95,
             Self::Ycsb(Ycsb::A | Ycsb::F) => 50,
             Self::Append => 25,
-            Self::Put | Self::PutPair | Self::Bank | Self::Tpcb => 0,
+            Self::Put
+            | Self::PutPair
+            | Self::Bank
+            | Self::Tpcb
+            | Self::BankOneShot
+            | Self::TpcbOneShot
+            | Self::HotRow(_)
+            | Self::DistinctRows(_)
+            | Self::Large(_) => 0,
         }
     }
 
@@ -101,7 +139,15 @@ impl Workload {
         match self {
             Self::Put | Self::Get | Self::GetByKey | Self::Mixed { .. } => true,
             Self::Ycsb(ycsb) => !matches!(ycsb, Ycsb::E | Ycsb::F),
-            Self::PutPair | Self::Bank | Self::Tpcb | Self::Append => false,
+            Self::PutPair
+            | Self::Bank
+            | Self::Tpcb
+            | Self::Append
+            | Self::BankOneShot
+            | Self::TpcbOneShot
+            | Self::HotRow(_)
+            | Self::DistinctRows(_)
+            | Self::Large(_) => false,
         }
     }
 
@@ -113,6 +159,27 @@ impl Workload {
     /// Returns true if transactions change several ranges, if there are several.
     pub fn is_distributed(self) -> bool {
         matches!(self, Self::PutPair | Self::Bank | Self::Tpcb | Self::Append)
+            || self.is_of_integers()
+    }
+
+    /// Returns true if the rows are those of [`preload_integers`](crate::preload_integers).
+    pub fn is_of_integers(self) -> bool {
+        matches!(
+            self,
+            Self::BankOneShot | Self::TpcbOneShot | Self::HotRow(_) | Self::DistinctRows(_)
+        )
+    }
+
+    /// Returns true if each operation needs two different keys.
+    pub fn is_of_pairs(self) -> bool {
+        matches!(
+            self,
+            Self::PutPair
+                | Self::Bank
+                | Self::BankOneShot
+                | Self::HotRow(_)
+                | Self::DistinctRows(_)
+        )
     }
 }
 
@@ -137,6 +204,12 @@ pub(crate) enum Step {
     Tpcb { account: u32, teller: u32, amount: u32 },
     /// Appends to lists and reads them, as chosen by a seed.
     Append(u64),
+    /// Like `Transfer`, in a one-shot commit.
+    TransferOneShot([u32; 2]),
+    /// Like `Tpcb`, in a one-shot commit.
+    TpcbOneShot { account: u32, teller: u32, amount: u32 },
+    /// Transfers 1 from one integer account to another.
+    Pay([u32; 2], RowUpdate),
 }
 
 /// Chooses the operations of one client.
@@ -161,7 +234,7 @@ impl Chooser {
         let key = random.random_range(0..keys.count());
         let reads = random.random_range(0..100) < self.workload.read_percent();
         match self.workload {
-            Workload::Put => Step::Put(key),
+            Workload::Put | Workload::Large(_) => Step::Put(key),
             Workload::Get | Workload::GetByKey => Step::Get(key),
             Workload::Mixed { .. } if reads => Step::Get(key),
             Workload::Mixed { .. } => Step::Put(key),
@@ -171,11 +244,21 @@ impl Chooser {
             Workload::Ycsb(_) => Step::Put(self.popular()),
             Workload::PutPair => Step::PutPair([key, keys.partner(key, random)]),
             Workload::Bank => Step::Transfer([key, keys.partner(key, random)]),
-            Workload::Tpcb => {
+            Workload::Tpcb | Workload::TpcbOneShot => {
                 let teller = random.random_range(0..crate::tpcb::tellers(keys));
-                Step::Tpcb { account: key, teller, amount: random.random_range(1..5_000) }
+                let amount = random.random_range(1..5_000);
+                match self.workload {
+                    Workload::Tpcb => Step::Tpcb { account: key, teller, amount },
+                    _ => Step::TpcbOneShot { account: key, teller, amount },
+                }
             }
             Workload::Append => Step::Append(random.random()),
+            Workload::BankOneShot => Step::TransferOneShot([key, keys.partner(key, random)]),
+            Workload::HotRow(update) => Step::Pay([keys.partner(0, random), 0], update),
+            Workload::DistinctRows(update) => {
+                let in_first_range = key - keys.range_of(key) as u32;
+                Step::Pay([keys.partner(in_first_range, random), in_first_range], update)
+            }
         }
     }
 
