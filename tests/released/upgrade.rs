@@ -13,7 +13,8 @@ use std::{
 };
 
 use palisade_client::{
-    Admission, Change, Client, Mode, NodeLocation, NodeStatus, PeerAddress, ShardId,
+    Admission, Arithmetic, Change, Client, ClientError, Commit, MAX_COMMIT_PARTS, MAX_VALUE_BYTES,
+    Mode, NodeLocation, NodeStatus, PeerAddress, Rejection, ShardId,
 };
 use palisade_cluster::{ClockConfig, ClockSourceConfig, Cluster, ClusterOptions};
 use palisade_history::{Operation, check};
@@ -201,6 +202,66 @@ fn nodes_are_replaced_put_back_replaced_and_finalized_under_load() {
         let invalid: u64 = status.shards.iter().map(|shard| shard.invalid_messages).sum();
         assert_eq!(invalid, 0, "{}", last_words(&cluster));
     }
+}
+
+/// First bytes of keys: in one Raft range, in one chain, and in both.
+const FIRST_BYTES: [[u8; 2]; 3] = [[1, 2], [200, 201], [3, 202]];
+
+/// Checks that a transfer returns its balances, and that its bound refuses a second one.
+async fn assert_bounded_transfers(client: &Client) {
+    for [from, to] in FIRST_BYTES.map(|pair| pair.map(|first| [first])) {
+        client.commit(Commit::new().put(from, 100_i64.to_be_bytes()).delete(to)).await.unwrap();
+        let transfer = Commit::new().add_bounded(from, -70, 0).compute(to, Arithmetic::Add(70));
+        let results = client.commit_returning(transfer.clone()).await.unwrap();
+        assert_eq!([from, to].map(|key| results.get(key)), [Some(30), Some(70)]);
+        let overdrawn = client.commit(transfer).await;
+        assert_eq!(overdrawn, Err(ClientError::ConditionFailed { condition: 0 }));
+        assert_eq!(client.get(to).await.unwrap().unwrap().value[..], 70_i64.to_be_bytes());
+    }
+}
+
+/// Checks that commits of many rows or bytes are refused at the old version, and work at the new.
+async fn assert_large_commits(client: &Client, version: u8) {
+    for firsts in FIRST_BYTES {
+        for (rows, value_bytes) in [(3 * MAX_COMMIT_PARTS, 8), (4, MAX_VALUE_BYTES)] {
+            let key =
+                |row: usize| [&[firsts[row % 2]][..], format!("{row}/{rows}").as_bytes()].concat();
+            let keys: Vec<_> = (0..rows).map(key).collect();
+            let commit = keys
+                .iter()
+                .fold(Commit::new(), |all, key| all.put(key.clone(), vec![7; value_bytes]));
+            let expected = match (version, client.commit(commit).await) {
+                (OLD, Err(ClientError::Rejected(Rejection::CommitSize { .. }))) => 0,
+                (NEW, Ok(_)) => rows,
+                (_, result) => panic!("{rows} rows in {firsts:?} at version {version}: {result:?}"),
+            };
+            let found = client.snapshot().get_many(keys).await.unwrap();
+            assert_eq!(found.iter().flatten().count(), expected);
+        }
+    }
+}
+
+/// One client lives through the whole upgrade, so it has to learn the new version by itself.
+#[test]
+#[ignore = "needs the released program"]
+fn large_commits_need_the_finalization_and_bounded_transfers_do_not() {
+    run(async {
+        let mut cluster = start_released();
+        let client = cluster.wait_until_serving().await.unwrap();
+        let assert_commits = async |version| {
+            assert_large_commits(&client, version).await;
+            assert_bounded_transfers(&client).await;
+        };
+        assert_commits(OLD).await;
+        for node in 0..3 {
+            replace(&mut cluster, node, &present_program()).await;
+            assert_commits(OLD).await;
+        }
+        let finalized = palisade(&cluster, &["upgrade", "finalize"]).await;
+        assert!(finalized.status.success(), "{}", text(&finalized));
+        assert_commits(NEW).await;
+        cluster.check_running().unwrap();
+    });
 }
 
 /// The released program closes a connection at an unknown request, so a put would be sent again.
