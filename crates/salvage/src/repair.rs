@@ -136,8 +136,8 @@ fn flaws(directory: &Directory, first: &RangeMap) -> Result<Vec<String>, Salvage
         flaws.extend(shard.flaw.clone());
         let ranges = stored_ranges(shard.log.recovered()).map_err(StoppedError::from)?;
         let tables = ranges.iter().flat_map(|it| it.all_tables());
-        let damaged =
-            tables.filter(|it| it.slot() >= shard.slots || it.verify(&*shard.tables).is_err());
+        let damaged = tables
+            .filter(|it| it.highest_slot() >= shard.slots || it.verify(&*shard.tables).is_err());
         // The halves of a split share tables.
         let damaged: BTreeSet<_> = damaged.map(StoredTable::slot).collect();
         let (count, path) = (damaged.len(), directory.lock.tables_path(number));

@@ -27,6 +27,9 @@
 //! index (`u32` each), its first key and its last key. An SSTable holds either rows (3, 8) or
 //! writes (17, 18). Only an export has item 19, before the items that name the SSTables. The tags
 //! from 32 on need cluster version 20.
+//!
+//! From that version on, the highest bit of the blocks' length marks an SSTable in several slots.
+//! Its name continues with the size of a slot, and the numbers of the further slots (`u32` each).
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use palisade_clock::Timestamp;

@@ -160,8 +160,8 @@ impl Shard {
 
     /// Takes in a part of an SSTable that was read, or `None` if the disk can't read it.
     pub(crate) fn table_was_read(&mut self, id: TableReadId, read: Option<Bytes>, now: Now) {
-        self.disk.end_read();
         self.work.keys(0, read.as_ref().map_or(0, Bytes::len));
+        let Some((id, read)) = self.disk.end_read(id, read) else { return };
         self.with_replica(RangeId(id.engine()), now, |replica, turn| {
             replica.table_was_read(id, read, turn);
         });

@@ -293,7 +293,7 @@ impl FullCompaction {
         // Large rows never fill their slots, so this estimate must not apply again and again.
         if self.has_shrunk(engine) {
             let needed = manifest.bytes().div_ceil(table_bytes);
-            return (manifest.len() as u64).saturating_sub(needed) * table_bytes;
+            return (manifest.slots() as u64).saturating_sub(needed) * table_bytes;
         }
         // The last slot of a run is half empty on average.
         let new_runs = manifest.runs().len().saturating_sub(self.compacted_runs.max(1)) as u64;
@@ -304,7 +304,7 @@ impl FullCompaction {
 
     /// Returns true if the history has many SSTables that expire only after the next base.
     fn is_base_due(&self, engine: &ReviewedEngine<'_>) -> bool {
-        let tables = engine.manifest.len();
+        let tables = engine.manifest.slots();
         if self.is_busy() {
             return engine.base_tables > 2 * tables + FEW_TABLES as usize;
         }

@@ -95,7 +95,7 @@ impl Merge {
             let changes = SsTableList::new(tables.changes_of(at).cloned().collect());
             inputs.push(Run { tables: changes, ..run.clone() });
         }
-        let needed = u32::try_from(inputs.len()).expect("slots have 32-bit numbers") + 2;
+        let needed = u32::try_from(inputs.slots()).expect("slots have 32-bit numbers") + 2;
         // A quarter of the slots in use is left to flushes.
         if disk.used() + disk.used() / 4 + needed > disk.max_slots() {
             return Err(NoMerge::NotDue);

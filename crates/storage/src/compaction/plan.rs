@@ -29,8 +29,10 @@ pub(crate) struct RowsToPlace {
     pub(crate) changed_bytes: u64,
     /// The mean size of a row.
     pub(crate) mean_bytes: u64,
-    /// Number of SSTables.
+    /// Number of slots that the SSTables take.
     pub(crate) tables: u64,
+    /// Slots that a slice takes beyond its size if it ends with a large row.
+    pub(crate) overflow_slots: u64,
     /// Size of a slot.
     pub(crate) table_bytes: u64,
     /// Rows that take no more than this are in the log.
@@ -120,7 +122,7 @@ impl RowsToPlace {
         }
         let writes_all = self.tables == 0 || changed_bytes + slice_bytes >= all_bytes;
         let written_bytes = if writes_all { all_bytes } else { changed_bytes + slice_bytes };
-        let needed = written_bytes / self.usable_bytes() + self.few_tables() + self.history_slots;
+        let needed = written_bytes / self.usable_bytes() + self.spare_slots() + self.history_slots;
         // The sizes are estimates, above all after a split. Each try gets more room than the last.
         let needed = needed.max(self.exhausted_slots.map_or(0, u64::from) * 3 / 2);
         match disk.room_for(u32::try_from(needed).unwrap_or(u32::MAX)) {
@@ -141,7 +143,7 @@ impl RowsToPlace {
             // The log must hold them anyway. This frees all slots.
             return RowsPlan::Record;
         }
-        let room_bytes = free.saturating_sub(self.few_tables()) * self.usable_bytes();
+        let room_bytes = free.saturating_sub(self.spare_slots()) * self.usable_bytes();
         // The slice is never empty: each run has a position of compaction of its own.
         if let Some(slice_bytes @ 1..) = room_bytes.checked_sub(self.changed_bytes) {
             return RowsPlan::Tables { slice_bytes, changed: ChangedRows::Tables };
@@ -153,8 +155,10 @@ impl RowsToPlace {
         let used_bytes = self.tables * self.table_bytes;
         let needed_bytes = self.all_bytes.saturating_sub(self.changed_bytes + self.deleted_bytes);
         let has_garbage = used_bytes > needed_bytes / 4 * 5 + self.few_tables() * self.table_bytes;
+        // The first try counts on no large row: it may be the one that was deleted.
+        let kept = 1 + self.exhausted_slots.map_or(0, |_| self.overflow_slots);
         let slice_bytes =
-            if has_garbage { free.saturating_sub(1) * self.usable_bytes() } else { 0 };
+            if has_garbage { free.saturating_sub(kept) * self.usable_bytes() } else { 0 };
         RowsPlan::Tables { slice_bytes, changed: ChangedRows::Record }
     }
 
@@ -164,12 +168,19 @@ impl RowsToPlace {
         FEW_TABLES.max(self.tables / FEW_PART)
     }
 
+    fn spare_slots(self) -> u64 {
+        self.few_tables() + self.overflow_slots
+    }
+
     /// Returns how much of a slot rows take, on average or at least: a row that does not fit begins
     /// the next SSTable, and two neighbouring SSTables hold more than one slot could.
     fn usable_bytes(self) -> u64 {
         let half_bytes = self.table_bytes / 2;
         let unused_bytes = if self.exhausted_slots.is_some() {
             half_bytes
+        } else if self.mean_bytes > self.table_bytes {
+            // Only the last slot of a large row has unused bytes.
+            self.table_bytes / self.mean_bytes.div_ceil(self.table_bytes)
         } else {
             self.mean_bytes.min(half_bytes)
         };
@@ -188,6 +199,7 @@ mod tests {
         changed_bytes: 10_000,
         mean_bytes: 0,
         tables: 110,
+        overflow_slots: 0,
         table_bytes: 1_000,
         inline_bytes: 5_000,
         is_in_memory: true,

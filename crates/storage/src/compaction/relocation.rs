@@ -41,13 +41,14 @@ impl Relocation {
         kept_slots: u32,
         disk: &mut Disk,
     ) -> Option<Self> {
-        let numbered = tables.map(|table| (table.slot.number(), table));
+        let numbered = tables.map(|table| (table.slot.highest_number(), table));
         let mut beyond: BTreeMap<_, _> = numbered.filter(|(slot, _)| *slot >= kept_slots).collect();
         let mut copies = Copies::default();
         beyond.retain(|_, table| !copies.add_shared(table, kept_slots));
         let with_slot = |table: &Arc<SsTable>| {
-            let slot = if disk.has_surplus() { disk.take() } else { None };
-            Some((table.clone(), slot.filter(|slot| slot.number() < kept_slots)?))
+            let (bytes, slot_bytes) = (table.extent.bytes(), table.slot.piece_bytes());
+            let slot = if disk.has_surplus() { disk.take_all(bytes, slot_bytes) } else { None };
+            Some((table.clone(), slot.filter(|slot| slot.highest_number() < kept_slots)?))
         };
         let left: Vec<_> =
             beyond.into_values().rev().take(MAX_MOVED_TABLES).map_while(with_slot).collect();

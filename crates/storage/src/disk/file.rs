@@ -32,6 +32,8 @@ pub struct TableRead {
 pub struct TableReadId {
     pub(crate) ticket: Ticket,
     pub(crate) table: u32,
+    /// Its position among the reads of a part that lies in several slots.
+    pub(super) piece: Option<u16>,
 }
 
 impl TableReadId {
@@ -60,16 +62,6 @@ impl Ticket {
         self.number = self.number.wrapping_add(1);
         *self
     }
-}
-
-/// A part of a slot that is to be read.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Part {
-    /// Number of the SSTable among those of the load.
-    pub(crate) table: u32,
-    pub(crate) slot: u32,
-    pub(crate) offset: u32,
-    pub(crate) bytes: u32,
 }
 
 /// What the file has done.

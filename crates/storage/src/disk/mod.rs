@@ -3,11 +3,13 @@
 
 mod block_cache;
 mod file;
+mod overflow_reads;
+mod part;
 mod slot;
 
-pub(crate) use file::Part;
 pub use file::{ShardTables, TableProgress, TableRead, TableReadId, TableWrite, Ticket};
-pub(crate) use slot::Slot;
+pub(crate) use part::Part;
+pub(crate) use slot::{Overflow, Slot};
 
 use std::{
     any::Any,
@@ -22,6 +24,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 
 use block_cache::BlockCache;
+use overflow_reads::OverflowReads;
 
 /// SSTables of a flush that are being written, at most. The rest waits, so that a slow disk does
 /// not fill the memory.
@@ -97,6 +100,9 @@ pub struct Disk {
     closed: Vec<Arc<Slot>>,
     queued_writes: Vec<TableWrite>,
     queued_reads: Vec<TableRead>,
+    overflow_reads: OverflowReads,
+    /// The most slots beyond its first that an SSTable has needed since the start.
+    overflow_slots: u32,
     /// Number of reads that were taken from the queue, and have not ended.
     reads_in_flight: usize,
     counters: StorageCounters,
@@ -157,11 +163,15 @@ impl Disk {
         &mut self.counters
     }
 
-    /// Queues the write of an SSTable into a slot.
-    pub(crate) fn write(&mut self, slot: &Slot, table: Bytes) {
-        self.writes += 1;
-        self.counters.written_bytes += table.len() as u64;
-        self.queued_writes.push(TableWrite { slot: slot.number, table });
+    /// Queues the write of an SSTable into its slots.
+    pub(crate) fn write(&mut self, slots: &Slot, mut content: Bytes) {
+        self.counters.written_bytes += content.len() as u64;
+        for slot in slots.numbers() {
+            let table = content.split_to(content.len().min(slots.piece_bytes() as usize));
+            self.writes += 1;
+            self.queued_writes.push(TableWrite { slot, table });
+        }
+        assert!(content.is_empty(), "an SSTable exceeds its slots");
     }
 
     /// Returns the queued writes, which must be carried out in order.
@@ -176,9 +186,16 @@ impl Disk {
         parts: impl IntoIterator<Item = Part>,
         is_urgent: bool,
     ) {
-        self.queued_reads.extend(parts.into_iter().map(|Part { table, slot, offset, bytes }| {
-            TableRead { id: TableReadId { ticket, table }, slot, offset, bytes, is_urgent }
-        }));
+        for part in parts {
+            let Part { table, slot, offset, bytes, .. } = part;
+            if part.overflows() {
+                self.overflow_reads.push(ticket, part, is_urgent);
+                self.overflow_reads.begin(&mut self.queued_reads);
+            } else {
+                let id = TableReadId { ticket, table, piece: None };
+                self.queued_reads.push(TableRead { id, slot, offset, bytes, is_urgent });
+            }
+        }
     }
 
     /// Returns the queued reads. Call [`Disk::end_read`] once for each.
@@ -187,10 +204,19 @@ impl Disk {
         std::mem::take(&mut self.queued_reads)
     }
 
-    /// Counts a read that has ended, also if its engine is closed.
-    pub fn end_read(&mut self) {
+    /// Takes in a read that has ended, also if its engine is closed. Returns the read to pass to
+    /// the engine, or `None` until the other slots of a large row are read.
+    #[must_use]
+    pub fn end_read(
+        &mut self,
+        id: TableReadId,
+        content: Option<Bytes>,
+    ) -> Option<(TableReadId, Option<Bytes>)> {
         self.reads_in_flight -= 1;
         self.counters.reads += 1;
+        let whole = self.overflow_reads.end(id, content);
+        self.overflow_reads.begin(&mut self.queued_reads);
+        whole
     }
 
     /// Returns the number of reads that are queued or in flight.
@@ -207,6 +233,34 @@ impl Disk {
             return None;
         }
         Some(self.slot(number))
+    }
+
+    /// [Claims](Disk::claim) the slots of one SSTable.
+    pub(crate) fn claim_all(
+        &mut self,
+        numbers: impl Iterator<Item = u32>,
+        slot_bytes: u32,
+    ) -> Option<Slot> {
+        let slots: Vec<_> = numbers.map(|number| self.claim(number)).collect::<Option<_>>()?;
+        self.expect_table(slots.len());
+        Some(Slot::join(slots, slot_bytes))
+    }
+
+    /// [Takes](Disk::take) the slots for an SSTable of `bytes` bytes.
+    pub(crate) fn take_all(&mut self, bytes: u64, slot_bytes: u32) -> Option<Slot> {
+        let count = bytes.div_ceil(slot_bytes.into()).max(1) as usize;
+        self.expect_table(count);
+        Some(Slot::join((0..count).map(|_| self.take()).collect::<Option<_>>()?, slot_bytes))
+    }
+
+    /// Records that an SSTable needs this many slots.
+    pub(crate) fn expect_table(&mut self, slots: usize) {
+        self.overflow_slots = self.overflow_slots.max(slots as u32 - 1);
+    }
+
+    /// Returns how many more slots must stay free, so that compaction can rewrite a large row.
+    pub(crate) fn overflow_slots(&self) -> u32 {
+        self.overflow_slots
     }
 
     /// Remembers the content of a slot, without keeping it alive.
@@ -226,7 +280,7 @@ impl Disk {
 
     fn slot(&self, number: u32) -> Slot {
         let (returned, index_bytes) = (self.returned.clone(), self.index_bytes.clone());
-        Slot { number, returned, index_bytes, blocks: self.blocks.clone() }
+        Slot { number, returned, index_bytes, blocks: self.blocks.clone(), overflow: None }
     }
 
     /// Returns the memory that the indexes of all SSTables take, in bytes.
@@ -257,7 +311,7 @@ impl Disk {
 
     /// Returns how many slots the file keeps while little is written: those in use, and a reserve.
     pub fn least_slots(&self) -> u32 {
-        let used = self.used();
+        let used = self.used() + self.overflow_slots;
         match self.has_history {
             true => used + HISTORY_SPARE_SLOTS + CALM_FLUSH_SLOTS.max(used / HISTORY_SPARE_PART),
             false => used + SPARE_SLOTS.max(used / SPARE_PART),
@@ -391,7 +445,7 @@ impl Disk {
 
     /// Keeps a slot from being used again: the disk has damaged its content.
     pub(crate) fn retire(&mut self, slot: Arc<Slot>) {
-        self.damaged.insert(slot.number, slot);
+        self.damaged.extend(slot.numbers().map(|number| (number, slot.clone())));
     }
 
     /// Drops slots once the shard's first `appends` writes to the log are durable.

@@ -31,7 +31,7 @@ impl Engine {
 
     /// Returns the highest slot that the last record lists.
     pub fn last_slot(&self) -> Option<u32> {
-        self.all_tables().map(|table| table.slot.number()).max()
+        self.all_tables().map(|table| table.slot.highest_number()).max()
     }
 
     /// Returns what the SSTable in a slot is needed for.
@@ -53,7 +53,7 @@ impl Engine {
     /// Keeps a damaged slot from being written again until the next start.
     pub fn retire(&self, slot: u32, disk: &mut Disk) {
         let mut tables = self.all_tables().chain(self.readable.current().tables());
-        if let Some(table) = tables.find(|table| table.slot.number() == slot) {
+        if let Some(table) = tables.find(|table| table.slot.includes(slot)) {
             disk.retire(table.slot.clone());
         }
     }

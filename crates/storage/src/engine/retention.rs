@@ -34,7 +34,7 @@ impl Engine {
 
     /// Returns the slots of the history's SSTables. Other engines of the disk may share some.
     pub fn history_slots(&self) -> impl Iterator<Item = u32> {
-        self.history.tables().iter().map(|table| table.slot.number())
+        self.history.tables().iter().flat_map(|table| table.slot.numbers())
     }
 
     /// Returns true if the history has SSTables that the present state does not need, about.
@@ -52,7 +52,7 @@ impl Engine {
         self.history.record_bytes(&self.config)
     }
 
-    /// Returns how many SSTables only the history has, as of the last flush.
+    /// Returns how many slots only the history has, as of the last flush.
     pub fn own_history_tables(&self) -> usize {
         self.history.own_tables()
     }
@@ -82,7 +82,9 @@ impl Engine {
         }
         let rows_bytes = (1 + COMPACTION_FACTOR) * self.memtable.changed_bytes();
         let all = slots + rows_bytes / self.config.format.table_bytes as u64;
-        let all = u32::try_from(all).unwrap_or(u32::MAX).saturating_add(HISTORY_SPARE_SLOTS);
+        let all = u32::try_from(all)
+            .unwrap_or(u32::MAX)
+            .saturating_add(HISTORY_SPARE_SLOTS + disk.overflow_slots());
         // Grows the file early, so that a full disk shows while the history can still be shortened.
         disk.room_for(all.saturating_add(disk.used() / 8));
         match disk.room_for(all) {

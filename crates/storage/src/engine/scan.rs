@@ -281,8 +281,8 @@ mod tests {
             self.disk.set_file(TableProgress { durable_writes, slots, max_slots: slots });
             for read in self.disk.take_reads() {
                 let content = self.read(read.slot, read.offset..read.offset + read.bytes);
-                self.disk.end_read();
-                self.engine.complete_read(read.id, content, &mut self.disk, &mut Work::new(1));
+                let (id, content) = self.disk.end_read(read.id, content).unwrap();
+                self.engine.complete_read(id, content, &mut self.disk, &mut Work::new(1));
             }
         }
 

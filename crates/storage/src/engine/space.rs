@@ -120,13 +120,13 @@ impl Engine {
     /// histories, and obsolete ones.
     pub fn retained_slots<'a>(engines: impl Iterator<Item = &'a Self>, disk: &Disk) -> u64 {
         let tables = engines.flat_map(|it| it.manifest.tables().chain(it.staged.tables()));
-        let row_slots: BTreeSet<_> = tables.map(|table| table.slot.number()).collect();
+        let row_slots: BTreeSet<_> = tables.flat_map(|table| table.slot.numbers()).collect();
         u64::from(disk.used()).saturating_sub(row_slots.len() as u64)
     }
 
     /// Returns the slots of the SSTables with the present rows. Other engines may share some.
     pub fn row_slots(&self) -> impl Iterator<Item = u32> {
-        self.manifest.tables().map(|table| table.slot.number())
+        self.manifest.tables().flat_map(|table| table.slot.numbers())
     }
 
     /// Begins to move SSTables into the first `kept_slots` slots of the file, and returns how many.

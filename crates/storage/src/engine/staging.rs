@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::{Completion, Engine, Started};
 use crate::{
-    disk::{Disk, Part, SPARE_SLOTS, SlotRoom, Ticket},
+    disk::{Disk, SPARE_SLOTS, SlotRoom, Ticket},
     format::{MAX_CHUNK_BYTES, SharedItem},
     read::{LoadedRows, ReadTable},
     record::Export,
@@ -96,8 +96,8 @@ impl Engine {
     /// As for [`Engine::load_staged_now`].
     pub fn read_chunk(&self, id: u64, read: &ReadTable) -> Result<Option<Bytes>, Damaged> {
         let mut load = self.staged.begin_load(id);
-        while let Some(Part { slot, offset, bytes, .. }) = load.next_part() {
-            load.read(read(slot, offset..offset + bytes))?;
+        while let Some(part) = load.next_part() {
+            load.read(part.read_now(&**read))?;
         }
         Ok(load.into_chunk())
     }
@@ -158,7 +158,7 @@ impl Engine {
             return Some(ChunksPlan::Record);
         }
         let slots = self.staged.needed_slots(self.config.format);
-        match disk.room_for(slots.saturating_add(SPARE_SLOTS)) {
+        match disk.room_for(slots.saturating_add(SPARE_SLOTS + disk.overflow_slots())) {
             SlotRoom::Ready => {
                 let mut writer = Box::new(ChunkWriter::new(self.config.format));
                 writer.reserve(slots, disk);

@@ -273,7 +273,8 @@ impl History {
         }
         // With long keys or large values, a segment may need a second SSTable.
         let has_many = self.log.open().bytes() as u64 > config.format.inline_bytes;
-        2 * (self.log.sealed().len() as u64 + u64::from(has_many))
+        let sealed = self.log.sealed().iter().map(|it| 2 + it.bytes() / config.format.table_bytes);
+        sealed.sum::<usize>() as u64 + 2 * u64::from(has_many)
     }
 
     /// Begins to write the history as it is now. `base_ts` is the timestamp of the flush, if
@@ -344,7 +345,8 @@ impl History {
 
     fn count_own_tables(&mut self, manifest: &Manifest) {
         let current = SlotSet::of(manifest.tables());
-        self.own_tables = self.tables.iter().filter(|table| !current.contains(table)).count();
+        let own = self.tables.iter().filter(|table| !current.contains(table));
+        self.own_tables = own.map(|table| table.slot.count()).sum();
     }
 
     /// Sets the limit of [`History::own_tables`].
@@ -423,7 +425,7 @@ impl History {
 
     /// Returns true if a slot holds one of the SSTables.
     pub(crate) fn has_slot(&self, number: u32) -> bool {
-        self.tables.iter().any(|table| table.slot.number() == number)
+        self.tables.iter().any(|table| table.slot.includes(number))
     }
 
     /// Returns true if there are segments in SSTables, several bases, or a pin.
@@ -435,11 +437,11 @@ impl History {
         self.bases.len() > 1
     }
 
-    /// Returns the numbers of the last base's SSTables, and of the complete segments since. They
+    /// Returns the numbers of the last base's slots, and of the complete segments since. They
     /// expire only after another base.
     pub(crate) fn since_last_base(&self) -> (usize, usize) {
         let count =
-            |it: &Base| (it.tables.len(), (self.log.open().number - it.first_segment) as usize);
+            |it: &Base| (it.tables.slots(), (self.log.open().number - it.first_segment) as usize);
         self.bases.back().map(count).unwrap_or_default()
     }
 

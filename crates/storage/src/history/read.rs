@@ -147,8 +147,7 @@ impl HistoryRead {
         let (mut parts, max_bytes) = (Vec::new(), self.window_bytes());
         let mut request = |read: &mut SegmentRead, found: &mut Found| {
             let part = read.next_part(parts.len() as u32, found, max_bytes);
-            parts.extend(part);
-            part.is_some()
+            part.map(|part| parts.push(part)).is_some()
         };
         self.batch.retain_mut(|read| request(read, &mut self.found));
         // A watch reads whole segments, and one usually fills its page.
@@ -168,6 +167,10 @@ impl HistoryRead {
                     if request(&mut read, &mut self.found) {
                         self.batch.push(read);
                         self.segment_reads += 1;
+                        if segment.table.slot.count() > 1 {
+                            // A batch of large rows would fill the memory.
+                            break;
+                        }
                     }
                 }
             }

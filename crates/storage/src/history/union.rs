@@ -195,6 +195,11 @@ impl HistoryUnion {
         !self.log.sealed().is_empty()
     }
 
+    /// Returns the size of the largest full segment.
+    pub(crate) fn max_segment_bytes(&self) -> usize {
+        self.log.sealed().iter().map(|segment| segment.bytes()).max().unwrap_or(0)
+    }
+
     /// Writes full segments to SSTables, like [`HistoryFlush::advance`].
     pub(crate) fn write(&mut self, max_bytes: usize, disk: &mut Disk) -> Result<usize, NoSlot> {
         let flush = self.flush.get_or_insert_with(|| {

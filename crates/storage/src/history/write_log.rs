@@ -49,12 +49,12 @@ impl WriteLog {
         // The rest of a slot is for the index, and for what blocks leave unused.
         let max_bytes = config.format.table_bytes / 16 * 15;
         if self.open.bytes() > max_bytes {
-            self.divide_transaction(max_bytes);
+            self.divide_transaction(max_bytes, config.format.table_bytes);
         }
         self.ended_bytes = self.open.bytes();
     }
 
-    fn divide_transaction(&mut self, max_bytes: usize) {
+    fn divide_transaction(&mut self, max_bytes: usize, table_bytes: usize) {
         // Sorting leaves one write of each key. In two segments, nothing would show the later one.
         for write in self.open.split_off(self.ended_bytes).sort().after(0) {
             if self.open.bytes() > 0 && self.open.bytes() + write.bytes() > max_bytes {
@@ -62,6 +62,11 @@ impl WriteLog {
                 self.seal(max_bytes + max_bytes / 4);
             }
             self.open.add(write);
+            if write.bytes() > table_bytes {
+                // The numbers of segments measure the size of a history, so each slot takes one.
+                self.seal(0);
+                self.open.number += (write.bytes() / table_bytes) as u64;
+            }
         }
     }
 

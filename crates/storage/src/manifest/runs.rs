@@ -174,6 +174,11 @@ impl Manifest {
         })
     }
 
+    /// Returns the number of slots that the SSTables take.
+    pub(crate) fn slots(&self) -> usize {
+        self.runs.iter().map(|run| run.tables.slots()).sum()
+    }
+
     /// Returns the number of SSTables.
     pub(crate) fn len(&self) -> usize {
         self.runs.iter().map(|run| run.tables.len()).sum()
@@ -391,7 +396,7 @@ impl Manifest {
 
     /// Returns true if a slot holds one of these SSTables.
     pub(crate) fn has_slot(&self, number: u32) -> bool {
-        self.tables().any(|table| table.slot.number() == number)
+        self.tables().any(|table| table.slot.includes(number))
     }
 
     /// Removes all SSTables and returns their slots.

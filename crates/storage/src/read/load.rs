@@ -261,8 +261,8 @@ impl Load {
         loop {
             match self.advance()? {
                 Step::Read(parts) => {
-                    for Part { table, slot, offset, bytes } in parts {
-                        self.read(table, read(slot, offset..offset + bytes))?;
+                    for part in parts {
+                        self.read(part.table, part.read_now(&mut read))?;
                     }
                 }
                 Step::Done(loaded) => return Ok(loaded),

@@ -114,10 +114,11 @@ impl RunReader {
         read: &ReadTable,
     ) -> Result<(), Damaged> {
         self.end = Span::key(&table.last_key).end;
-        let (slot, extent) = (table.slot.number(), table.extent);
+        let slot = table.slot.number();
         if self.table.as_ref().is_none_or(|(known, ..)| *known != slot) {
-            let index = read(slot, extent.data_bytes..extent.data_bytes + extent.index_bytes);
-            self.table = Some((slot, table.decode_index(index)?, read(slot, 0..extent.data_bytes)));
+            let index = table.decode_index(table.index_part(0).read_now(&**read))?;
+            let blocks = table.blocks_part(0, &index, &(0..index.blocks())).read_now(&**read);
+            self.table = Some((slot, index, blocks));
         }
         let (_, index, blocks) = self.table.as_ref().expect("it was read");
         let block = index.block_of(key);
@@ -126,7 +127,7 @@ impl RunReader {
         }
         let (first, content) = match blocks {
             Some(blocks) => (0, Some(blocks.clone())),
-            None => (block, read(slot, index.extent(&(block..block + 1)))),
+            None => (block, table.blocks_part(0, index, &(block..block + 1)).read_now(&**read)),
         };
         let content = content.ok_or(table.damaged(UNREADABLE))?;
         let block = table.block(index, (block, first), &content, Planted::default())?;

@@ -66,7 +66,7 @@ impl RecordDecoder {
             let slot = match listed.find_shared(disk) {
                 Some(_) if counts_one => disk.claim_again(listed.slot),
                 Some(table) => return Ok(table),
-                None => disk.claim(listed.slot).ok_or(RecordError::SlotInUse(listed.slot))?,
+                None => listed.claim(disk).ok_or(RecordError::SlotInUse(listed.slot))?,
             };
             let table = Arc::new(listed.into_table(slot));
             table.share(disk);

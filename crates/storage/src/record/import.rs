@@ -83,7 +83,7 @@ impl Import {
         if part.first() != Some(&TABLE) && is_inline {
             return Ok(true);
         }
-        has_room_for_tables(disk)
+        has_room_for_tables(part.len(), self.format, disk)
     }
 
     /// Takes the next item, which may be untrusted.
@@ -133,10 +133,11 @@ impl Import {
     fn add_table(&mut self, item: Bytes, disk: &mut Disk) -> Result<(), ImportError> {
         let mut reader = Reader::new(item);
         let (record, content) = (SsTableRecord::decode(&mut reader)?, reader.rest());
-        if content.len() > self.format.table_bytes {
+        if content.len() > record.max_bytes(self.format.table_bytes) {
             return Err(WireError::Invalid("a table exceeds its slot").into());
         }
-        let table = Arc::new(record.clone().into_table(disk.take().ok_or(ImportError::Full)?));
+        let slot = disk.take_all(content.len() as u64, self.format.table_bytes as u32);
+        let table = Arc::new(record.clone().into_table(slot.ok_or(ImportError::Full)?));
         let newest_ts = Scrub::of_content(table.clone(), &content);
         self.decoder.observe(newest_ts.map_err(|damaged| WireError::Invalid(damaged.what))?);
         disk.write(&table.slot, content);
@@ -185,14 +186,19 @@ impl Import {
     }
 }
 
-/// Returns true if the disk can take about one SSTable's worth of rows now. Makes the file grow.
+/// Returns true if the disk can take about one SSTable's worth of rows now, and one item of
+/// `item_bytes` bytes. Makes the file grow.
 ///
 /// # Errors
 ///
 /// [`ImportError::Full`].
-pub(crate) fn has_room_for_tables(disk: &mut Disk) -> Result<bool, ImportError> {
+pub(crate) fn has_room_for_tables(
+    item_bytes: usize,
+    format: TableFormat,
+    disk: &mut Disk,
+) -> Result<bool, ImportError> {
     disk.room_for(SLOTS_AHEAD);
-    match disk.room_for(PART_TABLES) {
+    match disk.room_for(PART_TABLES + (item_bytes / format.table_bytes) as u32) {
         SlotRoom::Ready => Ok(disk.keeps_up(MAX_PENDING_IMPORTED)),
         SlotRoom::Growing => Ok(false),
         SlotRoom::Full => Err(ImportError::Full),

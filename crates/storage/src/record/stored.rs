@@ -83,7 +83,12 @@ impl StoredData {
 }
 
 impl StoredTable {
-    /// Returns the number of its slot in the file of the SSTables.
+    /// Returns the highest of its slots. It has several if it ends with a large row.
+    pub fn highest_slot(&self) -> u32 {
+        self.0.slot.highest_number()
+    }
+
+    /// Returns the number of its first slot in the file of the SSTables.
     pub fn slot(&self) -> u32 {
         self.0.slot.number()
     }
@@ -136,8 +141,7 @@ impl StoredTable {
     ) -> Result<(), &'static str> {
         let mut scrub = Scrub::new(self.0.clone());
         while let Some(part) = scrub.next_part() {
-            let bytes = read(part.slot, part.offset..part.offset + part.bytes);
-            scrub.read(bytes).map_err(|damaged| damaged.what)?;
+            scrub.read(part.read_now(&mut read)).map_err(|damaged| damaged.what)?;
         }
         Ok(())
     }

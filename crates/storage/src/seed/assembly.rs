@@ -111,9 +111,9 @@ impl Assembly {
         readers: &mut Readers,
         disk: &mut Disk,
     ) -> Result<Option<usize>, SeedError> {
-        let ticket = self.ticket;
+        let (ticket, format) = (self.ticket, self.config.format);
         if let Some(rewrite) = self.unfinished_rewrite() {
-            let has_room = has_room_for_tables(disk)?;
+            let has_room = has_room_for_tables(rewrite.max_value_bytes(), format, disk)?;
             return if has_room { rewrite.advance(max_bytes, ticket, disk) } else { Ok(None) };
         }
         if let Some(manifest) = self.rows.take().as_ref().and_then(Rewrite::output) {
@@ -121,7 +121,8 @@ impl Assembly {
         }
         Ok(match self.history.as_mut().map(|(_, union)| union) {
             Some(union) if union.has_full_segment() => {
-                has_room_for_tables(disk)?.then(|| union.write(max_bytes, disk)).transpose()?
+                let has_room = has_room_for_tables(union.max_segment_bytes(), format, disk)?;
+                has_room.then(|| union.write(max_bytes, disk)).transpose()?
             }
             Some(union) if union.has_input() => union.copy_next(ticket, disk)?,
             _ => Some(self.apply_write(readers)?),

@@ -15,7 +15,7 @@ use crate::{
     disk::Disk,
     format::{Item, RecordItem, TABLE, WriteRef},
     memtable::{AppliedWrite, RecentWrite},
-    record::{Import, StoredData, has_room_for_tables},
+    record::{Import, StoredData},
 };
 
 /// A seed, as far as it has arrived.
@@ -59,7 +59,7 @@ impl IncomingSeed {
             [LAST] => self.has_last_part = true,
             [WRITES] => {}
             [WRITES, ..] => self.writes.push_back(part.slice(1..)),
-            [TABLE, ..] if !has_room_for_tables(disk)? => return Ok(false),
+            [TABLE, ..] if !self.import.has_room(&part, disk)? => return Ok(false),
             _ => {
                 while !part.is_empty() {
                     let item = RecordItem::take(&mut part)?;

@@ -48,6 +48,11 @@ impl Rewrite {
         self.output.as_ref()
     }
 
+    /// Returns the size of the largest value that is loaded and not written.
+    pub(super) fn max_value_bytes(&self) -> usize {
+        self.rows.as_slice().iter().map(|(_, _, value)| value.len()).max().unwrap_or(0)
+    }
+
     /// Loads or writes the next rows, about `max_bytes` bytes of them. Returns the cost in bytes
     /// that are copied, or `None` if it waits for a read.
     pub(super) fn advance(

@@ -25,7 +25,8 @@ impl Copies {
 
     /// Adds the copy that another engine has made below `kept_slots`. Returns false if none has.
     pub(crate) fn add_shared(&mut self, original: &Arc<SsTable>, kept_slots: u32) -> bool {
-        let copy = original.copy.lock().upgrade().filter(|it| it.slot.number() < kept_slots);
+        let copy =
+            original.copy.lock().upgrade().filter(|it| it.slot.highest_number() < kept_slots);
         copy.map(|copy| self.insert(original, copy)).is_some()
     }
 

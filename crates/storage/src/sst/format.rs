@@ -4,7 +4,7 @@ use palisade_wal::SlotLayout;
 
 use super::compression::Compression;
 
-/// Size of a slot in production, in bytes: holds the largest row.
+/// Size of a slot in production, in bytes: holds a row with a value of 1 MiB.
 pub const TABLE_BYTES: usize = (1 << 20) + (64 << 10);
 
 /// Rows of a range up to this size are in the log, in production, in bytes.
@@ -16,8 +16,7 @@ const MERGED_RUNS: usize = 8;
 /// Which rows are in SSTables, and how they are written.
 #[derive(Clone, Copy, Debug)]
 pub struct TableFormat {
-    /// Size of a slot in bytes, and limit of an SSTable. Must hold the largest row, and be below
-    /// 4 MiB.
+    /// Size of a slot in bytes, below 4 MiB. Only a row that exceeds it makes an SSTable longer.
     pub table_bytes: usize,
     /// Target size of a block in bytes, below 8 KiB. A read of a row reads a whole block.
     pub block_bytes: usize,

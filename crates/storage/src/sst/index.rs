@@ -23,7 +23,7 @@ const ENTRY_BYTES: usize = 16;
 /// Bits that the padding before a block takes in memory.
 const PADDING_BITS: u32 = 10;
 
-/// Limits on the size of an SSTable and of the padding between two blocks, in bytes, exclusive.
+/// Limits on the beginning of a block and on the padding before it, in bytes, exclusive.
 const MAX_TABLE_BYTES: u32 = 1 << (32 - PADDING_BITS);
 const MAX_PADDING_BYTES: u32 = 1 << PADDING_BITS;
 
@@ -32,6 +32,8 @@ const MAX_PADDING_BYTES: u32 = 1 << PADDING_BITS;
 #[derive(Clone, Debug)]
 pub(crate) struct SsTableIndex {
     blocks: Box<[Block]>,
+    /// Where the last block ends. With a large row, that does not fit its `extent`.
+    last_end: u32,
     /// The common prefix of the separators, then the rest of each. The first block has none.
     separators: Box<[u8]>,
     filter: Box<[u8]>,
@@ -110,7 +112,7 @@ impl SsTableIndex {
         for entry in entries.chunks_exact(ENTRY_BYTES) {
             let [begin, bytes, checksum, separator_end] = [0, 4, 8, 12].map(|at| u32_at(entry, at));
             let padding = begin?.checked_sub(last_end).filter(|it| *it < MAX_PADDING_BYTES)?;
-            last_end = begin?.checked_add(bytes?).filter(|end| *end < MAX_TABLE_BYTES)?;
+            last_end = begin.filter(|begin| *begin < MAX_TABLE_BYTES)?.checked_add(bytes?)?;
             whole.push(rest.get(filter_at..separator_end? as usize)?);
             filter_at = separator_end? as usize;
             let extent = last_end << PADDING_BITS | padding;
@@ -129,6 +131,7 @@ impl SsTableIndex {
             last_end <= data_bytes && filter::is_length(filter.len()) && whole[1..].is_sorted();
         is_valid.then(|| Self {
             blocks: blocks.into(),
+            last_end,
             separators: separators.into(),
             filter: filter.into(),
         })
@@ -200,7 +203,11 @@ impl SsTableIndex {
     }
 
     fn end(&self, block: usize) -> u32 {
-        self.blocks[block].extent >> PADDING_BITS
+        if block + 1 == self.blocks() {
+            self.last_end
+        } else {
+            self.blocks[block].extent >> PADDING_BITS
+        }
     }
 
     /// Returns the content of a block that was read at its [`SsTableIndex::extent`], or `None` if

@@ -4,6 +4,8 @@
 //! the checksum of each block. The manifest has the checksum of the index, and the log's own covers
 //! the manifest. So a write that was lost, torn or misdirected shows when the block is read. A
 //! scrub reads all of them from time to time.
+//!
+//! A row that exceeds a slot is the last one of its SSTable, which *overflows* into further slots.
 
 mod cached_index;
 mod compression;

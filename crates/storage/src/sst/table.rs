@@ -8,12 +8,12 @@ use std::{
 
 use bytes::{BufMut, Bytes, BytesMut};
 use palisade_base::Planted;
-use palisade_wire::{Encode, Reader, Span, WireError};
+use palisade_wire::{Encode, MAX_COMMIT_BYTES, MAX_VALUE_BYTES, Reader, Span, WireError};
 use parking_lot::Mutex;
 
 use super::{cached_index::CachedIndex, compression, index::SsTableIndex};
 use crate::{
-    disk::{Disk, Part, Slot},
+    disk::{Disk, Overflow, Part, Slot},
     fault::StorageFault,
     format::{EncodedRow, Item, Items, WriteRef, take_row},
 };
@@ -26,6 +26,9 @@ const WRONG_ITEM: &str = "a block holds what does not belong there";
 
 /// Bytes that an SSTable takes in a record beside its keys.
 const RECORD_BYTES: u64 = 24;
+
+/// A bit of the blocks' length in a record, which is set if the SSTable has an overflow.
+const HAS_OVERFLOW: u32 = 1 << 31;
 
 /// An SSTable in the file: blocks of rows, and their index.
 #[derive(Debug)]
@@ -63,6 +66,7 @@ pub(crate) struct SsTableExtent {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct SsTableRecord {
     pub(crate) slot: u32,
+    overflow: Option<Overflow<u32>>,
     pub(crate) extent: SsTableExtent,
     pub(crate) first_key: Bytes,
     pub(crate) last_key: Bytes,
@@ -92,8 +96,7 @@ impl SsTable {
 
     /// Returns where the index lies. `number` identifies the SSTable among those of a load.
     pub(crate) fn index_part(&self, number: u32) -> Part {
-        let (slot, extent) = (self.slot.number(), self.extent);
-        Part { table: number, slot, offset: extent.data_bytes, bytes: extent.index_bytes }
+        Part::new(number, &self.slot, self.extent.data_bytes, self.extent.index_bytes)
     }
 
     /// Returns where some neighbouring blocks lie.
@@ -104,13 +107,13 @@ impl SsTable {
         blocks: &Range<usize>,
     ) -> Part {
         let Range { start, end } = index.extent(blocks);
-        Part { table: number, slot: self.slot.number(), offset: start, bytes: end - start }
+        Part::new(number, &self.slot, start, end - start)
     }
 
     /// Returns the part with the blocks and the index.
     pub(crate) fn whole_part(&self, number: u32) -> Part {
-        let bytes = u32::try_from(self.extent.bytes()).expect("it fits its slot");
-        Part { table: number, slot: self.slot.number(), offset: 0, bytes }
+        let bytes = u32::try_from(self.extent.bytes()).expect("it fits its slots");
+        Part::new(number, &self.slot, 0, bytes)
     }
 
     /// Decodes the index, as it was read from the file. `None` is what the disk can't read.
@@ -221,17 +224,23 @@ impl SsTable {
 
     /// Returns about how many bytes of log it takes to name the SSTable.
     pub(crate) fn record_bytes(&self) -> u64 {
-        RECORD_BYTES + (self.first_key.len() + self.last_key.len()) as u64
+        let overflow_bytes = self.slot.overflow.as_ref().map_or(0, |it| 4 + 4 * it.slots.len());
+        RECORD_BYTES + (self.first_key.len() + self.last_key.len() + overflow_bytes) as u64
     }
 
     /// Appends the name of the SSTable.
     pub(crate) fn encode(&self, out: &mut BytesMut) {
         let SsTableExtent { data_bytes, index_bytes, index_checksum } = self.extent;
-        for number in [self.slot.number(), data_bytes, index_bytes, index_checksum] {
+        let flag = if self.slot.overflow.is_some() { HAS_OVERFLOW } else { 0 };
+        for number in [self.slot.number(), data_bytes | flag, index_bytes, index_checksum] {
             out.put_u32_le(number);
         }
         self.first_key.encode(out);
         self.last_key.encode(out);
+        if let Some(overflow) = &self.slot.overflow {
+            out.put_u32_le(overflow.slot_bytes);
+            overflow.slots.iter().for_each(|slot| out.put_u32_le(slot.number()));
+        }
     }
 }
 
@@ -243,16 +252,35 @@ impl SsTableRecord {
     /// [`WireError`] if this build did not write it.
     pub(crate) fn decode(reader: &mut Reader) -> Result<Self, WireError> {
         let slot = reader.u32()?;
-        let (data_bytes, index_bytes) = (reader.u32()?, reader.u32()?);
+        let (flagged, index_bytes) = (reader.u32()?, reader.u32()?);
+        let data_bytes = flagged & !HAS_OVERFLOW;
         let extent = SsTableExtent { data_bytes, index_bytes, index_checksum: reader.u32()? };
         let mut key = || Ok::<_, WireError>(Bytes::copy_from_slice(&reader.bytes()?));
-        Ok(Self { slot, extent, first_key: key()?, last_key: key()? })
+        let (first_key, last_key) = (key()?, key()?);
+        let overflow =
+            (flagged & HAS_OVERFLOW != 0).then(|| decode_overflow(extent, reader)).transpose()?;
+        Ok(Self { slot, overflow, extent, first_key, last_key })
+    }
+
+    fn slots(&self) -> impl Iterator<Item = u32> {
+        iter::once(self.slot).chain(self.overflow.iter().flat_map(|it| &it.slots).copied())
+    }
+
+    /// Marks its slots as used. Returns `None` if another record names one of them.
+    pub(crate) fn claim(&self, disk: &mut Disk) -> Option<Slot> {
+        disk.claim_all(self.slots(), self.overflow.as_ref().map_or(u32::MAX, |it| it.slot_bytes))
+    }
+
+    /// Returns at most how long the SSTable can be with slots of `slot_bytes` bytes.
+    pub(crate) fn max_bytes(&self, slot_bytes: usize) -> usize {
+        slot_bytes + if self.overflow.is_some() { MAX_VALUE_BYTES + MAX_COMMIT_BYTES } else { 0 }
     }
 
     /// Returns the SSTable that another engine shares, if it equals this one in all fields.
     pub(crate) fn find_shared(&self, disk: &Disk) -> Option<Arc<SsTable>> {
         disk.shared::<SsTable>(self.slot).filter(|table| {
             table.extent == self.extent
+                && table.slot.numbers().eq(self.slots())
                 && table.first_key == self.first_key
                 && table.last_key == self.last_key
         })
@@ -262,6 +290,15 @@ impl SsTableRecord {
     pub(crate) fn into_table(self, slot: Slot) -> SsTable {
         SsTable::new(slot, self.extent, (self.first_key, self.last_key))
     }
+}
+
+fn decode_overflow(extent: SsTableExtent, reader: &mut Reader) -> Result<Overflow<u32>, WireError> {
+    let slot_bytes = reader.u32()?;
+    let bytes =
+        u32::try_from(extent.bytes()).ok().filter(|bytes| (1..*bytes).contains(&slot_bytes));
+    let bytes = bytes.ok_or(WireError::Invalid("a table does not fit its slots"))?;
+    let slots = (1..bytes.div_ceil(slot_bytes)).map(|_| reader.u32());
+    Ok(Overflow { slot_bytes, slots: slots.collect::<Result<_, _>>()? })
 }
 
 impl SsTableExtent {

@@ -51,6 +51,7 @@ struct Chunk {
     /// yet, and may repeat an SSTable with long keys many times.
     names: OnceLock<Bytes>,
     name_bytes: u64,
+    slots: usize,
     bytes: u64,
 }
 
@@ -63,6 +64,11 @@ impl SsTableList {
 
     pub(crate) fn len(&self) -> usize {
         self.0.last().map_or(0, |last| last.indexes.end)
+    }
+
+    /// Returns the number of slots that the SSTables take.
+    pub(crate) fn slots(&self) -> usize {
+        self.0.iter().map(|placed| placed.chunk.slots).sum()
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -241,7 +247,8 @@ fn chunks_of(tables: Vec<Arc<SsTable>>) -> impl Iterator<Item = Arc<Chunk>> {
         let heads = tables.iter().map(|it| (head(&it.first_key), head(&it.last_key))).collect();
         let name_bytes = tables.iter().map(|table| table.record_bytes()).sum();
         let (names, bytes) = (OnceLock::new(), sum_bytes(&tables));
-        Arc::new(Chunk { tables, heads, names, name_bytes, bytes })
+        let slots = tables.iter().map(|table| table.slot.count()).sum();
+        Arc::new(Chunk { tables, heads, names, name_bytes, slots, bytes })
     })
 }
 

@@ -6,6 +6,7 @@ use bytes::{Bytes, BytesMut};
 use palisade_clock::Timestamp;
 
 use super::{
+    compression::Compression,
     filter::KeyBits,
     format::TableFormat,
     index::{IndexBuilder, SsTableIndex, common_prefix},
@@ -84,10 +85,6 @@ impl SsTableWriter {
     /// # Errors
     ///
     /// [`NoSlot`] if the row was not appended.
-    ///
-    /// # Panics
-    ///
-    /// If an SSTable can't hold the row.
     pub(crate) fn push(
         &mut self,
         key: &[u8],
@@ -112,19 +109,23 @@ impl SsTableWriter {
         let table_end = |data: &BytesMut, index: &IndexBuilder| {
             data.len().next_multiple_of(block_bytes) + bytes + index.bytes_with(key.len())
         };
-        if table_end(&self.data, &self.index) > table_bytes {
-            self.end_table(disk)?;
+        let (end, mut large_slots) = (table_end(&self.data, &self.index), None);
+        if end > table_bytes {
+            if bytes + IndexBuilder::default().bytes_with(key.len()) > table_bytes {
+                // The row joins those before it, so that the slots are more than half full.
+                large_slots = Some(self.take_slots(end.div_ceil(table_bytes), disk)?);
+            } else {
+                self.end_table(disk)?;
+            }
         }
         if self.data.is_empty() {
-            let end = table_end(&self.data, &self.index);
-            assert!(end <= table_bytes, "a row of {bytes} bytes exceeds a table");
             self.data.reserve(table_bytes);
             self.first_key = Bytes::copy_from_slice(key);
             self.index.begin_block(&[]);
         } else if self.data.len() - self.block_at + bytes > compression.rows_bytes(block_bytes)
             && key != self.last_key
         {
-            self.end_block();
+            self.end_block(compression);
             let unused = self.data.len().next_multiple_of(block_bytes) - self.data.len();
             if unused <= Self::max_padding_bytes(self.format) {
                 self.data.resize(self.data.len() + unused, 0);
@@ -132,15 +133,28 @@ impl SsTableWriter {
             self.block_at = self.data.len();
             self.index.begin_block(separator(&self.last_key, key));
         }
+        if large_slots.is_some() {
+            self.data.reserve(end - self.data.len());
+        }
         put(&mut self.data);
         self.index.add_key(key, self.key_bits);
         self.last_key.clear();
         self.last_key.extend_from_slice(key);
+        if let Some(slots) = large_slots {
+            // Compressing a large row would hold up the shard.
+            self.end_block(Compression::None);
+            self.write_table(slots, disk);
+        }
         Ok(())
     }
 
-    fn end_block(&mut self) {
-        self.format.compression.compress(&mut self.data, self.block_at);
+    fn take_slots(&mut self, count: usize, disk: &mut Disk) -> Result<Vec<Slot>, NoSlot> {
+        disk.expect_table(count);
+        (0..count).map(|_| self.reserved.pop().or_else(|| disk.take()).ok_or(NoSlot)).collect()
+    }
+
+    fn end_block(&mut self, compression: Compression) {
+        compression.compress(&mut self.data, self.block_at);
         self.index.end_block(self.block_at, &self.data[self.block_at..]);
     }
 
@@ -153,8 +167,14 @@ impl SsTableWriter {
         if self.data.is_empty() {
             return Ok(());
         }
-        let slot = self.reserved.pop().or_else(|| disk.take()).ok_or(NoSlot)?;
-        self.end_block();
+        let slots = self.take_slots(1, disk)?;
+        self.end_block(self.format.compression);
+        self.write_table(slots, disk);
+        Ok(())
+    }
+
+    /// Writes the complete blocks and their index to as many of the slots as they need.
+    fn write_table(&mut self, mut slots: Vec<Slot>, disk: &mut Disk) {
         let (data_bytes, index) = (self.data.len() as u32, self.index.finish());
         let extent = SsTableExtent {
             data_bytes,
@@ -162,13 +182,14 @@ impl SsTableWriter {
             index_checksum: crc32fast::hash(&index),
         };
         self.data.extend_from_slice(&index);
+        slots.truncate(self.data.len().div_ceil(self.format.table_bytes));
+        let slot = Slot::join(slots, self.format.table_bytes as u32);
         disk.write(&slot, self.data.split().freeze());
         self.block_at = 0;
         let index = SsTableIndex::decode(&index, data_bytes).expect("it was built just now");
         let index = Arc::new(index);
         let keys = (mem::take(&mut self.first_key), Bytes::copy_from_slice(&self.last_key));
         self.written.push(Written { slot, extent, index, keys });
-        Ok(())
     }
 
     /// Writes the last SSTable. Returns all SSTables.
@@ -238,7 +259,7 @@ mod tests {
         assert_eq!(hex, parts.concat().replace(' ', ""));
         let mut name = BytesMut::new();
         table.encode(&mut name);
-        let SsTableRecord { slot, extent, first_key, last_key } =
+        let SsTableRecord { slot, extent, first_key, last_key, .. } =
             SsTableRecord::decode(&mut Reader::new(name.freeze())).unwrap();
         assert_eq!((slot, extent, first_key, last_key), (0, table.extent, "a".into(), "d".into()));
     }

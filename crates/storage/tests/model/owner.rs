@@ -10,7 +10,7 @@ use palisade_clock::{Interval, Now, Timestamp};
 use palisade_storage::{
     Answer, Completion, Discarded, Disk, Engine, EngineConfig, Export, FlushOptions, FlushStep,
     Import, LoadedRows, Miss, Query, RecordDecoder, RecordItem, RowReader, Started, StoredData,
-    TableRead, Ticket, Wanted, put_row,
+    TableRead, TableReadId, Ticket, Wanted, put_row,
 };
 use palisade_wire::{RangeId, Row, ScanRequest, Span};
 
@@ -208,10 +208,13 @@ impl Owner {
         }
     }
 
-    fn content(&mut self, TableRead { slot, offset, bytes, .. }: TableRead) -> Option<Bytes> {
-        self.drive.borrow_mut().disk.end_read();
+    /// Carries out a read, and returns what [`Disk::end_read`] does.
+    fn content(&mut self, read: TableRead) -> Option<(TableReadId, Option<Bytes>)> {
+        let TableRead { id, slot, offset, bytes, .. } = read;
+        assert!((offset + bytes) as usize <= self.engine.config().format.table_bytes);
         self.read_bytes += u64::from(bytes);
-        self.drive.borrow().reader()(slot, offset..offset + bytes)
+        let content = self.drive.borrow().reader()(slot, offset..offset + bytes);
+        self.drive.borrow_mut().disk.end_read(id, content)
     }
 
     /// Ends one of the pending reads.
@@ -219,8 +222,9 @@ impl Owner {
         let reads = self.drive.borrow_mut().reads_of(self.number).len();
         let Some(at) = self.random.choice(0..reads) else { return };
         let read = self.drive.borrow_mut().reads_of(self.number).swap_remove(at);
-        let (content, disk) = (self.content(read), &mut self.drive.borrow_mut().disk);
-        match self.engine.complete_read(read.id, content, disk, &mut work()) {
+        let Some((id, content)) = self.content(read) else { return };
+        let disk = &mut self.drive.borrow_mut().disk;
+        match self.engine.complete_read(id, content, disk, &mut work()) {
             Some(Completion::Damaged(it) | Completion::FlushDamaged(it)) => {
                 assert_eq!(Some(it.slot), self.expected_damage.take(), "{it:?}");
             }
@@ -286,8 +290,9 @@ impl Owner {
         let others = mem::take(self.drive.borrow_mut().reads_of(self.number));
         while export.read_next(&mut self.drive.borrow_mut().disk) {}
         let reads = mem::replace(self.drive.borrow_mut().reads_of(self.number), others).into_iter();
+        let whole = reads.filter_map(|read| self.content(read));
         let tables: Vec<_> =
-            reads.map(|read| export.complete_read(read.id, self.content(read)).unwrap()).collect();
+            whole.map(|(id, read)| export.complete_read(id, read).unwrap()).collect();
         for item in tables.into_iter().chain([items]).flat_map(items_of) {
             import.add(item, &mut self.drive.borrow_mut().disk).unwrap();
         }

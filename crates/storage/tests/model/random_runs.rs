@@ -43,6 +43,8 @@ struct Run {
     /// With the indexes of its predecessors.
     succession: Option<(Succession, Range<usize>)>,
     keys: u32,
+    /// The size of a slot, if some values are to be about as large or larger.
+    large_bytes: Option<usize>,
     transactions: BTreeMap<Timestamp, Transaction>,
     /// The versions of each key, the oldest first.
     versions: BTreeMap<Bytes, Vec<(Timestamp, Option<Bytes>)>>,
@@ -74,6 +76,7 @@ impl Run {
             owners: vec![Owner::on(drives[0].clone(), all_keys(), config, random.u64(..))],
             chosen: 0,
             succession: None,
+            large_bytes: (seed % 5 == 4).then_some(format.table_bytes),
             keys: 10 << random.u8(0..7),
             random,
             drives,
@@ -115,6 +118,13 @@ impl Run {
 
     fn value(&mut self) -> Option<Bytes> {
         let random = &mut self.random;
+        if let Some(slot_bytes) = self.large_bytes.filter(|_| random.u8(..60) == 0) {
+            // Most end near the end of a slot, where the index may lie in two.
+            let spread = if random.u8(..4) == 0 { slot_bytes } else { 150 };
+            let mut value = vec![0; slot_bytes * random.usize(1..5) - random.usize(..spread)];
+            random.fill(&mut value);
+            return Some(value.into());
+        }
         (random.u8(..4) > 0).then(|| vec![random.u8(..); random.usize(..60)].into())
     }
 
