@@ -9,7 +9,10 @@ use palisade_replication::RecoveredSnapshot;
 use palisade_storage::{Disk, RecordDecoder, RecordError, StoredData};
 use palisade_wire::{ClusterVersion, RangeId, WireError};
 
-use super::items::{Item, StateItem, items_of};
+use super::{
+    fragments::Reassembly,
+    items::{Item, StateItem, items_of},
+};
 use crate::{
     config::{DamagedTable, ShardError},
     state::{Built, ControlState, DataState, RangeState},
@@ -57,21 +60,25 @@ pub(crate) fn restore(
     )
 }
 
-fn from_parts(
+pub(super) fn from_parts(
     (range, index): (RangeId, u64),
     parts: impl Iterator<Item = Bytes>,
     disk: &mut Disk,
 ) -> Result<Built, RecordError> {
     let (mut builder, mut decoder) = (StateBuilder::new(range), RecordDecoder::default());
-    for found in parts.flat_map(items_of) {
-        match found? {
-            Item::State(found, _) => builder.add(found)?,
-            Item::Engine(found) => {
-                builder.check_has_rows()?;
-                decoder.add(found, disk)?;
+    let mut fragments = Reassembly::default();
+    for part in parts {
+        for found in items_of(fragments.add(part)?) {
+            match found? {
+                Item::State(found, _) => builder.add(found)?,
+                Item::Engine(found) => {
+                    builder.check_has_rows()?;
+                    decoder.add(found, disk)?;
+                }
             }
         }
     }
+    fragments.check_complete()?;
     let data = decoder.finish(builder.last_ts)?;
     Ok(builder.finish(data, index)?)
 }

@@ -17,6 +17,7 @@
 //! | 7 | decided transaction | bytes |
 //! | 20 | the last restore: when it began, and when it ended | `u64`, 0 or 1 and `u64` |
 //! | 21 | cluster version, from version 20 on | bytes |
+//! | 52, 53 | a [fragment](super::fragments), the last one; from version 20 on | the rest |
 
 use std::iter;
 

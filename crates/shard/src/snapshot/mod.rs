@@ -3,6 +3,7 @@
 mod builder;
 mod checkpoint;
 mod content_sum;
+mod fragments;
 mod items;
 mod reader;
 mod receiving;

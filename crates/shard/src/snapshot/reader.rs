@@ -16,9 +16,12 @@ use palisade_storage::{Engine, LoadedRows, RowReader, SharedItem, Wanted, item, 
 use palisade_txn::OutcomePieces;
 use palisade_wire::{Encode, RestoreMark};
 
-use super::items::{
-    DECIDED, OUTCOMES, PREPARED, RECOVERED, SHADOW, STAGED, first_items, map_items, restore_item,
-    version_item,
+use super::{
+    fragments::Fragmenter,
+    items::{
+        DECIDED, OUTCOMES, PREPARED, RECOVERED, SHADOW, STAGED, first_items, map_items,
+        restore_item, version_item,
+    },
 };
 use crate::{
     fault::TestFault,
@@ -36,6 +39,9 @@ pub(crate) struct StateReader {
     outcomes: OutcomePieces,
     rows: RowReader,
     part_bytes: usize,
+    /// The part that was encoded last, and whether the state ends with it.
+    encoded: Fragmenter,
+    is_encoded: bool,
 }
 
 impl StateReader {
@@ -111,6 +117,16 @@ impl StateReader {
     ///
     /// The rows that come next, if they are not in memory.
     pub(crate) fn next_part(&mut self, engine: &Engine) -> Result<(Bytes, bool), Wanted> {
+        if self.encoded.is_empty() {
+            let (part, is_last) = self.encode_part(engine)?;
+            self.encoded.push(part);
+            self.is_encoded = is_last;
+        }
+        let part = self.encoded.pop().expect("a part was encoded");
+        Ok((part, self.is_encoded && self.encoded.is_empty()))
+    }
+
+    fn encode_part(&mut self, engine: &Engine) -> Result<(Bytes, bool), Wanted> {
         let mut part = BytesMut::new();
         while part.len() < self.part_bytes
             && let Some(item) = self.items.pop_front()

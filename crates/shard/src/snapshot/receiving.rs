@@ -9,6 +9,7 @@ use palisade_wire::RangeId;
 use super::{
     builder::StateBuilder,
     checkpoint::{Checkpoint, Received, SnapshotInProgress, Transfer},
+    fragments::Reassembly,
     items::{Item, items_of},
     reader::StateReader,
     sending::WINDOW_PARTS,
@@ -26,6 +27,7 @@ pub(crate) struct Receiving {
     early: BTreeMap<u32, SnapshotPart>,
     /// When the last part arrived, on the monotonic clock.
     last_us: u64,
+    fragments: Reassembly,
     builder: StateBuilder,
     /// The items that do not belong to the engine.
     items: VecDeque<SharedItem>,
@@ -46,6 +48,7 @@ impl Receiving {
             next_part: 0,
             early: BTreeMap::new(),
             last_us: now_us,
+            fragments: Reassembly::default(),
             builder: StateBuilder::new(range),
             items: VecDeque::new(),
             import: Import::new(&config.of_engine(range)),
@@ -91,11 +94,12 @@ impl Receiving {
         disk: &mut Disk,
     ) -> Result<bool, ImportError> {
         if part.part > 0 {
-            if !self.import.has_room(&part.payload, disk)? {
+            if !self.import.has_room(self.fragments.beginning(&part.payload), disk)? {
                 self.early.insert(part.part, part);
                 return Ok(false);
             }
-            items_of(part.payload).try_for_each(|found| self.add_item(found?, disk))?;
+            let items = self.fragments.add(part.payload)?;
+            items_of(items).try_for_each(|found| self.add_item(found?, disk))?;
         }
         self.early.remove(&part.part);
         (self.next_part, self.last_us) = (self.next_part + 1, now_us);
@@ -121,6 +125,7 @@ impl Receiving {
         config: &ReplicaConfig,
         disk: &mut Disk,
     ) -> Result<Box<Checkpoint>, ImportError> {
+        self.fragments.check_complete()?;
         let Self { transfer, head, next_part: parts, builder, mut items, import, .. } = self;
         let (data, of_engine) = import.finish(builder.last_ts(), disk)?;
         items.extend(of_engine);

@@ -7,7 +7,7 @@ use palisade_clock::Timestamp;
 use palisade_replication::SnapshotPart;
 use palisade_storage::{Damaged, Disk, Engine, Export, LoadedRows, TableReadId, Wanted};
 
-use super::checkpoint::SnapshotInProgress;
+use super::{checkpoint::SnapshotInProgress, fragments::Fragmenter};
 use crate::protocol::messages::SnapshotMessage;
 
 /// Parts for one replica that are being read, or are not acknowledged.
@@ -31,6 +31,8 @@ pub(crate) struct Sending {
     stream: u64,
     snapshot: SnapshotInProgress,
     content: Content,
+    /// SSTables that are read and not sent.
+    tables: Fragmenter,
     /// Parts that are sent and not acknowledged.
     in_flight: VecDeque<SnapshotPart>,
     resend_due_us: u64,
@@ -59,6 +61,7 @@ impl Sending {
             stream,
             snapshot,
             content,
+            tables: Fragmenter::default(),
             in_flight: VecDeque::from([head]),
             resend_due_us,
             resends: 0,
@@ -149,6 +152,10 @@ impl Sending {
             && !self.snapshot.finished
             && !self.is_waiting
         {
+            if let Some(message) = self.send_table() {
+                next.parts.push(message);
+                continue;
+            }
             if let Content::Rows(export) | Content::Tables(export) = &mut self.content
                 && export.read_next(disk)
             {
@@ -165,7 +172,7 @@ impl Sending {
         next
     }
 
-    /// Returns the part with a table that was read. Its receiver checks the rows.
+    /// Takes in a table that was read, and returns the next part. Its receiver checks the rows.
     ///
     /// # Errors
     ///
@@ -182,8 +189,13 @@ impl Sending {
         let (Content::Rows(export) | Content::Tables(export)) = &mut self.content else {
             unreachable!("it has requested it")
         };
-        let part = self.snapshot.part_with(export.complete_read(id, read)?);
-        Ok(self.send(part))
+        self.tables.push(export.complete_read(id, read)?);
+        Ok(self.send_table().expect("a table was read"))
+    }
+
+    fn send_table(&mut self) -> Option<SnapshotMessage> {
+        let part = self.snapshot.part_with(self.tables.pop()?);
+        Some(self.send(part))
     }
 
     fn send(&mut self, part: SnapshotPart) -> SnapshotMessage {
