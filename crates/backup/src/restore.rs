@@ -3,7 +3,7 @@
 use std::{mem, path::PathBuf};
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use palisade_client::Client;
+use palisade_client::{Client, MAX_COMMIT_BYTES};
 use palisade_encryption::EncryptionKey;
 
 use crate::{
@@ -112,6 +112,10 @@ async fn write_changes(client: &Client, state: &mut State) -> Result<u64, Backup
         }
         if writes.len() >= COMMITS {
             writes.next().await.transpose()?;
+        }
+        if change.bytes() > MAX_COMMIT_BYTES {
+            // As many large values would exceed the client's limit on pending bytes.
+            while writes.next().await.transpose()?.is_some() {}
         }
         written += 1;
         batch_bytes += change.bytes();

@@ -19,8 +19,8 @@ use palisade_shard::{
 use palisade_sync::Sender;
 use palisade_wal::{Log, SyncPlan};
 use palisade_wire::{
-    ClusterVersion, Encode, FrameKind, NodeId, Outcome, PeerAddress, RangeId, Response, ShardId,
-    write_frame,
+    ClusterVersion, Encode, FrameKind, NodeId, Outcome, PeerAddress, RangeId, Rejection, Response,
+    ShardId, write_frame,
 };
 
 use crate::{
@@ -483,6 +483,13 @@ impl Executor {
                     outcome.is_some_and(|outcome| push(&Response { outcome, ..*response }))
                 }
                 (Outcome::MapPart(_), ClusterVersion::OLDEST) => false,
+                (outcome, _)
+                    if outcome.large_value_bytes().is_some_and(|it| !client.has_room_for(it)) =>
+                {
+                    // A few such reads at once must not close the connection. They are retried.
+                    let outcome = Outcome::Rejected(Rejection::Overloaded);
+                    push(&Response { outcome, ..*response })
+                }
                 _ => push(response),
             };
             if !is_queued {

@@ -29,7 +29,7 @@ use palisade_wire::{
 };
 
 use crate::{
-    CommitCommand,
+    CommitCommand, InheritedPiece,
     command::{encoded_bytes, is_commit},
 };
 
@@ -87,6 +87,8 @@ pub enum Command {
     },
     /// The same for outcomes: see [`OutcomeTable::inherit`](crate::OutcomeTable::inherit).
     InheritOutcomes(Vec<Bytes>),
+    /// The same for a piece of a large value, with the timestamp of the write.
+    InheritPiece(Timestamp, InheritedPiece),
 }
 
 /// The part of a transaction in one of its ranges.
@@ -147,6 +149,7 @@ const INHERIT_OUTCOMES: u8 = 17;
 const STAGE: u8 = 18;
 const PREPARE_ALONE: u8 = 19;
 const INSTALL: u8 = 20;
+const INHERIT_PIECE: u8 = 24;
 
 fn put_ranges(out: &mut BytesMut, ranges: &[RangeId]) {
     ParticipantCount(ranges.len()).encode(out);
@@ -240,6 +243,10 @@ impl Command {
             Self::InheritWrites { commit_ts, writes } => {
                 begin(&mut out, INHERIT_WRITES, *commit_ts);
                 writes.encode(&mut out);
+            }
+            Self::InheritPiece(commit_ts, piece) => {
+                begin(&mut out, INHERIT_PIECE, *commit_ts);
+                piece.encode(&mut out);
             }
             Self::InheritOutcomes(pieces) => {
                 begin(&mut out, INHERIT_OUTCOMES, Timestamp::ZERO);
@@ -341,6 +348,7 @@ impl Command {
                     .map_err(|_| WireError::Invalid("no replica stages such a chunk"))?;
                 Self::Stage(request)
             }
+            INHERIT_PIECE => Self::InheritPiece(ts, InheritedPiece::decode(&mut reader)?),
             INSTALL => Self::Install {
                 txn: TxnId::decode(&mut reader)?,
                 commit_ts: ts,

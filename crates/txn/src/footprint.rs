@@ -23,6 +23,8 @@ pub struct Chunk {
     pub index: u64,
     /// Size of its keys and values.
     pub written_bytes: u32,
+    /// See [`StageRequest::later_bytes`](palisade_wire::StageRequest::later_bytes).
+    pub later_bytes: u32,
     first_key: Bytes,
     last_key: Bytes,
     /// The CRC-32 of each key, big-endian and ascending.
@@ -35,13 +37,14 @@ pub struct Footprint(Arc<[Chunk]>);
 
 impl Chunk {
     /// Describes the writes of a [checked](palisade_wire::StageRequest::check) request.
-    pub(crate) fn new(index: u64, commit: &Commit) -> Self {
+    pub(crate) fn new(index: u64, commit: &Commit, later_bytes: u32) -> Self {
         let writes = &commit.writes;
         let mut hashes: Vec<_> = writes.iter().map(|write| crc32fast::hash(&write.key)).collect();
         hashes.sort_unstable();
         Self {
             index,
             written_bytes: commit.bytes().try_into().expect("a chunk fits an entry"),
+            later_bytes,
             first_key: Bytes::copy_from_slice(&writes[0].key),
             last_key: Bytes::copy_from_slice(&writes[writes.len() - 1].key),
             hashes: hashes.into_iter().flat_map(u32::to_be_bytes).collect(),
@@ -56,6 +59,17 @@ impl Chunk {
     /// Returns at most how many bytes this description takes in a snapshot.
     pub(crate) fn bytes(&self) -> u64 {
         (self.first_key.len() + self.last_key.len() + self.hashes.len() + 64) as u64
+    }
+
+    /// Returns true if `next` has higher keys, or the next piece of a large value.
+    fn precedes(&self, next: &Self) -> bool {
+        if self.later_bytes == 0 {
+            return self.last_key < next.first_key;
+        }
+        let piece_bytes = next.written_bytes.checked_sub(next.first_key.len() as u32);
+        [&next.first_key, &next.last_key] == [&self.last_key; 2]
+            && piece_bytes.and_then(|bytes| bytes.checked_add(next.later_bytes))
+                == Some(self.later_bytes)
     }
 
     fn hashes(&self) -> &[[u8; 4]] {
@@ -79,10 +93,10 @@ impl Chunk {
 }
 
 impl Footprint {
-    /// Returns `None` unless there are chunks, and their keys ascend.
+    /// Returns `None` unless there are chunks, their keys ascend, and their values are complete.
     pub(crate) fn new(chunks: Arc<[Chunk]>) -> Option<Self> {
-        let ascend = chunks.is_sorted_by(|one, next| one.last_key < next.first_key);
-        (ascend && !chunks.is_empty()).then_some(Self(chunks))
+        let ascend = chunks.is_sorted_by(Chunk::precedes);
+        (ascend && chunks.last()?.later_bytes == 0).then_some(Self(chunks))
     }
 
     /// Returns the chunks.
@@ -137,6 +151,7 @@ impl Encode for Chunk {
     fn encode(&self, out: &mut BytesMut) {
         out.put_u64_le(self.index);
         out.put_u32_le(self.written_bytes);
+        out.put_u32_le(self.later_bytes);
         self.first_key.encode(out);
         self.last_key.encode(out);
         self.hashes.encode(out);
@@ -145,10 +160,10 @@ impl Encode for Chunk {
 
 impl Decode for Chunk {
     fn decode(reader: &mut Reader) -> Result<Self, WireError> {
-        let (index, written_bytes) = (reader.u64()?, reader.u32()?);
+        let (index, written_bytes, later_bytes) = (reader.u64()?, reader.u32()?, reader.u32()?);
         let mut copy = || reader.bytes().map(|bytes| Bytes::copy_from_slice(&bytes));
         let (first_key, last_key, hashes) = (copy()?, copy()?, copy()?);
-        let chunk = Self { index, written_bytes, first_key, last_key, hashes };
+        let chunk = Self { index, written_bytes, later_bytes, first_key, last_key, hashes };
         if chunk.first_key > chunk.last_key || !chunk.hashes().is_sorted() {
             return Err(WireError::Invalid("the keys of a chunk are not in order"));
         }
@@ -168,7 +183,8 @@ pub(crate) mod tests {
     pub(crate) fn footprint(numbers: impl IntoIterator<Item = u32>) -> Footprint {
         let numbers: Vec<_> = numbers.into_iter().collect();
         let writes = |some: &[u32]| some.iter().fold(Commit::new(), |all, n| all.delete(key(*n)));
-        Footprint::new(numbers.chunks(10).map(|it| Chunk::new(1, &writes(it))).collect()).unwrap()
+        Footprint::new(numbers.chunks(10).map(|it| Chunk::new(1, &writes(it), 0)).collect())
+            .unwrap()
     }
 
     #[test]

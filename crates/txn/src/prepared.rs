@@ -61,7 +61,26 @@ impl Prepared {
         self.footprint.as_ref().map_or(&[], Footprint::chunks)
     }
 
-    /// Returns the chunk that a step writes.
+    /// Returns the chunks that a step writes. The step of a large value's last piece writes all of
+    /// its pieces, and the steps before it write nothing.
+    pub fn written_chunks(&self, step: u16) -> &[Chunk] {
+        if self.chunk_of(step).is_none_or(|chunk| chunk.later_bytes > 0) {
+            return &[];
+        }
+        &self.chunks()[usize::from(step) - 1 - self.pieces_before(step)..step.into()]
+    }
+
+    /// Returns the number of applied steps whose large value is not written yet.
+    pub fn deferred_steps(&self) -> usize {
+        self.installed.map_or(0, |installed| self.pieces_before(installed.steps))
+    }
+
+    fn pieces_before(&self, step: u16) -> usize {
+        let earlier = (0..step).rev().map_while(|step| self.chunk_of(step));
+        earlier.take_while(|chunk| chunk.later_bytes > 0).count()
+    }
+
+    /// Returns the chunk of a step.
     pub fn chunk_of(&self, step: u16) -> Option<&Chunk> {
         self.chunks().get(usize::from(step.checked_sub(1)?))
     }

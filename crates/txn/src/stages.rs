@@ -44,6 +44,11 @@ impl StageTable {
         self.stages.iter().map(|(txn, stage)| (*txn, stage.expires_ts))
     }
 
+    /// Returns the chunks of all transactions.
+    pub fn chunks(&self) -> impl Iterator<Item = &Chunk> {
+        self.stages.values().flat_map(|stage| stage.chunks.values())
+    }
+
     /// Returns at most how many bytes the table takes in a snapshot.
     pub fn bytes(&self) -> u64 {
         self.bytes
@@ -69,8 +74,8 @@ impl StageTable {
     ///
     /// If the request has no writes.
     pub fn add(&mut self, index: u64, request: &StageRequest) -> bool {
-        let StageRequest { txn, expires_ts, number, ref writes } = *request;
-        self.insert((txn, expires_ts), number, Chunk::new(index, writes))
+        let StageRequest { txn, expires_ts, number, ref writes, later_bytes } = *request;
+        self.insert((txn, expires_ts), number, Chunk::new(index, writes, later_bytes))
     }
 
     fn insert(&mut self, (txn, expires_ts): (TxnId, Timestamp), number: u16, chunk: Chunk) -> bool {
@@ -136,7 +141,7 @@ mod tests {
 
     fn chunk(number: u16, key: &'static str) -> StageRequest {
         let writes = Commit::new().put(key, "value");
-        StageRequest { txn: TXN, expires_ts: Timestamp::MAX, number, writes }
+        StageRequest { txn: TXN, expires_ts: Timestamp::MAX, number, writes, later_bytes: 0 }
     }
 
     #[test]
@@ -148,6 +153,21 @@ mod tests {
         assert!(table.footprint(TXN, 1).is_none() && table.footprint(TXN, 2).is_some());
         assert!(table.add(10, &chunk(2, "b")) && table.footprint(TXN, 3).is_none());
         assert_eq!((table.remove(TXN), table.bytes()), (vec![8, 7, 10], 0));
+    }
+
+    #[test]
+    fn footprint_needs_the_announced_pieces_of_a_value() {
+        let is_complete = |pieces: &[(&'static str, u32)]| {
+            let mut table = StageTable::default();
+            for (&(key, later_bytes), number) in pieces.iter().zip(0..) {
+                table.add(number.into(), &StageRequest { later_bytes, ..chunk(number, key) });
+            }
+            table.footprint(TXN, pieces.len() as u16).is_some()
+        };
+        assert!(is_complete(&[("a", 10), ("a", 5), ("a", 0), ("b", 0)]));
+        for wrong in [[("a", 10), ("a", 5)], [("a", 4), ("a", 0)], [("a", 5), ("b", 0)]] {
+            assert!(!is_complete(&wrong), "{wrong:?}");
+        }
     }
 
     #[test]

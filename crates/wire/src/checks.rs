@@ -35,7 +35,7 @@ pub fn check_bounds(begin: &[u8], end: Option<&[u8]>) -> Result<(), Rejection> {
 /// [`Rejection::ValueSize`] if the value is longer than [`MAX_VALUE_BYTES`]. Not retryable.
 pub fn check_value(value: &[u8]) -> Result<(), Rejection> {
     if value.len() > MAX_VALUE_BYTES {
-        return Err(Rejection::ValueSize { bytes: u32::try_from(value.len()).unwrap_or(u32::MAX) });
+        return Err(Rejection::value_size(value.len()));
     }
     Ok(())
 }

@@ -7,8 +7,8 @@ use smallvec::SmallVec;
 
 use crate::{
     Arithmetic, BytesLike, Decode, Encode, KeySpan, MAX_CHUNKS, MAX_COMMIT_BYTES, MAX_COMMIT_PARTS,
-    Reader, Rejection, Span, TxnId, WireError, check_bounds, check_key, check_transaction_size,
-    check_value, codec::put_bytes,
+    MAX_PIECE_BYTES, MAX_VALUE_BYTES, Reader, Rejection, Span, TxnId, WireError, check_bounds,
+    check_key, check_transaction_size, codec::put_bytes,
 };
 
 /// A commit and the fields that make its retries idempotent.
@@ -71,7 +71,7 @@ impl Write {
 /// What a write leaves in its key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum NewValue {
-    /// These bytes, at most [`MAX_VALUE_BYTES`](crate::MAX_VALUE_BYTES).
+    /// These bytes, at most [`MAX_VALUE_BYTES`].
     Bytes(Bytes),
     /// Nothing: the key is deleted.
     Deleted,
@@ -287,6 +287,11 @@ impl Commit {
         }))
     }
 
+    /// Returns the length of its longest value, if that exceeds [`MAX_PIECE_BYTES`].
+    pub fn large_value_bytes(&self) -> Option<usize> {
+        self.values().map(Bytes::len).max().filter(|bytes| *bytes > MAX_PIECE_BYTES)
+    }
+
     /// Returns the total size of all keys, spans and values, in bytes.
     pub fn bytes(&self) -> usize {
         let spans = self.deleted_spans.iter().map(Span::bytes);
@@ -327,7 +332,7 @@ impl Commit {
     /// [`Rejection::KeySize`], [`Rejection::ValueSize`] or [`Rejection::CommitSize`]. None is
     /// retryable.
     pub fn check(&self) -> Result<(), Rejection> {
-        self.check_each_part()?;
+        self.check_each_part(MAX_PIECE_BYTES)?;
         let (parts, bytes) = (self.parts(), self.bytes());
         let is_mixed = self.is_staged() && parts > self.deleted_spans.len();
         let is_large =
@@ -344,7 +349,7 @@ impl Commit {
     ///
     /// As for [`Commit::check`].
     pub fn check_transaction(&self) -> Result<(), Rejection> {
-        self.check_each_part()?;
+        self.check_each_part(MAX_VALUE_BYTES)?;
         let (parts, bytes) = (self.parts(), self.bytes());
         let span_bytes: usize = self.deleted_spans.iter().map(Span::bytes).sum();
         let unstaged = self.deleted_spans.len() + self.lower_bounds();
@@ -368,7 +373,7 @@ impl Commit {
         self.writes.is_sorted_by(|one, next| one.key < next.key)
     }
 
-    fn check_each_part(&self) -> Result<(), Rejection> {
+    fn check_each_part(&self, max_value_bytes: usize) -> Result<(), Rejection> {
         self.keys().try_for_each(|key| check_key(key))?;
         let mut spans = self.deleted_spans.iter();
         spans.try_for_each(|span| check_bounds(&span.begin, span.end.as_deref()))?;
@@ -377,7 +382,8 @@ impl Commit {
         if self.deleted_spans.iter().any(is_zero) {
             return Err(Rejection::KeySize { bytes: 0 });
         }
-        self.values().try_for_each(|value| check_value(value))
+        let too_long = self.values().find(|value| value.len() > max_value_bytes);
+        too_long.map_or(Ok(()), |value| Err(Rejection::value_size(value.len())))
     }
 }
 
@@ -531,7 +537,7 @@ impl Decode for Commit {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{MAX_KEY_BYTES, MAX_VALUE_BYTES, SessionId};
+    use crate::{MAX_KEY_BYTES, SessionId};
 
     fn commit(conditions: Vec<Condition>, writes: Vec<Write>) -> Commit {
         Commit { conditions, writes: writes.into(), ..Commit::new() }
@@ -587,9 +593,11 @@ mod tests {
         assert_eq!(size(commit(vec![], vec![]).check()), (0, 0));
         let many = vec![put("a", 0); MAX_COMMIT_PARTS + 1];
         assert_eq!(size(commit(vec![], many).check()), (1025, 1025));
-        let large = vec![put("a", MAX_VALUE_BYTES), put("b", MAX_KEY_BYTES)];
+        let large = vec![put("a", MAX_PIECE_BYTES), put("b", MAX_KEY_BYTES)];
         let bytes = u32::try_from(MAX_COMMIT_BYTES + 2).unwrap();
         assert_eq!(size(commit(vec![], large).check()), (2, bytes));
+        let unstaged = commit(vec![], vec![put("a", MAX_PIECE_BYTES + 1)]);
+        assert_eq!(unstaged.check(), Err(Rejection::value_size(MAX_PIECE_BYTES + 1)));
         let no_key = commit(vec![], vec![put("", 1)]).check();
         assert!(matches!(no_key, Err(Rejection::KeySize { .. })));
     }

@@ -18,7 +18,7 @@ use zerocopy::{
     little_endian::{U16, U32},
 };
 
-use crate::{MAX_FRAME_BYTES, WireError};
+use crate::{MAX_FRAME_BYTES, WireError, limits::MAX_RESPONSE_BYTES};
 
 /// The version in every frame's header. Frames of any other version are rejected. Later versions
 /// keep it: the handshake negotiates which messages a connection may carry.
@@ -104,13 +104,14 @@ pub struct Frame {
 ///
 /// # Panics
 ///
-/// If the payload is longer than [`MAX_FRAME_BYTES`].
+/// If the payload is longer than [`MAX_FRAME_BYTES`]. A response may have one large value more.
 pub fn write_frame(out: &mut BytesMut, kind: FrameKind, payload: impl FnOnce(&mut BytesMut)) {
     let start = out.len();
     out.extend_from_slice(&[0; FRAME_HEADER_BYTES]);
     payload(out);
     let length = out.len() - start - FRAME_HEADER_BYTES;
-    assert!(length <= MAX_FRAME_BYTES, "a frame of {length} bytes was about to be sent");
+    let max_bytes = if kind == FrameKind::Response { MAX_RESPONSE_BYTES } else { MAX_FRAME_BYTES };
+    assert!(length <= max_bytes, "a frame of {length} bytes was about to be sent");
     let length = u32::try_from(length).expect("the frame limit fits 32 bits");
     let mut header = FrameHeader {
         crc: U32::ZERO,
@@ -152,6 +153,11 @@ impl FrameDecoder {
     /// Accepts frames of any allowed length, after a handshake.
     pub fn end_handshake(&mut self) {
         self.max_bytes = MAX_FRAME_BYTES;
+    }
+
+    /// Ends the handshake of a client, which also accepts responses with a large value.
+    pub fn expect_responses(&mut self) {
+        self.max_bytes = MAX_RESPONSE_BYTES;
     }
 
     /// Returns the buffer to which the caller appends the next bytes of the stream.

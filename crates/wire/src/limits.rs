@@ -6,6 +6,10 @@ pub const MAX_KEY_BYTES: usize = 4 * 1024;
 /// Maximum length of a value, in bytes. A value may be empty.
 pub const MAX_VALUE_BYTES: usize = 1024 * 1024;
 
+/// Maximum length of a value in a request or an entry, in bytes, and of any value at cluster
+/// version 19. A *large* value exceeds it, and is staged in pieces.
+pub const MAX_PIECE_BYTES: usize = 1024 * 1024;
+
 /// Maximum number of conditions and writes of a transaction or a commit, counted together.
 pub const MAX_TRANSACTION_PARTS: usize = 1 << 20;
 
@@ -18,7 +22,7 @@ pub const MAX_TRANSACTION_BYTES: usize = (256 << 20) + 32 * MAX_TRANSACTION_PART
 pub const MAX_COMMIT_PARTS: usize = 1024;
 
 /// Maximum total size of the keys and values that commit in one step, in bytes.
-pub const MAX_COMMIT_BYTES: usize = MAX_KEY_BYTES + MAX_VALUE_BYTES;
+pub const MAX_COMMIT_BYTES: usize = MAX_KEY_BYTES + MAX_PIECE_BYTES;
 
 /// Limit on the participants of a commit, besides its coordinator.
 pub const MAX_PARTICIPANTS: usize = 1023;
@@ -46,6 +50,9 @@ pub const MAX_ENTRY_BYTES: usize = 2 * 1024 * 1024;
 /// Maximum length of a frame's payload, in bytes. Large enough for a batch of entries that includes
 /// one of the largest size.
 pub const MAX_FRAME_BYTES: usize = 4 * 1024 * 1024;
+
+/// The same for a response to a client. A page may end with a value of the largest size.
+pub(crate) const MAX_RESPONSE_BYTES: usize = MAX_FRAME_BYTES + MAX_VALUE_BYTES;
 
 /// How long a snapshot stays readable while its client renews it, in microseconds (one minute).
 ///

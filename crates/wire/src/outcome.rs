@@ -4,8 +4,8 @@ use bytes::{BufMut, Bytes, BytesMut};
 use palisade_clock::Timestamp;
 
 use crate::{
-    Basis, ClusterVersion, CompactionProgress, Decode, Encode, NodeVersions, Page, RangeId, Reader,
-    Rejection, ShardStatus, WireError, codec::put_bytes,
+    Basis, ClusterVersion, CompactionProgress, Decode, Encode, MAX_PIECE_BYTES, NodeVersions, Page,
+    RangeId, Reader, Rejection, ShardStatus, WireError, codec::put_bytes,
 };
 
 /// The response to a [`Request`](crate::Request).
@@ -96,6 +96,16 @@ pub enum Outcome {
 }
 
 impl Outcome {
+    /// Returns the length of its longest value, if that exceeds [`MAX_PIECE_BYTES`].
+    pub fn large_value_bytes(&self) -> Option<usize> {
+        let longest = match self {
+            Self::Value { value, .. } => value.as_ref().map(Bytes::len),
+            Self::Page { page, .. } => page.rows.iter().map(|row| row.value.len()).max(),
+            _ => None,
+        };
+        longest.filter(|bytes| *bytes > MAX_PIECE_BYTES)
+    }
+
     /// Returns the timestamp of the state that this outcome reveals, or `None` if it reveals none.
     /// The response must wait until that timestamp has passed.
     pub fn visible_ts(&self) -> Option<Timestamp> {
@@ -121,6 +131,12 @@ impl Response {
             && let Ok(status) = ShardStatus::from_bytes(status)
         {
             let outcome = Outcome::Status(ShardStatus { clock: None, ..status }.to_bytes());
+            return Self { request_id: self.request_id, outcome }.encode(out);
+        }
+        if version == ClusterVersion::OLDEST
+            && let Some(bytes) = self.outcome.large_value_bytes()
+        {
+            let outcome = Outcome::Rejected(Rejection::value_size(bytes));
             return Self { request_id: self.request_id, outcome }.encode(out);
         }
         self.encode(out);
@@ -266,6 +282,23 @@ mod tests {
         CompactionState, LockGrant, LockToken, NodeId, PeerAddress, RangeId, Row, ShardId, Span,
         decode_exact,
     };
+
+    #[test]
+    fn only_a_client_of_version_20_receives_a_large_value() {
+        use crate::{FrameDecoder, FrameKind, MAX_FRAME_BYTES, decode_exact, write_frame};
+        let (version_ts, value) = (Timestamp::ZERO, Some(vec![0; MAX_FRAME_BYTES].into()));
+        let outcome = Outcome::Value { basis: Basis::AsOf(version_ts), version_ts, value };
+        let (response, mut decoder) =
+            (Response { request_id: 1, outcome }, FrameDecoder::default());
+        let pass = |version, to: &mut FrameDecoder| {
+            write_frame(to.buffer(), FrameKind::Response, |out| response.encode_for(version, out));
+            decode_exact::<Response>(to.next_frame().unwrap().unwrap().payload).unwrap().outcome
+        };
+        let refusal = Outcome::Rejected(Rejection::value_size(MAX_FRAME_BYTES));
+        assert_eq!(pass(ClusterVersion::OLDEST, &mut decoder), refusal);
+        decoder.expect_responses();
+        assert_eq!(pass(ClusterVersion::NEWEST, &mut decoder), response.outcome);
+    }
 
     #[test]
     fn response_encoding_round_trips() {

@@ -5,8 +5,8 @@ use thiserror::Error;
 
 use crate::{
     Decode, Encode, MAX_COMMIT_BYTES, MAX_COMMIT_PARTS, MAX_KEY_BYTES, MAX_LIFETIME_US,
-    MAX_OLDEST_PARTICIPANTS, MAX_PARTICIPANTS, MAX_PREPARE_BYTES, MAX_TRANSACTION_BYTES,
-    MAX_TRANSACTION_PARTS, MAX_VALUE_BYTES, PeerAddress, Reader, WireError,
+    MAX_OLDEST_PARTICIPANTS, MAX_PARTICIPANTS, MAX_PIECE_BYTES, MAX_PREPARE_BYTES,
+    MAX_TRANSACTION_BYTES, MAX_TRANSACTION_PARTS, MAX_VALUE_BYTES, PeerAddress, Reader, WireError,
 };
 
 /// Why a request was rejected. Unless stated otherwise, the request had no effect.
@@ -48,8 +48,9 @@ pub enum Rejection {
         /// The length in bytes.
         bytes: u32,
     },
-    /// The value is longer than [`MAX_VALUE_BYTES`]. Not retryable.
-    #[error("a value of {bytes} bytes is over the limit of {MAX_VALUE_BYTES}")]
+    /// The value is longer than [`MAX_VALUE_BYTES`], or than this database or client allows. Not
+    /// retryable.
+    #[error("a value of {bytes} bytes {}", exceeded_value_limit(*bytes as usize))]
     ValueSize {
         /// The length in bytes.
         bytes: u32,
@@ -143,6 +144,11 @@ pub enum Rejection {
 }
 
 impl Rejection {
+    /// Returns the rejection of a value of this length.
+    pub fn value_size(bytes: usize) -> Self {
+        Self::ValueSize { bytes: u32::try_from(bytes).unwrap_or(u32::MAX) }
+    }
+
     /// Returns the refusal of a commit with so many parts and bytes.
     pub fn commit_size(parts: usize, bytes: usize) -> Self {
         let count = |n| u32::try_from(n).unwrap_or(u32::MAX);
@@ -220,6 +226,18 @@ impl Rejection {
     pub fn is_outcome_unknown(self) -> bool {
         matches!(self, Self::Unknown | Self::Expired)
     }
+}
+
+/// Describes the limit that a [`Rejection::ValueSize`] reports.
+fn exceeded_value_limit(bytes: usize) -> String {
+    if bytes > MAX_VALUE_BYTES {
+        return format!("is over the limit of {MAX_VALUE_BYTES}");
+    }
+    let log_mib = 23 + (5 * bytes).div_ceil(1 << 20);
+    format!(
+        "is too large for this database: raise the limit of the log to {log_mib} MiB for each \
+         shard. Until a cluster of version 19 is finalized, the limit is {MAX_PIECE_BYTES} bytes"
+    )
 }
 
 /// Describes the limit that a [`Rejection::CommitSize`] reports.

@@ -1,9 +1,11 @@
 //! A chunk of the writes of a large transaction, which a range stores before the commit.
 
-use bytes::{BufMut, BytesMut};
+use bytes::{BufMut, Bytes, BytesMut};
 use palisade_clock::Timestamp;
 
-use crate::{Commit, Decode, Encode, Reader, Rejection, TxnId, WireError};
+use crate::{
+    Commit, Decode, Encode, MAX_VALUE_BYTES, NewValue, Reader, Rejection, TxnId, WireError, Write,
+};
 
 /// Maximum number of chunks of a transaction in one range.
 pub const MAX_CHUNKS: u16 = 8 * 1024;
@@ -19,18 +21,34 @@ pub struct StageRequest {
     pub number: u16,
     /// Puts and deletes of ascending keys.
     pub writes: Commit,
+    /// If the only write is a piece of a large value: the bytes of that value in the next chunks.
+    /// Otherwise 0.
+    pub later_bytes: u32,
 }
 
 impl StageRequest {
+    /// Returns the value of its only write, unless that is empty.
+    pub fn piece(&self) -> Option<&Bytes> {
+        match &self.writes.writes[..] {
+            [Write { value: NewValue::Bytes(piece), .. }] if !piece.is_empty() => Some(piece),
+            _ => None,
+        }
+    }
+
     /// Checks the sizes and the order of the writes.
     ///
     /// # Errors
     ///
     /// As for [`Commit::check`].
     pub fn check(&self) -> Result<(), Rejection> {
-        let Self { number, writes, .. } = self;
+        let Self { number, writes, later_bytes, .. } = self;
         writes.check()?;
+        let value_bytes = self.piece().map_or(0, Bytes::len).saturating_add(*later_bytes as usize);
+        if value_bytes > MAX_VALUE_BYTES {
+            return Err(Rejection::value_size(value_bytes));
+        }
         let is_valid = *number < MAX_CHUNKS
+            && (*later_bytes == 0 || self.piece().is_some())
             && writes.is_plain()
             && writes.deleted_spans().is_empty()
             && writes.has_sorted_writes();
@@ -44,6 +62,7 @@ impl Encode for StageRequest {
         out.put_u64_le(self.expires_ts.to_bits());
         out.put_u16_le(self.number);
         self.writes.encode(out);
+        out.put_u32_le(self.later_bytes);
     }
 }
 
@@ -54,6 +73,7 @@ impl Decode for StageRequest {
             expires_ts: Timestamp::from_bits(reader.u64()?),
             number: reader.u16()?,
             writes: Commit::decode(reader)?,
+            later_bytes: reader.u32()?,
         })
     }
 }

@@ -43,7 +43,7 @@ impl ReadAhead {
             loop {
                 let item = reader.next();
                 let Ok(Some(record)) = &item else { return sender.send(item).await };
-                let bytes = u32::try_from(record.bytes()).expect("a record fits into a commit");
+                let bytes = u32::try_from(permits(record)).expect("a commit is far below 4 GiB");
                 room.acquire_many(bytes).await.expect("it is never closed").forget();
                 sender.send(item).await?;
             }
@@ -64,7 +64,12 @@ impl ReadAhead {
                 end => batch.end = Some(end.map(drop)),
             }
         }
-        self.room.add_permits(batch.records.iter().map(Record::bytes).sum());
+        self.room.add_permits(batch.records.iter().map(permits).sum());
         batch
     }
+}
+
+/// Returns the room that a row takes in the queue. A large row takes all of it.
+fn permits(record: &Record) -> usize {
+    record.bytes().min(MAX_COMMIT_BYTES)
 }

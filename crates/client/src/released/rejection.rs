@@ -33,7 +33,8 @@ pub enum Rejection {
         /// The length in bytes.
         bytes: u32,
     },
-    /// The value is longer than [`MAX_VALUE_BYTES`](crate::MAX_VALUE_BYTES). Not retryable.
+    /// The value is longer than [`MAX_VALUE_BYTES`](crate::MAX_VALUE_BYTES), or than the version or
+    /// the log of this database allows. Not retryable.
     ValueSize {
         /// The length in bytes.
         bytes: u32,

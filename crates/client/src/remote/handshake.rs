@@ -128,7 +128,7 @@ async fn greet(mut stream: TcpStream, access: Access) -> Result<Opened, ConnectE
         write_frame(&mut out, FrameKind::Proof, |out| proof.encode(out));
         stream.write_all(&out).await?;
     }
-    decoder.end_handshake();
+    decoder.expect_responses();
     Ok(Opened { stream, decoder, round_trip_us, is_tunnel: false, welcome })
 }
 

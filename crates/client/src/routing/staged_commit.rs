@@ -13,8 +13,8 @@ use std::{
 
 use palisade_clock::Timestamp;
 use palisade_wire::{
-    ClusterVersion, Commit, CommitProtocol, MAX_COMMIT_BYTES, MAX_COMMIT_PARTS, RangeId,
-    StageRequest, TxnId, Write, Writes,
+    ClusterVersion, Commit, CommitProtocol, MAX_COMMIT_BYTES, MAX_COMMIT_PARTS, MAX_PIECE_BYTES,
+    NewValue, RangeId, Rejection, StageRequest, TxnId, Write, Writes,
 };
 
 use super::{
@@ -27,7 +27,8 @@ use crate::{
     calls::{Call, Locks},
 };
 
-/// Size of a chunk with several writes, at most. A node applies one in a part of a turn.
+/// Size of a chunk with several writes, or of a piece of a large value, at most. A node applies one
+/// in a part of a turn.
 const CHUNK_BYTES: usize = 128 * 1024;
 
 /// Chunks of a commit without an answer, at most.
@@ -51,7 +52,9 @@ impl Default for Chunking {
 impl Chunking {
     /// Returns true if the writes of a commit must be staged.
     pub fn is_large(self, commit: &Commit) -> bool {
-        commit.parts() > self.unstaged_parts || commit.bytes() > MAX_COMMIT_BYTES
+        commit.parts() > self.unstaged_parts
+            || commit.bytes() > MAX_COMMIT_BYTES
+            || commit.large_value_bytes().is_some()
     }
 
     /// Returns the first chunk of some writes.
@@ -91,7 +94,29 @@ pub(super) struct StagedCommit {
 struct Part {
     first: usize,
     unsent: Range<usize>,
+    /// The bytes of the first unsent value that earlier chunks have.
+    sent_bytes: usize,
     chunks: u16,
+}
+
+impl Part {
+    /// Returns the next chunk of a commit's writes, and its [`StageRequest::later_bytes`].
+    fn take_chunk(&mut self, all: &[Write], chunking: Chunking) -> (Commit, u32) {
+        let (mut chunk, mut later_bytes) = (Commit::new(), 0);
+        chunk.writes = chunking.first_chunk(&all[self.unsent.clone()]).into();
+        if let NewValue::Bytes(value) = &mut chunk.writes[0].value
+            && value.len() > MAX_PIECE_BYTES
+        {
+            let end = value.len().min(self.sent_bytes + CHUNK_BYTES);
+            later_bytes = (value.len() - end) as u32;
+            *value = value.slice(mem::replace(&mut self.sent_bytes, end)..end);
+        }
+        if later_bytes == 0 {
+            self.unsent.start += chunk.writes.len();
+            self.sent_bytes = 0;
+        }
+        (chunk, later_bytes)
+    }
 }
 
 impl StagedCommit {
@@ -116,10 +141,14 @@ impl StagedCommit {
         self.locks.is_some()
     }
 
-    /// Returns the number of its parts, and their bytes.
-    pub(super) fn size(&self) -> (usize, usize) {
-        let written_bytes: usize = self.writes.iter().map(Write::bytes).sum();
-        (self.spans.parts() + self.writes.len(), self.spans.bytes() + written_bytes)
+    /// Returns the rejection of the whole commit, after a chunk was refused for its size.
+    pub(super) fn size_rejection(&self) -> Rejection {
+        let mut whole = self.spans.clone();
+        whole.writes.clone_from(&self.writes);
+        whole.large_value_bytes().map_or_else(
+            || Rejection::commit_size(whole.parts(), whole.bytes()),
+            Rejection::value_size,
+        )
     }
 
     /// Begins another try.
@@ -157,10 +186,8 @@ impl StagedCommit {
         }
         let (range, (txn, expires_ts)) = (self.unsent[0], self.name);
         let part = self.parts.get_mut(&range).expect("it has a part");
-        let mut writes = Commit::new();
-        writes.writes = chunking.first_chunk(&self.writes[part.unsent.clone()]).into();
-        part.unsent.start += writes.writes.len();
-        let request = StageRequest { txn, expires_ts, number: part.chunks, writes };
+        let (writes, later_bytes) = part.take_chunk(&self.writes, chunking);
+        let request = StageRequest { txn, expires_ts, number: part.chunks, writes, later_bytes };
         part.chunks += 1;
         self.unsent.pop_front_if(|_| part.unsent.is_empty());
         Ok(Some((Call::Stage { range, request }, None)))
@@ -174,7 +201,7 @@ impl StagedCommit {
         while let Some(write) = self.writes.get(first) {
             let known = routes.topology.ranges.find(&write.key);
             let end = first + self.writes[first..].partition_point(|it| known.holds(&it.key));
-            let new = Part { first, unsent: first..end, chunks: 0 };
+            let new = Part { first, unsent: first..end, sent_bytes: 0, chunks: 0 };
             if !self.parts.entry(known.range).or_insert(new).unsent.is_empty() {
                 self.unsent.push_back(known.range);
             }

@@ -65,13 +65,12 @@ impl Router {
         staged.requests.retain(|other| *other != request_id);
         match result {
             Ok(Outcome::Kept) => self.send_staged(id),
-            // A cluster of version 19 sees only one chunk.
-            Err(ClientError::Rejected(crate::Rejection::CommitSize { parts: 0, .. })) => {
-                let (parts, bytes) = staged.size();
-                self.end_staged(
-                    id,
-                    Err(ClientError::rejected(Rejection::commit_size(parts, bytes))),
-                );
+            // A cluster of version 19, or a range whose log is too small, sees only one chunk.
+            Err(ClientError::Rejected(
+                crate::Rejection::CommitSize { parts: 0, .. } | crate::Rejection::ValueSize { .. },
+            )) => {
+                let rejection = staged.size_rejection();
+                self.end_staged(id, Err(ClientError::rejected(rejection)));
             }
             result => self.end_staged(id, result),
         }

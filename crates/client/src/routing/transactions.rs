@@ -45,6 +45,11 @@ impl Router {
             return Err(ClientError::rejected(Rejection::WrongRange));
         }
         cut.check(commit, self.request_version())?;
+        if self.expects_old_nodes
+            && let Some(bytes) = commit.large_value_bytes()
+        {
+            return Err(ClientError::rejected(Rejection::value_size(bytes)));
+        }
         if cut.ranges().any(|range| self.sessions.is_wide(range)) {
             self.renew_session();
         }

@@ -205,6 +205,12 @@ impl Outbound {
         self.count(self.queued_bytes.get() + to.len() - before);
     }
 
+    /// Returns true if a large value leaves room for the frames after it.
+    pub(crate) fn has_room_for(&self, value_bytes: usize) -> bool {
+        self.queued_bytes.get() + value_bytes <= MAX_QUEUED_BYTES / 4 * 3
+            && self.shared_bytes.get() + value_bytes <= MAX_SHARED_BYTES / 4 * 3
+    }
+
     fn refuses(&self) -> bool {
         self.closed.get() || self.is_overfull()
     }

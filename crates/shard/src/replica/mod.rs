@@ -19,6 +19,7 @@ mod checkpoint_schedule;
 mod comparison;
 mod damage;
 mod immediate_reads;
+mod large_values;
 mod leader;
 mod loading;
 mod member;

@@ -20,12 +20,12 @@
 //! loses messages. The receiver serves the copy if it has taken no later request, and ignores it
 //! while it serves the original. Otherwise it answers [`Rejection::Unknown`], and the client
 //! retries. The same holds after 2 s, and once the peer has restarted or is suspected.
-//!
-//! [`Rejection::Unknown`]: palisade_wire::Rejection::Unknown
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use palisade_wire::{NodeId, Operation, PeerAddress, RangeId, Request, Response, ShardId};
+use palisade_wire::{
+    NodeId, Operation, Outcome, PeerAddress, RangeId, Rejection, Request, Response, ShardId,
+};
 
 use crate::{
     protocol::messages::PeerBody,
@@ -55,6 +55,7 @@ const NUMBER_BITS: u32 = 40;
 /// The requests that a shard has passed on, and those that peers have passed on to it.
 #[derive(Debug)]
 pub(crate) struct Forwarding {
+    me: PeerAddress,
     last_id: u64,
     /// By the id under which each was passed on.
     pending: BTreeMap<u64, Pending>,
@@ -105,9 +106,9 @@ impl Pending {
 
 impl Forwarding {
     /// Creates the state for a shard whose `session` began now.
-    pub(crate) fn new(session: u64, round_trip_us: u64) -> Self {
+    pub(crate) fn new(me: PeerAddress, session: u64, round_trip_us: u64) -> Self {
         let last_id = session << NUMBER_BITS;
-        Self { last_id, pending: BTreeMap::new(), taken: BTreeMap::new(), round_trip_us }
+        Self { me, last_id, pending: BTreeMap::new(), taken: BTreeMap::new(), round_trip_us }
     }
 
     /// Returns true if no request waits for a response.
@@ -193,7 +194,11 @@ impl Forwarding {
             return Vec::new();
         }
         let of_peers = replies.extract_if(.., |(connection, _)| is_peer(*connection));
-        let message = |(connection, response): (_, Response)| {
+        let message = |(connection, mut response): (_, Response)| {
+            if response.outcome.large_value_bytes().is_some() {
+                // It would hold up heartbeats. The client must ask this shard itself.
+                response.outcome = Outcome::Rejected(Rejection::NotServing { hint: Some(self.me) });
+            }
             let peer = peer_of(connection);
             if let Some(taken) = self.taken.get_mut(&peer) {
                 taken.serving.remove(&response.request_id);
@@ -251,7 +256,7 @@ mod tests {
 
     #[test]
     fn each_request_of_a_session_is_taken_once() {
-        let mut forwarding = Forwarding::new(6, 0);
+        let mut forwarding = Forwarding::new(at(0), 6, 0);
         let mut take = |node, session, id| {
             let request = Request::new(id, Operation::Status);
             matches!(forwarding.take((at(node), session), &request, 0), Arrival::New(_))
@@ -264,7 +269,7 @@ mod tests {
 
     #[test]
     fn response_ends_the_request_that_was_sent_to_its_peer() {
-        let mut forwarding = Forwarding::new(6, 0);
+        let mut forwarding = Forwarding::new(at(0), 6, 0);
         let [first, ..] = [11, 12, 13].map(|request_id| forward(&mut forwarding, request_id));
         assert!(forwarding.answered(at(2), first).is_none());
         assert_eq!(forwarding.answered(at(1), first).unwrap().request_id, 11);
@@ -280,15 +285,15 @@ mod tests {
 
     #[test]
     fn late_response_to_an_earlier_session_answers_no_request() {
-        let before = forward(&mut Forwarding::new(6, 0), 11);
-        let mut forwarding = Forwarding::new(7, 0);
+        let before = forward(&mut Forwarding::new(at(0), 6, 0), 11);
+        let mut forwarding = Forwarding::new(at(0), 7, 0);
         forward(&mut forwarding, 12);
         assert!(forwarding.answered(at(1), before).is_none());
     }
 
     #[test]
     fn range_without_answers_leaves_room_for_others() {
-        let mut forwarding = Forwarding::new(6, 0);
+        let mut forwarding = Forwarding::new(at(0), 6, 0);
         let mut forwards = |range| {
             let passed = (0..MAX_PENDING as u64)
                 .map_while(|id| forward_to(&mut forwarding, id, RangeId(range)));
@@ -299,7 +304,7 @@ mod tests {
 
     #[test]
     fn responses_return_to_the_peer() {
-        let mut forwarding = Forwarding::new(6, 0);
+        let mut forwarding = Forwarding::new(at(0), 6, 0);
         let take = |forwarding: &mut Forwarding| {
             forwarding.take((at(7), 1), &Request::new(1, Operation::Status), 0)
         };

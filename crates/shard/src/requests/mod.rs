@@ -55,7 +55,7 @@ impl Requests {
         let id_session = if config.planted.is(TestFault::ReuseForwardIds) { 0 } else { session };
         Self {
             me: config.at,
-            forwarding: Forwarding::new(id_session, config.round_trip_us),
+            forwarding: Forwarding::new(config.at, id_session, config.round_trip_us),
             early_reads: EarlyReads::new(config.max_offset_us),
             protections: Protections::new(config.recent_us(), config.max_snapshot_age_us)
                 // Only a node has a shape. The clients of an embedded database end with it.

@@ -10,6 +10,7 @@ use palisade_wire::{Commit, Evaluation, Outcome, Rejection, RestoreMark};
 use super::{
     distributed::{Distributed, Parts},
     effect::{Effect, NotApplied},
+    large_values,
     writes::{WRITE_KEYS, evaluate, keep, write},
 };
 use crate::fault::TestFault;
@@ -79,7 +80,11 @@ impl DataState {
                 }
                 return Ok(Effect::done());
             }
-            Command::InheritWrites { .. } | Command::InheritOutcomes(_) if !*is_shadow => {
+            Command::InheritWrites { .. }
+            | Command::InheritOutcomes(_)
+            | Command::InheritPiece(..)
+                if !*is_shadow =>
+            {
                 return Err(NotApplied::Contradiction("a range inherits after it has begun"));
             }
             Command::InheritWrites { commit_ts, mut writes } => {
@@ -87,6 +92,9 @@ impl DataState {
                 engine.raise(commit_ts);
                 write(engine, commit_ts, writes, oldest_ts);
                 return Ok(Effect::done());
+            }
+            Command::InheritPiece(commit_ts, piece) => {
+                return Ok(large_values::inherit(engine, commit_ts, piece, oldest_ts, work));
             }
             Command::InheritOutcomes(pieces) => {
                 work.keys(WRITE_KEYS * pieces.len(), 0);
@@ -110,12 +118,18 @@ impl DataState {
         Ok(Effect { outcome, ..Effect::done() })
     }
 
-    /// Returns the rows or the chunk that must be loaded before an entry is applied.
+    /// Returns the rows or the chunks that must be loaded before an entry is applied.
     pub(crate) fn missing(&self, engine: &Engine, payload: &Bytes) -> Vec<Wanted> {
         if let Some((txn, step)) = Command::step_of(payload) {
-            let chunk = self.distributed.prepared.get(txn).and_then(|it| it.chunk_of(step));
-            let missing = chunk.filter(|chunk| engine.staged(chunk.index).is_none());
-            return missing.map(|chunk| Wanted::Staged(chunk.index)).into_iter().collect();
+            let prepared = self.distributed.prepared.get(txn);
+            let chunks = prepared.iter().flat_map(|it| it.written_chunks(step));
+            let missing = chunks.filter(|chunk| engine.staged(chunk.index).is_none());
+            return missing.map(|chunk| Wanted::Staged(chunk.index)).collect();
+        }
+        if self.is_shadow
+            && let Some(Command::InheritPiece(commit_ts, piece)) = Command::of_distributed(payload)
+        {
+            return large_values::missing_for(engine, commit_ts, &piece);
         }
         self.missing_keys(engine, payload).into_iter().map(Wanted::Key).collect()
     }

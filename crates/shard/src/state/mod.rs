@@ -7,6 +7,7 @@ mod distributed;
 mod doubts;
 mod effect;
 mod key_spans;
+mod large_values;
 mod staged;
 mod writes;
 

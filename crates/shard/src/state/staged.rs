@@ -7,13 +7,14 @@
 use bytes::Bytes;
 use palisade_base::Work;
 use palisade_clock::Timestamp;
-use palisade_txn::{Attempt, Command, Installed, Settled, Verdict};
+use palisade_txn::{Attempt, Installed, Settled, Verdict};
 use palisade_wire::{Outcome, Rejection, StageRequest, TxnId};
 
 use super::{
     distributed::{Parts, attempt},
     effect::{Effect, NotApplied, Settling},
-    writes::{keep, write},
+    large_values::writes_of,
+    writes::write,
 };
 
 impl Parts<'_> {
@@ -60,18 +61,14 @@ impl Parts<'_> {
             prepared.ok_or(NotApplied::Contradiction("a step is installed out of order"))?;
         let written_bytes = prepared.chunk_of(step).map_or(0, |chunk| chunk.written_bytes);
         let mut effect = Effect::of(Settling::Installed { txn, commit_ts, step, written_bytes });
-        if let Some(chunk) = prepared.chunk_of(step) {
-            let payload = engine.staged(chunk.index).unwrap_or_default();
-            work.apply(payload.len());
-            if let Some(Command::Stage(mut request)) = Command::of_distributed(&payload) {
-                // The payload may share its memory with other chunks, so all values are copied.
-                keep(&mut request.writes, usize::MAX, work);
-                write(engine, commit_ts, request.writes, oldest_ts);
+        if let chunks @ [chunk, ..] = prepared.written_chunks(step) {
+            if let Some(writes) = writes_of(chunks, engine, work) {
+                write(engine, commit_ts, writes, oldest_ts);
             } else {
                 effect.lost = Some((commit_ts, vec![chunk.bounds()]));
             }
-            engine.unstage(chunk.index);
-        } else {
+            chunks.iter().for_each(|chunk| engine.unstage(chunk.index));
+        } else if step == 0 {
             outcomes.record_decided(&attempt(&prepared.prepare), Settled::Committed(commit_ts));
             engine.raise(commit_ts);
             write(engine, commit_ts, prepared.prepare.writes.clone(), oldest_ts);

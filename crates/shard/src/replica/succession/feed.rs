@@ -11,11 +11,12 @@
 use bytes::Bytes;
 use palisade_clock::{Now, Timestamp};
 use palisade_control::{FeedProgress, Finding, Plan, PlanFailure, RangeReport, ShardReport};
-use palisade_storage::{AppliedWrite, Engine, SeedPart, SeedTarget};
+use palisade_storage::{Engine, SeedPart, SeedTarget};
 use palisade_txn::{Command, OutcomePieces};
-use palisade_wire::{Commit, NewValue, RangeId, ShardId, Span, Write};
+use palisade_wire::{MAX_VALUE_BYTES, RangeId, ShardId, Span};
 
 use super::{
+    entries::{deferred_entries, entries_of},
     failure::{STALLED_US, failure_of},
     stream::{ItemQueue, Window},
 };
@@ -43,9 +44,13 @@ pub(crate) struct Feed {
     plan: RangeId,
     is_merge: bool,
     targets: Vec<Target>,
-    /// Index of the last entry in the seed, and of the last one that was fed. `None` until the
+    /// The position of the seed, and the index of the last entry that was fed. `None` until the
     /// flush of the seed begins.
     indexes: Option<(u64, u64)>,
+    /// That index, less the entries that are [deferred](super::entries).
+    position: u64,
+    /// Added to the limit of the waiting items once a large value was queued, all in one turn.
+    burst_bytes: u64,
     ending: Option<Ending>,
     failure: Option<PlanFailure>,
     /// When a shadow last answered during its seeding, or all followed closely.
@@ -89,6 +94,8 @@ impl Feed {
             is_merge: plan.predecessors.len() > 1,
             targets: successors.map(|it| Target::new((it.range, it.shard), it.bounds())).collect(),
             indexes: None,
+            position: 0,
+            burst_bytes: 0,
             ending: None,
             failure: None,
             advanced_us: now.monotonic_us,
@@ -142,7 +149,11 @@ impl Feed {
             _ if is_damaged || !member.applied.doubts.were_none() => {
                 self.fail(PlanFailure::Damaged, engine);
             }
-            None => self.indexes = engine.is_feeding().then_some((index, index)),
+            None if engine.is_feeding() => {
+                self.position = index.saturating_sub(deferred_entries(member.applied));
+                self.indexes = Some((self.position, index));
+            }
+            None => {}
             Some((_, fed_index)) if fed_index == index && engine.is_feeding() => {}
             Some(_) => self.fail(PlanFailure::Interrupted, engine),
         }
@@ -156,12 +167,21 @@ impl Feed {
             return self.fail(PlanFailure::Interrupted, &mut member.applied.engine);
         }
         *fed_index += 1;
+        let positions = self.position..fed_index.saturating_sub(deferred_entries(member.applied));
+        self.position = positions.end;
+        if positions.end > positions.start + 1 {
+            self.burst_bytes = MAX_VALUE_BYTES as u64;
+        }
         let mut writes = member.applied.engine.take_fed_writes();
         if member.config.planted.is(TestFault::ShadowMissesWrite) {
             writes.pop();
         }
         for target in &mut self.targets {
-            target.waiting.push(FeedItem::Entry(entry_of(&writes, &target.bounds)));
+            for entry in
+                entries_of(&writes, &target.bounds, member.descriptor.range, positions.clone())
+            {
+                target.waiting.push(FeedItem::Entry(entry));
+            }
         }
     }
 
@@ -234,7 +254,9 @@ impl Feed {
             return Err(PlanFailure::Late);
         }
         let waiting_bytes: u64 = self.targets.iter().map(|target| target.waiting.bytes()).sum();
-        if waiting_bytes > (member.config.memory_bytes / MEMORY_PART).max(CLOSE_BYTES) {
+        if waiting_bytes
+            > (member.config.memory_bytes / MEMORY_PART).max(CLOSE_BYTES) + self.burst_bytes
+        {
             return Err(PlanFailure::Overloaded);
         }
         if self.indexes.is_some() && self.ending.is_none() {
@@ -396,27 +418,4 @@ impl Ending {
         let (outcomes, last) = (data.outcomes.to_pieces(), vec![mark, FeedItem::End(end_ts)]);
         Ok(Some(Self { seal: (seal.index, seal.term), outcomes, end_ts, last }))
     }
-}
-
-/// Returns the payload with those writes of one commit that lie within some bounds.
-fn entry_of(applied: &[AppliedWrite], bounds: &Span) -> Bytes {
-    let mut writes = Commit::new();
-    for write in applied {
-        match write {
-            AppliedWrite::Key(_, key, value) if bounds.holds(key) => {
-                let value = value.clone().map_or(NewValue::Deleted, NewValue::Bytes);
-                writes.writes.push(Write { key: key.clone(), value });
-            }
-            AppliedWrite::Key(..) => {}
-            AppliedWrite::DeletedSpan(_, (begin, end)) => {
-                if let Some(part) = bounds.within(begin, end.as_deref()) {
-                    writes.add_deleted_span(part);
-                }
-            }
-        }
-    }
-    if writes.is_empty() {
-        return Bytes::new();
-    }
-    Command::InheritWrites { commit_ts: applied[0].ts(), writes }.to_payload()
 }

@@ -1,5 +1,6 @@
 //! The part of a replica in a split, a merge or a change of shard. See `docs/design/splits.md`.
 
+mod entries;
 mod failure;
 mod feed;
 mod intake;
