@@ -7,12 +7,13 @@ use std::{
     time::{Duration, Instant},
 };
 
-use palisade_client::{Bytes, Client, ClientError, ClientOptions, MAX_VALUE_BYTES, Versioned};
+use palisade_client::{Bytes, Client, ClientError, ClientOptions, Versioned};
 use palisade_cluster::Cluster;
 use palisade_history::{
     TimestampedOperation,
     timestamps::{Order, Saw},
 };
+use palisade_wire::MAX_PIECE_BYTES;
 use tokio::task::{LocalSet, spawn_local};
 
 use crate::support::pause;
@@ -133,7 +134,7 @@ impl Worker {
             let number = self.random.u32(0..KEYS);
             match self.random.u8(0..12) {
                 0..4 if number.is_multiple_of(LARGE_EVERY) && self.random.u8(0..6) == 0 => {
-                    let bytes = self.random.usize(MAX_VALUE_BYTES / 4..=MAX_VALUE_BYTES);
+                    let bytes = self.random.usize(MAX_PIECE_BYTES / 4..=MAX_PIECE_BYTES);
                     self.put(number, bytes).await;
                 }
                 0..4 => self.put(number, 64).await,
@@ -158,7 +159,7 @@ impl Worker {
                 random: self.random.fork(),
                 process: self.recorder.process(),
             };
-            let slow_put = other.put(slow, MAX_VALUE_BYTES);
+            let slow_put = other.put(slow, MAX_PIECE_BYTES);
             let then = async {
                 pause(Duration::from_micros(self.random.u64(0..5_000))).await;
                 self.put(fast, 8).await;

@@ -11,14 +11,14 @@ use std::{
 };
 
 use bytes::{Bytes, BytesMut};
-use palisade_client::{MAX_VALUE_BYTES, Mode, NodeId, PeerAddress, Timestamp};
+use palisade_client::{Mode, NodeId, PeerAddress, Timestamp};
 use palisade_cluster::{Cluster, ClusterOptions};
 use palisade_control::{MapUpdate, RangeDescriptor, Topology};
 use palisade_replication::{Entry, EntryKind, Heartbeat, Revocation, Revoked, SnapshotPart, raft};
 use palisade_shard::{Hello, PeerBody, PeerMessage, SnapshotMessage};
 use palisade_wire::{
-    ClientHello, Encode, FrameKind, Offer, Operation, PeerHello, ReadKind, Request, ShardId,
-    write_frame,
+    ClientHello, Encode, FrameKind, MAX_PIECE_BYTES, Offer, Operation, PeerHello, ReadKind,
+    Request, ShardId, write_frame,
 };
 
 use crate::support::{BOTH_MODES, keys, options, pause, run};
@@ -57,7 +57,7 @@ fn cli_error_names_invalid_argument() {
     refused(&["compare", "--no-such-flag"], "--no-such-flag");
     refused(&["compare", "--kill", "7"], "node 7");
     refused(&["bench", "--mode", "paxos"], "paxos");
-    refused(&["bench", "--value-bytes", "9000000"], "1048576");
+    refused(&["bench", "--value-bytes", "90000000"], "16777216");
     refused(&["bench", "--auto-split", "--mode", "mixed"], "raft or chain");
     refused(&["bench", "--presplit", "2"], "needs --connect");
     refused(&["bench", "--clients", "0"], "0");
@@ -168,7 +168,7 @@ fn answers_are_dropped_with_their_connection() {
         let alone = ClusterOptions { nodes: 1, shards: 1, ..options() };
         let mut cluster = Cluster::start(alone).unwrap();
         let client = cluster.wait_until_serving().await.unwrap();
-        client.put("key", vec![7; MAX_VALUE_BYTES]).await.unwrap();
+        client.put("key", vec![7; MAX_PIECE_BYTES]).await.unwrap();
         let range = client.topology().await.unwrap().ranges.find(b"key").range;
         let mut requests = BytesMut::new();
         let hello = ClientHello { cluster_id: None, key: None, nonce: [0; 32] };
@@ -192,7 +192,7 @@ fn answers_are_dropped_with_their_connection() {
         let mut received = Vec::new();
         // The node may reset the connection.
         let _ = stream.read_to_end(&mut received);
-        let answers = received.len() / MAX_VALUE_BYTES;
+        let answers = received.len() / MAX_PIECE_BYTES;
         assert!(answers < GETS - 2, "{answers} answers were sent after the end of the connection");
     });
 }

@@ -1,7 +1,7 @@
 //! Commits with conditions and deletes, through the client, over kills and restarts.
 
 use palisade_client::{
-    Client, ClientError, Commit, Expected, MAX_COMMIT_PARTS, MAX_VALUE_BYTES, Rejection,
+    Client, ClientError, Commit, Expected, MAX_TRANSACTION_PARTS, MAX_VALUE_BYTES, Rejection,
 };
 use palisade_cluster::Cluster;
 
@@ -136,9 +136,36 @@ fn commit_covers_several_ranges_with_and_without_conditions() {
             );
         };
         size(client.commit(Commit::new()).await);
-        let many = (0..=MAX_COMMIT_PARTS).fold(Commit::new(), |c, _| c.put(one.clone(), ""));
+        let many = (0..=MAX_TRANSACTION_PARTS).fold(Commit::new(), |c, _| c.put(one.clone(), ""));
         size(client.commit(many).await);
-        let large = vec![0; MAX_VALUE_BYTES];
-        size(client.commit(Commit::new().put("a", large.clone()).put("b", large)).await);
+        let large = palisade_client::Bytes::from(vec![0; MAX_VALUE_BYTES]);
+        size(client.commit((1..20).fold(Commit::new(), |c, n| c.put([n], large.clone()))).await);
+    });
+}
+
+#[test]
+#[ignore = "nightly"]
+fn largest_values_reach_a_returning_node_and_many_readers() {
+    run(async {
+        let mut cluster = Cluster::start(options()).unwrap();
+        let client = cluster.wait_until_serving().await.unwrap();
+        let client = client.with_timeout(std::time::Duration::from_secs(60));
+        let large = &b"thirteen byte".repeat(MAX_VALUE_BYTES / 12)[..MAX_VALUE_BYTES];
+        let mut written = Vec::new();
+        for mode in BOTH_MODES {
+            let keys = keys(&client, mode).await;
+            written.extend((0..4).map(|number| keys.key(number)));
+        }
+        cluster.kill(2).unwrap();
+        for key in &written {
+            client.put(key.clone(), large).await.unwrap();
+        }
+        cluster.start_node(2).unwrap();
+        cluster.wait_until_serving().await.unwrap();
+        cluster.kill(0).unwrap();
+        // The returning node is a part of each majority.
+        client.put(written[0].clone(), large).await.unwrap();
+        let found = client.snapshot().get_many(&written).await.unwrap();
+        assert!(found.into_iter().all(|it| it.is_some_and(|it| it.value == large)));
     });
 }

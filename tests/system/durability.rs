@@ -164,7 +164,7 @@ fn log_largest_writes_succeed_when_segment_preallocation_lags() {
                 let (client, key) =
                     (client.with_timeout(Duration::from_secs(60)), keys.key(writer));
                 writers.spawn(async move {
-                    let value = vec![writer as u8; palisade_client::MAX_VALUE_BYTES];
+                    let value = vec![writer as u8; palisade_wire::MAX_PIECE_BYTES];
                     client.put(key, value).await
                 });
             }

@@ -6,9 +6,10 @@ use std::{
     process::{Child, Command, Output, Stdio},
 };
 
-use palisade::{BlockingClient, Client, DatabaseBuilder, MAX_VALUE_BYTES, Prefix, StorageOptions};
+use palisade::{BlockingClient, Client, DatabaseBuilder, Prefix, StorageOptions};
 use palisade_cluster::{Cluster, ClusterOptions};
 use palisade_embedded::RecordedRetention;
+use palisade_wire::MAX_PIECE_BYTES;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -108,7 +109,8 @@ fn import_streams_and_export_reads_one_snapshot() {
         let (_cluster, client, shell) = start(ClusterOptions { nodes: 1, ..options() }).await;
         // Each key occurs twice, and the rows take several commits over several ranges.
         let row = |n: u32| format!("{}{},v{n:0200}\n", ['0', 'k'][n as usize % 2], n / 4);
-        let rows = (0..6_000).map(row).collect::<String>() + "z," + &"x".repeat(MAX_VALUE_BYTES);
+        let rows =
+            (0..6_000).map(row).collect::<String>() + "z," + &"x".repeat(2 * MAX_PIECE_BYTES);
         shell.feed("import", rows.as_bytes(), 0);
         assert_eq!(shell.ok("get k7"), format!("v{:0200}\n", 31));
 
@@ -168,7 +170,7 @@ fn exports_and_piped_backups_copy_a_directory() {
 #[ignore = "nightly"]
 fn commands_neither_drop_nor_begin_the_history_of_a_directory() {
     let shell = Shell::new("file:db");
-    let rows = format!("k,{}\n", "v".repeat(MAX_VALUE_BYTES)).repeat(40);
+    let rows = format!("k,{}\n", "v".repeat(MAX_PIECE_BYTES)).repeat(40);
     shell.feed("import --no-header --retention-s 9999", rows.as_bytes(), 0);
     let history_bytes = || shell.json("storage inspect db")["ranges"][1]["history_bytes"].as_u64();
     let before = history_bytes();
@@ -224,7 +226,7 @@ fn read_without_a_recorded_retention_keeps_versions_that_are_only_in_the_log() {
         };
         if has_checkpoint {
             // The second checkpoint begins the history, which has no tables of its own yet.
-            let bytes = write_until_checkpoint(1, &"v".repeat(MAX_VALUE_BYTES), 0);
+            let bytes = write_until_checkpoint(1, &"v".repeat(MAX_PIECE_BYTES), 0);
             write_until_checkpoint(9_999, "small", bytes);
         }
         let [old_ts, _] =

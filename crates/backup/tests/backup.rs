@@ -329,3 +329,18 @@ fn backup_is_protected_until_it_ends() {
     assert_eq!(while_running, Some(backup.join().unwrap().unwrap().at_ts));
     assert_eq!(protected_ts(), None);
 }
+
+#[test]
+#[ignore = "nightly"]
+fn large_values_are_restored() {
+    block_on(async {
+        let (source, target, dir) = (open(), open(), tempfile::tempdir().unwrap());
+        for (key, bytes) in [("a", 9), ("b", palisade_client::MAX_VALUE_BYTES), ("z", 3 << 20)] {
+            source.put(key, &b"thirteen byte".repeat(bytes / 13 + 1)[..bytes]).await.unwrap();
+        }
+        let path = dir.path().join("backup");
+        create(&source, &[], &path, &[]).await.unwrap();
+        restore(&target, &[path], &[], false).await.unwrap();
+        assert!(content(&target).await.into_iter().eq(content(&source).await));
+    });
+}

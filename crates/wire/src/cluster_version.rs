@@ -57,6 +57,7 @@ pub const VERSIONS: &[VersionInfo] = &[
             "the log removes the files that it no longer needs",
             "ranges split, merge and change their shards",
             "a transaction may write a million keys or 256 MiB",
+            "a value may have 16 MiB",
             "conditions and arithmetic over several ranges commit in one round",
         ],
     },

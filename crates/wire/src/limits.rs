@@ -4,7 +4,10 @@
 pub const MAX_KEY_BYTES: usize = 4 * 1024;
 
 /// Maximum length of a value, in bytes. A value may be empty.
-pub const MAX_VALUE_BYTES: usize = 1024 * 1024;
+///
+/// A value above 1 MiB needs cluster version 20, and a log limit of 23 MiB plus five times its size
+/// for each shard. A client of the release `0dc50e9` can't read it.
+pub const MAX_VALUE_BYTES: usize = 16 * 1024 * 1024;
 
 /// Maximum length of a value in a request or an entry, in bytes, and of any value at cluster
 /// version 19. A *large* value exceeds it, and is staged in pieces.

@@ -8,6 +8,8 @@ mod items;
 mod reader;
 mod receiving;
 mod sending;
+#[cfg(test)]
+mod tests;
 
 pub(crate) use builder::{record_bytes, restore};
 pub(crate) use checkpoint::{Checkpoint, Received, SnapshotInProgress, Transfer};

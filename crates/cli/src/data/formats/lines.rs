@@ -7,8 +7,8 @@ use std::{
 
 use super::record::InputError;
 
-/// Limit on the text of a line or a row. The largest value takes 6 MiB as JSON.
-pub(super) const MAX_TEXT_BYTES: usize = 16 << 20;
+/// Limit on the text of a line or a row. The largest value takes 96 MiB as JSON.
+pub(super) const MAX_TEXT_BYTES: usize = 100 << 20;
 
 #[derive(Clone, Debug)]
 pub(super) struct Line {
