@@ -142,6 +142,8 @@ pub enum TestFault {
     ForgetStagedLocks,
     /// The locks of a large transaction end with its decision, before its chunks are written.
     ReleaseBeforeInstall,
+    /// Reads do not wait for a large transaction once its first step is installed.
+    ReadHalfInstalled,
     /// A new leader does not continue to install large transactions.
     AbandonInstalls,
     /// Chunks outlive their expiry.

@@ -108,6 +108,12 @@ impl<'a> ReplicaView<'a> {
         })
     }
 
+    /// Returns the index of each chunk in the storage engine, with true if it is only on disk.
+    pub fn staged_chunks(&self) -> Vec<(u64, bool)> {
+        let engine = self.replica.engine();
+        engine.staged_ids().into_iter().map(|id| (id, engine.staged(id).is_none())).collect()
+    }
+
     /// Returns a digest of all applied entries, in order.
     pub fn digest(&self) -> u32 {
         self.replica.digest()

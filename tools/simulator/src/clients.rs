@@ -10,6 +10,7 @@ mod conditions;
 mod connections;
 mod draw;
 mod immediate_reads;
+mod one_shot;
 mod replies;
 mod task;
 mod timestamps;
@@ -28,18 +29,19 @@ use palisade_history::{
 };
 use palisade_shard::ConnectionId;
 use palisade_wire::{
-    Arithmetic, Commit, CommitProtocol, CommitRequest, Expected, Operation, Outcome, PeerAddress,
-    RangeId, Rejection, Request, Response, SessionId, TxnId,
+    Arithmetic, ClusterVersion, Commit, CommitProtocol, CommitRequest, Expected, Operation,
+    Outcome, PeerAddress, RangeId, Rejection, Request, Response, SessionId, TxnId,
 };
 
 use crate::{
-    Violation,
+    CommitCounts, CommitMix, Violation,
     interactive::{Interactive, cell_key},
     invariants::{Counter, ExternalConsistency, Pairs, Transactions, Watches, named},
     parameters::{FaultKind, Parameters, stream},
     snapshot_reads::SnapshotReads,
 };
 use client::{Client, Sent};
+use one_shot::OneShot;
 use task::{LockedConditions, PairAction, Task};
 
 /// The connection on which commits that have ended are sent once more.
@@ -127,6 +129,12 @@ pub(crate) struct Clients {
     released: Vec<(usize, Locks)>,
     transaction_percent: u32,
     snapshot_percent: u32,
+    mix: CommitMix,
+    /// Draws all that depends on `mix`.
+    mix_random: fastrand::Rng,
+    /// True if the cluster began at a version without large transactions.
+    may_refuse_chunks: bool,
+    commit_counts: CommitCounts,
     cells: usize,
     /// A timestamp at which a caller has read.
     read_at: Option<Timestamp>,
@@ -171,6 +179,8 @@ struct Current {
     is_committing: bool,
     /// The transaction that a conditional write has become.
     conditions: Option<LockedConditions>,
+    /// Set for a transaction without reads, until its commit ends.
+    one_shot: Option<OneShot>,
 }
 
 impl Clients {
@@ -232,6 +242,10 @@ impl Clients {
             released: Vec::new(),
             transaction_percent: parameters.transaction_percent,
             snapshot_percent: parameters.snapshot_percent,
+            mix: parameters.commit_mix,
+            mix_random: stream(parameters.seed, "commit forms"),
+            may_refuse_chunks: parameters.first_version < ClusterVersion::RECORDED_VERSIONS,
+            commit_counts: CommitCounts::default(),
             read_at: None,
             history_us: parameters.history_us,
             immediate_reads: 0,
@@ -291,6 +305,7 @@ impl Clients {
 
     fn begin(&mut self, at: usize, now_us: u64) {
         let mut task = self.draw_task(at);
+        let one_shot = if let Task::Transaction = task { self.draw_one_shot() } else { None };
         let caller = &mut self.callers[at];
         if let Task::Snapshot { place } = &mut task {
             let earlier = draw::past_ts(&mut self.random, self.read_at, self.history_us);
@@ -304,7 +319,10 @@ impl Clients {
             let (random, next_value) = (&mut self.random, &mut self.next_value);
             let count = if random.bool() { 1 } else { random.usize(1..4) };
             let places = random.choose_multiple(0..self.starts.len(), count);
-            let drawn = Interactive::draw(random, &places, self.cells, owner, next_value);
+            let mut drawn = Interactive::draw(random, &places, self.cells, owner, next_value);
+            if one_shot.is_some() {
+                drawn.skip_reads();
+            }
             caller.transaction = Some(drawn);
         }
         caller.current = Some(Current {
@@ -314,6 +332,7 @@ impl Clients {
             known_ts: self.timestamps.known_ts(),
             is_committing: false,
             conditions: None,
+            one_shot,
         });
     }
 
@@ -383,6 +402,9 @@ impl Clients {
                 }
                 let value = |unique| self.value(unique);
                 commit = transaction.commit(&self.starts, value);
+                if let Some(one_shot) = &current.one_shot {
+                    commit = self.one_shot_commit(one_shot, commit);
+                }
             }
             Task::Pair { place, action: PairAction::Write { value, expected }, .. } => {
                 let expected = match &current.conditions {
@@ -474,6 +496,8 @@ impl Clients {
         let (client, id) = (self.callers[at].client, CallId(self.calls_started));
         let timeout_us = self.timeout_us;
         let deadline_us = self.clients[client].now_us(now_us) + timeout_us;
+        let chunking = self.draw_chunking(&call);
+        self.clients[client].set_chunking(chunking);
         self.calls.insert(id, (at, deadline_us));
         let start = RouterInput::Start { id, call, deadline_us, timeout_us, is_restore: false };
         self.step(client, start, now_us, out)
@@ -556,7 +580,10 @@ impl Clients {
         let Some((client, from)) = self.connections.get(&connection).copied() else {
             return Ok(());
         };
+        let has_failed = matches!(response.outcome, Outcome::PartsFailed { .. });
+        self.commit_counts.failed_one_shot += u64::from(has_failed);
         if let Some(sent) = self.clients[client].answered(&response) {
+            self.commit_counts.add(&sent.operation);
             let known = self.clients[client].members(sent.range).unwrap_or(slice::from_ref(&from));
             self.members.entry(sent.range).or_insert_with(|| known.to_vec());
             self.keep(sent);
@@ -638,6 +665,11 @@ impl Clients {
         };
         let overdue = self.calls.iter().find(|(_, call)| is_overdue(**call));
         named(CALLS_COMPLETE, overdue.map_or(Ok(()), |(id, _)| Err(format!("{id:?} is overdue"))))
+    }
+
+    /// Returns the commits that the clients have counted.
+    pub(crate) fn commit_counts(&self) -> CommitCounts {
+        self.commit_counts
     }
 
     /// Returns the number of operations that have ended. Those that were given up do not count,

@@ -13,6 +13,8 @@ pub struct Costs {
     pub most_runs_in_a_turn: u64,
     /// Bytes of the messages between nodes.
     pub sent_bytes: u64,
+    /// Messages from a range to one on another node.
+    pub range_messages: u64,
     /// Bytes that were appended to logs.
     pub logged_bytes: u64,
 }
@@ -23,6 +25,7 @@ impl Costs {
         self.most_runs_in_a_turn = self.most_runs_in_a_turn.max(replica_runs);
         let mut sent = BytesMut::new();
         for (_, message) in &effects.sends {
+            self.range_messages += u64::from(matches!(message.body, PeerBody::Envelope(_)));
             if !matches!(message.body, PeerBody::Hello(_)) {
                 message.encode(&mut sent);
             }

@@ -144,10 +144,15 @@ impl Interactive {
             drawn.writes.extend(others.into_iter().map(|cell| (cell, None)));
         }
         if blind {
-            drawn.plan = vec![Step::Commit];
-            drawn.steps.clone_from(&drawn.plan);
+            drawn.skip_reads();
         }
         drawn
+    }
+
+    /// Makes the commit its only step.
+    pub(crate) fn skip_reads(&mut self) {
+        self.plan = vec![Step::Commit];
+        self.steps.clone_from(&self.plan);
     }
 
     /// Resets the transaction for another try after an abort: it keeps its age, and gets a new

@@ -20,6 +20,7 @@
 mod clients;
 mod clock;
 mod cold_rows;
+mod commit_counts;
 mod compactor;
 mod copies;
 mod costs;
@@ -50,11 +51,12 @@ mod turn_cost;
 mod upgrade;
 mod world;
 
+pub use commit_counts::CommitCounts;
 pub use copies::DirectoryCopy;
 pub use costs::Costs;
 pub use invariants::Violation;
 pub use lost_majority::{RecoverySummary, simulate_recovery};
-pub use parameters::{ALL_FAULTS, FaultKind, Parameters};
+pub use parameters::{ALL_FAULTS, CommitMix, FaultKind, Parameters};
 pub use plan_counts::PlanCounts;
 #[cfg(feature = "planted-faults")]
 pub use planted::{MAX_SEEDS, PLANTED_FAULTS, PlantedFault};

@@ -64,7 +64,7 @@ pub fn simulate_recovery(
     planted: Planted<TestFault>,
 ) -> Result<RecoverySummary, Violation> {
     let mut random = stream(seed, "recovery");
-    let mut parameters = Parameters { planted, ..Parameters::draw(seed) };
+    let mut parameters = Parameters { planted, ..Parameters::draw_plain(seed) };
     parameters.faults.retain(|kind| ![FaultKind::Wipe, FaultKind::BitFlip].contains(kind));
     parameters.restores_copy = false;
     parameters.nodes = parameters.nodes.clamp(3, 5);

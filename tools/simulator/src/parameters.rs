@@ -85,6 +85,15 @@ pub const ALL_FAULTS: [FaultKind; 18] = [
     FaultKind::Operator,
 ];
 
+/// The shares of staged and one-shot commits in a run. The default has none.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct CommitMix {
+    /// Share of the plain commits with several parts that count as large, in percent.
+    pub staged_percent: u32,
+    /// Share of the transactions that have conditions and arithmetic instead of reads, in percent.
+    pub one_shot_percent: u32,
+}
+
 /// All parameters of a run. Times are microseconds of true time, and averages are means.
 #[derive(Clone, Debug)]
 pub struct Parameters {
@@ -187,6 +196,8 @@ pub struct Parameters {
     /// Share of reads of several ranges at one timestamp among operations other than transactions,
     /// in percent.
     pub snapshot_percent: u32,
+    /// The shares of staged and one-shot commits.
+    pub commit_mix: CommitMix,
     /// Number of cells of each range, which transactions and snapshots use: one to four.
     pub cells: usize,
     /// Bytes of a value, at least 8.
@@ -241,6 +252,11 @@ impl Parameters {
     /// Draws a run with faults from a seed. One run in 32 has 30 nodes. Half of the clusters keep
     /// their own time.
     pub fn draw(seed: u64) -> Self {
+        Self::draw_plain(seed).with_commit_mix()
+    }
+
+    /// Like [`Parameters::draw`], with the default [`CommitMix`].
+    pub fn draw_plain(seed: u64) -> Self {
         let (mut small, mut random) = (Self::draw_small(seed), stream(seed, "size"));
         if stream(seed, "time").bool() {
             (small.keeps_time, small.max_offset_us) = (true, 500_000);
@@ -263,6 +279,11 @@ impl Parameters {
     /// Draws a short run in which ranges split, merge and move all the time: by an operator, and by
     /// themselves at tiny thresholds. Its faults are brief, because a plan needs all replicas.
     pub fn draw_splits(seed: u64) -> Self {
+        Self::draw_plain_splits(seed).with_commit_mix()
+    }
+
+    /// Like [`Parameters::draw_splits`], with the default [`CommitMix`].
+    pub(crate) fn draw_plain_splits(seed: u64) -> Self {
         let (small, mut random) = (Self::draw_small(seed), stream(seed, "plans"));
         let keeps_time = random.u8(0..4) == 0;
         Self {
@@ -288,6 +309,22 @@ impl Parameters {
             transaction_percent: random.u32(10..70),
             ..small
         }
+    }
+
+    /// Adds staged and one-shot commits, each to four runs in five.
+    fn with_commit_mix(mut self) -> Self {
+        let mut random = stream(self.seed, "commit mix");
+        let mut share = |most| if random.u8(0..5) > 0 { random.u32(15..most) } else { 0 };
+        self.commit_mix = CommitMix { staged_percent: share(90), one_shot_percent: share(60) };
+        // A chunk reaches an SSTable only if a checkpoint falls into its short life.
+        if self.commit_mix.staged_percent > 0
+            && self.tables.inline_bytes < u64::MAX
+            && random.bool()
+        {
+            (self.tables.inline_bytes, self.cells) = (0, 4);
+            self.checkpoint_bytes = random.u64(1_000..4_000);
+        }
+        self
     }
 
     /// Draws a run with faults and at most seven nodes.
@@ -370,6 +407,7 @@ impl Parameters {
             pair_percent: random.u32(0..60),
             transaction_percent: random.u32(0..70),
             snapshot_percent: random.u32(0..30),
+            commit_mix: CommitMix::default(),
             cells: random.usize(1..=4),
             value_bytes: random.usize(8..300),
             checkpoint_bytes: random.u64(1_000..60_000),
@@ -633,7 +671,7 @@ impl fmt::Display for Parameters {
             f,
             "clients: {} with {} callers on {} keys of {} bytes, {}% gets, {}% on pairs, {}% \
              transactions and {}% snapshots of {} cells, {} ms apart, given up after {} ms, \
-             {} in flight",
+             {} in flight, {:?}",
             self.clients,
             self.callers,
             self.keys,
@@ -645,7 +683,8 @@ impl fmt::Display for Parameters {
             self.cells,
             self.think_us / 1_000,
             self.timeout_us / 1_000,
-            self.first_window
+            self.first_window,
+            self.commit_mix
         )?;
         if let Some(fault) = self.router_fault.get() {
             write!(f, "\nplanted in the clients: {fault:?}")?;

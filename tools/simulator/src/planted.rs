@@ -16,7 +16,9 @@ use palisade_replication::{Planted, ProtocolFault};
 use palisade_shard::{Compression, StorageFault, TableFormat, TestFault};
 use palisade_wire::{ClusterVersion, Mode};
 
-use crate::{Failure, FaultKind, Parameters, Trace, parameters::NEVER_COMPARE, simulate};
+use crate::{
+    CommitMix, Failure, FaultKind, Parameters, Trace, parameters::NEVER_COMPARE, simulate,
+};
 
 /// Every planted fault must be caught within this many seeds.
 pub const MAX_SEEDS: u64 = 2_000;
@@ -151,6 +153,20 @@ fn retries(parameters: &mut Parameters, fault: RouterFault) {
     };
 }
 
+/// Plants a fault in ranges whose leaders change amid staged and one-shot commits on few cells.
+fn commits(parameters: &mut Parameters, fault: TestFault, staged_percent: u32) {
+    focused(
+        parameters,
+        fault,
+        None,
+        &[FaultKind::Crash, FaultKind::Operator, FaultKind::CutClients],
+    );
+    parameters.commit_mix = CommitMix { staged_percent, one_shot_percent: 80 - staged_percent };
+    (parameters.fault_us, parameters.operator_interval_us) = (5_000_000, 200_000);
+    (parameters.callers, parameters.think_us, parameters.sync_us) = (8, 5_000, 3_000);
+    (parameters.transaction_percent, parameters.snapshot_percent) = (60, 70);
+}
+
 /// Plants a fault in shards that read most rows from tables.
 fn cold_tables(parameters: &mut Parameters, fault: TestFault) {
     tables(parameters, fault);
@@ -281,6 +297,14 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         (p.fault_us, p.clock_bound_us) = (5_000_000, 4_000);
         (p.transaction_percent, p.callers, p.think_us, p.cells) = (80, 8, 2_000, 2);
     }),
+    fault("ignore-failed-parts", "", 0, |p| commits(p, TestFault::IgnoreFailedParts, 0)),
+    fault("forget-condition-locks", TRANSACTIONS, 42, |p| {
+        commits(p, TestFault::ForgetConditionLocks, 0)
+    }),
+    fault("unlocked-stages", "", 0, |p| commits(p, TestFault::UnlockedStages, 70)),
+    fault("forget-staged-locks", "", 1, |p| commits(p, TestFault::ForgetStagedLocks, 70)),
+    fault("release-before-install", "", 0, |p| commits(p, TestFault::ReleaseBeforeInstall, 70)),
+    fault("read-half-installed", TRANSACTIONS, 0, |p| commits(p, TestFault::ReadHalfInstalled, 70)),
     fault("release-prepared", "", 5, |p| plant(p, TestFault::ReleasePrepared)),
     fault("floors-without-clock", "", 2, |p| plant(p, TestFault::FloorsWithoutClock)),
     fault("low-decisions", "", 2, |p| plant(p, TestFault::LowDecisions)),
@@ -333,7 +357,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     }),
     fault("early-founder", "at most one range", 0, |p| plans(p, TestFault::EarlyFounder, &[])),
     fault("equal-thresholds", "comes to rest", 77, |p| {
-        *p = Parameters { faults: vec![FaultKind::Pause], ..Parameters::draw_splits(p.seed) };
+        *p = Parameters { faults: vec![FaultKind::Pause], ..Parameters::draw_plain_splits(p.seed) };
         plant(p, TestFault::Planner(PlannerFault::EqualThresholds));
     }),
     fault("lower-seal", "successors continue", 0, |p| plans(p, TestFault::LowerSeal, &[])),

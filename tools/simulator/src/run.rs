@@ -18,7 +18,7 @@ use palisade_wire::{
 };
 
 use crate::{
-    Parameters, PlanCounts, Trace, Violation, World,
+    CommitCounts, Parameters, PlanCounts, Trace, Violation, World,
     clients::{ClientSend, put},
     faults::Faults,
     interactive::is_among_cells,
@@ -56,6 +56,8 @@ pub struct Summary {
     pub elections: u64,
     /// How the plans have ended.
     pub plans: PlanCounts,
+    /// Its staged and one-shot commits.
+    pub commits: CommitCounts,
 }
 
 /// A run with a violation, or with a panic.
@@ -90,6 +92,7 @@ pub fn simulate(parameters: &Parameters, trace: Trace) -> Result<Summary, Box<Fa
                 crashes: world.crashes,
                 elections: world.invariants.elections(),
                 plans: world.plan_counts(),
+                commits: world.commit_counts(),
             });
         }
         Err(violation) => violation,

@@ -10,7 +10,7 @@ use palisade_wire::{
 };
 
 use crate::{
-    PlanCounts, Violation, World,
+    CommitCounts, PlanCounts, Violation, World,
     clients::{ClientSend, put},
     clock::timestamp,
     invariants::{Leftovers, named},
@@ -346,6 +346,14 @@ impl World {
     /// Returns how the plans have ended so far.
     pub fn plan_counts(&self) -> PlanCounts {
         self.plans.counts()
+    }
+
+    /// Returns the numbers of staged and one-shot commits so far.
+    pub fn commit_counts(&self) -> CommitCounts {
+        CommitCounts {
+            flushed_chunks: self.invariants.chunks.flushed(),
+            ..self.clients.commit_counts()
+        }
     }
 
     /// Returns a plan that has not ended, or a replica or slot that an ended one has left.

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, fmt};
 
-use palisade_client::routing::{Router, RouterConfig, RouterEffect, RouterInput};
+use palisade_client::routing::{Chunking, Router, RouterConfig, RouterEffect, RouterInput};
 use palisade_control::{NodeAddress, RangeMap, Topology};
 use palisade_shard::ConnectionId;
 use palisade_wire::{
@@ -78,6 +78,11 @@ impl Client {
             suspended_us: (0, 0),
             lost_us: 0,
         }
+    }
+
+    /// Sets which of the next commits the router stages.
+    pub(super) fn set_chunking(&mut self, chunking: Chunking) {
+        self.router.set_chunking(chunking);
     }
 
     /// Returns the client's monotonic time.
@@ -175,9 +180,9 @@ impl Client {
     /// Returns the commit that an answer ends, if it was not rejected.
     pub(super) fn answered(&mut self, response: &Response) -> Option<Sent> {
         match response.outcome {
-            Outcome::Committed { .. } | Outcome::ConditionFailed { .. } => {
-                self.sent.remove(&response.request_id)
-            }
+            Outcome::Committed { .. }
+            | Outcome::Computed { .. }
+            | Outcome::ConditionFailed { .. } => self.sent.remove(&response.request_id),
             _ => None,
         }
     }

@@ -1,5 +1,5 @@
-//! Conditional writes of a pair whose keys lie in two ranges. The router refuses such a commit. As
-//! in production, it becomes a transaction that locks each key, checks its condition, and commits.
+//! Conditional writes of a pair that the router refuses: large ones, and at version 19 those in two
+//! ranges. As in production, each becomes a transaction that locks and checks its keys first.
 
 use palisade_client::routing::{Call, Locks, ReadMode};
 use palisade_clock::Timestamp;
@@ -51,7 +51,7 @@ impl Clients {
     }
 
     /// Releases the locks of the present try, and returns its age.
-    fn release_conditions(&mut self, at: usize) -> Option<Timestamp> {
+    pub(super) fn release_conditions(&mut self, at: usize) -> Option<Timestamp> {
         let caller = &mut self.callers[at];
         let LockedConditions { locks, .. } = caller.current.as_mut()?.conditions.take()?;
         let start_ts = locks.start_ts;

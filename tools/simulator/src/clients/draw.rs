@@ -1,5 +1,6 @@
 //! Chooses what the callers do.
 
+use palisade_client::routing::{Call, Chunking};
 use palisade_clock::Timestamp;
 
 use super::{
@@ -14,6 +15,16 @@ const COUNTER_PERCENT: u32 = 10;
 const MAX_AGE_US: u64 = 30_000_000;
 
 impl Clients {
+    /// Chooses whether a router stages a commit. All chunks are tiny.
+    pub(super) fn draw_chunking(&mut self, call: &Call) -> Chunking {
+        let tiny = Chunking { chunk_writes: self.mix_random.usize(1..=2), ..Chunking::default() };
+        // The router refuses other large commits, so those are rare.
+        let is_plain = matches!(call, Call::Commit { commit, .. } if commit.is_plain());
+        let percent = self.mix.staged_percent / if is_plain { 1 } else { 8 };
+        let stages = self.mix_random.u32(0..100) < percent;
+        if stages { Chunking { unstaged_parts: 1, ..tiny } } else { tiny }
+    }
+
     /// Chooses what a caller does next.
     pub(super) fn draw_task(&mut self, at: usize) -> Task {
         if self.watches_steadily(at) {

@@ -11,7 +11,7 @@ use super::{Clients, PairAction, Task, unique};
 use crate::{
     Violation,
     clock::timestamp,
-    interactive::cell_at,
+    interactive::{Interactive, cell_at},
     invariants::{Counter, ExternalConsistency, Pairs, Transactions, named},
     pages::covers,
 };
@@ -28,7 +28,10 @@ impl Clients {
         result: Result<Outcome, ClientError>,
     ) -> Result<(), Violation> {
         // After the end of the run, a caller has no operation.
-        let Some(current) = &self.callers[at].current else { return Ok(()) };
+        let Some(current) = &mut self.callers[at].current else { return Ok(()) };
+        if let Some(one_shot) = current.one_shot.take() {
+            return self.one_shot_completed((at, now_us), &one_shot, result);
+        }
         let task = current.task;
         match (result, task) {
             (result, Task::Watch) => {
@@ -69,6 +72,11 @@ impl Clients {
                     self.end(at, now_us);
                 }
                 Ok(())
+            }
+            (Err(ClientError::Rejected(Rejection::CommitSize { .. })), _)
+                if self.may_refuse_chunks =>
+            {
+                self.refused(at, now_us)
             }
             // The read was late or at an old timestamp, and its versions were collected.
             (Err(ClientError::Rejected(Rejection::Collected)), Task::Snapshot { .. }) => {
@@ -153,6 +161,17 @@ impl Clients {
             }
             (outcome, task) => unreachable!("{outcome:?} does not answer {task:?}"),
         }
+    }
+
+    /// Ends an operation whose commit was refused, and releases its locks.
+    pub(super) fn refused(&mut self, at: usize, now_us: u64) -> Result<(), Violation> {
+        self.release_conditions(at);
+        let caller = &self.callers[at];
+        let locks = caller.transaction.as_ref().and_then(Interactive::held);
+        self.released.extend(locks.map(|locks| (caller.client, locks)));
+        self.failed(at, now_us)?;
+        self.end(at, now_us);
+        Ok(())
     }
 
     /// Records that an operation has certainly had no effect, and never will have one.

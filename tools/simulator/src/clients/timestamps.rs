@@ -11,7 +11,7 @@ use super::{Clients, PairAction, Task, unique};
 use crate::{
     Violation,
     interactive::{cell_at, cell_key, place_of_cell},
-    invariants::{Seen, Watches, named},
+    invariants::{Counter, Seen, Watches, named},
     pages::covers,
 };
 
@@ -56,7 +56,7 @@ fn saw_in(rows: &[Row], key: &[u8]) -> Saw {
 }
 
 /// Converts what a transaction or snapshot read from cells.
-fn saw_cells(seen: &[Seen]) -> Vec<(u32, Saw)> {
+pub(super) fn saw_cells(seen: &[Seen]) -> Vec<(u32, Saw)> {
     seen.iter().map(|seen| (cell_number(seen.cell), saw(seen.ts, seen.value))).collect()
 }
 
@@ -67,6 +67,7 @@ impl Clients {
         named("clients' histories are linearizable", linearizable.map(drop))?;
         let fit = palisade_history::check_timestamps(&self.timestamped).map_err(|v| v.to_string());
         named(FIT_TIMESTAMPS, fit.map(drop))?;
+        named(Counter::NAME, self.counters.iter().try_for_each(Counter::check_additions))?;
         named(Watches::NAME, self.check_watches())
     }
 

@@ -34,7 +34,11 @@ impl Clients {
             let end = (first + self.random.usize(1..=3)).min(self.starts.len());
             let known_ts = self.timestamps.known_ts();
             let after_ts = past_ts(&mut self.random, Some(known_ts), self.history_us);
-            let max_rows = self.random.u32(1..40);
+            let mut max_rows = self.random.u32(1..40);
+            // Tiny pages end within a transaction.
+            if self.mix_random.u32(0..100) < self.mix.staged_percent {
+                max_rows = self.mix_random.u32(1..=3);
+            }
             let watcher = self.watcher(first..end, max_rows, after_ts.unwrap_or(known_ts));
             self.callers[at].watcher = Some(watcher);
         }

@@ -3,6 +3,7 @@
 mod admission;
 mod chain_prefix;
 mod clock_order;
+mod commit_forms;
 mod counters;
 mod durability;
 mod durable_shadows;
@@ -21,6 +22,7 @@ mod own_term_commits;
 mod pairs;
 mod retired_replicas;
 mod seal_order;
+mod staged_chunks;
 mod state_machine_safety;
 mod stored_tables;
 mod transactions;
@@ -41,6 +43,7 @@ use crate::Parameters;
 pub(crate) use admission::Admission;
 use chain_prefix::ChainPrefix;
 pub(crate) use clock_order::ClockOrder;
+pub(crate) use commit_forms::CommitForms;
 pub(crate) use counters::Counter;
 use durability::Durability;
 use durable_shadows::DurableShadows;
@@ -58,6 +61,7 @@ use own_term_commits::OwnTermCommits;
 pub(crate) use pairs::Pairs;
 use retired_replicas::RetiredReplicas;
 use seal_order::SealOrder;
+use staged_chunks::StagedChunks;
 use state_machine_safety::StateMachineSafety;
 pub(crate) use stored_tables::StoredTables;
 pub(crate) use transactions::{Seen, Transactions};
@@ -107,6 +111,8 @@ pub(crate) struct Invariants {
     matching: LogMatching,
     state_machines: StateMachineSafety,
     pub(crate) versions: Versions,
+    pub(crate) forms: CommitForms,
+    pub(crate) chunks: StagedChunks,
     pub(crate) clocks: ClockOrder,
 }
 
@@ -129,6 +135,8 @@ impl Invariants {
             matching: LogMatching::default(),
             state_machines: StateMachineSafety::default(),
             versions: Versions::default(),
+            forms: CommitForms::new(parameters.first_version),
+            chunks: StagedChunks::default(),
             clocks: ClockOrder::default(),
         }
     }
@@ -224,6 +232,7 @@ impl Invariants {
         if replicas.get(&at).is_some_and(|before| !has_changed(before, view)) {
             return Ok(());
         }
+        named(StagedChunks::NAME, self.chunks.check(at, view))?;
         let mut before = replicas.remove(&at);
         let committed = self.committed.entry(range).or_default();
         let mut log = before.as_mut().map_or_else(Log::new, |b| std::mem::take(&mut b.log));

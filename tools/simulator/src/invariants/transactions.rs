@@ -54,6 +54,13 @@ impl Transactions {
         self.count_deletes(writes, |deletes| deletes + 1);
     }
 
+    /// Returns the newest known version of a cell.
+    pub(crate) fn latest(&self, cell: usize) -> Seen {
+        let latest = self.cells.get(&cell).and_then(|known| known.versions.last_key_value());
+        let (ts, value) = latest.map_or((Timestamp::ZERO, None), |(ts, value)| (*ts, *value));
+        Seen { cell, ts, value }
+    }
+
     fn count_deletes(&mut self, writes: &[(usize, Option<u64>)], count: impl Fn(u32) -> u32) {
         for (cell, _) in writes.iter().filter(|(_, value)| value.is_none()) {
             let known = self.cells.entry(*cell).or_default();

@@ -7,6 +7,7 @@ use super::{Event, World, through_codec};
 use crate::{
     Violation,
     clients::{ClientSend, Clients},
+    invariants::{CommitForms, named},
     network::ClientLink,
 };
 
@@ -30,6 +31,9 @@ impl World {
     ) -> Option<T> {
         let mut sends = Vec::new();
         let acted = act(&mut self.clients, self.now_us, &mut sends);
+        let forms = &self.invariants.forms;
+        let checked = sends.iter().try_for_each(|it| forms.check_request(&it.request.operation));
+        let acted = named(CommitForms::NAME, checked).and(acted);
         self.send_requests(sends);
         for connection in self.clients.take_closing() {
             self.schedule(self.now_us, Event::Broken { connection });

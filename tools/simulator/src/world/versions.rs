@@ -3,7 +3,7 @@
 use palisade_wire::{ClusterVersion, NodeId};
 
 use super::{Event, World};
-use crate::invariants::{Versions, named};
+use crate::invariants::{CommitForms, Versions, named};
 
 impl World {
     /// Checks the versions of a shard whose turn has begun, and raises the directory if it wants.
@@ -17,7 +17,8 @@ impl World {
             };
             let versions = &mut self.invariants.versions;
             let checked = versions.check((place.at.node, shard), &effects.appends, directory_of);
-            self.violation = named(Versions::NAME, checked).err();
+            let forms = named(CommitForms::NAME, self.invariants.forms.check_turn(shard, effects));
+            self.violation = named(Versions::NAME, checked).and(forms).err();
         }
         let mut installation = self.nodes[node].installation;
         if let Some(to) = installation.take_from(shard) {

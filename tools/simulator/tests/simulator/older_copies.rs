@@ -250,7 +250,7 @@ fn idle_cluster_stops_recording_marks() {
 
 /// Returns a random run of three nodes that lose no directory but by an older copy.
 fn with_copies(seed: u64) -> Parameters {
-    let mut drawn = Parameters::draw(seed);
+    let mut drawn = Parameters::draw_plain(seed);
     drawn.faults.retain(|fault| ![FaultKind::Wipe, FaultKind::BitFlip].contains(fault));
     let first_version = ClusterVersion::NEWEST;
     Parameters {

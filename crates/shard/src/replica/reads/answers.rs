@@ -103,7 +103,11 @@ impl ReadContext<'_> {
     /// Returns a transaction that a read must wait for.
     pub(super) fn undecided_writer(&self, read: &Read, until: Until) -> Option<TxnId> {
         let prepared = &self.member.applied.state.distributed()?.prepared;
-        if self.member.config.planted.is(TestFault::IgnorePrepared) {
+        let planted = self.member.config.planted;
+        if planted.is(TestFault::IgnorePrepared)
+            || planted.is(TestFault::ReadHalfInstalled)
+                && prepared.iter().all(|it| it.installed.is_some())
+        {
             return None;
         }
         match read {

@@ -1,0 +1,26 @@
+//! Counts staged and one-shot commits, to show that a run has had some.
+
+use palisade_wire::{Commit, Operation};
+
+/// How often the forms of commits of cluster version 20 have occurred in a run.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct CommitCounts {
+    /// Staged commits that were acknowledged.
+    pub staged: u64,
+    /// Chunks that a replica has held only on disk.
+    pub flushed_chunks: u64,
+    /// One-shot commits over several ranges that were acknowledged.
+    pub one_shot: u64,
+    /// Those that had a false condition instead.
+    pub failed_one_shot: u64,
+}
+
+impl CommitCounts {
+    /// Counts a commit that was acknowledged.
+    pub(crate) fn add(&mut self, operation: &Operation) {
+        let Operation::CommitDistributed { request, participants, .. } = operation else { return };
+        let mut parts = participants.iter().map(|part| &part.commit).chain([&request.commit]);
+        self.staged += u64::from(parts.clone().any(Commit::is_staged));
+        self.one_shot += u64::from(parts.any(Commit::depends_on_state));
+    }
+}

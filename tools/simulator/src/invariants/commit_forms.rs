@@ -1,0 +1,79 @@
+//! No staged or one-shot commit is logged or sent before a shard uses cluster version 20.
+//!
+//! The exception is a client's chunk, which a shard of version 19 refuses.
+
+use std::fmt::Debug;
+
+use palisade_replication::{Append, EntryKind};
+use palisade_shard::{PeerBody, RangeMessage, Shard, ShardEffects};
+use palisade_txn::Command;
+use palisade_wire::{ClusterVersion, Evaluation, Operation, Outcome, RangeId};
+
+#[derive(Debug)]
+pub(crate) struct CommitForms {
+    /// The newest version that a shard has used.
+    version: ClusterVersion,
+}
+
+impl CommitForms {
+    pub(crate) const NAME: &'static str = "commits have the forms of the cluster version";
+
+    pub(crate) fn new(version: ClusterVersion) -> Self {
+        Self { version }
+    }
+
+    /// Checks the entries, messages and replies of a turn.
+    pub(crate) fn check_turn(
+        &mut self,
+        shard: &Shard,
+        effects: &ShardEffects,
+    ) -> Result<(), String> {
+        self.version = self.version.max(shard.versions().cluster);
+        self.check(&effects.appends, |(range, it)| *range != RangeId::CONTROL && is_new_entry(it))?;
+        self.check(&effects.relays, |envelope| is_new_message(&envelope.message))?;
+        self.check(&effects.sends, |(_, message)| match &message.body {
+            PeerBody::Envelope(envelope) => is_new_message(&envelope.message),
+            PeerBody::Request { request, .. } => request.operation.check_for(self.version).is_err(),
+            _ => false,
+        })?;
+        self.check(&effects.replies, |(_, response)| {
+            matches!(response.outcome, Outcome::Computed { .. } | Outcome::PartsFailed { .. })
+        })
+    }
+
+    /// Checks a request of a router.
+    pub(crate) fn check_request(&self, operation: &Operation) -> Result<(), String> {
+        self.check(&[operation], |operation| {
+            !matches!(operation, Operation::Stage { .. } | Operation::Discard { .. })
+                && operation.check_for(self.version).is_err()
+        })
+    }
+
+    fn check<T: Debug>(&self, all: &[T], is_new: impl Fn(&T) -> bool) -> Result<(), String> {
+        if self.version >= ClusterVersion::RECORDED_VERSIONS {
+            return Ok(());
+        }
+        let new = all.iter().find(|it| is_new(it));
+        new.map_or(Ok(()), |new| Err(format!("version {} lacks {new:?}", self.version)))
+    }
+}
+
+fn is_new_entry(append: &Append) -> bool {
+    let Append::Entry(entry) = append else { return false };
+    entry.kind == EntryKind::Command
+        && match Command::from_payload(entry.payload.clone()) {
+            Ok(Command::Commit(command)) => !command.request.commit.fits_oldest_version(),
+            Ok(Command::Prepare(prepare)) => prepare.is_alone || !prepare.writes.is_plain(),
+            Ok(Command::Decide(decide)) => !decide.request.commit.is_plain(),
+            Ok(Command::Stage(_) | Command::Install { .. }) => true,
+            _ => false,
+        }
+}
+
+fn is_new_message(message: &RangeMessage) -> bool {
+    match message {
+        RangeMessage::Prepare(request) => !request.part.commit.is_plain(),
+        RangeMessage::Vote(vote) => vote.evaluation != Evaluation::PLAIN,
+        _ => false,
+    }
+}
