@@ -305,6 +305,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("forget-staged-locks", "", 1, |p| commits(p, TestFault::ForgetStagedLocks, 70)),
     fault("release-before-install", "", 0, |p| commits(p, TestFault::ReleaseBeforeInstall, 70)),
     fault("read-half-installed", TRANSACTIONS, 0, |p| commits(p, TestFault::ReadHalfInstalled, 70)),
+    fault("abandon-installs", "", 0, |p| commits(p, TestFault::AbandonInstalls, 70)),
     fault("release-prepared", "", 5, |p| plant(p, TestFault::ReleasePrepared)),
     fault("floors-without-clock", "", 2, |p| plant(p, TestFault::FloorsWithoutClock)),
     fault("low-decisions", "", 2, |p| plant(p, TestFault::LowDecisions)),

@@ -121,8 +121,10 @@ impl DataState {
     /// Returns the rows or the chunks that must be loaded before an entry is applied.
     pub(crate) fn missing(&self, engine: &Engine, payload: &Bytes) -> Vec<Wanted> {
         if let Some((txn, step)) = Command::step_of(payload) {
+            // An installed chunk is dropped. A snapshot may overtake the entry of its step.
             let prepared = self.distributed.prepared.get(txn);
-            let chunks = prepared.iter().flat_map(|it| it.written_chunks(step));
+            let pending = prepared.filter(|it| it.installed.is_none_or(|done| done.steps <= step));
+            let chunks = pending.iter().flat_map(|it| it.written_chunks(step));
             let missing = chunks.filter(|chunk| engine.staged(chunk.index).is_none());
             return missing.map(|chunk| Wanted::Staged(chunk.index)).collect();
         }
