@@ -2,12 +2,14 @@
 
 mod atomicity;
 mod cluster_time;
+mod commit_kinds;
 mod damage;
 mod distributed;
 mod failed_plans;
 mod faults;
 mod full_disks;
 mod gray_failures;
+mod large_commits;
 mod lies;
 mod long_readers;
 mod lost_majority;

@@ -1,5 +1,6 @@
 //! Helpers for scripts.
 
+pub(crate) mod client;
 pub(crate) mod plans;
 pub(crate) mod transactions;
 

@@ -1,0 +1,177 @@
+//! What each kind of commit costs, and that one-shot and staged ones survive a crash at each step.
+
+use bytes::Bytes;
+use palisade_client::routing::{CallId, Chunking};
+use palisade_clock::Timestamp;
+use palisade_simulator::{CommitMix, Parameters, Trace, Victims, World, simulate};
+use palisade_wire::{
+    Arithmetic, Commit, CommitProtocol, Expected, Mode, Outcome, RangeId, ReadKind,
+};
+
+use crate::support::{
+    SECOND_US, at,
+    client::{Client, TINY_CHUNKS, ends_transactions},
+    holds, plans,
+    transactions::{COORDINATOR, FIRST, SECOND, last_index},
+};
+
+const RANGES: [RangeId; 3] = [COORDINATOR, FIRST, SECOND];
+
+/// A commit that leaves 7 in two new keys of each of its ranges, unless it fails.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Kind {
+    OneRange,
+    Parallel,
+    Classic,
+    OneShot,
+    FailingOneShot,
+    StagedInOneRange,
+    Staged,
+}
+
+impl Kind {
+    fn keys(self, world: &World) -> Vec<Bytes> {
+        let ranges = if matches!(self, Self::OneRange | Self::StagedInOneRange) { 1 } else { 3 };
+        let keys = |range: &RangeId| {
+            [b"a", b"b"].map(|end| [&world.script_key(*range)[..], end].concat().into())
+        };
+        RANGES[..ranges].iter().flat_map(keys).collect()
+    }
+
+    fn connect(self, world: &mut World) -> Client {
+        let is_staged = matches!(self, Self::Staged | Self::StagedInOneRange);
+        Client::connect(world, if is_staged { TINY_CHUNKS } else { Chunking::default() })
+    }
+
+    fn start(self, world: &mut World, client: &mut Client) -> CallId {
+        let mut commit = Commit::new();
+        for (at, key) in self.keys(world).into_iter().enumerate() {
+            commit = if matches!(self, Self::OneShot | Self::FailingOneShot) {
+                let least = if self == Self::FailingOneShot && at >= 3 { 8 } else { 7 };
+                commit.wants_results = true;
+                commit
+                    .expect(key.clone(), Expected::StaysAtLeast(least))
+                    .compute(key, Arithmetic::Add(7))
+            } else {
+                commit.put(key, 7_i64.to_be_bytes().to_vec())
+            };
+        }
+        let protocol =
+            if self == Self::Classic { CommitProtocol::Classic } else { CommitProtocol::Parallel };
+        client.start_with(world, commit, protocol)
+    }
+
+    /// Checks an outcome, and returns the rows that must exist after it.
+    fn rows_after(self, world: &World, outcome: &Outcome) -> Vec<(Bytes, Timestamp, Bytes)> {
+        let keys = self.keys(world).into_iter();
+        if let Outcome::Computed { results, .. } = outcome {
+            assert!(keys.clone().all(|key| results.contains(&(key, 7))), "{results:?}");
+        }
+        match (self == Self::FailingOneShot, outcome) {
+            (true, Outcome::ConditionFailed { condition: 3, .. }) => Vec::new(),
+            (false, Outcome::Committed { commit_ts, .. } | Outcome::Computed { commit_ts, .. }) => {
+                keys.map(|key| (key, *commit_ts, 7_i64.to_be_bytes().to_vec().into())).collect()
+            }
+            _ => panic!("{self:?}: {outcome:?}"),
+        }
+    }
+}
+
+fn parameters(mode: Mode) -> Parameters {
+    Parameters { shards: 1, ranges_per_mode: 2, ..plans::parameters(mode) }
+}
+
+/// The client's round trips, the log entries and the messages between ranges, for three ranges
+/// whose leaders are on three nodes.
+#[test]
+fn each_kind_of_commit_has_its_cost() {
+    let expected = [
+        (Kind::OneRange, 1, 1, 0),
+        // For each participant: the part, the vote, the decision and its acknowledgement.
+        (Kind::Parallel, 1, 7, 8),
+        (Kind::Classic, 1, 6, 8),
+        (Kind::OneShot, 1, 7, 8),
+        (Kind::FailingOneShot, 1, 6, 8),
+        // In each range: two chunks, `Prepare`, three steps and `Resolve`.
+        (Kind::StagedInOneRange, 2, 7, 0),
+        (Kind::Staged, 3, 22, 8),
+    ];
+    for mode in [Mode::Raft, Mode::Chain] {
+        let mut world = World::new(parameters(mode), Trace::Off);
+        world.take_costs();
+        world.run_for(2 * SECOND_US);
+        let entries =
+            |world: &World| RANGES.iter().map(|it| last_index(world, at(0), *it)).sum::<u64>();
+        let costs = expected.map(|(kind, ..)| {
+            let mut client = kind.connect(&mut world);
+            // This also shows the leaders to the client.
+            for key in kind.keys(&world) {
+                client.commit(&mut world, Commit::new().delete(key));
+            }
+            world.take_costs();
+            let before = entries(&world);
+            let id = kind.start(&mut world, &mut client);
+            let outcome = client.finish(&mut world, id);
+            kind.rows_after(&world, &outcome);
+            assert_eq!(matches!(outcome, Outcome::Computed { .. }), kind == Kind::OneShot);
+            assert!(ends_transactions(&mut world));
+            (kind, client.ended[&id].1, entries(&world) - before, world.take_costs().range_messages)
+        });
+        assert_eq!(costs, expected, "{mode}");
+    }
+}
+
+/// Crashes nodes after a record of a commit. Returns false if the commit has fewer records.
+fn survives_crash(mode: Mode, kind: Kind, record: usize, victims: Victims) -> bool {
+    let case = format!("{mode}, {kind:?}: {victims:?} after record {record}");
+    let mut world = World::new(parameters(mode), Trace::Off);
+    world.run_for(SECOND_US);
+    let mut client = kind.connect(&mut world);
+    world.crash_after_record(record, victims);
+    let id = kind.start(&mut world, &mut client);
+    let outcome = client.finish(&mut world, id);
+    let rows = world.rows(ReadKind::Latest).expect(&case).into_iter();
+    let rows: Vec<_> = rows.map(|row| (row.key, row.version_ts, row.value)).collect();
+    assert_eq!(rows, kind.rows_after(&world, &outcome), "{case}");
+    assert!(ends_transactions(&mut world), "{case}: {:?}", world.verdict());
+    let has_crashed = !world.awaits_record_crash();
+    holds(world);
+    has_crashed
+}
+
+#[test]
+fn one_shot_and_staged_commits_survive_crashes() {
+    for (mode, victims) in [(Mode::Raft, Victims::All), (Mode::Chain, Victims::Writer)] {
+        for (kind, record) in [(Kind::OneShot, 9), (Kind::FailingOneShot, 9), (Kind::Staged, 40)] {
+            assert!(survives_crash(mode, kind, record, victims), "{mode}, {kind:?}");
+        }
+    }
+}
+
+/// Each node writes a record for each step, so each is the victim at each step.
+#[test]
+#[ignore = "nightly"]
+fn one_shot_and_staged_commits_survive_a_crash_after_any_record() {
+    for mode in [Mode::Raft, Mode::Chain] {
+        for kind in [Kind::OneShot, Kind::FailingOneShot, Kind::StagedInOneRange, Kind::Staged] {
+            for victims in [Victims::Writer, Victims::All] {
+                let records = (0..).take_while(|it| survives_crash(mode, kind, *it, victims));
+                assert!(records.count() >= 18, "{mode}, {kind:?}");
+            }
+        }
+    }
+}
+
+#[test]
+fn random_callers_make_staged_and_one_shot_commits() {
+    let parameters = Parameters {
+        commit_mix: CommitMix { staged_percent: 40, one_shot_percent: 50 },
+        callers: 4,
+        transaction_percent: 90,
+        checkpoint_bytes: 1_000,
+        ..parameters(Mode::Raft)
+    };
+    let counts = simulate(&parameters, Trace::Off).unwrap().commits;
+    let all = [counts.staged, counts.flushed_chunks, counts.one_shot, counts.failed_one_shot];
+    assert!(!all.contains(&0), "{counts:?}");
+}
