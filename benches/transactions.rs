@@ -9,9 +9,10 @@ use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use palisade_clock::{Hlc, Interval, Timestamp};
 use palisade_storage::Memtable;
 use palisade_txn::{
-    LockEvent, LockRequest, LockTable, Prepare, Prepared, PreparedTable, Priority, Strength, Until,
+    LockEvent, LockRequest, LockTable, Prepare, Prepared, PreparedTable, Priority, StageTable,
+    Strength, Until,
 };
-use palisade_wire::{Commit, LockClaim, RangeId, SessionId, Span, TxnId};
+use palisade_wire::{Commit, Evaluation, LockClaim, RangeId, SessionId, Span, TxnId};
 use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};
 
 #[global_allocator]
@@ -65,8 +66,7 @@ fn enter(table: &mut LockTable, number: u64) -> Priority {
 fn lock(table: &mut LockTable, number: u64, span: Span, strength: Strength) -> bool {
     let priority = enter(table, number);
     let wants = vec![(span, strength)];
-    let request =
-        LockRequest { ticket: number, priority, keeps: true, wants, deadline_us: u64::MAX };
+    let request = LockRequest::new(number, priority, wants, u64::MAX);
     table.request(request).expect("there is room")
 }
 
@@ -151,8 +151,16 @@ fn prepared(criterion: &mut Criterion) {
             expires_ts: Timestamp::MAX,
             reads: Vec::new(),
             writes: Commit::new().put(number.to_be_bytes().to_vec(), Bytes::from_static(&[7; 256])),
+            is_alone: false,
         };
-        Prepared { index: number, floor_ts: ts, prepare: Box::new(prepare) }
+        Prepared {
+            index: number,
+            floor_ts: ts,
+            prepare: Box::new(prepare),
+            evaluation: Evaluation::PLAIN,
+            footprint: None,
+            installed: None,
+        }
     };
     let mut table = PreparedTable::default();
     (1..=1_000).for_each(|number| table.insert(prepared(number)));
@@ -165,8 +173,10 @@ fn prepared(criterion: &mut Criterion) {
         black_box(table.writer_of(&key(number), all));
     });
     measure(criterion, "prepared/a thousand written to a snapshot and restored", 1_000, |_| {
-        let mut restored = PreparedTable::default();
-        table.to_pieces().for_each(|piece| restored.restore(piece).expect("it was written so"));
+        let (mut restored, mut stages) = (PreparedTable::default(), StageTable::default());
+        table
+            .to_pieces()
+            .for_each(|piece| restored.restore(piece, &mut stages).expect("it was written so"));
         black_box(restored);
     });
 }

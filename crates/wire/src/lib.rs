@@ -62,8 +62,8 @@ pub use handshake::{
 pub use ids::{Mode, NodeId, PeerAddress, RangeId, SessionId, ShardId, TxnId};
 pub use key_span::{KeySpan, Prefix};
 pub use limits::{
-    DEFAULT_SNAPSHOT_AGE_S, MAX_COMMIT_BYTES, MAX_COMMIT_PARTS, MAX_COUNT, MAX_ENTRY_BYTES,
-    MAX_FRAME_BYTES, MAX_IDLE_US, MAX_KEY_BYTES, MAX_LIFETIME_US, MAX_LOCKS,
+    DEFAULT_SNAPSHOT_AGE_S, MAX_CHUNKS, MAX_COMMIT_BYTES, MAX_COMMIT_PARTS, MAX_COUNT,
+    MAX_ENTRY_BYTES, MAX_FRAME_BYTES, MAX_IDLE_US, MAX_KEY_BYTES, MAX_LIFETIME_US, MAX_LOCKS,
     MAX_OLDEST_PARTICIPANTS, MAX_PARTICIPANTS, MAX_PIECE_BYTES, MAX_PREPARE_BYTES,
     MAX_SNAPSHOT_AGE_US, MAX_TRANSACTION_BYTES, MAX_TRANSACTION_PARTS, MAX_VALUE_BYTES,
 };
@@ -80,7 +80,7 @@ pub use restore_mark::RestoreMark;
 pub use scan::{MAX_PAGE_BYTES, MAX_PAGE_ROWS, Page, Row, ScanRequest};
 pub use shared_copy::{MAX_SHORT_COPY_BYTES, shared_copy};
 pub use span::Span;
-pub use stage::{MAX_CHUNKS, StageRequest};
+pub use stage::StageRequest;
 pub use status::{
     Admission, DecisionStatus, ExecutorStatus, NodeStatus, PeerStatus, RangeStatus, Role,
     ShardStatus, Stage,

@@ -24,6 +24,9 @@ pub const MAX_TRANSACTION_BYTES: usize = (256 << 20) + 32 * MAX_TRANSACTION_PART
 /// commit is staged first, which needs cluster version 20.
 pub const MAX_COMMIT_PARTS: usize = 1024;
 
+/// Maximum number of chunks of a transaction in one range.
+pub const MAX_CHUNKS: u16 = 8 * 1024;
+
 /// Maximum total size of the keys and values that commit in one step, in bytes.
 pub const MAX_COMMIT_BYTES: usize = MAX_KEY_BYTES + MAX_PIECE_BYTES;
 

@@ -4,11 +4,9 @@ use bytes::{BufMut, Bytes, BytesMut};
 use palisade_clock::Timestamp;
 
 use crate::{
-    Commit, Decode, Encode, MAX_VALUE_BYTES, NewValue, Reader, Rejection, TxnId, WireError, Write,
+    Commit, Decode, Encode, MAX_CHUNKS, MAX_VALUE_BYTES, NewValue, Reader, Rejection, TxnId,
+    WireError, Write,
 };
-
-/// Maximum number of chunks of a transaction in one range.
-pub const MAX_CHUNKS: u16 = 8 * 1024;
 
 /// One chunk. It has no effect until a commit names it: see [`Commit::staged_chunks`].
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -8,11 +8,12 @@ use palisade_cluster::{ClockConfig, ClusterOptions, ModeConfig};
 use palisade_load::Workload;
 
 use crate::{
+    error::TrialError,
     key_layout::KeyLayout,
     machine::machine,
     results::{Phase, Results, Settings},
     stolen_time::StolenTime,
-    trial::{Finished, Outage, Servers, Trial, TrialError, run_trial},
+    trial::{Finished, Outage, Servers, Trial, run_trial},
 };
 
 /// The parameters of a comparison.

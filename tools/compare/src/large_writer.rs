@@ -11,8 +11,8 @@ use tokio::{
 };
 
 use crate::{
+    error::TrialError,
     results::{Check, Large},
-    trial::{TrialError, latency},
 };
 
 /// The share of the measured time in which the puts run alone.
@@ -80,8 +80,8 @@ impl LargeCommits {
             value_bytes: self.size.value_bytes,
             committed_ms: ms(|commit| commit.committed),
             readable_ms: ms(|commit| commit.readable),
-            puts_before_us: latency(puts.latency_during(&[before])),
-            puts_during_us: latency(puts.latency_during(&periods)),
+            puts_before_us: puts.latency_during(&[before]).into(),
+            puts_during_us: puts.latency_during(&periods).into(),
         }
     }
 

@@ -6,6 +6,7 @@
 
 mod clock;
 mod compare;
+mod error;
 mod key_layout;
 mod large_writer;
 mod machine;
@@ -18,8 +19,9 @@ mod trial;
 
 pub use clock::ClockSeen;
 pub use compare::{CompareOptions, compare};
+pub use error::TrialError;
 pub use key_layout::KeyLayout;
 pub use machine::machine;
 pub use output::{OutputError, check_histories, write_all, write_history_file, write_results};
 pub use stolen_time::StolenTime;
-pub use trial::{Finished, Outage, Servers, Trial, TrialError, run_trial};
+pub use trial::{Finished, Outage, Servers, Trial, run_trial};

@@ -5,6 +5,7 @@
 //! cannot represent any other.
 
 use palisade_cluster::LogBackend;
+use palisade_load::Percentiles;
 use serde::{Deserialize, Serialize};
 
 use crate::clock::ClockSeen;
@@ -289,6 +290,12 @@ pub struct Latency {
     pub p999: u64,
     /// The slowest operation, in microseconds.
     pub max: u64,
+}
+
+impl From<Percentiles> for Latency {
+    fn from(Percentiles { p50, p90, p99, p999, max }: Percentiles) -> Self {
+        Self { p50, p90, p99, p999, max }
+    }
 }
 
 /// The loss of a node.

@@ -9,15 +9,15 @@ use palisade_client::{
     Change, Client, ClientBuilder, ClientError, ClientOptions, CommitProtocol, Mode, RangeMap,
     resolver::Endpoint,
 };
-use palisade_cluster::{Cluster, ClusterError, ClusterOptions};
+use palisade_cluster::{Cluster, ClusterOptions};
 use palisade_history::History;
-use palisade_load::{Audit, Keys, LoadError, LoadOptions, Measured, Moment, Percentiles, Workload};
+use palisade_load::{Audit, Keys, LoadOptions, Measured, Moment, Workload};
 use palisade_wire::{NodeStatus, ShardStatus};
-use thiserror::Error;
 use tokio::task::LocalSet;
 
 use crate::{
     clock::ClockSeen,
+    error::TrialError,
     key_layout::KeyLayout,
     large_writer::{LargeCommits, LargeWriter},
     results::{Bucket, Check, Kill, Latency, Phase, Run, Split},
@@ -107,32 +107,6 @@ pub struct Finished {
     pub run: Run,
     /// Every operation or transaction, if they were recorded.
     pub history: History,
-}
-
-/// Why a run did not finish.
-#[derive(Debug, Error)]
-pub enum TrialError {
-    /// The cluster did not start or serve, or a node could not be killed.
-    #[error(transparent)]
-    Cluster(#[from] ClusterError),
-    /// The keys could not be written before the load, or read back after it.
-    #[error(transparent)]
-    Load(#[from] LoadError),
-    /// A request outside the load failed.
-    #[error("the cluster does not answer: {0}")]
-    Client(#[from] ClientError),
-    /// The ranges could not be changed before or during the load.
-    #[error("the ranges for the load were not changed: {0}")]
-    Ranges(ClientError),
-    /// No range for the keys is in the mode, or the number of keys is 0.
-    #[error(
-        "the cluster has no range in mode {0} for the keys of the load: choose another --mode, or \
-         create such ranges with --presplit"
-    )]
-    NoRange(String),
-    /// The runtime for the client of large transactions could not be created.
-    #[error("the client for large transactions did not start: {0}")]
-    Runtime(std::io::Error),
 }
 
 impl Servers {
@@ -301,11 +275,11 @@ async fn run(servers: Servers, trial: &Trial) -> Result<Finished, TrialError> {
         unanswered: measured.backlog.unanswered,
         aborts: measured.aborts,
         retries: client.stats().retries - retries_before,
-        latency_us: latency(measured.latency_us),
-        put_latency_us: latency(measured.put_latency_us),
-        commit_wait_us: latency(measured.commit_wait_us),
+        latency_us: measured.latency_us.into(),
+        put_latency_us: measured.put_latency_us.into(),
+        commit_wait_us: measured.commit_wait_us.into(),
         clock: ClockSeen::between(in_both(&before, &after)),
-        get_latency_us: measured.get_latency_us.map(latency),
+        get_latency_us: measured.get_latency_us.map(Latency::from),
         unavailable_ms: measured.longest_gap.map_or(0.0, |gap| gap.as_secs_f64() * 1_000.0),
         killed: killed.get(),
         split,
@@ -407,11 +381,6 @@ fn check(audit: Option<&Audit>) -> Check {
         }
     };
     Check { name: name.to_owned(), verdict }
-}
-
-pub(crate) fn latency(percentiles: Percentiles) -> Latency {
-    let Percentiles { p50, p90, p99, p999, max } = percentiles;
-    Latency { p50, p90, p99, p999, max }
 }
 
 fn series(measured: &Measured) -> Vec<Bucket> {

@@ -5,7 +5,7 @@
 use bytes::Bytes;
 use palisade_client::{Arithmetic, Client, ClientError, Commit, Transaction};
 
-use crate::{keys::Keys, load::LoadError, workload::RowUpdate};
+use crate::{error::LoadError, keys::Keys, workload::RowUpdate};
 
 pub(crate) const ACCOUNTS: &str = "int-account";
 pub(crate) const TELLERS: &str = "int-teller";

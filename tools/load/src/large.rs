@@ -4,21 +4,11 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use palisade_client::{Client, ClientError, Commit};
-use serde::{Deserialize, Serialize};
 
-use crate::{keys::Keys, load::LoadError, value};
+use crate::{error::LoadError, keys::Keys, value, workload::LargeTransaction};
 
 /// Time limit of a commit, and of each read of its rows.
 const TIMEOUT: Duration = Duration::from_secs(300);
-
-/// The size of a large transaction. Each one writes the same keys, with other values.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LargeTransaction {
-    /// Number of rows.
-    pub rows: u32,
-    /// Size of a value, in bytes, but at least 8.
-    pub value_bytes: usize,
-}
 
 /// The measurements of one large transaction.
 #[derive(Clone, Copy, Debug)]

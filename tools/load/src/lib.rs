@@ -10,6 +10,7 @@
 mod appends;
 mod bank;
 mod buckets;
+mod error;
 mod integers;
 mod keys;
 mod large;
@@ -23,9 +24,10 @@ mod workload;
 
 pub use bank::Audit;
 pub use buckets::Buckets;
+pub use error::LoadError;
 pub use integers::preload_integers;
 pub use keys::Keys;
-pub use large::{LargeCommit, LargeTransaction};
-pub use load::{LoadError, LoadOptions, preload, read_back, run};
+pub use large::LargeCommit;
+pub use load::{LoadOptions, preload, read_back, run};
 pub use measure::{Backlog, Measured, Moment, Percentiles, TimeBucket};
-pub use workload::{RowUpdate, Workload, Ycsb};
+pub use workload::{LargeTransaction, RowUpdate, Workload, Ycsb};

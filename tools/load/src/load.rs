@@ -8,9 +8,8 @@ use std::{
 };
 
 use bytes::Bytes;
-use palisade_client::{Client, ClientError};
+use palisade_client::Client;
 use palisade_history::{Action, Completion, Operation};
-use thiserror::Error;
 use tokio::{
     sync::Semaphore,
     task::{JoinSet, LocalSet, spawn_local},
@@ -20,6 +19,7 @@ use tokio::{
 use crate::{
     appends::Lists,
     bank::Audit,
+    error::LoadError,
     integers,
     keys::Keys,
     measure::{Measured, Moment, Recorder},
@@ -61,25 +61,6 @@ pub struct LoadOptions {
     pub seed: u64,
     /// Whether to keep the history, if the workload has one.
     pub record: bool,
-}
-
-/// Why a load failed.
-#[derive(Debug, Error)]
-pub enum LoadError {
-    /// The keys could not be written before the load.
-    #[error("the keys could not be written before the load: {0}")]
-    Preload(ClientError),
-    /// A large transaction could not be committed or read back.
-    #[error("a large transaction could not be committed or read back: {0}")]
-    LargeTransaction(ClientError),
-    /// A key could not be read after the load.
-    #[error("key {key} could not be read back after the load: {source}")]
-    ReadBack {
-        /// The number of the key.
-        key: u32,
-        /// The error of the get.
-        source: ClientError,
-    },
 }
 
 /// Writes every key once, and returns the history. Its times count from `start`.

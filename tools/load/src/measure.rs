@@ -93,9 +93,9 @@ pub struct Measured {
 }
 
 impl Measured {
-    /// Returns the latency of the operations that overlap one of some ascending periods, which count
-    /// from the `start` of the load. Includes failed operations, and those after the measured time.
-    /// Only [`Workload::Large`](crate::Workload::Large) keeps the times for this.
+    /// Returns the latency of the operations that overlap one of some ascending periods, which
+    /// count from the `start` of the load. Includes failed operations, and those after the measured
+    /// time. Only [`Workload::Large`](crate::Workload::Large) keeps the times for this.
     pub fn latency_during(&self, periods: &[Range<Duration>]) -> Percentiles {
         let mut latencies = histogram();
         for time_ns in &self.times_ns {

@@ -4,13 +4,22 @@ use rand::{RngExt, SeedableRng, rngs::SmallRng};
 use rand_distr::{Distribution, Zipf};
 use serde::{Deserialize, Serialize};
 
-use crate::{keys::Keys, large::LargeTransaction};
+use crate::keys::Keys;
 
 /// The exponent of the zipfian distribution in YCSB.
 const ZIPF_EXPONENT: f64 = 0.99;
 
 /// The longest scan of YCSB E, in rows.
 const MAX_SCAN_ROWS: u32 = 100;
+
+/// The size of a large transaction. Each one writes the same keys, with other values.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LargeTransaction {
+    /// Number of rows.
+    pub rows: u32,
+    /// Size of a value, in bytes, but at least 8.
+    pub value_bytes: usize,
+}
 
 /// The operations that the clients send.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -41,8 +41,7 @@ use crate::{
     snapshot_reads::SnapshotReads,
 };
 use client::{Client, Sent};
-use one_shot::OneShot;
-use task::{LockedConditions, PairAction, Task};
+use task::{LockedConditions, OneShot, PairAction, Task};
 
 /// The connection on which commits that have ended are sent once more.
 const REPEATS: ConnectionId = ConnectionId(0);

@@ -299,7 +299,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     }),
     fault("ignore-failed-parts", "", 0, |p| commits(p, TestFault::IgnoreFailedParts, 0)),
     fault("forget-condition-locks", TRANSACTIONS, 42, |p| {
-        commits(p, TestFault::ForgetConditionLocks, 0)
+        commits(p, TestFault::ForgetConditionLocks, 0);
     }),
     fault("unlocked-stages", "", 0, |p| commits(p, TestFault::UnlockedStages, 70)),
     fault("forget-staged-locks", "", 1, |p| commits(p, TestFault::ForgetStagedLocks, 70)),

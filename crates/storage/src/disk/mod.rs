@@ -444,7 +444,7 @@ impl Disk {
     }
 
     /// Keeps a slot from being used again: the disk has damaged its content.
-    pub(crate) fn retire(&mut self, slot: Arc<Slot>) {
+    pub(crate) fn retire(&mut self, slot: &Arc<Slot>) {
         self.damaged.extend(slot.numbers().map(|number| (number, slot.clone())));
     }
 

@@ -54,7 +54,7 @@ impl Engine {
     pub fn retire(&self, slot: u32, disk: &mut Disk) {
         let mut tables = self.all_tables().chain(self.readable.current().tables());
         if let Some(table) = tables.find(|table| table.slot.includes(slot)) {
-            disk.retire(table.slot.clone());
+            disk.retire(&table.slot);
         }
     }
 

@@ -20,7 +20,7 @@ use crate::{
     read::RowReader,
     seed::SeedError,
     sst::Damaged,
-    staged::ChunkFlush,
+    staged::flush::ChunkFlush,
 };
 
 /// A flush of many rows is due once this part of them has changed, or of the memory for rows.

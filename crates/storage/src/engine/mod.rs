@@ -41,7 +41,7 @@ use crate::{
     record::StoredData,
     seed::{Feed, SeedError, Seeding},
     sst::Scrub,
-    staged::{ChunkFlush, ChunkLoad, Staged},
+    staged::{ChunkLoad, Staged, flush::ChunkFlush},
 };
 
 /// Garbage-collection steps of one tick, at most. Each removes one version or tombstone.

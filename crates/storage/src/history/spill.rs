@@ -25,7 +25,7 @@ use crate::{
     config::EngineConfig,
     fault::StorageFault,
     format::WriteRef,
-    memtable::{Memtable, WriteCursor},
+    memtable::{Memtable, cursor::WriteCursor},
 };
 
 /// Memory that a write holds beside its key and value, about.

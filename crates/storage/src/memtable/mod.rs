@@ -17,6 +17,7 @@ mod changed_rows;
 mod changes;
 mod collection;
 mod coverage;
+pub(crate) mod cursor;
 mod delete_span;
 mod empty_spans;
 mod eviction;
@@ -54,7 +55,6 @@ pub use page::TableRow;
 pub use read_error::{Collected, ReadError};
 pub(crate) use seen::Seen;
 pub use watch::RecentWrite;
-pub(crate) use watch::WriteCursor;
 
 use std::{collections::VecDeque, sync::atomic::AtomicBool};
 

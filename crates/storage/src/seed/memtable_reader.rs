@@ -8,7 +8,7 @@ use palisade_wire::Span;
 
 use crate::{
     format::WriteRef,
-    memtable::{KeyBounds, Memtable, WriteCursor},
+    memtable::{KeyBounds, Memtable, cursor::WriteCursor},
 };
 
 /// Passing over a key or a write takes about as long as copying this many bytes.

@@ -12,12 +12,11 @@
 //! Left out: compaction. One chunk keeps a whole slot in use.
 
 mod chunks;
-mod flush;
+pub(crate) mod flush;
 mod load;
 mod table;
 mod writer;
 
-pub(crate) use flush::ChunkFlush;
 pub(crate) use load::ChunkLoad;
 pub(crate) use table::ChunkTable;
 pub(crate) use writer::ChunkWriter;

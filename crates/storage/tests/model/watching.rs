@@ -34,7 +34,8 @@ pub(crate) fn read_round(owner: &mut Owner, mut scan: ScanRequest) -> Option<Pag
     Some(all)
 }
 
-/// Joins the pieces into which pages and earlier bounds have cut a range tombstone. Duplicates stay.
+/// Joins the pieces into which pages and earlier bounds have cut a range tombstone.
+/// Duplicates stay.
 fn join_pieces(spans: &mut Vec<(Span, Timestamp)>) {
     spans.sort_by_key(|(span, ts)| (*ts, span.begin.clone()));
     spans.dedup_by(|(next, next_ts), (span, ts)| {

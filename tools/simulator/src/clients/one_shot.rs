@@ -11,6 +11,7 @@ use palisade_wire::{Arithmetic, Commit, Expected, Outcome};
 
 use super::{
     Clients,
+    task::{Addition, OneShot},
     timestamps::{cell_number, saw_cells},
 };
 use crate::{
@@ -18,24 +19,6 @@ use crate::{
     interactive::{cell_at, key_of},
     invariants::{Counter, ExternalConsistency, Seen, Transactions, named},
 };
-
-/// The parts of a one-shot commit beside its writes of cells.
-#[derive(Debug)]
-pub(super) struct OneShot {
-    /// Its first conditions. The bounds of the additions follow.
-    expected: Vec<Seen>,
-    additions: Vec<Addition>,
-    wants_results: bool,
-}
-
-/// An addition to the counter of a place, which must stay at least 0.
-#[derive(Clone, Copy, Debug)]
-struct Addition {
-    place: usize,
-    number: i64,
-    /// The last acknowledged addition to the counter when this one began.
-    known_ts: Timestamp,
-}
 
 impl Clients {
     /// Draws the conditions and additions of a transaction, or `None` for an interactive one.

@@ -3,6 +3,8 @@
 use palisade_client::routing::Locks;
 use palisade_clock::Timestamp;
 
+use crate::invariants::Seen;
+
 /// The kind of an operation, and what it reads or writes.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Task {
@@ -51,4 +53,22 @@ impl LockedConditions {
     pub(super) fn hold(&self) -> bool {
         self.checked == 2
     }
+}
+
+/// The parts of a one-shot commit beside its writes of cells.
+#[derive(Debug)]
+pub(super) struct OneShot {
+    /// Its first conditions. The bounds of the additions follow.
+    pub(super) expected: Vec<Seen>,
+    pub(super) additions: Vec<Addition>,
+    pub(super) wants_results: bool,
+}
+
+/// An addition to the counter of a place, which must stay at least 0.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Addition {
+    pub(super) place: usize,
+    pub(super) number: i64,
+    /// The last acknowledged addition to the counter when this one began.
+    pub(super) known_ts: Timestamp,
 }

@@ -1,0 +1,32 @@
+//! The error of a run.
+
+use palisade_client::ClientError;
+use palisade_cluster::ClusterError;
+use palisade_load::LoadError;
+use thiserror::Error;
+
+/// Why a run did not finish.
+#[derive(Debug, Error)]
+pub enum TrialError {
+    /// The cluster did not start or serve, or a node could not be killed.
+    #[error(transparent)]
+    Cluster(#[from] ClusterError),
+    /// The keys could not be written before the load, or read back after it.
+    #[error(transparent)]
+    Load(#[from] LoadError),
+    /// A request outside the load failed.
+    #[error("the cluster does not answer: {0}")]
+    Client(#[from] ClientError),
+    /// The ranges could not be changed before or during the load.
+    #[error("the ranges for the load were not changed: {0}")]
+    Ranges(ClientError),
+    /// No range for the keys is in the mode, or the number of keys is 0.
+    #[error(
+        "the cluster has no range in mode {0} for the keys of the load: choose another --mode, or \
+         create such ranges with --presplit"
+    )]
+    NoRange(String),
+    /// The runtime for the client of large transactions could not be created.
+    #[error("the client for large transactions did not start: {0}")]
+    Runtime(std::io::Error),
+}
