@@ -292,6 +292,8 @@ impl Parameters {
             ranges_per_mode: 1,
             first_version: ClusterVersion::NEWEST,
             fault_us: random.u64(3_000..7_000) * 1_000,
+            // The planner makes dozens of moves in turn, and each takes about 15 round trips.
+            heal_us: small.heal_us + 500 * small.round_trip_us,
             fault_interval_us: random.u64(200..1_500) * 1_000,
             fault_length_us: random.u64(20..600) * 1_000,
             splits: true,
