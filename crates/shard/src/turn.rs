@@ -168,6 +168,8 @@ pub(crate) struct Turn<'a> {
     pub(crate) hlc: &'a mut Hlc,
     pub(crate) peers: &'a Peers,
     pub(crate) effects: &'a mut ShardEffects,
+    /// True if no chunk is applied, because dirty rows outrun the checkpoint in progress.
+    pub(crate) holds_chunks: bool,
     /// The bytes of large transactions that leaders may install in this interval.
     pub(crate) installs: &'a mut Allowance,
     /// Whether the state of the shard may grow, such that its log can hold it.

@@ -56,6 +56,12 @@ impl Chunk {
         Span { begin: self.first_key.clone(), ..Span::key(&self.last_key) }
     }
 
+    /// Returns about how many bytes its rows take in an SSTable or in a checkpoint.
+    pub fn rows_bytes(&self) -> u64 {
+        const ROW_OVERHEAD_BYTES: u64 = 20;
+        u64::from(self.written_bytes) + ROW_OVERHEAD_BYTES * self.hashes().len() as u64
+    }
+
     /// Returns at most how many bytes this description takes in a snapshot.
     pub(crate) fn bytes(&self) -> u64 {
         (self.first_key.len() + self.last_key.len() + self.hashes.len() + 64) as u64

@@ -32,6 +32,8 @@ pub struct LockRequest {
     /// The spans to lock, none of them empty. [`LockTable::request`](crate::LockTable::request)
     /// sorts them.
     pub wants: Vec<(Span, Strength)>,
+    /// False for a request that must neither wait nor wound, so that it can't ask for wider spans.
+    pub may_escalate: bool,
     /// The staged keys to lock too, exclusively.
     pub footprint: Option<Footprint>,
     /// When waiting ends, in microseconds of the monotonic clock.
@@ -46,7 +48,15 @@ impl LockRequest {
         wants: Vec<(Span, Strength)>,
         deadline_us: u64,
     ) -> Self {
-        Self { ticket, priority, keeps: true, wants, footprint: None, deadline_us }
+        Self {
+            ticket,
+            priority,
+            keeps: true,
+            wants,
+            may_escalate: true,
+            footprint: None,
+            deadline_us,
+        }
     }
 
     /// Returns true if two requests with sorted spans can't both be granted.

@@ -279,9 +279,7 @@ impl LockTable {
     /// If the request keeps its locks and its transaction is not registered or has another
     /// priority.
     pub fn request(&mut self, mut request: LockRequest) -> Result<bool, LockError> {
-        if self.locks + request.wants.len() > MAX_LOCKS_OF_ALL {
-            return Err(LockError::Full);
-        }
+        let mut has_room = self.locks + request.wants.len() <= MAX_LOCKS_OF_ALL;
         if request.keeps {
             let owner = self.owners.get_mut(&request.priority.txn);
             let owner = owner.expect("an owner of locks is registered");
@@ -289,10 +287,14 @@ impl LockTable {
                 owner.priority, request.priority,
                 "a priority changes only with a new start"
             );
-            if owner.has_too_many(self.locks) {
+            if request.may_escalate && owner.has_too_many(self.locks) {
+                has_room |= owner.locks.len() > request.wants.len();
                 owner.escalation = Some(request.ticket);
                 request.wants.extend(cover(&owner.locks));
             }
+        }
+        if !has_room {
+            return Err(LockError::Full);
         }
         request.wants.sort_unstable_by(|(one, _), (other, _)| one.begin.cmp(&other.begin));
         match self.older_obstacle(&request) {

@@ -70,6 +70,12 @@ impl Prepared {
         &self.chunks()[usize::from(step) - 1 - self.pieces_before(step)..step.into()]
     }
 
+    /// Returns its chunks that are not written yet.
+    pub fn stored_chunks(&self) -> &[Chunk] {
+        let applied = self.installed.map_or(0, |installed| usize::from(installed.steps) - 1);
+        self.chunks().get(applied - self.deferred_steps()..).unwrap_or_default()
+    }
+
     /// Returns the number of applied steps whose large value is not written yet.
     pub fn deferred_steps(&self) -> usize {
         self.installed.map_or(0, |installed| self.pieces_before(installed.steps))

@@ -7,6 +7,7 @@ use std::collections::VecDeque;
 
 use palisade_replication::{Append, Entry};
 use palisade_storage::{Damaged, LoadedRows};
+use palisade_txn::Command;
 
 use super::{
     damage::Repair,
@@ -29,6 +30,8 @@ pub(super) struct Backlog {
     next_rows: LoadedRows,
     /// Index of the last entry whose rows were requested.
     requested_index: u64,
+    /// See [`Backlog::hold_chunk`].
+    is_held: bool,
 }
 
 impl Backlog {
@@ -56,6 +59,20 @@ impl Backlog {
     /// Returns true if the next committed entry must wait for a repair.
     pub(super) fn is_blocked(&self, repair: &Repair, group: &Group) -> bool {
         repair.awaits_snapshot(group) || self.next_index().is_some_and(|index| repair.blocks(index))
+    }
+
+    /// Returns true if the next entry writes a chunk, and must wait for a checkpoint. A follower
+    /// can't limit its memory by dropping such entries: one message has a thousand.
+    pub(super) fn hold_chunk(&mut self, turn: &Turn<'_>) -> bool {
+        let next = self.committed.front().filter(|_| turn.holds_chunks);
+        self.is_held =
+            next.and_then(|it| Command::step_of(&it.payload)).is_some_and(|(_, step)| step > 0);
+        self.is_held
+    }
+
+    /// Returns true if entries wait for the next tick, because one writes a chunk.
+    pub(super) fn is_held(&self) -> bool {
+        self.is_held
     }
 
     pub(super) fn extend(&mut self, committed: impl Iterator<Item = Entry>) {

@@ -19,7 +19,6 @@ mod checkpoint_schedule;
 mod comparison;
 mod damage;
 mod immediate_reads;
-mod large_values;
 mod leader;
 mod loading;
 mod member;
@@ -29,6 +28,7 @@ mod reads;
 mod requests;
 mod restoring;
 mod row_checks;
+mod stage_room;
 mod storage_work;
 mod succession;
 mod survey;
@@ -305,6 +305,7 @@ impl Replica {
         self.wants_checkpoint()
             || !self.plan_role.is_none()
             || self.repair.is_in_progress()
+            || self.backlog.is_held()
             || self.comparison.wants_ticks()
             || self.transfers.is_sending()
             || self.transfers.is_receiving()
@@ -481,7 +482,9 @@ impl Replica {
                 prefetched = self.applied.prefetch(self.backlog.committed());
             }
             let Parts { mut member, backlog, loads, repair, .. } = self.parts();
-            if !backlog.has_rows_for_entry(loads, repair, &mut member, turn) {
+            if backlog.hold_chunk(turn)
+                || !backlog.has_rows_for_entry(loads, repair, &mut member, turn)
+            {
                 break;
             }
             let Some(entry) = backlog.pop() else { break };
@@ -518,15 +521,20 @@ impl Replica {
     pub(crate) fn is_unfinished(&self) -> bool {
         let can_apply = !self.backlog.committed().is_empty()
             && !self.loads.is_loading_for_entry()
+            && !self.backlog.is_held()
             && !self.backlog.is_blocked(&self.repair, &self.group);
         let has_entries = can_apply || self.applied.engine.has_replaced();
         has_entries || self.owes_reads() || self.can_decide() || self.plan_role.is_unfinished()
     }
 
     /// Returns the number of committed entries for which the shard takes in fewer messages. None
-    /// after a repair, when many may have waited.
+    /// after a repair or behind a chunk, when many may have waited.
     pub(crate) fn backlog(&self) -> usize {
-        if self.repair.catches_up() { 0 } else { self.backlog.committed().len() }
+        if self.repair.catches_up() || self.backlog.is_held() {
+            0
+        } else {
+            self.backlog.committed().len()
+        }
     }
 
     /// Returns true if reads can be answered and were not, because the turn's work was used up.

@@ -105,7 +105,7 @@ impl Replica {
             return Err(Rejection::WrongRange);
         }
         check_expiry(request.expires_ts, turn)?;
-        self.check_room_for_value(&request, turn)?;
+        self.check_room_for_chunk(&request, turn)?;
         self.lead(turn)?.stage(origin, request, turn)
     }
 

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use palisade_clock::Timestamp;
 use palisade_control::{ControlCommand, Holding, PreparedPart, ReplicaSurvey};
 use palisade_replication::{Entry, EntryKind};
-use palisade_txn::{Command, Prepare};
+use palisade_txn::{Command, Footprint, Prepare};
 use palisade_wire::{RangeId, TxnId};
 
 use crate::{
@@ -65,15 +65,25 @@ fn survey_transactions(applied: &Applied, group: &Group, survey: &mut ReplicaSur
     let Some(state) = applied.state.distributed() else { return };
     let logged_ts = last_proposed_ts(entries_after(group, applied.index));
     survey.last_ts = applied.engine.last_ts().max(logged_ts);
-    let parts = state.prepared.iter().map(|known| (known.prepare.txn, part(&known.prepare)));
+    let (decided, undecided): (Vec<_>, _) =
+        state.prepared.iter().partition(|it| it.installed.is_some());
+    let parts =
+        undecided.iter().map(|it| (it.prepare.txn, part(&it.prepare, it.footprint.as_ref())));
     let mut prepared: BTreeMap<_, _> = parts.collect();
-    survey.decided = state.decided.keys().copied().map(numbers).collect();
+    survey.decided = state
+        .decided
+        .keys()
+        .copied()
+        .chain(decided.iter().map(|it| it.prepare.txn))
+        .map(numbers)
+        .collect();
     for entry in unapplied_commands(applied, group) {
         match Command::of_distributed(&entry.payload) {
             Some(Command::Prepare(prepare)) => {
-                prepared.insert(prepare.txn, part(&prepare));
+                let footprint = state.stages.footprint(prepare.txn, prepare.writes.staged_chunks);
+                prepared.insert(prepare.txn, part(&prepare, footprint.as_ref()));
             }
-            Some(Command::Resolve { txn, .. }) => {
+            Some(Command::Resolve { txn, .. } | Command::Install { txn, step: 0, .. }) => {
                 prepared.remove(&txn);
                 survey.decided.push(numbers(txn));
             }
@@ -108,8 +118,9 @@ fn numbers(txn: TxnId) -> (u64, u64) {
     (txn.session.0, txn.sequence)
 }
 
-fn part(prepare: &Prepare) -> PreparedPart {
-    let key = prepare.writes.keys().next().into_iter().flatten();
+fn part(prepare: &Prepare, footprint: Option<&Footprint>) -> PreparedPart {
+    let staged = footprint.map(|footprint| footprint.bounds().begin);
+    let key = prepare.writes.keys().chain(&staged).next().into_iter().flatten();
     let key = key.take(SHOWN_KEY_BYTES).copied().collect();
     PreparedPart {
         txn: numbers(prepare.txn),

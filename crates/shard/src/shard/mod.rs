@@ -317,7 +317,9 @@ impl Shard {
         let (ranges, last) = self.replicas.take_due();
         for range in round_robin(&ranges, last) {
             let (used, applied) = (self.work.used(), self.metrics.applied_work);
-            let (mut turn, Parts { replicas, outbox, requests, maintenance, .. }) = self.lend(now);
+            let (mut turn, Parts { replicas, outbox, requests, maintenance, throttle, .. }) =
+                self.lend(now);
+            turn.holds_chunks = throttle.lags_behind_leaders(replicas, turn.disk);
             let protections = requests.protections_mut();
             let replica = replicas.end_turn(range, memory_bytes, protections, outbox, &mut turn);
             if replica.engine().is_merging() {
@@ -392,6 +394,7 @@ impl Shard {
             log_room: &self.throttle.log().room,
             log_reserve: self.throttle.reserve(),
             work: &mut self.work,
+            holds_chunks: false,
             installs: &mut self.installs,
             disk: &mut self.disk,
             memory_left_bytes: self.maintenance.memory_left_bytes(),

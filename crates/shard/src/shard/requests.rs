@@ -150,8 +150,9 @@ impl Shard {
             }
             _ => {}
         }
-        check_sequencer(&operation, &self.replicas)?;
+        // First, so that no older program is sent a request that it can't decode.
         operation.check_for(self.versions().cluster)?;
+        check_sequencer(&operation, &self.replicas)?;
         match self.throttle.pass_request(origin, operation, now)? {
             Some(operation) => self.serve_paced(origin, operation, now),
             None => Ok(Served::Pending),

@@ -1,6 +1,6 @@
 //! Rebuilds the state of a range from the items of a checkpoint or a snapshot.
 
-use std::mem;
+use std::{collections::BTreeSet, mem};
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
@@ -140,8 +140,12 @@ impl StateBuilder {
     ///
     /// # Errors
     ///
-    /// [`WireError`] if a snapshot of range 0 has no range map.
+    /// [`WireError`] if a snapshot of range 0 has no range map, or another lacks a staged chunk.
     pub(super) fn finish(self, data: StoredData, index: u64) -> Result<Built, WireError> {
+        let ids: BTreeSet<_> = data.staged_ids().collect();
+        if !self.data.distributed.stored_chunks().all(|chunk| ids.contains(&chunk.index)) {
+            return Err(WireError::Invalid("a snapshot lacks a staged chunk"));
+        }
         let state = match self.map {
             Some(map) => RangeState::Control(Box::new(ControlState {
                 map,

@@ -159,7 +159,7 @@ fn add_prepared(sum: &mut Fingerprint, prepared: &Prepared) {
     }
     match evaluation {
         Evaluation::Holds(all) => {
-            all.iter().for_each(|it| sum.add_numbers(FIELD, [it.cast_unsigned()]))
+            all.iter().for_each(|it| sum.add_numbers(FIELD, [it.cast_unsigned()]));
         }
         Evaluation::Fails(condition) => sum.add_numbers(EVALUATION, [(*condition).into()]),
         Evaluation::Unknown => sum.add_numbers(EVALUATION, []),

@@ -14,7 +14,7 @@ use palisade_base::Planted;
 use palisade_clock::Timestamp;
 use palisade_storage::Engine;
 use palisade_txn::{
-    Attempt, CommitCommand, Decide, OutcomeTable, Prepare, Prepared, PreparedTable, Settled,
+    Attempt, Chunk, CommitCommand, Decide, OutcomeTable, Prepare, Prepared, PreparedTable, Settled,
     StageTable, Verdict,
 };
 use palisade_wire::{
@@ -64,8 +64,8 @@ impl Distributed {
         self.prepared.get(txn).filter(|prepared| prepared.prepare.is_coordinators())
     }
 
-    /// Returns true if no transaction needs this range any more, so that it may retire. The client of
-    /// one that is not prepared stages its chunks again.
+    /// Returns true if no transaction needs this range any more, so that it may retire. The client
+    /// of one that is not prepared stages its chunks again.
     pub(crate) fn is_drained(&self, planted: Planted<TestFault>) -> bool {
         (self.prepared.is_empty() || planted.is(TestFault::RetirePrepared))
             && (self.decided.is_empty() || planted.is(TestFault::RetireDecided))
@@ -96,6 +96,11 @@ impl Distributed {
     /// Encodes the descriptions of all chunks for a snapshot. They precede the transactions.
     pub(crate) fn chunks_to_pieces(&self) -> impl Iterator<Item = Bytes> {
         self.stages.to_pieces().chain(self.prepared.chunks_to_pieces())
+    }
+
+    /// Returns the chunks that the engine must hold.
+    pub(crate) fn stored_chunks(&self) -> impl Iterator<Item = &Chunk> {
+        self.stages.chunks().chain(self.prepared.iter().flat_map(Prepared::stored_chunks))
     }
 
     /// Drops the chunks of a transaction that will never be prepared.

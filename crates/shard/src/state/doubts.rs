@@ -13,6 +13,7 @@
 use std::{collections::BTreeMap, mem};
 
 use bytes::Bytes;
+use palisade_base::Work;
 use palisade_clock::Timestamp;
 use palisade_storage::Engine;
 use palisade_txn::{Attempt, Command, CommitCommand, Verdict};
@@ -22,6 +23,7 @@ use super::{
     data::DataState,
     effect::{Effect, NotApplied},
     key_spans::{KeySpans, written_by},
+    large_values::writes_of,
 };
 
 /// The keys of a range that may lack a write.
@@ -120,6 +122,14 @@ impl Doubts {
             Command::Prepare(prepare) if self.decide(&prepare.writes) => {
                 return apply(state, engine)
                     .inspect(|_| state.distributed.prepared.doubt(prepare.txn));
+            }
+            Command::Install { txn, commit_ts, step } => {
+                resolved_ts = Some(commit_ts);
+                let writes = distributed.prepared.get(txn).and_then(|prepared| match step {
+                    0 => Some(prepared.prepare.writes.clone()),
+                    _ => writes_of(prepared.written_chunks(step), engine, &mut Work::new(u32::MAX)),
+                });
+                writes.unwrap_or_default()
             }
             Command::Decide(decide) => decide.request.commit,
             Command::Resolve { txn, commit_ts: Some(commit_ts) } => {

@@ -63,7 +63,7 @@ impl Throttle {
     /// Returns true if the changed rows that leaders send outrun the SSTables. The work that this
     /// waits for needs no further entry. The rows of ranges that this shard leads count too: all
     /// ranges share the memory and the file.
-    pub(super) fn lags_behind_leaders(&self, replicas: &Replicas, disk: &Disk) -> bool {
+    pub(crate) fn lags_behind_leaders(&self, replicas: &Replicas, disk: &Disk) -> bool {
         let is_writing = || {
             let replica = replicas.checkpoint_writer();
             replica.is_some_and(|it| it.is_taking_checkpoint()) || disk.is_growing()

@@ -71,6 +71,11 @@ impl StoredData {
         all.filter(|table| !current.contains(&table.slot())).collect()
     }
 
+    /// Returns the ids of the staged chunks.
+    pub fn staged_ids(&self) -> impl Iterator<Item = u64> {
+        self.staged.ids()
+    }
+
     /// Returns the SSTables with staged chunks.
     pub fn staged_tables(&self) -> Vec<StoredTable> {
         self.staged.tables().cloned().map(StoredTable).collect()

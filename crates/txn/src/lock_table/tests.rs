@@ -367,3 +367,23 @@ fn many_locks_become_spans_and_none_is_lost() {
     (2..=5).for_each(|number| desk.table.release(txn(number)));
     assert!(desk.table.spans.is_empty() && desk.table.locks == 0);
 }
+
+#[test]
+fn request_that_must_not_wound_is_not_escalated() {
+    let mut desk = Desk::new();
+    assert!(desk.lock(2, &key(3), Exclusive).1);
+    let even = (0..MAX_LOCKS as u32).map(|number| (Span::key(&key(2 * number)), Exclusive));
+    assert!(desk.ask(1, true, even.collect()).1);
+    let priority = Priority { start_ts: ts(1), txn: txn(1) };
+    let request = LockRequest::new(99, priority, vec![(Span::key(b"job"), Exclusive)], u64::MAX);
+    assert_eq!(desk.table.request(LockRequest { may_escalate: false, ..request }), Ok(true));
+    assert!(desk.holds(2));
+}
+
+#[test]
+fn full_table_accepts_the_escalation_that_empties_it() {
+    let mut desk = Desk::new();
+    assert!(desk.ask(1, true, vec![(Span::key(b"key"), Shared); MAX_LOCKS_OF_ALL]).1);
+    assert!(desk.lock(1, b"next", Shared).1);
+    assert_eq!(desk.table.locks, 2);
+}

@@ -93,10 +93,17 @@ impl Installs {
         let window = MAX_WINDOW.min(LEAST_WINDOW + sequencer.config.round_trip_us / STEP_US);
         for step in steps..unapplied.end {
             let bytes = sequencer.prepared_part(txn)?.chunk_of(step)?.written_bytes;
-            let has_room = u64::from(step) < u64::from(unapplied.start) + window
-                && turn.log_room.accepts_values(turn.log_reserve)
-                && turn.installs.take(bytes.into());
-            if !has_room {
+            if u64::from(step) >= u64::from(unapplied.start) + window {
+                return None;
+            }
+            // With keys in doubt, no checkpoint makes room, and their delete waits for these locks.
+            let may_write = !sequencer.applied.doubts.is_empty()
+                || turn.log_room.accepts_values(turn.log_reserve)
+                    && turn.installs.take(bytes.into());
+            if !may_write {
+                sequencer
+                    .checkpoints
+                    .request_for_kept_changes(&mut sequencer.applied.engine, turn.disk);
                 return None;
             }
             self.order((txn, commit_ts), step, sequencer, turn)?;

@@ -36,7 +36,13 @@ impl Leading<'_> {
         }
         let (locked, priority) = self.enter_read(locking.claim, turn)?;
         let level = Level::Locked(Box::new(locked));
-        self.lock_and_read(PendingRead::new(origin, read, level), Some(lock), priority, turn)
+        self.lock_and_read(
+            PendingRead::new(origin, read, level),
+            Some(lock),
+            locking.waits,
+            priority,
+            turn,
+        )
     }
 
     /// Locks the span of a page that ends at `resume`, and starts to read it.
@@ -69,7 +75,7 @@ impl Leading<'_> {
         let (locked, priority) = self.enter_read(locking.claim, turn)?;
         let level = Level::Locked(Box::new(Locked { resume, ..locked }));
         let read = PendingRead::new(origin, Read::Span(Box::new(scan)), level);
-        self.lock_and_read(read, lock, priority, turn)
+        self.lock_and_read(read, lock, locking.waits, priority, turn)
     }
 
     /// Registers the transaction of a read. Returns its locks and its age.
@@ -89,11 +95,14 @@ impl Leading<'_> {
         &mut self,
         read: PendingRead,
         lock: Option<(Span, Strength)>,
+        waits: bool,
         priority: Priority,
         turn: &mut Turn<'_>,
     ) -> Result<Served, Rejection> {
         let now_us = turn.now.monotonic_us;
-        if let Some(read) = self.sequencer.transactions.lock_read(read, lock, priority, now_us)? {
+        if let Some(read) =
+            self.sequencer.transactions.lock_read(read, lock, waits, priority, now_us)?
+        {
             self.read_locked(read, turn);
         }
         self.continue_locked(turn);

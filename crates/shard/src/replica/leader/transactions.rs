@@ -286,7 +286,8 @@ impl Transactions {
         let keeps = commit.owner.is_some();
         let deadline_us = now_us + MAX_LOCK_WAIT_US;
         let footprint = footprint.filter(|_| !self.planted.is(TestFault::UnlockedStages));
-        if self.lock(LockRequest { ticket, priority, keeps, wants, footprint, deadline_us })? {
+        let request = LockRequest::new(ticket, priority, wants, deadline_us);
+        if self.lock(LockRequest { keeps, footprint, ..request })? {
             return Ok(Some(commit));
         }
         let mut commit = commit;
@@ -312,13 +313,15 @@ impl Transactions {
         &mut self,
         read: PendingRead,
         lock: Option<(Span, Strength)>,
+        may_escalate: bool,
         priority: Priority,
         now_us: u64,
     ) -> Result<Option<PendingRead>, Rejection> {
         let ticket = self.ticket();
         let wants = lock.into_iter().collect();
         let deadline_us = now_us + MAX_LOCK_WAIT_US;
-        if self.lock(LockRequest::new(ticket, priority, wants, deadline_us))? {
+        let request = LockRequest::new(ticket, priority, wants, deadline_us);
+        if self.lock(LockRequest { may_escalate, ..request })? {
             return Ok(Some(read));
         }
         self.waiting.insert(ticket, (Step::Read(read), now_us));
