@@ -157,6 +157,7 @@ fn find_table(dir: &Path, is_last: bool) -> [u64; 3] {
 }
 
 #[test]
+#[ignore = "nightly"]
 fn flipped_bit_in_each_part_of_a_table_is_found_and_repaired() {
     run(async {
         let few = ClusterOptions { shards: 1, ranges_per_mode: 1, scrub_s: 1, ..options() };

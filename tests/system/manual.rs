@@ -181,6 +181,8 @@ fn reference_has_the_values_of_the_limits() {
         MAX_PAGE_BYTES,
         MAX_PAGE_ROWS,
         MAX_SNAPSHOT_AGE_US,
+        MAX_TRANSACTION_BYTES,
+        MAX_TRANSACTION_PARTS,
         MAX_VALUE_BYTES
     );
     let page = read("docs/reference/limits.md");

@@ -136,6 +136,7 @@ fn truncate(path: &Path, bytes: u64) {
 }
 
 #[test]
+#[ignore = "nightly"]
 fn each_kind_of_damage_is_repaired_with_a_true_report() {
     type Damage = fn(&Path, &(PathBuf, u64));
     // The damage, a part of the report, and the least number of rows that are left.

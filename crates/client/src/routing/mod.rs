@@ -555,6 +555,13 @@ impl Router {
             Rejection::InvalidChange if matches!(pending.call, Call::ConfirmTopology) => {
                 self.fetch_confirmed(from, request_id);
             }
+            Rejection::Aborted | Rejection::Locked
+                if (rejection == Rejection::Aborted || !may_have_run)
+                    && pending.has_blocked_conditions(self.now_us) =>
+            {
+                // The caller reads them in their order, so a false one needs no later lock.
+                self.finish(request_id, refused(Rejection::WrongRange));
+            }
             Rejection::Aborted if has_no_locks => self.try_commit_again(request_id),
             Rejection::Aborted => self.finish(request_id, Err(ClientError::Aborted)),
             Rejection::Collected => self.ask_another_replica(request_id),

@@ -38,6 +38,9 @@ const BARRIER: Change = Change::SetMode { range: RangeId::CONTROL, version: 0, m
 /// Requests from which on deadlines are not checked at once.
 const MANY: usize = 1024;
 
+/// A try that is refused after this long has waited for locks in vain, in microseconds.
+const BLOCKED_US: u64 = 2_000_000;
+
 /// Identifies a call that is to be started, and its time limit.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct NewCall {
@@ -110,6 +113,17 @@ impl Pending {
         {
             freed.push(key);
         }
+    }
+
+    /// Returns true for a conditional commit over several ranges whose last try has taken long.
+    pub(super) fn has_blocked_conditions(&self, now_us: u64) -> bool {
+        let (Call::Commit { commit, .. }, Some(named)) = (&self.call, &self.commit) else {
+            return false;
+        };
+        let mut parts = named.cut.participants.iter().map(|(_, part)| part).chain([commit]);
+        self.sent_us + BLOCKED_US <= now_us
+            && !named.cut.participants.is_empty()
+            && parts.any(|part| !part.conditions.is_empty())
     }
 
     /// Returns the error of the call, once its deadline has passed.

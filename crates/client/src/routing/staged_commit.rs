@@ -72,6 +72,8 @@ impl Chunking {
 #[derive(Debug)]
 pub(super) struct StagedCommit {
     pub(super) call: NewCall,
+    /// The size of its keys and values.
+    pub(super) bytes: usize,
     /// The id and the expiry of the present try.
     name: (TxnId, Timestamp),
     /// Its age in conflicts, which all tries share.
@@ -128,9 +130,9 @@ impl StagedCommit {
         start_ts: Timestamp,
     ) -> Self {
         commit.sort_writes();
-        let writes = mem::take(&mut commit.writes);
+        let (bytes, writes) = (commit.bytes(), mem::take(&mut commit.writes));
         let (parts, unsent, requests) = Default::default();
-        Self { call, name, start_ts, locks, spans: commit, writes, parts, unsent, requests }
+        Self { call, bytes, name, start_ts, locks, spans: commit, writes, parts, unsent, requests }
     }
 
     pub(super) fn txn(&self) -> TxnId {

@@ -9,7 +9,7 @@ use palisade_wire::{Commit, Outcome, RangeId, Rejection, TxnId};
 use super::{Router, pending::NewCall, staged_commit::StagedCommit};
 use crate::{
     ClientError,
-    calls::{CallId, Locks},
+    calls::{CallId, Locks, MAX_PENDING_BYTES},
 };
 
 /// How long a range is asked to drop chunks, in microseconds. Otherwise they expire.
@@ -21,6 +21,11 @@ impl Router {
         let (Some(id), true) = (call.id, commit.is_plain()) else {
             return self.complete(call.id, Err(ClientError::rejected(Rejection::WrongRange)));
         };
+        // They are counted apart from other calls, which one of the largest would shut out.
+        let staged_bytes: usize = self.staged.values().map(|it| it.bytes).sum();
+        if staged_bytes >= MAX_PENDING_BYTES && locks.is_none() {
+            return self.complete(call.id, Err(ClientError::TooManyCalls));
+        }
         let (name, start_ts) = (self.name_staged(call), self.sessions.now_ts(self.now_us));
         self.staged.insert(id, StagedCommit::new((commit, locks), call, name, start_ts));
         self.send_staged(id);

@@ -572,19 +572,27 @@ fn held_back_requests_leave_a_broken_connection() {
     assert!((1..=6).all(|id| cluster.sent[&id] == node(1)));
 }
 
+/// Starts puts of one size, and returns the number of the first that ends at once.
+fn first_refused_put(cluster: &mut Cluster, value_bytes: usize) -> Option<usize> {
+    let commit = Commit::new().put(KEY, vec![0; value_bytes]);
+    let call = Call::Commit { commit, locks: None, protocol: CommitProtocol::default() };
+    (1..=999).find(|_| {
+        let effects = cluster.start(call.clone());
+        effects.iter().any(|effect| matches!(effect, RouterEffect::Complete { .. }))
+    })
+}
+
+#[test]
+fn staged_commits_are_limited_apart_from_other_calls() {
+    let mut cluster = Cluster::new(Mode::Raft);
+    assert_eq!(first_refused_put(&mut cluster, 4 << 20), Some(65), "256 MiB");
+    assert!(ids(&cluster.start(get())).1.is_empty());
+}
+
 #[test]
 fn calls_of_a_client_are_limited_by_bytes() {
     let mut cluster = Cluster::new(Mode::Raft);
-    let large = || Call::Commit {
-        commit: Commit::new().put(KEY, vec![0; 4 << 20]),
-        locks: None,
-        protocol: CommitProtocol::default(),
-    };
-    let refused = (1..=99).find(|_| {
-        let effects = cluster.start(large());
-        effects.iter().any(|effect| matches!(effect, RouterEffect::Complete { .. }))
-    });
-    assert_eq!(refused, Some(65), "256 MiB");
+    assert_eq!(first_refused_put(&mut cluster, 1 << 20), Some(257), "256 MiB");
     assert_eq!(result(cluster.start(get())), Err(ClientError::TooManyCalls));
     cluster.answer(1, committed());
     assert!(ids(&cluster.start(get())).1.is_empty());

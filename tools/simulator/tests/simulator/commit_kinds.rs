@@ -94,7 +94,8 @@ fn each_kind_of_commit_has_its_cost() {
         (Kind::FailingOneShot, 1, 6, 8),
         // In each range: two chunks, `Prepare`, three steps and `Resolve`.
         (Kind::StagedInOneRange, 2, 7, 0),
-        (Kind::Staged, 3, 22, 8),
+        // `Resolve` repeats the decision and its acknowledgement, and the former is acknowledged.
+        (Kind::Staged, 3, 22, 14),
     ];
     for mode in [Mode::Raft, Mode::Chain] {
         let mut world = World::new(parameters(mode), Trace::Off);

@@ -120,6 +120,11 @@ fn receive_snapshot(mode: Mode, is_installing: bool) {
     }
     let first_index = |world: &World| world.view(leader, RANGE).unwrap().first_index();
     let needed = if is_installing { last_index(&world, leader, RANGE) + 3 } else { missed + 3 };
+    // Steps are too small to make a checkpoint due.
+    while is_installing && first_index(&world) <= needed {
+        assert!(chunks(&world, leader) > 0, "{mode}: the install has ended without a checkpoint");
+        client.commit(&mut world, Commit::new().put(key(ROWS), vec![0; 8_000]));
+    }
     assert!(world.wait_for(SECOND_US, |it| first_index(it) > needed), "{mode}: the log is kept");
 
     world.start(late.node.0.into());

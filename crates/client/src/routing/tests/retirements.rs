@@ -181,13 +181,16 @@ fn later_commits_do_not_settle_an_inherited_outcome() {
 }
 
 #[test]
-fn conditional_commit_over_both_halves_is_left_to_a_transaction() {
+fn conditional_commit_over_both_halves_is_cut_again() {
     let mut cluster = Cluster::new(Mode::Raft);
     let conditional = Commit::new().expect(KEY, Expected::Absent).put("x", "value");
     let first = cluster.rejected(commit(conditional, None), Rejection::Unknown);
     assert!(matches!(sent(cluster.split(b"m")).1.operation, Operation::FindOutcome { .. }));
-    let ended = result(cluster.reject(first.request_id, Rejection::Aborted));
-    assert_eq!(ended, Err(ClientError::rejected(Rejection::WrongRange)));
+    let (_, again) = sent(cluster.reject(first.request_id, Rejection::Aborted));
+    let Operation::CommitDistributed { participants, .. } = again.operation else {
+        panic!("{again:?}")
+    };
+    assert_eq!(participants[0].commit, Commit::new().expect(KEY, Expected::Absent));
 }
 
 #[test]

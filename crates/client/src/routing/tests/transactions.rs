@@ -5,16 +5,17 @@ use palisade_wire::{Expected, LockToken};
 use super::*;
 
 #[test]
-fn commit_across_ranges_has_a_coordinator_and_no_conditions() {
+fn commit_across_ranges_has_a_coordinator_and_no_conditions_at_an_unknown_version() {
     let mut cluster = Cluster::new(Mode::Raft);
     let commit = Commit::new().put(KEY, "value").put(OTHER_KEY, "value");
     let with_condition = commit.clone().expect(KEY, Expected::Absent);
-    let refused = result(cluster.start(Call::Commit {
+    let mut effects = cluster.start(Call::Commit {
         commit: with_condition,
         locks: None,
         protocol: CommitProtocol::default(),
-    }));
-    assert_eq!(refused, Err(ClientError::rejected(Rejection::WrongRange)));
+    });
+    assert_eq!(result(effects.split_off(1)), Err(ClientError::rejected(Rejection::WrongRange)));
+    assert_eq!(sent(effects).1.operation, Operation::Versions);
     let (_, first) = sent(cluster.start(Call::Commit {
         commit,
         locks: None,
