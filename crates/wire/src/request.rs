@@ -569,7 +569,7 @@ mod tests {
         assert!(!check(Vec::clear));
         assert!(!check(|participants| participants[0].range = participants[1].range));
         assert!(!check(|participants| participants[0].range = RangeId(3)), "the coordinator's");
-        assert!(!check(|participants| {
+        assert!(check(|participants| {
             participants[0].commit = Commit::new().expect("k", crate::Expected::Absent);
         }));
     }

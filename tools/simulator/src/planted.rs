@@ -279,9 +279,9 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         (p.ranges_per_mode, p.sync_us) = (2, 5_000);
         (p.transaction_percent, p.callers, p.think_us) = (90, 8, 2_000);
     }),
-    fault("eager-votes", TRANSACTIONS, 24, |p| plant(p, TestFault::EagerVotes)),
+    fault("eager-votes", TRANSACTIONS, 184, |p| plant(p, TestFault::EagerVotes)),
     fault("skip-participant", "", 3, |p| plant(p, TestFault::SkipParticipant)),
-    fault("forget-decisions", "", 127, |p| plant(p, TestFault::ForgetDecisions)),
+    fault("forget-decisions", "", 5, |p| plant(p, TestFault::ForgetDecisions)),
     // A chain with a prepared part changes its epoch while another part is delayed.
     fault("forget-read-locks", "", 13, |p| {
         let faults = [FaultKind::OneWay, FaultKind::CutClients];
@@ -387,7 +387,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         tables(p, TestFault::Storage(StorageFault::IgnoreDeletedSpans));
     }),
     fault("forget-changes", "", 2, |p| tables(p, TestFault::Storage(StorageFault::ForgetChanges))),
-    fault("read-tables-early", "", 1, |p| {
+    fault("read-tables-early", "", 2, |p| {
         cold_tables(p, TestFault::Storage(StorageFault::ReadTablesEarly));
     }),
     fault("use-replaced-tables", "", 0, |p| {

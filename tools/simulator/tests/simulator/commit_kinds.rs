@@ -116,6 +116,8 @@ fn each_kind_of_commit_has_its_cost() {
             kind.rows_after(&world, &outcome);
             assert_eq!(matches!(outcome, Outcome::Computed { .. }), kind == Kind::OneShot);
             assert!(ends_transactions(&mut world));
+            // The last acknowledgements are still in flight.
+            world.run_for(SECOND_US / 10);
             (kind, client.ended[&id].1, entries(&world) - before, world.take_costs().range_messages)
         });
         assert_eq!(costs, expected, "{mode}");
