@@ -223,7 +223,7 @@ async fn assert_bounded_transfers(client: &Client) {
 /// Checks that commits of many rows or bytes are refused at the old version, and work at the new.
 async fn assert_large_commits(client: &Client, version: u8) {
     for firsts in FIRST_BYTES {
-        for (rows, value_bytes) in [(3 * MAX_COMMIT_PARTS, 8), (4, MAX_VALUE_BYTES)] {
+        for (rows, value_bytes) in [(3 * MAX_COMMIT_PARTS, 8), (4, 1 << 20), (1, MAX_VALUE_BYTES)] {
             let key =
                 |row: usize| [&[firsts[row % 2]][..], format!("{row}/{rows}").as_bytes()].concat();
             let keys: Vec<_> = (0..rows).map(key).collect();
@@ -231,7 +231,8 @@ async fn assert_large_commits(client: &Client, version: u8) {
                 .iter()
                 .fold(Commit::new(), |all, key| all.put(key.clone(), vec![7; value_bytes]));
             let expected = match (version, client.commit(commit).await) {
-                (OLD, Err(ClientError::Rejected(Rejection::CommitSize { .. }))) => 0,
+                (OLD, Err(ClientError::Rejected(Rejection::CommitSize { .. }))) if rows > 1 => 0,
+                (OLD, Err(ClientError::Rejected(Rejection::ValueSize { .. }))) if rows == 1 => 0,
                 (NEW, Ok(_)) => rows,
                 (_, result) => panic!("{rows} rows in {firsts:?} at version {version}: {result:?}"),
             };
