@@ -165,7 +165,12 @@ fn nodes_with_more_and_fewer_shards_join_and_take_over_replicas() {
         let drained = palisade(&cluster, &["node", "drain", "0"]).await;
         assert!(drained.status.success(), "{}", text(&drained));
         assert_eq!(client.scan(..).all().await.unwrap().len(), 16);
-        let nodes = client.status().await.unwrap();
+        // The status leaves out nodes to which the client is not connected yet.
+        let (mut nodes, start) = (client.status().await.unwrap(), Instant::now());
+        while nodes.len() < 5 && start.elapsed() < Duration::from_secs(60) {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+            nodes = client.status().await.unwrap();
+        }
         assert_eq!(nodes.iter().map(|node| node.shards.len()).collect::<Vec<_>>(), [2, 2, 2, 1, 3]);
     });
 }
