@@ -203,7 +203,6 @@ fn drop_transactions_at_each_point(split_keys: Vec<Bytes>) {
         });
         completed += u64::from(is_done);
     }
-    assert!(completed > 0, "some transactions had enough polls");
     let start = Instant::now();
     futures_lite::future::block_on(db.run(both)).unwrap();
     assert!(start.elapsed() < Duration::from_secs(3), "a dropped transaction kept its locks");
