@@ -6,10 +6,13 @@
 //! - A shard takes part in at most one automatic plan.
 //! - A move is judged by reports that began after the last change of its shards.
 //! - Each proposal for a range doubles the rest before the next one, up to a limit.
+//! - A range that commits with others gives its leader away only to join them, for a merge, or if
+//!   its shard is busy or unfit.
 //!
 //! Only the leader of range 0 keeps this state. A new leader starts all timers again. Repairs,
 //! drains and zones are left to [`Balance`](crate::Balance). See `docs/design/placement.md`.
 
+mod affinity;
 #[cfg(test)]
 mod model;
 mod moves;
@@ -27,7 +30,8 @@ use std::{collections::BTreeSet, ops::Bound};
 use palisade_base::Planted;
 use palisade_wire::{NodeId, PeerAddress};
 
-use crate::RangeMap;
+use crate::{RangeMap, Reason};
+use affinity::Affinity;
 use records::Records;
 use rules::{Action, Rules};
 
@@ -44,6 +48,7 @@ const SHARDS_PER_LOOK: usize = 16;
 pub struct Planner {
     thresholds: Thresholds,
     records: Records,
+    affinity: Affinity,
     /// `None` until the first report.
     next_look_us: Option<u64>,
     /// The next look begins after this shard.
@@ -54,8 +59,8 @@ pub struct Planner {
 impl Planner {
     /// Creates a planner that has no reports.
     pub fn new(thresholds: Thresholds, planted: Planted<PlannerFault>) -> Self {
-        let (records, last_examined) = Default::default();
-        Self { thresholds, records, next_look_us: None, last_examined, planted }
+        let (records, affinity, last_examined) = Default::default();
+        Self { thresholds, records, affinity, next_look_us: None, last_examined, planted }
     }
 
     /// Forgets all reports: this replica does not lead the control plane's range.
@@ -72,6 +77,9 @@ impl Planner {
         now_us: u64,
     ) {
         report.ranges.retain(|load| map.get(load.range).is_some());
+        for load in &report.ranges {
+            self.affinity.report(from, load, &self.thresholds, now_us);
+        }
         self.records.report(from, report, &self.thresholds, now_us);
         // All other shards report within one interval.
         self.next_look_us.get_or_insert(now_us + self.thresholds.report_us);
@@ -101,21 +109,34 @@ impl Planner {
         let usable = map.nodes().iter().filter(|known| !known.is_drained && is_live(known.node));
         let usable: BTreeSet<_> = usable.map(|known| known.node).collect();
         self.records.follow(map, |node| usable.contains(&node), &self.thresholds, now_us);
+        let action = self.gather(map, now_us).or_else(|| self.examine_in_turn(map, now_us))?;
+        self.records.mark_shards(&action.shards, now_us);
+        Some(action.proposal)
+    }
 
+    /// Returns the next step of a gathering. It is no try of its range, whose rest would delay the
+    /// relief of a shard that becomes busy.
+    fn gather(&mut self, map: &RangeMap, now_us: u64) -> Option<Action> {
+        let step = self.affinity.next_step(map, &self.records, &self.thresholds, now_us)?;
+        Some(Action::lead(map.get(step.range)?, step, Reason::Unbalanced))
+    }
+
+    /// Returns the first action that the next few shards call for.
+    fn examine_in_turn(&mut self, map: &RangeMap, now_us: u64) -> Option<Action> {
         let (all, last) = (&self.records.shards, self.last_examined);
         let in_turn =
             all.range((Bound::Excluded(last), Bound::Unbounded)).chain(all.range(..=last));
         let due: Vec<_> = in_turn.map(|(at, _)| *at).take(SHARDS_PER_LOOK).collect();
         let action = due.into_iter().find_map(|at| self.examine(at, map, now_us))?;
         self.records.count_try(action.range, now_us);
-        self.records.mark_shards(&action.shards, now_us);
-        Some(action.proposal)
+        Some(action)
     }
 
     /// Returns the most urgent action for the ranges that a shard leads, if one can begin.
     fn examine(&mut self, at: PeerAddress, map: &RangeMap, now_us: u64) -> Option<Action> {
         self.last_examined = at;
-        let rules = Rules::new(at, map, &self.records, &self.thresholds, self.planted, now_us);
+        let Self { records, affinity, thresholds, planted, .. } = &*self;
+        let rules = Rules::new(at, map, records, affinity, thresholds, *planted, now_us);
         if let Some(action) = rules.resize() {
             return Some(action);
         }

@@ -42,6 +42,13 @@ pub(super) struct Model {
     /// The keys below this one exist.
     pub(super) rows: u64,
     pub(super) row_bytes: u64,
+    /// So many ranges in a row form a team, in which all commit with each other. Above 1, keys are
+    /// not sampled, so no range splits by load.
+    pub(super) team_size: usize,
+    /// The units of work for each commit within a team.
+    pub(super) work_per_shared_commit: u64,
+    /// True if commits cross every key.
+    pub(super) is_crossed: bool,
     pub(super) cancels_plans: bool,
     pub(super) dead: Option<NodeId>,
     pub(super) unfit: Option<NodeId>,
@@ -78,6 +85,9 @@ impl Model {
             keys: Keys::Uniform,
             rows: KEYS,
             row_bytes: megabytes,
+            team_size: 1,
+            work_per_shared_commit: u64::MAX,
+            is_crossed: false,
             cancels_plans: false,
             dead: None,
             unfit: None,
@@ -239,12 +249,15 @@ impl Model {
                 work_per_s,
                 applied_work_per_s,
                 middle_key: Some(key(numbers.start.midpoint(numbers.end))),
-                pattern: if work_per_s > 0 {
+                pattern: if work_per_s > 0 && self.team_size == 1 {
                     self.sample(&numbers, &mut random)
                 } else {
                     RequestSample::default()
                 }
                 .pattern(),
+                is_crossed: self.is_crossed,
+                shared_commits_per_s: self.work_at(known, at) / self.work_per_shared_commit,
+                partners: self.partners(known, &mut random),
             }
         };
         LoadReport {
@@ -255,6 +268,21 @@ impl Model {
             leaderships: (self.unfit != Some(at.node)).then(|| self.led_by(at).count() as u32),
             ranges: self.led_by(at).map(load).collect(),
         }
+    }
+
+    pub(super) fn teams(&self) -> Vec<Vec<&RangeDescriptor>> {
+        let mut ranges: Vec<_> = self.ranges().iter().collect();
+        ranges.sort_by_key(|known| &known.start);
+        ranges.chunks(self.team_size).map(Vec::from).collect()
+    }
+
+    fn partners(&self, known: &RangeDescriptor, random: &mut fastrand::Rng) -> Vec<RangeId> {
+        if self.team_size == 1 {
+            return Vec::new();
+        }
+        let team = self.teams().into_iter().find(|team| team.contains(&known)).unwrap();
+        let others = team.iter().map(|it| it.range).filter(|range| *range != known.range);
+        random.choose_multiple(others, RangeLoad::MAX_PARTNERS)
     }
 
     fn sample(&self, numbers: &Range<u64>, random: &mut fastrand::Rng) -> RequestSample {

@@ -6,6 +6,7 @@ use std::cmp::Ordering;
 use palisade_wire::{NodeId, PeerAddress, ShardId};
 
 use super::{
+    affinity::Affinity,
     records::{Records, ShardRecord},
     report::RangeLoad,
     thresholds::Thresholds,
@@ -52,6 +53,7 @@ impl Move {
 pub(super) struct Moves<'a> {
     leader: PeerAddress,
     records: &'a Records,
+    affinity: &'a Affinity,
     thresholds: &'a Thresholds,
     zones: Zones<'a>,
     mean: Weight,
@@ -65,6 +67,7 @@ impl<'a> Moves<'a> {
         leader: PeerAddress,
         map: &'a RangeMap,
         records: &'a Records,
+        affinity: &'a Affinity,
         thresholds: &'a Thresholds,
     ) -> Self {
         let sum: Weight = records.shards.values().map(|it| weight_of(it, thresholds)).sum();
@@ -81,7 +84,7 @@ impl<'a> Moves<'a> {
         nodes.sort_by(|one, other| one.0.total_cmp(&other.0));
         let zones = Zones::new(map);
         let light_nodes = zones.first_of_each(nodes.into_iter().map(|(_, node)| node).collect());
-        Self { leader, records, thresholds, zones, mean, light_nodes }
+        Self { leader, records, affinity, thresholds, zones, mean, light_nodes }
     }
 
     /// Returns the load of the leader's shard as a multiple of the mean.
@@ -91,9 +94,15 @@ impl<'a> Moves<'a> {
 
     /// Returns the best move of a range, or `None` if none gains anything.
     pub(super) fn best(&self, known: &RangeDescriptor, load: &RangeLoad) -> Option<Move> {
-        best(self.transfers(known, load))
+        let keeps_leader = self.keeps_leader(known);
+        let is_allowed = |it: &Move| match it.target {
+            Target::Leader(_) => !keeps_leader,
+            Target::Shard(_) => true,
+            Target::Node { from, .. } => !keeps_leader || from != self.leader,
+        };
+        best(self.transfers(known, load).filter(is_allowed))
             .or_else(|| self.best_shard(known, load))
-            .or_else(|| best(self.node_moves(known, load)))
+            .or_else(|| best(self.node_moves(known, load).filter(is_allowed)))
     }
 
     /// Returns the best move of a range to other shards of its nodes.
@@ -105,6 +114,12 @@ impl<'a> Moves<'a> {
             let gain: Option<_> = pairs.map(|(from, to)| self.replica_gain(load, *from, to)).sum();
             Some(Move { target: Target::Shard(at.shard), gain: gain? })
         }))
+    }
+
+    /// Returns true if a range must stay led on this node, so that no move undoes a gathering.
+    fn keeps_leader(&self, known: &RangeDescriptor) -> bool {
+        let shard = &self.records.shards[&self.leader];
+        self.affinity.is_tied(known.range) && shard.accepts(0) && !shard.is_busy(self.thresholds)
     }
 
     fn transfers(&self, known: &RangeDescriptor, load: &RangeLoad) -> impl Iterator<Item = Move> {

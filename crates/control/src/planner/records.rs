@@ -38,6 +38,8 @@ pub(super) struct RangeRecord {
     reported_us: u64,
     /// Until when it is not split by load.
     pub(super) hot_until_us: u64,
+    /// Until when it splits only if it is large or its shard is busy.
+    pub(super) crossed_until_us: u64,
     /// The number of recent proposals for it. Each doubles its rest.
     pub(super) tries: u32,
     /// When it was last seen to change.
@@ -49,6 +51,10 @@ impl ShardRecord {
     pub(super) fn is_settled(&self, thresholds: &Thresholds) -> bool {
         let after_us = thresholds.look_us() + thresholds.report_us;
         self.changed_us.is_none_or(|us| us + after_us <= self.reported_us)
+    }
+
+    pub(super) fn is_busy(&self, thresholds: &Thresholds) -> bool {
+        self.report.work_per_s >= thresholds.busy_work_per_s
     }
 
     /// Returns true if it may receive a copy of `bytes`, and then still has room to compact it.
@@ -87,6 +93,9 @@ impl Records {
             }
             if matches!(load.pattern, KeyPattern::Hot(_)) {
                 record.hot_until_us = now_us + thresholds.hot_pause_us();
+            }
+            if load.is_crossed {
+                record.crossed_until_us = now_us + thresholds.crossed_pause_us();
             }
             if record.changed_us.is_some_and(|us| us + 2 * thresholds.rest_us(u32::MAX) < now_us) {
                 record.tries = 0;

@@ -42,9 +42,19 @@ pub struct RangeLoad {
     pub middle_key: Option<Vec<u8>>,
     /// How its requests spread over its keys.
     pub pattern: KeyPattern,
+    /// True if many commits have keys on both sides of `middle_key`, or of the key that divides its
+    /// requests.
+    pub is_crossed: bool,
+    /// Its commits with other ranges. A coordinator counts one for each participant.
+    pub shared_commits_per_s: u64,
+    /// The ranges with most of these commits: at most [`RangeLoad::MAX_PARTNERS`].
+    pub partners: Vec<RangeId>,
 }
 
 impl RangeLoad {
+    /// Limit on the partners of a range in a report.
+    pub const MAX_PARTNERS: usize = 8;
+
     /// Returns true if the range is above a split size. That is raised by up to a fifth, so that
     /// ranges which grow together do not split together.
     pub fn is_large(&self, split_bytes: u64) -> bool {
@@ -76,6 +86,7 @@ impl LoadReport {
             load.range != RangeId::CONTROL
                 && load.data_bytes < MAX_COUNT
                 && load.applied_work_per_s <= load.work_per_s
+                && load.partners.len() <= RangeLoad::MAX_PARTNERS
         };
         let is_valid =
             report.ranges.len() <= 3 * REPORTED_RANGES && report.ranges.iter().all(is_possible);

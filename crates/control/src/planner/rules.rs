@@ -4,6 +4,7 @@ use palisade_base::Planted;
 use palisade_wire::{MAX_KEY_BYTES, Mode, PeerAddress, RangeId};
 
 use super::{
+    affinity::{Affinity, Step},
     moves::{Move, Moves, Target},
     records::{Records, ShardRecord},
     report::RangeLoad,
@@ -46,6 +47,16 @@ pub(super) struct Action {
 }
 
 impl Action {
+    /// Returns the action that passes on a Raft leadership or the head of a chain.
+    pub(super) fn lead(known: &RangeDescriptor, step: Step, reason: Reason) -> Self {
+        let Step { range, from, to, tries } = step;
+        if known.mode == Mode::Chain {
+            let change = Change::SetHead { range, version: known.version, head: to.node };
+            return Self::of(known, change, reason);
+        }
+        Self { proposal: Proposal::Transfer { range, to, tries }, range, shards: vec![from, to] }
+    }
+
     fn of(known: &RangeDescriptor, change: Change, reason: Reason) -> Self {
         let mut shards = known.members.clone();
         let numbers = change.layout_shards().unwrap_or_default();
@@ -76,6 +87,7 @@ impl<'a> Rules<'a> {
         leader: PeerAddress,
         map: &'a RangeMap,
         records: &'a Records,
+        affinity: &'a Affinity,
         thresholds: &'a Thresholds,
         planted: Planted<PlannerFault>,
         now_us: u64,
@@ -84,7 +96,7 @@ impl<'a> Rules<'a> {
             map.layout().plans().iter().fold(map.ranges().len() - 1, |count, plan| {
                 count + plan.successors.len() - plan.predecessors.len()
             });
-        let moves = Moves::new(leader, map, records, thresholds);
+        let moves = Moves::new(leader, map, records, affinity, thresholds);
         Self { leader, map, records, thresholds, moves, range_count, planted, now_us }
     }
 
@@ -143,6 +155,15 @@ impl<'a> Rules<'a> {
         self.thresholds.split_bytes_with(range_count, self.records.shards.len())
     }
 
+    fn is_busy(&self) -> bool {
+        self.records.shards[&self.leader].is_busy(self.thresholds)
+    }
+
+    /// Returns true if a split would make many commits two-phase, and the load does not need it.
+    fn stays_whole(&self, known: &RangeDescriptor) -> bool {
+        self.now_us < self.records.ranges[&known.range].crossed_until_us && !self.is_busy()
+    }
+
     fn split_by_size(&self, known: &RangeDescriptor, load: &RangeLoad) -> Option<Action> {
         let (split_bytes, middle) =
             (self.split_bytes(self.range_count), load.middle_key.as_deref()?);
@@ -151,7 +172,9 @@ impl<'a> Rules<'a> {
         let (key, reason) = match load.newest_key(split_bytes) {
             Some(newest) if is_appended(newest) => (newest, Reason::Appended),
             _ if load.is_large(self.thresholds.split_bytes) => (middle, Reason::Large),
-            _ if load.is_large(split_bytes) => (middle, Reason::FewRanges),
+            _ if load.is_large(split_bytes) && !self.stays_whole(known) => {
+                (middle, Reason::FewRanges)
+            }
             _ => return None,
         };
         self.split(known, load, key, reason)
@@ -159,9 +182,8 @@ impl<'a> Rules<'a> {
 
     fn split_by_load(&self, known: &RangeDescriptor, load: &RangeLoad) -> Option<Action> {
         let KeyPattern::Divisible(key) = &load.pattern else { return None };
-        let shard_work = self.records.shards[&self.leader].report.work_per_s;
-        let is_busy = shard_work >= self.thresholds.busy_work_per_s;
-        let helps = (is_busy || load.data_bytes >= self.thresholds.small_bytes())
+        let helps = (self.is_busy() || load.data_bytes >= self.thresholds.small_bytes())
+            && !self.stays_whole(known)
             && self.range_count / self.records.shards.len() < self.thresholds.ranges_per_shard
             && self.moves.relative_load() > OVERLOAD
             // Neither part is cold enough to merge again.
@@ -246,12 +268,8 @@ impl<'a> Rules<'a> {
     }
 
     fn lead(&self, known: &RangeDescriptor, to: PeerAddress, reason: Reason) -> Action {
-        let RangeDescriptor { range, version, mode, .. } = *known;
-        if mode == Mode::Chain {
-            return Action::of(known, Change::SetHead { range, version, head: to.node }, reason);
-        }
-        let proposal = Proposal::Transfer { range, to, tries: self.records.ranges[&range].tries };
-        Action { proposal, range, shards: vec![self.leader, to] }
+        let tries = self.records.ranges[&known.range].tries;
+        Action::lead(known, Step { range: known.range, from: self.leader, to, tries }, reason)
     }
 
     /// Returns the action for a move, or `None` if the range is about to merge.

@@ -58,6 +58,13 @@ impl RequestSample {
         }
     }
 
+    /// Returns true if over a sixteenth of the requests have keys on both sides of `key`. The share
+    /// is low because a transaction's reads are separate requests, and only its commit crosses.
+    pub fn crosses(&self, key: &[u8]) -> bool {
+        let across = self.0.iter().filter(|(lowest, highest)| **lowest < *key && *key <= **highest);
+        self.0.len() >= MIN_REQUESTS && 16 * across.count() > self.0.len()
+    }
+
     /// Returns the pattern of the requests.
     pub fn pattern(&self) -> KeyPattern {
         if self.0.len() < MIN_REQUESTS {
@@ -152,6 +159,20 @@ mod tests {
         assert_eq!(within, KeyPattern::Divisible(b"4".into()));
         let across = pattern(|n| if n % 3 == 0 { "0..7".into() } else { (n % 8).to_string() });
         assert_eq!(across, KeyPattern::Unknown);
+    }
+
+    #[test]
+    fn reads_of_transactions_do_not_hide_that_their_commits_cross() {
+        let mut sample = RequestSample::default();
+        for _ in 0..16 {
+            [b"a", b"b", b"c", b"x", b"y", b"z"].into_iter().for_each(|key| sample.push(key, key));
+            sample.push(b"a", b"z");
+        }
+        assert_eq!(sample.pattern(), KeyPattern::Divisible(b"x".into()));
+        assert_eq!(
+            [b"a", b"x", b"z", b"~"].map(|key| sample.crosses(key)),
+            [false, true, true, false]
+        );
     }
 
     #[test]

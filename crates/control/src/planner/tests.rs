@@ -1,5 +1,7 @@
 //! The planner with its default thresholds, in a modelled cluster.
 
+use std::collections::BTreeSet;
+
 use palisade_wire::{Mode, NodeId, PeerAddress};
 
 use super::model::{KEYS, Keys, Model, Work, key};
@@ -8,6 +10,8 @@ use crate::{Change, Goal, Planner, RangeDescriptor, Reason, Thresholds};
 /// About the work of 64 clients.
 const PUTS: Work = Work { per_s: 950_000, applied_percent: 45 };
 const GETS: Work = Work { per_s: 3_100_000, applied_percent: 0 };
+/// A third of the work of a busy shard.
+const TRANSFERS: Work = Work { per_s: 500_000, applied_percent: 30 };
 const IDLE: Work = Work { per_s: 0, applied_percent: 0 };
 
 /// Returns the load of each shard, in percent of the mean.
@@ -178,5 +182,128 @@ fn merges_wait_for_an_unfit_node() {
         model.unfit = unfit;
         model.run(700);
         assert_eq!(model.ranges().len(), ranges);
+    }
+}
+
+/// Returns evenly led ranges that have just begun to commit together, in teams of `team_size`.
+fn teams(mode: Mode, ranges: u64, team_size: usize) -> Model {
+    let mut model = Model::new(mode, 1, TRANSFERS, ranges);
+    (1..ranges).for_each(|part| split(&mut model, part * KEYS / ranges));
+    model.team_size = team_size;
+    while !model.run(20).is_empty() {}
+    assert!(!is_gathered(&model));
+    model.work_per_shared_commit = 90;
+    model
+}
+
+fn is_gathered(model: &Model) -> bool {
+    model.teams().iter().all(|team| {
+        team.iter().map(|known| model.leader(known).node).collect::<BTreeSet<_>>().len() == 1
+    })
+}
+
+fn highest_work(model: &Model) -> u64 {
+    let of = |at| model.held_by(at).map(|known| model.work_at(known, at)).sum();
+    model.shards().into_iter().map(of).max().unwrap()
+}
+
+#[test]
+fn teams_gather_with_one_move_for_each_range_and_rest() {
+    for mode in [Mode::Raft, Mode::Chain] {
+        for (ranges, team_size) in [(4, 2), (12, 12), (12, 4), (30, 30)] {
+            let mut model = teams(mode, ranges, team_size);
+            let case = format!("{mode}, {ranges} ranges in teams of {team_size}");
+            let changes = model.run(22).len() as u64;
+            assert!(is_gathered(&model) && changes < ranges, "{case}: {changes} changes");
+            model.run(30);
+            assert!(model.run(60).is_empty() && is_gathered(&model), "{case}");
+        }
+    }
+}
+
+#[test]
+fn team_spreads_while_its_shards_are_busy() {
+    let mut model = teams(Mode::Raft, 12, 12);
+    assert_eq!(leaderships(&model), [2; 6]);
+    // Two shards of a node share the work. The first and the third rate are the same.
+    for (per_s, gathers) in [
+        (2_500_000, false),
+        (1_800_000, true),
+        (2_500_000, true),
+        (5_000_000, false),
+        (500_000, true),
+    ] {
+        model.work.per_s = per_s;
+        model.run(90);
+        assert_eq!(is_gathered(&model), gathers, "at {per_s}");
+        assert!(highest_work(&model) < Thresholds::default().busy_work_per_s, "at {per_s}");
+        assert_eq!(model.run(60), [], "at {per_s}");
+    }
+}
+
+#[test]
+fn team_does_not_oscillate_at_a_threshold() {
+    // The least work and the least share that tie a range, the limit of a gathering, and busy.
+    for (per_s, work_per_shared_commit, gathers) in
+        [(120_000, 90, true), (500_000, 300, true), (2_000_000, 90, true), (3_000_000, 90, false)]
+    {
+        let mut model = teams(Mode::Raft, 12, 12);
+        if !gathers {
+            model.run(20);
+        }
+        (model.work.per_s, model.work_per_shared_commit) = (per_s, work_per_shared_commit);
+        assert!(model.run(200).len() <= 8, "at {per_s}");
+        assert_eq!((model.run(200), is_gathered(&model)), (vec![], gathers), "at {per_s}");
+    }
+}
+
+#[test]
+#[ignore = "nightly"]
+fn team_that_is_busy_only_when_gathered_gathers_ever_more_rarely() {
+    let mut model = teams(Mode::Raft, 12, 12);
+    let mut gatherings = [0; 2];
+    for second in 0..1_200 {
+        let was_gathered = is_gathered(&model);
+        model.work.per_s = if was_gathered { 3_500_000 } else { 1_500_000 };
+        model.run(1);
+        gatherings[second / 600] += u32::from(!was_gathered && is_gathered(&model));
+    }
+    assert!(gatherings[0] <= 8 && gatherings[1] == 1, "{gatherings:?}");
+}
+
+#[test]
+fn rare_or_brief_shared_commits_move_nothing() {
+    let mut model = teams(Mode::Raft, 12, 12);
+    assert_eq!(model.run(4), []);
+    model.work_per_shared_commit = 1_000;
+    assert_eq!(model.run(60), []);
+}
+
+#[test]
+fn team_leaves_an_unfit_node_and_stays_together_when_a_node_joins() {
+    let mut model = teams(Mode::Raft, 12, 12);
+    let home = |model: &Model| model.leader(&model.ranges()[0]).node;
+    model.run(20);
+    model.unfit = Some(home(&model));
+    model.run(60);
+    assert!(is_gathered(&model) && model.unfit != Some(home(&model)));
+
+    model.unfit = None;
+    let added = model.add_node();
+    model.run(200);
+    assert!(is_gathered(&model) && model.ranges().iter().any(|known| known.is_on(added)));
+    assert_eq!(model.run(100), []);
+}
+
+#[test]
+fn crossed_range_splits_only_if_it_is_large_or_busy() {
+    for (megabytes, work, splits) in [(400, PUTS, false), (1_500, PUTS, true), (40, GETS, true)] {
+        let mut model = Model::new(Mode::Raft, megabytes, work, 0);
+        model.is_crossed = true;
+        model.run(30);
+        assert_eq!(model.ranges().len() > 1, splits, "{megabytes} MB");
+        model.is_crossed = false;
+        model.run(40);
+        assert!(model.ranges().len() > 1, "{megabytes} MB");
     }
 }

@@ -58,6 +58,11 @@ impl Thresholds {
         5 * self.idle_work_per_s()
     }
 
+    /// Returns the work up to which a shard gathers the leaders of ranges that commit together.
+    pub(super) fn gathered_work_per_s(&self) -> u64 {
+        self.busy_work_per_s / 3 * 2
+    }
+
     /// Returns the bytes that a replica counts beside its rows, so that empty ones spread too.
     pub(super) fn replica_bytes(&self) -> u64 {
         (self.split_bytes / 1024).max(1)
@@ -81,6 +86,11 @@ impl Thresholds {
     /// Returns how long a range rests after so many proposals for it.
     pub(super) fn rest_us(&self, tries: u32) -> u64 {
         self.report_us << tries.min(8)
+    }
+
+    /// Returns how long a range counts as crossed after a sample has shown that.
+    pub(super) fn crossed_pause_us(&self) -> u64 {
+        15 * self.report_us
     }
 
     /// Returns how long a range is not split by load after it had a hot key.

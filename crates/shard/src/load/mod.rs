@@ -1,21 +1,29 @@
 //! Measures the load of a shard's replicas, for its status and for the planner in range 0.
 //!
-//! Load is counted in the units of `work`: those of a replica's requests, and those at the end of
-//! its turns, where it applies and sends entries. Flushes and compactions are left out, because
-//! they come in bursts. A replica without work has no counters.
+//! Load is counted in the units of `work`: those of a replica's requests, of its messages from
+//! other ranges, and those at the end of its turns, where it applies and sends entries. Flushes and
+//! compactions are left out, because they come in bursts. A replica without work has no counters.
 
 mod census;
+mod partners;
 mod sampler;
 
 use std::{cmp::Reverse, collections::BTreeMap, mem};
 
 use palisade_base::Work;
-use palisade_control::{KeyPattern, LoadReport, REPORTED_RANGES, RangeLoad, Thresholds};
+use palisade_control::{
+    KeyPattern, LoadReport, REPORTED_RANGES, RangeLoad, RequestSample, Thresholds,
+};
 use palisade_wire::{LoadStatus, Operation, RangeId};
 
-use crate::{replica::Replica, replicas::Replicas};
+use crate::{protocol::range_messages::RangeMessage, replica::Replica, replicas::Replicas};
 use census::Census;
+use partners::Partners;
 use sampler::Sampler;
+
+/// The units for the locks and the state of a two-phase commit, at each of two ranges. A turn does
+/// not count them. Without them, such commits would fill a core before its shard is busy.
+const SHARED_COMMIT_WORK: u64 = 20;
 
 /// The load of each replica in the present interval, and in the last one.
 #[derive(Debug)]
@@ -24,10 +32,13 @@ pub(crate) struct LoadMeter {
     /// The beginning of the present interval, on the monotonic clock.
     since_us: u64,
     counts: BTreeMap<RangeId, Counts>,
+    partners: BTreeMap<RangeId, Partners>,
     /// For the replicas that were the busiest in the last interval.
     samplers: BTreeMap<RangeId, Sampler>,
     /// The counts of the last interval, for each second.
     rates: BTreeMap<RangeId, Counts>,
+    last_partners: BTreeMap<RangeId, Partners>,
+    samples: BTreeMap<RangeId, RequestSample>,
     patterns: BTreeMap<RangeId, KeyPattern>,
     census: Census,
     /// The last range that was reported in turn.
@@ -41,6 +52,7 @@ struct Counts {
     work: u64,
     /// The part of `work` that has applied entries.
     applied_work: u64,
+    shared_commits: u64,
 }
 
 /// A request that is being dispatched. It counts only if its replica accepts it.
@@ -58,8 +70,11 @@ impl LoadMeter {
             thresholds,
             since_us: now_us,
             counts: BTreeMap::new(),
+            partners: BTreeMap::new(),
             samplers: BTreeMap::new(),
             rates: BTreeMap::new(),
+            last_partners: BTreeMap::new(),
+            samples: BTreeMap::new(),
             patterns: BTreeMap::new(),
             census: Census::default(),
             last_reported: RangeId::CONTROL,
@@ -95,6 +110,30 @@ impl LoadMeter {
         counts.work += reads * Work::of_input(drawn.bytes() as u64);
     }
 
+    /// Counts a message of a two-phase commit that the leader or head of `range` receives. A vote
+    /// stands for the commit at the coordinator, and the answer to it at the participant.
+    pub(crate) fn count_message(
+        &mut self,
+        (from, range): (RangeId, RangeId),
+        message: &RangeMessage,
+    ) {
+        let counts = self.counts.entry(range).or_default();
+        counts.work += Work::of_input(match message {
+            RangeMessage::Prepare(request) => request.part.commit.bytes() as u64,
+            _ => 0,
+        });
+        let is_commit = match message {
+            RangeMessage::Vote(vote) => !vote.is_repeated,
+            RangeMessage::Decision { .. } | RangeMessage::Release { .. } => true,
+            _ => false,
+        };
+        if is_commit {
+            counts.work += SHARED_COMMIT_WORK;
+            counts.shared_commits += 1;
+            self.partners.entry(range).or_default().count(from);
+        }
+    }
+
     /// Counts the end of a replica's turn. `applied_work` is a part of `work`.
     #[inline]
     pub(crate) fn count_turn(&mut self, range: RangeId, work: u64, applied_work: u64) {
@@ -113,7 +152,9 @@ impl LoadMeter {
         }
         self.since_us = now_us;
         let samplers = mem::take(&mut self.samplers).into_iter();
-        self.patterns = samplers.map(|(range, sampler)| (range, sampler.pattern())).collect();
+        self.samples = samplers.map(|(range, sampler)| (range, sampler.into_sample())).collect();
+        self.patterns = self.samples.iter().map(|(range, it)| (*range, it.pattern())).collect();
+        self.last_partners = mem::take(&mut self.partners);
         let counts = mem::take(&mut self.counts);
         self.rates = counts.iter().map(|(range, it)| (*range, it.per_second(length_us))).collect();
         let served = counts.iter().filter(|(range, it)| it.requests > 0 && !self.is_idle(**range));
@@ -179,6 +220,8 @@ impl LoadMeter {
         due.sort_by_key(|load| load.data_bytes);
         for load in due.pop().into_iter().chain(self.random.choice(due)) {
             load.middle_key = replicas[load.range].engine().split_key().map(Vec::from);
+            load.is_crossed |=
+                load.middle_key.as_ref().is_some_and(|key| self.is_crossed(load.range, key));
         }
     }
 
@@ -198,14 +241,22 @@ impl LoadMeter {
 
     fn load_of(&self, range: RangeId, replica: &Replica) -> RangeLoad {
         let (engine, rate) = (replica.engine(), self.rate(range));
+        let pattern = self.patterns.get(&range).cloned().unwrap_or_default();
         RangeLoad {
             range,
             data_bytes: engine.rows_bytes(),
             work_per_s: rate.work,
             applied_work_per_s: rate.applied_work,
             middle_key: None,
-            pattern: self.patterns.get(&range).cloned().unwrap_or_default(),
+            is_crossed: matches!(&pattern, KeyPattern::Divisible(at) if self.is_crossed(range, at)),
+            pattern,
+            shared_commits_per_s: rate.shared_commits,
+            partners: self.last_partners.get(&range).map(Partners::frequent).unwrap_or_default(),
         }
+    }
+
+    fn is_crossed(&self, range: RangeId, key: &[u8]) -> bool {
+        self.samples.get(&range).is_some_and(|sample| sample.crosses(key))
     }
 
     fn rate(&self, range: RangeId) -> Counts {
@@ -220,6 +271,7 @@ impl Counts {
             requests: rate(self.requests),
             work: rate(self.work),
             applied_work: rate(self.applied_work),
+            shared_commits: rate(self.shared_commits),
         }
     }
 }

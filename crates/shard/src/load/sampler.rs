@@ -1,6 +1,6 @@
 //! Samples the keys of a replica's requests during one interval.
 
-use palisade_control::{KeyPattern, RequestSample};
+use palisade_control::RequestSample;
 use palisade_wire::{Commit, Operation};
 
 /// Takes requests at random distances, because a fixed one could match a client's cycle.
@@ -39,8 +39,8 @@ impl Sampler {
         }
     }
 
-    pub(super) fn pattern(&self) -> KeyPattern {
-        self.sample.pattern()
+    pub(super) fn into_sample(self) -> RequestSample {
+        self.sample
     }
 
     #[cold]

@@ -160,6 +160,7 @@ impl Shard {
         message: RangeMessage,
         now: Now,
     ) {
+        self.meter.count_message((from, range), &message);
         self.with_replica(range, now, |replica, turn| replica.receive_txn(from, message, turn));
     }
 }
