@@ -18,6 +18,7 @@ mod moves;
 mod older_copies;
 mod order_over_ranges;
 mod pinned_logs;
+mod placement;
 #[cfg(feature = "planted-faults")]
 mod planted;
 mod promises;
