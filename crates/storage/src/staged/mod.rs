@@ -21,7 +21,12 @@ pub(crate) use load::ChunkLoad;
 pub(crate) use table::ChunkTable;
 pub(crate) use writer::ChunkWriter;
 
-use std::{mem, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    mem,
+    ops::RangeInclusive,
+    sync::Arc,
+};
 
 use bytes::Bytes;
 
@@ -40,9 +45,11 @@ pub(crate) struct Staged {
     flushing: Chunks,
     /// Copies of some that are in SSTables.
     loaded: Chunks,
-    /// In the order in which they were written. Each has a piece of a chunk that is still staged.
-    tables: Vec<ChunkTable>,
-    /// Bytes that listing them takes.
+    /// Numbered in the order of their writes. Each has a piece of a chunk that is still staged.
+    tables: BTreeMap<u64, ChunkTable>,
+    /// The id of a chunk and the number of an SSTable, for each id that an SSTable lists.
+    places: BTreeSet<(u64, u64)>,
+    /// Bytes that listing the SSTables takes.
     list_bytes: u64,
     /// Slots without a staged chunk that a record may still list, in the order of their release.
     released: Vec<Arc<Slot>>,
@@ -58,14 +65,16 @@ impl Staged {
             self.released.push(table.table.slot.clone());
         } else {
             self.list_bytes += table.record_bytes();
-            self.tables.push(table);
+            let number = self.tables.last_key_value().map_or(0, |(last, _)| last + 1);
+            self.places.extend(table.ids.iter().map(|id| (*id, number)));
+            self.tables.insert(number, table);
         }
     }
 
     /// Adds the chunks that a bulk writer has stored.
     pub(crate) fn append(&mut self, other: Self) {
         self.dirty.append(other.dirty);
-        other.tables.into_iter().for_each(|table| self.add_table(table));
+        other.tables.into_values().for_each(|table| self.add_table(table));
     }
 
     /// Returns a chunk if it is in memory.
@@ -73,16 +82,22 @@ impl Staged {
         [&self.dirty, &self.flushing, &self.loaded].into_iter().find_map(|chunks| chunks.get(id))
     }
 
+    /// Drops a chunk. It visits only the SSTables with a piece of it.
     pub(crate) fn remove(&mut self, id: u64) {
         for chunks in [&mut self.dirty, &mut self.flushing, &mut self.loaded] {
             chunks.remove(id);
         }
-        let unused = self.tables.extract_if(.., |table| {
-            table.remove(id);
-            table.ids.is_empty()
-        });
-        self.released.extend(unused.map(|it| it.table.slot.clone()));
-        self.list_bytes = self.tables.iter().map(ChunkTable::record_bytes).sum();
+        for (_, number) in self.places.extract_if(places_of(id), |_| true) {
+            let table = self.tables.get_mut(&number).expect("each place has an SSTable");
+            self.list_bytes -= table.record_bytes();
+            table.ids.remove(&id);
+            if table.ids.is_empty() {
+                self.released.push(table.table.slot.clone());
+                self.tables.remove(&number);
+            } else {
+                self.list_bytes += table.record_bytes();
+            }
+        }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -92,16 +107,16 @@ impl Staged {
     /// Returns the ids of all chunks, in no order. Some may be there several times.
     pub(crate) fn ids(&self) -> impl Iterator<Item = u64> {
         let in_memory = self.dirty.iter().chain(self.flushing.iter()).map(|(id, _)| id);
-        in_memory.chain(self.tables.iter().flat_map(|table| &table.ids).copied())
+        in_memory.chain(self.places.iter().map(|(id, _)| *id))
     }
 
     pub(crate) fn tables(&self) -> impl ExactSizeIterator<Item = &Arc<SsTable>> {
-        self.tables.iter().map(|it| &it.table)
+        self.tables.values().map(|it| &it.table)
     }
 
     /// Returns the SSTables with the pieces of a chunk, in their order.
     pub(crate) fn tables_of(&self, id: u64) -> impl Iterator<Item = &Arc<SsTable>> {
-        self.tables.iter().filter(move |it| it.has(id)).map(|it| &it.table)
+        self.places.range(places_of(id)).map(|(_, number)| &self.tables[number].table)
     }
 
     pub(crate) fn has_slot(&self, number: u32) -> bool {
@@ -150,7 +165,7 @@ impl Staged {
     pub(crate) fn to_items(&self) -> Vec<SharedItem> {
         let mut in_memory = self.flushing.clone();
         in_memory.append(self.dirty.clone());
-        self.tables.iter().map(ChunkTable::to_item).chain(in_memory.to_items()).collect()
+        self.tables.values().map(ChunkTable::to_item).chain(in_memory.to_items()).collect()
     }
 
     /// Returns at most how many slots the dirty chunks take.
@@ -165,12 +180,43 @@ impl Staged {
 
     /// Replaces SSTables by their copies, which must be durable. No flush may be in progress.
     pub(crate) fn use_copies(&mut self, copies: &Copies) {
-        self.tables.iter_mut().for_each(|it| it.table = copies.of_table(&it.table));
+        self.tables.values_mut().for_each(|it| it.table = copies.of_table(&it.table));
     }
 
     /// Drops everything, and returns the slots.
     pub(crate) fn clear(&mut self) -> Vec<Arc<Slot>> {
         let Self { tables, released, .. } = mem::take(self);
-        tables.iter().map(|it| it.table.slot.clone()).chain(released).collect()
+        tables.values().map(|it| it.table.slot.clone()).chain(released).collect()
+    }
+}
+
+fn places_of(id: u64) -> RangeInclusive<(u64, u64)> {
+    (id, 0)..=(id, u64::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use palisade_wire::MAX_CHUNKS;
+
+    use super::*;
+    use crate::disk::{Disk, TableProgress};
+
+    #[test]
+    fn sstables_of_the_largest_transaction_are_released_with_their_last_chunks() {
+        let (mut disk, mut staged) = (Disk::default(), Staged::default());
+        disk.set_file(TableProgress { slots: u32::MAX, ..TableProgress::default() });
+        let format = TableFormat { table_bytes: 2_000, block_bytes: 400, ..TableFormat::default() };
+        let (mut writer, ids) = (ChunkWriter::new(format), 0..u64::from(MAX_CHUNKS));
+        ids.clone().for_each(|id| writer.push(id, &vec![7; 900].into(), &mut disk).unwrap());
+        writer.finish(&mut disk).unwrap().into_iter().for_each(|table| staged.add_table(table));
+        assert!(ids.clone().any(|id| staged.tables_of(id).count() > 1));
+
+        let (kept, dropped): (BTreeSet<_>, _) = ids.partition(|id| id % 7 == 0);
+        dropped.into_iter().for_each(|id| staged.remove(id));
+        assert_eq!(staged.ids().collect::<BTreeSet<_>>(), kept);
+        assert_eq!(staged.list_bytes(), staged.tables.values().map(ChunkTable::record_bytes).sum());
+        kept.into_iter().for_each(|id| staged.remove(id));
+        assert!(staged.is_empty());
+        assert_eq!((staged.list_bytes(), staged.released.len()), (0, disk.used() as usize));
     }
 }

@@ -4,7 +4,7 @@
 //! piece is a row with the timestamp 0. Its key is the id (`u64`) and the offset of the piece
 //! (`u32`), both big-endian.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use bytes::{BufMut, BytesMut};
 use palisade_wire::{Reader, WireError};
@@ -21,8 +21,7 @@ const ITEM_BYTES: u64 = 5;
 #[derive(Debug)]
 pub(crate) struct ChunkTable {
     pub(super) table: Arc<SsTable>,
-    /// Ascending.
-    pub(super) ids: Vec<u64>,
+    pub(super) ids: BTreeSet<u64>,
 }
 
 impl ChunkTable {
@@ -35,21 +34,11 @@ impl ChunkTable {
         if !ids.is_sorted_by(|one, next| one < next) {
             return Err(WireError::Invalid("staged chunks are out of order"));
         }
-        Ok(Self { table, ids })
-    }
-
-    pub(super) fn has(&self, id: u64) -> bool {
-        self.ids.binary_search(&id).is_ok()
-    }
-
-    pub(super) fn remove(&mut self, id: u64) {
-        if let Ok(at) = self.ids.binary_search(&id) {
-            self.ids.remove(at);
-        }
+        Ok(Self { table, ids: ids.into_iter().collect() })
     }
 
     pub(super) fn record_bytes(&self) -> u64 {
-        ITEM_BYTES + self.table.record_bytes() + size_of_val(&self.ids[..]) as u64
+        ITEM_BYTES + self.table.record_bytes() + (size_of::<u64>() * self.ids.len()) as u64
     }
 
     pub(super) fn to_item(&self) -> SharedItem {

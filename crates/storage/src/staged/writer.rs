@@ -84,7 +84,7 @@ impl ChunkWriter {
             let first =
                 self.ids.partition_point(|id| table.first_key > piece_key(*id, u32::MAX)[..]);
             let end = self.ids.partition_point(|id| table.last_key >= piece_key(*id, 0)[..]);
-            ChunkTable { table: table.clone(), ids: self.ids[first..end].to_vec() }
+            ChunkTable { table: table.clone(), ids: self.ids[first..end].iter().copied().collect() }
         };
         Ok(self.writer.finish(disk)?.iter().map(with_ids).collect())
     }
