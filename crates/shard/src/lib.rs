@@ -61,7 +61,10 @@ pub use palisade_storage::{
 };
 pub use protocol::{
     feed_messages::{FeedItem, FeedMessage},
-    messages::{Hello, PeerBody, PeerMessage, SafeTimeMessage, SnapshotMessage, StateSum, SumOf},
+    messages::{
+        Hello, PeerBody, PeerMessage, ResponsePiece, SafeTimeMessage, SnapshotMessage, StateSum,
+        SumOf,
+    },
     range_messages::{Ballot, PrepareRequest, Promise, RangeEnvelope, RangeMessage, Vote},
 };
 pub use replay::{Recovered, ReplayError, Replayed, record_of};

@@ -80,6 +80,15 @@ pub enum PeerBody {
     },
     /// The response to a request that the receiver has passed on.
     Response(Response),
+    /// A piece of such a response that has a large value. From version 20 on.
+    ResponsePiece(ResponsePiece),
+    /// Requests the next [`PeerBody::ResponsePiece`].
+    NextPiece {
+        /// The id under which the request was passed on.
+        request_id: u64,
+        /// The number of bytes that have arrived.
+        offset: u32,
+    },
     /// A message from one range to another, for any shard of the receiver's node.
     Envelope(Box<RangeEnvelope>),
 }
@@ -119,6 +128,8 @@ impl PeerBody {
             | Self::MapQuery(_)
             | Self::MapReply(_)
             | Self::Request { .. }
+            | Self::ResponsePiece(_)
+            | Self::NextPiece { .. }
             | Self::Response(_)
             | Self::Envelope(_) => None,
         }
@@ -186,6 +197,8 @@ impl PeerBody {
             | Self::Snapshot { .. }
             | Self::SafeTime { .. }
             | Self::StateSum { .. }
+            | Self::ResponsePiece(_)
+            | Self::NextPiece { .. }
             | Self::Response(_) => 0,
         }
     }
@@ -204,10 +217,25 @@ impl PeerBody {
             | Self::SafeTime { .. }
             | Self::StateSum { .. }
             | Self::Request { .. }
+            | Self::ResponsePiece(_)
+            | Self::NextPiece { .. }
             | Self::Response(_)
             | Self::Envelope(_) => false,
         }
     }
+}
+
+/// A piece of an encoded [`Response`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ResponsePiece {
+    /// The id under which the request was passed on.
+    pub request_id: u64,
+    /// The number of bytes before it.
+    pub offset: u32,
+    /// True if it completes the response.
+    pub is_last: bool,
+    /// Up to [`MAX_PIECE_BYTES`](palisade_wire::MAX_PIECE_BYTES) bytes.
+    pub content: Bytes,
 }
 
 /// State that two shards exchange periodically.
@@ -354,6 +382,18 @@ impl Encode for PeerMessage {
                 out.put_u8(8);
                 response.encode(out);
             }
+            PeerBody::ResponsePiece(ResponsePiece { request_id, offset, is_last, content }) => {
+                out.put_u8(16);
+                out.put_u64_le(*request_id);
+                out.put_u32_le(*offset);
+                out.put_u8(u8::from(*is_last));
+                content.encode(out);
+            }
+            PeerBody::NextPiece { request_id, offset } => {
+                out.put_u8(17);
+                out.put_u64_le(*request_id);
+                out.put_u32_le(*offset);
+            }
             PeerBody::Envelope(envelope) => {
                 out.put_u8(9);
                 envelope.encode(out);
@@ -430,6 +470,13 @@ impl Decode for PeerMessage {
             },
             7 => PeerBody::Request { to_session: reader.u64()?, request: Request::decode(reader)? },
             8 => PeerBody::Response(Response::decode(reader)?),
+            16 => PeerBody::ResponsePiece(ResponsePiece {
+                request_id: reader.u64()?,
+                offset: reader.u32()?,
+                is_last: reader.bool()?,
+                content: reader.payload()?,
+            }),
+            17 => PeerBody::NextPiece { request_id: reader.u64()?, offset: reader.u32()? },
             tag @ (10 | 12) => PeerBody::StateSum {
                 range: RangeId(reader.u32()?),
                 sum: StateSum {

@@ -18,17 +18,21 @@
 //!
 //! A request without a response is repeated under its id, because a connection that is reopened
 //! loses messages. The receiver serves the copy if it has taken no later request, and ignores it
-//! while it serves the original. Otherwise it answers [`Rejection::Unknown`], and the client
+//! while it serves the original. Otherwise it answers `Rejection::Unknown`, and the client
 //! retries. The same holds after 2 s, and once the peer has restarted or is suspected.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    mem,
+};
 
 use palisade_wire::{
-    NodeId, Operation, Outcome, PeerAddress, RangeId, Rejection, Request, Response, ShardId,
+    Decode, MAX_FRAME_BYTES, MAX_PIECE_BYTES, MAX_VALUE_BYTES, NodeId, Operation, PeerAddress,
+    RangeId, Reader, Request, Response, ShardId,
 };
 
 use crate::{
-    protocol::messages::PeerBody,
+    protocol::messages::{PeerBody, ResponsePiece},
     turn::{ConnectionId, RequestOrigin},
 };
 
@@ -38,8 +42,8 @@ const MAX_PENDING: usize = 256;
 /// The same for the requests of one range, so that one that does not answer leaves room for others.
 const MAX_PENDING_OF_RANGE: usize = 64;
 
-/// How long a response may take, in microseconds.
-const TIMEOUT_US: u64 = 2_000_000;
+/// How long a response or its next piece may take, in microseconds.
+pub(super) const TIMEOUT_US: u64 = 2_000_000;
 
 /// Interval between two copies of a request, in microseconds. Two network round trips are added,
 /// and the time to send the request at [`SLOW_LINK_BYTES_PER_US`].
@@ -55,7 +59,6 @@ const NUMBER_BITS: u32 = 40;
 /// The requests that a shard has passed on, and those that peers have passed on to it.
 #[derive(Debug)]
 pub(crate) struct Forwarding {
-    me: PeerAddress,
     last_id: u64,
     /// By the id under which each was passed on.
     pending: BTreeMap<u64, Pending>,
@@ -70,6 +73,8 @@ struct Pending {
     /// The peer, and its session.
     to: (PeerAddress, u64),
     request: Request,
+    /// The pieces of a [large response](super::large_responses) so far, once that is announced.
+    received: Option<Vec<u8>>,
     /// When the next copy is due.
     repeat_us: u64,
     until_us: u64,
@@ -95,20 +100,37 @@ pub(crate) enum Arrival {
     Late(RequestOrigin),
 }
 
+/// The step that follows a piece of a large response.
+#[derive(Debug)]
+pub(crate) enum AfterPiece {
+    /// This message requests the next piece.
+    Send(PeerBody),
+    /// The response is complete.
+    Reply(Response),
+}
+
 impl Pending {
     /// Returns the message that is sent now, and schedules the next copy.
     fn send(&mut self, round_trip_us: u64, now_us: u64) -> PeerBody {
-        let sending_us = self.request.operation.bytes() as u64 / SLOW_LINK_BYTES_PER_US;
+        let (request, request_id) = (&self.request, self.request.request_id);
+        let (body, bytes) = match self.received.as_ref().map(|it| it.len() as u32) {
+            Some(offset) => (PeerBody::NextPiece { request_id, offset }, MAX_PIECE_BYTES),
+            None => (
+                PeerBody::Request { to_session: self.to.1, request: request.clone() },
+                request.operation.bytes(),
+            ),
+        };
+        let sending_us = bytes as u64 / SLOW_LINK_BYTES_PER_US;
         self.repeat_us = now_us + REPEAT_US + 2 * round_trip_us + sending_us;
-        PeerBody::Request { to_session: self.to.1, request: self.request.clone() }
+        body
     }
 }
 
 impl Forwarding {
     /// Creates the state for a shard whose `session` began now.
-    pub(crate) fn new(me: PeerAddress, session: u64, round_trip_us: u64) -> Self {
+    pub(crate) fn new(session: u64, round_trip_us: u64) -> Self {
         let last_id = session << NUMBER_BITS;
-        Self { me, last_id, pending: BTreeMap::new(), taken: BTreeMap::new(), round_trip_us }
+        Self { last_id, pending: BTreeMap::new(), taken: BTreeMap::new(), round_trip_us }
     }
 
     /// Returns true if no request waits for a response.
@@ -133,7 +155,8 @@ impl Forwarding {
         let request = Request::new(self.last_id, operation);
         let request = Request { is_restore: origin.is_restore, ..request };
         let until_us = now_us + TIMEOUT_US;
-        let pending = Pending { origin, range, to, request, repeat_us: now_us, until_us };
+        let pending =
+            Pending { origin, range, to, request, received: None, repeat_us: now_us, until_us };
         Some(self.pending.entry(self.last_id).or_insert(pending).send(self.round_trip_us, now_us))
     }
 
@@ -167,6 +190,28 @@ impl Forwarding {
         Arrival::New(origin)
     }
 
+    /// Takes in a piece of a large response. Returns `None` if it is a copy, late or invalid.
+    pub(crate) fn add_piece(
+        &mut self,
+        from: PeerAddress,
+        piece: &ResponsePiece,
+        now_us: u64,
+    ) -> Option<AfterPiece> {
+        let pending = self.pending.get_mut(&piece.request_id).filter(|it| it.to.0 == from)?;
+        let received = pending.received.get_or_insert_default();
+        let fits = received.len() + piece.content.len() <= MAX_FRAME_BYTES + MAX_VALUE_BYTES;
+        if piece.offset as usize != received.len() || !fits {
+            return None;
+        }
+        received.extend_from_slice(&piece.content);
+        if piece.is_last {
+            let mut reader = Reader::new(mem::take(received).into());
+            return Response::decode(&mut reader).ok().map(AfterPiece::Reply);
+        }
+        pending.until_us = now_us + TIMEOUT_US;
+        Some(AfterPiece::Send(pending.send(self.round_trip_us, now_us)))
+    }
+
     /// Removes the request that a response of a peer answers. Returns its origin.
     pub(crate) fn answered(&mut self, from: PeerAddress, request_id: u64) -> Option<RequestOrigin> {
         self.pending.get(&request_id).filter(|pending| pending.to.0 == from)?;
@@ -185,25 +230,21 @@ impl Forwarding {
         self.pending.extract_if(.., is_over).map(|(_, pending)| pending.origin).collect()
     }
 
-    /// Removes the replies to requests that peers have passed on. Returns them as messages.
+    /// Removes the replies to requests that peers have passed on. Returns them with their peers.
     pub(crate) fn responses(
         &mut self,
         replies: &mut Vec<(ConnectionId, Response)>,
-    ) -> Vec<(PeerAddress, PeerBody)> {
+    ) -> Vec<(PeerAddress, Response)> {
         if self.taken.is_empty() {
             return Vec::new();
         }
         let of_peers = replies.extract_if(.., |(connection, _)| is_peer(*connection));
-        let message = |(connection, mut response): (_, Response)| {
-            if response.outcome.large_value_bytes().is_some() {
-                // It would hold up heartbeats. The client must ask this shard itself.
-                response.outcome = Outcome::Rejected(Rejection::NotServing { hint: Some(self.me) });
-            }
+        let message = |(connection, response): (_, Response)| {
             let peer = peer_of(connection);
             if let Some(taken) = self.taken.get_mut(&peer) {
                 taken.serving.remove(&response.request_id);
             }
-            (peer, PeerBody::Response(response))
+            (peer, response)
         };
         of_peers.map(message).collect()
     }
@@ -256,7 +297,7 @@ mod tests {
 
     #[test]
     fn each_request_of_a_session_is_taken_once() {
-        let mut forwarding = Forwarding::new(at(0), 6, 0);
+        let mut forwarding = Forwarding::new(6, 0);
         let mut take = |node, session, id| {
             let request = Request::new(id, Operation::Status);
             matches!(forwarding.take((at(node), session), &request, 0), Arrival::New(_))
@@ -269,7 +310,7 @@ mod tests {
 
     #[test]
     fn response_ends_the_request_that_was_sent_to_its_peer() {
-        let mut forwarding = Forwarding::new(at(0), 6, 0);
+        let mut forwarding = Forwarding::new(6, 0);
         let [first, ..] = [11, 12, 13].map(|request_id| forward(&mut forwarding, request_id));
         assert!(forwarding.answered(at(2), first).is_none());
         assert_eq!(forwarding.answered(at(1), first).unwrap().request_id, 11);
@@ -285,15 +326,15 @@ mod tests {
 
     #[test]
     fn late_response_to_an_earlier_session_answers_no_request() {
-        let before = forward(&mut Forwarding::new(at(0), 6, 0), 11);
-        let mut forwarding = Forwarding::new(at(0), 7, 0);
+        let before = forward(&mut Forwarding::new(6, 0), 11);
+        let mut forwarding = Forwarding::new(7, 0);
         forward(&mut forwarding, 12);
         assert!(forwarding.answered(at(1), before).is_none());
     }
 
     #[test]
     fn range_without_answers_leaves_room_for_others() {
-        let mut forwarding = Forwarding::new(at(0), 6, 0);
+        let mut forwarding = Forwarding::new(6, 0);
         let mut forwards = |range| {
             let passed = (0..MAX_PENDING as u64)
                 .map_while(|id| forward_to(&mut forwarding, id, RangeId(range)));
@@ -304,7 +345,7 @@ mod tests {
 
     #[test]
     fn responses_return_to_the_peer() {
-        let mut forwarding = Forwarding::new(at(0), 6, 0);
+        let mut forwarding = Forwarding::new(6, 0);
         let take = |forwarding: &mut Forwarding| {
             forwarding.take((at(7), 1), &Request::new(1, Operation::Status), 0)
         };
@@ -313,8 +354,7 @@ mod tests {
         let response = Response { request_id: 1, outcome: Outcome::RolledBack };
         let mut replies =
             vec![(ConnectionId(2), response.clone()), (origin.connection, response.clone())];
-        let message = PeerBody::Response(response.clone());
-        assert_eq!(forwarding.responses(&mut replies), [(at(7), message)]);
+        assert_eq!(forwarding.responses(&mut replies), [(at(7), response.clone())]);
         assert_eq!(replies, [(ConnectionId(2), response)]);
         assert!(matches!(take(&mut forwarding), Arrival::Late(_)), "the response may be lost");
     }

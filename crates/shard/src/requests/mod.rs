@@ -11,6 +11,7 @@ pub(crate) mod drain;
 pub(crate) mod early_reads;
 pub(crate) mod forwarding;
 pub(crate) mod inbox;
+mod large_responses;
 
 use palisade_base::Planted;
 use palisade_clock::{Interval, Now, Timestamp};
@@ -25,20 +26,22 @@ use crate::{
     metrics::Metrics,
     outbox::Outbox,
     protections::Protections,
-    protocol::messages::PeerBody,
+    protocol::messages::{PeerBody, ResponsePiece},
     replicas::Replicas,
     turn::{RequestOrigin, Served, ShardEffects, Turn},
 };
 use commit_wait::CommitWait;
 use drain::Drain;
 use early_reads::EarlyReads;
-use forwarding::{Arrival, Forwarding};
+use forwarding::{AfterPiece, Arrival, Forwarding};
+use large_responses::LargeResponses;
 
 /// The requests that wait for a timestamp or a peer, and the snapshots that clients hold.
 #[derive(Debug)]
 pub(crate) struct Requests {
     me: PeerAddress,
     forwarding: Forwarding,
+    large_responses: LargeResponses,
     /// Reads at timestamps that have not passed yet.
     early_reads: EarlyReads,
     /// Replies that wait for a timestamp to pass.
@@ -55,7 +58,8 @@ impl Requests {
         let id_session = if config.planted.is(TestFault::ReuseForwardIds) { 0 } else { session };
         Self {
             me: config.at,
-            forwarding: Forwarding::new(config.at, id_session, config.round_trip_us),
+            forwarding: Forwarding::new(id_session, config.round_trip_us),
+            large_responses: LargeResponses::default(),
             early_reads: EarlyReads::new(config.max_offset_us),
             protections: Protections::new(config.recent_us(), config.max_snapshot_age_us)
                 // Only a node has a shape. The clients of an embedded database end with it.
@@ -202,11 +206,38 @@ impl Requests {
         turn.reply(origin, outcome);
     }
 
+    /// Requests the next piece of a large response, or replies to its client after the last one.
+    pub(crate) fn receive_piece(
+        &mut self,
+        from: PeerAddress,
+        piece: &ResponsePiece,
+        clock: &mut ClockHealth,
+        outbox: &mut Outbox,
+        turn: &mut Turn<'_>,
+    ) {
+        match self.forwarding.add_piece(from, piece, turn.now.monotonic_us) {
+            Some(AfterPiece::Send(body)) => outbox.send(from, body),
+            Some(AfterPiece::Reply(response)) => self.receive_response(from, response, clock, turn),
+            None => {}
+        }
+    }
+
+    /// Returns the answer to a [`PeerBody::NextPiece`] for the request of a peer.
+    pub(crate) fn next_piece(
+        &mut self,
+        request: (PeerAddress, u64),
+        offset: u32,
+        now: Now,
+    ) -> PeerBody {
+        self.large_responses.piece(request, offset, now.monotonic_us)
+    }
+
     /// Ends the protections that were not renewed.
     /// Gives up the forwarded requests that will get no response, and repeats the others.
     pub(crate) fn tick(&mut self, outbox: &mut Outbox, turn: &mut Turn<'_>) {
         let (peers, now) = (turn.peers, turn.now);
         self.protections.expire(now);
+        self.large_responses.expire(now.monotonic_us);
         let is_live = |(to, session)| is_reachable(peers, to) && peers.session_of(to) == session;
         let expired = self.forwarding.expire(now.monotonic_us, is_live);
         self.forwarding.repeats(now.monotonic_us).for_each(|(to, body)| outbox.send(to, body));
@@ -230,7 +261,10 @@ impl Requests {
             self.commit_wait.pass(&mut effects.replies, &mut metrics.commit_wait, now);
             effects.wake_after_us = self.commit_wait.next_us(now);
         }
-        self.forwarding.responses(&mut effects.replies)
+        let responses = self.forwarding.responses(&mut effects.replies).into_iter();
+        responses
+            .map(|(to, it)| (to, self.large_responses.send(to, it, now.monotonic_us)))
+            .collect()
     }
 
     /// Returns the time for the commit wait: `now`, unless `HalfCommitWait` is injected.

@@ -59,6 +59,13 @@ impl Shard {
                 let (mut turn, Parts { requests, clock, .. }) = self.lend(now);
                 requests.receive_response(from, response, clock, &mut turn);
             }
+            PeerBody::ResponsePiece(piece) => {
+                let (mut turn, Parts { requests, clock, outbox, .. }) = self.lend(now);
+                requests.receive_piece(from, &piece, clock, outbox, &mut turn);
+            }
+            PeerBody::NextPiece { request_id, offset } => {
+                self.outbox.send(from, self.requests.next_piece((from, request_id), offset, now));
+            }
             PeerBody::Envelope(envelope) if envelope.to != self.config.at => {
                 self.cluster.post(*envelope, &mut self.outbox, &mut self.effects);
             }
