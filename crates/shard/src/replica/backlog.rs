@@ -8,6 +8,7 @@ use std::collections::VecDeque;
 use palisade_replication::{Append, Entry};
 use palisade_storage::{Damaged, LoadedRows};
 use palisade_txn::Command;
+use palisade_wire::TxnId;
 
 use super::{
     damage::Repair,
@@ -30,7 +31,7 @@ pub(super) struct Backlog {
     next_rows: LoadedRows,
     /// Index of the last entry whose rows were requested.
     requested_index: u64,
-    /// See [`Backlog::hold_chunk`].
+    /// True if the next entry installs a chunk, and waits for a checkpoint.
     is_held: bool,
 }
 
@@ -61,13 +62,13 @@ impl Backlog {
         repair.awaits_snapshot(group) || self.next_index().is_some_and(|index| repair.blocks(index))
     }
 
-    /// Returns true if the next entry writes a chunk, and must wait for a checkpoint. A follower
-    /// can't limit its memory by dropping such entries: one message has a thousand.
-    pub(super) fn hold_chunk(&mut self, turn: &Turn<'_>) -> bool {
-        let next = self.committed.front().filter(|_| turn.holds_chunks);
-        self.is_held =
-            next.and_then(|it| Command::step_of(&it.payload)).is_some_and(|(_, step)| step > 0);
-        self.is_held
+    /// Returns the transaction and the step of the next entry, if that installs a chunk.
+    pub(super) fn next_install(&self) -> Option<(TxnId, u16)> {
+        Command::step_of(&self.committed.front()?.payload).filter(|(_, step)| *step > 0)
+    }
+
+    pub(super) fn set_held(&mut self, is_held: bool) {
+        self.is_held = is_held;
     }
 
     /// Returns true if entries wait for the next tick, because one writes a chunk.

@@ -180,6 +180,11 @@ impl Checkpoints {
         left_bytes.max(self.part_bytes as u64)
     }
 
+    /// Counts rows that the record in progress may take in, although they were installed later.
+    pub(super) fn add_late_rows(&mut self, rows_bytes: u64) {
+        self.schedule.plan_late(with_headers(rows_bytes));
+    }
+
     /// Adds what must be rewritten before the log can be released that is kept for this replica.
     /// The shard's first `durable` writes are durable. No checkpoint can begin while `is_stalled`.
     pub(super) fn rewrites(

@@ -30,6 +30,8 @@ pub(crate) struct CheckpointSchedule {
     checkpoint_bytes: u64,
     /// Size of the state when the last checkpoint began.
     planned_bytes: u64,
+    /// Size of the rows that were installed since then, and that its record may take in.
+    late_bytes: u64,
     /// True if the last part was written in this turn.
     is_complete: bool,
     /// The shard's number of the last write of the turn that completed the last checkpoint.
@@ -44,6 +46,7 @@ impl CheckpointSchedule {
             log_bytes,
             checkpoint_bytes,
             planned_bytes: 0,
+            late_bytes: 0,
             is_complete: false,
             completed_by: 0,
         }
@@ -61,7 +64,7 @@ impl CheckpointSchedule {
 
     /// Records that a checkpoint of `planned_bytes` begins.
     pub(super) fn begin(&mut self, planned_bytes: u64) {
-        (self.log_bytes, self.checkpoint_bytes) = (0, 0);
+        (self.log_bytes, self.checkpoint_bytes, self.late_bytes) = (0, 0, 0);
         self.planned_bytes = planned_bytes;
     }
 
@@ -73,6 +76,11 @@ impl CheckpointSchedule {
     /// Adds to the planned size.
     pub(super) fn plan_more(&mut self, bytes: u64) {
         self.planned_bytes += bytes;
+    }
+
+    /// Adds rows that were installed after the checkpoint began.
+    pub(super) fn plan_late(&mut self, bytes: u64) {
+        self.late_bytes += bytes;
     }
 
     /// Records that a part of the checkpoint was written.
@@ -97,9 +105,9 @@ impl CheckpointSchedule {
         !self.is_complete && self.completed_by <= durable
     }
 
-    /// Returns the size of the state when the last checkpoint began.
+    /// Returns the size of the state when the last checkpoint began, with the late rows.
     pub(super) fn planned_bytes(&self) -> u64 {
-        self.planned_bytes
+        self.planned_bytes + self.late_bytes
     }
 
     /// Returns the bytes of the checkpoint that is being taken, as far as it is written.

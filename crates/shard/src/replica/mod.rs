@@ -18,6 +18,7 @@ mod checkpoint;
 mod checkpoint_schedule;
 mod comparison;
 mod damage;
+mod held_chunks;
 mod immediate_reads;
 mod leader;
 mod loading;
@@ -481,10 +482,9 @@ impl Replica {
             if prefetched == 0 {
                 prefetched = self.applied.prefetch(self.backlog.committed());
             }
+            self.backlog.set_held(self.must_hold_chunk(turn));
             let Parts { mut member, backlog, loads, repair, .. } = self.parts();
-            if backlog.hold_chunk(turn)
-                || !backlog.has_rows_for_entry(loads, repair, &mut member, turn)
-            {
+            if backlog.is_held() || !backlog.has_rows_for_entry(loads, repair, &mut member, turn) {
                 break;
             }
             let Some(entry) = backlog.pop() else { break };
@@ -594,7 +594,8 @@ impl Replica {
                 let (reads, mut cx) = self.reading();
                 reads.answer_reads_behind(txn, &mut cx, turn);
             }
-            if let Settling::Installed { written_bytes, .. } = settling {
+            if let Settling::Installed { txn, step, written_bytes, .. } = settling {
+                self.checkpoints.add_late_rows(self.late_rows_bytes(txn, step));
                 turn.metrics.installed_bytes += u64::from(written_bytes);
             }
             // An earlier try may have committed, and the range may have forgotten that.

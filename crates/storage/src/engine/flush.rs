@@ -246,6 +246,7 @@ impl Engine {
             },
             export_items: self.is_export_due().then(Vec::new),
             protected_ts: at_ts,
+            record_rows_ts: (!plan.flushes_all()).then_some(at_ts),
             taken_bytes,
             backlog,
             table_writes: 0,
@@ -307,6 +308,12 @@ impl Engine {
     pub fn is_flushing(&self) -> bool {
         let flush = self.flushes.current.as_ref();
         flush.is_some_and(|it| it.rows.is_some() || it.writes_history() || it.chunks.is_writing())
+    }
+
+    /// Returns true if a write at `ts` may still enter the record of the flush in progress, beyond
+    /// the size that was planned: the record reads its rows as of the beginning of the flush.
+    pub fn may_enter_record(&self, ts: Timestamp) -> bool {
+        self.flushes.current.as_ref().is_some_and(|flush| Some(ts) <= flush.record_rows_ts)
     }
 
     /// Returns true if [`Engine::advance_flush`] has something to do, and waits for no read.

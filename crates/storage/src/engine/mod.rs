@@ -158,6 +158,8 @@ struct CurrentFlush {
     export_items: Option<Vec<SharedItem>>,
     /// The horizon must not pass this, because rows are left to read.
     protected_ts: Timestamp,
+    /// The timestamp at which its record reads rows. `None` if all rows go to SSTables.
+    record_rows_ts: Option<Timestamp>,
     /// Size of the changed rows that it has taken over, and not written to SSTables.
     taken_bytes: u64,
     backlog: FlushBacklog,
