@@ -23,7 +23,7 @@ use crate::{
     protections::Protections,
     protocol::messages::PeerBody,
     replica::Replica,
-    throttle::usage::{MemoryUse, StateSize, Tally},
+    throttle::usage::{Demand, MemoryUse, StateSize, Tally},
     turn::{ShardEffects, Turn},
 };
 
@@ -166,6 +166,15 @@ impl Replicas {
     /// Returns true if any replica was damaged at the end of its last turn.
     pub(crate) fn have_damage(&self) -> bool {
         self.tally.damaged > 0
+    }
+
+    /// Returns true if any replica had a large transaction prepared at the end of its last turn.
+    pub(crate) fn have_installs(&self) -> bool {
+        self.tally.installing > 0
+    }
+
+    pub(crate) fn demand(&self) -> Demand {
+        self.tally.demand
     }
 
     /// Returns how often a replica has ended a turn or was dropped.

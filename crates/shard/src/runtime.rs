@@ -555,6 +555,7 @@ impl<L: ShardLog, T: ShardTables> Runtime<L, T> {
     /// Returns how much must fit beyond the end of the log, also on a full disk.
     fn needed_log_bytes(&self) -> u64 {
         let reserve = self.shard.log_reserve();
-        self.shard.state_size().needed_bytes() + reserve.0 + reserve.turn_bytes()
+        let state_bytes = self.shard.state_size().needed_bytes() + self.shard.install_log_bytes();
+        state_bytes + reserve.0 + reserve.turn_bytes()
     }
 }

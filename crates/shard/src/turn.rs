@@ -20,6 +20,7 @@ use crate::{
     },
     throttle::{
         allowance::Allowance,
+        install_room::InstallRoom,
         log_room::{Growth, LogRoom},
         thresholds::LogReserve,
     },
@@ -176,6 +177,7 @@ pub(crate) struct Turn<'a> {
     pub(crate) growth: Growth,
     /// What could still be appended to the log when the turn began.
     pub(crate) log_room: &'a LogRoom,
+    pub(crate) install_room: &'a InstallRoom,
     pub(crate) log_reserve: LogReserve,
     pub(crate) work: &'a mut Work,
     pub(crate) disk: &'a mut Disk,

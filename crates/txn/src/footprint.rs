@@ -16,6 +16,9 @@ use std::{cmp::Ordering, sync::Arc};
 use bytes::{BufMut, Bytes, BytesMut};
 use palisade_wire::{Commit, Decode, Encode, Reader, Span, WireError};
 
+/// Bytes of a stored row beside its key and its value, about.
+const ROW_OVERHEAD_BYTES: u64 = 20;
+
 /// Describes a chunk of staged writes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Chunk {
@@ -58,8 +61,12 @@ impl Chunk {
 
     /// Returns about how many bytes its rows take in an SSTable or in a checkpoint.
     pub fn rows_bytes(&self) -> u64 {
-        const ROW_OVERHEAD_BYTES: u64 = 20;
         u64::from(self.written_bytes) + ROW_OVERHEAD_BYTES * self.hashes().len() as u64
+    }
+
+    /// Returns the [`Chunk::rows_bytes`] of a chunk with these writes.
+    pub fn rows_bytes_of(writes: &Commit) -> u64 {
+        writes.bytes() as u64 + ROW_OVERHEAD_BYTES * writes.parts() as u64
     }
 
     /// Returns at most how many bytes this description takes in a snapshot.

@@ -113,6 +113,10 @@ impl Prepared {
     }
 }
 
+fn rows_bytes(chunks: &[Chunk]) -> u64 {
+    chunks.iter().map(Chunk::rows_bytes).sum()
+}
+
 /// The prepared transactions of a range.
 #[derive(Debug, Default)]
 pub struct PreparedTable {
@@ -126,6 +130,8 @@ pub struct PreparedTable {
     /// The sums of [`Prepared::bytes`] and of [`Chunk::bytes`].
     bytes: u64,
     chunks_bytes: u64,
+    /// The size of the rows in all [`Prepared::stored_chunks`].
+    stored_rows_bytes: u64,
 }
 
 /// The transactions that a read must wait for: those prepared up to an entry, and whose floor is
@@ -150,6 +156,7 @@ impl PreparedTable {
         assert!(other.is_none(), "{txn:?} and {other:?} are prepared to write one key");
         self.bytes += prepared.bytes();
         self.chunks_bytes += prepared.chunks().iter().map(Chunk::bytes).sum::<u64>();
+        self.stored_rows_bytes += rows_bytes(prepared.stored_chunks());
         self.footprints.extend(prepared.footprint.clone().map(|footprint| (txn, footprint)));
         self.keys.extend(writes.writes.iter().map(|write| (write.key.clone(), txn)));
         let spans = writes.deleted_spans().iter();
@@ -162,6 +169,7 @@ impl PreparedTable {
         let prepared = self.transactions.remove(&txn)?;
         self.bytes -= prepared.bytes();
         self.chunks_bytes -= prepared.chunks().iter().map(Chunk::bytes).sum::<u64>();
+        self.stored_rows_bytes -= rows_bytes(prepared.stored_chunks());
         self.footprints.remove(&txn);
         for write in &prepared.prepare.writes.writes {
             self.keys.remove(&write.key);
@@ -172,9 +180,18 @@ impl PreparedTable {
         Some(prepared)
     }
 
-    /// Records how much of a prepared transaction is applied.
+    /// Records how much of a prepared transaction is applied. The steps never decrease.
     pub fn set_installed(&mut self, txn: TxnId, installed: Installed) {
-        self.transactions.entry(txn).and_modify(|it| it.installed = Some(installed));
+        let Some(prepared) = self.transactions.get_mut(&txn) else { return };
+        let written = |it: &Prepared| it.chunks().len() - it.stored_chunks().len();
+        let before = written(prepared);
+        prepared.installed = Some(installed);
+        self.stored_rows_bytes -= rows_bytes(&prepared.chunks()[before..written(prepared)]);
+    }
+
+    /// Returns the sum of [`Chunk::rows_bytes`] over the chunks that are not written yet.
+    pub fn stored_rows_bytes(&self) -> u64 {
+        self.stored_rows_bytes
     }
 
     /// Records that a prepared transaction was evaluated with rows that may be wrong.

@@ -22,8 +22,9 @@ const MAX_BYTES: u64 = 64 * 1024 * 1024;
 #[derive(Clone, Debug, Default)]
 pub struct StageTable {
     stages: BTreeMap<TxnId, Stage>,
-    /// The sum of [`Chunk::bytes`].
+    /// The sums of [`Chunk::bytes`] and of [`Chunk::rows_bytes`].
     bytes: u64,
+    rows_bytes: u64,
 }
 
 #[derive(Clone, Debug)]
@@ -54,6 +55,11 @@ impl StageTable {
         self.bytes
     }
 
+    /// Returns the sum of [`Chunk::rows_bytes`] over all chunks.
+    pub fn rows_bytes(&self) -> u64 {
+        self.rows_bytes
+    }
+
     /// Checks that the table has room for another chunk of a transaction.
     ///
     /// # Errors
@@ -81,6 +87,7 @@ impl StageTable {
     fn insert(&mut self, (txn, expires_ts): (TxnId, Timestamp), number: u16, chunk: Chunk) -> bool {
         let stage = self.stages.entry(txn).or_insert(Stage { expires_ts, chunks: BTreeMap::new() });
         let Entry::Vacant(place) = stage.chunks.entry(number) else { return false };
+        self.rows_bytes += chunk.rows_bytes();
         self.bytes += place.insert(chunk).bytes();
         true
     }
@@ -95,6 +102,7 @@ impl StageTable {
     /// Removes a transaction. Returns the [indexes](Chunk::index) of its chunks.
     pub fn remove(&mut self, txn: TxnId) -> Vec<u64> {
         let chunks = self.stages.remove(&txn).map(|stage| stage.chunks).unwrap_or_default();
+        self.rows_bytes -= chunks.values().map(Chunk::rows_bytes).sum::<u64>();
         self.bytes -= chunks.values().map(Chunk::bytes).sum::<u64>();
         chunks.values().map(|chunk| chunk.index).collect()
     }

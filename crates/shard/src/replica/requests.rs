@@ -105,6 +105,8 @@ impl Replica {
             return Err(Rejection::WrongRange);
         }
         check_expiry(request.expires_ts, turn)?;
+        // The room of a follower decides nothing.
+        self.lead(turn)?;
         self.check_room_for_chunk(&request, turn)?;
         self.lead(turn)?.stage(origin, request, turn)
     }

@@ -3,50 +3,45 @@
 
 use bytes::Bytes;
 use palisade_txn::Chunk;
-use palisade_wire::{MAX_VALUE_BYTES, Rejection, StageRequest};
+use palisade_wire::{Rejection, StageRequest};
 
 use super::{Replica, checkpoint::with_headers};
-use crate::{throttle::usage::StateSize, turn::Turn};
-
-/// The part of the file that flushes leave to compaction, in bytes, about.
-const SPARE_BYTES: u64 = 2 * MAX_VALUE_BYTES as u64;
+use crate::{
+    throttle::{log_room::Growth, usage::StateSize},
+    turn::Turn,
+};
 
 impl Replica {
     /// Checks that the file or the log has room for a chunk and for the rest of its large value,
-    /// beside all chunks of this range that are not installed.
+    /// beside all chunks of the shard that are not installed.
     ///
     /// # Errors
     ///
     /// - [`Rejection::ValueSize`] if even an empty log has no room for the value. Not retryable.
-    /// - [`Rejection::LogFull`] while work is in progress that may make room. Retryable.
+    /// - [`Rejection::LogFull`] on a full disk, or during work that may make room. Retryable.
     /// - [`Rejection::StateTooLarge`] otherwise. Not retryable.
     pub(super) fn check_room_for_chunk(
         &mut self,
         request: &StageRequest,
-        turn: &Turn<'_>,
+        turn: &mut Turn<'_>,
     ) -> Result<(), Rejection> {
-        let Some(state) = self.distributed() else {
-            return Ok(());
-        };
-        let fits_log = |bytes| turn.log_room.has_room_for(StateSize::of([with_headers(bytes)]));
         let value_bytes = request.later_bytes as usize + request.piece().map_or(0, Bytes::len);
-        if request.later_bytes > 0 && !fits_log(value_bytes as u64) {
+        let value = StateSize::of([with_headers(value_bytes as u64)]);
+        if request.later_bytes > 0 && !turn.log_room.has_room_for(value) {
             return Err(Rejection::value_size(value_bytes));
         }
-        let chunk_bytes: u64 = state.stored_chunks().map(Chunk::rows_bytes).sum();
-        let bytes = self.engine().record_bytes()
-            + chunk_bytes
-            + u64::from(request.later_bytes)
-            + request.writes.bytes() as u64;
-        let free_slots = turn.disk.max_slots().saturating_sub(turn.disk.used());
-        let free_bytes = u64::from(free_slots) * self.config.tables.table_bytes as u64;
-        // Slots may be half empty.
-        if 2 * bytes + SPARE_BYTES <= free_bytes || fits_log(bytes) {
+        let rows_bytes = Chunk::rows_bytes_of(&request.writes) + u64::from(request.later_bytes);
+        let room = turn.install_room.with_chunk(rows_bytes, self.engine().manifest_slots());
+        let growth = room.growth(turn.log_room, turn.disk);
+        if growth == Growth::Accepted {
             return Ok(());
         }
-        let installs = state.prepared.has_staged();
+        // Only a try to grow the file shows that a full disk has room again.
+        if !turn.disk.can_grow() {
+            turn.disk.request_slots(room.slots(turn.disk));
+        }
         self.request_for_kept_changes(turn);
-        let may_gain_room = installs || self.wants_checkpoint() || turn.disk.awaits_log();
+        let may_gain_room = growth == Growth::Later || self.wants_checkpoint();
         Err(if may_gain_room { Rejection::LogFull } else { Rejection::StateTooLarge })
     }
 }

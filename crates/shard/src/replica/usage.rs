@@ -13,7 +13,7 @@ use palisade_wire::Role;
 use super::{Replica, checkpoint::with_headers, leader::Leader};
 use crate::throttle::{
     log_room::Rewrite,
-    usage::{GROUP_OVERHEAD_BYTES, LogShare, MemoryUse, Tally},
+    usage::{Demand, GROUP_OVERHEAD_BYTES, LogShare, MemoryUse, Tally},
 };
 
 impl Replica {
@@ -39,8 +39,28 @@ impl Replica {
             leaderships: leads.into(),
             histories: has_history.into(),
             damaged: self.is_damaged().into(),
+            installing: self.distributed().is_some_and(|it| it.prepared.has_staged()).into(),
+            demand: self.demand(),
         };
         total.replace(mem::replace(&mut self.tally, tally), tally);
+    }
+
+    fn demand(&self) -> Demand {
+        let Some(state) = self.distributed() else { return Demand::default() };
+        let engine = self.engine();
+        let dirty_bytes =
+            engine.unflushed_bytes() + engine.flushing_bytes() + self.backlog.unapplied_bytes();
+        match state.stages.rows_bytes() + state.prepared.stored_rows_bytes() {
+            // So few rows stay in the log.
+            0 if dirty_bytes <= self.config.tables.inline_bytes => Demand::default(),
+            0 => Demand { dirty_bytes, ..Demand::default() },
+            rows_bytes => Demand {
+                staging: 1,
+                row_slots: engine.manifest_slots(),
+                dirty_bytes,
+                install_bytes: rows_bytes.saturating_sub(engine.dirty_chunk_bytes()),
+            },
+        }
     }
 
     fn memory_of_entries(&self) -> MemoryUse {

@@ -34,7 +34,12 @@ use crate::{
 impl Shard {
     /// Sets the log's counters. `room` decides which writes are accepted.
     pub fn set_log_counters(&mut self, log: LogCounters) {
-        self.throttle.set_log_counters(log, &self.replicas, &self.disk);
+        self.throttle.set_log_counters(log, &self.replicas, &mut self.disk);
+    }
+
+    /// Returns how many bytes the log must allocate for the rows of staged chunks.
+    pub(crate) fn install_log_bytes(&self) -> u64 {
+        self.throttle.install_room().log_bytes(&self.disk)
     }
 
     /// Makes the groups that need the beginning of the log rewrite their state, so that it can be

@@ -392,6 +392,7 @@ impl Shard {
             effects: &mut self.effects,
             growth: self.throttle.growth(),
             log_room: &self.throttle.log().room,
+            install_room: self.throttle.install_room(),
             log_reserve: self.throttle.reserve(),
             work: &mut self.work,
             holds_chunks: false,

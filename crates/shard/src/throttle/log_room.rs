@@ -80,13 +80,15 @@ pub struct LogRoom {
     freed_bytes: u64,
     /// Bytes that the state may take, counted up to four times, and still grow.
     usable_bytes: u64,
+    /// The bytes that are kept or left, less the reserve. A full disk lowers this.
+    capacity_bytes: u64,
     /// True if the state can't be rewritten, or leaves too little room for values after that, as on
     /// a full disk. Only deletes help.
     is_stuck: bool,
 }
 
-/// Whether commits may write values.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// Whether commits may write values, from the mildest answer to the strictest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Growth {
     /// They may.
     Accepted,
@@ -108,6 +110,7 @@ impl Default for LogRoom {
             gained_bytes: 0,
             freed_bytes: 0,
             usable_bytes,
+            capacity_bytes: u64::MAX,
             is_stuck,
         }
     }
@@ -126,6 +129,9 @@ impl LogRoom {
             gained_bytes: 0,
             freed_bytes: 0,
             usable_bytes,
+            capacity_bytes: (space.end - space.first)
+                .saturating_add(left_bytes)
+                .saturating_sub(reserve.0),
             is_stuck: emptying_gain_bytes(space, left_bytes, state, reserve).is_none_or(|gain| {
                 left_bytes.saturating_add(gain) < state.needed_bytes() + reserve.0
             }),
@@ -345,6 +351,11 @@ impl LogRoom {
     /// Returns true if a state may grow.
     pub(crate) fn has_room_for(self, state: StateSize) -> bool {
         state.grown_bytes() < self.usable_bytes
+    }
+
+    /// Returns true if the log can keep a state and accept values, within its limit and its disk.
+    pub(crate) fn can_hold(self, state: StateSize) -> bool {
+        self.has_room_for(state) && state.held_bytes() <= self.capacity_bytes
     }
 }
 

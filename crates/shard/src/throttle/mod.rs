@@ -1,6 +1,7 @@
 //! Decides which writes a shard accepts, and how fast, as its log and its memory fill up.
 
 pub(crate) mod allowance;
+pub(crate) mod install_room;
 pub(crate) mod limits;
 mod log_release;
 pub(crate) mod log_room;
@@ -25,6 +26,7 @@ use crate::{
     turn::RequestOrigin,
 };
 use allowance::Allowance;
+use install_room::InstallRoom;
 use log_room::Growth;
 use pacing::{Paced, Pacing, Verdict, Votes};
 use thresholds::{LogReserve, MemoryLimits};
@@ -44,6 +46,9 @@ pub(crate) struct Throttle {
     stuck: BTreeSet<RangeId>,
     /// Whether commits may write values.
     growth: Growth,
+    install_room: InstallRoom,
+    /// Whether values fit beside that room. It lowers no allowance, because installs need one.
+    growth_beside_installs: Growth,
     /// Commits that wait for room in the log.
     pacing: Pacing,
     /// While entries of peers are dropped and the SSTable file is awaited: its progress, and when
@@ -59,6 +64,8 @@ impl Throttle {
             memory: MemoryLimits::new(config.memory_bytes, config.checkpoint_bytes),
             stuck: BTreeSet::new(),
             growth: Growth::Accepted,
+            install_room: InstallRoom::new(config.tables.table_bytes as u64),
+            growth_beside_installs: Growth::Accepted,
             pacing: Pacing::default(),
             stalled_file: None,
         }
@@ -78,16 +85,30 @@ impl Throttle {
     }
 
     pub(crate) fn growth(&self) -> Growth {
-        self.growth
+        self.growth.max(self.growth_beside_installs)
+    }
+
+    pub(crate) fn install_room(&self) -> &InstallRoom {
+        &self.install_room
     }
 
     /// Sets the log's counters. `room` decides which writes are accepted.
-    pub(crate) fn set_log_counters(&mut self, log: LogCounters, replicas: &Replicas, disk: &Disk) {
+    pub(crate) fn set_log_counters(
+        &mut self,
+        log: LogCounters,
+        replicas: &Replicas,
+        disk: &mut Disk,
+    ) {
         self.log = log;
         let last = replicas.checkpoint_writer();
-        if last.is_some_and(|replica| replica.is_taking_checkpoint()) {
+        let is_taking_checkpoint = last.is_some_and(|replica| replica.is_taking_checkpoint());
+        if is_taking_checkpoint {
             self.log.room = log.room.during_checkpoint();
         }
+        let totals = (replicas.demand(), replicas.state_size());
+        let is_busy = is_taking_checkpoint || replicas.have_installs();
+        self.growth_beside_installs =
+            self.install_room.reserve(totals, is_busy, &self.log.room, disk);
         self.growth = self.find_growth(replicas, disk);
         if self.growth == Growth::Later {
             self.pacing.hold_values();

@@ -37,10 +37,20 @@ impl StateSize {
         self.needed_bytes().saturating_add(2 * self.total_bytes)
     }
 
+    /// Returns at most the size after some groups have grown by `bytes` together.
+    pub(crate) fn plus(self, bytes: u64) -> Self {
+        Self { total_bytes: self.total_bytes + bytes, largest_bytes: self.largest_bytes + bytes }
+    }
+
     /// Changes the size of one group.
     pub(crate) fn replace(&mut self, before_bytes: u64, after_bytes: u64) {
         self.total_bytes = self.total_bytes - before_bytes + after_bytes;
         self.largest_bytes = self.largest_bytes.max(after_bytes);
+    }
+
+    /// Returns the least log that holds the state, and can rewrite it.
+    pub(crate) fn held_bytes(self) -> u64 {
+        self.total_bytes + self.needed_bytes()
     }
 
     /// Returns what must stay free: a whole rewrite, and one checkpoint that a crash interrupts.
@@ -72,7 +82,7 @@ impl MemoryUse {
     }
 }
 
-/// Numbers of replicas with some property.
+/// Numbers of replicas with some property, and the room that replicas are going to need.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Tally {
     /// Those that sequence their writes, or would.
@@ -81,6 +91,9 @@ pub(crate) struct Tally {
     pub(crate) histories: u32,
     /// Those that can't read all of their rows.
     pub(crate) damaged: u32,
+    /// Those that have prepared a large transaction.
+    pub(crate) installing: u32,
+    pub(crate) demand: Demand,
 }
 
 impl Tally {
@@ -89,5 +102,29 @@ impl Tally {
         self.leaderships = self.leaderships - old.leaderships + new.leaderships;
         self.histories = self.histories - old.histories + new.histories;
         self.damaged = self.damaged - old.damaged + new.damaged;
+        self.installing = self.installing - old.installing + new.installing;
+        self.demand.replace(old.demand, new.demand);
+    }
+}
+
+/// The data that one replica or all have accepted, and whose rows are in no SSTable yet.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Demand {
+    /// Number of replicas that store chunks, and the slots of their rows.
+    pub(crate) staging: u32,
+    pub(crate) row_slots: u64,
+    /// Dirty rows, dirty chunks and unapplied entries. They are a part of the [`StateSize`].
+    pub(crate) dirty_bytes: u64,
+    /// The growth of the state by installing all chunks: their rows, less the dirty chunks.
+    pub(crate) install_bytes: u64,
+}
+
+impl Demand {
+    /// Replaces the part of one replica in a total.
+    fn replace(&mut self, old: Self, new: Self) {
+        self.staging = self.staging - old.staging + new.staging;
+        self.row_slots = self.row_slots - old.row_slots + new.row_slots;
+        self.dirty_bytes = self.dirty_bytes - old.dirty_bytes + new.dirty_bytes;
+        self.install_bytes = self.install_bytes - old.install_bytes + new.install_bytes;
     }
 }

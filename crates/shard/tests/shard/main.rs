@@ -6,6 +6,7 @@ mod cut_logs;
 mod damaged_rows;
 mod disk_space;
 mod histories;
+mod installs;
 mod log_room;
 mod memory;
 mod small_logs;

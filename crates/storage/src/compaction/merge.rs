@@ -97,7 +97,7 @@ impl Merge {
         }
         let needed = u32::try_from(inputs.slots()).expect("slots have 32-bit numbers") + 2;
         // A quarter of the slots in use is left to flushes.
-        if disk.used() + disk.used() / 4 + needed > disk.max_slots() {
+        if disk.committed_slots() + disk.used() / 4 + needed > disk.max_slots() {
             return Err(NoMerge::NotDue);
         }
         if disk.room_for(needed) != SlotRoom::Ready {

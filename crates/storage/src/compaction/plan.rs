@@ -1,6 +1,6 @@
 //! Decides where the rows of a flush go.
 
-use crate::disk::{Disk, SlotRoom};
+use crate::disk::{Disk, SlotRoom, compaction_slots};
 
 /// For each byte of changed rows, compaction rewrites this many bytes of all rows. So a range
 /// writes three bytes to SSTables for each byte that changes, and about a quarter of the rows in
@@ -10,12 +10,6 @@ pub(crate) const COMPACTION_FACTOR: u64 = 2;
 /// Compaction waits until the changed rows in SSTables are this part of all rows. Before that, it
 /// would free little.
 const DEFERRED_PART: u64 = 16;
-
-/// SSTables that a range may have beyond those that its rows need, at least.
-const FEW_TABLES: u64 = 8;
-
-/// With many SSTables, it may have this part of them.
-const FEW_PART: u64 = 16;
 
 /// If not all changed rows fit into a full file, some go there if there is room for this part.
 const MOVED_PART: u64 = 8;
@@ -165,7 +159,7 @@ impl RowsToPlace {
     /// Returns how many SSTables the range may have beyond those that its rows need. So many slots
     /// are left for compaction when the file is full: it writes SSTables before it frees others.
     fn few_tables(self) -> u64 {
-        FEW_TABLES.max(self.tables / FEW_PART)
+        compaction_slots(self.tables)
     }
 
     fn spare_slots(self) -> u64 {

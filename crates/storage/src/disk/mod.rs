@@ -39,6 +39,12 @@ const MAX_BLOCK_CACHE_BYTES: u64 = 256 << 20;
 const SPARE_PART: u32 = 12;
 pub(crate) const SPARE_SLOTS: u32 = 8;
 
+/// Returns how many slots of a full file are left to the compaction of a range with `range_slots`.
+pub(crate) fn compaction_slots(range_slots: u64) -> u64 {
+    const PART: u64 = 16;
+    (range_slots / PART).max(SPARE_SLOTS.into())
+}
+
 /// A flush drops a history unless this many slots are free, beyond those for its bytes.
 pub(crate) const HISTORY_SPARE_SLOTS: u32 = SPARE_SLOTS + 1;
 
@@ -90,6 +96,8 @@ pub struct Disk {
     last_needed: u32,
     /// The most slots that were requested at once, since [`Disk::take_demand`].
     demand: u32,
+    /// See [`Disk::keep_free`].
+    kept_free: u32,
     /// True if some engine keeps a history.
     has_history: bool,
     /// Slots that the file should keep, if this turn has given up the others.
@@ -296,7 +304,24 @@ impl Disk {
 
     /// Returns the number of slots that the file should have, by the requests since the last call.
     pub fn take_needed(&mut self) -> u32 {
-        std::mem::take(&mut self.needed)
+        let least = if self.kept_free > 0 { self.committed_slots() } else { 0 };
+        std::mem::take(&mut self.needed).max(least)
+    }
+
+    /// Keeps `slots` slots allocated for later flushes, until the next call. The file grows for
+    /// them and does not shrink below them, and merges leave them free.
+    pub fn keep_free(&mut self, slots: u32) {
+        self.kept_free = slots;
+    }
+
+    /// Returns how many slots are in use or [kept free](Disk::keep_free).
+    pub(crate) fn committed_slots(&self) -> u32 {
+        self.used().saturating_add(self.kept_free)
+    }
+
+    /// Returns how many slots a flush leaves free, if the SSTables of its rows take `range_slots`.
+    pub fn spare_slots(&self, range_slots: u64) -> u64 {
+        compaction_slots(range_slots) + u64::from(self.overflow_slots)
     }
 
     /// Returns the most slots that were requested at once, since the last call.
@@ -311,7 +336,7 @@ impl Disk {
 
     /// Returns how many slots the file keeps while little is written: those in use, and a reserve.
     pub fn least_slots(&self) -> u32 {
-        let used = self.used() + self.overflow_slots;
+        let used = self.committed_slots() + self.overflow_slots;
         match self.has_history {
             true => used + HISTORY_SPARE_SLOTS + CALM_FLUSH_SLOTS.max(used / HISTORY_SPARE_PART),
             false => used + SPARE_SLOTS.max(used / SPARE_PART),

@@ -27,6 +27,11 @@ impl Engine {
         !self.manifest.is_empty()
     }
 
+    /// Returns how many slots the SSTables of the present rows take.
+    pub fn manifest_slots(&self) -> u64 {
+        self.manifest.slots() as u64
+    }
+
     /// Returns true if the last flush has left many changed rows or chunks in its record.
     pub fn has_kept_changes(&self) -> bool {
         self.flushes.kept_changes.is_some()

@@ -66,6 +66,11 @@ impl Engine {
         !self.staged.is_empty()
     }
 
+    /// Returns the part of [`Engine::record_bytes`] that is chunks which are in no SSTable.
+    pub fn dirty_chunk_bytes(&self) -> u64 {
+        self.staged.dirty_bytes() + self.staged.flushing_bytes()
+    }
+
     /// Returns the SSTables and then the items with all chunks that are staged now. An
     /// [`Import`](crate::Import) takes them beside rows.
     pub fn export_staged(&mut self) -> (Export, Vec<SharedItem>) {

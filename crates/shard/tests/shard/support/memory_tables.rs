@@ -23,6 +23,8 @@ pub(crate) struct MemoryTables {
     stalled_at: Option<u64>,
     /// True if reads end during a stall.
     pub(crate) stalls_only_writes: bool,
+    /// True while no read ends.
+    pub(crate) holds_reads: bool,
     /// The disk can't read the first block of this slot.
     pub(crate) unreadable: Option<u32>,
     /// True once a write or a sync has failed.
@@ -92,7 +94,8 @@ impl ShardTables for MemoryTables {
     }
 
     fn take_read(&mut self) -> Result<Option<(TableReadId, Option<Bytes>)>, WalError> {
-        Ok(self.read.pop_if(|_| self.stalled_at.is_none() || self.stalls_only_writes))
+        let is_stalled = self.stalled_at.is_some() && !self.stalls_only_writes;
+        Ok(self.read.pop_if(|_| !is_stalled && !self.holds_reads))
     }
 
     fn read_due_us(&self) -> Option<u64> {
