@@ -164,8 +164,10 @@ mod tests {
     use palisade_base::{Planted, Work};
     use palisade_control::{Change, Chunk, ControlCommand};
     use palisade_storage::item;
-    use palisade_txn::CommitCommand;
-    use palisade_wire::{Commit, CommitRequest, MAX_ENTRY_BYTES, MAX_KEY_BYTES, SessionId, TxnId};
+    use palisade_txn::{Command, CommitCommand};
+    use palisade_wire::{
+        Commit, CommitRequest, MAX_ENTRY_BYTES, MAX_KEY_BYTES, SessionId, StageRequest, TxnId,
+    };
 
     use super::*;
     use crate::{
@@ -282,5 +284,22 @@ mod tests {
         assert!(build(RangeId::CONTROL, vec![part]).is_err(), "keys in range 0");
         assert!(build(RangeId::CONTROL, Vec::new()).is_err(), "no range map");
         assert!(build(RangeId(1), vec![item(RANGE_MAP, &[])]).is_err(), "a range map among keys");
+    }
+
+    #[test]
+    fn snapshot_that_lacks_a_staged_chunk_is_refused() {
+        let (mut state, _) = after_puts(0);
+        let (txn, writes) =
+            (TxnId { session: SessionId(1), sequence: 1 }, Commit::new().put("a", "b"));
+        let request =
+            StageRequest { txn, expires_ts: Timestamp::MAX, number: 0, writes, later_bytes: 0 };
+        state.apply_command(Command::Stage(request).to_payload(), Timestamp::MAX);
+        let [whole, lacking] = [state.engine.export_staged().1, Vec::new()].map(|chunks| {
+            let reader = StateReader::new(&state, SNAPSHOT_PART_BYTES, Planted::default());
+            let (part, _) = reader.for_export(chunks).next_part(&state.engine).unwrap();
+            build(RangeId(1), vec![part])
+        });
+        whole.unwrap();
+        assert!(lacking.unwrap_err().to_string().contains("lacks a staged chunk"));
     }
 }

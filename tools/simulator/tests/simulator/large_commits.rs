@@ -1,9 +1,15 @@
-//! Staged commits beside other writes, splits, snapshots and clients that vanish.
+//! Staged commits beside other writes, splits, snapshots, crashes and clients that vanish.
 
 use bytes::Bytes;
 use palisade_client::routing::Chunking;
-use palisade_simulator::{Parameters, Trace, World};
-use palisade_wire::{Commit, Mode, Operation, Outcome, PeerAddress, ReadKind, ScanRequest};
+use palisade_control::{RecoveryCall, RecoveryRequest};
+use palisade_shard::{ConnectionId, TableFormat};
+use palisade_simulator::{Parameters, Trace, Victims, World};
+use palisade_txn::Command;
+use palisade_wire::{
+    ClusterVersion, Commit, Mode, Operation, Outcome, PeerAddress, ReadKind, Rejection, Request,
+    ScanRequest, SessionId, StageRequest, TxnId,
+};
 
 use crate::support::{
     RANGE, SECOND_US, at,
@@ -147,6 +153,151 @@ fn receive_snapshot(mode: Mode, is_installing: bool) {
     let rows = page.rows.into_iter().map(|row| (row.key, row.version_ts));
     assert!(rows.eq((0..ROWS).map(|row| (key(row), at_least))), "{mode}");
     holds(world);
+}
+
+/// Returns the parameters of a cluster without callers, whose logs hold large values.
+fn roomy(mode: Mode) -> Parameters {
+    let quiet = Parameters::quiet(7, 3, 1, 1, Some(mode));
+    Parameters { callers: 0, segment_bytes: 4 << 20, log_reserve_bytes: 4 << 20, ..quiet }
+}
+
+fn follower(world: &mut World) -> PeerAddress {
+    at((world.await_sequencer(RANGE).node.0 + 1) % 3)
+}
+
+/// Sends a request to a follower that may forward it.
+fn forward(world: &mut World, operation: Operation) -> ConnectionId {
+    let to = follower(world);
+    world.send_request(to, Request { may_forward: true, ..Request::new(1, operation) })
+}
+
+/// Returns a value above `mib` MiB. Its period is a prime, so the order of its pieces matters.
+fn large_value(mib: usize) -> Bytes {
+    Vec::from_iter(0..251).repeat((mib << 20) / 251 + 1).into()
+}
+
+#[test]
+fn large_value_is_read_through_a_follower_although_pieces_are_lost_and_doubled() {
+    let mut world = cluster(Parameters { delay_us: 5_000, ..roomy(Mode::Raft) });
+    let (mut client, large) = (Client::connect(&mut world, Chunking::default()), large_value(4));
+    client.commit(&mut world, Commit::new().put(key(0), large.clone()));
+    assert!(ends_transactions(&mut world));
+    let (from, to) = (world.await_sequencer(RANGE).node.0, follower(&mut world).node.0);
+    world.record_messages(from, to);
+    let get =
+        forward(&mut world, Operation::Get { range: RANGE, key: key(0), kind: ReadKind::Latest });
+    world.run_for(35_000);
+    world.cut(from, to);
+    assert!(world.answer(get, 50_000).is_none());
+    world.mend();
+    world.replay_messages();
+    let answer = world.answer(get, SECOND_US);
+    let Some(Outcome::Value { value, .. }) = answer else { panic!("{answer:?}") };
+    assert!(value == Some(large));
+    holds(world);
+}
+
+/// Crashes nodes after a record of the put of a large value. Returns false if it has fewer records.
+fn large_value_survives_crash(mode: Mode, record: usize, victims: Victims) -> bool {
+    let case = format!("{mode}: {victims:?} after record {record}");
+    let mut world = cluster(Parameters { checkpoint_bytes: 300_000, ..roomy(mode) });
+    let (mut client, large) = (Client::connect(&mut world, Chunking::default()), large_value(1));
+    world.crash_after_record(record, victims);
+    let ts = commit_ts(Some(client.commit(&mut world, Commit::new().put(key(0), large.clone()))));
+    assert!(ends_transactions(&mut world), "{case}: {:?}", world.verdict());
+    // A checkpoint moves the value to SSTables.
+    world.run_for(SECOND_US);
+    let rows = world.rows(ReadKind::Latest).expect(&case).into_iter();
+    assert!(rows.map(|row| (row.version_ts, row.value)).eq([(ts, large)]), "{case}");
+    let has_crashed = !world.awaits_record_crash();
+    holds(world);
+    has_crashed
+}
+
+#[test]
+fn large_value_survives_crashes() {
+    assert!(large_value_survives_crash(Mode::Raft, 50, Victims::All));
+    assert!(large_value_survives_crash(Mode::Chain, 15, Victims::Writer));
+}
+
+#[test]
+#[ignore = "nightly"]
+fn large_value_survives_a_crash_after_any_record() {
+    for mode in MODES {
+        for victims in [Victims::Writer, Victims::All] {
+            let records = (0..).take_while(|it| large_value_survives_crash(mode, *it, victims));
+            assert!(records.count() >= 60, "{mode}, {victims:?}");
+        }
+    }
+}
+
+#[test]
+fn follower_refuses_a_chunk_itself_before_the_finalization() {
+    let mut world =
+        cluster(Parameters { first_version: ClusterVersion::OLDEST, ..roomy(Mode::Raft) });
+    let upgraded = follower(&mut world);
+    world.replace_program(upgraded.node.0.into(), ClusterVersion::NEWEST);
+    world.run_for(3 * SECOND_US);
+    assert_eq!(follower(&mut world), upgraded);
+    // A forwarded request would get no answer.
+    world.isolate(&[upgraded.node.0]);
+    let (txn, expires_ts) = (TxnId { session: SessionId(5), sequence: 1 }, world.in_a_minute());
+    let request =
+        StageRequest { txn, expires_ts, number: 0, writes: puts([key(0)]), later_bytes: 0 };
+    let stage = forward(&mut world, Operation::Stage { range: RANGE, request });
+    let answer = world.answer(stage, SECOND_US);
+    assert!(matches!(answer, Some(Outcome::Rejected(Rejection::CommitSize { .. }))), "{answer:?}");
+    holds(world);
+}
+
+#[test]
+fn follower_holds_chunks_back_while_its_checkpoint_lags() {
+    let tables = TableFormat { table_bytes: 32 << 10, inline_bytes: 0, ..TableFormat::default() };
+    let small =
+        Parameters { tables, memory_bytes: 400_000, checkpoint_bytes: 8_000, ..roomy(Mode::Raft) };
+    // A turn applies few chunks, as it does with the sizes of production.
+    let mut world = cluster(Parameters { turn_work: small.turn_work / 20, slowness: 20, ..small });
+    let (mut client, late) = (Client::connect(&mut world, TINY_CHUNKS), follower(&mut world));
+    let rows = (0..100).fold(Commit::new(), |commit, row| commit.put(key(row), vec![7; 8_000]));
+    client.commit(&mut world, rows);
+    world.hold_table_writes(late.node.0.into(), true);
+    // The steps reach it at once, so it can't drop the later ones.
+    world.pause(late.node.0.into(), SECOND_US);
+    world.run_for(3 * SECOND_US);
+    let view = world.view(late, RANGE).unwrap();
+    assert!(view.applied_index() < view.commit_index() && chunks(&world, late) > 0);
+    world.hold_table_writes(late.node.0.into(), false);
+    assert!(ends_transactions(&mut world));
+    holds(world);
+}
+
+#[test]
+fn survey_counts_a_commit_as_decided_from_its_first_install_entry() {
+    let mut world = cluster(Parameters { sync_us: 20_000, ..roomy(Mode::Raft) });
+    let (mut client, leader) =
+        (Client::connect(&mut world, TINY_CHUNKS), world.await_sequencer(RANGE));
+    client.start(&mut world, puts((0..8).map(key)));
+    let mut survey_after = |is_awaited: fn(Command) -> bool| {
+        let deadline_us = world.now_us() + SECOND_US;
+        let has_entry = |world: &World| {
+            let view = world.view(leader, RANGE).unwrap();
+            let entries = (view.applied_index() + 1..).map_while(|index| view.entry(index));
+            entries.filter_map(|entry| Command::of_distributed(&entry.payload)).any(is_awaited)
+        };
+        while !has_entry(&world) {
+            assert!(world.now_us() < deadline_us, "the entry is not ordered");
+            client.step(&mut world);
+        }
+        let mut call = RecoveryCall::new(&RecoveryRequest::Survey);
+        let outcome = world.ask(leader, call.operation(), SECOND_US).unwrap();
+        assert!(has_entry(&world), "the entry was applied before the survey");
+        let replicas = call.receive(&outcome).unwrap().unwrap().replicas;
+        let survey = replicas.into_iter().find(|it| it.range == RANGE).unwrap();
+        (Vec::from_iter(survey.prepared.into_iter().map(|it| it.key)), survey.decided.len())
+    };
+    assert_eq!(survey_after(|it| matches!(it, Command::Prepare(_))), (vec![key(0).to_vec()], 0));
+    assert_eq!(survey_after(|it| matches!(it, Command::Install { step: 0, .. })), (vec![], 1));
+    assert_eq!(survey_after(|it| matches!(it, Command::Install { step: 4, .. })), (vec![], 1));
 }
 
 /// Returns a cluster whose client has vanished after its first chunks.
