@@ -116,7 +116,8 @@ fn prewrite(file: &File, path: &Path, segment_bytes: u64) -> Result<(), WalError
 
 /// Fills a file with zeros past the page cache (`O_DIRECT`). If pages were left in the cache, each
 /// later direct write would have to evict them, and the kernel moves such writes to a worker
-/// thread. Falls back to [`prewrite`] on a file system without direct writes.
+/// thread. A mapped log reads the pages back, which takes less CPU than dirtying them one by one.
+/// Falls back to [`prewrite`] on a file system without direct writes.
 fn prewrite_past_cache(file: &File, path: &Path, segment_bytes: u64) -> Result<(), WalError> {
     let flags = fcntl_getfl(file).and_then(|flags| fcntl_setfl(file, flags | OFlags::DIRECT));
     if flags.is_err() {
@@ -177,10 +178,8 @@ impl Segment {
         // A file system that can't allocate gets zeros. So does a full one, which then reports it.
         let is_allocated = filling == Filling::Allocated
             && fallocate(&file, FallocateFlags::empty(), 0, bytes).is_ok();
-        match options.backend {
-            _ if is_allocated => {}
-            Backend::Mapped => prewrite(&file, path, bytes)?,
-            Backend::Direct => prewrite_past_cache(&file, path, bytes)?,
+        if !is_allocated {
+            prewrite_past_cache(&file, path, bytes)?;
         }
         file.sync_all().map_err(WalError::io("sync", path))?;
         Self::with_memory(file, path, 0, options)
