@@ -54,6 +54,8 @@ pub enum Reason {
     ManyLeaders(PeerAddress),
     /// The range and a neighbour are small, and have had little load for `merge_after_s`.
     Cold,
+    /// The range often commits with a neighbour, or with ranges that another node leads.
+    SharedCommits,
 }
 
 impl Decision {
@@ -90,6 +92,7 @@ impl fmt::Display for Reason {
             Self::Full(at) => write!(f, "{at} has more data or replicas than others"),
             Self::ManyLeaders(at) => write!(f, "{at} leads more ranges than others"),
             Self::Cold => write!(f, "it and its neighbour are small, and have little load"),
+            Self::SharedCommits => write!(f, "it often commits together with other ranges"),
             Self::StepDone => write!(f, "the previous step is complete"),
         }
     }

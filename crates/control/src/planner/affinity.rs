@@ -47,10 +47,12 @@ pub(super) struct Affinity {
 #[derive(Debug, Default)]
 struct TiedRange {
     leader: PeerAddress,
-    /// The work that moves with its leadership.
+    work_per_s: u64,
+    /// The part of that work which moves with its leadership.
     leader_work_per_s: u64,
     partners: Vec<RangeId>,
-    /// The time of its last report with enough shared commits.
+    /// The times of its first and its last report with enough shared commits.
+    since_us: u64,
     confirmed_us: u64,
     /// It rests until it is confirmed at this time or later.
     rests_until_us: u64,
@@ -85,6 +87,29 @@ impl Affinity {
         self.tied.contains_key(&range)
     }
 
+    /// Returns true if two ranges have been partners for a while, and if each of their shards could
+    /// lead both and stay clearly below busy. Merging them turns their commits into single entries.
+    pub(super) fn belong_together(
+        &self,
+        ranges: [RangeId; 2],
+        records: &Records,
+        thresholds: &Thresholds,
+    ) -> bool {
+        let accepts = |own: RangeId, other: RangeId| {
+            let (tied, partner) = (self.tied.get(&own)?, self.tied.get(&other)?);
+            let added = if tied.leader == partner.leader { 0 } else { partner.work_per_s };
+            let work_per_s =
+                records.shards.get(&tied.leader)?.report.work_per_s.saturating_add(added);
+            Some(
+                tied.partners.contains(&other)
+                    && tied.since_us + thresholds.patience_us() <= tied.confirmed_us
+                    && work_per_s <= thresholds.gathered_work_per_s(),
+            )
+        };
+        let [lower, upper] = ranges;
+        accepts(lower, upper) == Some(true) && accepts(upper, lower) == Some(true)
+    }
+
     /// Takes in the load of a range. A tied range stays so with half of the work and of the share
     /// that tie one, and through a short pause.
     pub(super) fn report(
@@ -100,9 +125,10 @@ impl Affinity {
             && load.shared_commits_per_s > load.work_per_s / (slack * WORK_PER_SHARED_COMMIT);
         if is_confirmed {
             let rests_until_us = now_us + thresholds.patience_us();
-            let first = TiedRange { rests_until_us, ..TiedRange::default() };
+            let first = TiedRange { since_us: now_us, rests_until_us, ..TiedRange::default() };
             let tied = self.tied.entry(load.range).or_insert(first);
             (tied.leader, tied.confirmed_us) = (leader, now_us);
+            tied.work_per_s = load.work_per_s;
             tied.leader_work_per_s = load.work_per_s - load.applied_work_per_s;
             tied.partners.clone_from(&load.partners);
         } else if let Some(tied) = self.tied.get_mut(&load.range) {

@@ -88,7 +88,14 @@ impl Planner {
     /// Passes the past of predecessors on to their successors. Call it at each step of a plan: that
     /// of a small range ends between two looks.
     pub fn follow_plans(&mut self, map: &RangeMap) {
-        map.layout().plans().iter().for_each(|plan| self.records.inherit(plan));
+        for plan in map.layout().plans() {
+            self.records.inherit(plan);
+            let tied = plan.predecessors.iter().filter(|it| self.affinity.is_tied(it.range));
+            let starts: Vec<_> = tied.filter_map(|it| Some(&map.get(it.range)?.start)).collect();
+            if let [one, other] = starts[..] {
+                self.records.seams.insert(plan.id(), one.max(other).clone());
+            }
+        }
     }
 
     /// Returns what to do now, at most eight times in each interval of the reports. A proposal may
@@ -118,7 +125,7 @@ impl Planner {
     /// relief of a shard that becomes busy.
     fn gather(&mut self, map: &RangeMap, now_us: u64) -> Option<Action> {
         let step = self.affinity.next_step(map, &self.records, &self.thresholds, now_us)?;
-        Some(Action::lead(map.get(step.range)?, step, Reason::Unbalanced))
+        Some(Action::lead(map.get(step.range)?, step, Reason::SharedCommits))
     }
 
     /// Returns the first action that the next few shards call for.

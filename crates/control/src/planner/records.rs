@@ -12,6 +12,8 @@ use crate::{Plan, RangeMap};
 pub(super) struct Records {
     pub(super) shards: BTreeMap<PeerAddress, ShardRecord>,
     pub(super) ranges: BTreeMap<RangeId, RangeRecord>,
+    /// For each range into which two partners have merged, the key at which they met.
+    pub(super) seams: BTreeMap<RangeId, Vec<u8>>,
     /// A version of the map in which all ranges were in place.
     resting_version: Option<u64>,
 }
@@ -40,6 +42,8 @@ pub(super) struct RangeRecord {
     pub(super) hot_until_us: u64,
     /// Until when it splits only if it is large or its shard is busy.
     pub(super) crossed_until_us: u64,
+    /// When it was split off a range that should have stayed whole. It does not merge back soon.
+    parted_us: Option<u64>,
     /// The number of recent proposals for it. Each doubles its rest.
     pub(super) tries: u32,
     /// When it was last seen to change.
@@ -66,6 +70,12 @@ impl ShardRecord {
 impl RangeRecord {
     pub(super) fn rests(&self, thresholds: &Thresholds, now_us: u64) -> bool {
         self.changed_us.is_some_and(|us| now_us < us + thresholds.rest_us(self.tries))
+    }
+
+    /// Returns true if it may merge with a partner.
+    pub(super) fn may_join(&self, thresholds: &Thresholds) -> bool {
+        let apart_us = self.parted_us.map_or(u64::MAX, |us| self.reported_us - us);
+        apart_us > thresholds.merge_after_us
     }
 
     /// Returns true if it has been cold for long enough to merge.
@@ -120,6 +130,7 @@ impl Records {
         // Rarely, because this looks up every range.
         if self.ranges.len() > 2 * map.ranges().len() {
             self.ranges.retain(|range, _| !map.is_retired(*range));
+            self.seams.retain(|range, _| !map.is_retired(*range));
         }
         self.follow_moves(map, is_usable, now_us);
         for plan in map.layout().plans() {
@@ -151,9 +162,11 @@ impl Records {
     }
 
     /// Gives the only successor of a plan the past of its predecessors. So a merged range may merge
-    /// again at once, and a range that keeps changing its shard rests ever longer.
+    /// again at once, and a range that keeps changing its shard rests ever longer. Marks the parts
+    /// of a range that should have stayed whole.
     pub(super) fn inherit(&mut self, plan: &Plan) {
         let records = plan.predecessors.iter().map(|it| self.ranges.get(&it.range).copied());
+        let seam = plan.predecessors.iter().find_map(|it| self.seams.get(&it.range)).cloned();
         let inherited = match (&records.collect::<Vec<_>>()[..], plan.successors.len()) {
             ([Some(only)], 1) => *only,
             ([Some(lower), Some(upper)], 1) => RangeRecord {
@@ -162,9 +175,23 @@ impl Records {
                 reported_us: lower.reported_us.max(upper.reported_us),
                 ..RangeRecord::default()
             },
+            (&[Some(RangeRecord { data_bytes, reported_us, crossed_until_us, .. })], _)
+                if reported_us < crossed_until_us || seam.is_some() =>
+            {
+                let (warm_us, parted_us) = (reported_us, Some(reported_us));
+                let part = RangeRecord {
+                    data_bytes,
+                    warm_us,
+                    reported_us,
+                    parted_us,
+                    ..RangeRecord::default()
+                };
+                return self.ranges.extend(plan.successors.iter().map(|it| (it.range, part)));
+            }
             _ => return,
         };
         self.ranges.insert(plan.id(), inherited);
+        self.seams.extend(seam.map(|seam| (plan.id(), seam)));
     }
 
     /// Counts a proposal for a range, which rests from now on.

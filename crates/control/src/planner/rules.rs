@@ -73,6 +73,7 @@ pub(super) struct Rules<'a> {
     leader: PeerAddress,
     map: &'a RangeMap,
     records: &'a Records,
+    affinity: &'a Affinity,
     thresholds: &'a Thresholds,
     moves: Moves<'a>,
     /// The number of ranges with keys once all plans have succeeded.
@@ -97,7 +98,7 @@ impl<'a> Rules<'a> {
                 count + plan.successors.len() - plan.predecessors.len()
             });
         let moves = Moves::new(leader, map, records, affinity, thresholds);
-        Self { leader, map, records, thresholds, moves, range_count, planted, now_us }
+        Self { leader, map, records, affinity, thresholds, moves, range_count, planted, now_us }
     }
 
     /// Returns a split by size or a merge that can begin now.
@@ -161,7 +162,8 @@ impl<'a> Rules<'a> {
 
     /// Returns true if a split would make many commits two-phase, and the load does not need it.
     fn stays_whole(&self, known: &RangeDescriptor) -> bool {
-        self.now_us < self.records.ranges[&known.range].crossed_until_us && !self.is_busy()
+        let is_crossed = self.now_us < self.records.ranges[&known.range].crossed_until_us;
+        (is_crossed || self.records.seams.contains_key(&known.range)) && !self.is_busy()
     }
 
     fn split_by_size(&self, known: &RangeDescriptor, load: &RangeLoad) -> Option<Action> {
@@ -181,7 +183,10 @@ impl<'a> Rules<'a> {
     }
 
     fn split_by_load(&self, known: &RangeDescriptor, load: &RangeLoad) -> Option<Action> {
-        let KeyPattern::Divisible(key) = &load.pattern else { return None };
+        let key = match &load.pattern {
+            KeyPattern::Divisible(key) => key,
+            _ => self.records.seams.get(&known.range)?,
+        };
         let helps = (self.is_busy() || load.data_bytes >= self.thresholds.small_bytes())
             && !self.stays_whole(known)
             && self.range_count / self.records.shards.len() < self.thresholds.ranges_per_shard
@@ -227,23 +232,40 @@ impl<'a> Rules<'a> {
         })
     }
 
-    /// Returns the next step of a merge, as an action of the smaller range.
-    fn merge(&self, lower: &RangeDescriptor, upper: &RangeDescriptor) -> Option<Action> {
-        let cold_bytes = |known: &RangeDescriptor| {
-            let record = self.records.ranges.get(&known.range)?;
-            (record.is_cold(self.thresholds) && self.map.is_at_rest(known))
-                .then_some(record.data_bytes)
-        };
-        let (lower_bytes, upper_bytes) = (cold_bytes(lower)?, cold_bytes(upper)?);
+    /// Returns why two neighbours should merge, if they should.
+    fn merge_reason(&self, pair: [&RangeDescriptor; 2]) -> Option<Reason> {
+        let [lower, upper] = pair.map(|known| self.records.ranges.get(&known.range));
+        let (lower, upper, thresholds) = (lower?, upper?, self.thresholds);
+        let bytes = lower.data_bytes + upper.data_bytes;
         let split_bytes = self.split_bytes(self.range_count - 1);
         let are_small = if self.planted.is(PlannerFault::EqualThresholds) {
-            lower_bytes.max(upper_bytes) < split_bytes
+            lower.data_bytes.max(upper.data_bytes) < split_bytes
         } else {
-            lower_bytes + upper_bytes < split_bytes / 4
+            bytes < split_bytes / 4
         };
+        if are_small && lower.is_cold(thresholds) && upper.is_cold(thresholds) {
+            return Some(Reason::Cold);
+        }
+        let belong_together = bytes < thresholds.split_bytes / 2
+            && lower.may_join(thresholds)
+            && upper.may_join(thresholds)
+            && self.affinity.belong_together(
+                pair.map(|known| known.range),
+                self.records,
+                thresholds,
+            );
+        belong_together.then_some(Reason::SharedCommits)
+    }
+
+    /// Returns the next step of a merge, as an action of the smaller range.
+    fn merge(&self, lower: &RangeDescriptor, upper: &RangeDescriptor) -> Option<Action> {
+        let reason = self.merge_reason([lower, upper])?;
+        let [lower_bytes, upper_bytes] =
+            [lower, upper].map(|known| self.records.ranges[&known.range].data_bytes);
         let may_merge = lower.range != upper.range
             && lower.mode == upper.mode
-            && are_small
+            && self.map.is_at_rest(lower)
+            && self.map.is_at_rest(upper)
             && !self.map.layout().is_chosen(&upper.start);
         let (stays, joins) =
             if lower_bytes < upper_bytes { (upper, lower) } else { (lower, upper) };
@@ -252,7 +274,7 @@ impl<'a> Rules<'a> {
         let stopovers = stays.members_on(joins.shard()).filter(|at| !self.map.lacks_shard(*at));
         let mut receivers = stopovers.chain(stays.members.iter().copied());
         (may_merge && receivers.all(accepts))
-            .then(|| Action::of(joins, merge_or_move(self.map, stays, joins), Reason::Cold))
+            .then(|| Action::of(joins, merge_or_move(self.map, stays, joins), reason))
     }
 
     /// Returns another head for an idle chain. Idle Raft ranges spread their leaders themselves, by

@@ -307,3 +307,24 @@ fn crossed_range_splits_only_if_it_is_large_or_busy() {
         assert!(model.ranges().len() > 1, "{megabytes} MB");
     }
 }
+
+#[test]
+fn partners_merge_and_part_again_only_for_their_load() {
+    let mut model = Model::new(Mode::Raft, 40, GETS, 0);
+    model.run(60);
+    assert!(model.ranges().len() >= 3);
+    (model.team_size, model.work_per_shared_commit, model.work) = (usize::MAX, 90, TRANSFERS);
+    model.run(120);
+    assert_eq!(model.ranges().len(), 1);
+    assert_eq!(model.run(60), []);
+
+    model.work.per_s = 2_000_000;
+    model.run(30);
+    let ranges = model.ranges().len();
+    assert!(ranges > 1);
+    model.work = TRANSFERS;
+    model.run(500);
+    assert_eq!(model.ranges().len(), ranges);
+    model.run(200);
+    assert_eq!(model.ranges().len(), 1);
+}
