@@ -104,7 +104,7 @@ pub(crate) enum Arrival {
 #[derive(Debug)]
 pub(crate) enum AfterPiece {
     /// This message requests the next piece.
-    Send(PeerBody),
+    Send(Box<PeerBody>),
     /// The response is complete.
     Reply(Response),
 }
@@ -209,7 +209,7 @@ impl Forwarding {
             return Response::decode(&mut reader).ok().map(AfterPiece::Reply);
         }
         pending.until_us = now_us + TIMEOUT_US;
-        Some(AfterPiece::Send(pending.send(self.round_trip_us, now_us)))
+        Some(AfterPiece::Send(Box::new(pending.send(self.round_trip_us, now_us))))
     }
 
     /// Removes the request that a response of a peer answers. Returns its origin.

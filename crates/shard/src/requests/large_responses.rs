@@ -34,10 +34,14 @@ struct Kept {
 impl LargeResponses {
     /// Returns the message that holds a response, or that announces a large one.
     pub(super) fn send(&mut self, to: PeerAddress, response: Response, now_us: u64) -> PeerBody {
+        let request_id = response.request_id;
+        // The answer to a repeated request must not replace the first one.
+        if self.kept.contains_key(&(to, request_id)) {
+            return announcement(request_id);
+        }
         if response.outcome.large_value_bytes().is_none() {
             return PeerBody::Response(response);
         }
-        let request_id = response.request_id;
         if self.kept.values().map(|kept| kept.encoded.len()).sum::<usize>() >= MAX_KEPT_BYTES {
             return rejected(request_id, Rejection::Overloaded);
         }
@@ -45,8 +49,7 @@ impl LargeResponses {
         response.encode(&mut encoded);
         let kept = Kept { encoded: encoded.freeze(), until_us: now_us + TIMEOUT_US };
         self.kept.insert((to, request_id), kept);
-        let content = Bytes::new();
-        PeerBody::ResponsePiece(ResponsePiece { request_id, offset: 0, is_last: false, content })
+        announcement(request_id)
     }
 
     /// Returns the message with the piece that begins at `offset`.
@@ -74,6 +77,11 @@ impl LargeResponses {
     }
 }
 
+fn announcement(request_id: u64) -> PeerBody {
+    let content = Bytes::new();
+    PeerBody::ResponsePiece(ResponsePiece { request_id, offset: 0, is_last: false, content })
+}
+
 fn rejected(request_id: u64, rejection: Rejection) -> PeerBody {
     PeerBody::Response(Response { request_id, outcome: Outcome::Rejected(rejection) })
 }
@@ -95,6 +103,8 @@ mod tests {
             |request_id| responses.send(to, Response { request_id, outcome: outcome.clone() }, 0);
         assert_eq!([0, 1, 2, 3].map(send)[3], rejected(3, Rejection::Overloaded));
         assert_eq!(responses.piece((to, 1), u32::MAX, 1), rejected(1, Rejection::Unknown));
+        let repeated = Response { request_id: 2, outcome: Outcome::Rejected(Rejection::Unknown) };
+        assert_eq!(responses.send(to, repeated, 1), announcement(2));
         responses.piece((to, 2), 0, 1);
         responses.expire(TIMEOUT_US);
         assert!(responses.kept.keys().eq([&(to, 2)]));

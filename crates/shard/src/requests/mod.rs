@@ -216,7 +216,7 @@ impl Requests {
         turn: &mut Turn<'_>,
     ) {
         match self.forwarding.add_piece(from, piece, turn.now.monotonic_us) {
-            Some(AfterPiece::Send(body)) => outbox.send(from, body),
+            Some(AfterPiece::Send(body)) => outbox.send(from, *body),
             Some(AfterPiece::Reply(response)) => self.receive_response(from, response, clock, turn),
             None => {}
         }

@@ -107,8 +107,9 @@ impl Throttle {
         }
         let totals = (replicas.demand(), replicas.state_size());
         let is_busy = is_taking_checkpoint || replicas.have_installs();
+        // No refusal is final, because chunks are installed or expire.
         self.growth_beside_installs =
-            self.install_room.reserve(totals, is_busy, &self.log.room, disk);
+            self.install_room.reserve(totals, is_busy, &self.log.room, disk).min(Growth::Later);
         self.growth = self.find_growth(replicas, disk);
         if self.growth == Growth::Later {
             self.pacing.hold_values();
