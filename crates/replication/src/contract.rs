@@ -360,8 +360,11 @@ pub trait Protocol {
     /// last flush from `written + 1` on.
     fn flush(&mut self, written: u64, cx: Context<'_>, effects: &mut Effects<Self::Message>);
 
-    /// Returns the number of the last write that is not known to be durable, or 0. Call it after
-    /// [`Protocol::flush`].
+    /// Does the part of a flush that reads and older entries wait for. Unless it sends a message,
+    /// the driver of a leader or head may leave its new entries and their writes to a later flush.
+    fn flush_urgent(&mut self, cx: Context<'_>, effects: &mut Effects<Self::Message>);
+
+    /// Returns the number of the last flushed write that is not known to be durable, or 0.
     fn last_unsynced(&self) -> u64;
 
     /// Returns how many bytes of payload are proposed here and not committed. At most

@@ -284,14 +284,14 @@ impl EntryLog {
         self.unnumbered = 0;
     }
 
-    /// Returns the number of the last write, or 0 if all writes are durable.
-    ///
-    /// # Panics
-    ///
-    /// If a write has no number yet.
+    /// Returns the index of the last entry before the last flush, if only entries have followed.
+    pub(crate) fn flushed_index(&self) -> u64 {
+        self.last_index().saturating_sub(self.unnumbered as u64)
+    }
+
+    /// Returns the highest number of a write that is not durable, or 0.
     pub(crate) fn last_unsynced(&self) -> u64 {
-        assert_eq!(self.unnumbered, 0, "{}: a write has no number yet", self.name);
-        self.pending.back().map_or(0, |pending| pending.number)
+        self.pending.iter().nth_back(self.unnumbered).map_or(0, |pending| pending.number)
     }
 
     /// Returns at most how many bytes the entries in memory take in the log.

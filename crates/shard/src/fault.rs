@@ -134,6 +134,12 @@ pub enum TestFault {
     EarlyFounder,
     /// A coordinator commits although the conditions of a participant are false.
     IgnoreFailedParts,
+    /// The same, only if its own part comes last.
+    DecideAlone,
+    /// A coordinator's part that comes last takes no locks.
+    UnlockedLastPart,
+    /// A coordinator's part that comes last commits although its conditions are false.
+    UncheckedLastPart,
     /// A new leader does not lock the keys that prepared transactions only check.
     ForgetConditionLocks,
     /// A leader does not lock the staged keys of a transaction.

@@ -2,7 +2,10 @@
 //!
 //! Invariant: a message that depends on a write leaves only after that write is durable.
 
-use std::collections::VecDeque;
+use std::{
+    collections::{BTreeMap, VecDeque},
+    mem,
+};
 
 use palisade_clock::Now;
 use palisade_replication::{After, Append, Effects, Revocation};
@@ -36,6 +39,8 @@ pub(crate) struct Outbox {
     sends: Vec<(PeerAddress, PeerBody)>,
     /// Messages of the shard itself in this turn. They leave after those of the replicas.
     own_sends: Vec<(PeerAddress, PeerBody)>,
+    /// Messages that wait for another one to their peer, or for a tick.
+    deferred: BTreeMap<PeerAddress, Vec<PeerBody>>,
 }
 
 impl Outbox {
@@ -57,6 +62,18 @@ impl Outbox {
     /// Sends a message that depends on no write.
     pub(crate) fn send(&mut self, to: PeerAddress, body: PeerBody) {
         self.own_sends.push((to, body));
+    }
+
+    /// Sends a message together with the next one to its peer, so that it wakes no thread.
+    pub(crate) fn defer(&mut self, to: PeerAddress, body: PeerBody) {
+        self.deferred.entry(to).or_default().push(body);
+    }
+
+    /// Sends all deferred messages in this turn.
+    pub(crate) fn send_deferred(&mut self) {
+        for (to, bodies) in mem::take(&mut self.deferred) {
+            self.own_sends.extend(bodies.into_iter().map(|body| (to, body)));
+        }
     }
 
     /// Requests a write that no replica has made.
@@ -126,6 +143,12 @@ impl Outbox {
             let (_, to, body) = self.held.pop_front().expect("it was looked at just now");
             self.sends.push((to, body));
         }
+        self.deferred.retain(|&peer, bodies| {
+            if self.sends.iter().any(|(to, _)| *to == peer) {
+                self.sends.extend(bodies.drain(..).map(|body| (peer, body)));
+            }
+            !bodies.is_empty()
+        });
         // At the start all groups elect at once. The queues never need as much room again.
         if self.held.is_empty() && self.held.capacity() > MAX_IDLE_QUEUE {
             self.held = VecDeque::new();

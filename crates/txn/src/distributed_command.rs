@@ -135,6 +135,7 @@ pub struct Decide {
     /// The ranges of the participants.
     pub participants: Vec<RangeId>,
     /// The writes in this range, and what makes retries idempotent. Without writes for an abort.
+    /// From cluster version 20 on, they may have arithmetic and conditions. A false one aborts.
     pub request: CommitRequest,
 }
 
@@ -323,8 +324,8 @@ impl Command {
                 let participants = ranges(&mut reader)?;
                 let request = CommitRequest::decode(&mut reader)?;
                 check(&request.commit)?;
-                if !request.commit.is_plain() {
-                    return Err(WireError::Invalid("the writes of a decision are not plain"));
+                if request.commit.is_staged() {
+                    return Err(WireError::Invalid("the writes of a decision are staged"));
                 }
                 Self::Decide(Box::new(Decide { proposed_ts: ts, commits, participants, request }))
             }

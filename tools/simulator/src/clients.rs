@@ -446,7 +446,7 @@ impl Clients {
                 if let Some(transaction) = &caller.transaction {
                     self.transactions.commits(&transaction.writes);
                 }
-                let is_classic = now_us.is_multiple_of(4);
+                let is_classic = now_us.is_multiple_of(if commit.is_plain() { 4 } else { 2 });
                 let protocol =
                     if is_classic { CommitProtocol::Classic } else { CommitProtocol::Parallel };
                 Call::Commit { commit, locks, protocol }

@@ -17,6 +17,8 @@ pub struct Costs {
     pub range_messages: u64,
     /// Bytes that were appended to logs.
     pub logged_bytes: u64,
+    /// Turns that have appended to a log. Each may cause a sync.
+    pub writing_turns: u64,
 }
 
 impl Costs {
@@ -31,6 +33,7 @@ impl Costs {
             }
         }
         self.sent_bytes += sent.len() as u64;
+        self.writing_turns += u64::from(!effects.appends.is_empty());
         self.logged_bytes += effects.appends.iter().map(|(_, append)| append.bytes()).sum::<u64>();
     }
 }

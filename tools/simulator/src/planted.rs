@@ -298,6 +298,9 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         (p.transaction_percent, p.callers, p.think_us, p.cells) = (80, 8, 2_000, 2);
     }),
     fault("ignore-failed-parts", "", 0, |p| commits(p, TestFault::IgnoreFailedParts, 0)),
+    fault("decide-alone", "", 0, |p| commits(p, TestFault::DecideAlone, 0)),
+    fault("unlocked-last-part", "", 0, |p| commits(p, TestFault::UnlockedLastPart, 0)),
+    fault("unchecked-last-part", "", 0, |p| commits(p, TestFault::UncheckedLastPart, 0)),
     fault("forget-condition-locks", TRANSACTIONS, 42, |p| {
         commits(p, TestFault::ForgetConditionLocks, 0);
     }),

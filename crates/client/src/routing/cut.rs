@@ -16,6 +16,8 @@ pub(super) struct Cut {
     pub(super) participants: Vec<(RangeId, Commit)>,
     /// If there are participants, the range of each condition and then of each write.
     places: Vec<RangeId>,
+    /// True if the own part has a row that is far more popular than the others.
+    pub(super) is_popular: bool,
 }
 
 impl Cut {
@@ -27,13 +29,18 @@ impl Cut {
     pub(super) fn new(
         commit: &mut Commit,
         locks: Option<&Locks>,
-        routes: &Routes,
+        routes: &mut Routes,
     ) -> Result<Self, ClientError> {
         let tokens = locks.map_or(&[][..], |locks| &locks.tokens);
         if let Some(range) = routes.only_range_of(commit)
             && tokens.iter().all(|token| token.range == range)
         {
-            return Ok(Self { range, participants: Vec::new(), places: Vec::new() });
+            return Ok(Self {
+                range,
+                participants: Vec::new(),
+                places: Vec::new(),
+                is_popular: false,
+            });
         }
         let mut locked: Vec<_> = tokens.iter().map(|token| token.range).collect();
         if routes.planted.is(RouterFault::DropRetiredTokens) {
@@ -48,9 +55,10 @@ impl Cut {
             parts.entry(range).or_default().add_deleted_span(span);
         }
         let ranges = parts.keys().chain(&places).copied().collect();
-        let range = routes.coordinator(commit, &ranges, &locked);
+        let (checked, written) = places.split_at(commit.conditions.len());
+        let popular = routes.popularity.record(&commit.writes, written);
+        let range = routes.coordinator(commit, &ranges, &locked, popular);
         let Commit { conditions, writes, wants_results, .. } = mem::take(commit);
-        let (checked, written) = places.split_at(conditions.len());
         for (condition, range) in conditions.into_iter().zip(checked) {
             parts.entry(*range).or_default().conditions.push(condition);
         }
@@ -59,7 +67,12 @@ impl Cut {
         }
         *commit = parts.remove(&range).unwrap_or_default();
         commit.wants_results = wants_results;
-        Ok(Self { range, participants: parts.into_iter().collect(), places })
+        Ok(Self {
+            range,
+            participants: parts.into_iter().collect(),
+            places,
+            is_popular: popular.is_some(),
+        })
     }
 
     /// Returns the ranges of all parts.

@@ -29,6 +29,7 @@ mod fault;
 mod known_version;
 mod links;
 mod pending;
+mod popularity;
 mod redirects;
 mod refreshes;
 mod retirements;

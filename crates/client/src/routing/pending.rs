@@ -17,8 +17,8 @@ use hashbrown::HashMap;
 use palisade_clock::Timestamp;
 use palisade_control::Change;
 use palisade_wire::{
-    CommitRequest, LockClaim, Mode, Operation, Participant, PeerAddress, RangeId, Request,
-    ScanRequest, TxnId,
+    CommitProtocol, CommitRequest, LockClaim, Mode, Operation, Participant, PeerAddress, RangeId,
+    Request, ScanRequest, TxnId,
 };
 
 use super::{
@@ -179,7 +179,8 @@ impl Pending {
                     is_sent: false,
                 });
                 let (claim, participants) = (claim.unwrap_or(unlocked), participants.collect());
-                let protocol = *protocol;
+                // In the classic protocol, updates of a contended row overlap.
+                let protocol = if cut.is_popular { CommitProtocol::Classic } else { *protocol };
                 Operation::CommitDistributed { range, request, claim, participants, protocol }
             }
             Call::Stage { request, .. } => Operation::Stage { range, request: request.clone() },

@@ -11,9 +11,9 @@ use std::{
 use bytes::Bytes;
 use palisade_base::Planted;
 use palisade_control::{NodeAddress, RangeDescriptor, Topology};
-use palisade_wire::{Commit, LockToken, Mode, PeerAddress, RangeId, ShardId, Span};
+use palisade_wire::{Commit, LockToken, Mode, PeerAddress, RangeId, ShardId, Span, Write};
 
-use super::{fault::RouterFault, links::Links};
+use super::{fault::RouterFault, links::Links, popularity::Popularity};
 use crate::calls::{Call, ScanSpan};
 
 /// Requests in flight at a replica from which on further reads go to another one.
@@ -35,6 +35,7 @@ pub(super) struct Routes {
     reading: BTreeMap<RangeId, PeerAddress>,
     /// The shards whose last connection was a tunnel.
     pub(super) tunnels: BTreeSet<PeerAddress>,
+    pub(super) popularity: Popularity,
     pub(super) random: fastrand::Rng,
     pub(super) planted: Planted<RouterFault>,
 }
@@ -45,7 +46,8 @@ impl Routes {
         let (shards, links) = (shards.collect(), Links::default());
         let (serving, reading) = (BTreeMap::new(), BTreeMap::new());
         let (tunnels, planted) = (BTreeSet::new(), Planted::default());
-        Self { topology, shards, links, serving, reading, tunnels, random, planted }
+        let popularity = Popularity::new();
+        Self { topology, shards, links, serving, reading, tunnels, popularity, random, planted }
     }
 
     /// Takes in the nodes that a shard lists, and forgets those that the range map has removed.
@@ -181,8 +183,12 @@ impl Routes {
     /// in the order of their first locks. The coordinator releases its locks a round of replication
     /// before the others, and transactions usually lock popular keys last.
     ///
+    /// The range of a `popular` row goes before all of these.
+    ///
     /// Without locks, a hash of the ranges chooses. That spreads the work, and commits over the
-    /// same ranges still queue at one coordinator instead of aborting each other.
+    /// same ranges still queue at one coordinator instead of aborting each other. Arithmetic is
+    /// often contended, so it takes the first range in one order of all ranges: commits over two
+    /// ranges then form no cycle.
     ///
     /// # Panics
     ///
@@ -192,6 +198,7 @@ impl Routes {
         commit: &Commit,
         ranges: &BTreeSet<RangeId>,
         locked: &[RangeId],
+        popular: Option<RangeId>,
     ) -> RangeId {
         let spans = commit.deleted_spans().iter().flat_map(|span| self.parts_of(span));
         let writes = commit.writes.iter().map(|write| self.range_of(&write.key));
@@ -199,11 +206,17 @@ impl Routes {
         let of = |range: &RangeId| {
             let is_raft = descriptor(&self.topology, *range).mode == Mode::Raft;
             let locked_at = locked.iter().position(|locked| locked == range);
-            (!written.contains(range), !is_raft, Reverse(locked_at))
+            (popular != Some(*range), !written.contains(range), !is_raft, Reverse(locked_at))
         };
         let best =
             ranges.iter().map(of).min().expect("a commit without parts and locks was refused");
         let equal: Vec<_> = ranges.iter().filter(|range| of(range) == best).collect();
+        if commit.writes.iter().any(Write::is_computed) {
+            return **equal
+                .iter()
+                .min_by_key(|range| u64::from(range.0).wrapping_mul(FIBONACCI_HASH))
+                .expect("one is the best");
+        }
         let sum: u64 = equal.iter().map(|range| u64::from(range.0)).sum();
         *equal[(sum.wrapping_mul(FIBONACCI_HASH) >> 32) as usize % equal.len()]
     }

@@ -173,7 +173,7 @@ impl StagedCommit {
     pub(super) fn next_call(
         &mut self,
         chunking: Chunking,
-        routes: &Routes,
+        routes: &mut Routes,
     ) -> Result<Option<(Call, Option<PendingCommit>)>, ClientError> {
         if self.requests.len() >= WINDOW || self.unsent.is_empty() && !self.requests.is_empty() {
             return Ok(None);
@@ -212,7 +212,7 @@ impl StagedCommit {
     }
 
     /// Returns the commit of the chunks that were sent.
-    fn commit(&self, routes: &Routes) -> Result<(Call, PendingCommit), ClientError> {
+    fn commit(&self, routes: &mut Routes) -> Result<(Call, PendingCommit), ClientError> {
         // Until the commit is cut, one write stands for all in its range.
         let mut commit = self.spans.clone();
         commit.writes.extend(self.parts.values().map(|part| self.writes[part.first].clone()));

@@ -46,7 +46,7 @@ impl Router {
 
     fn send_staged(&mut self, id: CallId) {
         while let Some(staged) = self.staged.get_mut(&id) {
-            match staged.next_call(self.chunking, &self.routes) {
+            match staged.next_call(self.chunking, &mut self.routes) {
                 Ok(Some((call, named))) => {
                     let new = staged.call;
                     let request_id = self.begin(call, named, new);

@@ -39,7 +39,7 @@ impl Router {
         locks: Option<&Locks>,
     ) -> Result<PendingCommit, ClientError> {
         let (is_plain, fits_oldest) = (commit.is_plain(), commit.fits_oldest_version());
-        let cut = Cut::new(commit, locks, &self.routes)?;
+        let cut = Cut::new(commit, locks, &mut self.routes)?;
         let is_oldest_form = is_plain || fits_oldest && cut.participants.is_empty();
         if !is_oldest_form && !self.evaluates_parts() {
             return Err(ClientError::rejected(Rejection::WrongRange));

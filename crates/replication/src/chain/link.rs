@@ -194,6 +194,11 @@ impl Chain {
         self.advance_commit(effects);
     }
 
+    /// Returns true if the successor lacks the stable index, without which nothing commits.
+    pub(super) fn owes_stable_index(&self) -> bool {
+        self.downstream.as_ref().is_some_and(|link| link.told_stable != Some(self.stable_index()))
+    }
+
     /// Sends the successor the entries that it lacks, and the stable index if it has changed.
     pub(super) fn send_entries(&mut self, effects: &mut Effects<Message>) {
         // A member that is not fed does not know what is stable upstream.

@@ -547,12 +547,19 @@ impl Protocol for Chain {
     }
 
     fn flush(&mut self, written: u64, cx: Context<'_>, effects: &mut Effects<Message>) {
-        self.answer_reads(cx, effects);
-        self.ask_tail(effects);
+        self.flush_urgent(cx, effects);
         self.send_entries(effects);
         self.report_commit(effects);
         self.log.number_writes(written);
         self.log.forget_surplus();
+    }
+
+    fn flush_urgent(&mut self, cx: Context<'_>, effects: &mut Effects<Message>) {
+        self.answer_reads(cx, effects);
+        self.ask_tail(effects);
+        if self.owes_stable_index() {
+            self.send_entries(effects);
+        }
     }
 
     fn last_unsynced(&self) -> u64 {

@@ -542,12 +542,19 @@ impl Protocol for Raft {
 
     fn flush(&mut self, written: u64, cx: Context<'_>, effects: &mut Effects<Message>) {
         if let RoleState::Leader(_) = self.role {
-            self.begin_reads(cx, effects);
+            self.flush_urgent(cx, effects);
             self.send_entries(cx, effects);
-            self.release_reads(effects);
         }
         self.log.number_writes(written);
         self.log.forget_surplus();
+    }
+
+    fn flush_urgent(&mut self, cx: Context<'_>, effects: &mut Effects<Message>) {
+        self.begin_reads(cx, effects);
+        if self.owes_entries(cx) {
+            self.send_entries(cx, effects);
+        }
+        self.release_reads(effects);
     }
 
     fn last_unsynced(&self) -> u64 {

@@ -64,6 +64,11 @@ impl Progress {
         self.match_index == last_index && self.commit_index == commit_index
     }
 
+    /// Returns true if the entry at `index` is still to be sent, or to be sent again.
+    pub(super) fn is_owed(&self, index: u64) -> bool {
+        self.next_index <= index
+    }
+
     pub(super) fn is_lagging(&self) -> bool {
         matches!(self.state, State::Lagging)
     }

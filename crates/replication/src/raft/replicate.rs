@@ -235,6 +235,13 @@ impl Raft {
         self.send_to_all(EvenEmpty::No, cx, effects);
     }
 
+    /// Leader: returns true if a live follower waits for an entry from before the last flush.
+    pub(super) fn owes_entries(&self, cx: Context<'_>) -> bool {
+        let RoleState::Leader(leader) = &self.role else { return false };
+        let index = self.log.flushed_index();
+        leader.progress.iter().any(|(peer, it)| it.is_owed(index) && cx.peers.is_heard(*peer))
+    }
+
     fn send_to_all(&mut self, whom: EvenEmpty, cx: Context<'_>, effects: &mut Effects<Message>) {
         let (term, commit_index) = (self.term, self.commit_index);
         let log = &self.log;

@@ -331,6 +331,8 @@ impl Cluster {
         let next = PeerAddress { node: envelope.to.node, ..self.me };
         if next == self.me || !self.peers.knows(next) && self.ranges.lacks_shard(next) {
             effects.relays.push(envelope);
+        } else if let RangeMessage::Done { .. } = envelope.message {
+            outbox.defer(next, PeerBody::Envelope(Box::new(envelope)));
         } else {
             outbox.send(next, PeerBody::Envelope(Box::new(envelope)));
         }

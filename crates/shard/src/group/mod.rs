@@ -13,13 +13,7 @@ use palisade_wire::{
 };
 
 use crate::{TestFault, config::ReplicaConfig, protocol::messages::PeerBody};
-
-/// A protocol, with the effects that it has requested in this turn.
-#[derive(Debug)]
-pub(crate) struct Running<P: Protocol> {
-    protocol: P,
-    effects: Effects<P::Message>,
-}
+use running::Running;
 
 /// A group whose replica is to be created.
 #[derive(Debug)]
@@ -50,6 +44,7 @@ macro_rules! either {
     };
 }
 
+mod running;
 mod switch;
 
 impl Group {
@@ -83,22 +78,22 @@ impl Group {
                     planted,
                 };
                 let protocol = Raft::new(setup, config.raft_timing(), now_us)?;
-                Self::Raft(Running { protocol, effects: Effects::default() })
+                Self::Raft(Running::new(protocol, Effects::default()))
             }
             Mode::Chain => {
                 let setup = chain::Setup { range, me, membership, recovered, random_seed, planted };
                 let protocol = Chain::new(setup, config.chain_timing())?;
-                Self::Chain(Running { protocol, effects: Effects::default() })
+                Self::Chain(Running::new(protocol, Effects::default()))
             }
         })
     }
 
     pub(crate) fn tick(&mut self, cx: Context<'_>) {
-        either!(self, running => running.protocol.tick(cx, &mut running.effects));
+        either!(self, running => running.tick(cx));
     }
 
     pub(crate) fn wants_ticks(&self, cx: Context<'_>) -> bool {
-        either!(self, running => running.protocol.wants_ticks(cx))
+        either!(self, running => running.wants_ticks(cx))
     }
 
     /// Returns true if a message of this term or epoch belongs to the present generation. The
@@ -158,6 +153,21 @@ impl Group {
         either!(self, running => running.protocol.propose(payload, cx, &mut running.effects))
     }
 
+    /// Lets the entry that was just proposed wait for the next write, message or tick.
+    pub(crate) fn defer_last_entry(&mut self) {
+        either!(self, running => running.defer_last_entry());
+    }
+
+    /// Makes the deferred entries due, because a request may wait for them.
+    pub(crate) fn send_deferred(&mut self) {
+        either!(self, running => running.send_deferred());
+    }
+
+    /// Returns true if [`Group::end_turn`] has something to write.
+    pub(crate) fn has_due_writes(&self) -> bool {
+        either!(self, running => running.has_due_writes())
+    }
+
     /// Requests a read of a key, at Raft's leader or any member of the chain. `is_dirty` returns
     /// true if an entry writes the key that is not known to be committed here.
     pub(crate) fn read_key(
@@ -167,7 +177,7 @@ impl Group {
     ) -> Result<(), Refusal> {
         match self {
             Self::Raft(running) => running.protocol.read(token, &mut running.effects),
-            Self::Chain(Running { protocol, effects }) => {
+            Self::Chain(Running { protocol, effects, .. }) => {
                 let knows_all = matches!(protocol.role(), Role::Tail | Role::Single);
                 if knows_all || protocol.is_ready() && is_dirty(protocol) {
                     protocol.read(token, effects)
@@ -188,15 +198,17 @@ impl Group {
 
     /// Transfers the leadership of a Raft group. Chains refuse with `NotNow`.
     pub(crate) fn transfer(&mut self, to: PeerAddress, cx: Context<'_>) -> Result<(), Refusal> {
+        // The next leader needs all entries.
+        self.send_deferred();
         match self {
-            Self::Raft(Running { protocol, effects }) => protocol.transfer(to, cx, effects),
+            Self::Raft(Running { protocol, effects, .. }) => protocol.transfer(to, cx, effects),
             Self::Chain(_) => Err(Refusal::NotNow),
         }
     }
 
     /// Leader of a Raft group that moves: takes the next step towards its placement.
     pub(crate) fn move_on(&mut self, descriptor: &RangeDescriptor, cx: Context<'_>) {
-        if let Self::Raft(Running { protocol, effects }) = self
+        if let Self::Raft(Running { protocol, effects, .. }) = self
             && descriptor.is_moving
         {
             protocol.move_to(&placed(descriptor), cx, effects);
@@ -547,17 +559,4 @@ fn placed(descriptor: &RangeDescriptor) -> Members {
 
 fn membership(descriptor: &RangeDescriptor) -> Membership {
     Membership { epoch: descriptor.epoch, members: descriptor.members.clone() }
-}
-
-impl<P: Protocol> Running<P> {
-    fn end_turn(
-        &mut self,
-        written: u64,
-        cx: Context<'_>,
-        out: &mut Effects<PeerBody>,
-        wrap: impl Fn(P::Message) -> PeerBody,
-    ) {
-        self.protocol.flush(written, cx, &mut self.effects);
-        self.effects.move_to(out, wrap);
-    }
 }

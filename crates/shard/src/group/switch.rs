@@ -44,7 +44,7 @@ impl Group {
         payload: Bytes,
         cx: Context<'_>,
     ) {
-        let Running { protocol, effects } = self.of_shadow();
+        let Running { protocol, effects, .. } = self.of_shadow();
         protocol.append_alone(entry, payload, cx, effects);
     }
 
@@ -98,7 +98,7 @@ impl Group {
                 };
                 let timing = config.raft_timing();
                 let protocol = Raft::continue_log(log, origin, setup, timing, cx, &mut effects);
-                *self = Self::Raft(Running { protocol, effects });
+                *self = Self::Raft(Running::new(protocol, effects));
             }
             Mode::Chain => {
                 let (log, mut effects) = self.end();
@@ -107,7 +107,7 @@ impl Group {
                 let setup = chain::Setup { range, me, membership, recovered, random_seed, planted };
                 let timing = config.chain_timing();
                 let protocol = Chain::continue_log(log, origin, setup, timing, cx, &mut effects);
-                *self = Self::Chain(Running { protocol, effects });
+                *self = Self::Chain(Running::new(protocol, effects));
             }
         }
         true
@@ -116,11 +116,11 @@ impl Group {
     /// Ends the protocol. Returns the log, and the effects that the shard still has to carry out.
     fn end<M>(&mut self) -> (GroupLog, Effects<M>) {
         match self {
-            Self::Raft(Running { protocol, effects }) => {
+            Self::Raft(Running { protocol, effects, .. }) => {
                 let log = protocol.end(effects);
                 (log, std::mem::take(effects).of_next_generation())
             }
-            Self::Chain(Running { protocol, effects }) => {
+            Self::Chain(Running { protocol, effects, .. }) => {
                 let log = protocol.end(effects);
                 (log, std::mem::take(effects).of_next_generation())
             }

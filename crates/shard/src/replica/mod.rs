@@ -461,6 +461,9 @@ impl Replica {
         self.apply_committed(oldest_ts, turn);
         turn.metrics.applied_work += turn.work.used() - used;
         self.answer_reads(reads.drain(..).as_slice(), refused_reads.drain(..).as_slice(), turn);
+        if self.reads.may_need_entries() {
+            self.group.send_deferred();
+        }
         if !self.group.holds_proposals() {
             self.proposals.lost(turn);
         }
@@ -523,7 +526,8 @@ impl Replica {
             && !self.loads.is_loading_for_entry()
             && !self.backlog.is_held()
             && !self.backlog.is_blocked(&self.repair, &self.group);
-        let has_entries = can_apply || self.applied.engine.has_replaced();
+        let has_entries =
+            can_apply || self.applied.engine.has_replaced() || self.group.has_due_writes();
         has_entries || self.owes_reads() || self.can_decide() || self.plan_role.is_unfinished()
     }
 
@@ -589,7 +593,7 @@ impl Replica {
             (outcome, settling) = (Some(effect.outcome), effect.settling);
         }
         if let Some(settling) = settling {
-            let refusal = self.leading().and_then(|mut leading| leading.settle(&settling, turn));
+            let answer = self.leading().and_then(|mut leading| leading.settle(&settling, turn));
             if let Settling::Decided { txn, .. } | Settling::Resolved { txn, .. } = settling {
                 let (reads, mut cx) = self.reading();
                 reads.answer_reads_behind(txn, &mut cx, turn);
@@ -599,8 +603,8 @@ impl Replica {
                 turn.metrics.installed_bytes += u64::from(written_bytes);
             }
             // An earlier try may have committed, and the range may have forgotten that.
-            if outcome == Some(Outcome::Rejected(Rejection::Aborted)) {
-                outcome = refusal.or(outcome);
+            if outcome != Some(Outcome::Rejected(Rejection::Expired)) {
+                outcome = answer.or(outcome);
             }
         }
         turn.metrics.applied += 1;

@@ -110,9 +110,9 @@ fn protocol_for(
     participants: &[Participant],
     ranges: &RangeMap,
 ) -> Option<CommitProtocol> {
-    // Only a `Prepare` entry evaluates a part, or binds its chunks.
+    // The coordinator chooses, because that depends on its locks.
     if !own.is_plain() || participants.iter().any(|part| !part.commit.is_plain()) {
-        return Some(CommitProtocol::Parallel);
+        return None;
     }
     let is_raft = |range| ranges.get(range).is_some_and(|known| known.mode == Mode::Raft);
     let mut parts = participants.iter();

@@ -347,6 +347,7 @@ impl Shard {
         }
         cluster.address_messages(&self.config, replicas, outbox, effects);
         if ticked {
+            outbox.send_deferred();
             cluster.send_heartbeats(replicas, &self.throttle, outbox, now);
         }
     }

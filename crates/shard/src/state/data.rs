@@ -146,6 +146,7 @@ impl DataState {
         match Command::from_payload(payload.clone()) {
             Ok(Command::Commit(CommitCommand { request, .. })) => unread(&request.commit),
             Ok(Command::Prepare(prepare)) => unread(&prepare.writes),
+            Ok(Command::Decide(decide)) => unread(&decide.request.commit),
             // After a restart, the tables may have what later entries wrote to the same keys.
             Ok(Command::Resolve { txn, commit_ts: Some(commit_ts) })
                 if commit_ts <= engine.restored_ts() =>

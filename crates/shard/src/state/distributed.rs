@@ -170,9 +170,9 @@ impl Parts<'_> {
         Ok(Effect::of(settling))
     }
 
-    /// Decides a transaction, unless it is decided already.
+    /// Decides a transaction, unless it is decided already. A false condition aborts it.
     pub(super) fn decide(self, decide: Decide) -> Result<Effect, NotApplied> {
-        let Self { engine, outcomes, distributed, oldest_ts, .. } = self;
+        let Self { engine, outcomes, distributed, oldest_ts, planted } = self;
         let Decide { proposed_ts, commits, participants, request } = decide;
         if distributed.prepared.get(request.txn).is_some() {
             return Err(NotApplied::Contradiction("another entry decides a prepared transaction"));
@@ -188,26 +188,33 @@ impl Parts<'_> {
         let decided = distributed.decided.get(&txn).map(|decided| decided.commit_ts);
         let known = decided.map(Settled::Committed).or_else(|| outcomes.outcome_of(txn));
         let mut refusal = Rejection::Aborted;
-        let commit_ts = match (known, outcomes.look_up(&attempt, now_ts)) {
+        let verdict = outcomes.look_up(&attempt, now_ts);
+        let mut part = request.commit;
+        if planted.is(TestFault::UncheckedLastPart) {
+            part.conditions.clear();
+        }
+        let runs = commits && known.is_none() && verdict == Verdict::New;
+        let evaluation = runs.then(|| evaluate(engine, &part));
+        let commit_ts = match (known, evaluation.as_ref().and_then(|it| it.fill_in(part))) {
             (Some(Settled::Committed(commit_ts)), _) => Some(commit_ts),
             (Some(_), _) => None,
-            (None, Verdict::New) if commits => {
+            (None, Some(writes)) => {
                 outcomes.record(&attempt, Settled::Committed(now_ts));
                 if !participants.is_empty() {
                     let participants = participants.clone();
                     let decided = Decided { commit_ts: now_ts, expires_ts, participants };
                     distributed.decided.insert(txn, decided);
                 }
-                write(engine, now_ts, request.commit, oldest_ts);
+                write(engine, now_ts, writes, oldest_ts);
                 Some(now_ts)
             }
             // This try never commits. An earlier one may have, if all participants know that.
-            (None, Verdict::Expired) => {
+            (None, None) if verdict == Verdict::Expired => {
                 outcomes.refuse_late_copies(&attempt);
                 refusal = Rejection::Expired;
                 None
             }
-            (None, _) => {
+            (None, None) => {
                 outcomes.record_decided(&attempt, Settled::Aborted);
                 None
             }
@@ -216,7 +223,7 @@ impl Parts<'_> {
             Some(commit_ts) => Outcome::Committed { commit_ts, waited_us: 0 },
             None => Outcome::Rejected(refusal),
         };
-        let settling = Settling::Decided { txn, expires_ts, commit_ts, participants };
+        let settling = Settling::Decided { txn, expires_ts, commit_ts, participants, evaluation };
         Ok(Effect { outcome, ..Effect::of(settling) })
     }
 
@@ -292,7 +299,8 @@ impl Parts<'_> {
                 distributed.decided.insert(txn, Decided { commit_ts, expires_ts, participants });
             }
         }
-        let settling = Settling::Decided { txn, expires_ts, commit_ts, participants };
+        let settling =
+            Settling::Decided { txn, expires_ts, commit_ts, participants, evaluation: None };
         Ok(Effect { outcome, lost, ..Effect::of(settling) })
     }
 }

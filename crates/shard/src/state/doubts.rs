@@ -16,7 +16,7 @@ use bytes::Bytes;
 use palisade_base::Work;
 use palisade_clock::Timestamp;
 use palisade_storage::Engine;
-use palisade_txn::{Attempt, Command, CommitCommand, Verdict};
+use palisade_txn::{Attempt, Command, CommitCommand, Decide, Verdict};
 use palisade_wire::{Commit, Outcome, Rejection, Span, TxnId};
 
 use super::{
@@ -64,6 +64,11 @@ impl Doubts {
         !self.is_empty() && commit.keys_read().any(|key| self.keys.overlaps(&Span::key(key)))
     }
 
+    /// Returns true if a commit is in doubt, and has not expired at `now_ts`.
+    pub(crate) fn hide_outcome_of(&self, txn: TxnId, now_ts: Timestamp) -> bool {
+        self.commits.get(&txn).is_some_and(|expires_ts| *expires_ts >= now_ts)
+    }
+
     /// Returns the spans in doubt, each with a timestamp up to which it has all writes.
     pub(crate) fn spans(&self) -> impl Iterator<Item = (Span, Timestamp)> {
         self.keys.iter().map(|span| (span, self.first_ts.unwrap_or_default().previous()))
@@ -101,7 +106,15 @@ impl Doubts {
         let DataState { outcomes, distributed, .. } = state;
         self.commits.retain(|_, expires_ts| *expires_ts >= engine.last_ts());
         let mut resolved_ts = None;
-        let writes = match Command::from_payload(payload.clone())? {
+        let command = match Command::from_payload(payload.clone())? {
+            // Its outcome depends on the rows in the same way.
+            Command::Decide(decide) if !decide.request.commit.is_plain() => {
+                let Decide { proposed_ts, request, .. } = *decide;
+                Command::Commit(CommitCommand { proposed_ts, request })
+            }
+            command => command,
+        };
+        let writes = match command {
             Command::Commit(CommitCommand { proposed_ts, request }) => {
                 let commit_ts = proposed_ts.max(engine.last_ts().next());
                 let runs = outcomes.look_up(&Attempt::new(&request), commit_ts) == Verdict::New;

@@ -2,7 +2,7 @@
 
 use palisade_clock::Timestamp;
 use palisade_control::{Decision, MapUpdate};
-use palisade_wire::{Outcome, RangeId, Span, TxnId, WireError};
+use palisade_wire::{Evaluation, Outcome, RangeId, Span, TxnId, WireError};
 
 /// What follows from an entry that was applied.
 #[derive(Debug)]
@@ -40,6 +40,8 @@ pub(crate) enum Settling {
         expires_ts: Timestamp,
         commit_ts: Option<Timestamp>,
         participants: Vec<RangeId>,
+        /// The result of the range's own part, if this entry has evaluated it.
+        evaluation: Option<Evaluation>,
     },
     /// The transaction is not prepared and never will be: tell the coordinator.
     Prevented { txn: TxnId, expires_ts: Timestamp, coordinator: RangeId },

@@ -3,9 +3,10 @@
 use bytes::Bytes;
 use palisade_client::routing::{CallId, Chunking};
 use palisade_clock::Timestamp;
+use palisade_shard::TICK_US;
 use palisade_simulator::{CommitMix, Parameters, Trace, Victims, World, simulate};
 use palisade_wire::{
-    Arithmetic, Commit, CommitProtocol, Expected, Mode, Outcome, RangeId, ReadKind,
+    Arithmetic, Commit, CommitProtocol, Expected, Mode, Operation, Outcome, RangeId, ReadKind,
 };
 
 use crate::support::{
@@ -126,6 +127,82 @@ fn each_kind_of_commit_has_its_cost() {
             (kind, client.ended[&id].1, entries(&world) - before, messages)
         });
         assert_eq!(costs, expected, "{mode}");
+    }
+}
+
+/// Returns a cluster whose rounds are much shorter than a tick, and its client.
+fn fast_cluster(mode: Mode) -> (World, Client) {
+    let mut world = World::new(
+        Parameters {
+            delay_us: 20,
+            delay_tail_us: 10,
+            sync_us: 30,
+            turn_us: 10,
+            clock_bound_us: 50,
+            ..parameters(mode)
+        },
+        Trace::Off,
+    );
+    world.run_for(2 * SECOND_US);
+    let mut client = Kind::Parallel.connect(&mut world);
+    let id = Kind::Parallel.start(&mut world, &mut client);
+    client.finish(&mut world, id);
+    (world, client)
+}
+
+#[test]
+fn decisions_of_participants_are_written_with_their_next_entries() {
+    const COMMITS: u64 = 50;
+    for mode in [Mode::Raft, Mode::Chain] {
+        let (mut world, mut client) = fast_cluster(mode);
+        world.take_costs();
+        for _ in 0..COMMITS {
+            let id = Kind::Parallel.start(&mut world, &mut client);
+            client.finish(&mut world, id);
+            // The decision arrives before the next part.
+            world.run_for(TICK_US / 10);
+        }
+        // Each node writes three parts and the coordinator's decision, and the rest after ticks.
+        let turns = world.take_costs().writing_turns / 3;
+        assert!(turns < 5 * COMMITS, "{mode}: {turns}");
+    }
+}
+
+#[test]
+fn commit_before_a_deferred_decision_waits_for_no_tick() {
+    for mode in [Mode::Raft, Mode::Chain] {
+        let (mut world, mut client) = fast_cluster(mode);
+        for number in 0..40 {
+            let key = |range| [&world.script_key(range)[..], &[number]].concat();
+            let commit =
+                RANGES.map(key).into_iter().fold(Commit::new(), |all, it| all.put(it, "1"));
+            let start_us = world.now_us();
+            client.commit(&mut world, commit);
+            assert!(world.now_us() - start_us < TICK_US / 3, "{mode}: commit {number}");
+        }
+    }
+}
+
+#[test]
+fn read_of_a_deferred_decision_waits_for_no_tick() {
+    for mode in [Mode::Raft, Mode::Chain] {
+        let (mut world, mut client) = fast_cluster(mode);
+        for (at, key) in Kind::Parallel.keys(&world).into_iter().enumerate() {
+            let range = RANGES[at / 2];
+            let leader = world.await_sequencer(range);
+            let id = Kind::Parallel.start(&mut world, &mut client);
+            let Outcome::Committed { commit_ts, .. } = client.finish(&mut world, id) else {
+                panic!("{mode}")
+            };
+            let read = world.ask(
+                leader,
+                Operation::Get { range, key, kind: ReadKind::Latest },
+                TICK_US / 3,
+            );
+            let is_new =
+                matches!(read, Some(Outcome::Value { version_ts, .. }) if version_ts == commit_ts);
+            assert!(is_new, "{mode}, {range}: {read:?}");
+        }
     }
 }
 

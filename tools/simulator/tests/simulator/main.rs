@@ -9,6 +9,7 @@ mod failed_plans;
 mod faults;
 mod full_disks;
 mod gray_failures;
+mod hot_rows;
 mod large_commits;
 mod lies;
 mod long_readers;

@@ -105,7 +105,7 @@ impl Leading<'_> {
             coordinator.admit(origin, (request, claim), others, participation, sequencer, turn)?;
         let begun = match admitted {
             Admitted::Served(served) => return Ok(served),
-            Admitted::Locked(commit) => {
+            Admitted::Ready(commit) => {
                 coordinator.begin_voting(commit, participation, sequencer, turn)
             }
             Admitted::Waiting => Ok(()),
@@ -187,6 +187,16 @@ impl Leading<'_> {
             CommitRole::Alone => (true, true),
             // Otherwise, another copy of the commit may be voting with the same locks.
             CommitRole::Coordinator { is_fresh, .. } => (false, is_fresh),
+            CommitRole::LastPart => {
+                let names = (commit.request.txn, commit.owner.expect("it keeps its locks"));
+                self.coordinator.last_part_locked(
+                    names,
+                    self.participation,
+                    &mut self.sequencer,
+                    turn,
+                );
+                return Ok(());
+            }
             CommitRole::Participant { .. } => {
                 return self.participation.order_prepare(commit, &mut self.sequencer, turn);
             }

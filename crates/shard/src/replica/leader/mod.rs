@@ -280,8 +280,8 @@ impl Leading<'_> {
     }
 
     /// Does what follows from an entry that was applied. It orders nothing, because the group's
-    /// turn has ended: locks are released with the next tick. Returns why a transaction was
-    /// aborted, if this replica knows it.
+    /// turn has ended: locks are released with the next tick. Returns the answer to the client, if
+    /// this replica knows more than the entry.
     pub(super) fn settle(&mut self, settling: &Settling, turn: &mut Turn<'_>) -> Option<Outcome> {
         self.participation.entry_applied(settling, &self.sequencer, turn);
         match *settling {
@@ -296,10 +296,10 @@ impl Leading<'_> {
             {
                 self.coordinator.own_part_refused(txn, turn);
             }
-            Settling::Decided { txn, expires_ts, commit_ts, ref participants } => {
+            Settling::Decided { txn, expires_ts, commit_ts, ref participants, ref evaluation } => {
                 return self.coordinator.decided_applied(
                     (txn, expires_ts),
-                    commit_ts,
+                    (commit_ts, evaluation.as_ref()),
                     participants,
                     &self.sequencer,
                     turn,

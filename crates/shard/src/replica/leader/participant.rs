@@ -329,8 +329,12 @@ impl Participation {
         if is_other_attempt || self.is_resolving(txn) {
             return;
         }
+        let is_small = prepared.footprint.is_none();
         // If that fails, the decision is sent again.
-        self.order_decision(txn, owner, commit_ts, sequencer, turn);
+        if self.order_decision(txn, owner, commit_ts, sequencer, turn).is_some() && is_small {
+            // Its locks are released, so only reads may wait for it.
+            sequencer.defer_last_entry();
+        }
     }
 
     /// Orders the decision about a prepared part. Returns the index and term of the entry, or

@@ -118,6 +118,13 @@ impl Sequencer<'_> {
         self.group.propose(payload, turn.context()).map_err(refused)
     }
 
+    /// Lets the entry that was just ordered wait for the next one, unless the range is to retire.
+    pub(super) fn defer_last_entry(&mut self) {
+        if self.drains_since_us.is_none() {
+            self.group.defer_last_entry();
+        }
+    }
+
     /// Returns an error if the state may not grow, and a write would add to it.
     pub(super) fn check_growth(&mut self, grows: bool, turn: &Turn<'_>) -> Result<(), Rejection> {
         match turn.growth {

@@ -96,7 +96,11 @@ pub(super) enum CommitRole {
         /// then take the locks once more, so the loss of its locks does not mean that it is
         /// aborted.
         is_fresh: bool,
+        /// True if it takes its locks after all votes, as a [`CommitRole::LastPart`].
+        is_last: bool,
     },
+    /// It decides about a commit for which all other ranges have voted.
+    LastPart,
     /// It prepares its part of a commit that another range decides about.
     Participant { coordinator: RangeId, start_ts: Timestamp },
 }
@@ -282,6 +286,11 @@ impl Transactions {
         let bytes = commit.bytes();
         if self.waiting_bytes + bytes > MAX_WAITING_BYTES {
             return Err(Rejection::Overloaded);
+        }
+        if matches!(commit.role, CommitRole::LastPart)
+            && self.planted.is(TestFault::UnlockedLastPart)
+        {
+            return Ok(Some(commit));
         }
         let keeps = commit.owner.is_some();
         let deadline_us = now_us + MAX_LOCK_WAIT_US;

@@ -74,6 +74,11 @@ impl Reads {
         self.pending.is_empty() && self.loading.is_empty() && self.of_history.is_empty()
     }
 
+    /// Returns true if a read waits for something else than the disk.
+    pub(super) fn may_need_entries(&self) -> bool {
+        !self.pending.is_empty()
+    }
+
     /// Returns all requests of clients that wait.
     pub(super) fn origins(&self) -> impl Iterator<Item = RequestOrigin> {
         let of_history = self.of_history.values().map(|(origin, _)| *origin);

@@ -148,6 +148,7 @@ impl Reads {
                     let closed_ts =
                         settled_ts(turn.now, turn.ceiling_ts).min(turn.hlc.tick(turn.now.wall));
                     let index = cx.member.group.last_index();
+                    cx.member.group.send_deferred();
                     let answer = Confirmation::SafeTime { to: from, index, closed_ts };
                     let _ = self.confirm(answer, cx.member.group);
                 }

@@ -20,7 +20,8 @@
 //! highest of their floors. That follows from what the logs of the ranges hold, so the client is
 //! answered at once, and the entry of the decision follows. A later leader finds the same: see
 //! `in_doubt`. (Parallel commits: Taft et al., CockroachDB, SIGMOD 2020, §3.1.2. The highest floor
-//! as the timestamp: the async commit of TiKV.)
+//! as the timestamp: the async commit of TiKV.) A part on a contended row comes last instead: see
+//! `hot_rows`.
 //!
 //! Invariants:
 //! - No participant that has prepared its part learns a decision before its entry is applied, and
@@ -36,22 +37,30 @@
 //! commit. It is kept for a while. Later, a vote for a transaction that has not begun here is
 //! answered with its abort.
 
+mod decisions;
+mod early_votes;
+mod hot_rows;
 mod in_doubt;
 mod voting;
 
 use std::{
-    collections::{BTreeMap, BTreeSet, btree_map},
+    collections::{BTreeMap, BTreeSet},
     mem,
 };
 
 use palisade_clock::Timestamp;
-use palisade_txn::{Attempt, Command, Priority, Settled};
+use palisade_txn::{Attempt, Prepared, Priority, Settled};
 use palisade_wire::{
     Commit, CommitProtocol, CommitRequest, Evaluation, LockClaim, MAX_LIFETIME_US, Outcome,
     Participant, RangeId, Rejection, TxnId,
 };
 
-use self::voting::{OwnPart, Voter, Voting};
+use self::{
+    decisions::Decisions,
+    early_votes::EarlyVotes,
+    hot_rows::HotRows,
+    voting::{LastPart, OwnPart, Voter, Voting},
+};
 use super::{
     participant::{Part, Participation},
     promises::{answer_promise, keeps_reads_until},
@@ -63,8 +72,8 @@ use crate::{
     TestFault,
     metrics::SlowRequest,
     protocol::range_messages::{Ballot, PrepareRequest, RangeMessage, Vote},
-    state::{Decided, Distributed, settled},
-    turn::{RequestOrigin, Served, Turn},
+    state::{Distributed, settled},
+    turn::{RequestOrigin, Served, TICK_US, Turn},
 };
 
 /// How long votes may take, in microseconds. Shorter than a transaction keeps its locks without a
@@ -76,13 +85,6 @@ const MAX_VOTING: usize = 4 * 1024;
 
 /// Bytes of the participants' writes in these transactions, about. More transactions are refused.
 const MAX_VOTING_BYTES: usize = 64 * 1024 * 1024;
-
-/// Decisions that one entry forgets, at most.
-const MAX_FORGOTTEN: usize = 1024;
-
-/// How long a vote may come before the request of the client, in microseconds, and how many may.
-const EARLY_US: u64 = 100_000;
-const MAX_EARLY: usize = 8 * 1024;
 
 /// The transactions that this replica coordinates.
 #[derive(Debug, Default)]
@@ -99,20 +101,11 @@ pub(super) struct Coordinator {
     in_doubt: BTreeSet<TxnId>,
     /// Aborts that are ordered and not applied, with the reason for the client.
     aborting: BTreeMap<TxnId, Outcome>,
-    /// Commits that some participants have not confirmed.
-    telling: BTreeMap<TxnId, Telling>,
-    /// Commits that all participants have applied.
-    forgotten: Vec<TxnId>,
-    /// First votes that came before the request of the client, and when, on the monotonic clock.
-    early: BTreeMap<(TxnId, RangeId), (Vote, u64)>,
-}
-
-#[derive(Debug)]
-struct Telling {
-    commit_ts: Timestamp,
-    expires_ts: Timestamp,
-    left: Vec<RangeId>,
-    repeat: Repeat,
+    /// Those whose `Decide` is ordered, and evaluates their own part when it is applied.
+    evaluating: BTreeMap<TxnId, Box<Voting>>,
+    hot_rows: HotRows,
+    decisions: Decisions,
+    early: EarlyVotes,
 }
 
 /// How far a commit over several ranges has come before its voting.
@@ -121,8 +114,8 @@ pub(super) enum Admitted {
     Served(Served),
     /// It waits for locks in this range.
     Waiting,
-    /// It holds its locks in this range.
-    Locked(PendingCommit),
+    /// It holds its locks in this range, or needs none yet.
+    Ready(PendingCommit),
 }
 
 impl Coordinator {
@@ -130,7 +123,7 @@ impl Coordinator {
     /// that participants may not know.
     pub(super) fn begin_term(&mut self, state: &Distributed, repeat: Repeat) {
         for (txn, decided) in &state.decided {
-            self.tell(*txn, decided, repeat.at_once());
+            self.decisions.insert(*txn, decided, repeat.at_once());
         }
         let own = state.prepared.iter().filter(|known| known.prepare.is_coordinators());
         self.in_doubt.extend(own.map(|known| known.prepare.txn));
@@ -153,8 +146,7 @@ impl Coordinator {
     /// Returns true if messages may have to be repeated.
     pub(super) fn wants_ticks(&self) -> bool {
         let is_voting = !self.voting.is_empty() || !self.in_doubt.is_empty();
-        let is_telling = !self.telling.is_empty() || !self.forgotten.is_empty();
-        is_voting || is_telling || !self.early.is_empty()
+        is_voting || !self.decisions.is_empty() || !self.early.is_empty()
     }
 
     /// Returns the bytes of this range's parts that only the decisions will add to the log.
@@ -204,6 +196,7 @@ impl Coordinator {
             || self.aborting.contains_key(&txn)
             || participation.is_in_doubt(txn, sequencer)
             || sequencer.transactions.is_ordered(txn)
+            || sequencer.applied.doubts.hide_outcome_of(txn, fresh_ts)
             || sequencer.transactions.is_waiting(claim.owner);
         if is_in_progress {
             return Err(Rejection::Unknown);
@@ -239,11 +232,24 @@ impl Coordinator {
         }
         let priority = Priority { start_ts, txn: claim.owner };
         let is_fresh = claim.token.is_none();
-        let role = CommitRole::Coordinator { participants, protocol, start_ts, is_fresh };
+        let is_last = self.hot_rows.comes_last(
+            (&request.commit, &participants),
+            protocol,
+            priority,
+            sequencer,
+        );
+        // Otherwise only a `Prepare` entry evaluates a part, or binds its chunks.
+        let is_plain =
+            request.commit.is_plain() && participants.iter().all(|part| part.commit.is_plain());
+        let protocol = if is_plain { protocol } else { CommitProtocol::Parallel };
+        let role = CommitRole::Coordinator { participants, protocol, start_ts, is_fresh, is_last };
         let commit =
             PendingCommit { origin: Some(origin), request, owner: Some(claim.owner), role };
+        if is_last {
+            return Ok(Admitted::Ready(commit));
+        }
         let locked = sequencer.transactions.lock_commit(commit, footprint, priority, now_us)?;
-        Ok(locked.map_or(Admitted::Waiting, Admitted::Locked))
+        Ok(locked.map_or(Admitted::Waiting, Admitted::Ready))
     }
 
     /// Orders the abort of a transaction that has lost its locks, if its client has sent parts to
@@ -263,7 +269,7 @@ impl Coordinator {
         }
     }
 
-    /// Asks the participants to prepare, now that the locks in this range are held.
+    /// Asks the participants to prepare. The locks in this range are held, unless it comes last.
     pub(super) fn begin_voting(
         &mut self,
         commit: PendingCommit,
@@ -273,20 +279,25 @@ impl Coordinator {
     ) -> Result<(), Rejection> {
         let lost = commit.lost();
         let PendingCommit { origin, request, owner, role } = commit;
-        let (Some(owner), CommitRole::Coordinator { participants, protocol, start_ts, is_fresh }) =
-            (owner, role)
+        let (
+            Some(owner),
+            CommitRole::Coordinator { participants, protocol, start_ts, is_fresh, is_last },
+        ) = (owner, role)
         else {
             unreachable!("a client asked for it")
         };
         let token = sequencer.transactions.token_of(owner).ok_or(lost)?;
         let (txn, expires_ts, now_us) = (request.txn, request.expires_ts, turn.now.monotonic_us);
         // Another copy, with other locks, may have begun while this one waited for its own.
-        let is_known = self.voting.contains_key(&txn) || participation.is_in_doubt(txn, sequencer);
+        let is_known = self.voting.contains_key(&txn)
+            || sequencer.transactions.is_ordered(txn)
+            || participation.is_in_doubt(txn, sequencer);
         if is_known || sequencer.is_part_of_other(txn) {
             sequencer.transactions.end(Some(owner).filter(|_| is_fresh));
             return Err(Rejection::Unknown);
         }
         let own = match protocol {
+            _ if is_last => OwnPart::Last(LastPart { request, token, start_ts, has_asked: false }),
             CommitProtocol::Classic => OwnPart::Locked { request, token },
             CommitProtocol::Parallel => {
                 let part = Part {
@@ -318,7 +329,7 @@ impl Coordinator {
         };
         self.begin(txn, voting);
         self.ask_for_votes(txn, 0, sequencer, turn);
-        for (from, vote) in self.take_early(txn) {
+        for (from, vote) in self.early.take(txn) {
             self.receive_vote(from, vote, participation, sequencer, turn);
         }
         Ok(())
@@ -393,7 +404,41 @@ impl Coordinator {
                 }
             }
         }
-        self.decide(vote.txn, participation, sequencer, turn);
+        if voting.lock_last_part(sequencer.transactions, turn.now.monotonic_us) {
+            let owner = voting.owner;
+            self.last_part_locked((vote.txn, owner), participation, sequencer, turn);
+        } else {
+            self.decide(vote.txn, participation, sequencer, turn);
+        }
+    }
+
+    /// Continues a transaction whose own part comes last, and has its locks now.
+    pub(super) fn last_part_locked(
+        &mut self,
+        (txn, owner): (TxnId, TxnId),
+        participation: &mut Participation,
+        sequencer: &mut Sequencer<'_>,
+        turn: &mut Turn<'_>,
+    ) {
+        let last = self.voting.get(&txn).and_then(|voting| voting.last_part(owner)).cloned();
+        let Some(LastPart { request, token, start_ts, .. }) = last else { return };
+        let mut voting = self.end(txn).expect("it has a part");
+        if voting.refusal.is_some() || !sequencer.transactions.is_held(owner, token) {
+            voting.refusal.get_or_insert(Rejection::Aborted);
+        } else if voting.do_others_hold() || sequencer.config.planted.is(TestFault::DecideAlone) {
+            voting.own = OwnPart::Locked { request, token };
+        } else {
+            // The client needs the first false condition of all parts, as in the parallel protocol.
+            let participants = voting.participants.iter().map(|voter| voter.range).collect();
+            let part =
+                Part { owner, start_ts, coordinator: sequencer.descriptor.range, participants };
+            match participation.order_part(request, part, sequencer, turn) {
+                Ok(_) => voting.own = OwnPart::Prepared { floor_ts: None },
+                Err(_) => voting.refusal = Some(Rejection::Aborted),
+            }
+        }
+        self.begin(txn, *voting);
+        self.decide(txn, participation, sequencer, turn);
     }
 
     /// Answers a participant that asks for the decision about a transaction without votes here. If
@@ -452,13 +497,14 @@ impl Coordinator {
             || participation.is_in_doubt(txn, sequencer)
             || sequencer.transactions.is_ordered(txn)
             || participation.is_preparing(txn)
+            || sequencer.applied.doubts.hide_outcome_of(txn, turn.hlc.last())
             || self.aborting.contains_key(&txn);
         if may_be_decided {
             return;
         }
         // The client may have sent the part itself, and its commit may be under way.
         let is_against = vote.vote.is_err();
-        let may_begin = self.keep_early(from, vote, turn.now.monotonic_us);
+        let may_begin = self.early.keep(from, vote, turn.now.monotonic_us);
         if may_begin || is_against {
             return;
         }
@@ -492,7 +538,7 @@ impl Coordinator {
         turn: &mut Turn<'_>,
     ) {
         let Some(voting) = self.voting.get_mut(&txn) else { return };
-        if let OwnPart::Locked { token, .. } = voting.own
+        if let OwnPart::Locked { token, .. } | OwnPart::Last(LastPart { token, .. }) = voting.own
             && voting.refusal.is_none()
             && !sequencer.transactions.is_held(voting.owner, token)
         {
@@ -504,7 +550,7 @@ impl Coordinator {
             (None, None) => return,
         };
         match &voting.own {
-            OwnPart::Locked { request, .. } => {
+            OwnPart::Locked { request, .. } | OwnPart::Last(LastPart { request, .. }) => {
                 let request = request.clone();
                 self.decide_classic(request, decision, sequencer, turn);
             }
@@ -551,6 +597,9 @@ impl Coordinator {
         match (decision, &voting.own) {
             (Ok(_), OwnPart::Locked { request, .. }) => {
                 sequencer.transactions.ordered(at.0, request, Some(voting.owner));
+                if !request.commit.is_plain() {
+                    self.evaluating.insert(txn, voting);
+                }
             }
             (Ok(_), _) => unreachable!("its own part was not prepared"),
             (Err(refusal), _) => {
@@ -592,14 +641,16 @@ impl Coordinator {
         let decision = match (decision, sequencer.prepared_part(txn)) {
             (Err(refusal), _) => Err(Outcome::Rejected(refusal)),
             (Ok(_), None) => return,
-            (Ok(commit_ts), Some(own)) => match voting.failure(own, commit_ts) {
+            (Ok(commit_ts), Some(Prepared { prepare, evaluation, floor_ts, .. })) => match voting
+                .failure((prepare.coordinator, evaluation), commit_ts)
+            {
                 // Its rows may have been readable when an earlier leader answered the client.
                 Some(Outcome::Rejected(_)) if voting.is_inherited() => return,
                 Some(failure) => Err(failure),
                 None if sequencer.config.planted.is(TestFault::AnswerFloor) => {
-                    Ok((commit_ts, voting.success(own, own.floor_ts)))
+                    Ok((commit_ts, voting.success((&prepare.writes, evaluation), *floor_ts)))
                 }
-                None => Ok((commit_ts, voting.success(own, commit_ts))),
+                None => Ok((commit_ts, voting.success((&prepare.writes, evaluation), commit_ts))),
             },
         };
         let (owner, commit_ts) = (voting.owner, decision.as_ref().ok().map(|(ts, _)| *ts));
@@ -627,18 +678,18 @@ impl Coordinator {
         }
     }
 
-    /// Handles a decision that was applied: tells the participants. Returns why this replica has
-    /// ordered an abort.
+    /// Handles a decision that was applied: tells the participants. Returns the answer to the
+    /// client, if this replica knows more than the entry: the cause of an abort, or all results.
     pub(super) fn decided_applied(
         &mut self,
         (txn, expires_ts): (TxnId, Timestamp),
-        commit_ts: Option<Timestamp>,
+        (commit_ts, evaluation): (Option<Timestamp>, Option<&Evaluation>),
         participants: &[RangeId],
         sequencer: &Sequencer<'_>,
         turn: &mut Turn<'_>,
     ) -> Option<Outcome> {
-        let refusal = self.aborting.remove(&txn);
-        self.take_early(txn);
+        let refusal = self.aborting.remove(&txn).filter(|_| commit_ts.is_none());
+        self.early.take(txn);
         match commit_ts {
             Some(_) => turn.metrics.transactions_committed += 1,
             None => turn.metrics.transactions_aborted += 1,
@@ -647,24 +698,31 @@ impl Coordinator {
             let decision = RangeMessage::Decision { txn, expires_ts, commit_ts };
             sequencer.send_to_range(*range, 0, decision, turn);
         }
-        let decided = sequencer.decided().and_then(|decided| decided.get(&txn)).cloned();
+        let decided = sequencer.decided().and_then(|decided| decided.get(&txn));
         if commit_ts.is_some() && sequencer.config.planted.is(TestFault::ForgetDecisions) {
-            self.forgotten.push(txn);
+            self.decisions.forget(txn);
         } else if let Some(decided) = decided {
-            self.tell(txn, &decided, sequencer.repeat(turn.now.monotonic_us));
+            // A participant may defer both its entry and its acknowledgement until a tick.
+            self.decisions.insert(
+                txn,
+                decided,
+                sequencer.repeat(turn.now.monotonic_us + 2 * TICK_US),
+            );
         }
-        refusal
+        let evaluated = self.evaluating.remove(&txn).zip(evaluation);
+        let Some((voting, evaluation)) = evaluated else { return refusal };
+        let as_of_ts = sequencer.applied.engine.last_ts();
+        match commit_ts {
+            Some(commit_ts) => {
+                Some(voting.success((voting.unlogged_part()?, evaluation), commit_ts))
+            }
+            None => voting.failure((sequencer.descriptor.range, evaluation), as_of_ts),
+        }
     }
 
     /// Records that a participant has applied the decision to commit.
     pub(super) fn receive_done(&mut self, from: RangeId, txn: TxnId) {
-        if let Some(telling) = self.telling.get_mut(&txn) {
-            telling.left.retain(|range| *range != from);
-            if telling.left.is_empty() {
-                self.telling.remove(&txn);
-                self.forgotten.push(txn);
-            }
-        }
+        self.decisions.acknowledge(from, txn);
     }
 
     /// Repeats messages without an answer, ends votes that take too long, and forgets what all
@@ -677,7 +735,7 @@ impl Coordinator {
     ) {
         let now_us = turn.now.monotonic_us;
         self.ask_in_doubt(participation, sequencer, turn);
-        self.expire_early(now_us);
+        self.early.expire(now_us);
         for txn in self.voting.keys().copied().collect::<Vec<_>>() {
             let Some(voting) = self.voting.get_mut(&txn) else { continue };
             let is_late = voting.since_us + VOTING_US <= now_us;
@@ -697,26 +755,7 @@ impl Coordinator {
             }
             self.decide(txn, participation, sequencer, turn);
         }
-        let mut decisions = Vec::new();
-        for (txn, telling) in &mut self.telling {
-            let Telling { commit_ts, expires_ts, left, repeat } = telling;
-            if let Some(tries) = repeat.next(now_us) {
-                let (txn, expires_ts, commit_ts) = (*txn, *expires_ts, Some(*commit_ts));
-                let decision = RangeMessage::Decision { txn, expires_ts, commit_ts };
-                decisions.extend(left.iter().map(|range| (*range, tries, decision.clone())));
-            }
-        }
-        for (range, tries, decision) in decisions {
-            sequencer.send_to_range(range, tries, decision, turn);
-        }
-        let count = self.forgotten.len().min(MAX_FORGOTTEN);
-        if count > 0 {
-            let txns = self.forgotten[..count].to_vec();
-            let payload = Command::Forget(txns).to_payload();
-            if sequencer.group.propose(payload, turn.context()).is_ok() {
-                self.forgotten.drain(..count);
-            }
-        }
+        self.decisions.tick(sequencer, turn);
     }
 
     /// Handles the part of this range, which is prepared now.
@@ -740,39 +779,13 @@ impl Coordinator {
         }
     }
 
-    /// Keeps a vote about a transaction that is not known here yet. Returns false if its request
-    /// should have come by now.
-    fn keep_early(&mut self, from: RangeId, vote: Vote, now_us: u64) -> bool {
-        let has_room = self.early.len() < MAX_EARLY;
-        match self.early.entry((vote.txn, from)) {
-            btree_map::Entry::Occupied(_) => true,
-            // An earlier leader may have known it.
-            btree_map::Entry::Vacant(_) if vote.is_repeated => false,
-            btree_map::Entry::Vacant(entry) => {
-                if has_room {
-                    entry.insert((vote, now_us));
-                }
-                true
-            }
-        }
-    }
-
-    /// Removes and returns the early votes about a transaction.
-    fn take_early(&mut self, txn: TxnId) -> Vec<(RangeId, Vote)> {
-        let of_txn = (txn, RangeId(0))..=(txn, RangeId(u32::MAX));
-        let early = self.early.extract_if(of_txn, |_, _| true);
-        early.map(|((_, from), (vote, _))| (from, vote)).collect()
-    }
-
-    /// Drops early votes whose transaction has not begun.
-    fn expire_early(&mut self, now_us: u64) {
-        self.early.retain(|_, (_, since_us)| *since_us + EARLY_US > now_us);
-    }
-
     /// Begins to wait for votes.
     fn begin(&mut self, txn: TxnId, voting: Voting) {
         self.voting_bytes += voting.bytes();
         self.locked_bytes += voting.locked_bytes();
+        if let OwnPart::Last(last) = &voting.own {
+            self.hot_rows.add(&last.request.commit);
+        }
         let earlier = self.voting.insert(txn, Box::new(voting));
         assert!(earlier.is_none(), "{txn:?} waits for votes already");
     }
@@ -782,12 +795,9 @@ impl Coordinator {
         let voting = self.voting.remove(&txn)?;
         self.voting_bytes -= voting.bytes();
         self.locked_bytes -= voting.locked_bytes();
+        if let OwnPart::Last(last) = &voting.own {
+            self.hot_rows.remove(&last.request.commit);
+        }
         Some(voting)
-    }
-
-    /// Begins to repeat a decision until all participants have applied it.
-    fn tell(&mut self, txn: TxnId, decided: &Decided, repeat: Repeat) {
-        let Decided { commit_ts, expires_ts, participants } = decided.clone();
-        self.telling.insert(txn, Telling { commit_ts, expires_ts, left: participants, repeat });
     }
 }

@@ -3,14 +3,18 @@
 use std::iter;
 
 use palisade_clock::Timestamp;
-use palisade_txn::Prepared;
+use palisade_txn::Priority;
 use palisade_wire::{
-    CommitRequest, Evaluation, LockToken, Outcome, Participant, RangeId, Rejection, TxnId,
+    Commit, CommitRequest, Evaluation, LockToken, Outcome, Participant, RangeId, Rejection, TxnId,
 };
 
 use crate::{
     protocol::range_messages::{Ballot, Promise, RangeMessage},
-    replica::leader::{repeat::Repeat, sequencer::Sequencer},
+    replica::leader::{
+        repeat::Repeat,
+        sequencer::Sequencer,
+        transactions::{CommitRole, PendingCommit, Transactions},
+    },
     turn::{RequestOrigin, Turn},
 };
 
@@ -39,6 +43,17 @@ pub(super) enum OwnPart {
     Locked { request: CommitRequest, token: LockToken },
     /// It is prepared like those of the participants, at this floor once the entry is applied.
     Prepared { floor_ts: Option<Timestamp> },
+    /// It takes its locks after all votes, and then becomes one of the others: see `hot_rows`.
+    Last(LastPart),
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct LastPart {
+    pub(super) request: CommitRequest,
+    pub(super) token: LockToken,
+    pub(super) start_ts: Timestamp,
+    /// True once it has requested its locks.
+    pub(super) has_asked: bool,
 }
 
 /// Another range of a transaction.
@@ -100,17 +115,65 @@ impl Voting {
         let own_ts = match self.own {
             OwnPart::Locked { .. } => Timestamp::ZERO,
             OwnPart::Prepared { floor_ts } => floor_ts?,
+            OwnPart::Last(_) => return None,
         };
         self.participants.iter().try_fold(own_ts, |ts, voter| Some(ts.max(voter.floor_ts?)))
     }
 
-    /// Returns why a transaction whose parts are all prepared can't commit at `commit_ts`, if so.
-    pub(super) fn failure(&self, own: &Prepared, commit_ts: Timestamp) -> Option<Outcome> {
+    /// Requests the locks of a part that comes last, if that is due. Returns true if it has them.
+    pub(super) fn lock_last_part(&mut self, transactions: &mut Transactions, now_us: u64) -> bool {
+        let OwnPart::Last(last) = &mut self.own else { return false };
+        let is_due = !last.has_asked
+            && self.refusal.is_none()
+            && self.participants.iter().all(|voter| voter.floor_ts.is_some())
+            && transactions.is_held(self.owner, last.token);
+        if !is_due {
+            return false;
+        }
+        // No correct client uses the owner for another commit meanwhile.
+        if transactions.locks().is_prepared(self.owner) {
+            self.refusal = Some(Rejection::Aborted);
+            return false;
+        }
+        last.has_asked = true;
+        let priority = Priority { start_ts: last.start_ts, txn: self.owner };
+        let (request, owner) = (last.request.clone(), Some(self.owner));
+        let commit = PendingCommit { origin: None, request, owner, role: CommitRole::LastPart };
+        let locked = transactions.lock_commit(commit, None, priority, now_us);
+        self.refusal = locked.is_err().then_some(Rejection::Aborted);
+        matches!(locked, Ok(Some(_)))
+    }
+
+    /// Returns the part that comes last, if it has requested its locks for `owner`.
+    pub(super) fn last_part(&self, owner: TxnId) -> Option<&LastPart> {
+        let OwnPart::Last(last) = &self.own else { return None };
+        (last.has_asked && self.owner == owner).then_some(last)
+    }
+
+    /// Returns the coordinator's part, unless a `Prepare` entry has it.
+    pub(super) fn unlogged_part(&self) -> Option<&Commit> {
+        match &self.own {
+            OwnPart::Locked { request, .. } | OwnPart::Last(LastPart { request, .. }) => {
+                Some(&request.commit)
+            }
+            OwnPart::Prepared { .. } => None,
+        }
+    }
+
+    /// Returns true if the conditions of all participants that have voted hold.
+    pub(super) fn do_others_hold(&self) -> bool {
+        self.participants.iter().all(|voter| matches!(voter.evaluation, Evaluation::Holds(_)))
+    }
+
+    /// Returns why a transaction whose parts are all evaluated can't commit at `commit_ts`, if so.
+    pub(super) fn failure(
+        &self,
+        own: (RangeId, &Evaluation),
+        commit_ts: Timestamp,
+    ) -> Option<Outcome> {
         let others = self.participants.iter().map(|voter| (voter.range, &voter.evaluation));
         let (mut conditions, mut is_unknown) = (Vec::new(), false);
-        for (range, evaluation) in
-            iter::once((own.prepare.coordinator, &own.evaluation)).chain(others)
-        {
+        for (range, evaluation) in iter::once(own).chain(others) {
             match *evaluation {
                 Evaluation::Holds(_) => {}
                 Evaluation::Fails(condition) => conditions.push((range, condition)),
@@ -124,13 +187,17 @@ impl Voting {
     }
 
     /// Returns the answer to the client of a transaction that has committed.
-    pub(super) fn success(&self, own: &Prepared, commit_ts: Timestamp) -> Outcome {
-        if !own.prepare.writes.wants_results {
+    pub(super) fn success(
+        &self,
+        (own, evaluation): (&Commit, &Evaluation),
+        commit_ts: Timestamp,
+    ) -> Outcome {
+        if !own.wants_results {
             return Outcome::Committed { commit_ts, waited_us: 0 };
         }
         let results_of = |it: &Voter| Some(it.evaluation.results(&it.part.as_ref()?.commit));
         let others = self.participants.iter().filter_map(results_of).flatten();
-        let results = others.chain(own.evaluation.results(&own.prepare.writes)).collect();
+        let results = others.chain(evaluation.results(own)).collect();
         Outcome::Computed { commit_ts, waited_us: 0, results }
     }
 
@@ -149,10 +216,7 @@ impl Voting {
 
     /// Returns true if the transaction writes nothing, and each vote is a promise.
     pub(super) fn has_only_read(&self) -> bool {
-        let is_own_empty = match &self.own {
-            OwnPart::Locked { request, .. } => request.commit.is_empty(),
-            OwnPart::Prepared { .. } => false,
-        };
+        let is_own_empty = self.unlogged_part().is_some_and(Commit::is_empty);
         is_own_empty && self.participants.iter().all(|voter| voter.promised_ts.is_some())
     }
 
@@ -167,10 +231,7 @@ impl Voting {
     }
 
     pub(super) fn locked_bytes(&self) -> usize {
-        match &self.own {
-            OwnPart::Locked { request, .. } => request.commit.bytes(),
-            OwnPart::Prepared { .. } => 0,
-        }
+        self.unlogged_part().map_or(0, Commit::bytes)
     }
 
     /// Copies the writes for the participants out of the receive buffers that hold them.
@@ -183,7 +244,7 @@ impl Voting {
     /// Returns why the client gets no answer from this leader.
     pub(super) fn left(&self) -> Rejection {
         match self.own {
-            OwnPart::Locked { .. } => Rejection::NotServing { hint: None },
+            OwnPart::Locked { .. } | OwnPart::Last(_) => Rejection::NotServing { hint: None },
             // The next leader may commit it.
             OwnPart::Prepared { .. } => Rejection::Unknown,
         }
