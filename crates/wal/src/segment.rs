@@ -22,7 +22,7 @@
 
 use std::{
     fs::{File, OpenOptions},
-    io::{self, Read},
+    io::{self, Read, Seek, SeekFrom},
     ops::Range,
     os::unix::fs::FileExt,
     path::{Path, PathBuf},
@@ -55,6 +55,9 @@ const FORMAT_VERSION: u32 = 3;
 
 /// Bytes that are pre-written between two syncs.
 const PREWRITE_BURST_BYTES: u64 = 1024 * 1024;
+
+/// Bytes of a spare that are read at a time. The syncs of the log queue behind these reads.
+const LOAD_BURST_BYTES: usize = 1024 * 1024;
 
 /// Bytes that are requested at once when a file is read: the kernel ignores the rest of a longer
 /// request.
@@ -247,8 +250,10 @@ impl Segment {
         // Every byte of the file is allocated, so no access faults because a block is missing.
         let map = unsafe { MmapOptions::new().map_mut(file) }.map_err(WalError::io("map", path))?;
         map.advise(Advice::Random).map_err(WalError::io("advise on", path))?;
-        load(path, map.len(), |advice, at, len| map.advise_range(advice, at, len))
-            .map_err(WalError::io("read", path))?;
+        load(path, map.len(), LOAD_BURST_BYTES, |advice, at, len| {
+            map.advise_range(advice, at, len)
+        })
+        .map_err(WalError::io("read", path))?;
         Ok(map)
     }
 
@@ -301,28 +306,34 @@ impl Segment {
 fn load(
     path: &Path,
     len: usize,
+    burst_bytes: usize,
     advise: impl Fn(Advice, usize, usize) -> io::Result<()>,
 ) -> io::Result<()> {
-    // The reads overlap.
-    for at in (0..len).step_by(READ_AHEAD_BYTES) {
-        advise(Advice::WillNeed, at, READ_AHEAD_BYTES.min(len - at))?;
+    for begin in (0..len).step_by(burst_bytes) {
+        let burst = begin..begin + burst_bytes.min(len - begin);
+        // The reads of a burst overlap.
+        for at in burst.clone().step_by(READ_AHEAD_BYTES) {
+            advise(Advice::WillNeed, at, READ_AHEAD_BYTES.min(burst.end - at))?;
+        }
+        populate(path, burst, &advise)?;
     }
-    populate(path, len, advise)
+    Ok(())
 }
 
-/// Waits until the first `len` bytes of a mapped file are read. A fault on a page that can't be
-/// read would end the process.
+/// Waits until some pages of a mapped file are read. A fault on a page that can't be read
+/// would end the process.
 fn populate(
     path: &Path,
-    len: usize,
+    bytes: Range<usize>,
     advise: impl Fn(Advice, usize, usize) -> io::Result<()>,
 ) -> io::Result<()> {
-    match advise(Advice::PopulateRead, 0, len) {
+    match advise(Advice::PopulateRead, bytes.start, bytes.len()) {
         // Linux before 5.14 does not know the advice.
         Err(error) if error.kind() == io::ErrorKind::InvalidInput => {
-            let file = File::open(path)?;
+            let mut file = File::open(path)?;
+            file.seek(SeekFrom::Start(bytes.start as u64))?;
             fadvise(&file, 0, None, FileAdvice::Random)?;
-            io::copy(&mut file.take(len as u64), &mut io::sink()).map(drop)
+            io::copy(&mut file.take(bytes.len() as u64), &mut io::sink()).map(drop)
         }
         populated => populated,
     }
@@ -373,14 +384,16 @@ impl SegmentBytes {
         // partly written record does not verify, and no byte of a record is used unchecked.
         let bytes = unsafe { MmapOptions::new().map(&file) }.map_err(WalError::io("map", path))?;
         bytes.advise(Advice::Random).map_err(WalError::io("advise on", path))?;
-        populate(path, SEGMENT_HEADER_BYTES, |advice, at, len| bytes.advise_range(advice, at, len))
-            .map_err(WalError::io("read", path))?;
+        populate(path, 0..SEGMENT_HEADER_BYTES, |advice, at, len| {
+            bytes.advise_range(advice, at, len)
+        })
+        .map_err(WalError::io("read", path))?;
         Ok(Self { path: path.to_owned(), bytes })
     }
 
     /// Reads the whole file into the page cache.
     pub(crate) fn load(&self) -> Result<(), WalError> {
-        load(&self.path, self.bytes.len(), |advice, at, len| {
+        load(&self.path, self.bytes.len(), usize::MAX, |advice, at, len| {
             self.bytes.advise_range(advice, at, len)
         })
         .map_err(WalError::io("read", &self.path))

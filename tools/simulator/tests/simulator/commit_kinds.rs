@@ -135,7 +135,8 @@ fn fast_cluster(mode: Mode) -> (World, Client) {
     let mut world = World::new(
         Parameters {
             delay_us: 20,
-            delay_tail_us: 10,
+            // A chain repairs the order of its messages only with a tick.
+            delay_tail_us: if mode == Mode::Raft { 10 } else { 0 },
             sync_us: 30,
             turn_us: 10,
             clock_bound_us: 50,
