@@ -171,10 +171,12 @@ impl<'a> Rules<'a> {
             (self.split_bytes(self.range_count), load.middle_key.as_deref()?);
         // A client that reads or overwrites the rows in order has ascending keys too.
         let is_appended = |newest| newest > middle && self.records.ranges[&known.range].grows;
+        // Copying makes a shard busy for a moment. Only lasting load may undo a merge of partners.
+        let is_merged = self.records.seams.contains_key(&known.range);
         let (key, reason) = match load.newest_key(split_bytes) {
             Some(newest) if is_appended(newest) => (newest, Reason::Appended),
             _ if load.is_large(self.thresholds.split_bytes) => (middle, Reason::Large),
-            _ if load.is_large(split_bytes) && !self.stays_whole(known) => {
+            _ if load.is_large(split_bytes) && !is_merged && !self.stays_whole(known) => {
                 (middle, Reason::FewRanges)
             }
             _ => return None,

@@ -328,3 +328,17 @@ fn partners_merge_and_part_again_only_for_their_load() {
     model.run(200);
     assert_eq!(model.ranges().len(), 1);
 }
+
+#[test]
+fn merge_of_partners_outlasts_a_burst_of_work_and_a_pause() {
+    let mut model = Model::new(Mode::Raft, 200, TRANSFERS, 0);
+    model.run(60);
+    assert!(model.ranges().len() > 1);
+    (model.team_size, model.work_per_shared_commit) = (usize::MAX, 90);
+    model.run(120);
+    for (per_s, seconds) in [(2_000_000, 3), (0, 120)] {
+        model.work.per_s = per_s;
+        model.run(seconds);
+        assert_eq!(model.ranges().len(), 1, "at {per_s}");
+    }
+}
