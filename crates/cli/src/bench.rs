@@ -355,7 +355,9 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
     let starts_nodes = arguments.connect.is_empty();
     let replicas = usize::from(arguments.nodes).min(REPLICAS);
     let floor = match starts_nodes {
-        true => Some(Floor::measure(&data_dir, replicas).map_err(failed)?),
+        true => Some(Floor::measure(&data_dir, replicas).map_err(|error| {
+            failed(format!("cannot measure syncs in {}: {error}", data_dir.display()))
+        })?),
         false => None,
     };
     let servers = if starts_nodes {
