@@ -213,7 +213,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("break-promises", "", 3, |p| protocol(p, ProtocolFault::BreakPromises)),
     fault("early-reads", "", 48, |p| protocol(p, ProtocolFault::EarlyReads)),
     // Only groups that grow or shrink replace several voters at once.
-    fault("no-joint-consensus", "", 3, |p| {
+    fault("no-joint-consensus", "", 1, |p| {
         protocol(p, ProtocolFault::NoJointConsensus);
         p.nodes = 5;
         p.only = Some(Mode::Raft);
@@ -225,8 +225,8 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("hasty-epoch", "", 3, |p| removals(p, ProtocolFault::HastyEpoch)),
     fault("any-epoch", "", 2, |p| removals(p, ProtocolFault::AnyEpoch)),
     fault("endless-lease-of-chain", "", 2, |p| removals(p, ProtocolFault::EndlessLease)),
-    fault("unfed-tail", "", 26, |p| removals(p, ProtocolFault::UnfedTail)),
-    fault("hasty-tail", "", 95, |p| removals(p, ProtocolFault::HastyTail)),
+    fault("unfed-tail", "", 78, |p| removals(p, ProtocolFault::UnfedTail)),
+    fault("hasty-tail", "", 26, |p| removals(p, ProtocolFault::HastyTail)),
     // A leader with a longer timing outlasts a silence in which its followers begin pre-votes. Lost
     // heartbeats let one of them renew its promise before the other.
     fault("stand-unlooked", LEASES, 1, |p| {
@@ -264,7 +264,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("ignore-conditions", "commits of several keys", 5, |p| {
         plant(p, TestFault::IgnoreConditions);
     }),
-    fault("ignore-locks", TRANSACTIONS, 0, |p| plant(p, TestFault::IgnoreLocks)),
+    fault("ignore-locks", TRANSACTIONS, 1, |p| plant(p, TestFault::IgnoreLocks)),
     fault("unlocked-spans", TRANSACTIONS, 5, |p| plant(p, TestFault::UnlockedSpans)),
     fault("trust-lost-locks", TRANSACTIONS, 1, |p| plant(p, TestFault::TrustLostLocks)),
     fault("early-locked-reads", TRANSACTIONS, 2, |p| plant(p, TestFault::EarlyLockedReads)),
@@ -274,16 +274,16 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("ignore-prepared", TRANSACTIONS, 5, |p| plant(p, TestFault::IgnorePrepared)),
     fault("guess-aborts", TRANSACTIONS, 2, |p| plant(p, TestFault::GuessAborts)),
     // A coordinator crashes after it has acknowledged a commit, before its decision is durable.
-    fault("abort-prepared", TRANSACTIONS, 11, |p| {
+    fault("abort-prepared", TRANSACTIONS, 0, |p| {
         focused(p, TestFault::AbortPrepared, Some(Mode::Raft), &[FaultKind::Crash]);
         (p.ranges_per_mode, p.sync_us) = (2, 5_000);
         (p.transaction_percent, p.callers, p.think_us) = (90, 8, 2_000);
     }),
-    fault("eager-votes", TRANSACTIONS, 184, |p| plant(p, TestFault::EagerVotes)),
+    fault("eager-votes", TRANSACTIONS, 26, |p| plant(p, TestFault::EagerVotes)),
     fault("skip-participant", "", 3, |p| plant(p, TestFault::SkipParticipant)),
-    fault("forget-decisions", "", 5, |p| plant(p, TestFault::ForgetDecisions)),
+    fault("forget-decisions", "", 28, |p| plant(p, TestFault::ForgetDecisions)),
     // A chain with a prepared part changes its epoch while another part is delayed.
-    fault("forget-read-locks", "", 13, |p| {
+    fault("forget-read-locks", "", 5, |p| {
         let faults = [FaultKind::OneWay, FaultKind::CutClients];
         focused(p, TestFault::ForgetReadLocks, Some(Mode::Chain), &faults);
         (p.nodes, p.ranges_per_mode, p.delay_us) = (5, 3, 10_000);
@@ -301,7 +301,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("decide-alone", "", 0, |p| commits(p, TestFault::DecideAlone, 0)),
     fault("unlocked-last-part", "", 0, |p| commits(p, TestFault::UnlockedLastPart, 0)),
     fault("unchecked-last-part", "", 0, |p| commits(p, TestFault::UncheckedLastPart, 0)),
-    fault("forget-condition-locks", TRANSACTIONS, 42, |p| {
+    fault("forget-condition-locks", TRANSACTIONS, 59, |p| {
         commits(p, TestFault::ForgetConditionLocks, 0);
     }),
     fault("unlocked-stages", "", 0, |p| commits(p, TestFault::UnlockedStages, 70)),
@@ -322,7 +322,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         p.only = Some(Mode::Chain);
     }),
     fault("early-immediate-reads", "", 0, |p| plant(p, TestFault::EarlyImmediateReads)),
-    fault("ignore-dirty-keys", "", 123, |p| {
+    fault("ignore-dirty-keys", "", 107, |p| {
         plant(p, TestFault::IgnoreDirtyKeys);
         p.only = Some(Mode::Chain);
     }),
@@ -340,13 +340,13 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         p.operator_interval_us = 300_000;
         p.max_message_bytes = 1;
     }),
-    fault("sealed-reads", "", 83, |p| {
+    fault("sealed-reads", "", 127, |p| {
         switches(p, TestFault::Protocol(ProtocolFault::SealedReads));
     }),
     fault("eager-founders", "", 0, |p| {
         switches(p, TestFault::Protocol(ProtocolFault::EagerFounders));
     }),
-    fault("switch-without-prepared", "", 2, |p| switches(p, TestFault::SwitchWithoutPrepared)),
+    fault("switch-without-prepared", "", 11, |p| switches(p, TestFault::SwitchWithoutPrepared)),
     fault("switch-without-outcomes", "", 2, |p| switches(p, TestFault::SwitchWithoutOutcomes)),
     fault("shadow-misses-write", "", 0, |p| plans(p, TestFault::ShadowMissesWrite, &[])),
     fault("succeed-without-outcomes", "", 4, |p| {
@@ -366,8 +366,8 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     }),
     fault("lower-seal", "successors continue", 0, |p| plans(p, TestFault::LowerSeal, &[])),
     fault("cut-retries-again", "", 0, |p| retries(p, RouterFault::CutRetriesAgain)),
-    fault("settle-inherited", "", 3, |p| retries(p, RouterFault::SettleInherited)),
-    fault("drop-retired-tokens", TRANSACTIONS, 15, |p| {
+    fault("settle-inherited", "", 0, |p| retries(p, RouterFault::SettleInherited)),
+    fault("drop-retired-tokens", TRANSACTIONS, 9, |p| {
         retries(p, RouterFault::DropRetiredTokens);
         p.transaction_percent = 90;
     }),
@@ -386,14 +386,14 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("ignore-deleted-rows", "", 2, |p| {
         tables(p, TestFault::Storage(StorageFault::IgnoreDeletedRows));
     }),
-    fault("ignore-deleted-spans", "", 53, |p| {
+    fault("ignore-deleted-spans", "", 2, |p| {
         tables(p, TestFault::Storage(StorageFault::IgnoreDeletedSpans));
     }),
     fault("forget-changes", "", 2, |p| tables(p, TestFault::Storage(StorageFault::ForgetChanges))),
-    fault("read-tables-early", "", 2, |p| {
+    fault("read-tables-early", "", 0, |p| {
         cold_tables(p, TestFault::Storage(StorageFault::ReadTablesEarly));
     }),
-    fault("use-replaced-tables", "", 0, |p| {
+    fault("use-replaced-tables", "", 5, |p| {
         cold_tables(p, TestFault::Storage(StorageFault::UseReplacedTables));
         p.slow_tables = true;
     }),
@@ -406,7 +406,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         (p.callers, p.keys, p.value_bytes, p.read_percent) = (4, 300, 300, 90);
         (p.transaction_percent, p.snapshot_percent, p.pair_percent) = (0, 0, 0);
     }),
-    fault("install-older-state", "", 8, |p| damaged_tables(p, TestFault::InstallOlderState)),
+    fault("install-older-state", "", 15, |p| damaged_tables(p, TestFault::InstallOlderState)),
     // Reads go far back, at replicas that restart and receive snapshots.
     fault("forget-open-segment", "", 2, |p| {
         tables(p, TestFault::Storage(StorageFault::ForgetOpenSegment));
@@ -425,8 +425,8 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         plant(p, TestFault::FinalizeEarly);
         (p.nodes, p.first_version) = (3, ClusterVersion::OLDEST);
     }),
-    fault("run-expired", "", 3, |p| plant(p, TestFault::RunExpired)),
-    fault("forget-forwarded", "", 69, |p| plant(p, TestFault::ForgetForwarded)),
+    fault("run-expired", "", 2, |p| plant(p, TestFault::RunExpired)),
+    fault("forget-forwarded", "", 42, |p| plant(p, TestFault::ForgetForwarded)),
     // Stale responses reach a restarted shard while the commits that it has passed on wait long.
     fault("reuse-forward-ids", "", 3, |p| {
         focused(p, TestFault::ReuseForwardIds, Some(Mode::Raft), &[FaultKind::Crash]);
@@ -437,7 +437,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         (p.transaction_percent, p.read_percent) = (0, 20);
     }),
     // Nodes pause often, and clients retry at another replica soon.
-    fault("unconfirmed-aborts", "", 60, |p| {
+    fault("unconfirmed-aborts", "", 24, |p| {
         plant(p, TestFault::UnconfirmedAborts);
         p.nodes = 3;
         p.only = Some(Mode::Raft);
@@ -463,7 +463,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         p.stopped_turns = 256;
         p.snapshot_percent = 30;
     }),
-    fault("trust-damage", "", 1, |p| p.trust_damage = true),
+    fault("trust-damage", "", 6, |p| p.trust_damage = true),
     fault("cut-early", "", 2, |p| p.cut_early = true),
     // `docs/operating/assumptions.md` excludes this case. The run shows which invariant breaks.
     fault("suspended-clocks", "", 1, |p| {
