@@ -14,6 +14,8 @@ pub(super) struct Records {
     pub(super) ranges: BTreeMap<RangeId, RangeRecord>,
     /// For each range into which two partners have merged, the key at which they met.
     pub(super) seams: BTreeMap<RangeId, Vec<u8>>,
+    /// The time of the first report.
+    since_us: Option<u64>,
     /// A version of the map in which all ranges were in place.
     resting_version: Option<u64>,
 }
@@ -85,6 +87,11 @@ impl RangeRecord {
 }
 
 impl Records {
+    /// Returns true while reports may not have shown yet which ranges are crossed.
+    pub(super) fn are_new(&self, thresholds: &Thresholds, now_us: u64) -> bool {
+        self.since_us.is_none_or(|since_us| now_us < since_us + thresholds.patience_us())
+    }
+
     pub(super) fn report(
         &mut self,
         from: PeerAddress,
@@ -92,6 +99,7 @@ impl Records {
         thresholds: &Thresholds,
         now_us: u64,
     ) {
+        self.since_us.get_or_insert(now_us);
         for load in &report.ranges {
             let data_bytes = load.data_bytes;
             let first = RangeRecord { data_bytes, warm_us: now_us, ..RangeRecord::default() };

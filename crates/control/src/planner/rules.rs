@@ -172,11 +172,13 @@ impl<'a> Rules<'a> {
         // A client that reads or overwrites the rows in order has ascending keys too.
         let is_appended = |newest| newest > middle && self.records.ranges[&known.range].grows;
         // Copying makes a shard busy for a moment. Only lasting load may undo a merge of partners.
-        let is_merged = self.records.seams.contains_key(&known.range);
+        // An earlier planner may have made it.
+        let may_be_merged = self.records.seams.contains_key(&known.range)
+            || self.records.are_new(self.thresholds, self.now_us);
         let (key, reason) = match load.newest_key(split_bytes) {
             Some(newest) if is_appended(newest) => (newest, Reason::Appended),
             _ if load.is_large(self.thresholds.split_bytes) => (middle, Reason::Large),
-            _ if load.is_large(split_bytes) && !is_merged && !self.stays_whole(known) => {
+            _ if load.is_large(split_bytes) && !may_be_merged && !self.stays_whole(known) => {
                 (middle, Reason::FewRanges)
             }
             _ => return None,

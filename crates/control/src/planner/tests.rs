@@ -342,3 +342,12 @@ fn merge_of_partners_outlasts_a_burst_of_work_and_a_pause() {
         assert_eq!(model.ranges().len(), 1, "at {per_s}");
     }
 }
+
+#[test]
+fn new_planner_waits_for_samples_before_it_spreads_a_range() {
+    let mut model = Model::new(Mode::Raft, 200, TRANSFERS, 0);
+    model.run(5);
+    model.is_crossed = true;
+    model.run(30);
+    assert_eq!(model.ranges().len(), 1);
+}
