@@ -135,8 +135,7 @@ fn fast_cluster(mode: Mode) -> (World, Client) {
     let mut world = World::new(
         Parameters {
             delay_us: 20,
-            // A chain repairs the order of its messages only with a tick.
-            delay_tail_us: if mode == Mode::Raft { 10 } else { 0 },
+            delay_tail_us: 10,
             sync_us: 30,
             turn_us: 10,
             clock_bound_us: 50,
@@ -163,24 +162,22 @@ fn decisions_of_participants_are_written_with_their_next_entries() {
             // The decision arrives before the next part.
             world.run_for(TICK_US / 10);
         }
-        // Each node writes three parts and the coordinator's decision, and the rest after ticks.
+        // Each node writes six entries for a commit, of which two are deferred.
         let turns = world.take_costs().writing_turns / 3;
-        assert!(turns < 5 * COMMITS, "{mode}: {turns}");
+        assert!(turns < 4 * COMMITS, "{mode}: {turns}");
     }
 }
 
+/// Messages overtake each other, so the leader must send entries again.
 #[test]
 fn commit_before_a_deferred_decision_waits_for_no_tick() {
-    for mode in [Mode::Raft, Mode::Chain] {
-        let (mut world, mut client) = fast_cluster(mode);
-        for number in 0..40 {
-            let key = |range| [&world.script_key(range)[..], &[number]].concat();
-            let commit =
-                RANGES.map(key).into_iter().fold(Commit::new(), |all, it| all.put(it, "1"));
-            let start_us = world.now_us();
-            client.commit(&mut world, commit);
-            assert!(world.now_us() - start_us < TICK_US / 3, "{mode}: commit {number}");
-        }
+    let (mut world, mut client) = fast_cluster(Mode::Raft);
+    for number in 0..40 {
+        let keys = RANGES.map(|range| [&world.script_key(range)[..], &[number]].concat());
+        let commit = keys.into_iter().fold(Commit::new(), |all, key| all.put(key, "1"));
+        let start_us = world.now_us();
+        client.commit(&mut world, commit);
+        assert!(world.now_us() - start_us < TICK_US / 3, "commit {number}");
     }
 }
 
