@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs TPC-B at scale 10 with 16 clients on PostgreSQL and on Palisade, interleaved. Each has three
-# replicas, of which two sync each commit, and rows of 100 bytes.
+# replicas, of which two sync each commit, and rows of 100 bytes. One-shot commits use integers.
 #
 #     benches/tpcb.sh PROGRAM [RUNS] [SECONDS]
 #
@@ -9,7 +9,7 @@ set -euo pipefail
 
 palisade=$(realpath "${1:?usage: benches/tpcb.sh PROGRAM [RUNS] [SECONDS]}")
 runs=${2:-3}
-seconds=${3:-30}
+seconds=${3:-60}
 bin=$(pg_config --bindir)
 dir=$(mktemp -d)
 export PGHOST=127.0.0.1 PGPORT=${PGPORT:-15432} PGUSER=postgres PGDATABASE=postgres
