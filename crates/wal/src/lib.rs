@@ -60,6 +60,7 @@ mod segment;
 mod slot_layout;
 mod spare;
 mod sync_plan;
+mod sync_sizes;
 mod table_file;
 mod table_readers;
 mod tail;
