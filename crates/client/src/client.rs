@@ -14,9 +14,10 @@ use palisade_wire::{
 };
 
 use crate::{
-    ClientBuilder, ClientError, ClientOptions, ClientState, Commit, Expected, InProcess, Rejection,
+    ClientBuilder, ClientError, ClientOptions, ClientState, Commit, Expected, InProcess,
     calls::{Call, ReadMode},
     entropy::fresh_session,
+    error::READ_FIRST,
     in_process::Command,
     open_snapshots::OpenSnapshot,
     results::{ClientStats, Committed, Versioned},
@@ -328,7 +329,7 @@ impl Client {
         let (call, deadline) = (Call::Commit { commit, locks: None, protocol }, self.deadline());
         let outcome = match (self.call_until(call, deadline).await, conditional) {
             // The commit is large, or the cluster may have version 19.
-            (Err(ClientError::Rejected(Rejection::WrongRange)), Some(commit)) => {
+            (Err(ClientError::Rejected(READ_FIRST)), Some(commit)) => {
                 return Ok((self.commit_in_transaction(&commit, deadline).await?, None));
             }
             (outcome, _) => outcome?,

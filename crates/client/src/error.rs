@@ -12,6 +12,11 @@ use crate::{
     calls::{MAX_PENDING, MAX_PENDING_BYTES},
 };
 
+/// The router's answer to a commit that the nodes can't evaluate. The commit has had no effect, and
+/// the caller runs it again after reading its keys. No other commit ends with this rejection: the
+/// router retries a node's `WrongRange`.
+pub(crate) const READ_FIRST: Rejection = Rejection::WrongRange;
+
 /// An error of a call.
 ///
 /// [`ClientError::is_retryable`] and [`ClientError::is_outcome_unknown`] decide what a caller may

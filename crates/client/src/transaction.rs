@@ -24,7 +24,7 @@ use palisade_wire::{
 use crate::{
     Client, ClientError, Expected, Rejection,
     calls::{Call, Locks, ReadMode, ScanSpan},
-    error::unexpected,
+    error::{READ_FIRST, unexpected},
     results::Committed,
 };
 use write_buffer::{NOT_INTEGER, WriteBuffer};
@@ -554,7 +554,7 @@ impl Transaction {
         if !computed.is_empty() {
             match self.send_commit(self.writes.clone(), deadline).await {
                 // The nodes can't compute this commit. It has had no effect, and the locks stay.
-                Err(ClientError::Rejected(Rejection::WrongRange)) => self.failed = None,
+                Err(ClientError::Rejected(READ_FIRST)) => self.failed = None,
                 // Nodes report an integer that can't be computed as a failed condition.
                 Err(ClientError::ConditionFailed { .. }) => return Err(NOT_INTEGER),
                 result => return result,

@@ -58,7 +58,7 @@ use palisade_wire::{
     SessionId,
 };
 
-use crate::{ClientError, sessions::Sessions};
+use crate::{ClientError, error::READ_FIRST, sessions::Sessions};
 use known_version::KnownVersion;
 use links::Due;
 use pending::{NewCall, Pending, PendingCommit, Requests};
@@ -561,7 +561,7 @@ impl Router {
                     && pending.has_blocked_conditions(self.now_us) =>
             {
                 // The caller reads them in their order, so a false one needs no later lock.
-                self.finish(request_id, refused(Rejection::WrongRange));
+                self.finish(request_id, Err(ClientError::Rejected(READ_FIRST)));
             }
             Rejection::Aborted if has_no_locks => self.try_commit_again(request_id),
             Rejection::Aborted => self.finish(request_id, Err(ClientError::Aborted)),

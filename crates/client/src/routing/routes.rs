@@ -187,8 +187,8 @@ impl Routes {
     ///
     /// Without locks, a hash of the ranges chooses. That spreads the work, and commits over the
     /// same ranges still queue at one coordinator instead of aborting each other. Arithmetic is
-    /// often contended, so it takes the first range in one order of all ranges: commits over two
-    /// ranges then form no cycle.
+    /// often contended, so it takes the first range in one order of all ranges: commits without
+    /// locks that write two ranges then form no cycle.
     ///
     /// # Panics
     ///

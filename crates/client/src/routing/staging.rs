@@ -4,12 +4,13 @@
 //! end of the step: a request may end while the next one is made.
 
 use palisade_clock::Timestamp;
-use palisade_wire::{Commit, Outcome, RangeId, Rejection, TxnId};
+use palisade_wire::{Commit, Outcome, RangeId, TxnId};
 
 use super::{Router, pending::NewCall, staged_commit::StagedCommit};
 use crate::{
     ClientError,
     calls::{CallId, Locks, MAX_PENDING_BYTES},
+    error::READ_FIRST,
 };
 
 /// How long a range is asked to drop chunks, in microseconds. Otherwise they expire.
@@ -19,7 +20,7 @@ impl Router {
     /// Starts a large commit.
     pub(super) fn stage(&mut self, commit: Commit, locks: Option<Locks>, call: NewCall) {
         let (Some(id), true) = (call.id, commit.is_plain()) else {
-            return self.complete(call.id, Err(ClientError::rejected(Rejection::WrongRange)));
+            return self.complete(call.id, Err(ClientError::Rejected(READ_FIRST)));
         };
         // They are counted apart from other calls, which one of the largest would shut out.
         let staged_bytes: usize = self.staged.values().map(|it| it.bytes).sum();

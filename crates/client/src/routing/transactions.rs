@@ -16,6 +16,7 @@ use super::{
 use crate::{
     ClientError,
     calls::{Call, Locks},
+    error::READ_FIRST,
 };
 
 /// Bytes of a commit whose parts go directly to their participants, at most. A larger one takes
@@ -30,7 +31,7 @@ impl Router {
     ///
     /// # Errors
     ///
-    /// [`Rejection::WrongRange`] if the cluster may lack its form, so that the caller must read.
+    /// [`READ_FIRST`] if the cluster may lack its form.
     /// [`Rejection::CommitSize`] if it covers too many ranges. [`ClientError::Aborted`] if it has
     /// locks in a retired range.
     pub(super) fn name_commit(
@@ -42,7 +43,7 @@ impl Router {
         let cut = Cut::new(commit, locks, &mut self.routes)?;
         let is_oldest_form = is_plain || fits_oldest && cut.participants.is_empty();
         if !is_oldest_form && !self.evaluates_parts() {
-            return Err(ClientError::rejected(Rejection::WrongRange));
+            return Err(ClientError::Rejected(READ_FIRST));
         }
         cut.check(commit, self.request_version())?;
         if self.expects_old_nodes
