@@ -171,8 +171,8 @@ impl<'a> Rules<'a> {
             (self.split_bytes(self.range_count), load.middle_key.as_deref()?);
         // A client that reads or overwrites the rows in order has ascending keys too.
         let is_appended = |newest| newest > middle && self.records.ranges[&known.range].grows;
-        // Copying makes a shard busy for a moment. Only lasting load may undo a merge of partners.
-        // An earlier planner may have made it.
+        // Merged partners do not split because ranges are few. A new planner does not know the
+        // merges of earlier ones, so it waits until samples can show that the range is crossed.
         let may_be_merged = self.records.seams.contains_key(&known.range)
             || self.records.are_new(self.thresholds, self.now_us);
         let (key, reason) = match load.newest_key(split_bytes) {

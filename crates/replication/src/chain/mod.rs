@@ -547,7 +547,8 @@ impl Protocol for Chain {
     }
 
     fn flush(&mut self, written: u64, cx: Context<'_>, effects: &mut Effects<Message>) {
-        self.flush_urgent(cx, effects);
+        self.answer_reads(cx, effects);
+        self.ask_tail(effects);
         self.send_entries(effects);
         self.report_commit(effects);
         self.log.number_writes(written);

@@ -542,8 +542,9 @@ impl Protocol for Raft {
 
     fn flush(&mut self, written: u64, cx: Context<'_>, effects: &mut Effects<Message>) {
         if let RoleState::Leader(_) = self.role {
-            self.flush_urgent(cx, effects);
+            self.begin_reads(cx, effects);
             self.send_entries(cx, effects);
+            self.release_reads(effects);
         }
         self.log.number_writes(written);
         self.log.forget_surplus();

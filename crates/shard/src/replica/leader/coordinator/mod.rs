@@ -41,6 +41,7 @@ mod decisions;
 mod early_votes;
 mod hot_rows;
 mod in_doubt;
+mod unexpected_votes;
 mod voting;
 
 use std::{
@@ -49,7 +50,7 @@ use std::{
 };
 
 use palisade_clock::Timestamp;
-use palisade_txn::{Attempt, Prepared, Priority, Settled};
+use palisade_txn::{Attempt, Prepared, Priority};
 use palisade_wire::{
     Commit, CommitProtocol, CommitRequest, Evaluation, LockClaim, MAX_LIFETIME_US, Outcome,
     Participant, RangeId, Rejection, TxnId,
@@ -59,6 +60,7 @@ use self::{
     decisions::Decisions,
     early_votes::EarlyVotes,
     hot_rows::HotRows,
+    unexpected_votes::Logged,
     voting::{LastPart, OwnPart, Voter, Voting},
 };
 use super::{
@@ -455,52 +457,13 @@ impl Coordinator {
         if let Some(promise) = promise {
             return answer_promise(from, txn, promise, sequencer, turn);
         }
-        let Some(state) = sequencer.applied.state.distributed() else { return };
-        let commit_ts = match sequencer.applied.state.outcome_of(txn) {
-            Some(Settled::Committed(commit_ts)) => Some(commit_ts),
-            Some(_) => None,
-            None => match (state.decided.get(&txn), state.coordinated(txn)) {
-                (Some(decided), _) => Some(decided.commit_ts),
-                // Only the attempt whose own part is prepared can still commit.
-                (None, Some(own)) if own.prepare.expires_ts != expires_ts => None,
-                (None, Some(own)) => match own.installed {
-                    Some(installed) => Some(installed.commit_ts),
-                    None => return,
-                },
-                (None, None) if sequencer.config.planted.is(TestFault::GuessAborts) => None,
-                // No correct client names two coordinators.
-                (None, None) if state.prepared.get(txn).is_some() => None,
-                (None, None) => {
-                    return self.abort_orphan(from, vote, participation, sequencer, turn);
-                }
-            },
-        };
-        sequencer.send_to_range(
-            from,
-            0,
-            RangeMessage::Decision { txn, expires_ts, commit_ts },
-            turn,
-        );
-    }
-
-    fn abort_orphan(
-        &mut self,
-        from: RangeId,
-        vote: Vote,
-        participation: &Participation,
-        sequencer: &mut Sequencer<'_>,
-        turn: &mut Turn<'_>,
-    ) {
-        let Vote { txn, expires_ts, .. } = vote;
-        // An entry of an earlier term may decide it. The participant asks again.
-        let may_be_decided = sequencer.applied.index < sequencer.transactions.begun_at()
-            || participation.is_in_doubt(txn, sequencer)
-            || sequencer.transactions.is_ordered(txn)
-            || participation.is_preparing(txn)
-            || sequencer.applied.doubts.hide_outcome_of(txn, turn.hlc.last())
-            || self.aborting.contains_key(&txn);
-        if may_be_decided {
-            return;
+        match unexpected_votes::look_up(&vote, participation, sequencer, turn) {
+            Logged::Decision(commit_ts) => {
+                let decision = RangeMessage::Decision { txn, expires_ts, commit_ts };
+                return sequencer.send_to_range(from, 0, decision, turn);
+            }
+            Logged::Nothing if !self.aborting.contains_key(&txn) => {}
+            Logged::Nothing | Logged::Pending => return,
         }
         // The client may have sent the part itself, and its commit may be under way.
         let is_against = vote.vote.is_err();
