@@ -23,6 +23,7 @@ use crate::{
         install_room::InstallRoom,
         log_room::{Growth, LogRoom},
         thresholds::LogReserve,
+        warm_up::WarmUp,
     },
 };
 
@@ -173,6 +174,7 @@ pub(crate) struct Turn<'a> {
     pub(crate) holds_chunks: bool,
     /// The bytes of large transactions that leaders may install in this interval.
     pub(crate) installs: &'a mut Allowance,
+    pub(crate) warm_up: &'a mut WarmUp,
     /// Whether the state of the shard may grow, such that its log can hold it.
     pub(crate) growth: Growth,
     /// What could still be appended to the log when the turn began.

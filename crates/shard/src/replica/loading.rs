@@ -29,8 +29,8 @@ pub(super) enum Waiter {
     Snapshot(PeerAddress),
     /// The comparison with the other replicas.
     Comparison,
-    /// Nothing: there is memory for the rows. The shard had applied so many entries before.
-    Memory { applied_entries: u64 },
+    /// Nothing: there is memory for the rows.
+    Memory,
 }
 
 impl Waiter {
@@ -109,9 +109,7 @@ impl Loads {
             Waiter::LockedScan(..) | Waiter::Commit(_) => &mut self.requests,
             Waiter::Entry => &mut self.for_entry,
             Waiter::Comparison => &mut self.for_comparison,
-            Waiter::LaterEntry | Waiter::Snapshot(_) | Waiter::Memory { .. } => {
-                &mut self.for_memory
-            }
+            Waiter::LaterEntry | Waiter::Snapshot(_) | Waiter::Memory => &mut self.for_memory,
         }
     }
 }

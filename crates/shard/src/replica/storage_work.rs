@@ -221,10 +221,12 @@ impl Replica {
 
     /// Loads the next rows that are only in tables, if there is memory for all of them.
     pub(super) fn fill_memory(&mut self, turn: &mut Turn<'_>) {
+        let (range, now_us) = (self.descriptor.range, turn.now.monotonic_us);
         if !self.loads.is_loading_ahead()
             && let Some(wanted) = self.engine().rows_for_memory(turn.memory_left_bytes, turn.disk)
+            && turn.warm_up.begin_load(range, turn.metrics.applied, now_us)
         {
-            self.load(wanted, Waiter::Memory { applied_entries: turn.metrics.applied }, turn);
+            self.load(wanted, Waiter::Memory, turn);
         }
     }
 
@@ -298,13 +300,10 @@ impl Replica {
                 self.tick_comparison(turn);
             }
             (Waiter::LaterEntry, Ok(rows)) => self.applied.engine.keep(&rows),
-            (Waiter::Memory { applied_entries }, Ok(rows)) => {
+            (Waiter::Memory, Ok(rows)) => {
                 self.applied.engine.keep(&rows);
-                // Reads at the disk's full speed would delay the syncs of commits. So the next one
-                // waits for a tick while there are any.
-                if applied_entries == turn.metrics.applied {
-                    self.fill_memory(turn);
-                }
+                turn.warm_up.end_load(rows.count(), turn.now.monotonic_us);
+                self.fill_memory(turn);
             }
         }
     }
@@ -323,7 +322,7 @@ impl Replica {
             }
             Waiter::Snapshot(to) => self.transfers.end_sending_to(*to),
             Waiter::Comparison => self.comparison.abandon(),
-            Waiter::Entry | Waiter::LaterEntry | Waiter::Memory { .. } => {}
+            Waiter::Entry | Waiter::LaterEntry | Waiter::Memory => {}
         }
     }
 

@@ -37,7 +37,7 @@ use crate::{
     replica::Replica,
     replicas::{Replicas, round_robin},
     requests::{Requests, forwarding::is_peer},
-    throttle::{Throttle, allowance::Allowance},
+    throttle::{Throttle, allowance::Allowance, warm_up::WarmUp},
     turn::{Input, ShardEffects, Turn},
 };
 
@@ -66,6 +66,7 @@ pub struct Shard {
     work: Work,
     /// See [`Turn::installs`].
     installs: Allowance,
+    warm_up: WarmUp,
     /// True if this turn had a tick. Only such turns write checkpoint parts.
     ticked: bool,
     /// The last turn has left inputs in the inbox, or reads whose timestamps have passed.
@@ -133,6 +134,7 @@ impl Shard {
             effects,
             work: Work::new(config.turn_work),
             installs: Allowance::default(),
+            warm_up: WarmUp::default(),
             ticked: false,
             inputs_wait: false,
             scratch: BytesMut::new(),
@@ -398,6 +400,7 @@ impl Shard {
             work: &mut self.work,
             holds_chunks: false,
             installs: &mut self.installs,
+            warm_up: &mut self.warm_up,
             disk: &mut self.disk,
             memory_left_bytes: self.maintenance.memory_left_bytes(),
             exceeds_memory: self.maintenance.exceeds_memory(),

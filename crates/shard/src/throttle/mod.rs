@@ -8,6 +8,7 @@ pub(crate) mod log_room;
 pub(crate) mod pacing;
 pub(crate) mod thresholds;
 pub(crate) mod usage;
+pub(crate) mod warm_up;
 mod write_stall;
 
 use std::collections::BTreeSet;

@@ -69,3 +69,29 @@ fn small_ranges_beyond_the_memory_slow_no_commit() {
     assert!(alone.storage().tables > 0);
     assert!(alone.now_us - began_us < 2_000 * 3 * TICK_US, "{}", alone.now_us - began_us);
 }
+
+/// Bug: rows were loaded at full speed in the gaps between commits, which halved their rate.
+#[test]
+fn rows_return_to_memory_slowly_beside_commits_and_at_once_without() {
+    let mut alone = Alone::with_large_log(1, 1 << 30);
+    for first in (0..8_000).step_by(8) {
+        retry(|| alone.put(first, 8));
+    }
+    alone.tables().holds_reads = true;
+    let mut alone = alone.restart();
+    retry(|| alone.put(0, 1));
+    alone.tables().holds_reads = false;
+    let mut loaded_bytes = |has_commits: bool| {
+        let before_bytes = alone.runtime.shard().memory_bytes();
+        for _ in 0..10 {
+            if has_commits {
+                retry(|| alone.put(0, 1));
+            }
+            alone.run_for(TICK_US);
+            (0..20).for_each(|_| alone.turn(Vec::new()));
+        }
+        alone.runtime.shard().memory_bytes() - before_bytes
+    };
+    let (busy_bytes, idle_bytes) = (loaded_bytes(true), loaded_bytes(false));
+    assert!(0 < busy_bytes && 2 * busy_bytes < idle_bytes, "{busy_bytes}, {idle_bytes}");
+}

@@ -7,7 +7,6 @@ use super::{Engine, Health, Loader};
 use crate::{
     disk::{Disk, TableReadId, Ticket},
     fault::StorageFault,
-    memtable::TableRow,
     read::{Answer, KEPT_READS, Load, Loaded, LoadedRows, Step, Wanted},
     sst::Damaged,
 };
@@ -172,10 +171,7 @@ impl Engine {
             match loaded {
                 Loaded::Key { key, row } => self.memtable.load_key(key, row.clone()),
                 Loaded::Span { begin, end, rows } => {
-                    let copy = |(key, ts, value): &TableRow| {
-                        (key.clone(), *ts, Bytes::copy_from_slice(value))
-                    };
-                    self.memtable.load_span((begin, end.as_deref()), rows.iter().map(copy));
+                    self.memtable.load_span((begin, end.as_deref()), rows);
                 }
             }
         }

@@ -7,6 +7,7 @@ use super::{
     Memtable, Tables,
     changes::{ChangedSize, Generation},
     coverage::Coverage,
+    key::MAX_PREFETCHED_KEYS,
     live::LiveData,
     page::TableRow,
 };
@@ -190,13 +191,13 @@ impl Memtable {
     }
 
     /// Takes in all rows of a span from SSTables, in the order of their keys.
-    pub fn load_span(
-        &mut self,
-        (begin, end): (&[u8], Option<&[u8]>),
-        rows: impl IntoIterator<Item = TableRow>,
-    ) {
-        for (key, ts, value) in rows {
-            self.load_key(&key, Some((ts, value)));
+    pub fn load_span(&mut self, (begin, end): (&[u8], Option<&[u8]>), rows: &[TableRow]) {
+        for batch in rows.chunks(MAX_PREFETCHED_KEYS) {
+            self.prefetch(batch.iter().map(|(key, ..)| &key[..]));
+            for (key, ts, value) in batch {
+                // A copy, so that the row does not keep its whole block in memory.
+                self.load_key(key, Some((*ts, Bytes::copy_from_slice(value))));
+            }
         }
         // No SSTable has the others.
         let ids = self.keys.range(begin, end, &self.slots);
@@ -418,7 +419,7 @@ mod tests {
                         let rows = self.tables.iter().filter(|(key, _)| lies_in(&[**key]));
                         let rows =
                             rows.map(|(key, (ts, value))| (vec![*key].into(), *ts, value.clone()));
-                        self.memtable.load_span(span, rows.collect::<Vec<_>>());
+                        self.memtable.load_span(span, &rows.collect::<Vec<_>>());
                     }
                 }
             }
@@ -612,7 +613,7 @@ mod tests {
         memtable.load_key(b"b", Some((ts(2), vec![0; 9].into())));
         assert_eq!(memtable.live(), LiveData { keys: 3, bytes: 25 });
         assert!(!memtable.is_in_memory() && memtable.first_gap() == Some(b""));
-        memtable.load_span((b"", None), [(Bytes::from("c"), ts(3), vec![0; 9].into())]);
+        memtable.load_span((b"", None), &[(Bytes::from("c"), ts(3), vec![0; 9].into())]);
         assert_eq!(
             (memtable.live(), memtable.missing_bytes()),
             (LiveData { keys: 3, bytes: 25 }, 0)

@@ -75,11 +75,16 @@ impl LoadedRows {
 
     /// Returns true if they may replace others in a full memory. A long scan would replace many.
     pub fn are_few(&self) -> bool {
+        self.count() <= FEW_ROWS
+    }
+
+    /// Returns the number of rows. An absent key counts as one.
+    pub fn count(&self) -> usize {
         let rows = |loaded: &Loaded| match loaded {
             Loaded::Key { .. } => 1,
             Loaded::Span { rows, .. } => rows.len(),
         };
-        self.loads.iter().map(rows).sum::<usize>() <= FEW_ROWS
+        self.loads.iter().map(rows).sum()
     }
 
     fn are_of(&self, tables: &Arc<Manifest>) -> bool {

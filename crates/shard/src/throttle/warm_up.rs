@@ -1,0 +1,67 @@
+//! Paces the loads that bring rows back into memory after a restart, a split or a merge.
+//!
+//! No request waits for these loads. Their reads delay the syncs of commits, and their rows make
+//! turns long. So they run at full speed only while the shard applies no entries. Otherwise
+//! the ranges take turns, so that a small one does not wait for all rows of a large one.
+
+use palisade_wire::RangeId;
+
+use crate::turn::TICK_US;
+
+/// How long a shard counts as busy after it has applied an entry. Slow commits leave gaps, and
+/// loads in those gaps would slow them further.
+const BUSY_US: u64 = 3 * TICK_US;
+
+/// The pause for each loaded row in a busy shard. It is about ten times the work for the row.
+const PAUSE_PER_ROW_US: u64 = 15;
+
+/// The pace of these loads, for all replicas of a shard. Times are on the monotonic clock.
+#[derive(Debug, Default)]
+pub(crate) struct WarmUp {
+    applied_entries: u64,
+    busy_until_us: u64,
+    paused_until_us: u64,
+    /// The range of the last load, and the first other range that was refused since.
+    last: Option<RangeId>,
+    next: Option<RangeId>,
+}
+
+impl WarmUp {
+    /// Returns true if a range may begin a load, in a shard that has applied so many entries.
+    pub(crate) fn begin_load(&mut self, range: RangeId, applied_entries: u64, now_us: u64) -> bool {
+        if applied_entries != self.applied_entries {
+            (self.applied_entries, self.busy_until_us) = (applied_entries, now_us + BUSY_US);
+        }
+        // The next range may have stopped asking, so it keeps its turn for one tick only.
+        let yield_us = if self.next.is_none_or(|next| next == range) { 0 } else { TICK_US };
+        let may_begin = now_us >= self.busy_until_us.min(self.paused_until_us + yield_us);
+        if may_begin {
+            // The next tick may begin another one, even if this tick is late.
+            self.paused_until_us = now_us + TICK_US / 2;
+            (self.last, self.next) = (Some(range), None);
+        } else if self.last != Some(range) {
+            self.next.get_or_insert(range);
+        }
+        may_begin
+    }
+
+    pub(crate) fn end_load(&mut self, rows: usize, now_us: u64) {
+        self.paused_until_us = self.paused_until_us.max(now_us + rows as u64 * PAUSE_PER_ROW_US);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ranges_of_a_busy_shard_take_turns_and_pass_over_one_that_has_left() {
+        let (mut warm_up, mut loads) = (WarmUp::default(), Vec::new());
+        for tick in 1..=9 {
+            let asking = if tick <= 5 { 1..=3 } else { 1..=2 };
+            loads
+                .extend(asking.filter(|it| warm_up.begin_load(RangeId(*it), tick, tick * TICK_US)));
+        }
+        assert_eq!(loads, [1, 2, 3, 1, 2, 1, 2, 1]);
+    }
+}
