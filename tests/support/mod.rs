@@ -2,6 +2,7 @@
 #![allow(dead_code, reason = "each test program uses a part of this")]
 
 pub(crate) mod job;
+pub(crate) mod killed;
 pub(crate) mod operations;
 pub(crate) mod preload;
 pub(crate) mod proxy;

@@ -2,9 +2,8 @@
 
 use std::{
     env, fs,
-    io::{self, BufRead, BufReader, Write},
+    io::{self, Write},
     path::Path,
-    process::{Command, Stdio},
     sync::Arc,
     thread,
     time::{Duration, Instant},
@@ -21,6 +20,8 @@ use palisade_embedded::{Database, RetentionOptions, ShardOptions};
 use palisade_salvage::{Contents, Repair};
 use palisade_wal::{DataDir, NEWEST_FORMAT};
 use palisade_wire::ReadKind;
+
+use crate::support::killed::last_number_before_kill;
 
 /// Only a test that fails waits this long.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -216,19 +217,7 @@ fn kill_during_changes(kills: usize) {
     let dir = tempfile::tempdir().unwrap();
     fill(&open(&builder().shards(3), dir.path()));
     for _ in 0..kills {
-        let mut child = Command::new(env::current_exe().unwrap())
-            .args([thread::current().name().unwrap(), "--exact", "--include-ignored"])
-            .env(DIRECTORY, dir.path())
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap();
-        let lines = BufReader::new(child.stdout.take().unwrap()).lines();
-        let mut counts = lines.filter_map(|line| line.unwrap().parse::<u64>().ok());
-        let first = counts.next().expect("the child commits");
-        thread::sleep(Duration::from_millis(fastrand::u64(..400)));
-        child.kill().unwrap();
-        assert_eq!(child.wait().unwrap().code(), None, "the child has ended by itself");
-        let acknowledged = counts.last().unwrap_or(first);
+        let acknowledged = last_number_before_kill(DIRECTORY, dir.path(), 400);
         assert_eq!(Contents::read(&[dir.path().into()], &[]).unwrap().rows().count(), ROWS + 2);
         let db = open(&builder(), dir.path());
         assert!((acknowledged..=acknowledged + 1).contains(&counted(&db)));

@@ -2,10 +2,8 @@
 
 use std::{
     env,
-    io::{self, BufRead, BufReader, Write},
+    io::{self, Write},
     path::Path,
-    process::{Command, Stdio},
-    thread,
     time::Duration,
 };
 
@@ -13,12 +11,15 @@ use palisade::{DatabaseBuilder, Index, StorageOptions, Table};
 use palisade_client::{
     Arithmetic, Bytes, Client, ClientError, Commit, DataChange, Expected, MAX_COMMIT_PARTS,
     MAX_TRANSACTION_BYTES, MAX_TRANSACTION_PARTS, MAX_VALUE_BYTES, Mode, Rejection, Scan, Span,
+    Transaction,
 };
 use palisade_cluster::{Cluster, ClusterOptions, LogConfig};
 use tokio::time::timeout;
 
 use crate::support::{
-    kill_all, options, run, start_all,
+    kill_all,
+    killed::last_number_before_kill,
+    options, run, start_all,
     stopped::{Rows, extract, rows},
 };
 
@@ -250,6 +251,39 @@ fn one_shot_transfers_keep_their_bounds_over_both_modes() {
 
 #[test]
 #[ignore = "nightly"]
+fn each_kind_of_commit_covers_1023_ranges() {
+    run(async {
+        let keys: Vec<_> = (0..1_023).map(|range| format!("user/{range:04}")).collect();
+        let split_keys = Some(keys[1..].to_vec());
+        let mut cluster =
+            Cluster::start(ClusterOptions { split_keys, shards: 1, ..options() }).unwrap();
+        let client = cluster.wait_until_serving().await.unwrap().with_timeout(PATIENCE);
+        assert_eq!(client.topology().await.unwrap().ranges.ranges().len(), keys.len() + 1);
+        let assert_all_are = async |value: &[u8]| {
+            let stored = rows(&client).await;
+            assert!(stored.len() == keys.len() && stored.values().all(|it| it == value));
+        };
+        // The first of these commits is staged.
+        for value in [&[1; 4_096][..], &[0; 8]] {
+            let puts = keys.iter().fold(Commit::new(), |all, key| all.put(key, value));
+            client.commit(puts).await.unwrap();
+            assert_all_are(value).await;
+        }
+        let add = |all: Commit, key| all.compute(key, Arithmetic::Add(7));
+        client.commit(keys.iter().fold(Commit::new(), add)).await.unwrap();
+        assert_all_are(&7_i64.to_be_bytes()).await;
+
+        let read_and_write = async |tx: &mut Transaction| {
+            tx.get_many_for_update(&keys).await?;
+            keys.iter().try_for_each(|key| tx.put(key, "read"))
+        };
+        client.run(read_and_write).await.unwrap();
+        assert_all_are(b"read").await;
+    });
+}
+
+#[test]
+#[ignore = "nightly"]
 fn largest_commits_fit_an_embedded_database_with_little_memory() {
     run(async {
         let dir = tempfile::tempdir().unwrap();
@@ -299,19 +333,7 @@ fn killed_process_leaves_all_or_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("db");
     for _ in 0..20 {
-        let mut child = Command::new(env::current_exe().unwrap())
-            .args([thread::current().name().unwrap(), "--exact", "--include-ignored"])
-            .env(DIRECTORY, &path)
-            .stdout(Stdio::piped())
-            .spawn()
-            .unwrap();
-        let lines = BufReader::new(child.stdout.take().unwrap()).lines();
-        let mut versions = lines.filter_map(|line| line.unwrap().parse::<usize>().ok());
-        let first = versions.next().expect("the child commits");
-        thread::sleep(Duration::from_millis(fastrand::u64(..800)));
-        child.kill().unwrap();
-        assert_eq!(child.wait().unwrap().code(), None, "the child has ended by itself");
-        let acknowledged = versions.last().unwrap_or(first);
+        let acknowledged = last_number_before_kill(DIRECTORY, &path, 800) as usize;
         let extracted = run(extract(dir.path(), "db", &[]));
         let reopened = run(rows(&open_shards(&path)));
         // A kill between two segments of the log looks like the loss of the second one.

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use palisade_clock::Timestamp;
-use palisade_shard::{ShardConfig, ShardLog, ShardTables};
+use palisade_shard::{ShardConfig, ShardLog, ShardTables, TICK_US};
 use palisade_wire::{
     Commit, CommitProtocol, CommitRequest, LockClaim, Operation, Outcome, RangeId, Rejection,
     SessionId, StageRequest, TxnId,
@@ -101,6 +101,27 @@ fn fill_disk(alone: &mut Alone, left_bytes: u64) {
     alone.tables().fill_disk();
     let space = alone.runtime.log().space();
     alone.runtime.log_mut().capacity_bytes = space.end - space.first + left_bytes;
+}
+
+#[test]
+fn commit_of_five_times_the_memory_stays_within_it() {
+    const MEMORY_BYTES: u64 = 24 << 20;
+    const CHUNKS: u64 = 1_000;
+    let (mut alone, mut large) = (Alone::with_large_log(1, MEMORY_BYTES), Large::new(1, 1));
+    let mut most_bytes = 0;
+    for first in (0..32 * CHUNKS).step_by(32) {
+        large.stage(&mut alone, large.rows(first..first + 32, VALUE_BYTES), 0).unwrap();
+        most_bytes = most_bytes.max(alone.runtime.shard().memory_bytes());
+    }
+    large.commit(&mut alone).unwrap();
+    let deadline_us = alone.now_us + 300 * SECOND_US;
+    while stored_chunks(&alone) > 0 {
+        assert!(alone.now_us < deadline_us, "{} chunks are left", stored_chunks(&alone));
+        alone.run_for(TICK_US);
+        most_bytes = most_bytes.max(alone.runtime.shard().memory_bytes());
+    }
+    assert!(alone.get(32 * CHUNKS - 1).is_some());
+    assert!(most_bytes < MEMORY_BYTES * 13 / 10, "{most_bytes}");
 }
 
 #[test]
