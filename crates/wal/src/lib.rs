@@ -1,4 +1,4 @@
-//! The write-ahead log of a shard: checksummed records in pre-written segments, shared by all
+//! The write-ahead log of a shard: checksummed records in allocated segments, shared by all
 //! groups of the shard.
 //!
 //! The problem: a commit must be on disk before it is acknowledged, and each sync has a high fixed
