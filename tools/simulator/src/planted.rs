@@ -223,7 +223,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("incomplete-leader", "", 2, |p| protocol(p, ProtocolFault::IncompleteLeader)),
     fault("eager-tail", "", 2, |p| protocol(p, ProtocolFault::EagerTail)),
     fault("hasty-epoch", "", 3, |p| removals(p, ProtocolFault::HastyEpoch)),
-    fault("any-epoch", "", 2, |p| removals(p, ProtocolFault::AnyEpoch)),
+    fault("any-epoch", "", 3, |p| removals(p, ProtocolFault::AnyEpoch)),
     fault("endless-lease-of-chain", "", 2, |p| removals(p, ProtocolFault::EndlessLease)),
     fault("unfed-tail", "", 78, |p| removals(p, ProtocolFault::UnfedTail)),
     fault("hasty-tail", "", 26, |p| removals(p, ProtocolFault::HastyTail)),
@@ -280,7 +280,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         (p.transaction_percent, p.callers, p.think_us) = (90, 8, 2_000);
     }),
     fault("eager-votes", TRANSACTIONS, 26, |p| plant(p, TestFault::EagerVotes)),
-    fault("skip-participant", "", 3, |p| plant(p, TestFault::SkipParticipant)),
+    fault("skip-participant", "", 2, |p| plant(p, TestFault::SkipParticipant)),
     fault("forget-decisions", "", 28, |p| plant(p, TestFault::ForgetDecisions)),
     // A chain with a prepared part changes its epoch while another part is delayed.
     fault("forget-read-locks", "", 5, |p| {
@@ -322,7 +322,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         p.only = Some(Mode::Chain);
     }),
     fault("early-immediate-reads", "", 0, |p| plant(p, TestFault::EarlyImmediateReads)),
-    fault("ignore-dirty-keys", "", 107, |p| {
+    fault("ignore-dirty-keys", "", 40, |p| {
         plant(p, TestFault::IgnoreDirtyKeys);
         p.only = Some(Mode::Chain);
     }),
@@ -340,7 +340,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         p.operator_interval_us = 300_000;
         p.max_message_bytes = 1;
     }),
-    fault("sealed-reads", "", 127, |p| {
+    fault("sealed-reads", "", 41, |p| {
         switches(p, TestFault::Protocol(ProtocolFault::SealedReads));
     }),
     fault("eager-founders", "", 0, |p| {
@@ -360,7 +360,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         plans(p, TestFault::ReviveRetired, &[FaultKind::Crash]);
     }),
     fault("early-founder", "at most one range", 0, |p| plans(p, TestFault::EarlyFounder, &[])),
-    fault("equal-thresholds", "comes to rest", 77, |p| {
+    fault("equal-thresholds", "comes to rest", 123, |p| {
         *p = Parameters { faults: vec![FaultKind::Pause], ..Parameters::draw_plain_splits(p.seed) };
         plant(p, TestFault::Planner(PlannerFault::EqualThresholds));
     }),
@@ -386,7 +386,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("ignore-deleted-rows", "", 2, |p| {
         tables(p, TestFault::Storage(StorageFault::IgnoreDeletedRows));
     }),
-    fault("ignore-deleted-spans", "", 2, |p| {
+    fault("ignore-deleted-spans", "", 61, |p| {
         tables(p, TestFault::Storage(StorageFault::IgnoreDeletedSpans));
     }),
     fault("forget-changes", "", 2, |p| tables(p, TestFault::Storage(StorageFault::ForgetChanges))),
@@ -398,7 +398,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         p.slow_tables = true;
     }),
     // Rows are rarely overwritten, and no scrub finds the damage before a read does.
-    fault("trust-damaged-tables", "", 13, |p| {
+    fault("trust-damaged-tables", "", 11, |p| {
         focused(p, TestFault::Storage(StorageFault::TrustDamagedTables), None, &[]);
         cold_tables(p, TestFault::Storage(StorageFault::TrustDamagedTables));
         (p.faults, p.fault_interval_us) =
@@ -406,7 +406,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         (p.callers, p.keys, p.value_bytes, p.read_percent) = (4, 300, 300, 90);
         (p.transaction_percent, p.snapshot_percent, p.pair_percent) = (0, 0, 0);
     }),
-    fault("install-older-state", "", 15, |p| damaged_tables(p, TestFault::InstallOlderState)),
+    fault("install-older-state", "", 18, |p| damaged_tables(p, TestFault::InstallOlderState)),
     // Reads go far back, at replicas that restart and receive snapshots.
     fault("forget-open-segment", "", 2, |p| {
         tables(p, TestFault::Storage(StorageFault::ForgetOpenSegment));
