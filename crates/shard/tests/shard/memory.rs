@@ -88,7 +88,10 @@ fn rows_return_to_memory_slowly_beside_commits_and_at_once_without() {
                 retry(|| alone.put(0, 1));
             }
             alone.run_for(TICK_US);
-            (0..20).for_each(|_| alone.turn(Vec::new()));
+            for _ in 0..20 {
+                alone.now_us += TICK_US / 100;
+                alone.turn(Vec::new());
+            }
         }
         alone.runtime.shard().memory_bytes() - before_bytes
     };
