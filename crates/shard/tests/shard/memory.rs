@@ -87,7 +87,7 @@ fn rows_return_to_memory_slowly_beside_commits_and_at_once_without() {
             if has_commits {
                 retry(|| alone.put(0, 1));
             }
-            alone.run_for(TICK_US);
+            alone.run_for(2 * TICK_US);
             for _ in 0..20 {
                 alone.now_us += TICK_US / 100;
                 alone.turn(Vec::new());
