@@ -1,4 +1,4 @@
-//! The write-ahead log of a shard: checksummed records in allocated segments, shared by all
+//! The write-ahead log of a shard: checksummed records in pre-written segments, shared by all
 //! groups of the shard.
 //!
 //! The problem: a commit must be on disk before it is acknowledged, and each sync has a high fixed
@@ -60,7 +60,6 @@ mod segment;
 mod slot_layout;
 mod spare;
 mod sync_plan;
-mod sync_sizes;
 mod table_file;
 mod table_readers;
 mod tail;

@@ -19,7 +19,6 @@ use crate::{
     retention::{Note, Retained, Retention},
     segment::{Filling, SEGMENT_HEADER_BYTES, Segment, SegmentStart, segment_position},
     spare::{Order, SpareSegments},
-    sync_sizes::SyncSizes,
 };
 
 /// Capacity that an empty queue of notes may keep.
@@ -89,7 +88,6 @@ pub struct Log {
     /// Prepared segments, to be started next.
     blanks: VecDeque<Segment>,
     spares: SpareSegments,
-    sync_sizes: SyncSizes,
     /// The source of the segment that is being prepared, if any.
     preparing: Option<Preparing>,
     /// Why the last preparation failed, until this is returned to a caller.
@@ -232,7 +230,6 @@ impl Log {
             idle,
             blanks: VecDeque::new(),
             spares,
-            sync_sizes: SyncSizes::default(),
             preparing: None,
             failure: None,
             reserve_failure: None,
@@ -376,7 +373,6 @@ impl Log {
         if self.is_for_header(plan) {
             self.claimed = self.shrinking.amendment.take().expect("it was synced");
         }
-        self.sync_sizes.record(up_to - self.durable);
         self.durable = up_to;
         self.active.synced(in_memory(up_to.saturating_sub(self.base())));
         while let Some(sealed) = self.sealing.pop_front_if(|sealed| sealed.end <= up_to) {
@@ -759,7 +755,7 @@ impl Log {
 
     fn order_file(&mut self) -> PathBuf {
         let path = add_path(&self.dir, &mut self.paths);
-        self.spares.order(Order::Create(path.clone(), self.sync_sizes.filling()));
+        self.spares.order(Order::Create(path.clone(), Filling::Written));
         path
     }
 }
