@@ -52,6 +52,8 @@ impl Written {
             let us = client.commit(commit).await.unwrap().commit_ts.physical_us();
             writes.extend(keys.into_iter().map(|key| (us, key, value.clone())));
         }
+        // A participant defers its decision, and would need the other log for it. This read waits.
+        client.scan("z"..).all().await.unwrap();
         client.close().unwrap();
         Self { dir, writes }
     }
