@@ -156,13 +156,15 @@ impl LogRoom {
             rewritten_bytes = rewritten_bytes.saturating_add(*bytes);
             // Once all parts up to this one are rewritten, the log begins at the next one.
             let kept_bytes = space.end - froms.next().unwrap_or(space.end).min(space.end);
-            let before_bytes = at_once.left_bytes.saturating_sub(rewritten_bytes);
-            let before_bytes = before_bytes.saturating_sub(state.largest_bytes);
+            let left_bytes = at_once.left_bytes.saturating_sub(rewritten_bytes);
+            let before_bytes = left_bytes.saturating_sub(state.largest_bytes);
             let after_bytes = capacity_bytes
                 .saturating_sub(kept_bytes)
                 .saturating_sub(rewritten_bytes)
                 .saturating_sub(state.needed_bytes());
-            if before_bytes >= reserve.checkpoint_bytes() {
+            // A crash wastes no more than these parts, however large another one is.
+            let wasted_bytes = state.largest_bytes.min(rewritten_bytes);
+            if left_bytes.saturating_sub(wasted_bytes) >= reserve.checkpoint_bytes() {
                 let released_bytes =
                     (space.end - kept_bytes).min(space.active).saturating_sub(space.first);
                 best.freed_bytes =
@@ -450,6 +452,19 @@ mod tests {
         assert_eq!(room(space(60, 40), 20, &parts), (25, 5));
         // A large group at the head: it is cheaper to rewrite everything at once.
         assert_eq!(room(space(60, 40), 20, &[rewrite(0, 20), rewrite(59, 0)]), (20, 0));
+    }
+
+    #[test]
+    fn small_group_at_the_head_is_rewritten_to_make_room_for_a_large_one() {
+        let reserve = LogReserve(16_000);
+        let size = StateSize { total_bytes: 26_001, largest_bytes: 26_000 };
+        let gains = |first_bytes, second_bytes| {
+            let parts = vec![rewrite(0, first_bytes), rewrite(30_000, second_bytes)];
+            let room = LogRoom::after_rewrites(space(56_000, 33_000), size, parts, reserve);
+            room.gains_by_rewrite(reserve)
+        };
+        assert!(gains(1, 26_000));
+        assert!(!gains(26_000, 1), "the large one does not fit");
     }
 
     #[test]
