@@ -81,6 +81,6 @@ pub use throttle::{
     thresholds::LOG_RESERVE_BYTES,
     usage::StateSize,
 };
-pub use turn::{ConnectionId, Damage, Input, ShardEffects, TICK_US};
+pub use turn::{ConnectionId, Damage, Input, ShardEffects};
 pub use view::ReplicaView;
-pub use work::TURN_WORK;
+pub use work::{TICK_US, TURN_WORK};

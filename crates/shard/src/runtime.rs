@@ -37,7 +37,8 @@ use crate::{
         log_room::{LogRoom, LogSpace},
         thresholds::{LOG_RESERVE_BYTES, LogReserve},
     },
-    turn::{Input, ShardEffects, TICK_US},
+    turn::{Input, ShardEffects},
+    work::TICK_US,
 };
 
 /// Bytes of log that are prepared ahead, so that an append does not wait for them.

@@ -27,9 +27,6 @@ use crate::{
     },
 };
 
-/// Time between two ticks while a replica needs them, in microseconds.
-pub const TICK_US: u64 = 10_000;
-
 /// A client's connection to this shard. The driver chooses the number, below 2^63.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ConnectionId(pub u64);

@@ -24,6 +24,9 @@
 /// benchmarks, so a turn takes about 2 ms.
 pub const TURN_WORK: u32 = 20_000;
 
+/// Time between two ticks while a replica needs them, in microseconds.
+pub const TICK_US: u64 = 10_000;
+
 /// Eighths of a turn's work that may be used before each kind of input waits for the next turn.
 pub(crate) const TABLE_READS_EIGHTHS: u8 = 2;
 pub(crate) const MESSAGES_EIGHTHS: u8 = 4;

@@ -18,7 +18,8 @@ use crate::{
     protections::Protections,
     replicas::Replicas,
     throttle::{Throttle, thresholds::MemoryLimits},
-    turn::{TICK_US, Turn},
+    turn::Turn,
+    work::TICK_US,
 };
 use entry_copies::EntryCopies;
 use eviction::Eviction;

@@ -8,12 +8,7 @@ use palisade_base::Planted;
 use palisade_storage::{Disk, MAX_PENDING_TABLES};
 use palisade_wire::RangeId;
 
-use crate::{
-    TestFault,
-    replicas::Replicas,
-    throttle::Throttle,
-    turn::{TICK_US, Turn},
-};
+use crate::{TestFault, replicas::Replicas, throttle::Throttle, turn::Turn, work::TICK_US};
 
 /// A turn does this much work. If more is due, it does a part, up to half a millisecond of it.
 const FEW_BYTES: u64 = 64 * 1024;

@@ -6,12 +6,11 @@
 
 use palisade_wire::RangeId;
 
-/// Time between two tries of a range that waits: one tick.
-const RETRY_US: u64 = 10_000;
+use crate::work::TICK_US;
 
 /// How long a shard counts as busy after it has applied an entry. Slow commits leave gaps, and
 /// loads in those gaps would slow them further.
-const BUSY_US: u64 = 3 * RETRY_US;
+const BUSY_US: u64 = 3 * TICK_US;
 
 /// The pause for each loaded row in a busy shard. It is about ten times the work for the row.
 const PAUSE_PER_ROW_US: u64 = 15;
@@ -34,11 +33,11 @@ impl WarmUp {
             (self.applied_entries, self.busy_until_us) = (applied_entries, now_us + BUSY_US);
         }
         // The next range may have stopped asking, so it keeps its turn for one tick only.
-        let yield_us = if self.next.is_none_or(|next| next == range) { 0 } else { RETRY_US };
+        let yield_us = if self.next.is_none_or(|next| next == range) { 0 } else { TICK_US };
         let may_begin = now_us >= self.busy_until_us.min(self.paused_until_us + yield_us);
         if may_begin {
             // The next tick may begin another one, even if this tick is late.
-            self.paused_until_us = now_us + RETRY_US / 2;
+            self.paused_until_us = now_us + TICK_US / 2;
             (self.last, self.next) = (Some(range), None);
         } else if self.last != Some(range) {
             self.next.get_or_insert(range);
@@ -60,9 +59,8 @@ mod tests {
         let (mut warm_up, mut loads) = (WarmUp::default(), Vec::new());
         for tick in 1..=9 {
             let asking = if tick <= 5 { 1..=3 } else { 1..=2 };
-            loads.extend(
-                asking.filter(|it| warm_up.begin_load(RangeId(*it), tick, tick * RETRY_US)),
-            );
+            loads
+                .extend(asking.filter(|it| warm_up.begin_load(RangeId(*it), tick, tick * TICK_US)));
         }
         assert_eq!(loads, [1, 2, 3, 1, 2, 1, 2, 1]);
     }

@@ -75,7 +75,8 @@ use crate::{
     metrics::SlowRequest,
     protocol::range_messages::{Ballot, PrepareRequest, RangeMessage, Vote},
     state::{Distributed, settled},
-    turn::{RequestOrigin, Served, TICK_US, Turn},
+    turn::{RequestOrigin, Served, Turn},
+    work::TICK_US,
 };
 
 /// How long votes may take, in microseconds. Shorter than a transaction keeps its locks without a
