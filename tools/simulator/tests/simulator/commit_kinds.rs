@@ -1,19 +1,21 @@
 //! What each kind of commit costs, and that one-shot and staged ones survive a crash at each step.
 
 use bytes::Bytes;
-use palisade_client::routing::{CallId, Chunking};
+use palisade_client::routing::{Call, CallId, Chunking, Locks, ReadMode};
 use palisade_clock::Timestamp;
+use palisade_control::Change;
 use palisade_shard::TICK_US;
 use palisade_simulator::{CommitMix, Parameters, Trace, Victims, World, simulate};
 use palisade_wire::{
     Arithmetic, Commit, CommitProtocol, Expected, Mode, Operation, Outcome, RangeId, ReadKind,
+    ShardId,
 };
 
 use crate::support::{
     SECOND_US, at,
     client::{Client, TINY_CHUNKS, ends_transactions},
     holds, plans,
-    transactions::{COORDINATOR, FIRST, SECOND, last_index},
+    transactions::{COORDINATOR, FIRST, SECOND, granted, last_index, owner},
 };
 
 const RANGES: [RangeId; 3] = [COORDINATOR, FIRST, SECOND];
@@ -24,6 +26,8 @@ enum Kind {
     OneRange,
     Parallel,
     Classic,
+    /// The end of a transaction that has locked its keys.
+    Interactive,
     OneShot,
     FailingOneShot,
     StagedInOneRange,
@@ -59,7 +63,29 @@ impl Kind {
         }
         let protocol =
             if self == Self::Classic { CommitProtocol::Classic } else { CommitProtocol::Parallel };
-        client.start_with(world, commit, protocol)
+        let locks = (self == Self::Interactive).then(|| self.lock_keys(world, client));
+        client.start_call(world, Call::Commit { commit, locks, protocol })
+    }
+
+    fn lock_keys(self, world: &mut World, client: &mut Client) -> Locks {
+        let mut locks = Locks {
+            owner: owner(1),
+            start_ts: None,
+            tokens: Vec::new(),
+            exclusive: true,
+            waits: true,
+            unanswered: Vec::new(),
+        };
+        for key in self.keys(world) {
+            let mode = ReadMode::Locked(locks.clone());
+            let id = client.start_call(world, Call::Get { key, mode });
+            let grant = granted(Some(client.finish(world, id)));
+            assert_eq!(client.ended[&id].1, 1, "a read takes one round trip");
+            locks.start_ts = Some(grant.start_ts);
+            locks.tokens.retain(|token| token.range != grant.token.range);
+            locks.tokens.push(grant.token);
+        }
+        locks
     }
 
     /// Checks an outcome, and returns the rows that must exist after it.
@@ -91,6 +117,8 @@ fn each_kind_of_commit_has_its_cost() {
         // For each participant: the part, the vote, the decision and its acknowledgement.
         (Kind::Parallel, 1, 7, 8),
         (Kind::Classic, 1, 6, 8),
+        // The client sends the parts itself.
+        (Kind::Interactive, 1, 7, 6),
         (Kind::OneShot, 1, 7, 8),
         (Kind::FailingOneShot, 1, 6, 8),
         // In each range: two chunks, `Prepare`, three steps and `Resolve`.
@@ -201,6 +229,38 @@ fn read_of_a_deferred_decision_waits_for_no_tick() {
                 matches!(read, Some(Outcome::Value { version_ts, .. }) if version_ts == commit_ts);
             assert!(is_new, "{mode}, {range}: {read:?}");
         }
+    }
+}
+
+#[test]
+fn participant_splits_amid_deferred_decisions() {
+    for mode in [Mode::Raft, Mode::Chain] {
+        let (mut world, mut client) = fast_cluster(mode);
+        let keys = Kind::Parallel.keys(&world);
+        let split = Change::Split {
+            range: SECOND,
+            version: world.latest_ranges().get(SECOND).unwrap().version,
+            key: keys[5].clone().into(),
+            shards: [ShardId(0); 2],
+            is_chosen: true,
+        };
+        let (control, start_us) = (world.await_leader(RangeId::CONTROL), world.now_us());
+        world.send(control, Operation::Control(split.to_bytes()));
+        let add = |all: Commit, key: &Bytes| all.compute(key.clone(), Arithmetic::Add(1));
+        let mut sum = 7_i64;
+        while !world.latest_ranges().is_retired(SECOND) {
+            assert!(world.now_us() - start_us < SECOND_US, "{mode}: the split is delayed");
+            let id = client.start(&mut world, keys.iter().fold(Commit::new(), add));
+            while !client.ended.contains_key(&id) {
+                client.step(&mut world);
+            }
+            sum += i64::from(matches!(client.ended[&id].0, Ok(Outcome::Committed { .. })));
+        }
+        assert!(sum > 10, "{mode}: {sum}");
+        let values = world.rows(ReadKind::Latest).unwrap().into_iter().map(|row| row.value);
+        assert!(values.eq([&sum.to_be_bytes()[..]; 6]), "{mode}");
+        assert!(ends_transactions(&mut world), "{mode}");
+        holds(world);
     }
 }
 

@@ -71,17 +71,13 @@ impl Client {
 
     /// Starts a commit without locks.
     pub(crate) fn start(&mut self, world: &mut World, commit: Commit) -> CallId {
-        self.start_with(world, commit, CommitProtocol::Parallel)
+        let protocol = CommitProtocol::Parallel;
+        self.start_call(world, Call::Commit { commit, locks: None, protocol })
     }
 
-    pub(crate) fn start_with(
-        &mut self,
-        world: &mut World,
-        commit: Commit,
-        protocol: CommitProtocol,
-    ) -> CallId {
+    pub(crate) fn start_call(&mut self, world: &mut World, call: Call) -> CallId {
         self.calls += 1;
-        let (id, call) = (CallId(self.calls), Call::Commit { commit, locks: None, protocol });
+        let id = CallId(self.calls);
         let (deadline_us, timeout_us) = (world.now_us() + TIMEOUT_US, TIMEOUT_US);
         let start = RouterInput::Start { id, call, deadline_us, timeout_us, is_restore: false };
         self.input(world, start, 0);
