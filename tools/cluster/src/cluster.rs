@@ -16,7 +16,11 @@ use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 use thiserror::Error;
 
-use crate::{cpu::CpuMeter, ports::free_ports};
+use crate::{
+    cpu::CpuMeter,
+    network::{Network, ProxyThread, Route},
+    ports::free_ports,
+};
 
 /// How long a cluster may take until every range is served.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
@@ -62,6 +66,11 @@ pub struct ClusterOptions {
     pub secret: Option<ClusterSecret>,
     /// The file with the key that encrypts the data directories.
     pub encryption_key_file: Option<PathBuf>,
+    /// True if the nodes reach each other through proxies: see [`Cluster::network`]. No node can be
+    /// added then.
+    pub shaped_links: bool,
+    /// The round trip between nodes that they are configured to expect, in milliseconds.
+    pub peer_round_trip_ms: u16,
 }
 
 impl ClusterOptions {
@@ -85,6 +94,8 @@ impl ClusterOptions {
             hosts: Vec::new(),
             secret: None,
             encryption_key_file: None,
+            shaped_links: false,
+            peer_round_trip_ms: 0,
         }
     }
 }
@@ -128,6 +139,7 @@ pub struct Cluster {
     dir: TempDir,
     configs: Vec<Config>,
     processes: Vec<Option<Child>>,
+    links: Option<(Network, ProxyThread)>,
 }
 
 impl Cluster {
@@ -184,6 +196,7 @@ impl Cluster {
             split_keys: options.split_keys.clone(),
             rebuild_after_s: options.rebuild_after_s,
             scrub_s: options.scrub_s,
+            peer_round_trip_ms: options.peer_round_trip_ms,
             retention_s: options.retention_s,
             mode: Some(options.mode),
             executor: options.executor,
@@ -194,9 +207,11 @@ impl Cluster {
             nodes: nodes.clone(),
             ..Config::default()
         };
-        let configs = (0..options.nodes).map(config).collect();
+        let mut configs: Vec<_> = (0..options.nodes).map(config).collect();
+        let links =
+            options.shaped_links.then(|| route_through_proxies(&mut configs)).transpose()?;
         let processes = (0..options.nodes).map(|_| None).collect();
-        Ok(Self { options, dir, configs, processes })
+        Ok(Self { options, dir, configs, processes, links })
     }
 
     /// Starts a node that is not part of the cluster yet, and returns its addresses. `palisade node
@@ -214,7 +229,12 @@ impl Cluster {
     /// # Errors
     ///
     /// As for [`Cluster::start`].
+    ///
+    /// # Panics
+    ///
+    /// If the links are shaped: all peers would dial the new node at one address, past the proxies.
     pub fn start_new_node_with(&mut self, shards: u16) -> Result<NodeConfig, ClusterError> {
+        assert!(self.links.is_none(), "a cluster with shaped links can't grow");
         let ports = free_ports(2 * shards).ok_or(ClusterError::NoPorts)?;
         let number = self.options.nodes;
         let added = NodeConfig {
@@ -360,6 +380,11 @@ impl Cluster {
             }
         }
         Ok(())
+    }
+
+    /// Returns the handle of the links between the nodes, with [`ClusterOptions::shaped_links`].
+    pub fn network(&self) -> Option<Network> {
+        self.links.as_ref().map(|(network, _)| network.clone())
     }
 
     /// Returns the number of nodes that were ever started.
@@ -541,6 +566,28 @@ impl Drop for Cluster {
             let _ = child.wait();
         }
     }
+}
+
+/// Replaces the ports of the peers in each configuration by those of proxies.
+fn route_through_proxies(configs: &mut [Config]) -> Result<(Network, ProxyThread), ClusterError> {
+    let nodes = u16::try_from(configs.len()).expect("nodes are numbered by u16");
+    let network = Network::new(nodes);
+    let thread = ProxyThread::start().map_err(failed("start the proxies"))?;
+    for config in configs {
+        let (from, shards) = (config.node.0, config.shards);
+        let ports = free_ports(nodes * shards).ok_or(ClusterError::NoPorts)?;
+        for peer in config.nodes.iter_mut().filter(|peer| peer.node.0 != from) {
+            let (to, first) = (peer.node.0, ports + peer.node.0 * shards);
+            for shard in 0..shards {
+                let at = |port: u16| peer.host.with_port(port + shard).socket_address();
+                let (forth, back) = (network.link(from, to), network.link(to, from));
+                let route = Route { targets: vec![at(peer.peer_port)], forth, back };
+                thread.listen(at(first), route.into()).map_err(failed("start a proxy"))?;
+            }
+            peer.peer_port = first;
+        }
+    }
+    Ok((network, thread))
 }
 
 fn failed(action: &'static str) -> impl FnOnce(io::Error) -> ClusterError {

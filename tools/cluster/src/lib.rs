@@ -9,11 +9,13 @@
 mod cluster;
 mod cpu;
 mod floor;
+mod network;
 mod ports;
 
 pub use cluster::{Cluster, ClusterError, ClusterOptions};
 pub use cpu::{CpuMeter, own_cpu_us};
 pub use floor::{Floor, median_sync_us};
+pub use network::{LinkShape, Network, Proxy};
 #[cfg(feature = "planted-faults")]
 pub use palisade_server::FaultConfig;
 pub use palisade_server::{
