@@ -2,8 +2,8 @@
 //! serializable: see [`palisade_history::append`].
 
 use std::{
-    cell::{Cell, RefCell},
-    ops::Range,
+    cell::RefCell,
+    ops::Range, sync::atomic::{AtomicU64, Ordering::Relaxed},
 };
 
 use bytes::Bytes;
@@ -11,7 +11,7 @@ use palisade_client::{Client, ClientError, Transaction};
 use palisade_history::{Completion, Step, Transaction as Recorded};
 use rand::{RngExt, SeedableRng, rngs::SmallRng};
 
-use crate::{keys::Keys, measure::completion};
+use crate::{error::{Cause, completion}, keys::Keys};
 
 /// Lists that are in use at a time in each range.
 const LISTS_PER_RANGE: u32 = 2;
@@ -25,18 +25,18 @@ const APPENDS_PER_LIST: u64 = 50;
 pub(crate) struct Lists {
     /// Names the tables of this load, because lists of an earlier one may be there.
     load: u64,
-    next_element: Cell<u64>,
+    next_element: AtomicU64,
 }
 
 impl Lists {
     pub(crate) fn new() -> Self {
-        Self { load: rand::random(), next_element: Cell::new(1) }
+        Self { load: rand::random(), next_element: AtomicU64::new(1) }
     }
 
     /// Returns the lists that are in use.
     fn in_use(&self, keys: &Keys) -> Range<u32> {
         let count = u32::try_from(keys.ranges()).expect("ranges are few") * LISTS_PER_RANGE;
-        let number = (self.next_element.get() / APPENDS_PER_LIST) as u32 / count;
+        let number = (self.next_element.load(Relaxed) / APPENDS_PER_LIST) as u32 / count;
         number * count..(number + 1) * count
     }
 
@@ -52,7 +52,7 @@ impl Lists {
         keys: &Keys,
         seed: u64,
         now_ns: impl Fn() -> u64,
-    ) -> Vec<Recorded> {
+    ) -> (Vec<Recorded>, Result<(), Cause>) {
         let tries = RefCell::new(Vec::new());
         let begin = || {
             let (start_ns, outcome) = (now_ns(), Completion::Fail);
@@ -73,14 +73,14 @@ impl Lists {
             };
             client.run(body).await
         };
-        let mut tries = tries.into_inner();
+        let (mut tries, result) = (tries.into_inner(), result.map_err(Cause::from));
         let last = tries.last_mut().expect("the first try begins at once");
         last.end_ns = now_ns();
-        last.outcome = completion(result);
+        last.outcome = completion(&result);
         for at in 1..tries.len() {
             tries[at - 1].end_ns = tries[at].start_ns;
         }
-        tries
+        (tries, result)
     }
 
     async fn append(
@@ -119,7 +119,7 @@ impl Lists {
                         _ => tx.get(key.clone()).await?,
                     };
                     let before = elements(value.as_ref());
-                    let element = self.next_element.replace(self.next_element.get() + 1);
+                    let element = self.next_element.fetch_add(1, Relaxed);
                     let after = before.iter().chain([&element]);
                     let value = after.flat_map(|element| element.to_le_bytes());
                     tx.put(key, value.collect::<Vec<_>>())?;
@@ -182,7 +182,7 @@ impl Lists {
             let (start_ns, steps) = (now_ns(), RefCell::new(Vec::new()));
             let record = |step| steps.borrow_mut().push(step);
             let read = self.read_together(client, keys, first..first + count, record).await;
-            let (steps, outcome) = (steps.into_inner(), completion(read));
+            let (steps, outcome) = (steps.into_inner(), completion(&read.map_err(Cause::from)));
             reads.push(Recorded { process: 0, start_ns, end_ns: now_ns(), steps, outcome });
             if outcome != Completion::Ok {
                 break;

@@ -5,12 +5,12 @@ use std::ops::Range;
 /// The numbered parts of the keys with one prefix. Bucket 11 of `user/` has the keys that begin
 /// with `user/00b/`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Buckets {
+pub struct Buckets<'a> {
     /// The prefix of all keys, without its slash.
-    name: &'static str,
+    name: &'a str,
 }
 
-impl Buckets {
+impl<'a> Buckets<'a> {
     /// The most buckets. With three hexadecimal digits, the bounds of that many of
     /// [`Buckets::USER`] fit into the `split_keys` of a configuration.
     pub const MAX: u16 = 2_048;
@@ -20,6 +20,11 @@ impl Buckets {
 
     /// The keys under `palisade-bench/`, for a cluster that may have the data of an application.
     pub const BENCH: Self = Self { name: "palisade-bench" };
+
+    /// Returns the buckets of the keys that begin with `name` and a slash.
+    pub fn named(name: &'a str) -> Self {
+        Self { name }
+    }
 
     /// Returns the key at which a bucket begins.
     pub fn start(self, bucket: u16) -> String {

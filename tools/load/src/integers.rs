@@ -3,9 +3,9 @@
 //! They have tables of their own, because such a row is exactly the 8 bytes of a big-endian `i64`.
 
 use bytes::Bytes;
-use palisade_client::{Arithmetic, Client, ClientError, Commit, Transaction};
+use palisade_client::{Arithmetic, ClientError, Commit, Transaction};
 
-use crate::{error::LoadError, keys::Keys, workload::RowUpdate};
+use crate::{keys::Keys, workload::RowUpdate};
 
 pub(crate) const ACCOUNTS: &str = "int-account";
 pub(crate) const TELLERS: &str = "int-teller";
@@ -14,24 +14,9 @@ pub(crate) const BRANCHES: &str = "int-branch";
 /// No load transfers this much, so a transfer that its bound refuses is an error.
 const FIRST_BALANCE: i64 = 1 << 48;
 
-/// Writes the accounts of a workload for which
-/// [`Workload::is_of_integers`](crate::Workload::is_of_integers) is true.
-///
-/// # Errors
-///
-/// Returns [`LoadError::Preload`] if a commit fails.
-pub async fn preload_integers(client: &Client, keys: &Keys) -> Result<(), LoadError> {
-    const ROWS_PER_COMMIT: usize = 256;
-    for first in (0..keys.count()).take(keys.ranges()) {
-        let of_range: Vec<_> = (first..keys.count()).step_by(keys.ranges()).collect();
-        for numbers in of_range.chunks(ROWS_PER_COMMIT) {
-            let commit = numbers.iter().fold(Commit::new(), |commit, number| {
-                commit.put(account(keys, *number), FIRST_BALANCE.to_be_bytes())
-            });
-            client.commit(commit).await.map_err(LoadError::Preload)?;
-        }
-    }
-    Ok(())
+/// Returns the row of an account before a load.
+pub(crate) fn new_account(keys: &Keys, number: u32) -> (Bytes, Bytes) {
+    (account(keys, number), Bytes::copy_from_slice(&FIRST_BALANCE.to_be_bytes()))
 }
 
 pub(crate) fn account(keys: &Keys, number: u32) -> Bytes {

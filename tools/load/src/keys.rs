@@ -1,6 +1,6 @@
 //! The keys of a load, spread evenly over the ranges of one mode.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, ops::Range};
 
 use bytes::{Bytes, BytesMut};
 use palisade_client::{Mode, RangeDescriptor, RangeId, RangeMap, Topology};
@@ -9,17 +9,22 @@ use rand::{RngExt, rngs::SmallRng};
 use crate::buckets::Buckets;
 
 /// The table of the keys of [`Keys::key`].
-const KEYS: &str = "key";
+pub(crate) const KEYS: &str = "key";
+
+/// The default number of digits in a key, which suffice for any `u32`.
+const DIGITS: usize = 10;
 
 /// The keys of a load, numbered from 0. Key `n` lies in range `n % ranges()`.
 ///
 /// A range of the load is a prefix, which usually has a range of the cluster to itself at first.
 /// The keys stay the same when the cluster's ranges split or merge.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Keys {
     /// The prefix of each range, in ascending order.
     ranges: Vec<Vec<u8>>,
     count: u32,
+    /// The number in a key is padded with zeros to this length.
+    digits: usize,
 }
 
 impl Keys {
@@ -58,15 +63,37 @@ impl Keys {
         Self::with_prefixes((0..used).map(|bucket| buckets.prefix(bucket)), count)
     }
 
-    fn with_prefixes(prefixes: impl Iterator<Item = Vec<u8>>, count: u32) -> Option<Self> {
+    /// Creates `count` keys under ascending prefixes. Returns `None` without a prefix or a key.
+    pub fn with_prefixes(prefixes: impl Iterator<Item = Vec<u8>>, count: u32) -> Option<Self> {
         let ranges: Vec<_> = prefixes.collect();
-        (!ranges.is_empty() && count > 0).then_some(Self { ranges, count })
+        (!ranges.is_empty() && count > 0).then_some(Self { ranges, count, digits: DIGITS })
     }
 
     /// Keeps all keys in the first of the ranges.
     pub fn in_one_range(mut self) -> Self {
         self.ranges.truncate(1);
         self
+    }
+
+    /// Sets the size of the keys with the longest prefix, by the number of their digits.
+    ///
+    /// # Errors
+    ///
+    /// Returns the least possible size, if `key_bytes` is below it.
+    pub fn with_key_bytes(self, key_bytes: usize) -> Result<Self, usize> {
+        let prefix_bytes = self.key_bytes() - self.digits;
+        let least = prefix_bytes + (self.count - 1).to_string().len();
+        if key_bytes < least { Err(least) } else { Ok(Self { digits: key_bytes - prefix_bytes, ..self }) }
+    }
+
+    /// Returns the size of the longest key.
+    pub fn key_bytes(&self) -> usize {
+        self.ranges.iter().map(Vec::len).max().unwrap_or(0) + KEYS.len() + self.digits
+    }
+
+    /// Returns the least size with which all inserted keys sort after the others.
+    pub fn key_bytes_for_inserts(&self) -> usize {
+        self.key_bytes() - self.digits + DIGITS
     }
 
     /// Returns the number of keys.
@@ -108,21 +135,21 @@ impl Keys {
     }
 
     /// Returns the span from a key to the end of its range's keys.
-    pub(crate) fn span_from(&self, key: u32) -> [Bytes; 2] {
+    pub(crate) fn span_from(&self, key: u32) -> Range<Bytes> {
         let mut end = self.prefix(KEYS, self.range_of(key));
         // Follows the digits.
         end.extend_from_slice(b":");
-        [self.key(key), end.freeze()]
+        self.key(key)..end.freeze()
     }
 
     /// Returns the key of a row of a table. Row `n` lies in range `n % ranges()`.
     pub(crate) fn row(&self, table: &str, row: u64) -> Bytes {
         let range = row % self.ranges.len() as u64;
         let mut key = self.prefix(table, range as usize);
-        // Ten digits at least. `write!` pads them one character at a time, which slows the load.
+        // `write!` pads one character at a time, which slows the load.
         let mut digits = itoa::Buffer::new();
         let digits = digits.format(row).as_bytes();
-        key.resize(key.len() + 10_usize.saturating_sub(digits.len()), b'0');
+        key.resize(key.len() + self.digits.saturating_sub(digits.len()), b'0');
         key.extend_from_slice(digits);
         key.freeze()
     }
@@ -139,7 +166,7 @@ impl Keys {
 
     fn prefix(&self, table: &str, range: usize) -> BytesMut {
         let start = &self.ranges[range];
-        let mut prefix = BytesMut::with_capacity(start.len() + table.len() + 10);
+        let mut prefix = BytesMut::with_capacity(start.len() + table.len() + self.digits);
         prefix.extend_from_slice(start);
         prefix.extend_from_slice(table.as_bytes());
         prefix
@@ -199,6 +226,14 @@ mod tests {
             assert_eq!(keys.range_ids(&topology.ranges).len(), ranges);
             assert!(Keys::under(Buckets::USER, topology, Some(Mode::Chain), 200).is_none());
         }
+    }
+
+    #[test]
+    fn key_size_changes_the_padding() {
+        let keys = || Keys::in_buckets(Buckets::USER, 1, 1_000).unwrap();
+        assert_eq!(keys().with_key_bytes(16).unwrap().key(7), "user/000/key0007");
+        assert_eq!(keys().with_key_bytes(300).unwrap().key(999).len(), 300);
+        assert_eq!(keys().with_key_bytes(14), Err(15));
     }
 
     #[test]

@@ -1,33 +1,57 @@
-//! The load generator: closed and open loops of puts, gets and transactions, their latencies, and
-//! their history.
+//! The load generator: closed and open loops, their latencies, and their history.
+//!
+//! ```text
+//! drive ── threads, loops, latencies
+//!   └─ Scenario ── the operations of each client
+//!        ├─ StoreLoad ── puts, gets, YCSB, transfers and TPC-B on any Store
+//!        └─ PalisadeLoad ── those, the workloads of Palisade alone, histories and watches
+//! ```
 //!
 //! A closed loop has a fixed number of clients, each of which sends its next operation when its
 //! last one is answered. An open loop has a fixed rate: operations fall due on a schedule that does
 //! not depend on responses. Their latency counts from the time at which they were due, so that a
 //! stall also counts for the operations that it delayed.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "measures real time")]
+#![allow(async_fn_in_trait, reason = "no future leaves its thread, so none needs `Send`")]
 
 mod appends;
 mod bank;
 mod buckets;
+mod chooser;
+mod connector;
+mod driver;
 mod error;
 mod integers;
 mod keys;
 mod large;
 mod load;
-mod measure;
-mod pacer;
-mod session;
+mod mix;
+mod palisade_load;
+mod palisade_store;
+mod preload;
+mod store;
+mod store_load;
+mod store_session;
 mod tpcb;
 mod value;
+mod watchers;
 mod workload;
 
 pub use bank::Audit;
 pub use buckets::Buckets;
-pub use error::LoadError;
-pub use integers::preload_integers;
+pub use connector::Connector;
+pub use driver::{
+    Backlog, Kind, Latencies, Measured, Moment, Outcome, Percentiles, Progress, Scenario, Schedule,
+    Session, Stop, TimeBucket, drive,
+};
+pub use error::{Cause, LoadError};
 pub use keys::Keys;
 pub use large::LargeCommit;
-pub use load::{LoadOptions, preload, read_back, run};
-pub use measure::{Backlog, Measured, Moment, Percentiles, TimeBucket};
+pub use load::{LoadOptions, run, run_until};
+pub use mix::{Distribution, Mix, Tuning};
+pub use palisade_load::PalisadeLoad;
+pub use palisade_store::PalisadeStore;
+pub use preload::{delete_inserted, fill, preload, preload_until, read_back};
+pub use store::{Database, Store};
+pub use store_load::StoreLoad;
 pub use workload::{LargeTransaction, RowUpdate, Workload, Ycsb};

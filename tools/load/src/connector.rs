@@ -1,0 +1,57 @@
+//! Gives each thread of a load a client of Palisade.
+
+use std::sync::Arc;
+
+use palisade_client::{Client, ClientBuilder, ClientError, ClientOptions, resolver::Endpoint};
+use parking_lot::Mutex;
+
+/// The way to a database of Palisade. Clones share their count of retries.
+#[derive(Clone, Debug)]
+pub struct Connector(Route);
+
+#[derive(Clone, Debug)]
+enum Route {
+    Cluster { nodes: Vec<Endpoint>, options: ClientOptions, clients: Arc<Mutex<Vec<Client>>> },
+    Shared(Client),
+}
+
+impl Connector {
+    /// Gives each thread its own connections to a cluster.
+    pub fn cluster(nodes: Vec<Endpoint>, options: ClientOptions) -> Self {
+        Self(Route::Cluster { nodes, options, clients: Arc::default() })
+    }
+
+    /// Gives each thread a clone of one client, such as that of an embedded database.
+    pub fn shared(client: Client) -> Self {
+        Self(Route::Shared(client))
+    }
+
+    /// Returns a client for this thread.
+    ///
+    /// # Errors
+    ///
+    /// As for [`ClientBuilder::connect_local`].
+    ///
+    /// # Panics
+    ///
+    /// For a cluster, panics outside a `LocalSet`, which runs the connections.
+    pub async fn connect(&self) -> Result<Client, ClientError> {
+        match &self.0 {
+            Route::Shared(client) => Ok(client.clone()),
+            Route::Cluster { nodes, options, clients } => {
+                let client = ClientBuilder::from(*options).connect_local_to(nodes.clone()).await?;
+                client.internal().wait_until_dialed().await;
+                clients.lock().push(client.clone());
+                Ok(client)
+            }
+        }
+    }
+
+    /// Returns how many requests all clients have sent again.
+    pub fn retries(&self) -> u64 {
+        match &self.0 {
+            Route::Shared(client) => client.stats().retries,
+            Route::Cluster { clients, .. } => clients.lock().iter().map(|it| it.stats().retries).sum(),
+        }
+    }
+}

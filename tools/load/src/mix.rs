@@ -1,0 +1,69 @@
+//! The parameters of the operations of a load.
+
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    keys::Keys,
+    workload::{Workload, Ycsb},
+};
+
+/// How the key of an operation is chosen. Successive keys lie in successive ranges, so the popular
+/// ones are spread over all.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Distribution {
+    /// All keys are equally likely.
+    Uniform,
+    /// The key of rank `n` has the weight `n^-0.99`, as in YCSB.
+    Zipfian,
+    /// Zipfian, and the newest key has the first rank.
+    Latest,
+    /// A fifth of the keys receives four fifths of the operations.
+    Hotspot,
+    /// All clients together take the keys in the order of their numbers.
+    Sequential,
+}
+
+/// Departures from the definition of a workload. The default has none.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Tuning {
+    /// The choice of keys. The second key of a pair is always uniform.
+    pub distribution: Option<Distribution>,
+    /// The share of reads in a mixed workload or one of YCSB, in percent.
+    pub read_percent: Option<u32>,
+    /// Distinct keys of each get and put, at most all keys. Such operations have no history.
+    pub batch: Option<u32>,
+    /// Rows of each scan, in place of 1 to 100.
+    pub scan_rows: Option<u32>,
+}
+
+impl Tuning {
+    /// Returns the distribution in effect.
+    pub fn distribution_of(self, workload: Workload) -> Distribution {
+        self.distribution.unwrap_or(match workload {
+            Workload::Ycsb(Ycsb::D) => Distribution::Latest,
+            Workload::Ycsb(_) => Distribution::Zipfian,
+            _ => Distribution::Uniform,
+        })
+    }
+
+    /// Returns the share of reads in effect, in percent.
+    pub fn read_percent_of(self, workload: Workload) -> u32 {
+        self.read_percent.unwrap_or(workload.read_percent())
+    }
+}
+
+/// The operations of a load, and their rows.
+#[derive(Clone, Debug)]
+pub struct Mix {
+    /// The operations that the clients send.
+    pub workload: Workload,
+    /// Departures from the definition of the workload.
+    pub tuning: Tuning,
+    /// The keys that exist before the load.
+    pub keys: Keys,
+    /// Size of a value, in bytes, but at least 8.
+    pub value_bytes: usize,
+    /// Seeds the choice of keys and of operations.
+    pub seed: u64,
+}

@@ -1,0 +1,56 @@
+//! The calls through which the same workloads run on Palisade and on other databases.
+
+use std::ops::Range;
+
+use bytes::Bytes;
+
+use crate::error::Cause;
+
+/// The most rows in one call that loads or audits a store. A transaction of etcd has no more.
+pub(crate) const MAX_ROWS_PER_CALL: usize = 128;
+
+/// A database with keys and values.
+pub trait Database: Send + Sync + 'static {
+    /// The connection of one client.
+    type Store: Store;
+
+    /// Connects a client, on the thread that will run it.
+    async fn connect(&self) -> Result<Self::Store, Cause>;
+}
+
+/// One client's access to a [`Database`]. A write returns when it is durable. The calls may block
+/// if each client has its own thread.
+pub trait Store: 'static {
+    /// Reads the latest value of a key.
+    async fn get(&mut self, key: Bytes) -> Result<Option<Bytes>, Cause>;
+
+    /// Reads several keys, and returns the values in their order.
+    async fn get_many(&mut self, keys: Vec<Bytes>) -> Result<Vec<Option<Bytes>>, Cause> {
+        let mut values = Vec::with_capacity(keys.len());
+        for key in keys {
+            values.push(self.get(key).await?);
+        }
+        Ok(values)
+    }
+
+    /// Writes a key.
+    async fn put(&mut self, key: Bytes, value: Bytes) -> Result<(), Cause> {
+        self.put_many(vec![(key, value)]).await
+    }
+
+    /// Writes distinct keys atomically.
+    async fn put_many(&mut self, rows: Vec<(Bytes, Bytes)>) -> Result<(), Cause>;
+
+    /// Reads the keys and values of the first `limit` rows of a span. Returns their number.
+    async fn scan(&mut self, span: Range<Bytes>, limit: u32) -> Result<usize, Cause>;
+
+    /// Reads `keys`, and writes the rows that `change` returns for their values, in one
+    /// serializable transaction. The rows may have other keys too. Tries again after a conflict,
+    /// and counts it in `aborts`.
+    async fn update(
+        &mut self,
+        keys: &[Bytes],
+        change: impl Fn(&[Option<Bytes>]) -> Vec<(Bytes, Bytes)>,
+        aborts: &mut u32,
+    ) -> Result<(), Cause>;
+}
