@@ -101,6 +101,7 @@ fn checker_detects_stale_final_reads_of_write_only_load() {
             switches: false,
             seed: 1,
             record: true,
+            ..Trial::default()
         };
         let servers = Servers::Running(
             cluster.addresses().into_iter().map(Into::into).collect(),

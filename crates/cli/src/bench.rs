@@ -332,6 +332,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         seed: arguments.seed,
         record: arguments.history.is_some()
             || matches!(arguments.workload, WorkloadArgument::Register),
+        ..Trial::default()
     };
     let name = trial.workload.name();
     let has_history = trial.workload.is_of_single_keys() || trial.workload == Workload::Append;
@@ -417,7 +418,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         };
         let results = Results {
             tool_version: env!("CARGO_PKG_VERSION").to_owned(),
-            commit: None,
+            commit: crate::version::commit(),
             machine,
             settings,
             runs,

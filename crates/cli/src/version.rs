@@ -16,3 +16,9 @@ pub(crate) static TEXT: LazyLock<String> = LazyLock::new(|| {
         ClusterVersion::NEWEST
     )
 });
+
+/// Returns the commit that the program was built from, if the build has recorded it.
+pub(crate) fn commit() -> Option<String> {
+    let commit = env!("BUILD_COMMIT");
+    (commit != "unknown" && !commit.starts_with("not recorded")).then(|| commit.to_owned())
+}

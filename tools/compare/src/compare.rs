@@ -3,18 +3,14 @@
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressStyle};
+use palisade_bench::{
+    Finished, KeyLayout, Outage, Servers, StolenTime, Trial, TrialError, machine, run_trial,
+};
 use palisade_client::{CommitProtocol, Mode};
 use palisade_cluster::{ClockConfig, ClusterOptions, ModeConfig};
 use palisade_load::Workload;
 
-use crate::{
-    error::TrialError,
-    key_layout::KeyLayout,
-    machine::machine,
-    results::{Phase, Results, Settings},
-    stolen_time::StolenTime,
-    trial::{Finished, Outage, Servers, Trial, run_trial},
-};
+use crate::results::{Phase, Results, Settings};
 
 /// The parameters of a comparison.
 #[derive(Clone, Debug)]
@@ -146,6 +142,7 @@ fn plan(options: &CompareOptions) -> Vec<Trial> {
         switches: phase == Phase::ModeSwitch,
         seed: options.seed.wrapping_add(u64::from(round)),
         record: phase != Phase::Transfers,
+        ..Trial::default()
     };
     let both = |phase, round: u32| {
         let mut modes = [Mode::Raft, Mode::Chain];

@@ -52,8 +52,10 @@ fn summary(results: &Results) -> String {
     for warning in &results.machine.warnings {
         html.push_str(&page::paragraph("alert", &format!("Warning: {warning}")));
     }
-    let rows: Vec<Vec<String>> =
-        results.summaries().iter().map(|summary| table::cells(summary).into()).collect();
+    let rows: Vec<Vec<String>> = crate::results::summaries(results)
+        .iter()
+        .map(|summary| table::cells(summary).into())
+        .collect();
     let headings = table::HEADINGS.map(|heading| heading.replace('\n', " ").replace(" /", "/"));
     let headings: Vec<&str> = headings.iter().map(String::as_str).collect();
     html.push_str(&page::table(&headings, &table::NUMBERS, &rows));

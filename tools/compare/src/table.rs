@@ -35,7 +35,7 @@ const STYLE: TableStyle = TableStyle::new()
 
 /// Renders the table of all phases and modes, followed by the comparison of the modes in words.
 pub fn render(results: &Results) -> String {
-    let summaries = results.summaries();
+    let summaries = crate::results::summaries(results);
     if summaries.is_empty() {
         return "no run was finished\n".to_string();
     }
@@ -86,7 +86,7 @@ pub(crate) fn cells(summary: &Summary) -> [String; 11] {
 /// Returns the findings, one sentence each: failed checks first, then loads that the cluster could
 /// not keep up with, then splits, then comparisons of the modes.
 pub(crate) fn in_words(results: &Results) -> Vec<String> {
-    let summaries = results.summaries();
+    let summaries = crate::results::summaries(results);
     let mut lines: Vec<String> = summaries
         .iter()
         .flat_map(|summary| &summary.violations)

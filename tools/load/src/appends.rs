@@ -3,7 +3,8 @@
 
 use std::{
     cell::RefCell,
-    ops::Range, sync::atomic::{AtomicU64, Ordering::Relaxed},
+    ops::Range,
+    sync::atomic::{AtomicU64, Ordering::Relaxed},
 };
 
 use bytes::Bytes;
@@ -11,7 +12,10 @@ use palisade_client::{Client, ClientError, Transaction};
 use palisade_history::{Completion, Step, Transaction as Recorded};
 use rand::{RngExt, SeedableRng, rngs::SmallRng};
 
-use crate::{error::{Cause, completion}, keys::Keys};
+use crate::{
+    error::{Cause, completion},
+    keys::Keys,
+};
 
 /// Lists that are in use at a time in each range.
 const LISTS_PER_RANGE: u32 = 2;

@@ -24,7 +24,11 @@ const AUDIT_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Returns the rows of accounts after an amount was added to each. The balance is the number in the
 /// value, and wraps around. An account that does not exist has none.
-pub(crate) fn add(keys: &[Bytes], values: &[Option<Bytes>], amounts: &[u64]) -> impl Iterator<Item = (Bytes, Bytes)> {
+pub(crate) fn add(
+    keys: &[Bytes],
+    values: &[Option<Bytes>],
+    amounts: &[u64],
+) -> impl Iterator<Item = (Bytes, Bytes)> {
     keys.iter().zip(values).zip(amounts).map(|((key, value), amount)| {
         let mut account = BytesMut::from(value.as_deref().unwrap_or_default());
         account.resize(account.len().max(NUMBER_BYTES), 0);
@@ -61,7 +65,15 @@ impl Audit {
             _ if is_of_integers => (&[(integers::ACCOUNTS, 1)], keys.count()),
             _ => return None,
         };
-        Some(Self { snapshots: 0, violation: None, keys: keys.clone(), tables, max_rows, is_of_integers, total: None })
+        Some(Self {
+            snapshots: 0,
+            violation: None,
+            keys: keys.clone(),
+            tables,
+            max_rows,
+            is_of_integers,
+            total: None,
+        })
     }
 
     /// Reads snapshots until the load has ended, and one after that.
@@ -103,7 +115,11 @@ impl Audit {
     }
 
     fn balance(&self, value: &[u8], sign: i64) -> i64 {
-        let balance = if self.is_of_integers { integers::balance(value) } else { number(value).cast_signed() };
+        let balance = if self.is_of_integers {
+            integers::balance(value)
+        } else {
+            number(value).cast_signed()
+        };
         balance.wrapping_mul(sign)
     }
 

@@ -36,7 +36,10 @@ pub(crate) enum Step {
     Get(u32),
     GetMany(Vec<u32>),
     /// Reads keys of one range in order, from one on.
-    Scan { key: u32, rows: u32 },
+    Scan {
+        key: u32,
+        rows: u32,
+    },
     /// Reads a key and writes it in one transaction.
     Update(u32),
     /// Transfers an amount from one account to another.
@@ -224,7 +227,8 @@ mod tests {
     #[test]
     fn distribution_sets_the_share_of_the_first_fifth_of_the_keys() {
         use Distribution::*;
-        for (distribution, percent) in [(Uniform, 20), (Sequential, 20), (Hotspot, 80), (Latest, 0)] {
+        for (distribution, percent) in [(Uniform, 20), (Sequential, 20), (Hotspot, 80), (Latest, 0)]
+        {
             let tuning = Tuning { distribution: Some(distribution), ..Tuning::default() };
             let keys = keys_read(Workload::Get, tuning);
             let share = keys.iter().filter(|key| **key < 200).count() / 100;

@@ -51,7 +51,9 @@ impl Connector {
     pub fn retries(&self) -> u64 {
         match &self.0 {
             Route::Shared(client) => client.stats().retries,
-            Route::Cluster { clients, .. } => clients.lock().iter().map(|it| it.stats().retries).sum(),
+            Route::Cluster { clients, .. } => {
+                clients.lock().iter().map(|it| it.stats().retries).sum()
+            }
         }
     }
 }

@@ -83,7 +83,11 @@ impl Keys {
     pub fn with_key_bytes(self, key_bytes: usize) -> Result<Self, usize> {
         let prefix_bytes = self.key_bytes() - self.digits;
         let least = prefix_bytes + (self.count - 1).to_string().len();
-        if key_bytes < least { Err(least) } else { Ok(Self { digits: key_bytes - prefix_bytes, ..self }) }
+        if key_bytes < least {
+            Err(least)
+        } else {
+            Ok(Self { digits: key_bytes - prefix_bytes, ..self })
+        }
     }
 
     /// Returns the size of the longest key.

@@ -57,7 +57,15 @@ pub async fn run(
 }
 
 /// Like [`run`], but ends early at a stop.
-pub async fn run_until(client: &Client, keys: &Keys, options: LoadOptions, start: Instant, history: Vec<Operation>, stop: &Stop, on: impl AsyncFn(Moment)) -> Measured {
+pub async fn run_until(
+    client: &Client,
+    keys: &Keys,
+    options: LoadOptions,
+    start: Instant,
+    history: Vec<Operation>,
+    stop: &Stop,
+    on: impl AsyncFn(Moment),
+) -> Measured {
     let LoadOptions { workload, value_bytes, seed, record, .. } = options;
     let mix = Mix { workload, tuning: Tuning::default(), keys: keys.clone(), value_bytes, seed };
     let connector = Connector::shared(client.clone());

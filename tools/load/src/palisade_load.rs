@@ -72,7 +72,8 @@ impl PalisadeLoad {
                 on(moment).await;
                 watchers.set_measuring(moment == Moment::MeasuringBegins);
             };
-            let measured = drive(Arc::new(Clients(shared.clone())), schedule, shared.start, on).await;
+            let measured =
+                drive(Arc::new(Clients(shared.clone())), schedule, shared.start, on).await;
             ended.request();
             measured
         };
@@ -81,7 +82,8 @@ impl PalisadeLoad {
                 audit.check_until(client, &ended).await;
             }
         };
-        let (measured, (), _) = tokio::join!(load, auditing, ended.unless_requested(watchers.follow()));
+        let (measured, (), _) =
+            tokio::join!(load, auditing, ended.unless_requested(watchers.follow()));
         let mut measured = measured?;
         measured.audit = audit;
         watchers.finish(&mut measured);
@@ -207,7 +209,8 @@ impl PalisadeSession {
         let (keys, mut aborts) = (&shared.sequences.mix.keys, 0);
         let (kind, key, result) = match step {
             NativeStep::Append(seed) => {
-                let (tries, result) = shared.lists.transact(&store.client, keys, seed, || shared.now_ns()).await;
+                let (tries, result) =
+                    shared.lists.transact(&store.client, keys, seed, || shared.now_ns()).await;
                 aborts = tries.len() as u32 - 1;
                 shared.record_transactions(self.process, tries);
                 ("append", 0, result)
@@ -220,7 +223,8 @@ impl PalisadeSession {
                 ("tpcb", deposit.account, store.one_shot(deposit.one_shot(keys)).await)
             }
             NativeStep::Pay(accounts, update) => {
-                let pay = async |tx: &mut Transaction| integers::pay(tx, keys, accounts, update).await;
+                let pay =
+                    async |tx: &mut Transaction| integers::pay(tx, keys, accounts, update).await;
                 ("pay", accounts[0], store.transact(pay, &mut aborts).await)
             }
         };

@@ -1,6 +1,9 @@
 //! Writes the rows of a load before it, and reads them after it.
 
-use std::{cell::{Cell, RefCell}, time::Instant};
+use std::{
+    cell::{Cell, RefCell},
+    time::Instant,
+};
 
 use futures_util::future::{join_all, try_join_all};
 use palisade_client::Client;
@@ -25,7 +28,12 @@ const CLIENTS: u32 = 128;
 /// # Errors
 ///
 /// Returns [`LoadError::Fill`] if a write fails.
-pub async fn fill(database: &impl Database, mix: &Mix, stop: &Stop, on_rows: impl Fn(usize)) -> Result<(), LoadError> {
+pub async fn fill(
+    database: &impl Database,
+    mix: &Mix,
+    stop: &Stop,
+    on_rows: impl Fn(usize),
+) -> Result<(), LoadError> {
     const WRITERS: usize = 8;
     let row = |key: u32| match mix.workload.is_of_integers() {
         true => integers::new_account(&mix.keys, key),
@@ -91,7 +99,13 @@ pub async fn preload(
 /// # Errors
 ///
 /// As for [`preload`].
-pub async fn preload_until(client: &Client, keys: &Keys, value_bytes: usize, start: Instant, stop: &Stop) -> Result<Vec<Operation>, LoadError> {
+pub async fn preload_until(
+    client: &Client,
+    keys: &Keys,
+    value_bytes: usize,
+    start: Instant,
+    stop: &Stop,
+) -> Result<Vec<Operation>, LoadError> {
     let write = async |process: u32| {
         let mut puts = Vec::new();
         for key in share(keys, process).take_while(|_| !stop.is_requested()) {

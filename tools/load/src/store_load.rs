@@ -28,7 +28,11 @@ impl<D: Database> StoreLoad<D> {
     ///
     /// Returns [`LoadError::NeedsPalisade`] for a workload with other calls than those of a store,
     /// and otherwise the errors of [`drive`].
-    pub async fn run(self, schedule: &Schedule, on: impl AsyncFn(Moment)) -> Result<Measured, LoadError> {
+    pub async fn run(
+        self,
+        schedule: &Schedule,
+        on: impl AsyncFn(Moment),
+    ) -> Result<Measured, LoadError> {
         let Self { database, mix } = self;
         if !mix.workload.runs_on_any_store() {
             return Err(LoadError::NeedsPalisade(mix.workload.name()));
@@ -127,11 +131,13 @@ mod tests {
 
     #[tokio::test]
     async fn audit_detects_a_store_that_loses_part_of_a_transaction() {
-        let schedule = Schedule { operations: Some(50), duration: Duration::MAX, ..Schedule::default() };
+        let schedule =
+            Schedule { operations: Some(50), duration: Duration::MAX, ..Schedule::default() };
         for workload in [Workload::Bank, Workload::Tpcb] {
             for loses_second_write in [false, true] {
                 let keys = Keys::in_buckets(Buckets::USER, 3, 500).unwrap();
-                let mix = Mix { workload, tuning: Tuning::default(), keys, value_bytes: 8, seed: 1 };
+                let mix =
+                    Mix { workload, tuning: Tuning::default(), keys, value_bytes: 8, seed: 1 };
                 let database = Arc::new(Map { rows: Arc::default(), loses_second_write });
                 fill(&*database, &mix, &Stop::default(), |_| {}).await.unwrap();
                 assert_eq!(database.rows.lock().len(), 500);

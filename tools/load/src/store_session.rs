@@ -49,7 +49,10 @@ impl<S: Store> StoreSession<S> {
                 let amount = u64::from(accounts[0] % 10) + 1;
                 let rows = accounts.map(|account| self.keys().key(account));
                 let amounts = [amount.wrapping_neg(), amount];
-                self.update("transfer", accounts[0], &rows, |read| bank::add(&rows, read, &amounts).collect()).await
+                self.update("transfer", accounts[0], &rows, |read| {
+                    bank::add(&rows, read, &amounts).collect()
+                })
+                .await
             }
             Step::Tpcb(deposit) => {
                 let (rows, history) = (deposit.balances(self.keys()), deposit.history(self.keys()));
@@ -64,7 +67,12 @@ impl<S: Store> StoreSession<S> {
     }
 
     /// Returns the outcome of a write whose first key has a number.
-    pub(crate) fn written(&self, kind: &'static str, key: u32, result: Result<(), Cause>) -> Outcome {
+    pub(crate) fn written(
+        &self,
+        kind: &'static str,
+        key: u32,
+        result: Result<(), Cause>,
+    ) -> Outcome {
         Outcome { written_range: Some(self.keys().range_of(key)), ..Outcome::write(kind, result) }
     }
 

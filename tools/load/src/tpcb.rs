@@ -33,7 +33,12 @@ pub(crate) struct Deposit {
 }
 
 impl Deposit {
-    pub(crate) fn choose(keys: &Keys, account: u32, history_row: u64, random: &mut SmallRng) -> Self {
+    pub(crate) fn choose(
+        keys: &Keys,
+        account: u32,
+        history_row: u64,
+        random: &mut SmallRng,
+    ) -> Self {
         let teller = random.random_range(0..tellers(keys));
         let amount = random.random_range(1..5_000);
         Self { account, amount, teller, branch: teller / TELLERS_PER_BRANCH, history_row }

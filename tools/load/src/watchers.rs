@@ -28,7 +28,12 @@ pub(crate) struct Watchers {
 }
 
 impl Watchers {
-    pub(crate) async fn begin(client: &Client, keys: &Keys, count: u32, start: Instant) -> Result<Self, LoadError> {
+    pub(crate) async fn begin(
+        client: &Client,
+        keys: &Keys,
+        count: u32,
+        start: Instant,
+    ) -> Result<Self, LoadError> {
         let prefixes = keys.key_prefixes().into_iter().cycle().take(count as usize);
         let watches = try_join_all(prefixes.map(|prefix| client.watch(Prefix(prefix)))).await;
         Ok(Self {

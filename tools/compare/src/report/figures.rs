@@ -41,7 +41,7 @@ pub(super) fn latency(results: &Results, phase: Phase) -> LineChart {
 
 /// Returns the chart of the percentiles of whole runs, as medians over repeated runs.
 pub(super) fn percentiles(results: &Results, phase: Phase) -> DotChart {
-    let mut summaries = results.summaries();
+    let mut summaries = crate::results::summaries(results);
     summaries.retain(|summary| summary.phase == phase);
     let row = |label: &str, of: fn(&Summary) -> f64| DotRow {
         label: label.to_string(),

@@ -113,7 +113,10 @@ struct Threads {
 
 impl Threads {
     /// Returns when all clients have connected.
-    async fn start<S: Scenario>(scenario: &Arc<S>, shared: &Arc<Shared>) -> Result<Self, LoadError> {
+    async fn start<S: Scenario>(
+        scenario: &Arc<S>,
+        shared: &Arc<Shared>,
+    ) -> Result<Self, LoadError> {
         let mut threads = Self { halt: HaltOnDrop(shared.halt.clone()), results: Vec::new() };
         for number in 0..shared.schedule.used_threads() {
             let worker = Worker::new(scenario.clone(), shared.clone(), number);

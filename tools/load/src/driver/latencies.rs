@@ -78,7 +78,8 @@ impl Latencies {
         let mut total = 0;
         for step in self.0.iter_quantiles(TICKS_PER_HALF_DISTANCE) {
             total += step.count_since_last_iteration();
-            let (ms, quantile) = (step.value_iterated_to() as f64 / 1e6, step.quantile_iterated_to());
+            let (ms, quantile) =
+                (step.value_iterated_to() as f64 / 1e6, step.quantile_iterated_to());
             write!(out, "{ms:12.6} {quantile:.12} {total:10}")?;
             if quantile < 1.0 {
                 write!(out, " {:14.2}", 1.0 / (1.0 - quantile))?;
@@ -112,7 +113,10 @@ mod tests {
         (1..=1_000).for_each(|ns| latencies.record(ns));
         latencies.write_distribution(&mut text).unwrap();
         let text = String::from_utf8(text).unwrap();
-        assert!(text.contains("\n    0.000500 0.500000000000        500           2.00\n"), "{text}");
+        assert!(
+            text.contains("\n    0.000500 0.500000000000        500           2.00\n"),
+            "{text}"
+        );
         assert!(text.contains("\n    0.001000 1.000000000000       1000\n#[Mean "), "{text}");
     }
 }

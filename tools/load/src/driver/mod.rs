@@ -21,6 +21,6 @@ pub use coordinator::drive;
 pub use latencies::{Latencies, Percentiles};
 pub use measured::{Backlog, Kind, Measured, TimeBucket};
 pub use scenario::{Outcome, Scenario, Session};
-pub use schedule::{Moment, Progress, Schedule};
 pub(crate) use schedule::nanos;
+pub use schedule::{Moment, Progress, Schedule};
 pub use stop::Stop;

@@ -52,7 +52,8 @@ impl Recorder {
         if let Err(cause) = &outcome.result {
             kind.errors += 1;
             slice.errors += 1;
-            self.first_error.get_or_insert_with(|| (time_ns.end, format!("{}: {cause}", kind.name)));
+            self.first_error
+                .get_or_insert_with(|| (time_ns.end, format!("{}: {cause}", kind.name)));
             return;
         }
         kind.latencies.record(time_ns.end - time_ns.start);

@@ -40,7 +40,12 @@ pub(super) struct Window {
 }
 
 impl Window {
-    pub(super) fn open(begin_ns: u64, threads: u32, ranges: usize, max_operations: Option<u64>) -> Self {
+    pub(super) fn open(
+        begin_ns: u64,
+        threads: u32,
+        ranges: usize,
+        max_operations: Option<u64>,
+    ) -> Self {
         Self {
             begin_ns,
             closed: Stop::default(),
@@ -99,7 +104,8 @@ impl Window {
     pub(super) fn take_totals(&self) -> Measured {
         let end_ns = *self.end_ns.get().expect("the window is closed");
         self.last_write_ns.iter().for_each(|last_ns| self.end_gap(last_ns, end_ns));
-        let recorders: Vec<_> = self.recorders.iter().map(|it| mem::take(&mut *it.lock())).collect();
+        let recorders: Vec<_> =
+            self.recorders.iter().map(|it| mem::take(&mut *it.lock())).collect();
         let kinds = Kind::merge(recorders.iter().flat_map(|recorder| &recorder.kinds));
         let [reads, writes]: [Latencies; 2] = [false, true].map(|writes| {
             kinds.iter().filter(|kind| kind.writes == writes).map(|it| &it.latencies).collect()

@@ -26,6 +26,9 @@ pub enum TrialError {
          create such ranges with --presplit"
     )]
     NoRange(String),
+    /// The keys need at least this many bytes.
+    #[error("the keys of this load need at least {0} bytes: raise --key-bytes")]
+    KeySize(usize),
     /// The runtime for the client of large transactions could not be created.
     #[error("the client for large transactions did not start: {0}")]
     Runtime(std::io::Error),

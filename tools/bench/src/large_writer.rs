@@ -2,8 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use palisade_client::{ClientBuilder, ClientOptions, resolver::Endpoint};
-use palisade_load::{Keys, LargeCommit, LargeTransaction, Measured};
+use palisade_load::{Connector, Keys, LargeCommit, LargeTransaction, Measured};
 use tokio::{
     runtime,
     task::{JoinHandle, LocalSet, spawn_blocking},
@@ -13,6 +12,7 @@ use tokio::{
 use crate::{
     error::TrialError,
     results::{Check, Large},
+    trial::Trial,
 };
 
 /// The share of the measured time in which the puts run alone.
@@ -25,22 +25,23 @@ pub(crate) struct LargeWriter {
 }
 
 impl LargeWriter {
-    /// Begins transactions one after the other until `duration` has passed, and at least one.
+    /// Begins transactions one after the other for the measured time: at least one, unless the
+    /// trial stops.
     pub(crate) fn start(
         size: LargeTransaction,
-        addresses: Vec<Endpoint>,
-        options: ClientOptions,
+        connector: Connector,
         keys: Keys,
-        duration: Duration,
+        trial: &Trial,
     ) -> Self {
+        let (duration, stop) = (trial.duration, trial.stop.clone());
         let end = Instant::now() + duration;
         let thread = spawn_blocking(move || {
             let runtime = runtime::Builder::new_current_thread().enable_all().build();
             LocalSet::new().block_on(&runtime.map_err(TrialError::Runtime)?, async {
-                let client = ClientBuilder::from(options).connect_local_to(addresses).await?;
-                sleep(duration.mul_f64(QUIET_SHARE)).await;
+                let client = connector.connect().await?;
+                stop.unless_requested(sleep(duration.mul_f64(QUIET_SHARE))).await;
                 let mut commits = Vec::new();
-                while commits.is_empty() || Instant::now() < end {
+                while !stop.is_requested() && (commits.is_empty() || Instant::now() < end) {
                     commits.push(size.commit(&client, &keys).await?);
                 }
                 Ok(commits)
@@ -50,9 +51,9 @@ impl LargeWriter {
     }
 
     /// Waits for the last transaction.
-    pub(crate) async fn finish(self) -> Result<LargeCommits, TrialError> {
+    pub(crate) async fn finish(self) -> Result<Option<LargeCommits>, TrialError> {
         let commits = self.thread.await.expect("the writer does not panic")?;
-        Ok(LargeCommits { size: self.size, commits })
+        Ok((!commits.is_empty()).then_some(LargeCommits { size: self.size, commits }))
     }
 }
 

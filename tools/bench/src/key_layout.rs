@@ -21,7 +21,7 @@ pub enum KeyLayout {
 
 impl KeyLayout {
     /// Returns the options of a new cluster, with the split keys of this layout.
-    pub(crate) fn configure(self, options: ClusterOptions) -> ClusterOptions {
+    pub fn configure(self, options: ClusterOptions) -> ClusterOptions {
         let ranges = if self == Self::Fixed { 2 * options.ranges_per_mode } else { 1 };
         ClusterOptions { split_keys: Some(Buckets::USER.split_keys(ranges)), ..options }
     }

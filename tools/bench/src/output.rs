@@ -1,0 +1,66 @@
+//! Checks the recorded histories, and writes results and histories to files.
+
+use std::{
+    fs::{self, File},
+    io::{self, BufWriter, Write},
+    path::{Path, PathBuf},
+};
+
+use palisade_history::History;
+use thiserror::Error;
+
+use crate::{
+    results::{Check, Results, Run},
+    trial::Finished,
+};
+
+/// A file or directory could not be written. The message names it and the cause.
+#[derive(Debug, Error)]
+#[error("cannot write {path}: {source}", path = path.display())]
+pub struct OutputError {
+    /// The file or directory.
+    pub path: PathBuf,
+    /// The error that the kernel returned.
+    pub source: io::Error,
+}
+
+/// Checks the history of every run that has one, and stores the verdict in the run.
+pub fn check_histories(runs: &mut [Run], finished: &[Finished]) {
+    let recorded = runs.iter_mut().zip(finished).filter(|(_, run)| !run.history.is_empty());
+    for (run, finished) in recorded {
+        let verdict = match finished.history.check() {
+            Ok(()) => "ok".to_owned(),
+            Err(violation) => violation.to_string(),
+        };
+        run.check = Check { name: finished.history.property().to_owned(), verdict };
+    }
+}
+
+/// Writes results as JSON.
+///
+/// # Errors
+///
+/// Returns an error if the file cannot be written.
+pub fn write_results(path: &Path, results: &Results) -> Result<(), OutputError> {
+    let json = serde_json::to_string_pretty(results).expect("results always encode");
+    fs::write(path, json + "\n").map_err(failed(path))
+}
+
+/// Writes a history as JSON lines.
+///
+/// # Errors
+///
+/// Returns an error if the file cannot be written.
+pub fn write_history_file(path: &Path, history: &History) -> Result<(), OutputError> {
+    let write = || {
+        let mut out = BufWriter::new(File::create(path)?);
+        palisade_history::write_history(&mut out, history)?;
+        out.flush()
+    };
+    write().map_err(failed(path))
+}
+
+fn failed(path: &Path) -> impl FnOnce(io::Error) -> OutputError {
+    let path = path.to_owned();
+    move |source| OutputError { path, source }
+}

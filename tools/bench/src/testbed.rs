@@ -1,0 +1,221 @@
+//! Runs on Palisade: in a cluster, or in this process.
+
+use std::time::Duration;
+
+use palisade_client::{Client, ClientBuilder, ClientOptions, resolver::Endpoint};
+use palisade_cluster::{Cluster, ClusterOptions};
+use palisade_load::{Connector, Keys, Moment};
+use tokio::sync::Notify;
+
+use crate::{
+    cpu_use::CpuUse,
+    disturbances,
+    error::TrialError,
+    key_layout::KeyLayout,
+    load::Load,
+    machine::cores,
+    node_work::NodeWork,
+    results::Run,
+    trial::{Finished, Trial},
+};
+
+/// The servers of a run.
+#[derive(Debug)]
+pub enum Servers {
+    /// Processes that were started for the run.
+    Started(Box<Cluster>),
+    /// The client addresses of a cluster that is already running, and how to connect.
+    Running(Vec<Endpoint>, ClientOptions),
+    /// A database in this process. It has no modes, and its ranges are used as they are.
+    Embedded(Client),
+}
+
+impl Servers {
+    /// Starts the processes of a cluster, with the first ranges of a layout.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`TrialError::Cluster`] if the processes cannot be started.
+    pub fn start(options: ClusterOptions, layout: KeyLayout) -> Result<Self, TrialError> {
+        Ok(Self::Started(Box::new(Cluster::start(layout.configure(options))?)))
+    }
+}
+
+/// Writes the rows of a trial, and measures it once.
+///
+/// # Errors
+///
+/// As for the methods of [`Testbed`].
+pub async fn run_trial(servers: Servers, trial: &Trial) -> Result<Finished, TrialError> {
+    let mut testbed = Testbed::open(servers).await?;
+    let keys = testbed.prepare(trial).await?;
+    testbed.measure(trial, &keys, async |_| {}).await
+}
+
+/// A database that serves, for any number of runs. Dropping it ends the processes that were started
+/// for it.
+#[derive(Debug)]
+pub struct Testbed {
+    /// For all calls but the measured ones.
+    client: Client,
+    /// `None` for an embedded database.
+    remote: Option<(Vec<Endpoint>, ClientOptions)>,
+    cluster: Option<Box<Cluster>>,
+}
+
+impl Testbed {
+    /// Waits until the servers serve, and connects.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`TrialError::Cluster`] or [`TrialError::Client`] if they do not answer in time.
+    pub async fn open(servers: Servers) -> Result<Self, TrialError> {
+        let (nodes, options, cluster) = match servers {
+            Servers::Embedded(client) => return Ok(Self { client, remote: None, cluster: None }),
+            Servers::Running(nodes, options) => (nodes, options, None),
+            Servers::Started(mut cluster) => {
+                cluster.wait_until_serving().await?;
+                let nodes = cluster.addresses().into_iter().map(Endpoint::from).collect();
+                (nodes, cluster.client_options(), Some(cluster))
+            }
+        };
+        let client = ClientBuilder::from(options).connect_to(nodes.clone()).await?;
+        client.internal().wait_until_dialed().await;
+        Ok(Self { client, remote: Some((nodes, options)), cluster })
+    }
+
+    /// Returns a client of the database.
+    pub fn client(&self) -> &Client {
+        &self.client
+    }
+
+    /// Returns the processes, if they were started for the runs.
+    pub fn cluster(&mut self) -> Option<&mut Cluster> {
+        self.cluster.as_deref_mut()
+    }
+
+    /// Returns true if the database runs in this process.
+    pub fn is_embedded(&self) -> bool {
+        self.remote.is_none()
+    }
+
+    /// Arranges the ranges of a trial's layout, and writes its rows. It overwrites any rows with
+    /// these keys, so the database must have no data of an application.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Testbed::arrange`] and [`Testbed::fill`].
+    pub async fn prepare(&self, trial: &Trial) -> Result<Keys, TrialError> {
+        let keys = self.arrange(trial).await?;
+        // A history begins with its own write of each key.
+        if !trial.records_keys() {
+            self.fill(trial, &keys, |_| {}).await?;
+        }
+        Ok(keys)
+    }
+
+    /// Arranges the ranges of a trial's layout, and returns its keys.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`TrialError::NoRange`] or [`TrialError::KeySize`] if there are no such keys, and
+    /// otherwise the error of the request that failed.
+    pub async fn arrange(&self, trial: &Trial) -> Result<Keys, TrialError> {
+        let (layout, mode) = if self.is_embedded() {
+            (KeyLayout::Automatic, None)
+        } else {
+            (trial.layout, trial.mode)
+        };
+        layout.prepare(&self.client, mode).await.map_err(TrialError::Ranges)?;
+        trial.shape(layout.keys(&self.client.fetch_topology().await?, mode, trial.keys))
+    }
+
+    /// Writes the rows of a trial. `on_rows` receives the number of rows written so far.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`TrialError::Load`] if a write fails.
+    pub async fn fill(
+        &self,
+        trial: &Trial,
+        keys: &Keys,
+        on_rows: impl Fn(usize),
+    ) -> Result<(), TrialError> {
+        Ok(palisade_load::fill(&self.client, &trial.mix(keys), &trial.stop, on_rows).await?)
+    }
+
+    /// Runs a trial on its rows. `on` is awaited just before and just after the measured time.
+    ///
+    /// # Errors
+    ///
+    /// Returns the error of a request outside the load. Operations that fail are only counted.
+    pub async fn measure(
+        &mut self,
+        trial: &Trial,
+        keys: &Keys,
+        on: impl AsyncFn(Moment),
+    ) -> Result<Finished, TrialError> {
+        let topology = self.client.fetch_topology().await?;
+        let (connector, is_embedded) = (self.connector(trial), self.is_embedded());
+        let schedule = trial.schedule(cores(), is_embedded);
+        let meter = self.cluster.as_deref().map(Cluster::cpu_meter);
+        let (client, retries_before) = (&self.client, connector.retries());
+        let (cpu, begun) = (CpuUse::new(meter.as_ref()), Notify::new());
+        let nodes = NodeWork::new((!is_embedded).then_some(client));
+        // A status may wait for a lost node, so the other readings are closer to the measured time.
+        let on = async |moment| match moment {
+            Moment::MeasuringBegins => {
+                nodes.read().await;
+                on(moment).await;
+                cpu.read();
+                begun.notify_one();
+            }
+            Moment::MeasuringEnds => {
+                cpu.read();
+                on(moment).await;
+                nodes.read().await;
+            }
+        };
+        let load = Load { client, connector: &connector, trial, keys, schedule, is_embedded };
+        let disturb = async {
+            begun.notified().await;
+            disturbances::cause(trial, client, keys, self.cluster.as_deref_mut(), &cpu).await
+        };
+        let (mut finished, (killed, split)) = tokio::try_join!(load.run(on), disturb)?;
+        cpu.report(&mut finished.run);
+        nodes.report(&mut finished.run);
+        finished.run = Run {
+            mode: if is_embedded { "embedded".to_owned() } else { trial.mode_name() },
+            nodes: topology.nodes.len() as u32,
+            shards: topology.nodes.first().map_or(0, |node| node.client.len() as u32),
+            ranges_at_start: keys.range_ids(&topology.ranges).len(),
+            ranges_at_end: self.count_ranges(keys).await?,
+            retries: connector.retries() - retries_before,
+            killed,
+            split,
+            ..finished.run
+        };
+        Ok(finished)
+    }
+
+    fn connector(&self, trial: &Trial) -> Connector {
+        let Some((nodes, options)) = self.remote.clone() else {
+            return Connector::shared(self.client.clone());
+        };
+        let timeout = trial.timeout.unwrap_or_default().max(options.timeout);
+        Connector::cluster(
+            nodes,
+            ClientOptions { commit_protocol: trial.protocol, timeout, ..options },
+        )
+    }
+
+    async fn count_ranges(&self, keys: &Keys) -> Result<usize, TrialError> {
+        // The nodes may be down by now.
+        let topology = match self.client.with_timeout(Duration::from_secs(1)).fetch_topology().await
+        {
+            Ok(current) => current,
+            Err(_) => self.client.topology().await?,
+        };
+        Ok(keys.range_ids(&topology.ranges).len())
+    }
+}
