@@ -1,14 +1,40 @@
-//! The reads and writes of many rows in a transaction, which share their round trips.
+//! The reads and writes of many rows, which share their round trips.
 
 use std::borrow::Borrow;
 
 use palisade_client::{
-    BlockingClient, BlockingTransaction, Bytes, Client, ClientError, Transaction, block_on,
+    BlockingClient, BlockingSnapshot, BlockingTransaction, Bytes, Client, ClientError, Snapshot,
+    Transaction, block_on,
 };
 
 use super::{Key, KeyLike, Table, Value, writer::RowChange};
 
 impl<K: Key, V: Value> Table<K, V, Client> {
+    /// Reads any number of rows as `get_at` does, with the round trips of [`Snapshot::get_many`].
+    /// Returns the values in the order of the keys.
+    ///
+    /// # Errors
+    ///
+    /// As for `get_at`.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade::*; futures_lite::future::block_on(async { let db = open("mem:").await?;
+    /// # let stock: Table<String, u32, _> = Table::new(&db, "stock");
+    /// assert_eq!(stock.get_many_at(&db.snapshot(), ["nails", "bolts"]).await?, [None, None]);
+    /// # Ok::<(), Error>(()) }).unwrap();
+    /// ```
+    pub async fn get_many_at(
+        &self,
+        snapshot: &Snapshot,
+        keys: impl IntoIterator<Item = impl KeyLike<K>>,
+    ) -> Result<Vec<Option<V>>, ClientError> {
+        let keys: Vec<_> = keys.into_iter().map(|key| self.key(key)).collect();
+        let found = snapshot.get_many(&keys).await?;
+        self.decode_values(&keys, found.into_iter().map(|found| Some(found?.value)).collect())
+    }
+
     /// Reads and locks any number of rows as `get_in` does, with the round trips of
     /// [`Transaction::get_many`]. Returns the values in the order of the keys.
     ///
@@ -113,6 +139,31 @@ impl<K: Key, V: Value> Table<K, V, Client> {
 }
 
 impl<K: Key, V: Value> Table<K, V, BlockingClient> {
+    /// Reads any number of rows as `get_at` does, with the round trips of [`Snapshot::get_many`].
+    /// Returns the values in the order of the keys.
+    ///
+    /// # Errors
+    ///
+    /// As for `get_at`.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade::*; let db = open_blocking("mem:")?;
+    /// # let stock: Table<String, u32, _> = Table::new(&db, "stock");
+    /// assert_eq!(stock.get_many_at(&db.snapshot(), ["nails", "bolts"])?, [None, None]);
+    /// # Ok::<(), Error>(())
+    /// ```
+    pub fn get_many_at(
+        &self,
+        snapshot: &BlockingSnapshot,
+        keys: impl IntoIterator<Item = impl KeyLike<K>>,
+    ) -> Result<Vec<Option<V>>, ClientError> {
+        let keys: Vec<_> = keys.into_iter().map(|key| self.key(key)).collect();
+        let found = snapshot.get_many(&keys)?;
+        self.decode_values(&keys, found.into_iter().map(|found| Some(found?.value)).collect())
+    }
+
     /// Reads and locks any number of rows as `get_in` does, with the round trips of
     /// [`Transaction::get_many`]. Returns the values in the order of the keys.
     ///

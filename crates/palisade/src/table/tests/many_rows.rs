@@ -1,4 +1,4 @@
-//! Reads and writes of many rows in a transaction.
+//! Reads and writes of many rows.
 
 use super::{Outcome, assert_refused, entries, indexed_users, split_database, user};
 use crate::{Client, Table};
@@ -36,10 +36,22 @@ fn savepoint_restores_cached_rows_and_entries() -> Outcome {
     Ok(())
 }
 
+#[test]
+fn many_rows_are_read_at_their_snapshot() -> Outcome {
+    let db = split_database();
+    let (users, ann, snapshot) = (indexed_users(&db)?, user("ann", 1), db.snapshot());
+    users.put(7, &ann)?;
+    assert_eq!(users.get_many_at(&snapshot, [7, 1])?, [Some(ann.clone()), None]);
+    users.delete(7)?;
+    assert_eq!(users.get_many_at(&snapshot, [1, 7])?, [None, Some(ann)]);
+    Ok(())
+}
+
 #[tokio::test]
 async fn calls_of_many_rows_run_in_a_spawned_task() {
     async fn restock(db: Client, name: &str) -> Outcome {
         let stock: Table<String, u32> = Table::open(&db, "stock").await?;
+        assert_eq!(stock.get_many_at(&db.snapshot(), [name]).await?, [None]);
         db.transact(async |tx| {
             stock.insert_many_in(tx, [(name, 5)]).await?;
             assert_eq!(stock.get_many_for_update(tx, [name]).await?, [Some(5)]);
