@@ -3,9 +3,10 @@
 use std::{path::PathBuf, time::Duration};
 
 use clap::Args;
+use palisade_client::Mode;
 use palisade_cluster::{ClockConfig, ClusterOptions};
 use palisade_compare::{
-    CompareOptions, check_histories, results::Phase, table, write_all, write_results,
+    CompareOptions, Comparison, results::Phase, table, write_all, write_comparison,
 };
 use serde::{
     Deserialize,
@@ -19,6 +20,8 @@ use crate::{
     file_argument::no_stream,
     ids,
     output::{print_error, print_line},
+    range::ModeArgument,
+    version,
 };
 
 #[derive(Debug, Args)]
@@ -44,23 +47,32 @@ pub(crate) struct Arguments {
     /// Percentage of gets among the operations
     #[arg(long, default_value_t = 25, value_parser = clap::value_parser!(u32).range(0..=99))]
     read_percent: u32,
-    /// Seconds that each run measures; the runs with a killed, suspended or slow node take twice as
-    /// long, and those with a split half as long
-    #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=86_400))]
-    seconds: u64,
+    /// Seconds that each run measures, instead of the 0.3 to 3 that suit its scenario; the runs
+    /// with a killed or suspended node or a slow disk take twice as long
+    #[arg(long, value_parser = seconds)]
+    seconds: Option<Duration>,
+    /// Number of rounds, instead of the 3 to 10 that fit in two minutes, or in twelve with --full
+    #[arg(long, value_parser = clap::value_parser!(u32).range(1..=1_000))]
+    repeats: Option<u32>,
     /// Seed for the choice of keys
     #[arg(long, default_value_t = 1)]
     seed: u64,
     /// Number of the node that is killed, suspended or gets a slow disk
     #[arg(long, default_value_t = 0, value_parser = ids::node)]
     kill: u16,
-    /// Run each load three times, and also with other shares of gets, with clock error bounds of 1
-    /// and 5 ms, with a suspended node and with a slow disk: 96 runs instead of 16
+    /// Run all scenarios: more delays, value sizes and shares of gets, five replicas, a slow
+    /// member, a slow disk, a suspended node, a split, and wide clock error bounds
     #[arg(long)]
     full: bool,
-    /// Run only one load, such as `kill` or `slow-disk`; a wrong name lists all
+    /// Run only one scenario, such as `kill` or `slow-disk`; a wrong name lists all
     #[arg(long, value_parser = phase)]
     only: Option<Phase>,
+    /// Run this mode on both sides, to count the false verdicts that noise causes on this machine
+    #[arg(long, value_enum, value_name = "MODE")]
+    against_itself: Option<ModeArgument>,
+    /// Write the history of every run, not only the first and those that fail their check
+    #[arg(long)]
+    keep_histories: bool,
     /// Where to create a directory for the nodes' data, which is removed at the end
     #[arg(long)]
     data_dir: Option<PathBuf>,
@@ -80,6 +92,11 @@ pub(crate) struct Arguments {
     /// Additional file for the results, as JSON
     #[arg(long, value_name = "FILE", value_parser = no_stream())]
     json: Option<PathBuf>,
+}
+
+fn seconds(text: &str) -> Result<Duration, &'static str> {
+    let seconds = text.parse().ok().filter(|seconds| (0.1..=86_400.0).contains(seconds));
+    seconds.map(Duration::from_secs_f64).ok_or("expected a number of seconds from 0.1 to 86400")
 }
 
 fn phase(name: &str) -> Result<Phase, value::Error> {
@@ -113,35 +130,34 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         value_bytes: arguments.value_bytes,
         keys: arguments.keys,
         read_percent: arguments.read_percent,
-        duration: Duration::from_secs(arguments.seconds),
+        duration: arguments.seconds,
+        repeats: arguments.repeats,
         seed: arguments.seed,
         kill: arguments.kill,
         full: arguments.full,
         only: arguments.only,
+        against_itself: arguments.against_itself.map(Mode::from),
+        history_dir: arguments.out.clone(),
+        keep_histories: arguments.keep_histories,
     };
-    let (mut results, finished) =
-        palisade_compare::compare(&options, |line| print_error(format_args!("{line}")))
-            .await
-            .map_err(failed)?;
-    check_histories(&mut results.runs, &finished);
-    write_all(&arguments.out, &mut results, &finished).map_err(failed)?;
-    if let Some(path) = &arguments.json {
-        write_results(path, &results).map_err(failed)?;
+    let mut comparison =
+        palisade_compare::compare(&options, |line| print_error(format_args!("{line}"))).await;
+    comparison.results.commit = version::commit();
+    // A comparison that could not start leaves the report of an earlier one in place.
+    if !comparison.results.runs.is_empty() {
+        write_all(&arguments.out, &comparison).map_err(failed)?;
+        if let Some(path) = &arguments.json {
+            write_comparison(path, &comparison).map_err(failed)?;
+        }
+        print_line(format_args!("{}", table::render(&comparison)))?;
+        print_line(format_args!("report: {}", arguments.out.join("report.html").display()))?;
     }
-    print_line(format_args!("{}", table::render(&results)))?;
-    if let Some(clock) = results.clock() {
-        print_line(format_args!("clocks, in the run with the widest bound: {clock}"))?;
-    }
-    for warning in &results.machine.warnings {
-        print_line(format_args!("warning: {warning}"))?;
-    }
-    print_line(format_args!("report: {}", arguments.out.join("report.html").display()))?;
-    let violations: Vec<_> = results.runs.iter().filter(|run| !run.check.passed()).collect();
-    match violations.first() {
-        None => Ok(()),
-        Some(run) => Err(Failure::Failed(format!(
-            "consistency violation in {} on {}: {}",
-            run.name, run.mode, run.check.verdict
-        ))),
-    }
+    outcome(comparison)
+}
+
+fn outcome(comparison: Comparison) -> Result<(), Failure> {
+    let violation = comparison.results.runs.iter().find(|run| !run.check.passed()).map(|run| {
+        format!("consistency violation in {} on {}: {}", run.name, run.mode, run.check.verdict)
+    });
+    violation.or(comparison.failure).map_or(Ok(()), |message| Err(Failure::Failed(message)))
 }

@@ -129,7 +129,7 @@ enum Command {
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
-enum ModeArgument {
+pub(crate) enum ModeArgument {
     Raft,
     Chain,
 }

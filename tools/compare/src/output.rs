@@ -1,35 +1,30 @@
-//! Writes the files of a comparison.
+//! Writes a comparison to files.
 
-use std::{fs, io, path::Path};
+use std::{fs, path::Path};
 
-use palisade_bench::{Finished, OutputError, write_history_file, write_results};
+use palisade_bench::OutputError;
 
-use crate::{report::render_html, results::Results};
+use crate::{comparison::Comparison, report::render_html};
 
-/// Writes the recorded histories, `results.json` and `report.html` to a directory, which is created
-/// if needed. Stores the file name of each history in its run.
+/// Writes `results.json` and `report.html` to an existing directory.
 ///
 /// # Errors
 ///
-/// Returns the first file or directory that cannot be written.
-pub fn write_all(
-    dir: &Path,
-    results: &mut Results,
-    finished: &[Finished],
-) -> Result<(), OutputError> {
-    fs::create_dir_all(dir).map_err(failed(dir))?;
-    let runs = results.runs.iter_mut().zip(finished).enumerate();
-    for (at, (run, finished)) in runs.filter(|(_, (_, run))| !run.history.is_empty()) {
-        let name = format!("history-{}-{}.jsonl", at + 1, run.mode);
-        write_history_file(&dir.join(&name), &finished.history)?;
-        run.history = Some(name);
-    }
-    write_results(&dir.join("results.json"), results)?;
-    let path = dir.join("report.html");
-    fs::write(&path, render_html(results)).map_err(failed(&path))
+/// Returns the first file that cannot be written.
+pub fn write_all(dir: &Path, comparison: &Comparison) -> Result<(), OutputError> {
+    write_comparison(&dir.join("results.json"), comparison)?;
+    write(&dir.join("report.html"), &render_html(comparison))
 }
 
-fn failed(path: &Path) -> impl FnOnce(io::Error) -> OutputError {
-    let path = path.to_owned();
-    move |source| OutputError { path, source }
+/// Writes a comparison as JSON.
+///
+/// # Errors
+///
+/// Returns an error if the file cannot be written.
+pub fn write_comparison(path: &Path, comparison: &Comparison) -> Result<(), OutputError> {
+    write(path, &(serde_json::to_string_pretty(comparison).expect("results always encode") + "\n"))
+}
+
+fn write(path: &Path, text: &str) -> Result<(), OutputError> {
+    fs::write(path, text).map_err(|source| OutputError { path: path.to_owned(), source })
 }

@@ -76,9 +76,8 @@ impl Results {
     /// Returns the clocks of the run with the widest mean bound. Loads with a bound of their own
     /// count only if there are no others.
     pub fn clock(&self) -> Option<ClockSeen> {
-        let rank = |run: &&Run| {
-            (run.phase.clock_bound_us().is_none(), run.clock.map(|clock| clock.mean_bound_us))
-        };
+        let rank =
+            |run: &&Run| (!run.phase.affects_clocks(), run.clock.map(|clock| clock.mean_bound_us));
         self.runs.iter().max_by_key(rank)?.clock
     }
 

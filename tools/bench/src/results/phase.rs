@@ -41,11 +41,44 @@ pub enum Phase {
     Clocks5Ms,
     /// The only range is split in half under load.
     Split,
+    /// A few clients put to one range, through proxies that add no delay.
+    #[serde(rename = "delay-0-ms")]
+    Delay0Ms,
+    /// The same with 1 ms between nodes, one way.
+    #[serde(rename = "delay-1-ms")]
+    Delay1Ms,
+    /// The same with 20 ms between nodes.
+    #[serde(rename = "delay-20-ms")]
+    Delay20Ms,
+    /// The same with a delay on the links of one follower, or of the tail.
+    SlowMember,
+    /// Puts of 4 KiB to one range, with a limit on the bandwidth of each node.
+    #[serde(rename = "bandwidth-4-kib")]
+    Bandwidth4Kib,
+    /// The same with 16 KiB.
+    #[serde(rename = "bandwidth-16-kib")]
+    Bandwidth16Kib,
+    /// The same with 64 KiB.
+    #[serde(rename = "bandwidth-64-kib")]
+    Bandwidth64Kib,
+    /// The same with 16 KiB, and ranges whose leaders or heads are spread over the nodes.
+    BandwidthSpread,
+    /// [`Phase::Delay0Ms`] with five replicas.
+    #[serde(rename = "five-delay-0-ms")]
+    FiveDelay0Ms,
+    /// [`Phase::Delay1Ms`] with five replicas.
+    #[serde(rename = "five-delay-1-ms")]
+    FiveDelay1Ms,
+    /// [`Phase::Delay20Ms`] with five replicas.
+    #[serde(rename = "five-delay-20-ms")]
+    FiveDelay20Ms,
+    /// [`Phase::Bandwidth16Kib`] with five replicas.
+    FiveBandwidth,
 }
 
 impl Phase {
-    /// All phases, in the order they run.
-    pub const ALL: [Phase; 14] = [
+    /// All phases, in the order of a report.
+    pub const ALL: [Phase; 26] = [
         Phase::ClosedLoop,
         Phase::OpenLoop,
         Phase::Kill,
@@ -60,6 +93,18 @@ impl Phase {
         Phase::Reads100,
         Phase::Clocks1Ms,
         Phase::Clocks5Ms,
+        Phase::Delay0Ms,
+        Phase::Delay1Ms,
+        Phase::Delay20Ms,
+        Phase::SlowMember,
+        Phase::Bandwidth4Kib,
+        Phase::Bandwidth16Kib,
+        Phase::Bandwidth64Kib,
+        Phase::BandwidthSpread,
+        Phase::FiveDelay0Ms,
+        Phase::FiveDelay1Ms,
+        Phase::FiveDelay20Ms,
+        Phase::FiveBandwidth,
     ];
 
     /// Returns the name of the phase in running text.
@@ -79,6 +124,18 @@ impl Phase {
             Phase::Reads100 => "100% reads",
             Phase::Clocks1Ms => "1 ms clocks",
             Phase::Clocks5Ms => "5 ms clocks",
+            Phase::Delay0Ms => "no delay",
+            Phase::Delay1Ms => "1 ms delay",
+            Phase::Delay20Ms => "20 ms delay",
+            Phase::SlowMember => "slow member",
+            Phase::Bandwidth4Kib => "4 KiB puts",
+            Phase::Bandwidth16Kib => "16 KiB puts",
+            Phase::Bandwidth64Kib => "64 KiB puts",
+            Phase::BandwidthSpread => "16 KiB, spread",
+            Phase::FiveDelay0Ms => "0 ms, 5 copies",
+            Phase::FiveDelay1Ms => "1 ms, 5 copies",
+            Phase::FiveDelay20Ms => "20 ms, 5 copies",
+            Phase::FiveBandwidth => "16 KiB, 5 copies",
         }
     }
 
@@ -96,6 +153,12 @@ impl Phase {
             Phase::Reads100 => Some(100),
             _ => None,
         }
+    }
+
+    /// Returns true if the phase widens the clocks' error bound: it sets one, or it shapes the
+    /// links, as all phases from [`Phase::Delay0Ms`] on do.
+    pub(super) fn affects_clocks(self) -> bool {
+        self.clock_bound_us().is_some() || self >= Phase::Delay0Ms
     }
 
     /// Returns the fixed error bound of this load, in microseconds. `None` for the usual source.
