@@ -113,7 +113,7 @@ enum Command {
     Wal(wal::Arguments),
     /// Run one workload against a new cluster, or a running one
     Bench(bench::Arguments),
-    /// Compare the two replication modes on this machine, also with a node killed (two minutes)
+    /// Measure both replication modes on this machine, and say which to choose when (two minutes)
     Compare(compare::Arguments),
     /// Check a recorded history
     Check(check::Arguments),

@@ -127,8 +127,36 @@ fn has_next_round(options: &CompareOptions, done: u32, would_end_after: Duration
 
 #[cfg(test)]
 mod tests {
+    use palisade_history::{Action, Completion, History, Operation};
+
     use super::*;
     use crate::sample;
+
+    /// Returns a run whose only operation reads a key that was never written.
+    fn run_that_reads(value: Option<u64>) -> Finished {
+        let (action, outcome) = (Action::Read(value), Completion::Ok);
+        let read = Operation { process: 0, start_ns: 1, end_ns: 2, key: 0, action, outcome };
+        let run = Run { mode: "raft".to_owned(), ..Run::default() };
+        Finished { run, history: History::Registers(vec![read]), kinds: Vec::new() }
+    }
+
+    #[test]
+    fn all_histories_are_checked_and_the_first_and_failed_ones_are_kept() {
+        for keep_histories in [false, true] {
+            let dir = tempfile::tempdir().unwrap();
+            let history_dir = dir.path().to_owned();
+            let options = CompareOptions { history_dir, keep_histories, ..sample::options() };
+            let mut runner = Runner::new(&options, &|_| {});
+            for value in [None, None, Some(7)] {
+                runner.record(&run_that_reads(value)).unwrap();
+            }
+            assert!(runner.runs.iter().map(|run| run.check.passed()).eq([true, true, false]));
+            let kept =
+                [1, 2, 3].map(|at| dir.path().join(format!("history-{at}-raft.jsonl")).exists());
+            assert_eq!(kept, [true, keep_histories, true]);
+            assert!(runner.runs.iter().map(|run| run.history.is_some()).eq(kept));
+        }
+    }
 
     #[test]
     fn rounds_fill_the_budget_unless_their_number_is_given() {
