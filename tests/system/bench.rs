@@ -1,6 +1,6 @@
 //! The keys and ranges that `palisade bench` uses in a running cluster.
 
-use palisade_client::{Client, Mode};
+use palisade_client::{Client, Mode, Row};
 use palisade_cluster::{Cluster, ClusterOptions};
 
 use crate::support::{options, palisade, run, text};
@@ -13,8 +13,17 @@ async fn start(split_keys: Option<Vec<String>>) -> (Cluster, Client) {
 
 /// Runs a few transfers between 12 accounts, and returns the output.
 async fn bench(cluster: &Cluster, flags: &str) -> String {
-    let line = format!("bench --workload bank --keys 12 --rate 20 --seconds 1 {flags}");
+    let line =
+        format!("bench --workload bank --keys 12 --rate 20 --warm-up 0s --operations 5 {flags}");
     text(&palisade(cluster, &line.split(' ').collect::<Vec<_>>()).await)
+}
+
+/// Returns all rows except for the record of the data set.
+async fn accounts(client: &Client) -> Vec<Row> {
+    let mut rows = client.scan(..).all().await.unwrap();
+    rows.retain(|row| !row.key.starts_with(b"palisade-bench/palisade-dataset/"));
+    assert_eq!(rows.len(), 12);
+    rows
 }
 
 #[test]
@@ -26,11 +35,11 @@ fn load_stays_under_its_prefix_and_splits_only_on_request() {
         let output = bench(&cluster, "--mode mixed").await;
         assert!(output.contains("all of it ran in one"), "{output}");
 
-        let output = bench(&cluster, "--mode chain --presplit 2").await;
+        let output = bench(&cluster, "--mode chain --presplit 2 --keep").await;
         assert!(output.contains("ranges: 2 at the start, 2 at the end"), "{output}");
         assert!(output.contains("balances ok") && !output.contains("ran in one"), "{output}");
         let map = client.fetch_topology().await.unwrap().ranges;
-        for row in client.scan(..).all().await.unwrap() {
+        for row in accounts(&client).await {
             assert!(row.key.starts_with(b"palisade-bench/"), "{row:?}");
             assert_eq!(map.find(&row.key).mode, Mode::Chain);
         }
@@ -42,10 +51,10 @@ fn load_stays_under_its_prefix_and_splits_only_on_request() {
 fn load_reaches_all_ranges_per_mode() {
     run(async {
         let (cluster, client) = start(None).await;
-        let output = bench(&cluster, "--mode chain").await;
+        let output = bench(&cluster, "--mode chain --keep").await;
         assert!(output.contains("ranges: 3 at the start, 3 at the end"), "{output}");
         let map = client.topology().await.unwrap().ranges;
-        let rows = client.scan(..).all().await.unwrap();
+        let rows = accounts(&client).await;
         assert!(rows.iter().map(|row| map.find(&row.key).mode).eq([Mode::Chain; 12]));
     });
 }

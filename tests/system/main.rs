@@ -10,6 +10,7 @@ mod addresses;
 mod backup;
 mod bad_input;
 mod bench;
+mod bench_steps;
 #[cfg(feature = "planted-faults")]
 mod checks_say_no;
 mod clocks;

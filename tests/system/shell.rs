@@ -264,7 +264,7 @@ fn mistyped_directory_is_not_created() {
         shell.fails(line, 2, "typo is no database");
     }
     shell.fails("get k --connect file:.", 2, "is no database");
-    for line in ["status", "watch", "node drain n2", "bench --connect mem:"] {
+    for line in ["status", "watch", "node drain n2"] {
         shell.fails(line, 2, "needs a cluster");
     }
     assert_eq!(fs::read_dir(&shell.dir).unwrap().count(), 0);

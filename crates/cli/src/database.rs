@@ -42,6 +42,10 @@ pub(crate) struct Database {
 }
 
 impl Database {
+    pub(crate) fn new(connection: Connection, storage_key_file: Option<PathBuf>) -> Self {
+        Self { connection, storage_key_file, retention_s: None }
+    }
+
     /// Opens the database, runs `work`, and closes it, which reports errors of the disk.
     pub(crate) async fn with<T>(
         &self,

@@ -111,7 +111,7 @@ enum Command {
     Storage(storage::Arguments),
     /// Inspect a log on disk
     Wal(wal::Arguments),
-    /// Run one workload against a new cluster, or a running one
+    /// Measure a workload on a new cluster, a running one or an embedded database
     Bench(bench::Arguments),
     /// Measure both replication modes on this machine, and say which to choose when (two minutes)
     Compare(compare::Arguments),
@@ -147,7 +147,7 @@ fn main() -> ExitCode {
         Command::Dev(arguments) => dev::run(&arguments),
         Command::Init(arguments) => init::run(&arguments),
         Command::Compare(arguments) => interruptible(compare::run(arguments)),
-        Command::Bench(arguments) => interruptible(bench::run(arguments)),
+        Command::Bench(arguments) => bench::run(arguments),
         Command::Check(arguments) => check::run(&arguments),
         Command::Start(arguments) => start::run(&arguments),
         Command::Sim(arguments) => sim::run(&arguments),
@@ -194,16 +194,17 @@ fn command_line() -> clap::Command {
 /// Runs a command until it ends, or drops it on Ctrl-C. Dropping it stops the processes that it
 /// started.
 fn interruptible(command: impl Future<Output = Result<(), Failure>>) -> Result<(), Failure> {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .map_err(|error| Failure::Failed(format!("no runtime: {error}")))?;
-    runtime.block_on(async {
+    block_on(async {
         tokio::select! {
             result = command => result,
             _ = tokio::signal::ctrl_c() => Err(Failure::Interrupted),
         }
     })
+}
+
+fn block_on(command: impl Future<Output = Result<(), Failure>>) -> Result<(), Failure> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    runtime.map_err(|error| Failure::Failed(format!("no runtime: {error}")))?.block_on(command)
 }
 
 fn failed(error: impl std::fmt::Display) -> Failure {

@@ -36,12 +36,15 @@ fn page() -> String {
 }
 
 fn add_sections(page: &mut String, command: &Command, name: &str, shared: &[String]) {
-    if command.has_subcommands() {
-        for inner in command.get_subcommands().filter(|inner| !inner.is_hide_set()) {
-            add_sections(page, inner, &format!("{name} {}", inner.get_name()), shared);
-        }
-        return;
+    if !command.is_subcommand_required_set() {
+        add_section(page, command, name, shared);
     }
+    for inner in command.get_subcommands().filter(|inner| !inner.is_hide_set()) {
+        add_sections(page, inner, &format!("{name} {}", inner.get_name()), shared);
+    }
+}
+
+fn add_section(page: &mut String, command: &Command, name: &str, shared: &[String]) {
     // `--planted` exists only in builds for tests.
     let arguments =
         command.get_arguments().filter(|it| !it.is_hide_set() && it.get_id() != "planted");

@@ -3,6 +3,7 @@
 use palisade_client::ClientError;
 use palisade_cluster::ClusterError;
 use palisade_load::LoadError;
+use palisade_tpcc::TpccError;
 use thiserror::Error;
 
 /// Why a run did not finish.
@@ -14,8 +15,11 @@ pub enum TrialError {
     /// The keys could not be written before the load, or read back after it.
     #[error(transparent)]
     Load(#[from] LoadError),
+    /// The tables of TPC-C could not be loaded or checked.
+    #[error(transparent)]
+    Tpcc(#[from] TpccError),
     /// A request outside the load failed.
-    #[error("the cluster does not answer: {0}")]
+    #[error("a request outside the load has failed: {0}")]
     Client(#[from] ClientError),
     /// The ranges could not be changed before or during the load.
     #[error("the ranges for the load were not changed: {0}")]
@@ -29,6 +33,17 @@ pub enum TrialError {
     /// The keys need at least this many bytes.
     #[error("the keys of this load need at least {0} bytes: raise --key-bytes")]
     KeySize(usize),
+    /// A data set lacks the rows of the workload.
+    #[error(
+        "this workload needs {needed}, and the loaded rows are {loaded}: run `palisade bench load` \
+         with it under another --prefix"
+    )]
+    OtherTables {
+        /// The rows of the data set.
+        loaded: String,
+        /// The rows of the workload.
+        needed: &'static str,
+    },
     /// The runtime for the client of large transactions could not be created.
     #[error("the client for large transactions did not start: {0}")]
     Runtime(std::io::Error),

@@ -1,8 +1,10 @@
 //! The ranges that hold the keys of a run.
 
+use std::ops::Range;
+
 use palisade_client::{Client, ClientError, Mode, RangeId, RangeMap, ShardId, Topology};
 use palisade_cluster::ClusterOptions;
-use palisade_load::{Buckets, Keys};
+use palisade_load::{Buckets, Keys, Stop};
 
 /// How the keys of a run are divided among ranges.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -15,8 +17,6 @@ pub enum KeyLayout {
     SplitUnderLoad,
     /// The ranges of a running cluster are used as they are.
     Existing,
-    /// A running cluster first gets this many ranges for the keys, at most [`Buckets::MAX`].
-    Presplit(u16),
 }
 
 impl KeyLayout {
@@ -26,25 +26,13 @@ impl KeyLayout {
         ClusterOptions { split_keys: Some(Buckets::USER.split_keys(ranges)), ..options }
     }
 
-    /// Makes the changes of the range map that precede a load on `mode`, or on both modes.
-    pub(crate) async fn prepare(
-        self,
-        client: &Client,
-        mode: Option<Mode>,
-    ) -> Result<(), ClientError> {
+    /// Makes the changes of the range map that precede a load.
+    pub(crate) async fn prepare(self, client: &Client) -> Result<(), ClientError> {
         match self {
             Self::Automatic | Self::Existing => Ok(()),
             Self::Fixed | Self::SplitUnderLoad => {
                 client.set_automatic_ranges(false).await?;
                 spread_over_shards(client).await
-            }
-            Self::Presplit(count) => {
-                let alternating = [Mode::Raft, Mode::Chain].into_iter().cycle();
-                for (bucket, in_turn) in (0..count).zip(alternating) {
-                    let span = Buckets::BENCH.span(bucket, count);
-                    client.set_span_mode(span, mode.unwrap_or(in_turn)).await?;
-                }
-                Ok(())
             }
         }
     }
@@ -60,7 +48,6 @@ impl KeyLayout {
                 Keys::new(topology, mode, count)
             }
             Self::Existing => Keys::under(Buckets::BENCH, topology, mode, count),
-            Self::Presplit(ranges) => Keys::in_buckets(Buckets::BENCH, ranges, count),
         }
     }
 
@@ -68,6 +55,20 @@ impl KeyLayout {
     pub(crate) fn split_key(self) -> Option<String> {
         (self == Self::SplitUnderLoad).then(|| Buckets::USER.start(1))
     }
+}
+
+/// Gives each span a range in `mode`, or in both modes alternately.
+pub(crate) async fn split_off(
+    client: &Client,
+    spans: &[Range<String>],
+    mode: Option<Mode>,
+    stop: &Stop,
+) -> Result<(), ClientError> {
+    let alternating = [Mode::Raft, Mode::Chain].into_iter().cycle();
+    for (span, in_turn) in spans.iter().zip(alternating).take_while(|_| !stop.is_requested()) {
+        client.set_span_mode(span.clone(), mode.unwrap_or(in_turn)).await?;
+    }
+    Ok(())
 }
 
 /// Puts each range on the shard that [`shard_of`] chooses. A cluster with `split_keys` may begin
@@ -96,7 +97,7 @@ fn shard_of(number: usize, nodes: usize, shards: usize) -> ShardId {
 }
 
 /// Returns true if the ranges have the bounds that `ranges_per_mode` gives them.
-fn is_cut_by_two_bytes(map: &RangeMap) -> bool {
+pub(crate) fn is_cut_by_two_bytes(map: &RangeMap) -> bool {
     let bounds = || map.ranges().iter().map(|range| &range.start).filter(|start| !start.is_empty());
     let ranges = bounds().count() + 1;
     let even_bound = |at: usize| (((at << 16) / ranges) as u16).to_be_bytes();

@@ -1,11 +1,15 @@
 //! Runs of the benchmark.
 //!
 //! A [`Trial`] describes a run. A [`Testbed`] measures it on Palisade, and a [`Peer`] on another
-//! database. Both use the loops of `palisade_load`, and return a [`results::Run`].
+//! database. Both use the loops of `palisade_load`, and return a [`results::Run`]. A [`Plan`] orders
+//! repeats and sweeps, and a [`Report`] evaluates them. Beside the data of an application, the rows
+//! belong to a [`Dataset`].
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "measures real time")]
 
+mod baseline;
 mod clock;
 mod cpu_use;
+mod dataset;
 mod disturbances;
 mod error;
 mod key_layout;
@@ -15,17 +19,25 @@ mod machine;
 mod node_work;
 mod output;
 mod peer;
+mod plan;
+mod repeats;
+mod report;
 pub mod results;
 mod stolen_time;
 mod testbed;
+mod tpcc;
 mod trial;
 
 pub use clock::ClockSeen;
+pub use dataset::Dataset;
 pub use error::TrialError;
 pub use key_layout::KeyLayout;
 pub use machine::machine;
 pub use output::{OutputError, check_histories, write_history_file, write_results};
 pub use peer::Peer;
+pub use plan::{MAX_RATE, Plan, Sweep};
+pub use report::{Histograms, Report};
 pub use stolen_time::StolenTime;
 pub use testbed::{Servers, Testbed, run_trial};
+pub use tpcc::Tpcc;
 pub use trial::{Finished, Outage, Trial};

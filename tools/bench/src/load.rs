@@ -1,6 +1,6 @@
 //! The clients of one run on Palisade, with the calls before and after them that its check needs.
 
-use std::{cell::Cell, mem, time::Instant};
+use std::{cell::Cell, mem, sync::Arc, time::Instant};
 
 use palisade_client::Client;
 use palisade_history::History;
@@ -10,6 +10,7 @@ use crate::{
     error::TrialError,
     large_writer::LargeWriter,
     results::Run,
+    tpcc::Tpcc,
     trial::{Finished, Trial},
 };
 
@@ -26,6 +27,22 @@ pub(crate) struct Load<'a> {
 impl Load<'_> {
     /// Returns the figures that the clients can see.
     pub(crate) async fn run(&self, on: impl AsyncFn(Moment)) -> Result<Finished, TrialError> {
+        match self.trial.tpcc {
+            Some(tpcc) => self.run_tpcc(tpcc, on).await,
+            None => self.run_on_keys(on).await,
+        }
+    }
+
+    async fn run_tpcc(&self, tpcc: Tpcc, on: impl AsyncFn(Moment)) -> Result<Finished, TrialError> {
+        let Self { client, connector, trial, keys, ref schedule, .. } = *self;
+        let scenario = Arc::new(tpcc.scenario(client, connector.clone(), keys, trial.seed).await?);
+        let measured = palisade_load::drive(scenario, schedule, Instant::now(), on).await?;
+        let check = trial.stop.unless_requested(Tpcc::check(client, keys)).await.transpose()?;
+        let run = Run { check: check.unwrap_or_default(), ..trial.figures(schedule, &measured) };
+        Ok(Finished { run, history: History::Registers(Vec::new()), kinds: measured.kinds })
+    }
+
+    async fn run_on_keys(&self, on: impl AsyncFn(Moment)) -> Result<Finished, TrialError> {
         let Self { client, connector, trial, keys, .. } = *self;
         let (large_writer, large) = (Cell::new(None), Cell::new(None));
         let on = async |moment| {

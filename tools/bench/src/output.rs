@@ -1,12 +1,13 @@
 //! Checks the recorded histories, and writes results and histories to files.
 
 use std::{
-    fs::{self, File},
+    fs::File,
     io::{self, BufWriter, Write},
     path::{Path, PathBuf},
 };
 
 use palisade_history::History;
+use serde::Serialize;
 use thiserror::Error;
 
 use crate::{
@@ -42,8 +43,7 @@ pub fn check_histories(runs: &mut [Run], finished: &[Finished]) {
 ///
 /// Returns an error if the file cannot be written.
 pub fn write_results(path: &Path, results: &Results) -> Result<(), OutputError> {
-    let json = serde_json::to_string_pretty(results).expect("results always encode");
-    fs::write(path, json + "\n").map_err(failed(path))
+    write_json(path, results)
 }
 
 /// Writes a history as JSON lines.
@@ -52,15 +52,23 @@ pub fn write_results(path: &Path, results: &Results) -> Result<(), OutputError> 
 ///
 /// Returns an error if the file cannot be written.
 pub fn write_history_file(path: &Path, history: &History) -> Result<(), OutputError> {
-    let write = || {
-        let mut out = BufWriter::new(File::create(path)?);
-        palisade_history::write_history(&mut out, history)?;
-        out.flush()
-    };
-    write().map_err(failed(path))
+    write_file(path, |out| palisade_history::write_history(out, history))
 }
 
-fn failed(path: &Path) -> impl FnOnce(io::Error) -> OutputError {
-    let path = path.to_owned();
-    move |source| OutputError { path, source }
+pub(crate) fn write_json(path: &Path, value: &impl Serialize) -> Result<(), OutputError> {
+    write_file(path, |out| {
+        serde_json::to_writer_pretty(&mut *out, value)?;
+        writeln!(out)
+    })
+}
+
+pub(crate) fn write_file(
+    path: &Path,
+    write: impl FnOnce(&mut BufWriter<File>) -> io::Result<()>,
+) -> Result<(), OutputError> {
+    let written = File::create(path).map(BufWriter::new).and_then(|mut out| {
+        write(&mut out)?;
+        out.flush()
+    });
+    written.map_err(|source| OutputError { path: path.to_owned(), source })
 }

@@ -46,7 +46,7 @@ impl Peer {
         Ok(Run { key_bytes, ..self.figures(trial, &measured, &cpu) })
     }
 
-    /// Measures any scenario. The caller sets [`Run::workload`] and [`Run::check`].
+    /// Measures any scenario, such as that of TPC-C. The caller sets [`Run::check`].
     ///
     /// # Errors
     ///

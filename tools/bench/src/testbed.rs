@@ -1,8 +1,10 @@
 //! Runs on Palisade: in a cluster, or in this process.
 
-use std::time::Duration;
+use std::{ops::Range, time::Duration};
 
-use palisade_client::{Client, ClientBuilder, ClientOptions, resolver::Endpoint};
+use palisade_client::{
+    Client, ClientBuilder, ClientError, ClientOptions, ShardId, resolver::Endpoint,
+};
 use palisade_cluster::{Cluster, ClusterOptions};
 use palisade_load::{Connector, Keys, Moment};
 use tokio::sync::Notify;
@@ -11,7 +13,7 @@ use crate::{
     cpu_use::CpuUse,
     disturbances,
     error::TrialError,
-    key_layout::KeyLayout,
+    key_layout::{KeyLayout, split_off},
     load::Load,
     machine::cores,
     node_work::NodeWork,
@@ -126,21 +128,40 @@ impl Testbed {
         } else {
             (trial.layout, trial.mode)
         };
-        layout.prepare(&self.client, mode).await.map_err(TrialError::Ranges)?;
-        trial.shape(layout.keys(&self.client.fetch_topology().await?, mode, trial.keys))
+        layout.prepare(&self.client).await.map_err(TrialError::Ranges)?;
+        let keys = layout.keys(&self.client.fetch_topology().await?, mode, trial.keys);
+        let ranges = keys.as_ref().filter(|_| !trial.one_range).map_or(1, Keys::ranges);
+        let keys = trial.shape(keys)?;
+        if let Some(tpcc) = trial.tpcc.filter(|tpcc| tpcc.warehouses > 1 && ranges > 1) {
+            self.spread(trial, tpcc.spans(&keys, ranges)?).await.map_err(TrialError::Ranges)?;
+        }
+        Ok(keys)
     }
 
-    /// Writes the rows of a trial. `on_rows` receives the number of rows written so far.
+    /// Gives each span a range. The shards take turns.
+    async fn spread(&self, trial: &Trial, spans: Vec<Range<String>>) -> Result<(), ClientError> {
+        split_off(&self.client, &spans, trial.mode, &trial.stop).await?;
+        let shards = self.client.topology().await?.nodes.first().map_or(1, |it| it.client.len());
+        for (span, shard) in spans.into_iter().zip((0..).take(shards).cycle()) {
+            self.client.move_to_shard(span, ShardId(shard)).await?;
+        }
+        Ok(())
+    }
+
+    /// Writes the rows of a trial. `on_rows` receives the number of keys written so far.
     ///
     /// # Errors
     ///
-    /// Returns [`TrialError::Load`] if a write fails.
+    /// Returns [`TrialError::Load`] or [`TrialError::Tpcc`] if a write fails.
     pub async fn fill(
         &self,
         trial: &Trial,
         keys: &Keys,
         on_rows: impl Fn(usize),
     ) -> Result<(), TrialError> {
+        if let Some(tpcc) = trial.tpcc {
+            return Ok(tpcc.load(&self.client, keys, trial.seed, &trial.stop).await?);
+        }
         Ok(palisade_load::fill(&self.client, &trial.mix(keys), &trial.stop, on_rows).await?)
     }
 
@@ -185,7 +206,7 @@ impl Testbed {
         cpu.report(&mut finished.run);
         nodes.report(&mut finished.run);
         finished.run = Run {
-            mode: if is_embedded { "embedded".to_owned() } else { trial.mode_name() },
+            mode: if is_embedded { Run::EMBEDDED.to_owned() } else { trial.mode_name() },
             nodes: topology.nodes.len() as u32,
             shards: topology.nodes.first().map_or(0, |node| node.client.len() as u32),
             ranges_at_start: keys.range_ids(&topology.ranges).len(),

@@ -10,6 +10,7 @@ use crate::{
     error::TrialError,
     key_layout::KeyLayout,
     results::{Phase, Run},
+    tpcc::Tpcc,
 };
 
 /// The clients of a thread share connections, and fewer than this send small packets.
@@ -33,6 +34,8 @@ pub struct Trial {
     pub one_range: bool,
     /// The operations that the clients send.
     pub workload: Workload,
+    /// Runs TPC-C. It replaces the workload, its tuning, and the sizes of the rows.
+    pub tpcc: Option<Tpcc>,
     /// How commits over several ranges become certain.
     pub protocol: CommitProtocol,
     /// Number of clients of a closed loop.
@@ -84,6 +87,7 @@ impl Default for Trial {
             layout: KeyLayout::Fixed,
             one_range: false,
             workload: Workload::Put,
+            tpcc: None,
             protocol: CommitProtocol::Parallel,
             clients: 64,
             rate: None,
@@ -127,20 +131,39 @@ impl Trial {
             return format!("{mode} CRAQ");
         }
         match self.protocol {
-            CommitProtocol::Classic if self.workload.is_distributed() => format!("{mode} 2PC"),
+            CommitProtocol::Classic if self.workload.is_distributed() || self.tpcc.is_some() => {
+                format!("{mode} 2PC")
+            }
             _ => mode,
+        }
+    }
+
+    /// Returns the name of the workload in tables and files.
+    pub fn workload_name(&self) -> &'static str {
+        self.tpcc.map_or(self.workload.name(), |_| "tpcc")
+    }
+
+    /// Names the rows of the workload. Workloads with the same name can share them.
+    pub(crate) fn tables(&self) -> &'static str {
+        match self.tpcc {
+            Some(_) => "tables of TPC-C",
+            None if self.workload.is_of_integers() => "integers",
+            None => "plain values",
         }
     }
 
     /// Returns true if the run keeps a history of single keys.
     pub(crate) fn records_keys(&self) -> bool {
-        self.record && self.workload.is_of_single_keys() && self.tuning.batch.is_none()
+        self.record
+            && self.tpcc.is_none()
+            && self.workload.is_of_single_keys()
+            && self.tuning.batch.is_none()
     }
 
     /// Applies `one_range` and `key_bytes` to the keys of a layout, if that has any.
     pub(crate) fn shape(&self, keys: Option<Keys>) -> Result<Keys, TrialError> {
         let keys = keys.ok_or_else(|| TrialError::NoRange(self.mode_name()))?;
-        let keys = if self.one_range { keys.in_one_range() } else { keys };
+        let keys = if self.one_range || self.tpcc.is_some() { keys.in_one_range() } else { keys };
         let Some(key_bytes) = self.key_bytes else { return Ok(keys) };
         if self.workload.inserts() && key_bytes < keys.key_bytes_for_inserts() {
             return Err(TrialError::KeySize(keys.key_bytes_for_inserts()));
@@ -179,22 +202,23 @@ impl Trial {
 
     /// Returns a run with the parameters of the trial and the figures of its clients.
     pub(crate) fn figures(&self, schedule: &Schedule, measured: &Measured) -> Run {
-        let Self { workload, tuning, .. } = *self;
+        let (keys, value_bytes) = match self.tpcc {
+            Some(_) => (0, 0),
+            None if self.workload.is_of_integers() => (self.keys, size_of::<i64>()),
+            None => (self.keys, self.value_bytes),
+        };
         Run {
             name: self.name.clone(),
             phase: self.phase,
-            workload: workload.name().to_owned(),
-            tuning,
+            workload: self.workload_name().to_owned(),
+            tpcc: self.tpcc.map(|tpcc| tpcc.figures(measured)),
+            tuning: self.tuning,
             clients: self.clients,
             threads: schedule.used_threads(),
             rate: self.rate,
             watches: self.watches,
-            value_bytes: if workload.is_of_integers() {
-                size_of::<i64>()
-            } else {
-                self.value_bytes
-            },
-            keys: self.keys,
+            value_bytes,
+            keys,
             warm_up_s: self.warm_up.as_secs_f64(),
             ..Run::from(measured)
         }

@@ -100,6 +100,11 @@ impl Keys {
         self.key_bytes() - self.digits + DIGITS
     }
 
+    /// Returns the prefix of all rows in the first range.
+    pub fn first_prefix(&self) -> &[u8] {
+        &self.ranges[0]
+    }
+
     /// Returns the number of keys.
     pub fn count(&self) -> u32 {
         self.count

@@ -1,5 +1,7 @@
 //! The parameters of the operations of a load.
 
+use std::fmt;
+
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -50,6 +52,19 @@ impl Tuning {
     /// Returns the share of reads in effect, in percent.
     pub fn read_percent_of(self, workload: Workload) -> u32 {
         self.read_percent.unwrap_or(workload.read_percent())
+    }
+}
+
+impl fmt::Display for Tuning {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let parts = [
+            self.distribution.map(|distribution| format!("{distribution:?} keys").to_lowercase()),
+            self.read_percent.map(|percent| format!("{percent}% reads")),
+            self.batch.map(|keys| format!("batches of {keys} keys")),
+            self.scan_rows.map(|rows| format!("scans of {rows} rows")),
+        ];
+        let text = parts.into_iter().flatten().reduce(|all, part| all + ", " + &part);
+        f.write_str(text.as_deref().unwrap_or("as the workload defines them"))
     }
 }
 

@@ -46,6 +46,17 @@ pub struct Split {
     pub duration_s: f64,
 }
 
+/// The parameters and the result of TPC-C.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub struct TpccFigures {
+    /// Warehouses, a count.
+    pub warehouses: u32,
+    /// True if the terminals had keying and think times.
+    pub think_times: bool,
+    /// New-Order transactions per minute.
+    pub tpmc: f64,
+}
+
 /// Large transactions, and their effect on puts to other keys.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Large {

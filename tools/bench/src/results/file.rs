@@ -1,6 +1,7 @@
 //! All runs of a command, with their machine and their parameters.
 
 use palisade_cluster::LogBackend;
+use palisade_report::format;
 use serde::{Deserialize, Serialize};
 
 use super::{phase::Phase, run::Run};
@@ -73,6 +74,25 @@ pub struct Settings {
 }
 
 impl Results {
+    /// Returns the names and values that describe the program and the machine. The names are the
+    /// same for all results, and a value is empty if it is unknown.
+    pub fn environment(&self) -> Vec<(&'static str, String)> {
+        let machine = self.machine.clone();
+        let memory = (machine.memory_bytes > 0).then(|| format::bytes(machine.memory_bytes as f64));
+        vec![
+            ("version", self.tool_version.clone()),
+            ("commit", self.commit.clone().unwrap_or_default()),
+            ("processor", machine.cpu),
+            ("cores", machine.cores.to_string()),
+            ("memory", memory.unwrap_or_default()),
+            ("kernel", machine.kernel),
+            ("disk", machine.disk),
+            ("file system", machine.file_system),
+            ("kernel's clock", machine.clock_source),
+            ("nodes' clocks", self.clock().map_or("", |clock| clock.source.name()).to_owned()),
+        ]
+    }
+
     /// Returns the clocks of the run with the widest mean bound. Loads with a bound of their own
     /// count only if there are no others.
     pub fn clock(&self) -> Option<ClockSeen> {

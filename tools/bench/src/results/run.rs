@@ -4,7 +4,7 @@ use palisade_load::{Measured, Tuning};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    figures::{Bucket, Check, Kill, KindFigures, Large, Latency, Split},
+    figures::{Bucket, Check, Kill, KindFigures, Large, Latency, Split, TpccFigures},
     phase::Phase,
 };
 use crate::clock::ClockSeen;
@@ -106,6 +106,9 @@ pub struct Run {
     /// operations.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub large: Option<Large>,
+    /// The result of the workload `tpcc`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tpcc: Option<TpccFigures>,
     /// Processor time (user and system) of all servers per operation, in microseconds; `None` if
     /// the servers were not started for the run.
     pub server_cpu_us_per_op: Option<f64>,
@@ -125,11 +128,13 @@ pub struct Run {
     /// Bytes written to the logs by all servers together in the measured part.
     pub log_bytes: u64,
     /// Entries written to the logs by all servers together in the measured part, a count.
+    #[serde(default)]
     pub log_entries: u64,
     /// Entries written for each sync, on average.
     #[serde(default)]
     pub entries_per_sync: f64,
     /// Messages between the servers in the measured part, without heartbeats, a count.
+    #[serde(default)]
     pub messages: u64,
     /// How often the executors of all servers together have entered the kernel in the measured
     /// part, a count; 0 if they do not count it.
@@ -144,6 +149,38 @@ pub struct Run {
     pub series: Vec<Bucket>,
     /// File name of the recorded history, if it was written.
     pub history: Option<String>,
+}
+
+impl Run {
+    /// The mode of a run without a cluster.
+    pub(crate) const EMBEDDED: &str = "embedded";
+
+    /// Returns true if Palisade ran in the process of its clients.
+    pub fn is_embedded(&self) -> bool {
+        self.mode == Self::EMBEDDED
+    }
+
+    /// Returns the names and values of the parameters, except for the amount of load. The names are
+    /// the same for all runs, and a value is empty if it is unknown or does not apply.
+    pub(crate) fn parameters(&self) -> Vec<(&'static str, String)> {
+        let known = |count: usize| if count == 0 { String::new() } else { count.to_string() };
+        let tpcc = |value: fn(TpccFigures) -> String| self.tpcc.map(value).unwrap_or_default();
+        vec![
+            ("mode", self.mode.clone()),
+            ("nodes", self.nodes.to_string()),
+            ("shards", self.shards.to_string()),
+            ("ranges", known(self.ranges_at_start)),
+            ("keys", known(self.keys as usize)),
+            ("key bytes", known(self.key_bytes)),
+            ("value bytes", known(self.value_bytes)),
+            ("warehouses", tpcc(|tpcc| tpcc.warehouses.to_string())),
+            ("think times", tpcc(|tpcc| tpcc.think_times.to_string())),
+            ("operations", self.tuning.to_string()),
+            ("watches", self.watches.to_string()),
+            ("threads", known(self.threads as usize)),
+            ("lost node", self.killed.map_or("none".to_owned(), |lost| lost.node.to_string())),
+        ]
+    }
 }
 
 fn palisade() -> String {

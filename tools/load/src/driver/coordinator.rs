@@ -69,13 +69,14 @@ async fn follow(shared: &Shared, window: &Window, length: Duration) -> Vec<TimeB
             () = shared.halt.requested() => true,
         };
         let elapsed = if is_last { window.close(shared.now_ns()) } else { whole };
-        let Slice { latencies, errors } = extend(&mut series, window, elapsed.max(SLICE));
+        let Slice { latencies, errors } = extend(&mut series, window, elapsed.clamp(SLICE, whole));
         if let Some(report) = shared.schedule.progress.filter(|_| elapsed >= whole) {
             let (ops, latency_us) = (latencies.count(), latencies.percentiles());
             let is_warm_up = shared.measured.get().is_none();
             report(&Progress { is_warm_up, second, ops, errors, latency_us });
         }
         if is_last {
+            extend(&mut series, window, elapsed);
             break;
         }
     }

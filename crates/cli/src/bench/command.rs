@@ -1,0 +1,216 @@
+//! The steps of a benchmark, alone or all together.
+
+use std::{io, path::Path};
+
+use clap::{Args, Subcommand};
+use palisade_bench::{Dataset, Servers, Testbed, Trial};
+use palisade_load::Stop;
+use serde_json::json;
+use tokio::signal::unix::{SignalKind, signal};
+
+use super::{
+    data::{self, Data},
+    new_cluster::NewCluster,
+    runner::{Measurement, Runner},
+    target::{Kind, Target},
+    values::refuse,
+    workloads::WorkloadChoice,
+};
+use crate::{
+    Failure, block_on,
+    database::Access,
+    failed,
+    output::{Output, print_error},
+};
+
+#[derive(Debug, Args)]
+#[command(args_conflicts_with_subcommands = true)]
+pub(crate) struct Arguments {
+    #[command(subcommand)]
+    step: Option<Box<Step>>,
+    #[command(flatten)]
+    all_steps: Box<AllSteps>,
+}
+
+#[derive(Debug, Subcommand)]
+enum Step {
+    /// Write the rows of a workload into a database, for later runs
+    Load(Load),
+    /// Run a workload on the rows of `bench load`
+    Run(Box<Run>),
+    /// Remove the rows and the ranges that `bench` has created under a prefix, and no others
+    Cleanup(Cleanup),
+}
+
+pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
+    let stop = Stop::default();
+    let cleans_up = match arguments.step.as_deref() {
+        None => arguments.all_steps.target.kind()? == Kind::Existing,
+        Some(step) => matches!(step, Step::Load(_)),
+    };
+    let trial = Trial { stop: stop.clone(), ..Trial::default() };
+    let work = async {
+        match arguments.step.map(|step| *step) {
+            None => arguments.all_steps.run(trial).await,
+            Some(Step::Load(load)) => load.run(trial).await,
+            Some(Step::Run(run)) => run.run(trial).await,
+            Some(Step::Cleanup(cleanup)) => cleanup.run().await,
+        }
+    };
+    block_on(async {
+        tokio::select! {
+            // The handlers are installed before anything is written.
+            biased;
+            signaled = stop_at_signal(&stop, cleans_up) => Err(signaled.map_or_else(failed, |()| Failure::Interrupted)),
+            result = Box::pin(work) => result,
+        }
+    })
+}
+
+/// Returns at SIGINT or SIGTERM. If the command `cleans_up`, the first one only requests its stop.
+async fn stop_at_signal(stop: &Stop, cleans_up: bool) -> io::Result<()> {
+    let (mut interrupt, mut terminate) =
+        (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+    let mut next =
+        async || tokio::select! { _ = interrupt.recv() => {}, _ = terminate.recv() => {} };
+    next().await;
+    stop.request();
+    if cleans_up {
+        print_error(format_args!(
+            "stopping; another Ctrl-C leaves the rows to `palisade bench cleanup`"
+        ));
+        next().await;
+    }
+    Ok(())
+}
+
+#[derive(Debug, Args)]
+struct AllSteps {
+    #[command(flatten)]
+    workload: WorkloadChoice,
+    #[command(flatten)]
+    data: Data,
+    #[command(flatten)]
+    measurement: Measurement,
+    #[command(flatten)]
+    target: Target,
+    /// Leave the rows and their ranges in the database, as `bench load` does
+    #[arg(long)]
+    keep: bool,
+    #[command(flatten)]
+    cluster: NewCluster,
+}
+
+impl AllSteps {
+    async fn run(&self, trial: Trial) -> Result<(), Failure> {
+        let trial = self.cluster.apply(self.data.apply(self.workload.apply(trial)?)?)?;
+        let kind = self.target.kind()?;
+        if kind != Kind::Existing {
+            refuse(self.keep, "--keep needs --connect with a cluster or file:DIRECTORY")?;
+            self.data.refuse_presplit()?;
+        }
+        let mut runner = Runner::new(&self.measurement, trial)?;
+        match kind {
+            Kind::NewCluster => self.cluster.measure(runner, self.data.mode).await,
+            Kind::Memory => {
+                let open = || palisade::DatabaseBuilder::new().open_memory().map_err(failed);
+                runner.measure_on_new(Path::new(""), |_| open().map(Servers::Embedded)).await?;
+                runner.report(None, None)
+            }
+            Kind::Existing => {
+                let run = async |testbed: &mut Testbed| self.run_beside_data(testbed, runner).await;
+                self.target.with(Access::Write, run).await
+            }
+        }
+    }
+
+    async fn run_beside_data(
+        &self,
+        testbed: &mut Testbed,
+        mut runner: Runner<'_>,
+    ) -> Result<(), Failure> {
+        let data_dir = self.target.directory()?;
+        let dataset = self.data.load(testbed, &self.target, runner.trial(), self.keep).await?;
+        let result = runner.measure_on(&data_dir, testbed, &dataset).await;
+        let result = result.and_then(|()| runner.report(None, None));
+        if self.keep { result } else { data::remove_after(result, testbed, &dataset).await }
+    }
+}
+
+#[derive(Debug, Args)]
+struct Load {
+    #[command(flatten)]
+    workload: WorkloadChoice,
+    #[command(flatten)]
+    data: Data,
+    #[command(flatten)]
+    target: Target,
+    #[command(flatten)]
+    output: Output,
+}
+
+impl Load {
+    async fn run(&self, trial: Trial) -> Result<(), Failure> {
+        let trial = self.data.apply(self.workload.apply(trial)?)?;
+        let load =
+            async |testbed: &mut Testbed| self.data.load(testbed, &self.target, &trial, true).await;
+        let prefix = self.target.with(Access::Write, load).await?.to_string();
+        self.output
+            .result(format!("loaded the rows under {prefix:?}"), &json!({ "prefix": prefix }))
+    }
+}
+
+#[derive(Debug, Args)]
+struct Run {
+    #[command(flatten)]
+    workload: WorkloadChoice,
+    #[command(flatten)]
+    measurement: Measurement,
+    #[command(flatten)]
+    target: Target,
+}
+
+impl Run {
+    async fn run(&self, trial: Trial) -> Result<(), Failure> {
+        let trial = self.workload.apply(trial)?;
+        let run = async |testbed: &mut Testbed| {
+            let dataset = self.target.kept_dataset(testbed).await?.ok_or_else(|| {
+                let prefix = self.target.prefix();
+                failed(format!("no rows are loaded under {prefix:?}: run `palisade bench load`"))
+            })?;
+            let trial = dataset.adapt(trial).map_err(failed)?;
+            let mut runner = Runner::new(&self.measurement, trial)?;
+            runner.measure_on(&self.target.directory()?, testbed, &dataset).await?;
+            runner.report(None, None)
+        };
+        // `Access::Write` would create a database at a mistyped path.
+        self.target.with(Access::Delete, run).await
+    }
+}
+
+#[derive(Debug, Args)]
+struct Cleanup {
+    #[command(flatten)]
+    target: Target,
+    #[command(flatten)]
+    output: Output,
+}
+
+impl Cleanup {
+    async fn run(&self) -> Result<(), Failure> {
+        let prefix = self.target.prefix();
+        let remove_all = async |testbed: &mut Testbed| {
+            let mut removed = Vec::new();
+            for dataset in Dataset::list(testbed.client(), prefix).await.map_err(failed)? {
+                dataset.remove(testbed.client()).await.map_err(failed)?;
+                removed.push(dataset.to_string());
+            }
+            Ok(removed)
+        };
+        let removed = self.target.with(Access::Delete, remove_all).await?;
+        let lines = removed.iter().map(|prefix| format!("removed the rows under {prefix:?}"));
+        let text = lines.reduce(|all, line| all + "\n" + &line);
+        let text = text.unwrap_or_else(|| format!("no rows of a benchmark are under {prefix:?}"));
+        self.output.result(text, &json!({ "removed": removed }))
+    }
+}
