@@ -260,7 +260,7 @@ fn dash_is_standard_input_and_empty_bounds_delete_nothing() {
 #[test]
 fn mistyped_directory_is_not_created() {
     let shell = Shell::new("file:typo");
-    for line in ["get k", "scan", "delete k", "export out", "backup create out"] {
+    for line in ["get k", "scan", "delete k", "export out", "backup create out", "bench run"] {
         shell.fails(line, 2, "typo is no database");
     }
     shell.fails("get k --connect file:.", 2, "is no database");

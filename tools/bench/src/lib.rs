@@ -1,9 +1,9 @@
 //! Runs of the benchmark.
 //!
 //! A [`Trial`] describes a run. A [`Testbed`] measures it on Palisade, and a [`Peer`] on another
-//! database. Both use the loops of `palisade_load`, and return a [`results::Run`]. A [`Plan`] orders
-//! repeats and sweeps, and a [`Report`] evaluates them. Beside the data of an application, the rows
-//! belong to a [`Dataset`].
+//! database. Both use the loops of `palisade_load`, and return a [`results::Run`]. A [`Plan`]
+//! orders repeats and sweeps, and a [`Report`] evaluates them. Beside the data of an application,
+//! the rows belong to a [`Dataset`].
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "measures real time")]
 
 mod baseline;

@@ -40,8 +40,9 @@ pub(super) struct Measurement {
     #[arg(long, value_name = "DIRECTORY", value_parser = no_stream())]
     out: Option<PathBuf>,
     /// File for the results, as JSON
-    #[arg(long, value_name = "FILE", value_parser = no_stream())]
-    json: Option<PathBuf>,
+    // The id `json` belongs to the global flag of `load` and `cleanup`.
+    #[arg(long = "json", value_name = "FILE", value_parser = no_stream())]
+    json_file: Option<PathBuf>,
     /// File for the history, as JSON lines, of every operation; it is also checked
     #[arg(long, value_name = "FILE", value_parser = no_stream())]
     history: Option<PathBuf>,
@@ -164,7 +165,7 @@ impl<'a> Runner<'a> {
             report.write_all(dir).map_err(failed)?;
             print_line(format_args!("report: {}", dir.join("report.html").display()))?;
         }
-        if let Some(path) = &self.arguments.json {
+        if let Some(path) = &self.arguments.json_file {
             report.write_json(path).map_err(failed)?;
         }
         report.violation().map_or(Ok(()), |run| {
