@@ -3,7 +3,11 @@
 use palisade_report::format;
 use serde::{Deserialize, Serialize};
 
-use crate::{row::Row, scenario::Scenario, theory::Agreement};
+use crate::{
+    row::Row,
+    scenario::Scenario,
+    theory::{Agreement, Expected},
+};
 
 /// A part of the answer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,7 +60,11 @@ fn theory(rows: &[Row]) -> Statement {
     let miss = |row: &Row| {
         let (situation, noun) = (situation(row), row.metric.noun());
         let [predicted, measured] = row.predicted_and_measured();
-        format!("{situation}, theory puts {noun} at {predicted}. The runs gave {measured}.")
+        let sides = match row.theory.expected {
+            Expected::Values(_) => row.modes.join(" and "),
+            Expected::Ratio(_) => format!("{} over {}", row.modes[1], row.modes[0]),
+        };
+        format!("{situation}, theory puts {noun} for {sides} at {predicted}, not {measured}.")
     };
     let all = rows.len();
     Statement {
@@ -113,7 +121,7 @@ mod tests {
         assert!(raft[1].claim.ends_with("misses in 0."));
         let chain = answer_if_faster("chain");
         assert!(chain[0].claim.starts_with("Choose chain"));
-        assert!(chain[1].evidence[0].contains("at 0.50 to 1.00 x. The runs gave 1.50 x"));
+        assert!(chain[1].evidence[0].contains("chain over raft at 0.50 to 1.00 x, not 1.50 x"));
     }
 
     #[test]

@@ -25,10 +25,6 @@ const SLOW_AFTER_SYNCS: u64 = 1_000;
 /// The longest round trip of any scenario. Nodes that expect it keep a distant member in a chain.
 const ROUND_TRIP_MS: u16 = 40;
 
-/// The smallest log segment. A node writes its segments before it serves, and on shaped links their
-/// size has no effect on the figures.
-const SMALL_SEGMENT_BYTES: u64 = 8 << 20;
-
 /// How long a chain may take to regain a member that an earlier run has cost it.
 const REJOIN_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -91,7 +87,6 @@ fn configure(options: &CompareOptions, trial: &Trial) -> ClusterOptions {
     if links != Links::Loopback {
         cluster.shaped_links = true;
         cluster.peer_round_trip_ms = ROUND_TRIP_MS;
-        cluster.log.segment_bytes = SMALL_SEGMENT_BYTES;
     }
     match (phase, trial.mode) {
         (Phase::SlowDisk, _) => cluster.slow_disk = Some((options.kill, SLOW_AFTER_SYNCS)),
