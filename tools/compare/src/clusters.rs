@@ -6,9 +6,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-use palisade_bench::{Finished, Servers, Testbed, Trial};
+use palisade_bench::{Finished, Servers, Testbed, Trial, TrialError};
 use palisade_client::{Client, Mode, RangeDescriptor};
-use palisade_cluster::{ClockConfig, ClusterOptions, ModeConfig, Network};
+use palisade_cluster::{ClockConfig, Cluster, ClusterError, ClusterOptions, ModeConfig, Network};
 use palisade_load::{Buckets, Keys};
 
 use crate::{
@@ -40,7 +40,7 @@ impl Clusters {
         let mut starting = Vec::new();
         for Step { side, trial, .. } in stage {
             if starting.iter().all(|(started, _)| started != side) {
-                starting.push((*side, Servers::start(configure(options, trial), trial.layout)?));
+                starting.push((*side, start_nodes(options, trial).map_err(TrialError::from)?));
             }
         }
         let mut testbeds = BTreeMap::new();
@@ -79,10 +79,22 @@ impl Clusters {
     }
 }
 
+fn start_nodes(options: &CompareOptions, trial: &Trial) -> Result<Servers, ClusterError> {
+    let mut cluster = Cluster::prepare(trial.layout.configure(configure(options, trial)))?;
+    for node in 0..cluster.nodes() {
+        cluster.start_node(node)?;
+    }
+    Ok(Servers::Started(Box::new(cluster)))
+}
+
 fn configure(options: &CompareOptions, trial: &Trial) -> ClusterOptions {
     let Scenario { phase, links, replicas } = Scenario::of(trial.phase);
     let mut cluster = options.cluster.clone();
-    cluster.nodes = cluster.nodes.max(replicas.into());
+    if replicas > 3 {
+        cluster.nodes = cluster.nodes.max(replicas.into());
+        // With uneven shares, the nodes would move leaders and heads during the runs.
+        cluster.ranges_per_mode = cluster.nodes;
+    }
     cluster.clock = phase.clock_bound_us().map_or(cluster.clock, ClockConfig::fixed);
     if links != Links::Loopback {
         cluster.shaped_links = true;

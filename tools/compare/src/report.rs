@@ -81,8 +81,8 @@ fn add_answer(page: &mut Page, comparison: &Comparison) {
 fn add_evidence(page: &mut Page, Comparison { rows, .. }: &Comparison) {
     page.heading("Verdicts")
         .paragraph(
-            "A mode is better only if the 95% intervals of the two modes part, and their means \
-             differ by at least 3%. A dash means that no difference was shown.",
+            "A mode is better only if the 95% intervals of the two modes are at least 3% apart. \
+             A dash means that no difference was shown.",
         )
         .table(&table::verdict_table(rows))
         .figures(figures::intervals(rows));

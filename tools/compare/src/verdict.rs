@@ -5,8 +5,8 @@
 //! gets half of that variance. If the ratio is uncertain by 14%, each mode is by 10%, and the
 //! intervals part once the means are 20% apart.
 //!
-//! That is stricter than a paired t-test, by a factor of √2. With five pairs, equal modes get a
-//! verdict in under 2% of the rows instead of 5%.
+//! That is stricter than a paired t-test, by a factor of √2 and by [`LEAST_GAP`]. With five pairs,
+//! equal modes get a verdict in under 1% of the rows instead of 5%.
 
 use std::f64::consts::FRAC_1_SQRT_2;
 
@@ -15,8 +15,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::metric::Metric;
 
-/// A smaller ratio is no reason to choose a mode, however exactly it repeats.
-const LEAST_RATIO: f64 = 1.03;
+/// The factor that must lie between two intervals. A few pairs may agree closely by chance, and a
+/// smaller difference is no reason to choose a mode.
+const LEAST_GAP: f64 = 1.03;
 
 /// The side that did better.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,7 +27,7 @@ pub enum Verdict {
     First,
     /// The second mode is better.
     Second,
-    /// The intervals overlap or are missing, or the means are within 3% of each other.
+    /// The intervals are missing, overlap, or are less than 3% apart.
     NotShown,
 }
 
@@ -53,8 +54,9 @@ impl Contrast {
             Some(Estimate { mean, interval, samples: pairs.len() })
         };
         let (first, second) = (estimate(0)?, estimate(1)?);
-        let are_apart = first.interval.zip(second.interval).is_some_and(|(a, b)| !a.overlaps(b));
-        let verdict = if !are_apart || ratio.value.max(ratio.value.recip()) < LEAST_RATIO {
+        let intervals = first.interval.zip(second.interval);
+        let gap = intervals.map(|(a, b)| (a.low / b.high).max(b.low / a.high));
+        let verdict = if gap.is_none_or(|gap| gap < LEAST_GAP) {
             Verdict::NotShown
         } else if (ratio.value > 1.0) == (metric == Metric::Throughput) {
             Verdict::Second
@@ -111,7 +113,7 @@ mod tests {
 
     #[test]
     fn equal_modes_get_a_verdict_in_fewer_than_one_of_twenty_rows() {
-        for (rounds, limit) in [(1, 0.0), (2, 0.05), (3, 0.03), (5, 0.02), (10, 0.01)] {
+        for (rounds, limit) in [(1, 0.0), (2, 0.04), (3, 0.02), (5, 0.01), (10, 0.005)] {
             let share = share_of_rows(rounds, 1.0, |row| row.verdict != Verdict::NotShown);
             assert!(share <= limit, "{rounds} rounds: {share}");
         }
@@ -119,7 +121,7 @@ mod tests {
 
     #[test]
     fn true_differences_are_found_despite_drift() {
-        for (rounds, true_ratio) in [(3, 2.2), (5, 1.5), (10, 1.25)] {
+        for (rounds, true_ratio) in [(3, 2.2), (5, 1.55), (10, 1.3)] {
             let share = share_of_rows(rounds, true_ratio, |row| row.verdict == Verdict::Second);
             assert!(share >= 0.9, "{true_ratio} in {rounds} rounds: {share}");
         }
