@@ -1,0 +1,16 @@
+ALTER TABLE warehouse ADD PRIMARY KEY (w);
+ALTER TABLE warehouse_ytd ADD PRIMARY KEY (w);
+ALTER TABLE district ADD PRIMARY KEY (w, d);
+ALTER TABLE district_ytd ADD PRIMARY KEY (w, d);
+ALTER TABLE next_order ADD PRIMARY KEY (w, d);
+ALTER TABLE customer ADD PRIMARY KEY (w, d, c);
+ALTER TABLE account ADD PRIMARY KEY (w, d, c);
+ALTER TABLE customer_data ADD PRIMARY KEY (w, d, c);
+ALTER TABLE orders ADD PRIMARY KEY (w, d, o);
+ALTER TABLE new_order ADD PRIMARY KEY (w, d, o);
+ALTER TABLE order_line ADD PRIMARY KEY (w, d, o, number);
+ALTER TABLE item ADD PRIMARY KEY (i);
+ALTER TABLE stock ADD PRIMARY KEY (w, i);
+ALTER TABLE stock_info ADD PRIMARY KEY (w, i);
+CREATE INDEX customer_by_name ON customer (w, d, last, first, c);
+CREATE INDEX orders_by_customer ON orders (w, d, c, o);
