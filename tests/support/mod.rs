@@ -5,7 +5,6 @@ pub(crate) mod job;
 pub(crate) mod killed;
 pub(crate) mod operations;
 pub(crate) mod preload;
-pub(crate) mod proxy;
 pub(crate) mod stopped;
 pub(crate) mod terminal;
 

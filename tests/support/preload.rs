@@ -1,4 +1,4 @@
-//! Processes with other clocks or another name service, by a preloaded library.
+//! Processes with another name service, by a preloaded library.
 
 use std::{env, fs, path::Path, process::Command};
 
@@ -22,20 +22,6 @@ impl Library {
 
     fn path(&self) -> String {
         self.0.path().join("library.so").display().to_string()
-    }
-}
-
-/// Clocks that are offset and drift.
-pub(crate) struct Skew(Library);
-
-impl Skew {
-    pub(crate) fn build() -> Self {
-        Self(Library::build(include_str!("skew.c")))
-    }
-
-    /// Returns the environment of a process whose wall clock is ahead and whose oscillator is fast.
-    pub(crate) fn environment(&self, ahead_s: i64, drift_ppm: i64) -> Vec<(&'static str, String)> {
-        vec![("LD_PRELOAD", self.0.path()), ("SKEW", format!("{ahead_s} {drift_ppm}"))]
     }
 }
 

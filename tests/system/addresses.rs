@@ -5,21 +5,18 @@ use std::{
     net::{Ipv4Addr, SocketAddr},
     path::Path,
     process::Command,
-    sync::{Arc, atomic::AtomicU64},
     time::{Duration, Instant},
 };
 
 use palisade_client::{Client, ClientError, ClientOptions, Mode, NodeId, Rejection};
-use palisade_cluster::{Cluster, ClusterOptions};
+use palisade_cluster::{Cluster, ClusterOptions, Proxy};
 use palisade_control::Change;
 use palisade_load::Workload;
 use palisade_wire::{AccessRole, ClusterSecret};
 
 use crate::support::{
-    load, load_while, options, pause,
-    preload::with_own_names,
-    proxy::{Proxy, start_balancer},
-    read_all, run, text, wait_until_all_serve,
+    load, load_while, options, pause, preload::with_own_names, read_all, run, text,
+    wait_until_all_serve,
 };
 
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -101,13 +98,9 @@ fn client_works_through_a_load_balancer_alone_and_leaves_it_when_it_can() {
             let key = Some(secret.key(AccessRole::Client));
             let (mut cluster, addresses) =
                 start_named(ClusterOptions { secret: Some(secret), ..options() }, &inside);
-            // Each of the balancer's open connections holds clones of it.
-            let no_delay = Arc::new(AtomicU64::new(0));
-            let first_shards = addresses.into_iter().step_by(2).collect();
-            let balancer = (Ipv4Addr::LOCALHOST, start_balancer(first_shards, no_delay.clone()));
-            let idle = Arc::strong_count(&no_delay);
+            let balancer = Proxy::start(addresses.into_iter().step_by(2).collect()).unwrap();
             let options = ClientOptions { key, timeout: PATIENCE, ..ClientOptions::default() };
-            let client = Client::connect(&[balancer.into()], options).await.unwrap();
+            let client = Client::connect(&[balancer.address()], options).await.unwrap();
             wait_until_all_serve(&client).await;
 
             let large = vec![7; palisade_client::MAX_VALUE_BYTES / 2];
@@ -125,11 +118,11 @@ fn client_works_through_a_load_balancer_alone_and_leaves_it_when_it_can() {
                 cluster.kill(0).unwrap();
                 start_node(&mut cluster, 0, &inside);
                 wait_until_all_serve(&client).await;
-                assert!(Arc::strong_count(&no_delay) > idle);
+                assert!(balancer.connections() > 0);
                 (0..3).for_each(|node| name(outside, node, 1));
             })
             .await;
-            while Arc::strong_count(&no_delay) > idle {
+            while balancer.connections() > 0 {
                 assert!(start.elapsed() < 3 * PATIENCE, "the client keeps its tunnels");
                 pause(Duration::from_millis(20)).await;
             }
@@ -151,7 +144,8 @@ fn commands_reach_all_shards_of_a_node_through_one_forwarded_port() {
             (config.listen.client_port, config.nodes[0].client_port) = (Some(own.port()), silent);
         });
         cluster.start_node(0).unwrap();
-        let forwarded = SocketAddr::new(own.ip(), Proxy::start(own).port);
+        let proxy = Proxy::start(vec![own]).unwrap();
+        let forwarded = proxy.address();
         let options = ClientOptions { timeout: PATIENCE, ..ClientOptions::default() };
         let client = Client::connect(&[forwarded], options).await.unwrap();
         for first in (0..=u8::MAX).step_by(16) {

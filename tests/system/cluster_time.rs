@@ -9,16 +9,19 @@ use std::{
 
 use palisade::{BlockingClient, Timestamp};
 use palisade_client::{Client, ClusterStatus, NodeId};
-use palisade_cluster::{ClockConfig, ClockSourceConfig, Cluster, ClusterOptions};
+use palisade_cluster::{ClockConfig, ClockSourceConfig, Cluster, ClusterOptions, FaultyMachine};
 use palisade_history::{TimestampedOperation, check_timestamps, timestamps::Order};
 use palisade_wal::DataDir;
 
 use crate::support::{
-    add, kill_all, operations::record, options, palisade, pause, preload::Skew, run, text,
-    this_test,
+    add, kill_all, operations::record, options, palisade, pause, run, text, this_test,
 };
 
-const HOUR_S: i64 = 3_600;
+const HOUR_US: i64 = 3_600_000_000;
+
+fn start_with_faulty_clocks(nodes: u16) -> Cluster {
+    Cluster::start(ClusterOptions { nodes, faulty_clocks: true, ..options() }).unwrap()
+}
 
 /// Waits until the status of the cluster fulfils a condition.
 async fn wait_until(client: &Client, holds: impl Fn(&ClusterStatus) -> bool) {
@@ -57,13 +60,15 @@ fn wall_us() -> u64 {
 
 /// Kills each node in turn, and then all at once. Each start has other clocks.
 fn check_skewed_nodes(rounds: u8) {
-    let (skew, mut random) = (Skew::build(), fastrand::Rng::with_seed(1));
+    let mut random = fastrand::Rng::with_seed(1);
     let mut start = |cluster: &mut Cluster, node| {
-        let (ahead_s, drift_ppm) = (random.i64(-9..9) * HOUR_S, random.i64(-1..=1) * 200);
-        cluster.start_node_with(node, skew.environment(ahead_s, drift_ppm)).unwrap();
+        let machine = cluster.machine(node).unwrap();
+        machine.set_clock_offset_us(random.i64(-9..9) * HOUR_US);
+        machine.set_drift_ppm(random.i64(-1..=1) * 200);
+        cluster.start_node(node).unwrap();
     };
     run(async {
-        let mut cluster = Cluster::start(options()).unwrap();
+        let mut cluster = start_with_faulty_clocks(3);
         cluster.wait_until_serving().await.unwrap();
         for round in 0..rounds {
             let history = record(&mut cluster, round, Duration::from_secs(10), async |cluster| {
@@ -147,12 +152,12 @@ fn node_that_joins_a_single_one_gets_the_time_of_either_source() {
 
 #[test]
 fn broken_oscillator_stops_its_node_and_is_reported() {
-    let skew = Skew::build();
     run(async {
-        let mut cluster = Cluster::start(options()).unwrap();
+        let mut cluster = start_with_faulty_clocks(3);
         let client = cluster.wait_until_serving().await.unwrap();
         cluster.stop(2).unwrap();
-        cluster.start_node_with(2, skew.environment(0, 500_000)).unwrap();
+        cluster.machine(2).unwrap().set_drift_ppm(500_000);
+        cluster.start_node(2).unwrap();
         let is_broken = |problem: String| problem.contains("keeps contradicting");
         wait_until(&client, |status| status.clock_problem(NodeId(2)).is_some_and(is_broken)).await;
         let status = palisade(&cluster, &["status"]).await;
@@ -164,9 +169,8 @@ fn broken_oscillator_stops_its_node_and_is_reported() {
 
 #[test]
 fn nodes_start_above_their_snapshots_although_the_wall_clocks_were_set_back() {
-    let skew = Skew::build();
     for (nodes, returning) in [(1, 1), (3, 2)] {
-        let mut cluster = Cluster::start(ClusterOptions { nodes, ..options() }).unwrap();
+        let mut cluster = start_with_faulty_clocks(nodes);
         let db = BlockingClient::from(run(cluster.wait_until_serving()).unwrap());
         let db = db.with_timeout(Duration::from_secs(60));
         let (before_us, read_ts) = (wall_us(), snapshot_ts(&db));
@@ -174,7 +178,8 @@ fn nodes_start_above_their_snapshots_although_the_wall_clocks_were_set_back() {
         wait_for_bound(&db, nodes);
         kill_all(&mut cluster, nodes);
         for node in 0..returning {
-            cluster.start_node_with(node, skew.environment(-HOUR_S, 0)).unwrap();
+            cluster.machine(node).unwrap().set_clock_offset_us(-HOUR_US);
+            cluster.start_node(node).unwrap();
         }
         assert!(snapshot_ts(&db) > read_ts);
         assert!(db.put("user/42", "later").unwrap().commit_ts > read_ts);
@@ -207,10 +212,11 @@ fn embedded_database_opens_above_its_snapshots_although_the_wall_clock_was_set_b
         }
         process::exit(0);
     }
-    let skew = Skew::build();
+    let machine = FaultyMachine::new().unwrap();
+    machine.set_clock_offset_us(HOUR_US);
     for closes in ["true", "false"] {
         let (dir, mut reader) = (tempfile::tempdir().unwrap(), this_test());
-        reader.env(DIRECTORY, dir.path()).env(CLOSES, closes).envs(skew.environment(HOUR_S, 0));
+        reader.env(DIRECTORY, dir.path()).env(CLOSES, closes).envs(machine.environment());
         assert!(reader.status().unwrap().success());
         let bits = fs::read_to_string(dir.path().join("read")).unwrap();
         let read_ts = Timestamp::from_bits(bits.parse().unwrap());

@@ -1,17 +1,11 @@
 //! Nodes in different regions: each message between them takes 100 ms.
 
-use std::{
-    net::SocketAddr,
-    sync::{Arc, atomic::AtomicU64},
-    time::{Duration, Instant},
-};
+use std::time::{Duration, Instant};
 
 use palisade_client::Mode;
 use palisade_cluster::{Cluster, ClusterOptions};
 
-use crate::support::{
-    keys, options, proxy::start_delaying_proxy, run, terms, wait_until_all_serve,
-};
+use crate::support::{keys, options, run, terms, wait_until_all_serve};
 
 const DELAY: Duration = Duration::from_millis(100);
 
@@ -21,19 +15,10 @@ const TIME: Duration = Duration::from_secs(10);
 #[test]
 fn distant_nodes_keep_their_leaders_and_chains() {
     run(async {
-        let mut cluster = Cluster::start(ClusterOptions { shards: 1, ..options() }).unwrap();
-        cluster.wait_until_serving().await.unwrap();
-        let delay_ms = Arc::new(AtomicU64::new(DELAY.as_millis() as u64));
-        for node in 0..3 {
-            cluster.stop(node).unwrap();
-            cluster.change_config(node, |config| {
-                config.peer_round_trip_ms = 250;
-                for peer in config.nodes.iter_mut().filter(|peer| peer.node.0 != node) {
-                    let target = SocketAddr::new(peer.host.ip().unwrap(), peer.peer_port);
-                    peer.peer_port = start_delaying_proxy(target, delay_ms.clone());
-                }
-            });
-        }
+        let distant =
+            ClusterOptions { shards: 1, shaped_links: true, peer_round_trip_ms: 250, ..options() };
+        let mut cluster = Cluster::prepare(distant).unwrap();
+        cluster.network().unwrap().set_delay(DELAY);
         (0..3).for_each(|node| cluster.start_node(node).unwrap());
         let client = cluster.wait_until_serving().await.unwrap();
         wait_until_all_serve(&client).await;

@@ -1,21 +1,12 @@
 //! Nodes that answer, and do everything much more slowly than others.
 
-use std::{
-    net::SocketAddr,
-    sync::{
-        Arc,
-        atomic::{AtomicU64, Ordering},
-    },
-    time::{Duration, Instant},
-};
+use std::time::{Duration, Instant};
 
 use palisade_client::{Client, Mode, NodeId, NodeProblem, Role, ShardStatus};
 use palisade_cluster::{Cluster, ClusterOptions};
 use palisade_load::Workload;
 
-use crate::support::{
-    load, load_while, options, pause, proxy::start_delaying_proxy, run, wait_until_all_serve,
-};
+use crate::support::{load, load_while, options, pause, run, wait_until_all_serve};
 
 /// Waits until a node has noticed its problem, has left its chains and leads nothing.
 async fn wait_until_left_out(client: &Client, node: NodeId, problem: NodeProblem) {
@@ -59,20 +50,13 @@ fn node_with_slow_disk_is_left_out() {
 #[test]
 fn node_with_slow_network_leaves_its_chains_and_leads_nothing() {
     run(async {
-        let mut cluster = Cluster::start(ClusterOptions { shards: 1, ..options() }).unwrap();
+        let mut cluster =
+            Cluster::start(ClusterOptions { shards: 1, shaped_links: true, ..options() }).unwrap();
         let client = cluster.wait_until_serving().await.unwrap();
-        let delay_ms = Arc::new(AtomicU64::new(0));
-        cluster.stop(2).unwrap();
-        cluster.change_config(2, |config| {
-            for peer in config.nodes.iter_mut().filter(|peer| peer.node.0 != 2) {
-                let target = SocketAddr::new(peer.host.ip().unwrap(), peer.peer_port);
-                peer.peer_port = start_delaying_proxy(target, delay_ms.clone());
-            }
-        });
-        cluster.start_node(2).unwrap();
         wait_until_all_serve(&client).await;
         pause(Duration::from_secs(1)).await;
-        delay_ms.store(20, Ordering::Relaxed);
+        let (network, delay) = (cluster.network().unwrap(), Duration::from_millis(20));
+        (0..2).for_each(|peer| network.change_link(2, peer, |link| link.delay = delay));
         wait_until_left_out(&client, NodeId(2), NodeProblem::SlowNetwork).await;
         let others_are_normal =
             |shard: &ShardStatus| shard.at.node.0 == 2 || shard.slowness.is_none();

@@ -8,7 +8,7 @@ use std::{
 use palisade_client::{Client, Mode, NodeId, Role};
 use palisade_cluster::{Cluster, ClusterOptions, ModeConfig};
 
-use crate::support::{keys, options, pause, proxy::Proxy, run};
+use crate::support::{keys, options, pause, run};
 
 /// Number of clients. Each has connections of its own.
 const CLIENTS: u32 = 16;
@@ -86,20 +86,11 @@ fn puts_continue_while_leaders_process_is_suspended() {
 #[test]
 fn peers_reconnect_if_their_connection_forwards_nothing() {
     run(async {
-        let options = ClusterOptions { mode: ModeConfig::Raft, shards: 1, ..options() };
+        let options =
+            ClusterOptions { mode: ModeConfig::Raft, shards: 1, shaped_links: true, ..options() };
         let mut cluster = Cluster::start(options).unwrap();
-        cluster.wait_until_serving().await.unwrap();
-        // Node 0 sends to the others through proxies.
-        let proxies = [1, 2].map(|node| Proxy::start(cluster.peer_address(node)));
-        cluster.stop(0).unwrap();
-        cluster.change_config(0, |config| {
-            for (node, proxy) in [1, 2].into_iter().zip(&proxies) {
-                config.nodes[node].peer_port = proxy.port;
-            }
-        });
-        cluster.start_node(0).unwrap();
         let client = cluster.wait_until_serving().await.unwrap();
-        proxies.iter().for_each(Proxy::silence);
+        (1..3).for_each(|peer| cluster.network().unwrap().silence_connections(0, peer));
         pause(Duration::from_millis(500)).await;
         // Now every commit needs what node 0 sends to node 1.
         cluster.kill(2).unwrap();

@@ -3,22 +3,25 @@
 use std::{
     fs::{self, File},
     io,
-    net::{IpAddr, Ipv4Addr, SocketAddr},
+    net::{Ipv4Addr, SocketAddr},
+    os::unix::process::CommandExt,
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
     time::{Duration, Instant},
 };
 
 use palisade_client::{Client, ClientError, ClientOptions, Mode, NodeId, RangeStatus, Role};
-use palisade_server::{ClockConfig, Config, ExecutorConfig, LogConfig, ModeConfig, NodeConfig};
-use palisade_wire::{AccessRole, ClusterSecret};
+use palisade_server::{Config, ExecutorConfig, LogBackend, LogConfig, NodeConfig};
+use palisade_wire::AccessRole;
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
-use thiserror::Error;
 
 use crate::{
     cpu::CpuMeter,
+    error::{ClusterError, failed},
+    machine::FaultyMachine,
     network::{Network, ProxyThread, Route},
+    options::ClusterOptions,
     ports::free_ports,
 };
 
@@ -28,110 +31,6 @@ const START_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a node may take to drain and end.
 const STOP_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The parameters of a cluster.
-#[derive(Clone, Debug)]
-pub struct ClusterOptions {
-    /// The program to run as `PROGRAM start --config FILE --stop-with-parent`.
-    pub program: PathBuf,
-    /// Number of nodes.
-    pub nodes: u16,
-    /// Number of shards of each node.
-    pub shards: u16,
-    /// How the ranges are replicated.
-    pub mode: ModeConfig,
-    /// Number of ranges in each mode, unless there are `split_keys`.
-    pub ranges_per_mode: u16,
-    /// The keys between the first ranges. With `Some`, ranges split by themselves.
-    pub split_keys: Option<Vec<String>>,
-    /// How long a node may be down before its replicas are rebuilt on others, in seconds.
-    pub rebuild_after_s: u64,
-    /// Time within which the nodes read all data on disk, to find damage, in seconds. 0 for never.
-    pub scrub_s: u64,
-    /// How long replaced versions can be read, in seconds. `None` for the default.
-    pub retention_s: Option<u64>,
-    /// Parent of the data directories; the system's temporary directory if `None`. The data
-    /// directories are removed when the cluster is dropped.
-    pub data_dir: Option<PathBuf>,
-    /// What runs the tasks of each shard.
-    pub executor: ExecutorConfig,
-    /// Settings of the log of each shard.
-    pub log: LogConfig,
-    /// A node whose disk becomes slow, and after how many syncs.
-    pub slow_disk: Option<(u16, u64)>,
-    /// Settings of the clocks.
-    pub clock: ClockConfig,
-    /// IP addresses of the nodes; the loopback address for nodes that have none here.
-    pub hosts: Vec<IpAddr>,
-    /// The secret of the cluster. Clients then have the key of an administrator.
-    pub secret: Option<ClusterSecret>,
-    /// The file with the key that encrypts the data directories.
-    pub encryption_key_file: Option<PathBuf>,
-    /// True if the nodes reach each other through proxies: see [`Cluster::network`]. No node can be
-    /// added then.
-    pub shaped_links: bool,
-    /// The round trip between nodes that they are configured to expect, in milliseconds.
-    pub peer_round_trip_ms: u16,
-}
-
-impl ClusterOptions {
-    /// Returns options for three nodes with one shard each, and six ranges in each mode.
-    pub fn new(program: PathBuf) -> Self {
-        Self {
-            program,
-            nodes: 3,
-            shards: 1,
-            mode: ModeConfig::Mixed,
-            ranges_per_mode: 6,
-            split_keys: None,
-            rebuild_after_s: 300,
-            scrub_s: 0,
-            retention_s: None,
-            data_dir: None,
-            executor: ExecutorConfig::default(),
-            log: LogConfig::default(),
-            slow_disk: None,
-            clock: ClockConfig::default(),
-            hosts: Vec::new(),
-            secret: None,
-            encryption_key_file: None,
-            shaped_links: false,
-            peer_round_trip_ms: 0,
-        }
-    }
-}
-
-/// Why an operation on a cluster failed.
-#[derive(Debug, Error)]
-pub enum ClusterError {
-    /// A system call on a file or a process failed.
-    #[error("cannot {action}: {source}")]
-    Io {
-        /// The action that failed.
-        action: String,
-        /// The error that the kernel returned.
-        source: io::Error,
-    },
-    /// A node ended by itself.
-    #[error("node {node} ended by itself; its last words:\n{last_words}")]
-    Ended {
-        /// The number of the node.
-        node: u16,
-        /// The end of its standard error.
-        last_words: String,
-    },
-    /// The cluster or a node did not reach the expected state in time.
-    #[error("the cluster does not serve after {waited:?}: {reason}")]
-    NotServing {
-        /// How long the caller waited.
-        waited: Duration,
-        /// The condition that was not met.
-        reason: String,
-    },
-    /// No block of free ports was found.
-    #[error("no block of free ports was found on the loopback address")]
-    NoPorts,
-}
-
 /// Node processes; all are killed when this is dropped.
 #[derive(Debug)]
 pub struct Cluster {
@@ -140,6 +39,7 @@ pub struct Cluster {
     configs: Vec<Config>,
     processes: Vec<Option<Child>>,
     links: Option<(Network, ProxyThread)>,
+    machines: Vec<FaultyMachine>,
 }
 
 impl Cluster {
@@ -162,7 +62,11 @@ impl Cluster {
     /// # Errors
     ///
     /// As for [`Cluster::start`].
-    pub fn prepare(options: ClusterOptions) -> Result<Self, ClusterError> {
+    pub fn prepare(mut options: ClusterOptions) -> Result<Self, ClusterError> {
+        if options.faulty_disks {
+            (options.executor, options.log.backend) = (ExecutorConfig::Epoll, LogBackend::Mapped);
+        }
+        let machines = faulty_machines(&options).map_err(failed("prepare faulty machines"))?;
         let parent = options.data_dir.clone().unwrap_or_else(std::env::temp_dir);
         fs::create_dir_all(&parent).map_err(failed("create the data directory"))?;
         let dir = tempfile::Builder::new()
@@ -211,7 +115,7 @@ impl Cluster {
         let links =
             options.shaped_links.then(|| route_through_proxies(&mut configs)).transpose()?;
         let processes = (0..options.nodes).map(|_| None).collect();
-        Ok(Self { options, dir, configs, processes, links })
+        Ok(Self { options, dir, configs, processes, links, machines })
     }
 
     /// Starts a node that is not part of the cluster yet, and returns its addresses. `palisade node
@@ -299,7 +203,11 @@ impl Cluster {
             .arg("--stop-with-parent")
             // The end of a node's log should be its error, not a backtrace of the executor.
             .env_remove("RUST_BACKTRACE")
+            .envs(self.machine(node).into_iter().flat_map(FaultyMachine::environment))
             .envs(environment)
+            // A suspended node can't notice the end of its parent. The kernel resumes the members
+            // of a process group that is orphaned.
+            .process_group(0)
             .stdin(Stdio::piped())
             .stdout(Stdio::null())
             .stderr(log)
@@ -387,6 +295,19 @@ impl Cluster {
         self.links.as_ref().map(|(network, _)| network.clone())
     }
 
+    /// Returns the clocks and the disk of one of the first nodes, with
+    /// [`ClusterOptions::faulty_clocks`] or [`ClusterOptions::faulty_disks`]. Their faults outlast
+    /// a restart.
+    pub fn machine(&self, node: u16) -> Option<&FaultyMachine> {
+        self.machines.get(usize::from(node))
+    }
+
+    /// Returns true if the process of a node has not ended. It may be suspended.
+    pub fn is_running(&mut self, node: u16) -> bool {
+        let process = self.processes[usize::from(node)].as_mut();
+        process.is_some_and(|child| matches!(child.try_wait(), Ok(None)))
+    }
+
     /// Returns the number of nodes that were ever started.
     pub fn nodes(&self) -> u16 {
         u16::try_from(self.processes.len()).expect("nodes are numbered by u16")
@@ -439,7 +360,7 @@ impl Cluster {
     ///
     /// Returns [`ClusterError::Io`] if the process cannot be signalled or waited for.
     pub fn stop(&mut self, node: u16) -> Result<bool, ClusterError> {
-        self.signal(node, Signal::TERM).map_err(failed("stop a node"))?;
+        self.signal(node, Signal::TERM)?;
         self.wait_until_stopped(node)
     }
 
@@ -452,7 +373,7 @@ impl Cluster {
     pub fn stop_all(&mut self) -> Result<bool, ClusterError> {
         let nodes = 0..self.nodes();
         for node in nodes.clone() {
-            self.signal(node, Signal::TERM).map_err(failed("stop a node"))?;
+            self.signal(node, Signal::TERM)?;
         }
         let mut all_well = true;
         for node in nodes {
@@ -482,7 +403,7 @@ impl Cluster {
     ///
     /// Returns [`ClusterError::Io`] if the process cannot be signalled.
     pub fn suspend(&mut self, node: u16) -> Result<(), ClusterError> {
-        self.signal(node, Signal::STOP).map_err(failed("suspend a node"))
+        self.signal(node, Signal::STOP)
     }
 
     /// Resumes a suspended node.
@@ -491,12 +412,20 @@ impl Cluster {
     ///
     /// Returns [`ClusterError::Io`] if the process cannot be signalled.
     pub fn resume(&mut self, node: u16) -> Result<(), ClusterError> {
-        self.signal(node, Signal::CONT).map_err(failed("resume a node"))
+        self.signal(node, Signal::CONT)
     }
 
-    fn signal(&self, node: u16, signal: Signal) -> io::Result<()> {
-        let Some(child) = &self.processes[usize::from(node)] else { return Ok(()) };
-        Ok(kill_process(Pid::from_child(child), signal)?)
+    /// Sends a signal to a node, and does not wait for its effect. Does nothing if the node has
+    /// ended, because another process may have its id by then.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`ClusterError::Io`] if the process cannot be signalled.
+    pub fn signal(&mut self, node: u16, signal: Signal) -> Result<(), ClusterError> {
+        let is_running = self.is_running(node);
+        let process = self.processes[usize::from(node)].as_ref().filter(|_| is_running);
+        let sent = process.map_or(Ok(()), |child| kill_process(Pid::from_child(child), signal));
+        sent.map_err(io::Error::from).map_err(failed("signal a node"))
     }
 
     /// Sets the fault that is planted in a node from its next start on, to test that the checks
@@ -553,7 +482,8 @@ impl Cluster {
         String::from_utf8_lossy(&log[tail..]).into_owned()
     }
 
-    fn log_path(&self, node: u16) -> PathBuf {
+    /// Returns the path of the file with a node's standard error, over all of its starts.
+    pub fn log_path(&self, node: u16) -> PathBuf {
         self.dir.path().join(format!("node-{node}.log"))
     }
 }
@@ -590,6 +520,11 @@ fn route_through_proxies(configs: &mut [Config]) -> Result<(Network, ProxyThread
     Ok((network, thread))
 }
 
-fn failed(action: &'static str) -> impl FnOnce(io::Error) -> ClusterError {
-    move |source| ClusterError::Io { action: action.to_owned(), source }
+fn faulty_machines(options: &ClusterOptions) -> io::Result<Vec<FaultyMachine>> {
+    let create = match (options.faulty_disks, options.faulty_clocks) {
+        (true, _) => FaultyMachine::with_faulty_disk,
+        (false, true) => FaultyMachine::new,
+        (false, false) => return Ok(Vec::new()),
+    };
+    (0..options.nodes).map(|_| create()).collect()
 }
