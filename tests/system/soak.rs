@@ -12,12 +12,13 @@ use std::{
     time::{Duration, Instant},
 };
 
-use fastrand::Rng;
+use palisade_chaos::{Event, EventKind, FaultClass, Nemesis, Random, Timeline};
 use palisade_client::{Bytes, Change, Client, NodeId, RangeDescriptor};
 use palisade_cluster::{Cluster, ClusterOptions};
 use palisade_history::{Completion, check_appends};
+use palisade_load::Keys;
 
-use crate::support::{append_while, last_words, options, pause, run, setting};
+use crate::support::{KEYS, append_while, last_words, options, pause, run, setting};
 
 const NODES: u16 = 4;
 
@@ -27,60 +28,15 @@ const ROUND: Duration = Duration::from_secs(15);
 /// How long the cluster may take to repair itself after a round.
 const REPAIR: Duration = Duration::from_secs(120);
 
-/// Applies a random fault or range change. At most one node is down at a time.
-async fn disturb(cluster: &mut Cluster, client: &Client, random: &mut Rng) {
-    cluster.check_running().unwrap();
-    let node = random.u16(0..NODES);
-    let a_while = Duration::from_millis(random.u64(0..1_500));
-    match random.u8(0..8) {
-        0 => {
-            cluster.kill(node).unwrap();
-            pause(a_while).await;
-            cluster.start_node(node).unwrap();
-        }
-        1 => {
-            cluster.suspend(node).unwrap();
-            pause(a_while).await;
-            cluster.resume(node).unwrap();
-        }
-        2 => {
-            // A node that has just started may end without a drain.
-            cluster.stop(node).unwrap();
-            cluster.start_node(node).unwrap();
-        }
-        3 => {
-            let drain = |is_drained| Change::Drain { node: NodeId(node), is_drained };
-            // The cluster may refuse any change at this moment.
-            let _ = client.change_ranges(&drain(true)).await;
-            pause(a_while).await;
-            let _ = client.change_ranges(&drain(false)).await;
-        }
-        _ => {
-            let Ok(topology) = client.fetch_topology().await else { return };
-            let known = random.choice(topology.ranges.ranges()).expect("there are ranges");
-            change(client, known, NodeId(node), random).await;
-        }
-    }
-    pause(a_while / 4).await;
-}
-
-/// Moves a range, changes its mode or its leader.
-async fn change(client: &Client, known: &RangeDescriptor, node: NodeId, random: &mut Rng) {
-    let RangeDescriptor { range, version, mode, .. } = *known;
-    let member = *random.choice(&known.members).expect("a range has members");
-    // The cluster may refuse any change at this moment.
-    match random.u8(0..3) {
-        0 => drop(client.transfer_leadership(range, member).await),
-        1 => {
-            let switch = Change::SetMode { range, version, mode: mode.other() };
-            let _ = client.change_ranges(&switch).await;
-        }
-        _ => {
-            if let Some(placement) = known.placement.moved(member.node, node) {
-                let _ = client.change_ranges(&Change::Place { range, version, placement }).await;
-            }
-        }
-    }
+/// Injects random faults and changes of ranges for one round. At most one node is down at a time.
+async fn disturb(cluster: &mut Cluster, client: &Client, keys: &Keys, seed: u64) {
+    // Faults of disks would replace the executor that is tested.
+    let (classes, ranges) = (vec![FaultClass::Process, FaultClass::Range], keys.ranges() as u16);
+    let random = Random { seed: seed as u32, duration: ROUND, nodes: NODES, ranges, classes };
+    let on_event = |event: &Event| assert_ne!(event.kind, EventKind::Crash, "seed {seed}: {event}");
+    let (faults, timeline) = (random.faults(Duration::ZERO), Timeline::start(&on_event));
+    let nemesis = Nemesis::new(cluster, client, keys, Duration::from_secs(1), &timeline);
+    nemesis.run(&faults).await.unwrap();
 }
 
 /// Waits until each range has all of its replicas where they should be.
@@ -129,15 +85,10 @@ fn history_is_strictly_serializable_under_random_faults() {
         let client = cluster.wait_until_serving().await.unwrap();
         let client = client.with_timeout(Duration::from_secs(60));
         let admin = client.with_timeout(Duration::from_secs(3));
+        let keys = Keys::new(&client.topology().await.unwrap(), None, KEYS).unwrap();
         let mut kept = BTreeMap::new();
         for seed in first_seed.. {
-            let mut random = Rng::with_seed(seed);
-            let until = Instant::now() + ROUND;
-            let disturbing = async {
-                while Instant::now() < until {
-                    disturb(&mut cluster, &admin, &mut random).await;
-                }
-            };
+            let disturbing = disturb(&mut cluster, &admin, &keys, seed);
             let transactions = append_while(&client, None, seed, ROUND, disturbing).await;
             let in_order = check_appends(&transactions).unwrap_or_else(|violation| {
                 panic!("seed {seed}: {violation}\n{}", last_words(&cluster))

@@ -9,6 +9,7 @@ mod allocator;
 mod backup;
 mod backup_files;
 mod bench;
+mod chaos;
 mod check;
 mod compact;
 mod compare;
@@ -115,6 +116,8 @@ enum Command {
     Bench(bench::Arguments),
     /// Measure both replication modes on this machine, and say which to choose when (two minutes)
     Compare(compare::Arguments),
+    /// Test a hypothesis on a new local cluster, under load and faults
+    Chaos(chaos::Arguments),
     /// Check a recorded history
     Check(check::Arguments),
     /// Simulate whole clusters under faults in virtual time
@@ -148,6 +151,7 @@ fn main() -> ExitCode {
         Command::Init(arguments) => init::run(&arguments),
         Command::Compare(arguments) => interruptible(compare::run(arguments)),
         Command::Bench(arguments) => bench::run(arguments),
+        Command::Chaos(arguments) => interruptible(chaos::run(arguments)),
         Command::Check(arguments) => check::run(&arguments),
         Command::Start(arguments) => start::run(&arguments),
         Command::Sim(arguments) => sim::run(&arguments),

@@ -1,0 +1,147 @@
+//! Brings the processes, machines and links of a cluster into the state that faults demand.
+
+use std::time::{Duration, Instant};
+
+use palisade_cluster::{Cluster, ClusterError, FaultHits, LinkShape, Signal};
+
+use super::target::Target;
+use crate::{experiment::Fault, timeline::Timeline};
+
+/// How long a restart waits for the end of a node that was stopped, before it kills the node.
+const STOP_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// Of several faults on one process, the last in this order decides.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+enum Process {
+    #[default]
+    Running,
+    Suspended,
+    Stopped,
+    Killed,
+}
+
+/// The sum of the faults on one node.
+#[derive(Debug, Default)]
+struct NodeState {
+    process: Process,
+    bytes_per_s: Option<u64>,
+    sync_delay: Duration,
+    is_disk_full: bool,
+    clock_offset_us: i64,
+}
+
+impl NodeState {
+    fn with(mut self, target: &Target<'_>) -> Self {
+        match *target.fault {
+            Fault::Kill { .. } => self.process = Process::Killed,
+            Fault::Stop { .. } => self.process = self.process.max(Process::Stopped),
+            Fault::Suspend { .. } => self.process = self.process.max(Process::Suspended),
+            Fault::Bandwidth { bytes_per_s, .. } => {
+                self.bytes_per_s = Some(self.bytes_per_s.unwrap_or(u64::MAX).min(bytes_per_s));
+            }
+            Fault::SlowDisk { by, .. } => self.sync_delay += by.0,
+            Fault::FullDisk { .. } => self.is_disk_full = true,
+            Fault::StepClock { by, .. } => {
+                self.clock_offset_us = self.clock_offset_us.saturating_add(by.us);
+            }
+            _ => {}
+        }
+        self
+    }
+}
+
+fn shape_with(mut shape: LinkShape, target: &Target<'_>) -> LinkShape {
+    match *target.fault {
+        Fault::Partition { .. } | Fault::Cut { .. } => shape.is_cut = true,
+        Fault::Delay { by, .. } => shape.delay += by.0,
+        Fault::Loss { percent, .. } => shape.loss += (1.0 - shape.loss) * percent / 100.0,
+        _ => {}
+    }
+    shape
+}
+
+pub(super) struct Effects<'a> {
+    cluster: &'a mut Cluster,
+    timeline: &'a Timeline<'a>,
+    /// The state into which each process was last brought.
+    processes: Vec<Process>,
+}
+
+impl<'a> Effects<'a> {
+    pub(super) fn new(cluster: &'a mut Cluster, timeline: &'a Timeline<'a>) -> Self {
+        Self { processes: vec![Process::Running; cluster.nodes().into()], cluster, timeline }
+    }
+
+    pub(super) fn cluster(&self) -> &Cluster {
+        self.cluster
+    }
+
+    /// Applies exactly these faults, and ends all others.
+    pub(super) async fn apply<'t>(
+        &mut self,
+        active: impl Iterator<Item = &'t Target<'t>> + Clone,
+    ) -> Result<(), ClusterError> {
+        let (nodes, network) = (self.cluster.nodes(), self.cluster.network());
+        assert!(network.is_some() || active.clone().all(|it| it.links.is_empty()), "no proxies");
+        for node in 0..nodes {
+            let on_node = active.clone().filter(|target| target.nodes.contains(&node));
+            let state = on_node.fold(NodeState::default(), NodeState::with);
+            if let Some(network) = &network {
+                network.set_bandwidth(node, state.bytes_per_s);
+                for to in 0..nodes {
+                    let on_link = active.clone().filter(|it| it.links.contains(&(node, to)));
+                    let shape = on_link.fold(LinkShape::default(), shape_with);
+                    network.change_link(node, to, |link| *link = shape);
+                }
+            }
+            if let Some(machine) = self.cluster.machine(node) {
+                machine.set_sync_delay(state.sync_delay);
+                machine.set_disk_full(state.is_disk_full);
+                machine.set_clock_offset_us(state.clock_offset_us);
+            }
+            self.set_process(node, state.process).await?;
+        }
+        Ok(())
+    }
+
+    async fn set_process(&mut self, node: u16, wanted: Process) -> Result<(), ClusterError> {
+        let before = std::mem::replace(&mut self.processes[usize::from(node)], wanted);
+        match (before >= Process::Stopped, wanted >= Process::Stopped) {
+            _ if before == wanted => return Ok(()),
+            (true, false) => self.restart(node).await?,
+            // The restart would hide this.
+            (false, true) if !self.cluster.is_running(node) => {
+                self.timeline.record_crash(self.cluster, node);
+            }
+            _ => {}
+        }
+        let signals: &[_] = match wanted {
+            Process::Running => &[Signal::CONT],
+            Process::Suspended => &[Signal::STOP],
+            Process::Stopped => &[Signal::TERM, Signal::CONT],
+            Process::Killed => &[Signal::KILL],
+        };
+        signals.iter().try_for_each(|signal| self.cluster.signal(node, *signal))
+    }
+
+    /// Does not block the thread, on which the caller may have other tasks.
+    async fn restart(&mut self, node: u16) -> Result<(), ClusterError> {
+        let start = Instant::now();
+        while self.cluster.is_running(node) && start.elapsed() < STOP_TIMEOUT {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+        self.cluster.kill(node)?;
+        self.cluster.start_node(node)
+    }
+}
+
+/// Returns how many calls of the target's nodes its kind of fault has changed, if that is counted.
+pub(super) fn hits(cluster: &Cluster, target: &Target<'_>) -> Option<u64> {
+    let count: fn(FaultHits) -> u64 = match target.fault {
+        Fault::SlowDisk { .. } => |hits| hits.delayed_syncs,
+        Fault::FullDisk { .. } => |hits| hits.refused_writes,
+        Fault::StepClock { .. } => |hits| hits.offset_readings,
+        _ => return None,
+    };
+    Some(target.nodes.iter().filter_map(|node| Some(count(cluster.machine(*node)?.hits()))).sum())
+}
