@@ -65,6 +65,7 @@ mod shell;
 mod silence;
 mod soak;
 mod stopped_splits;
+mod suite;
 #[path = "../support/mod.rs"]
 mod support;
 mod transactions;

@@ -44,6 +44,7 @@ mod status;
 mod status_json;
 mod status_summary;
 mod storage;
+mod suite;
 mod survey;
 mod transfer;
 mod upgrade;
@@ -116,6 +117,8 @@ enum Command {
     Bench(bench::Arguments),
     /// Measure both replication modes on this machine, and say which to choose when (two minutes)
     Compare(compare::Arguments),
+    /// Run the standard set of benchmarks on this machine, and write one report (ten minutes)
+    Suite(suite::Arguments),
     /// Test a hypothesis on a new local cluster, under load and faults
     Chaos(chaos::Arguments),
     /// Check a recorded history
@@ -152,6 +155,7 @@ fn main() -> ExitCode {
         Command::Compare(arguments) => interruptible(compare::run(arguments)),
         Command::Bench(arguments) => bench::run(arguments),
         Command::Chaos(arguments) => interruptible(chaos::run(arguments)),
+        Command::Suite(arguments) => suite::run(&arguments),
         Command::Check(arguments) => check::run(&arguments),
         Command::Start(arguments) => start::run(&arguments),
         Command::Sim(arguments) => sim::run(&arguments),
