@@ -3,6 +3,7 @@
 
 #[cfg(feature = "clusters")]
 mod clusters;
+mod contest;
 mod databases;
 mod logs;
 mod storage;
@@ -58,10 +59,14 @@ fn main() -> anyhow::Result<()> {
     let dir = tempfile::tempdir_in(&arguments.dir)?;
     match arguments.what {
         What::Logs(arguments) => logs::compare(dir.path(), &arguments),
-        What::Databases(arguments) => databases::compare(dir.path(), &arguments),
+        What::Databases(arguments) => block_on(databases::compare(dir.path(), &arguments)),
         What::Storage(arguments) => storage::compare(dir.path(), &arguments),
         What::Endurance(arguments) => storage::endurance::run(dir.path(), &arguments),
         #[cfg(feature = "clusters")]
-        What::Clusters(arguments) => clusters::compare(dir.path(), &arguments),
+        What::Clusters(arguments) => block_on(clusters::compare(dir.path(), &arguments)),
     }
+}
+
+fn block_on(command: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result<()> {
+    tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(command)
 }

@@ -1,101 +1,178 @@
-use std::{cell::Cell, path::Path, process::Command, time::Duration};
+//! Three members of etcd.
+
+use std::{
+    cell::RefCell,
+    ops::Range,
+    path::Path,
+    process::Command,
+    rc::{Rc, Weak},
+    sync::Arc,
+};
 
 use anyhow::Context;
-use etcd_client::{Client, Compare, CompareOp, Txn, TxnOp};
-use palisade_cluster::{CpuMeter, free_ports};
-use tokio::time::sleep;
+use bytes::Bytes;
+use etcd_client::{
+    Client, Compare, CompareOp, GetOptions, GetResponse, KvClient, Txn, TxnOp, TxnOpResponse,
+};
+use palisade_bench::{Peer, Trial, results::Run};
+use palisade_cluster::free_ports;
+use palisade_load::{Cause, Database, Store};
+use rustix::process::Signal;
 
-use super::{Cluster, Connection, Key, Value, processes::Processes};
+use super::processes::Processes;
+use crate::contest::Running;
 
-/// Connections that all clients share, because one costs etcd more than one of ours.
-const CONNECTIONS: usize = 8;
+/// Clients that share a connection, so that their requests share packets.
+const CLIENTS_PER_CONNECTION: usize = 8;
+
+/// etcd keeps all revisions, and its default quota of 2 GiB could end a long series of runs.
+const QUOTA_BYTES: u64 = 8 << 30;
 
 pub(super) struct Etcd {
-    processes: Processes,
-    /// Connections to the leader.
-    leader: Vec<Client>,
-    next: Cell<usize>,
+    leader: Arc<Leader>,
+    peer: Peer,
+    _processes: Processes,
 }
 
-/// Starts three nodes with the default settings, and waits until they have a leader.
-pub(super) async fn start(dir: &Path) -> anyhow::Result<Etcd> {
-    let ports = free_ports(6).context("six free ports")?;
-    let url = |at: u16| format!("http://127.0.0.1:{}", ports + at);
-    let members = [0, 1, 2].map(|node| format!("{node}={}", url(node + 3))).join(",");
-    let command = |node: u16| {
-        let mut command = Command::new("etcd");
-        command.args(["--name", &node.to_string(), "--log-level", "error"]);
-        command.arg("--data-dir").arg(dir.join(format!("etcd-{node}")));
-        command.args(["--listen-client-urls", &url(node), "--advertise-client-urls", &url(node)]);
-        command.args(["--listen-peer-urls", &url(node + 3)]);
-        command.args(["--initial-advertise-peer-urls", &url(node + 3)]);
-        command.args(["--initial-cluster", &members]);
-        command
-    };
-    let processes = Processes::start((0..3).map(command).collect())?;
-    for _ in 0..100 {
+impl Etcd {
+    pub(super) async fn start(dir: &Path, trial: &Trial) -> anyhow::Result<Self> {
+        let ports = free_ports(6).context("no six ports are free")?;
+        let url = |at: u16| format!("http://127.0.0.1:{}", ports + at);
+        let members = [0, 1, 2].map(|node| format!("{node}={}", url(node + 3))).join(",");
+        let mut processes = Processes::new(dir, Signal::KILL);
         for node in 0..3 {
-            if leads(&url(node)).await.unwrap_or(false) {
-                let mut leader = Vec::new();
-                for _ in 0..CONNECTIONS {
-                    leader.push(Client::connect([url(node)], None).await?);
-                }
-                return Ok(Etcd { processes, leader, next: Cell::new(0) });
+            let mut command = Command::new("etcd");
+            // Only an argument or a variable can turn its syncs off.
+            command.env_remove("ETCD_UNSAFE_NO_FSYNC").env_remove("ETCD_CONFIG_FILE");
+            command.args(["--name", &node.to_string(), "--logger", "zap", "--log-level", "error"]);
+            command.arg("--data-dir").arg(dir.join(node.to_string()));
+            command.args(["--quota-backend-bytes", &QUOTA_BYTES.to_string()]);
+            command.args(["--listen-client-urls", &url(node)]);
+            command.args(["--advertise-client-urls", &url(node)]);
+            command.args(["--listen-peer-urls", &url(node + 3)]);
+            command.args(["--initial-advertise-peer-urls", &url(node + 3)]);
+            command.args(["--initial-cluster", &members]);
+            processes.add(command)?;
+        }
+        let leader = processes.wait_for(async || Leader::among([0, 1, 2].map(url)).await).await?;
+        let peer = processes.peer("etcd");
+        peer.load(&leader, trial).await?;
+        Ok(Self { leader: Arc::new(leader), peer, _processes: processes })
+    }
+}
+
+impl Running for Etcd {
+    fn settings(&self) -> String {
+        format!(
+            "Version {}. Raft on three members, of which two sync each write. Reads are \
+             linearizable. A transaction compares the revisions of its reads, and retries.",
+            self.leader.version
+        )
+    }
+
+    async fn measure(&mut self, trial: &Trial) -> anyhow::Result<Run> {
+        Ok(self.peer.measure(self.leader.clone(), trial).await?)
+    }
+}
+
+struct Leader {
+    url: String,
+    version: String,
+}
+
+impl Leader {
+    /// Returns the leader, if all members answer.
+    async fn among(urls: [String; 3]) -> anyhow::Result<Self> {
+        let mut leader = None;
+        for url in urls {
+            let status = Client::connect([&url], None).await?.status().await?;
+            if status.header().is_some_and(|header| header.member_id() == status.leader()) {
+                leader = Some(Self { url, version: status.version().to_owned() });
             }
         }
-        sleep(Duration::from_millis(100)).await;
-    }
-    anyhow::bail!("etcd has no leader after 10 s")
-}
-
-async fn leads(url: &str) -> Result<bool, etcd_client::Error> {
-    let status = Client::connect([url], None).await?.status().await?;
-    Ok(status.header().is_some_and(|header| header.member_id() == status.leader()))
-}
-
-impl Cluster for Etcd {
-    type Connection = Client;
-
-    async fn connect(&self) -> anyhow::Result<Client> {
-        let next = self.next.get();
-        self.next.set(next + 1);
-        Ok(self.leader[next % CONNECTIONS].clone())
-    }
-
-    fn cpu_meter(&self) -> CpuMeter {
-        self.processes.cpu_meter()
+        leader.context("no member leads")
     }
 }
 
-impl Connection for Client {
-    async fn get(&mut self, key: Key) -> anyhow::Result<()> {
-        let found = Client::get(self, key, None).await?;
-        anyhow::ensure!(found.count() == 1, "a key is missing");
-        Ok(())
-    }
+impl Database for Leader {
+    type Store = Session;
 
-    async fn put(&mut self, keys: &[Key], value: Value) -> anyhow::Result<()> {
-        if let [key] = keys {
-            Client::put(self, *key, value, None).await?;
-        } else {
-            let puts: Vec<_> = keys.iter().map(|key| TxnOp::put(*key, value, None)).collect();
-            self.txn(Txn::new().and_then(puts)).await?;
+    async fn connect(&self) -> Result<Session, Cause> {
+        thread_local! {
+            /// The connection that this thread has opened last. It ends with its sessions.
+            static NEWEST: RefCell<Weak<Client>> = const { RefCell::new(Weak::new()) };
         }
+        let connection = match NEWEST.with_borrow(Weak::upgrade) {
+            Some(shared) if Rc::strong_count(&shared) <= CLIENTS_PER_CONNECTION => shared,
+            _ => Rc::new(Client::connect([&self.url], None).await?),
+        };
+        NEWEST.set(Rc::downgrade(&connection));
+        Ok(Session { client: connection.kv_client(), _connection: connection })
+    }
+}
+
+struct Session {
+    client: KvClient,
+    _connection: Rc<Client>,
+}
+
+impl Store for Session {
+    async fn get(&mut self, key: Bytes) -> Result<Option<Bytes>, Cause> {
+        Ok(value(&self.client.get(key, None).await?))
+    }
+
+    async fn get_many(&mut self, keys: Vec<Bytes>) -> Result<Vec<Option<Bytes>>, Cause> {
+        let gets: Vec<_> = keys.into_iter().map(|key| TxnOp::get(key, None)).collect();
+        let responses = self.client.txn(Txn::new().and_then(gets)).await?.op_responses();
+        let values = responses.iter().map(|response| match response {
+            TxnOpResponse::Get(found) => Ok(value(found)),
+            other => Err(format!("etcd answers a get with {other:?}").into()),
+        });
+        values.collect()
+    }
+
+    async fn put(&mut self, key: Bytes, value: Bytes) -> Result<(), Cause> {
+        self.client.put(key, value, None).await?;
         Ok(())
     }
 
-    async fn read_and_write(&mut self, keys: [Key; 2], value: Value) -> anyhow::Result<()> {
+    async fn put_many(&mut self, rows: Vec<(Bytes, Bytes)>) -> Result<(), Cause> {
+        self.client.txn(Txn::new().and_then(puts(rows))).await?;
+        Ok(())
+    }
+
+    async fn scan(&mut self, span: Range<Bytes>, limit: u32) -> Result<usize, Cause> {
+        let options = GetOptions::new().with_range(span.end).with_limit(limit.into());
+        Ok(self.client.get(span.start, Some(options)).await?.kvs().len())
+    }
+
+    async fn update(
+        &mut self,
+        keys: &[Bytes],
+        change: impl Fn(&[Option<Bytes>]) -> Vec<(Bytes, Bytes)>,
+        aborts: &mut u32,
+    ) -> Result<(), Cause> {
         loop {
-            let mut unchanged = Vec::new();
+            let (mut values, mut unchanged) = (Vec::new(), Vec::new());
             for key in keys {
-                let found = Client::get(self, key, None).await?;
-                let revision = found.kvs().first().context("a key is missing")?.mod_revision();
-                unchanged.push(Compare::mod_revision(key, CompareOp::Equal, revision));
+                let found = self.client.get(&key[..], None).await?;
+                let revision = found.kvs().first().map_or(0, |row| row.mod_revision());
+                unchanged.push(Compare::mod_revision(&key[..], CompareOp::Equal, revision));
+                values.push(value(&found));
             }
-            let puts = keys.map(|key| TxnOp::put(key, value, None));
-            if self.txn(Txn::new().when(unchanged).and_then(puts)).await?.succeeded() {
+            let commit = Txn::new().when(unchanged).and_then(puts(change(&values)));
+            if self.client.txn(commit).await?.succeeded() {
                 return Ok(());
             }
+            *aborts += 1;
         }
     }
+}
+
+fn value(found: &GetResponse) -> Option<Bytes> {
+    found.kvs().first().map(|row| Bytes::copy_from_slice(row.value()))
+}
+
+fn puts(rows: Vec<(Bytes, Bytes)>) -> Vec<TxnOp> {
+    rows.into_iter().map(|(key, value)| TxnOp::put(key, value, None)).collect()
 }

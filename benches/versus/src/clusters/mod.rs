@@ -1,121 +1,168 @@
-//! Three replicas on this machine, with the same keys and values: 16 and 256 bytes. A put is synced
-//! on two nodes when it returns.
+//! Three replicas of each system on this machine. A write is synced on two when it returns.
 
 mod etcd;
-mod load;
 mod palisade;
 mod postgres;
+mod postgres_store;
 mod processes;
 mod redis;
+mod tpcc;
 
-use std::{
-    path::{Path, PathBuf},
-    time::Duration,
-};
+use std::path::{Path, PathBuf};
 
-use clap::Args;
-use comfy_table::Table;
-use palisade_cluster::{CpuMeter, LogBackend};
-use tokio::{runtime, task::LocalSet};
+use clap::{Args, value_parser};
+use palisade_bench::{KeyLayout, Tpcc, Trial, results::Run};
+use palisade_cluster::LogBackend;
+use palisade_load::{Workload, Ycsb};
 
-use load::{Operation, Run, Subject, Task};
+use self::{etcd::Etcd, palisade::Palisade, postgres::Postgres, redis::Redis};
+use crate::contest::{Case, Contest, Options, Running, System, check_patterns, is_chosen};
 
 const PROGRAM: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../target/release/palisade");
 
+const CASES: [&[Case]; 3] = [
+    &[
+        ("put, 1 client", Workload::Put, 1),
+        ("put, 64 clients", Workload::Put, 64),
+        ("put, 256 clients", Workload::Put, 256),
+        ("get, 1 client", Workload::Get, 1),
+        ("get, 64 clients", Workload::Get, 64),
+    ],
+    &[
+        ("YCSB A, 64 clients", Workload::Ycsb(Ycsb::A), 64),
+        ("YCSB B, 64 clients", Workload::Ycsb(Ycsb::B), 64),
+        ("YCSB C, 64 clients", Workload::Ycsb(Ycsb::C), 64),
+        ("YCSB D, 64 clients", Workload::Ycsb(Ycsb::D), 64),
+        ("YCSB E, 64 clients", Workload::Ycsb(Ycsb::E), 64),
+        ("YCSB F, 64 clients", Workload::Ycsb(Ycsb::F), 64),
+    ],
+    &[
+        ("put of two keys, 64 clients", Workload::PutPair, 64),
+        ("read and write of two keys, 64 clients", Workload::Bank, 64),
+        ("TPC-B, 16 clients", Workload::Tpcb, 16),
+    ],
+];
+
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
-    /// Measurements of each cluster; medians are reported
-    #[arg(long, default_value_t = 5)]
-    rounds: usize,
-    /// Milliseconds of one measurement
-    #[arg(long, default_value_t = 2_000)]
-    millis: u64,
-    /// Number of keys
-    #[arg(long, default_value_t = 100_000)]
-    keys: u64,
-    /// Runs only the tasks whose names contain this
-    #[arg(long, default_value = "")]
-    only: String,
+    #[command(flatten)]
+    options: Options,
+    /// Number of keys; TPC-B has one branch for each 100,000
+    #[arg(long, default_value_t = 100_000, value_parser = value_parser!(u32).range(2..))]
+    keys: u32,
+    /// Number of warehouses of TPC-C; each has ten clients
+    #[arg(long, default_value_t = 2, value_parser = value_parser!(u32).range(1..=50))]
+    warehouses: u32,
+    /// Gives Palisade the fixed ranges of `palisade bench`, instead of one that splits by itself
+    #[arg(long)]
+    fixed_ranges: bool,
     /// The program `palisade`, built in release mode
     #[arg(long, default_value = PROGRAM)]
     program: PathBuf,
 }
 
-type Key = [u8; 16];
-type Value = [u8; 256];
-
-/// A running cluster.
-trait Cluster {
-    type Connection: Connection + 'static;
-    /// Connects a client.
-    async fn connect(&self) -> anyhow::Result<Self::Connection>;
-    /// Returns a meter of the processor time of all nodes.
-    fn cpu_meter(&self) -> CpuMeter;
-}
-
-/// The connection of a client, which sends one request at a time.
-trait Connection {
-    /// Reads the latest value of a key.
-    async fn get(&mut self, key: Key) -> anyhow::Result<()>;
-    /// Writes some keys durably and atomically.
-    async fn put(&mut self, keys: &[Key], value: Value) -> anyhow::Result<()>;
-    /// Reads two keys, one after the other, then writes both. No other write of these keys takes
-    /// effect in between.
-    async fn read_and_write(&mut self, keys: [Key; 2], value: Value) -> anyhow::Result<()>;
-}
-
-const TASKS: [Task; 7] = [
-    Task { name: "put, 1 client", clients: 1, operation: Operation::Put },
-    Task { name: "put, 64 clients", clients: 64, operation: Operation::Put },
-    Task { name: "put, 256 clients", clients: 256, operation: Operation::Put },
-    Task { name: "put of two keys, 64 clients", clients: 64, operation: Operation::PutTwo },
-    Task {
-        name: "read and write of two keys, 64 clients",
-        clients: 64,
-        operation: Operation::ReadAndWrite,
-    },
-    Task { name: "get, 1 client", clients: 1, operation: Operation::Get },
-    Task { name: "get, 64 clients", clients: 64, operation: Operation::Get },
-];
-
-pub(crate) fn compare(dir: &Path, arguments: &Arguments) -> anyhow::Result<()> {
-    let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
-    LocalSet::new().block_on(&runtime, measure(dir, arguments))
-}
-
-async fn measure(dir: &Path, arguments: &Arguments) -> anyhow::Result<()> {
-    let (program, keys) = (&arguments.program, arguments.keys);
-    let duration = Duration::from_millis(arguments.millis);
+pub(crate) async fn compare(dir: &Path, arguments: &Arguments) -> anyhow::Result<()> {
+    let Arguments { options, program, .. } = arguments;
+    let mut systems = vec![
+        Product::Palisade(program, LogBackend::Mapped),
+        Product::Palisade(program, LogBackend::Direct),
+        Product::Etcd,
+        Product::Redis,
+        Product::Postgres,
+    ];
+    check_patterns(&options.database, systems.iter().map(System::name))?;
+    systems.retain(|system| is_chosen(&options.database, system.name()));
+    let layout = if arguments.fixed_ranges { KeyLayout::Fixed } else { KeyLayout::Automatic };
+    let common = Trial { layout, ..options.trial(arguments.keys) };
+    let mut cases = all_cases(&common, arguments.warehouses);
+    check_patterns(&options.only, cases.iter().flatten().map(|case| case.name.as_str()))?;
+    cases.iter_mut().for_each(|group| group.retain(|case| is_chosen(&options.only, &case.name)));
     println!("a write and sync of one page takes {} µs", palisade_cluster::median_sync_us(dir)?);
-    let direct = palisade::start(dir, program, LogBackend::Direct).await?;
-    let mut direct = Subject::new(direct, keys).await?;
-    let mapped = palisade::start(dir, program, LogBackend::Mapped).await?;
-    let mut mapped = Subject::new(mapped, keys).await?;
-    let mut etcd = Subject::new(etcd::start(dir).await?, keys).await?;
-    let mut redis = Subject::new(redis::start(dir).await?, keys).await?;
-    let mut postgres = Subject::new(postgres::start(dir).await?, keys).await?;
+    let (command, title) = ("clusters", "Palisade beside other replicated databases");
+    Contest { command, title, options, common, cases, systems, extras: Vec::new() }.run(dir).await
+}
 
-    let mut table = Table::new();
-    table.set_header([
-        "median",
-        "palisade, direct",
-        "palisade, mapped",
-        "etcd",
-        "redis, WAIT 1",
-        "PostgreSQL",
-    ]);
-    for task in TASKS.iter().filter(|task| task.name.contains(&arguments.only)) {
-        let mut runs = [const { Vec::new() }; 5];
-        for _ in 0..arguments.rounds {
-            runs[0].push(direct.run(task, duration).await?);
-            runs[1].push(mapped.run(task, duration).await?);
-            runs[2].push(etcd.run(task, duration).await?);
-            runs[3].push(redis.run(task, duration).await?);
-            runs[4].push(postgres.run(task, duration).await?);
+fn all_cases(common: &Trial, warehouses: u32) -> [Vec<Trial>; 3] {
+    let trial = |&(name, workload, clients): &Case| Trial {
+        name: name.to_owned(),
+        workload,
+        clients,
+        ..common.clone()
+    };
+    let [keys, ycsb, mut transactions] = CASES.map(|cases| Vec::from_iter(cases.iter().map(trial)));
+    let tpcc = Tpcc { warehouses, think_times: false };
+    let clients = tpcc.terminals();
+    let name = format!("TPC-C, scale {warehouses}, {clients} clients");
+    transactions.push(Trial { name, tpcc: Some(tpcc), clients, ..common.clone() });
+    [keys, ycsb, transactions]
+}
+
+enum Product<'a> {
+    /// Its program and its log.
+    Palisade(&'a Path, LogBackend),
+    Etcd,
+    Redis,
+    Postgres,
+}
+
+enum Cluster {
+    Palisade(Box<Palisade>),
+    Etcd(Etcd),
+    Redis(Redis),
+    Postgres(Postgres),
+}
+
+impl System for Product<'_> {
+    type Running = Cluster;
+
+    fn name(&self) -> &'static str {
+        match self {
+            Self::Palisade(_, LogBackend::Mapped) => "Palisade, mapped",
+            Self::Palisade(_, LogBackend::Direct) => "Palisade, direct",
+            Self::Etcd => "etcd",
+            Self::Redis => "Redis",
+            Self::Postgres => "PostgreSQL",
         }
-        let cells = runs.map(|runs| Run::median(runs).to_string());
-        table.add_row([task.name.to_owned()].into_iter().chain(cells));
-        println!("{table}");
     }
-    Ok(())
+
+    fn lacks(&self, trial: &Trial) -> Option<&'static str> {
+        match (self, trial.workload) {
+            (Self::Etcd | Self::Redis, _) if trial.tpcc.is_some() => {
+                Some("it has no tables with indexes")
+            }
+            (Self::Redis, Workload::Ycsb(Ycsb::E)) => Some("its keys have no order to scan"),
+            _ => None,
+        }
+    }
+
+    async fn start(&self, dir: &Path, trial: &Trial) -> anyhow::Result<Cluster> {
+        Ok(match *self {
+            Self::Palisade(program, log) => {
+                Cluster::Palisade(Box::new(Palisade::start(dir, program, log, trial).await?))
+            }
+            Self::Etcd => Cluster::Etcd(Etcd::start(dir, trial).await?),
+            Self::Redis => Cluster::Redis(Redis::start(dir, trial).await?),
+            Self::Postgres => Cluster::Postgres(Postgres::start(dir, trial).await?),
+        })
+    }
+}
+
+impl Running for Cluster {
+    fn settings(&self) -> String {
+        match self {
+            Self::Palisade(cluster) => cluster.settings(),
+            Self::Etcd(cluster) => cluster.settings(),
+            Self::Redis(cluster) => cluster.settings(),
+            Self::Postgres(cluster) => cluster.settings(),
+        }
+    }
+
+    async fn measure(&mut self, trial: &Trial) -> anyhow::Result<Run> {
+        match self {
+            Self::Palisade(cluster) => cluster.measure(trial).await,
+            Self::Etcd(cluster) => cluster.measure(trial).await,
+            Self::Redis(cluster) => cluster.measure(trial).await,
+            Self::Postgres(cluster) => cluster.measure(trial).await,
+        }
+    }
 }

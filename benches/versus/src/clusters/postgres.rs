@@ -1,3 +1,5 @@
+//! A primary and two standbys of PostgreSQL.
+
 use std::{
     fs,
     os::unix::{
@@ -5,30 +7,143 @@ use std::{
         process::CommandExt,
     },
     path::{Path, PathBuf},
-    process::{Command, Stdio},
-    time::Duration,
+    process::Command,
+    sync::Arc,
 };
 
-use anyhow::Context;
-use palisade_cluster::{CpuMeter, free_ports};
-use tokio::{task::spawn_local, time::sleep};
-use tokio_postgres::{Client, NoTls, Statement};
+use anyhow::{Context, ensure};
+use palisade_bench::{
+    Peer, Trial,
+    results::{Check, Run},
+};
+use palisade_cluster::free_ports;
+use palisade_tpcc::{Population, Scale, Terminals};
+use rustix::process::Signal;
+use tokio_postgres::{Client, NoTls};
 
-use super::{Cluster, Connection, Key, Value, processes::Processes};
+use super::{
+    postgres_store::{Pairs, SCHEMA},
+    processes::Processes,
+    tpcc::{self, PostgresTpcc},
+};
+use crate::contest::Running;
 
-/// Settings of all nodes. The rest is the default, `synchronous_commit = on` included.
+/// Settings of all servers. The others have their defaults.
 const SETTINGS: &str = "
 listen_addresses = '127.0.0.1'
 unix_socket_directories = ''
 dynamic_shared_memory_type = mmap
 shared_buffers = 512MB
 max_wal_size = 4GB
-max_connections = 300
+max_connections = 600
+# Finer predicate locks cause fewer false conflicts at SERIALIZABLE.
+max_pred_locks_per_transaction = 1024
+max_pred_locks_per_page = 32
+synchronous_standby_names = 'ANY 1 (*)'
 ";
 
+/// The settings with which the primary and one standby sync each commit.
+const DURABILITY: [(&str, &str); 3] =
+    [("fsync", "on"), ("synchronous_commit", "on"), ("synchronous_standby_names", "ANY 1 (*)")];
+
 pub(super) struct Postgres {
-    processes: Processes,
+    /// The connection string.
     primary: String,
+    version: String,
+    peer: Peer,
+    _processes: Processes,
+}
+
+impl Postgres {
+    pub(super) async fn start(dir: &Path, trial: &Trial) -> anyhow::Result<Self> {
+        let first_port = free_ports(3).context("no three ports are free")?;
+        let (programs, primary) = (Programs::find()?, address(first_port));
+        programs.hand_over(dir)?;
+        // SIGKILL would leave the children and the shared memory of a server behind.
+        let mut processes = Processes::new(dir, Signal::QUIT);
+        for port in first_port..first_port + 3 {
+            let data_dir = dir.join(port.to_string());
+            if port == first_port {
+                programs.create_primary(&data_dir)?;
+            } else {
+                programs.create_standby(&data_dir, &primary)?;
+            }
+            processes.add(programs.server(&data_dir, port))?;
+            verify(&processes.wait_for(async || connect(&address(port)).await).await?).await?;
+        }
+        let client = connect(&primary).await?;
+        processes.wait_for(async || check_standbys(&client).await).await?;
+        let (version, peer) =
+            (show(&client, "server_version").await?, processes.peer("PostgreSQL"));
+        let postgres = Self { primary, version, peer, _processes: processes };
+        postgres.load(&client, trial).await?;
+        Ok(postgres)
+    }
+
+    async fn load(&self, client: &Client, trial: &Trial) -> anyhow::Result<()> {
+        if let Some(size) = trial.tpcc {
+            let population = Population::new(Scale::new(size.warehouses)?, trial.seed);
+            return tpcc::load(&self.primary, &population).await;
+        }
+        client.batch_execute(SCHEMA).await?;
+        self.peer.load(&Pairs(self.primary.clone()), trial).await?;
+        Ok(client.batch_execute("VACUUM ANALYZE pairs").await?)
+    }
+}
+
+impl Running for Postgres {
+    fn settings(&self) -> String {
+        format!(
+            "Version {}. A primary and two synchronous standbys, with {}. TPC-C runs at \
+             SERIALIZABLE. Other transactions lock the rows that they read, at READ COMMITTED.",
+            self.version,
+            DURABILITY.map(|(name, value)| format!("{name} = {value}")).join(", ")
+        )
+    }
+
+    async fn measure(&mut self, trial: &Trial) -> anyhow::Result<Run> {
+        let Some(size) = trial.tpcc else {
+            return Ok(self.peer.measure(Arc::new(Pairs(self.primary.clone())), trial).await?);
+        };
+        let scale = Scale::new(size.warehouses)?;
+        let population = Population::new(scale, trial.seed);
+        let terminals = Terminals::new(&population, trial.seed, size.think_times);
+        let scenario = Arc::new(PostgresTpcc::new(&self.primary, terminals));
+        let run = self.peer.measure_scenario(scenario, trial).await?;
+        let consistency = tpcc::check(&self.primary, scale).await?;
+        let violation = (!consistency.holds()).then(|| consistency.to_string());
+        Ok(Run { check: Check::new("consistency conditions", violation), ..run })
+    }
+}
+
+/// Opens a connection, which runs on the runtime of the caller.
+pub(super) async fn connect(server: &str) -> anyhow::Result<Client> {
+    let (client, connection) = tokio_postgres::connect(server, NoTls).await?;
+    tokio::spawn(connection);
+    Ok(client)
+}
+
+fn address(port: u16) -> String {
+    format!("host=127.0.0.1 port={port} user=postgres")
+}
+
+async fn show(client: &Client, setting: &str) -> anyhow::Result<String> {
+    Ok(client.query_one("SELECT current_setting($1)", &[&setting]).await?.get(0))
+}
+
+async fn verify(client: &Client) -> anyhow::Result<()> {
+    for (name, expected) in DURABILITY {
+        let value = show(client, name).await?;
+        ensure!(value == expected, "{name} is {value}, and not {expected}");
+    }
+    Ok(())
+}
+
+async fn check_standbys(primary: &Client) -> anyhow::Result<()> {
+    let query = "SELECT FROM pg_stat_replication WHERE sync_state = 'quorum'";
+    let standbys = primary.query(query, &[]).await?.len();
+    ensure!(standbys == 2, "{standbys} of two standbys are synchronous");
+    Ok(())
 }
 
 /// Runs PostgreSQL's programs. They refuse to run as root, so root runs them as `postgres`.
@@ -42,7 +157,7 @@ impl Programs {
         let output = |program: &str, arguments: &[&str]| {
             let output = Command::new(program).args(arguments).output();
             let output = output.with_context(|| format!("cannot run {program}"))?;
-            anyhow::ensure!(output.status.success(), "{program} {arguments:?} failed");
+            ensure!(output.status.success(), "{program} {arguments:?} failed");
             anyhow::Ok(String::from_utf8(output.stdout)?.trim().to_owned())
         };
         let is_root = output("id", &["-u"])? == "0";
@@ -52,7 +167,7 @@ impl Programs {
 
     fn command(&self, program: &str) -> Command {
         let mut command = Command::new(self.bin_dir.join(program));
-        command.current_dir("/").stdout(Stdio::null()).stderr(Stdio::null());
+        command.current_dir("/");
         if let Some(user) = self.user {
             command.uid(user);
         }
@@ -60,118 +175,35 @@ impl Programs {
     }
 
     fn run(&self, program: &str, arguments: &[&str], data_dir: &Path) -> anyhow::Result<()> {
-        let status = self.command(program).args(arguments).arg("-D").arg(data_dir).status()?;
-        anyhow::ensure!(status.success(), "{program} failed: {status}");
+        let output = self.command(program).args(arguments).arg("-D").arg(data_dir).output();
+        let output = output.with_context(|| format!("cannot run {program}"))?;
+        ensure!(output.status.success(), "{program}: {}", String::from_utf8_lossy(&output.stderr));
         Ok(())
+    }
+
+    /// Lets the programs write in `dir`, whose parent is the temporary directory of this process.
+    fn hand_over(&self, dir: &Path) -> anyhow::Result<()> {
+        if let (Some(user), Some(parent)) = (self.user, dir.parent()) {
+            chown(dir, Some(user), None)?;
+            fs::set_permissions(parent, fs::Permissions::from_mode(0o711))?;
+        }
+        Ok(())
+    }
+
+    fn create_primary(&self, data_dir: &Path) -> anyhow::Result<()> {
+        self.run("initdb", &["--auth=trust", "--username=postgres", "--locale=C"], data_dir)?;
+        let config = data_dir.join("postgresql.conf");
+        Ok(fs::write(&config, fs::read_to_string(&config)? + SETTINGS)?)
+    }
+
+    fn create_standby(&self, data_dir: &Path, primary: &str) -> anyhow::Result<()> {
+        let arguments = ["--write-recovery-conf", "--checkpoint=fast", "--dbname", primary];
+        self.run("pg_basebackup", &arguments, data_dir)
     }
 
     fn server(&self, data_dir: &Path, port: u16) -> Command {
         let mut command = self.command("postgres");
         command.arg("-D").arg(data_dir).args(["-p", &port.to_string()]);
         command
-    }
-}
-
-/// Starts a primary and two standbys, one of which must have synced each commit.
-pub(super) async fn start(dir: &Path) -> anyhow::Result<Postgres> {
-    let programs = Programs::find()?;
-    let dir = dir.join("postgres");
-    fs::create_dir(&dir)?;
-    if let Some(user) = programs.user {
-        chown(&dir, Some(user), None)?;
-        let parent = dir.parent().expect("it was joined");
-        fs::set_permissions(parent, fs::Permissions::from_mode(0o711))?;
-    }
-    let port = free_ports(3).context("three free ports")?;
-    let data_dir = |node: u16| dir.join(node.to_string());
-    programs.run("initdb", &["--auth=trust", "--username=postgres"], &data_dir(0))?;
-    let config = data_dir(0).join("postgresql.conf");
-    fs::write(&config, fs::read_to_string(&config)? + SETTINGS)?;
-    let mut processes = Processes::start(vec![programs.server(&data_dir(0), port)])?;
-    let primary = format!("host=127.0.0.1 port={port} user=postgres");
-    let client = connect(&primary).await?;
-    for node in 1..3 {
-        let source = format!("--dbname={primary}");
-        programs.run("pg_basebackup", &["--write-recovery-conf", &source], &data_dir(node))?;
-        processes.add(programs.server(&data_dir(node), port + node))?;
-    }
-    client.batch_execute("CREATE TABLE pairs (key bytea PRIMARY KEY, value bytea)").await?;
-    client.batch_execute("ALTER SYSTEM SET synchronous_standby_names = 'ANY 1 (*)'").await?;
-    client.batch_execute("SELECT pg_reload_conf()").await?;
-    let standbys = "SELECT FROM pg_stat_replication WHERE sync_state = 'quorum'";
-    for _ in 0..100 {
-        if client.query(standbys, &[]).await?.len() == 2 {
-            return Ok(Postgres { processes, primary });
-        }
-        sleep(Duration::from_millis(100)).await;
-    }
-    anyhow::bail!("PostgreSQL has no two standbys after 10 s")
-}
-
-/// Connects to a server, which may still be starting.
-async fn connect(server: &str) -> anyhow::Result<Client> {
-    let mut tries = 0;
-    loop {
-        match tokio_postgres::connect(server, NoTls).await {
-            Ok((client, connection)) => {
-                spawn_local(connection);
-                return Ok(client);
-            }
-            Err(error) if tries == 100 => return Err(error.into()),
-            Err(_) => tries += 1,
-        }
-        sleep(Duration::from_millis(100)).await;
-    }
-}
-
-/// A connection with its prepared statements.
-pub(super) struct Session {
-    client: Client,
-    get: Statement,
-    lock: Statement,
-    put: Statement,
-}
-
-impl Cluster for Postgres {
-    type Connection = Session;
-
-    async fn connect(&self) -> anyhow::Result<Session> {
-        let client = connect(&self.primary).await?;
-        let get = client.prepare("SELECT value FROM pairs WHERE key = $1").await?;
-        let lock = client.prepare("SELECT value FROM pairs WHERE key = $1 FOR UPDATE").await?;
-        // In the order of the keys, because two transactions could else wait for each other.
-        let put = "INSERT INTO pairs SELECT key, $2 FROM unnest($1::bytea[]) AS key ORDER BY key \
-                   ON CONFLICT (key) DO UPDATE SET value = excluded.value";
-        let put = client.prepare(put).await?;
-        Ok(Session { client, get, lock, put })
-    }
-
-    fn cpu_meter(&self) -> CpuMeter {
-        self.processes.cpu_meter()
-    }
-}
-
-impl Connection for Session {
-    async fn get(&mut self, key: Key) -> anyhow::Result<()> {
-        self.client.query_one(&self.get, &[&&key[..]]).await?;
-        Ok(())
-    }
-
-    async fn put(&mut self, keys: &[Key], value: Value) -> anyhow::Result<()> {
-        let keys: Vec<_> = keys.iter().map(|key| &key[..]).collect();
-        self.client.execute(&self.put, &[&keys, &&value[..]]).await?;
-        Ok(())
-    }
-
-    async fn read_and_write(&mut self, mut keys: [Key; 2], value: Value) -> anyhow::Result<()> {
-        keys.sort_unstable();
-        let transaction = self.client.transaction().await?;
-        for key in &keys {
-            transaction.query_one(&self.lock, &[&&key[..]]).await?;
-        }
-        let keys = keys.each_ref().map(|key| &key[..]).to_vec();
-        transaction.execute(&self.put, &[&keys, &&value[..]]).await?;
-        transaction.commit().await?;
-        Ok(())
     }
 }

@@ -1,98 +1,177 @@
-use std::{path::Path, process::Command, time::Duration};
+//! A primary and two replicas of Redis. They have no consensus: a failover can lose writes.
+//!
+//! With `appendfsync always`, a server syncs its file before it sends any reply, and the
+//! acknowledgement of a replica is such a reply. So `WAIT 1` waits for a second synced copy.
 
-use anyhow::Context;
-use palisade_cluster::{CpuMeter, free_ports};
-use redis::{AsyncConnectionConfig, Client, Cmd, aio::MultiplexedConnection};
-use tokio::time::sleep;
+use std::{fs, ops::Range, path::Path, process::Command, sync::Arc, time::Duration};
 
-use super::{Cluster, Connection, Key, Value, processes::Processes};
+use anyhow::{Context, ensure};
+use bytes::Bytes;
+use palisade_bench::{Peer, Trial, results::Run};
+use palisade_cluster::free_ports;
+use palisade_load::{Cause, Database, Store};
+use redis::{
+    AsyncConnectionConfig, Client, Cmd, InfoDict, RedisResult, aio::MultiplexedConnection, cmd,
+    pipe,
+};
+use rustix::process::Signal;
+
+use super::processes::Processes;
+use crate::contest::Running;
+
+/// The settings with which a server syncs each write.
+const DURABILITY: [(&str, &str); 3] =
+    [("appendonly", "yes"), ("appendfsync", "always"), ("no-appendfsync-on-rewrite", "no")];
+
+const TIMEOUT: Option<Duration> = Some(Duration::from_secs(10));
 
 pub(super) struct Redis {
-    processes: Processes,
-    primary: Client,
+    primary: Arc<Server>,
+    version: String,
+    peer: Peer,
+    _processes: Processes,
 }
 
-/// Starts a primary and two replicas that sync every write. They have no consensus: a failover can
-/// lose writes.
-pub(super) async fn start(dir: &Path) -> anyhow::Result<Redis> {
-    let ports = free_ports(3).context("three free ports")?;
-    let mut commands = Vec::new();
-    for node in 0..3 {
-        let data_dir = dir.join(format!("redis-{node}"));
-        std::fs::create_dir(&data_dir)?;
-        let mut command = Command::new("redis-server");
-        command.args(["--port", &(ports + node).to_string()]).arg("--dir").arg(data_dir);
-        command.args(["--appendonly", "yes", "--appendfsync", "always", "--save", ""]);
-        if node > 0 {
-            command.args(["--replicaof", "127.0.0.1", &ports.to_string()]);
-        }
-        commands.push(command);
-    }
-    let processes = Processes::start(commands)?;
-    let redis = Redis { processes, primary: Client::open(format!("redis://127.0.0.1:{ports}"))? };
-    for _ in 0..100 {
-        if let Ok(mut connection) = redis.connect().await {
-            let replicas = redis::cmd("WAIT").arg(2).arg(100).query_async(&mut connection).await;
-            if replicas == Ok(2) {
-                return Ok(redis);
+impl Redis {
+    pub(super) async fn start(dir: &Path, trial: &Trial) -> anyhow::Result<Self> {
+        let primary = free_ports(3).context("no three ports are free")?;
+        let (mut processes, mut version) = (Processes::new(dir, Signal::KILL), String::new());
+        for port in primary..primary + 3 {
+            let data_dir = dir.join(port.to_string());
+            fs::create_dir(&data_dir)?;
+            let mut command = Command::new("redis-server");
+            command.args(["--bind", "127.0.0.1", "--port", &port.to_string()]);
+            command.args(["--save", "", "--repl-diskless-sync-delay", "0", "--dir"]).arg(data_dir);
+            for (name, value) in DURABILITY {
+                command.arg(format!("--{name}")).arg(value);
             }
+            if port != primary {
+                command.args(["--replicaof", "127.0.0.1", &primary.to_string()]);
+            }
+            processes.add(command)?;
+            version = processes.wait_for(async || Server { port }.verify().await).await?;
         }
-        sleep(Duration::from_millis(100)).await;
-    }
-    anyhow::bail!("redis has no two replicas after 10 s")
-}
-
-impl Cluster for Redis {
-    type Connection = MultiplexedConnection;
-
-    async fn connect(&self) -> anyhow::Result<MultiplexedConnection> {
-        let config =
-            AsyncConnectionConfig::new().set_response_timeout(Some(Duration::from_secs(10)));
-        Ok(self.primary.get_multiplexed_async_connection_with_config(&config).await?)
-    }
-
-    fn cpu_meter(&self) -> CpuMeter {
-        self.processes.cpu_meter()
+        let (primary, peer) = (Arc::new(Server { port: primary }), processes.peer("Redis"));
+        peer.load(&*primary, trial).await?;
+        Ok(Self { primary, version, peer, _processes: processes })
     }
 }
 
-fn write(keys: &[Key], value: Value) -> Cmd {
-    let mut write = redis::cmd("MSET");
-    for key in keys {
-        write.arg(key).arg(&value);
+impl Running for Redis {
+    fn settings(&self) -> String {
+        format!(
+            "Version {}. A primary and two replicas, each with {}. WAIT 1 follows each write. A \
+             transaction uses WATCH, and retries. A failover can lose acknowledged writes.",
+            self.version,
+            DURABILITY.map(|(name, value)| format!("{name} {value}")).join(", ")
+        )
     }
-    write
+
+    async fn measure(&mut self, trial: &Trial) -> anyhow::Result<Run> {
+        Ok(self.peer.measure(self.primary.clone(), trial).await?)
+    }
 }
 
-impl Connection for MultiplexedConnection {
-    async fn get(&mut self, key: Key) -> anyhow::Result<()> {
-        let found: Option<Vec<u8>> = redis::cmd("GET").arg(&key).query_async(self).await?;
-        anyhow::ensure!(found.is_some(), "a key is missing");
-        Ok(())
+struct Server {
+    port: u16,
+}
+
+impl Server {
+    async fn open(&self) -> RedisResult<MultiplexedConnection> {
+        let config = AsyncConnectionConfig::new().set_connection_timeout(TIMEOUT);
+        let config = config.set_response_timeout(TIMEOUT);
+        let client = Client::open(("127.0.0.1", self.port))?;
+        client.get_multiplexed_async_connection_with_config(&config).await
     }
 
-    async fn put(&mut self, keys: &[Key], value: Value) -> anyhow::Result<()> {
-        let mut requests = redis::pipe();
-        requests.add_command(write(keys, value)).ignore().cmd("WAIT").arg(1).arg(0);
-        let (replicas,): (u32,) = requests.query_async(self).await?;
-        anyhow::ensure!(replicas >= 1, "a write is on no replica");
-        Ok(())
+    /// Returns the version, if the server syncs each write and follows any primary that it has.
+    async fn verify(&self) -> anyhow::Result<String> {
+        let mut connection = self.open().await?;
+        for (name, expected) in DURABILITY {
+            let [_, value]: [String; 2] =
+                cmd("CONFIG").arg("GET").arg(name).query_async(&mut connection).await?;
+            ensure!(value == expected, "{name} is {value}");
+        }
+        let info: InfoDict = cmd("INFO").query_async(&mut connection).await?;
+        let link = info.get::<String>("master_link_status");
+        ensure!(link.is_none_or(|link| link == "up"), "a replica does not follow the primary");
+        ensure!(info.get("aof_rewrite_in_progress") == Some(0), "a replica has no file yet");
+        info.get("redis_version").context("INFO has no version")
+    }
+}
+
+impl Database for Server {
+    type Store = Session;
+
+    async fn connect(&self) -> Result<Session, Cause> {
+        Ok(Session(self.open().await?))
+    }
+}
+
+/// Each client has its own connection, because `WAIT` and `WATCH` apply to a whole connection.
+struct Session(MultiplexedConnection);
+
+impl Store for Session {
+    async fn get(&mut self, key: Bytes) -> Result<Option<Bytes>, Cause> {
+        let value: Option<Vec<u8>> = cmd("GET").arg(&key[..]).query_async(&mut self.0).await?;
+        Ok(value.map(Bytes::from))
     }
 
-    async fn read_and_write(&mut self, keys: [Key; 2], value: Value) -> anyhow::Result<()> {
+    async fn get_many(&mut self, keys: Vec<Bytes>) -> Result<Vec<Option<Bytes>>, Cause> {
+        let values: Vec<Option<Vec<u8>>> = request("MGET", &keys).query_async(&mut self.0).await?;
+        Ok(values.into_iter().map(|value| value.map(Bytes::from)).collect())
+    }
+
+    async fn put_many(&mut self, rows: Vec<(Bytes, Bytes)>) -> Result<(), Cause> {
+        let mut requests = pipe();
+        requests.add_command(write(&rows)).ignore().cmd("WAIT").arg(1).arg(0);
+        let (replicas,) = requests.query_async(&mut self.0).await?;
+        check_replicated(replicas)
+    }
+
+    async fn scan(&mut self, _: Range<Bytes>, _: u32) -> Result<usize, Cause> {
+        Err("the keys of Redis have no order".into())
+    }
+
+    async fn update(
+        &mut self,
+        keys: &[Bytes],
+        change: impl Fn(&[Option<Bytes>]) -> Vec<(Bytes, Bytes)>,
+        aborts: &mut u32,
+    ) -> Result<(), Cause> {
         loop {
-            redis::cmd("WATCH").arg(&keys[0]).arg(&keys[1]).exec_async(self).await?;
+            let mut values = Vec::new();
             for key in keys {
-                Connection::get(self, key).await?;
+                let mut requests = pipe();
+                requests.cmd("WATCH").arg(&key[..]).ignore().cmd("GET").arg(&key[..]);
+                let (value,): (Option<Vec<u8>>,) = requests.query_async(&mut self.0).await?;
+                values.push(value.map(Bytes::from));
             }
-            let mut requests = redis::pipe();
-            requests.cmd("MULTI").ignore().add_command(write(&keys, value)).ignore();
+            let mut requests = pipe();
+            requests.cmd("MULTI").ignore().add_command(write(&change(&values))).ignore();
             requests.cmd("EXEC").cmd("WAIT").arg(1).arg(0);
-            let (done, replicas): (Option<(String,)>, u32) = requests.query_async(self).await?;
+            let (done, replicas): (Option<(String,)>, _) =
+                requests.query_async(&mut self.0).await?;
             if done.is_some() {
-                anyhow::ensure!(replicas >= 1, "a write is on no replica");
-                return Ok(());
+                return check_replicated(replicas);
             }
+            *aborts += 1;
         }
     }
+}
+
+fn request<'a>(name: &str, arguments: impl IntoIterator<Item = &'a Bytes>) -> Cmd {
+    let mut request = cmd(name);
+    for argument in arguments {
+        request.arg(&argument[..]);
+    }
+    request
+}
+
+fn write(rows: &[(Bytes, Bytes)]) -> Cmd {
+    request("MSET", rows.iter().flat_map(|(key, value)| [key, value]))
+}
+
+fn check_replicated(replicas: u32) -> Result<(), Cause> {
+    if replicas == 0 { Err("a write is on no replica".into()) } else { Ok(()) }
 }

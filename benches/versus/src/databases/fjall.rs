@@ -1,8 +1,14 @@
-use std::path::Path;
+use std::{ops::Range, path::Path};
 
-use fjall::{KeyspaceCreateOptions, OptimisticTxDatabase, OptimisticTxKeyspace, PersistMode};
+use bytes::Bytes;
+use fjall::{
+    KeyspaceCreateOptions, OptimisticTxDatabase, OptimisticTxKeyspace, PersistMode, Readable,
+};
 
-use super::{Database, Pair, touch};
+use super::database::{Change, Database, Pair, touch};
+
+pub(super) const SETTINGS: &str =
+    "PersistMode::SyncData for each write. Transactions are optimistic and serializable.";
 
 struct Fjall {
     database: OptimisticTxDatabase,
@@ -23,34 +29,35 @@ impl Database for Fjall {
         Ok(self.database.persist(PersistMode::SyncAll)?)
     }
 
-    fn get(&self, key: &[u8; 16]) -> anyhow::Result<u8> {
-        Ok(self.keys.get(key)?.map_or(0, |value| value[0]))
+    fn get(&self, key: &[u8]) -> anyhow::Result<Option<Bytes>> {
+        Ok(self.keys.get(key)?.as_deref().map(Bytes::copy_from_slice))
     }
 
-    fn put(&self, key: [u8; 16], value: [u8; 256]) -> anyhow::Result<()> {
+    fn put(&self, key: &[u8], value: &[u8]) -> anyhow::Result<()> {
         self.keys.insert(key, value)?;
         Ok(self.database.persist(PersistMode::SyncData)?)
     }
 
-    fn increment(&self, key: [u8; 16]) -> anyhow::Result<()> {
+    fn update(&self, keys: &[Bytes], change: &Change<'_>) -> anyhow::Result<u32> {
+        let mut aborts = 0;
         loop {
             let mut transaction = self.database.write_tx()?.durability(Some(PersistMode::SyncData));
-            transaction.update_fetch(&self.keys, key, |value| {
-                let mut value = value.map_or_else(Vec::new, |value| value.to_vec());
-                value[0] = value[0].wrapping_add(1);
-                Some(value.into())
-            })?;
-            if transaction.commit()?.is_ok() {
-                return Ok(());
+            let mut values = Vec::new();
+            for key in keys {
+                values
+                    .push(transaction.get(&self.keys, key)?.as_deref().map(Bytes::copy_from_slice));
             }
+            for (key, value) in change(&values) {
+                transaction.insert(&self.keys, &key[..], &value[..]);
+            }
+            if transaction.commit()?.is_ok() {
+                return Ok(aborts);
+            }
+            aborts += 1;
         }
     }
 
-    fn scan(&self, from: &[u8; 16], rows: usize) -> anyhow::Result<usize> {
-        let mut bytes = 0;
-        for row in self.keys.inner().range(&from[..]..).take(rows) {
-            bytes += touch(&row.value()?);
-        }
-        Ok(bytes / 256)
+    fn scan(&self, span: Range<&[u8]>, rows: usize) -> anyhow::Result<usize> {
+        self.keys.inner().range(span).take(rows).map(|row| Ok(touch(&row.value()?))).sum()
     }
 }

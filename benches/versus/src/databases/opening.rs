@@ -8,8 +8,9 @@ use std::{
 };
 
 use anyhow::Context;
+use palisade_suite::TextTable;
 
-use super::Open;
+use super::{database::Open, engine::Engine};
 
 /// Time for work that a database does in the background once it is open.
 const SETTLE: Duration = Duration::from_millis(300);
@@ -17,8 +18,20 @@ const SETTLE: Duration = Duration::from_millis(300);
 /// The names of the figures that [`measure`] returns.
 pub(super) const ROWS: [&str; 2] = ["create an empty database", "open it again"];
 
+/// Measures each engine, and returns a column for it.
+pub(super) fn table(dir: &Path, engines: &[Engine], rounds: u32) -> anyhow::Result<TextTable> {
+    let mut headings = vec!["time, memory".to_owned()];
+    let mut rows = ROWS.map(|name| vec![name.to_owned()]);
+    for engine in engines {
+        headings.push(engine.name.to_owned());
+        let column = measure(dir, engine.open, engine.memory_bytes, rounds as usize)?;
+        rows.iter_mut().zip(column).for_each(|(row, text)| row.push(text));
+    }
+    Ok(TextTable { name: "opening".to_owned(), headings, rows: rows.into() })
+}
+
 /// Returns the median time of each of [`ROWS`], with the most memory that the process has gained.
-pub(super) fn measure(
+fn measure(
     dir: &Path,
     open: Open,
     memory_bytes: u64,

@@ -1,8 +1,11 @@
 use std::{
+    cell::Cell,
+    ops::Range,
     path::Path,
     time::{Duration, Instant},
 };
 
+use bytes::Bytes;
 use futures_lite::future::block_on;
 use futures_util::future::try_join_all;
 use palisade::{
@@ -10,7 +13,10 @@ use palisade::{
     EncryptionKey, StorageOptions,
 };
 
-use super::{Database, Pair, key, touch};
+use super::database::{Change, Database, Pair, key, touch};
+
+pub(super) const SETTINGS: &str =
+    "Syncs each write. Transactions are strictly serializable, and lock the rows that they read.";
 
 pub(crate) fn open(
     path: &Path,
@@ -64,31 +70,28 @@ impl Database for BlockingClient {
         Ok(())
     }
 
-    fn get(&self, key: &[u8; 16]) -> anyhow::Result<u8> {
-        Ok(BlockingClient::get(self, key)?.map_or(0, |found| found.value[0]))
+    fn get(&self, key: &[u8]) -> anyhow::Result<Option<Bytes>> {
+        Ok(BlockingClient::get(self, key)?.map(|found| found.value))
     }
 
-    fn put(&self, key: [u8; 16], value: [u8; 256]) -> anyhow::Result<()> {
+    fn put(&self, key: &[u8], value: &[u8]) -> anyhow::Result<()> {
         BlockingClient::put(self, key.to_vec(), value.to_vec())?;
         Ok(())
     }
 
-    fn increment(&self, key: [u8; 16]) -> anyhow::Result<()> {
+    fn update(&self, keys: &[Bytes], change: &Change<'_>) -> anyhow::Result<u32> {
+        let tries = Cell::new(0);
         self.run(|tx: &mut BlockingTransaction| {
-            let mut value = tx.get_for_update(key.to_vec())?.unwrap_or_default().to_vec();
-            value[0] = value[0].wrapping_add(1);
-            tx.put(key.to_vec(), value)?;
-            Ok::<_, ClientError>(())
+            tries.update(|tries| tries + 1);
+            let values = keys.iter().map(|key| tx.get_for_update(key.clone()));
+            let rows = change(&values.collect::<Result<Vec<_>, _>>()?);
+            rows.into_iter().try_for_each(|(key, value)| tx.put(key, value))
         })?;
-        Ok(())
+        Ok(tries.get() - 1)
     }
 
-    fn scan(&self, from: &[u8; 16], rows: usize) -> anyhow::Result<usize> {
-        let mut bytes = 0;
-        for row in BlockingClient::scan(self, &from[..]..).limit(rows) {
-            bytes += touch(&row?.value);
-        }
-        Ok(bytes / 256)
+    fn scan(&self, span: Range<&[u8]>, rows: usize) -> anyhow::Result<usize> {
+        BlockingClient::scan(self, span).limit(rows).map(|row| Ok(touch(&row?.value))).sum()
     }
 
     fn put_in_tasks(&self, tasks: usize, keys: u64, time: Duration) -> anyhow::Result<Option<u64>> {

@@ -1,10 +1,16 @@
-use std::path::Path;
+use std::{ops::Range, path::Path};
 
-use redb::{ReadableDatabase, ReadableTable, TableDefinition};
+use bytes::Bytes;
+use redb::{Durability, ReadableDatabase, ReadableTable, Table, TableDefinition};
 
-use super::{Database, Pair, touch};
+use super::database::{Change, Database, Pair, touch};
 
-const TABLE: TableDefinition<&[u8], &[u8]> = TableDefinition::new("table");
+pub(super) const SETTINGS: &str =
+    "Durability::Immediate for each write. One transaction writes at a time.";
+
+type Slice = &'static [u8];
+
+const TABLE: TableDefinition<Slice, Slice> = TableDefinition::new("table");
 
 pub(super) fn open(path: &Path, cache_bytes: u64) -> anyhow::Result<Box<dyn Database>> {
     let cache_bytes = usize::try_from(cache_bytes)?;
@@ -13,43 +19,49 @@ pub(super) fn open(path: &Path, cache_bytes: u64) -> anyhow::Result<Box<dyn Data
 
 impl Database for redb::Database {
     fn load(&self, rows: &mut dyn Iterator<Item = Pair>) -> anyhow::Result<()> {
-        let transaction = self.begin_write()?;
-        let mut table = transaction.open_table(TABLE)?;
-        for (key, value) in rows {
-            table.insert(&key[..], &value[..])?;
-        }
-        drop(table);
-        Ok(transaction.commit()?)
+        write(self, |table| {
+            for (key, value) in rows {
+                table.insert(&key[..], &value[..])?;
+            }
+            Ok(())
+        })
     }
 
-    fn get(&self, key: &[u8; 16]) -> anyhow::Result<u8> {
+    fn get(&self, key: &[u8]) -> anyhow::Result<Option<Bytes>> {
+        read(&self.begin_read()?.open_table(TABLE)?, key)
+    }
+
+    fn put(&self, key: &[u8], value: &[u8]) -> anyhow::Result<()> {
+        write(self, |table| Ok(table.insert(key, value).map(drop)?))
+    }
+
+    fn update(&self, keys: &[Bytes], change: &Change<'_>) -> anyhow::Result<u32> {
+        write(self, |table| {
+            let values = keys.iter().map(|key| read(table, key)).collect::<Result<Vec<_>, _>>()?;
+            for (key, value) in change(&values) {
+                table.insert(&key[..], &value[..])?;
+            }
+            Ok(0)
+        })
+    }
+
+    fn scan(&self, span: Range<&[u8]>, rows: usize) -> anyhow::Result<usize> {
         let table = self.begin_read()?.open_table(TABLE)?;
-        Ok(table.get(&key[..])?.map_or(0, |found| found.value()[0]))
+        table.range(span)?.take(rows).map(|row| Ok(touch(row?.1.value()))).sum()
     }
+}
 
-    fn put(&self, key: [u8; 16], value: [u8; 256]) -> anyhow::Result<()> {
-        let transaction = self.begin_write()?;
-        transaction.open_table(TABLE)?.insert(&key[..], &value[..])?;
-        Ok(transaction.commit()?)
-    }
+fn read(table: &impl ReadableTable<Slice, Slice>, key: &[u8]) -> anyhow::Result<Option<Bytes>> {
+    Ok(table.get(key)?.map(|found| Bytes::copy_from_slice(found.value())))
+}
 
-    fn increment(&self, key: [u8; 16]) -> anyhow::Result<()> {
-        let transaction = self.begin_write()?;
-        let mut table = transaction.open_table(TABLE)?;
-        let found = table.get(&key[..])?.map(|found| found.value().to_vec());
-        let mut value = found.unwrap_or_default();
-        value[0] = value[0].wrapping_add(1);
-        table.insert(&key[..], &value[..])?;
-        drop(table);
-        Ok(transaction.commit()?)
-    }
-
-    fn scan(&self, from: &[u8; 16], rows: usize) -> anyhow::Result<usize> {
-        let table = self.begin_read()?.open_table(TABLE)?;
-        let mut bytes = 0;
-        for row in table.range(&from[..]..)?.take(rows) {
-            bytes += touch(row?.1.value());
-        }
-        Ok(bytes / 256)
-    }
+fn write<T>(
+    database: &redb::Database,
+    body: impl FnOnce(&mut Table<'_, Slice, Slice>) -> anyhow::Result<T>,
+) -> anyhow::Result<T> {
+    let mut transaction = database.begin_write()?;
+    transaction.set_durability(Durability::Immediate)?;
+    let result = body(&mut transaction.open_table(TABLE)?)?;
+    transaction.commit()?;
+    Ok(result)
 }

@@ -1,11 +1,16 @@
-use std::path::Path;
+use std::{ops::Range, path::Path};
 
+use bytes::Bytes;
 use rocksdb::{
-    BlockBasedOptions, Cache, DBCompressionType, Direction, IteratorMode, Options, TransactionDB,
-    TransactionDBOptions, TransactionOptions, WriteBatchWithTransaction, WriteOptions,
+    BlockBasedOptions, Cache, DBCompressionType, Direction, Error, ErrorKind, IteratorMode,
+    Options, ReadOptions, TransactionDB, TransactionDBOptions, TransactionOptions,
+    WriteBatchWithTransaction, WriteOptions,
 };
 
-use super::{Database, Pair, touch};
+use super::database::{Change, Database, Pair, touch};
+
+pub(super) const SETTINGS: &str = "WriteOptions::sync for each write, Bloom filters and no \
+    compression. Transactions lock the rows that they read.";
 
 pub(crate) fn open(path: &Path, cache_bytes: u64) -> anyhow::Result<Box<dyn Database>> {
     open_with(path, cache_bytes, Options::default())
@@ -58,27 +63,44 @@ impl Database for TransactionDB {
         Ok(self.write_opt(batch, &durable())?)
     }
 
-    fn get(&self, key: &[u8; 16]) -> anyhow::Result<u8> {
-        Ok(self.get_pinned(key)?.map_or(0, |value| value[0]))
+    fn get(&self, key: &[u8]) -> anyhow::Result<Option<Bytes>> {
+        Ok(self.get_pinned(key)?.as_deref().map(Bytes::copy_from_slice))
     }
 
-    fn put(&self, key: [u8; 16], value: [u8; 256]) -> anyhow::Result<()> {
+    fn put(&self, key: &[u8], value: &[u8]) -> anyhow::Result<()> {
         Ok(self.put_opt(key, value, &durable())?)
     }
 
-    fn increment(&self, key: [u8; 16]) -> anyhow::Result<()> {
-        let transaction = self.transaction_opt(&durable(), &TransactionOptions::default());
-        let mut value = transaction.get_for_update(key, true)?.unwrap_or_default();
-        value[0] = value[0].wrapping_add(1);
-        transaction.put(key, value)?;
-        Ok(transaction.commit()?)
+    fn update(&self, keys: &[Bytes], change: &Change<'_>) -> anyhow::Result<u32> {
+        let mut aborts = 0;
+        while let Err(error) = transact(self, keys, change) {
+            // These are a deadlock, and a long wait for a lock.
+            if !matches!(error.kind(), ErrorKind::Busy | ErrorKind::TimedOut) {
+                return Err(error.into());
+            }
+            aborts += 1;
+        }
+        Ok(aborts)
     }
 
-    fn scan(&self, from: &[u8; 16], rows: usize) -> anyhow::Result<usize> {
-        let mut bytes = 0;
-        for row in self.iterator(IteratorMode::From(from, Direction::Forward)).take(rows) {
-            bytes += touch(&row?.1);
-        }
-        Ok(bytes / 256)
+    fn scan(&self, span: Range<&[u8]>, rows: usize) -> anyhow::Result<usize> {
+        let mut options = ReadOptions::default();
+        options.set_iterate_upper_bound(span.end);
+        let found = self.iterator_opt(IteratorMode::From(span.start, Direction::Forward), options);
+        found.take(rows).map(|row| Ok(touch(&row?.1))).sum()
     }
+}
+
+fn transact(database: &TransactionDB, keys: &[Bytes], change: &Change<'_>) -> Result<(), Error> {
+    let mut options = TransactionOptions::default();
+    options.set_deadlock_detect(true);
+    let transaction = database.transaction_opt(&durable(), &options);
+    let mut values = Vec::new();
+    for key in keys {
+        values.push(transaction.get_for_update(key, true)?.map(Bytes::from));
+    }
+    for (key, value) in change(&values) {
+        transaction.put(key, value)?;
+    }
+    transaction.commit()
 }

@@ -3,6 +3,7 @@
 //! Each database runs in a process of its own, whose memory a control group limits, page cache
 //! included. That process is killed under load at the end, and a second one measures the restart.
 
+mod closed_loop;
 pub(crate) mod endurance;
 mod memory_limit;
 mod open_loop;

@@ -7,10 +7,8 @@ use std::{
     time::Duration,
 };
 
-use crate::{
-    databases::tasks::{self, Run},
-    logs::direct_file::{self, PAGE_BYTES, Pages},
-};
+use super::closed_loop::{self, Run};
+use crate::logs::direct_file::{self, PAGE_BYTES, Pages};
 
 #[repr(align(4096))]
 struct Page([u8; PAGE_BYTES]);
@@ -28,7 +26,7 @@ pub(super) fn measure<T>(
     (0..file_mib).try_for_each(|at| mebibyte.write_to(&file, at << 20))?;
     let file = File::options().read(true).custom_flags(libc::O_DIRECT).open(path)?;
     let measured = measure(&|| {
-        tasks::run(threads, duration, |random| {
+        closed_loop::run(threads, duration, |random| {
             let at = random.u64(..file_mib << 20) / PAGE_BYTES as u64 * PAGE_BYTES as u64;
             Ok(file.read_exact_at(&mut Page([0; PAGE_BYTES]).0, at)?)
         })

@@ -14,13 +14,12 @@ use rand_distr::{Distribution, Zipf};
 use rustix::process::{Signal, getpid, kill_process};
 
 use super::{
-    Arguments, open_loop, overload, raw_reads,
+    Arguments,
+    closed_loop::{self, Run},
+    open_loop, overload, raw_reads,
     usage::{Meter, disk_bytes, memory_mib, peak_memory_mib},
 };
-use crate::databases::{
-    Database, Open, Pair, key,
-    tasks::{self, Run},
-};
+use crate::databases::{Database, Open, Pair, key};
 
 /// What a process prints before it kills itself.
 pub(super) const LAST_WORDS: &str = "killed\n";
@@ -105,8 +104,8 @@ pub(super) fn all(open: Open, path: &Path, arguments: &Arguments) -> anyhow::Res
 pub(super) fn restart(open: Open, path: &Path, arguments: &Arguments) -> anyhow::Result<()> {
     let start = Instant::now();
     let database = open(path, arguments.memory_mib << 20)?;
-    ensure!(database.get(&key(arguments.keys / 2))? > 0, "a row is lost");
-    database.put(key(0), value(0))?;
+    ensure!(database.get(&key(arguments.keys / 2))?.is_some(), "a row is lost");
+    database.put(&key(0), &value(0))?;
     report("restart, get and put: s", start.elapsed().as_secs_f64());
     let keys = arguments.keys;
     if 2.0 * keys as f64 * ROW_BYTES <= (arguments.memory_mib << 20) as f64 {
@@ -182,18 +181,18 @@ impl Steps<'_> {
     fn read(&self) -> anyhow::Result<()> {
         let Self { database, keys, duration, .. } = *self;
         let get = |random: &mut Rng| {
-            ensure!(database.get(&key(random.u64(..keys)))? > 0, "a row is lost");
+            ensure!(database.get(&key(random.u64(..keys)))?.is_some(), "a row is lost");
             Ok(())
         };
         self.stay_busy()?;
         // Fills the caches.
-        tasks::run(THREADS, duration / 2, get)?;
+        closed_loop::run(THREADS, duration / 2, get)?;
         let raw_path = self.path.with_extension("raw");
         let raw_file = (&*raw_path, (keys * ROW_BYTES as u64).div_ceil(1 << 20));
         raw_reads::measure(raw_file, (THREADS, duration / 2), |run| self.time("raw read", run))?;
         self.stay_busy()?;
-        self.time("get", &|| tasks::run(THREADS, duration, get))?;
-        self.time("get, 2 threads", &|| tasks::run(2, duration / 4, get))?;
+        self.time("get", &|| closed_loop::run(THREADS, duration, get))?;
+        self.time("get, 2 threads", &|| closed_loop::run(2, duration / 4, get))?;
         self.stay_busy()?;
         self.read_absent_keys_and_spans("")?;
         database.own_figures(keys)?.into_iter().for_each(|(name, value)| report(name, value));
@@ -202,8 +201,8 @@ impl Steps<'_> {
             database.get(&key(number)).map(drop)
         };
         self.stay_busy()?;
-        tasks::run(THREADS, 2 * duration, get_popular)?;
-        self.time("zipfian get", &|| tasks::run(THREADS, duration / 2, get_popular)).map(drop)
+        closed_loop::run(THREADS, 2 * duration, get_popular)?;
+        self.time("zipfian get", &|| closed_loop::run(THREADS, duration / 2, get_popular)).map(drop)
     }
 
     /// Writes a row, so that the work of an idle database does not begin during the next reads.
@@ -219,12 +218,13 @@ impl Steps<'_> {
             database.get(&key).map(drop)
         };
         // Loads the filters.
-        tasks::run(2, duration / 8, get_absent)?;
+        closed_loop::run(2, duration / 8, get_absent)?;
         let step = format!("{prefix}get of an absent key");
-        self.time(&step, &|| tasks::run(2, duration / 4, get_absent))?;
-        let scan = |random: &mut Rng| database.scan(&key(random.u64(..keys)), 1_000).map(drop);
+        self.time(&step, &|| closed_loop::run(2, duration / 4, get_absent))?;
+        let scan =
+            |random: &mut Rng| database.scan(&key(random.u64(..keys))..&key(keys), 1_000).map(drop);
         let step = format!("{prefix}scan of 1,000 rows");
-        self.time(&step, &|| tasks::run(1, duration / 2, scan)).map(drop)
+        self.time(&step, &|| closed_loop::run(1, duration / 2, scan)).map(drop)
     }
 
     /// Measures operations that read. Returns how many ran in a second.
@@ -243,10 +243,10 @@ impl Steps<'_> {
     /// Measures durable puts: as fast as possible, then at half of that rate.
     fn put(&self) -> anyhow::Result<()> {
         let put = |keys| move |random: &mut Rng| self.put_one(random.u64(..keys));
-        let run = || tasks::run(THREADS, 2 * self.duration, put(self.keys));
+        let run = || closed_loop::run(THREADS, 2 * self.duration, put(self.keys));
         let per_s = self.time("durable put", &run)? / 2.0;
         self.settle()?;
-        let on_few_keys = || tasks::run(THREADS, self.duration, put(FEW_KEYS));
+        let on_few_keys = || closed_loop::run(THREADS, self.duration, put(FEW_KEYS));
         self.time("durable put on few keys", &on_few_keys)?;
         for (step, keys) in [("half the rate", self.keys), ("the same on few keys", FEW_KEYS)] {
             let measured = open_loop::run(THREADS, per_s, 2 * self.duration, put(keys))?;
@@ -266,13 +266,13 @@ impl Steps<'_> {
     }
 
     fn put_one(&self, number: u64) -> anyhow::Result<()> {
-        self.database.put(key(number), value(number))
+        self.database.put(&key(number), &value(number))
     }
 
     fn kill(&self) -> anyhow::Result<()> {
         thread::scope(|scope| {
             let put = |random: &mut Rng| self.put_one(random.u64(..self.keys));
-            scope.spawn(move || tasks::run(THREADS, 2 * self.duration, put));
+            scope.spawn(move || closed_loop::run(THREADS, 2 * self.duration, put));
             thread::sleep(self.duration);
             print!("{LAST_WORDS}");
             Ok(kill_process(getpid(), Signal::KILL)?)
