@@ -131,3 +131,29 @@ fn ranges_split_spread_and_merge_by_themselves() {
         assert!(client.get("user/009").await.unwrap().is_some());
     });
 }
+
+#[test]
+fn replicas_are_set_for_the_cluster_and_for_a_span() {
+    run(async {
+        let mut cluster = Cluster::start(ClusterOptions { shards: 1, ..two_ranges(5) }).unwrap();
+        let client = cluster.wait_until_serving().await.unwrap();
+        client.put("ledger/1", "kept").await.unwrap();
+        expect(&cluster, "replicas --json", 0, r#""range_map_replicas":5"#).await;
+        expect(&cluster, "replicas 4", 2, "1, 3, 5 or 7").await;
+        expect(&cluster, "replicas 7", 1, "need 7 nodes").await;
+        expect(&cluster, "replicas 1 --prefix=", 2, "--prefix is empty").await;
+        expect(&cluster, "replicas 5 --prefix ledger/", 0, r#"to "ledger0": 5"#).await;
+        expect(&cluster, "merge ledger/", 1, "different settings of replicas").await;
+        expect(&cluster, "replicas 1", 0, "warning: a range with one replica").await;
+        client.set_replicas(1).await.unwrap();
+        for (key, replicas) in [("a", 1), ("ledger/1", 5)] {
+            assert_eq!(range_of(&client, key).await.members.len(), replicas);
+        }
+        let drained = palisade(&cluster, &["node", "drain", "4"]).await;
+        assert!(drained.status.success(), "{}", text(&drained));
+        let status = text(&palisade(&cluster, &["status"]).await);
+        assert!(status.contains("more replicas than there are nodes"), "{status}");
+        expect(&cluster, "replicas --reset --from a --json", 0, r#""spans":[]"#).await;
+        assert_eq!(client.get("ledger/1").await.unwrap().unwrap().value, "kept");
+    });
+}

@@ -6,7 +6,7 @@ use std::{
 };
 
 use clap::{Args, value_parser};
-use palisade_control::Host;
+use palisade_control::{Host, ReplicaCount};
 use palisade_server::{DEFAULT_CLIENT_PORT, MAX_SHARDS, new_cluster_id};
 use palisade_wire::AccessRole;
 use serde_json::json;
@@ -20,6 +20,7 @@ use crate::{
     node_file::{NodeFile, cluster_address, shards_by_cores},
     output::{Output, print_line},
     range_changes::AUTOMATIC_IS_OFF,
+    range_replicas::warn_of_single_replicas,
 };
 
 const SECRET: &str = "cluster.secret";
@@ -43,6 +44,9 @@ pub(crate) struct Arguments {
     /// Replication mode of the ranges
     #[arg(long, value_enum, default_value = "raft")]
     mode: ModeArgument,
+    /// Replicas per range: 1, 3, 5 or 7 [default: 3]
+    #[arg(long)]
+    replicas: Option<ReplicaCount>,
     /// Keys between the first ranges, comma-separated and ascending [default: one range]
     #[arg(long, value_delimiter = ',', value_name = "KEYS")]
     split_keys: Option<Vec<String>>,
@@ -81,6 +85,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
     fs::create_dir_all(&arguments.out)
         .map_err(|error| failed(format!("cannot create {}: {error}", arguments.out.display())))?;
     create_all(&files)?;
+    warn_of_single_replicas(arguments.replicas);
     let address = cluster_address(&nodes);
     if arguments.output.json {
         let created = json!({ "created": true, "files": paths, "address": address });
@@ -118,6 +123,7 @@ impl Arguments {
         let mut nodes = NodeFile::of_cluster(cluster_id, hosts, shards, (listen, self.port))?;
         for node in &mut nodes {
             (node.mode, node.secret_file) = (Some(self.mode.into()), Some(SECRET));
+            node.replicas = self.replicas.map(u8::from);
             node.split_keys.clone_from(&self.split_keys);
             if let Some(dir) = &self.data_dir {
                 let own = dir.join(format!("data-{}", node.node.0));

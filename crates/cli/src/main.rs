@@ -34,6 +34,7 @@ mod output;
 mod range;
 mod range_changes;
 mod range_list;
+mod range_replicas;
 mod recover;
 #[cfg(test)]
 mod reference;

@@ -6,7 +6,8 @@ use clap::{Args, Subcommand, value_parser};
 use comfy_table::{Table, presets::UTF8_FULL_CONDENSED};
 use palisade_client::{Client, ClientError, NodeId, Rejection};
 use palisade_control::{
-    Change, Host, MAX_SHARDS, NodeDescriptor, NodeLocation, NodeSize, RangeDescriptor, Topology,
+    Change, Host, MAX_SHARDS, NodeDescriptor, NodeLocation, NodeSize, RangeDescriptor,
+    ReplicaTargets, Topology,
 };
 use palisade_wire::{Admission, ClusterVersion, PeerAddress, ShardStatus};
 use serde_json::json;
@@ -293,7 +294,13 @@ async fn drain(client: &Client, node: NodeId, output: Output) -> Result<(), Fail
     let topology = client.internal().fetch_topology().await.map_err(failed)?;
     let alive = nodes_that_answer(client).await?;
     let mut held = topology.ranges.ranges().iter().filter(|range| range.is_on(node));
-    let has_nowhere = |range: &&RangeDescriptor| !has_free_node(range, &topology, &alive);
+    let mut drained = topology.ranges.clone();
+    // `mark` reports a node that does not exist.
+    let _ = drained.apply(&Change::Drain { node, is_drained: true });
+    let targets = ReplicaTargets::new(&drained);
+    let has_nowhere = |range: &&RangeDescriptor| {
+        !targets.has_surplus(range) && !has_free_node(range, &topology, &alive)
+    };
     if let Some(range) = held.find(has_nowhere).filter(|_| !is_drained(&topology, node)) {
         return Err(Failure::Failed(format!(
             "{node} can't be drained: no live node is free for its replica of {}. Add a node first",
@@ -301,6 +308,10 @@ async fn drain(client: &Client, node: NodeId, output: Output) -> Result<(), Fail
         )));
     }
     mark(client, node, true).await?;
+    if drained.ranges().iter().any(|range| targets.lacks_nodes(range)) {
+        output
+            .step("warning: too few nodes remain for the setting of `palisade range replicas`")?;
+    }
     let (mut left, mut free_since) = (0, Instant::now());
     loop {
         let topology = client.internal().fetch_topology().await.map_err(failed)?;
@@ -336,6 +347,9 @@ fn obstacle(
     if !range.can_move(|node| alive.contains(&node)) {
         let range = range.range;
         return Some(format!("{range} has too few live replicas to move: restart its nodes"));
+    }
+    if ReplicaTargets::new(&topology.ranges).has_surplus(range) {
+        return None;
     }
     if !range.is_in_place() {
         let others = [alive, &[node]].concat();

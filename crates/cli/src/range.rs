@@ -15,6 +15,7 @@ use crate::{
     output::Output,
     range_changes::{merge, set_automatic, set_head, set_shard, set_span_mode, split},
     range_list::list,
+    range_replicas,
     transfer::transfer,
 };
 
@@ -58,6 +59,8 @@ enum Command {
         #[command(flatten)]
         connection: Connection,
     },
+    /// Set the replicas per range of the cluster or of a span of keys, while they serve
+    Replicas(range_replicas::Arguments),
     /// Move a replica to another node, while the range serves
     Move {
         /// Number of the range
@@ -165,6 +168,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
             let is_on = state.map(|state| state == Switch::On);
             set_automatic(&connection.open().await?, is_on, output).await
         }
+        Command::Replicas(arguments) => range_replicas::run(arguments, output).await,
         Command::Move { range, from, to, connection } => {
             let client = connection.open().await?;
             move_replica(&client, RangeId(range), NodeId(from), NodeId(to), output).await

@@ -3,7 +3,7 @@
 use comfy_table::{Table, presets::UTF8_FULL_CONDENSED};
 use indicatif::HumanBytes;
 use palisade_client::{Client, Generation, PeerAddress, RangeId};
-use palisade_control::{RangeDescriptor, RangeMap, RangeUsage, Reason};
+use palisade_control::{RangeDescriptor, RangeMap, RangeUsage, Reason, ReplicaTargets};
 use serde::Serialize;
 
 use crate::{
@@ -22,6 +22,7 @@ struct Listed<'a> {
     #[serde(flatten)]
     descriptor: &'a RangeDescriptor,
     is_start_chosen: bool,
+    wanted_replicas: usize,
     data_bytes: Option<u64>,
     requests_per_s: Option<u64>,
     work_per_s: Option<u64>,
@@ -37,6 +38,7 @@ pub(crate) async fn list(client: &Client, output: Output) -> Result<(), Failure>
         Listed {
             descriptor,
             is_start_chosen: map.layout().is_chosen(&descriptor.start),
+            wanted_replicas: ReplicaTargets::new(map).target(descriptor),
             data_bytes: usage.map(|it| it.data_bytes),
             requests_per_s: usage.map(|it| it.requests_per_s),
             work_per_s: usage.map(|it| it.work_per_s),
@@ -102,6 +104,7 @@ fn table(ranges: &[Listed<'_>], map: &RangeMap) -> Table {
 /// Describes what is still to be done until the replicas are where they should be.
 fn state(range: &RangeDescriptor, map: &RangeMap) -> String {
     let wanted = &range.placement.replicas;
+    let target = ReplicaTargets::new(map).target(range);
     if let Some(change) = map.pending_change(range) {
         change.to_owned()
     } else if !range.is_in_place() {
@@ -110,6 +113,8 @@ fn state(range: &RangeDescriptor, map: &RangeMap) -> String {
         "the tail is catching up".to_owned()
     } else if wanted.iter().any(|at| !range.members.contains(at)) {
         "a replica is missing".to_owned()
+    } else if wanted.len() != target {
+        format!("has {} of {target} replicas", wanted.len())
     } else {
         "in place".to_owned()
     }

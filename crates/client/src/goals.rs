@@ -10,7 +10,8 @@ use bytes::Bytes;
 use futures_timer::Delay;
 use futures_util::future::join_all;
 use palisade_control::{
-    Change, Goal, GoalStep, InvalidChange, NodeAddress, RangeDescriptor, RangeMap, Topology,
+    Change, Goal, GoalStep, InvalidChange, NodeAddress, RangeDescriptor, RangeMap, ReplicaSetting,
+    ReplicaTargets, Topology,
 };
 use palisade_wire::{Admission, ClusterVersion, PeerAddress, RangeId, ShardId, ShardStatus};
 
@@ -24,13 +25,15 @@ const MAX_LOOK: Duration = Duration::from_millis(500);
 /// shard shows an accepted change by then.
 const PAUSE: Duration = Duration::from_secs(1);
 
+/// The least time without progress after which a resize looks for an obstacle.
+const MIN_STALL: Duration = Duration::from_secs(15);
+
 /// How often a step is begun, if it is cancelled or undone each time.
 const TRIES: u32 = 4;
 
 /// Changes the range map until it has reached a goal.
 pub(crate) async fn reach(client: &Client, goal: &Goal) -> Result<(), ClientError> {
-    let mut progress =
-        Progress { client, accepted: None, checked_at: Instant::now(), refused_since: None };
+    let mut progress = Progress::new(client);
     let (mut goal, start) = (goal.clone(), Instant::now());
     // A restarting shard has an old map, in which the goal may seem to be reached.
     let mut topology = client.internal().confirm_topology().await?;
@@ -59,6 +62,29 @@ pub(crate) async fn reach(client: &Client, goal: &Goal) -> Result<(), ClientErro
     }
 }
 
+/// Records a number of replicas, and waits until its ranges and range 0 have followed.
+pub(crate) async fn resize(client: &Client, setting: ReplicaSetting) -> Result<(), ClientError> {
+    reach(client, &Goal::Replicas(setting.clone())).await?;
+    let (progress, (begin, end)) = (Progress::new(client), setting.keys());
+    let (mut fewest, mut since) = (usize::MAX, Instant::now());
+    loop {
+        let map = client.internal().fetch_topology().await?.ranges;
+        let targets = ReplicaTargets::new(&map);
+        let ranges = map.overlapping(begin, end).iter().chain(&map.ranges()[..1]);
+        let pending: Vec<_> = ranges.filter(|known| !targets.is_reached(known)).collect();
+        if pending.is_empty() {
+            return Ok(());
+        }
+        if pending.len() < fewest {
+            (fewest, since) = (pending.len(), Instant::now());
+        } else if since.elapsed() >= client.timeout.max(MIN_STALL) {
+            progress.check_resize(&pending, &map).await?;
+            since = Instant::now();
+        }
+        Delay::new(next_look(since.elapsed())).await;
+    }
+}
+
 /// Returns the pause before the next look. It prolongs a long wait by at most a quarter.
 fn next_look(waited: Duration) -> Duration {
     (waited / 4).clamp(MIN_LOOK, MAX_LOOK)
@@ -68,6 +94,8 @@ fn next_look(waited: Duration) -> Duration {
 fn check_embedded(goal: &Goal, topology: &Topology) -> Result<(), ClientError> {
     if matches!(goal, Goal::Mode(..) | Goal::Head(..)) {
         Err(refused("an embedded database has no replication modes"))
+    } else if matches!(goal, Goal::Replicas(_)) {
+        Err(refused("an embedded database has no replicas"))
     } else if topology.members().all(|known| known.client.len() == 1) {
         let advice = "create it with `DatabaseBuilder::shards`";
         Err(refused(format!("an embedded database with one shard keeps one range: {advice}")))
@@ -91,7 +119,7 @@ fn check_shard(goal: &Goal, topology: &Topology) -> Result<(), ClientError> {
 }
 
 /// Returns an error that is not retryable.
-fn refused(reason: impl Display) -> ClientError {
+pub(crate) fn refused(reason: impl Display) -> ClientError {
     ClientError::CannotChangeRanges { reason: reason.to_string(), is_retryable: false }
 }
 
@@ -118,7 +146,39 @@ struct Accepted {
     at: Instant,
 }
 
-impl Progress<'_> {
+impl<'a> Progress<'a> {
+    fn new(client: &'a Client) -> Self {
+        Self { client, accepted: None, checked_at: Instant::now(), refused_since: None }
+    }
+
+    /// Fails unless some range is changing on live nodes. The `pending` ones may wait behind it.
+    async fn check_resize(
+        &self,
+        pending: &[&RangeDescriptor],
+        map: &RangeMap,
+    ) -> Result<(), ClientError> {
+        let mut problems = Vec::new();
+        for known in map.nodes().iter().filter(|known| !known.is_removed) {
+            let problem =
+                self.problem_of(PeerAddress { node: known.node, shard: ShardId(0) }).await?;
+            problems.extend(problem.map(|problem| (known.node, problem)));
+        }
+        let is_live = |node| problems.iter().all(|(other, _)| *other != node);
+        let mut changing = map.ranges().iter().filter(|known| !map.is_at_rest(known));
+        if changing.any(|known| known.can_move(is_live) && known.placement.nodes().all(is_live)) {
+            return Ok(());
+        }
+        let cause = match problems.first() {
+            Some((node, problem)) => format!("{node} {problem}"),
+            None if ReplicaTargets::new(map).has_surplus(pending[0]) => {
+                "its replicas are slow, full or damaged".to_owned()
+            }
+            None => return Ok(()),
+        };
+        let range = pending[0].range;
+        Err(interrupted(format!("the setting is recorded, but {range} can't follow yet: {cause}")))
+    }
+
     /// Follows a change of `ranges` that is in progress.
     async fn watch(
         &mut self,

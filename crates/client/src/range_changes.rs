@@ -1,10 +1,13 @@
 //! The calls with which an administrator splits, merges and places ranges.
 
 use bytes::Bytes;
-use palisade_control::Goal;
+use palisade_control::{Goal, ReplicaSetting};
 use palisade_wire::{BytesLike, KeySpan, Mode, ShardId, Span, check_key};
 
-use crate::{Client, ClientError, goals::reach};
+use crate::{
+    Client, ClientError,
+    goals::{reach, refused, resize},
+};
 
 impl Client {
     /// Splits the range that holds `key`, so that a range begins there. No automatic merge crosses
@@ -95,11 +98,71 @@ impl Client {
     /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn set_span_mode(&self, span: impl KeySpan, mode: Mode) -> Result<(), ClientError> {
-        let (begin, end) = span.into_bounds();
-        for bound in [&begin].into_iter().chain(&end).filter(|bound| !bound.is_empty()) {
-            check_key(bound).map_err(ClientError::rejected)?;
-        }
-        reach(self, &Goal::Mode(Span { begin, end }, mode)).await
+        reach(self, &Goal::Mode(checked_span(span)?, mode)).await
+    }
+
+    /// Sets the replicas per range to 1, 3, 5 or 7, except in spans that have their own setting.
+    /// Waits until the ranges have that number. They serve meanwhile.
+    ///
+    /// A range with one replica does not serve while its node is down, and is lost with its disk.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Client::split_range`], and [`ClientError::CannotChangeRanges`]:
+    ///
+    /// - Not retryable: the number is another one, it is 5 or 7 and exceeds the nodes that are not
+    ///   drained, or the database is embedded.
+    /// - Retryable: the ranges wait for a node. The setting stays, and they follow it later.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
+    /// client.set_replicas(5).await?;
+    /// # Ok::<(), Error>(()) }).unwrap();
+    /// ```
+    pub async fn set_replicas(&self, replicas: u8) -> Result<(), ClientError> {
+        resize(self, ReplicaSetting::Cluster(replicas.try_into().map_err(refused)?)).await
+    }
+
+    /// Sets the replicas of the keys in `span`, like [`Client::set_replicas`]. First splits at its
+    /// bounds, which no merge crosses while the settings differ.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Client::set_replicas`].
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
+    /// client.set_span_replicas(Prefix("ledger/"), 5).await?;
+    /// # Ok::<(), Error>(()) }).unwrap();
+    /// ```
+    pub async fn set_span_replicas(
+        &self,
+        span: impl KeySpan,
+        replicas: u8,
+    ) -> Result<(), ClientError> {
+        let count = replicas.try_into().map_err(refused)?;
+        resize(self, ReplicaSetting::of_span(&checked_span(span)?, Some(count))).await
+    }
+
+    /// Returns the keys in `span` to the cluster's number of replicas, and waits for that.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Client::set_replicas`].
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
+    /// client.reset_span_replicas(Prefix("ledger/")).await?;
+    /// # Ok::<(), Error>(()) }).unwrap();
+    /// ```
+    pub async fn reset_span_replicas(&self, span: impl KeySpan) -> Result<(), ClientError> {
+        resize(self, ReplicaSetting::of_span(&checked_span(span)?, None)).await
     }
 
     /// Switches automatic splits, merges and moves by load on or off. Those that have begun are
@@ -125,4 +188,12 @@ fn checked(key: impl BytesLike) -> Result<Bytes, ClientError> {
     let key = key.into_bytes_like();
     check_key(&key).map_err(ClientError::rejected)?;
     Ok(key)
+}
+
+fn checked_span(span: impl KeySpan) -> Result<Span, ClientError> {
+    let (begin, end) = span.into_bounds();
+    for bound in [&begin].into_iter().chain(&end).filter(|bound| !bound.is_empty()) {
+        check_key(bound).map_err(ClientError::rejected)?;
+    }
+    Ok(Span { begin, end })
 }

@@ -1,6 +1,6 @@
 //! Chooses which replicas move by themselves: those of nodes that are lost or drained, then those
-//! that share a zone, and then some from full nodes to empty ones. Ranges with few replicas receive
-//! more, once the cluster has grown.
+//! that share a zone, and then some from full nodes to empty ones. Ranges grow and shrink to the
+//! number of replicas that is set.
 //!
 //! The problem: a move copies data, and takes disks and networks from the clients. And a node that
 //! is silent is usually back soon. So a node is lost, or the replicas are uneven, only after some
@@ -14,11 +14,12 @@ use std::{
     collections::{BTreeMap, BTreeSet},
 };
 
+use palisade_base::Planted;
 use palisade_wire::{NodeId, PeerAddress, RangeId, ShardId};
 
 use crate::{
-    Change, RangeDescriptor, RangeMap, Reason,
-    bootstrap::REPLICAS,
+    Change, REPLICAS, RangeDescriptor, RangeMap, Reason, ReplicaTargets, ResizeFault,
+    replicas::Shrinker,
     stranded::{Backoff, NodeStates, STRANDED_US},
     zones::Zones,
 };
@@ -43,6 +44,8 @@ pub struct Balance {
     paused_until_us: u64,
     next_stranded_us: u64,
     backoff: Backoff,
+    shrinker: Shrinker,
+    planted: Planted<ResizeFault>,
     /// Nodes that are silent, with the time since when.
     silent_since_us: BTreeMap<NodeId, u64>,
     /// Ranges that move, with their latest version and the time since when they have it.
@@ -68,12 +71,23 @@ struct Load<'a> {
     map: &'a RangeMap,
     counts: BTreeMap<NodeId, usize>,
     zones: Zones<'a>,
+    targets: ReplicaTargets<'a>,
 }
 
 impl Balance {
+    /// Returns the state of a new leader, which breaks a rule if a fault is planted.
+    pub fn new(planted: Planted<ResizeFault>) -> Self {
+        Self { planted, shrinker: Shrinker::new(planted), ..Self::default() }
+    }
+
+    /// Records that a shard is slow, full or damaged, so that no range keeps only its replica.
+    pub fn report_unfit(&mut self, shard: PeerAddress, now_us: u64) {
+        self.shrinker.report_unfit(shard, now_us);
+    }
+
     /// Returns the moves to propose now. `is_live` returns true if a node is available.
     /// `patience_us` is how long a node must have been silent to be lost, and how long replicas
-    /// must have been uneven; with `u64::MAX`, only drained nodes are emptied.
+    /// must have been uneven; with `u64::MAX`, only drains and settings of replicas take effect.
     pub fn next_changes(
         &mut self,
         map: &RangeMap,
@@ -85,6 +99,7 @@ impl Balance {
             return Vec::new();
         }
         self.next_look_us = now_us + LOOK_US;
+        self.shrinker.tick(now_us);
         let silent: BTreeSet<_> =
             map.nodes().iter().map(|known| known.node).filter(|node| !is_live(*node)).collect();
         self.silent_since_us.retain(|node, _| silent.contains(node));
@@ -99,7 +114,9 @@ impl Balance {
         }
         let skips_stranded = map.founder_shards().is_some() && now_us < self.next_stranded_us;
         let changes = self.look(map, &situation, patience_us, now_us);
+        let targets = ReplicaTargets::new(map);
         let waits = !self.moves.is_empty()
+            || map.ranges().iter().any(|range| targets.has_surplus(range))
             || self.uneven_since_us.is_some()
             || self.is_paused(now_us)
             || self.backoff.is_waiting(now_us);
@@ -128,7 +145,10 @@ impl Balance {
         // Those that have lost a replica come first, and the control plane's own range last.
         ranges.reverse();
         ranges.sort_by_key(|range| range.placement.nodes().all(|node| !lost.contains(&node)));
-        let mut changes = Vec::new();
+        if self.planted.is(ResizeFault::FixedControlRange) {
+            ranges.retain(|range| range.range != RangeId::CONTROL);
+        }
+        let mut changes = load.remove_replicas(&mut ranges, silent, &self.shrinker);
         for range in &ranges {
             // A range that is moving is placed again only if its move waits for this node.
             let must_leave = |node: &NodeId| {
@@ -150,7 +170,10 @@ impl Balance {
                 changes.extend(moved(range, from, to).map(|change| (change, reason)));
             }
         }
-        if patience_us < u64::MAX {
+        let adds_replicas = patience_us < u64::MAX
+            || map.layout().replicas().is_some()
+                && !self.planted.is(ResizeFault::GrowOnlyWithRebuilds);
+        if adds_replicas {
             let more = load.add_replicas(&ranges, silent, MAX_MOVES.saturating_sub(moving));
             moving += more.len();
             changes.extend(more.into_iter().map(|change| (change, Reason::FewReplicas)));
@@ -162,7 +185,8 @@ impl Balance {
                 silent,
                 lost,
                 drained: &drained,
-                adds_replicas: patience_us < u64::MAX,
+                adds_replicas,
+                targets: load.targets,
             };
             let steps = ranges.iter().filter_map(|range| nodes.next_step(map, range));
             self.backoff.forget_retired(map);
@@ -209,7 +233,7 @@ impl Balance {
 
     /// Forgets what was seen: this replica does not lead the control plane's range.
     pub fn clear(&mut self) {
-        *self = Self::default();
+        *self = Self::new(self.planted);
     }
 
     /// Returns a move that improves the spread of the replicas, once one has been possible for
@@ -250,7 +274,8 @@ impl<'a> Load<'a> {
     fn new(map: &'a RangeMap, is_usable: impl Fn(NodeId) -> bool) -> Self {
         let nodes = map.nodes().iter().map(|known| known.node).filter(|node| is_usable(*node));
         let counts = nodes.map(|node| (node, 0)).collect();
-        let mut load = Self { map, counts, zones: Zones::new(map) };
+        let mut load =
+            Self { map, counts, zones: Zones::new(map), targets: ReplicaTargets::new(map) };
         map.ranges()
             .iter()
             .flat_map(|range| range.placement.nodes())
@@ -283,8 +308,37 @@ impl<'a> Load<'a> {
         best.map(|(node, _)| *node)
     }
 
-    /// Returns placements with more replicas for at most `limit` ranges that have fewer than a new
-    /// one would have, the control plane's own first.
+    /// Returns placements with fewer replicas for some ranges that have too many, and takes these
+    /// out of `ranges`. They copy no data, so they do not wait for moves.
+    fn remove_replicas(
+        &mut self,
+        ranges: &mut Vec<&RangeDescriptor>,
+        silent: &BTreeSet<NodeId>,
+        shrinker: &Shrinker,
+    ) -> Vec<(Change, Reason)> {
+        let mut changes = Vec::new();
+        ranges.retain(|known| {
+            let RangeDescriptor { range, version, .. } = **known;
+            if !self.targets.has_surplus(known) || self.map.layout().plan_of(range).is_some() {
+                return true;
+            }
+            if changes.len() == 2 * MAX_MOVES {
+                return false;
+            }
+            let target = self.targets.target(known);
+            let shrunk = shrinker.shrunk(known, target, silent, &self.counts, &self.zones);
+            let Some(placement) = shrunk else { return true };
+            for left in known.placement.replicas.iter().filter(|at| !placement.contains(**at)) {
+                self.counts.entry(left.node).and_modify(|count| *count -= 1);
+            }
+            changes.push((Change::Place { range, version, placement }, Reason::SurplusReplicas));
+            false
+        });
+        changes
+    }
+
+    /// Returns placements with more replicas for at most `limit` ranges that have too few,
+    /// the control plane's own first.
     fn add_replicas(
         &mut self,
         ranges: &[&RangeDescriptor],
@@ -304,20 +358,23 @@ impl<'a> Load<'a> {
     /// Returns true if a range has a single replica and not enough nodes for three: of two voters,
     /// neither could go on without the other.
     fn stays_alone(&self, range: &RangeDescriptor) -> bool {
-        range.placement.replicas.len() == 1 && self.with_shard(range.shard()).count() < REPLICAS
+        range.placement.replicas.len() == 1
+            && self.targets.setting(range) > 1
+            && self.with_shard(range.shard()).count() < REPLICAS
     }
 
-    /// Returns the placement of a range with as many replicas as a new one has, or `None` if it has
-    /// them. They go where few others are.
+    /// Returns the placement of a range with as many replicas as it should have, or `None` if it
+    /// gets no more. They go where few others are.
     fn add_replicas_to(&mut self, range: &RangeDescriptor) -> Option<Change> {
-        if self.stays_alone(range) {
+        let wanted = self.targets.grows_to(range);
+        if range.placement.replicas.len() >= wanted || self.stays_alone(range) {
             return None;
         }
         let RangeDescriptor { range, version, ref placement, .. } = *range;
         let mut placement = placement.clone();
         let first = *placement.replicas.first()?;
         let before = placement.replicas.len();
-        while placement.replicas.len() < REPLICAS {
+        while placement.replicas.len() < wanted {
             let others = |node| self.zones.others_in_zone(&placement, node, node);
             let fitting = self.with_shard(first.shard);
             let free = fitting.filter(|(node, _)| placement.nodes().all(|at| at != **node));
@@ -325,6 +382,11 @@ impl<'a> Load<'a> {
             let Some(node) = best.map(|(node, _)| *node) else { break };
             placement.replicas.push(PeerAddress { node, ..first });
             self.add(node);
+        }
+        if self.map.layout().replicas().is_some() {
+            // Without a free node, only learners can fulfil the setting.
+            let usable = placement.learners.extract_if(.., |at| self.counts.contains_key(&at.node));
+            placement.replicas.extend(usable.take(wanted - placement.replicas.len()));
         }
         let has_grown = placement.replicas.len() > before;
         has_grown.then_some(Change::Place { range, version, placement })

@@ -8,13 +8,10 @@ use palisade_wire::{Mode, NodeId, PeerAddress, RangeId, ShardId, WireError, deco
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use crate::{RangeDescriptor, RangeMap};
+use crate::{REPLICAS, RangeDescriptor, RangeMap, ReplicaCount};
 
 /// Limit on the ranges with keys. The status of a shard that holds them all must fit a frame.
 pub const MAX_RANGES: usize = 32 * 1024;
-
-/// Replicas of a range, or one per node in a smaller cluster.
-pub const REPLICAS: usize = 3;
 
 /// The shape of a cluster: the settings from which the first range map is computed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,8 +31,8 @@ pub struct Bootstrap {
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error(
     "the configuration says {setting} = {configured}, but this cluster was created with \
-     {setting} = {recorded}: it can't be changed yet, so set it back. Addresses may change. Mark nodes that were added later \
-     with `joined = true`"
+     {setting} = {recorded}: {}",
+    self.advice()
 )]
 pub struct ShapeChanged {
     /// Name of the first setting that differs.
@@ -44,6 +41,17 @@ pub struct ShapeChanged {
     pub recorded: String,
     /// Its value in the configuration.
     pub configured: String,
+}
+
+impl ShapeChanged {
+    fn advice(&self) -> &'static str {
+        if self.setting == "replicas" {
+            "remove the key, and change the number with `palisade range replicas`"
+        } else {
+            "it can't be changed yet, so set it back. Addresses may change. Mark nodes that were \
+             added later with `joined = true`"
+        }
+    }
 }
 
 /// Returns the range map of a node without others, with one Raft range for each shard. Shard 0
@@ -78,20 +86,32 @@ impl Bootstrap {
     ///
     /// If `ranges_per_mode` is 0 or above `MAX_RANGES / 2`, or if `shards` is 0.
     pub fn range_map(&self) -> RangeMap {
+        self.cut_evenly(None)
+    }
+
+    /// Returns the [first map](Self::range_map) with a number of replicas.
+    pub(crate) fn cut_evenly(&self, replicas: Option<ReplicaCount>) -> RangeMap {
         let ranges = 2 * usize::from(self.ranges_per_mode);
         assert!((2..=MAX_RANGES).contains(&ranges), "{ranges} ranges can't be made");
         let split = |at: usize| {
             let prefix = u16::try_from((at << 16) / ranges).expect("a range follows the split");
             prefix.to_be_bytes().to_vec()
         };
-        self.cut_at(&(1..ranges).map(split).collect::<Vec<_>>(), |number| number)
+        self.cut_at(&(1..ranges).map(split).collect::<Vec<_>>(), replicas, |number| number)
     }
 
     /// Returns the map with the ranges between some keys. `shard_of` returns the shard of a mode's
     /// range with a number, modulo the shards.
-    pub(crate) fn cut_at(&self, keys: &[Vec<u8>], shard_of: impl Fn(usize) -> usize) -> RangeMap {
+    pub(crate) fn cut_at(
+        &self,
+        keys: &[Vec<u8>],
+        replicas: Option<ReplicaCount>,
+        shard_of: impl Fn(usize) -> usize,
+    ) -> RangeMap {
         let no_keys = (Vec::new(), Some(Vec::new()));
-        let members = self.members(0, ShardId(0));
+        let of_control = replicas.map_or(REPLICAS, |it| it.of_control_range(self.nodes.len()));
+        let replicas = replicas.map_or(REPLICAS, ReplicaCount::get);
+        let members = self.members(0, ShardId(0), of_control);
         let control = RangeDescriptor::first((RangeId::CONTROL, Mode::Raft), no_keys, members);
         let keyed = (0..=keys.len()).map(|at| {
             let of_its_mode = if self.only.is_some() { at } else { at / 2 };
@@ -101,7 +121,7 @@ impl Bootstrap {
             let range = RangeId(u32::try_from(at + 1).expect("ranges are few"));
             let keys = (keys[..at].last().cloned().unwrap_or_default(), keys.get(at).cloned());
             let mode = self.only.unwrap_or(alternating);
-            RangeDescriptor::first((range, mode), keys, self.members(of_its_mode, shard))
+            RangeDescriptor::first((range, mode), keys, self.members(of_its_mode, shard, replicas))
         });
         RangeMap::new(&self.nodes, [control].into_iter().chain(keyed).collect())
     }
@@ -149,10 +169,10 @@ impl Bootstrap {
         decode_cold(bytes)
     }
 
-    fn members(&self, first: usize, shard: ShardId) -> Vec<PeerAddress> {
+    fn members(&self, first: usize, shard: ShardId, replicas: usize) -> Vec<PeerAddress> {
         let nodes = self.nodes.len();
         let member = |at| PeerAddress { node: self.nodes[(first + at) % nodes], shard };
-        (0..nodes.min(REPLICAS)).map(member).collect()
+        (0..nodes.min(replicas)).map(member).collect()
     }
 }
 

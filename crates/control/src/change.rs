@@ -11,6 +11,7 @@ use thiserror::Error;
 
 use crate::{
     LayoutStep, MapUpdate, NodeLocation, Placement, Predecessor, RangeDescriptor, RangeMap,
+    ReplicaSetting,
 };
 
 /// A change of the map.
@@ -161,6 +162,8 @@ pub enum Change {
     },
     /// Ends the plan with this id. Its predecessors continue.
     CancelPlan(RangeId),
+    /// Sets a number of replicas. An administrator must have split at the bounds of a span.
+    SetReplicas(ReplicaSetting),
 }
 
 /// The reason why a change was refused. Deterministic: every replica refuses the same changes.
@@ -232,6 +235,9 @@ pub enum InvalidChange {
     /// A split would exceed [`MAX_RANGES`](crate::MAX_RANGES). Retryable after a merge.
     #[error("the cluster has 32,768 ranges, which is the limit: merge some first")]
     TooManyRanges,
+    /// The ranges of a merge have different settings of replicas. Not retryable.
+    #[error("the ranges have different settings of replicas")]
+    OtherReplicas,
 }
 
 impl RangeMap {
@@ -293,6 +299,7 @@ impl RangeMap {
             Change::SetAutomatic(is_on) => {
                 return Ok(self.step(LayoutStep::Automatic(is_on), Vec::new()));
             }
+            Change::SetReplicas(ref setting) => return self.set_replicas(setting),
             Change::SealPlan(plan) => return self.seal_plan(plan),
             Change::Succeed { plan, seal_index, leader } => {
                 return self.succeed(plan, seal_index, leader);
@@ -496,6 +503,7 @@ impl Change {
             | Self::ChangeShard { .. }
             | Self::SetHead { .. }
             | Self::SetAutomatic(_)
+            | Self::SetReplicas(_)
             | Self::Drain { .. } => true,
             Self::AppendToChain { .. }
             | Self::CompleteTail { .. }
@@ -516,7 +524,7 @@ impl Change {
             Self::Merge { shard, .. } | Self::ChangeShard { shard, .. } => {
                 Some(slice::from_ref(shard))
             }
-            Self::SetHead { .. } | Self::SetAutomatic(_) => Some(&[]),
+            Self::SetHead { .. } | Self::SetAutomatic(_) | Self::SetReplicas(_) => Some(&[]),
             _ => None,
         }
     }

@@ -36,7 +36,7 @@ pub enum Reason {
     SharedZone,
     /// The previous step of a move, a repair or a mode change is complete.
     StepDone,
-    /// The range has fewer replicas than a new one would have.
+    /// The range has fewer replicas than it should have.
     FewReplicas,
     /// A split, a merge or a change of shard can't be completed. From cluster version 20 on.
     PlanFailed(PlanFailure),
@@ -56,6 +56,8 @@ pub enum Reason {
     Cold,
     /// The range often commits with a neighbour, or with ranges that another node leads.
     SharedCommits,
+    /// The range has more replicas than its setting, or than there are nodes for.
+    SurplusReplicas,
 }
 
 impl Decision {
@@ -83,7 +85,8 @@ impl fmt::Display for Reason {
             Self::Drained(node) => write!(f, "{node} is drained"),
             Self::Unbalanced => write!(f, "some nodes have more replicas than others"),
             Self::SharedZone => write!(f, "its replicas share a zone"),
-            Self::FewReplicas => write!(f, "it has fewer than three replicas"),
+            Self::FewReplicas => write!(f, "it has too few replicas"),
+            Self::SurplusReplicas => write!(f, "it has too many replicas"),
             Self::PlanFailed(failure) => failure.fmt(f),
             Self::Large => write!(f, "it is larger than `split_bytes`"),
             Self::FewRanges => write!(f, "the cluster has fewer ranges than shards"),
@@ -142,6 +145,7 @@ impl fmt::Display for Change {
             Self::SetHead { range, head, .. } => write!(f, "{range}: {head} becomes the head"),
             Self::SetAutomatic(true) => write!(f, "ranges split, merge and move by themselves"),
             Self::SetAutomatic(false) => write!(f, "automatic splits and merges pause"),
+            Self::SetReplicas(setting) => setting.fmt(f),
             Self::SealPlan(plan) => write!(f, "{plan}: is ready to begin"),
             Self::Succeed { plan, .. } => write!(f, "{plan}: begins"),
             Self::CancelPlan(plan) => write!(f, "{plan}: does not begin"),

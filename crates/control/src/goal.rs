@@ -9,7 +9,10 @@ use bytes::Bytes;
 use palisade_wire::{Mode, NodeId, PeerAddress, RangeId, ShardId, Span};
 use thiserror::Error;
 
-use crate::{Change, Placement, Predecessor, RangeDescriptor, RangeMap};
+use crate::{
+    Change, InvalidReplicas, Placement, Predecessor, RangeDescriptor, RangeMap, ReplicaSetting,
+    ReplicaTargets,
+};
 
 /// A state of the range map that an administrator requests.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,6 +29,8 @@ pub enum Goal {
     Head(Span, NodeId),
     /// Automatic changes are on or off.
     Automatic(bool),
+    /// A number of replicas is recorded. The ranges then grow or shrink by themselves.
+    Replicas(ReplicaSetting),
 }
 
 /// The next step towards a [`Goal`].
@@ -52,6 +57,12 @@ pub enum InvalidGoal {
     /// The next head is no member of the chain.
     #[error("{0} has no replica on {1}")]
     NoReplica(RangeId, NodeId),
+    /// The neighbours of a merge have different settings of replicas.
+    #[error("{0} and {1} have different settings of replicas: give them the same one first")]
+    OtherReplicas(RangeId, RangeId),
+    /// The cluster has too few nodes.
+    #[error(transparent)]
+    Replicas(#[from] InvalidReplicas),
 }
 
 type Next<'a> = Result<Option<GoalStep<'a>>, InvalidGoal>;
@@ -76,15 +87,16 @@ impl Goal {
             Self::Mode(ref span, mode) => Ok(set_mode(map, span, mode)),
             Self::Head(ref span, head) => set_head(map, span, head),
             Self::Automatic(is_on) if map.layout().is_automatic() == is_on => Ok(None),
-            Self::Automatic(is_on) => Ok(Some(GoalStep::set_automatic(map, is_on))),
+            Self::Automatic(is_on) => Ok(Some(GoalStep::of_map(map, Change::SetAutomatic(is_on)))),
+            Self::Replicas(ref setting) => set_replicas(map, setting),
         }
     }
 }
 
 impl<'a> GoalStep<'a> {
-    /// Returns the step that switches automatic changes on or off.
-    fn set_automatic(map: &'a RangeMap, is_on: bool) -> Self {
-        Self { ranges: &map.ranges()[..1], change: Some(Change::SetAutomatic(is_on)) }
+    /// Returns a step that needs only range 0.
+    fn of_map(map: &'a RangeMap, change: Change) -> Self {
+        Self { ranges: &map.ranges()[..1], change: Some(change) }
     }
 }
 
@@ -137,8 +149,14 @@ fn split<'a>(map: &'a RangeMap, key: &[u8]) -> Option<GoalStep<'a>> {
 fn merge<'a>(map: &'a RangeMap, key: &[u8]) -> Next<'a> {
     let ranges = map.overlapping(&map.find_before(Some(key)).start, map.find(key).end.as_deref());
     let [lower, upper] = ranges else { return Ok(None) };
+    // The upper range would lose replicas on the nodes of one that has yet to grow.
+    let awaits_growth =
+        lower.members.len() < upper.members.len().min(ReplicaTargets::new(map).target(lower));
     match (lower.mode, upper.mode) {
-        _ if !ranges.iter().all(|known| map.is_at_rest(known)) => {
+        _ if map.layout().replicas_change_at(key) => {
+            Err(InvalidGoal::OtherReplicas(lower.range, upper.range))
+        }
+        _ if awaits_growth || !ranges.iter().all(|known| map.is_at_rest(known)) => {
             Ok(Some(GoalStep { ranges, change: None }))
         }
         (Mode::Chain, Mode::Raft) => Err(InvalidGoal::OtherModes(lower.range, upper.range)),
@@ -157,6 +175,16 @@ fn set_mode<'a>(map: &'a RangeMap, span: &Span, mode: Mode) -> Option<GoalStep<'
             within(map, span).find(|known| known.mode != mode || map.changes_mode(known))?;
         Some(step(map, known, Change::SetMode { range, version, mode }))
     })
+}
+
+fn set_replicas<'a>(map: &'a RangeMap, setting: &ReplicaSetting) -> Next<'a> {
+    if let Some(count) = setting.count() {
+        count.check_nodes(ReplicaTargets::new(map).nodes())?;
+    }
+    let wanted = map.layout().replicas_with(setting);
+    let split = wanted.bounds_of(setting).find_map(|key| split(map, key));
+    let is_new = map.layout().replicas() != Some(&wanted);
+    Ok(split.or(is_new.then(|| GoalStep::of_map(map, Change::SetReplicas(setting.clone())))))
 }
 
 fn set_head<'a>(map: &'a RangeMap, span: &Span, head: NodeId) -> Next<'a> {

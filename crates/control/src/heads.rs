@@ -20,7 +20,7 @@ const INTERVAL_US: u64 = 1_000_000;
 const MAX_CHANGES: usize = 8;
 
 /// How long a shard counts as unfit after it has said so, in microseconds: five of its reports.
-const UNFIT_US: u64 = 10_000_000;
+pub(crate) const UNFIT_US: u64 = 10_000_000;
 
 /// Decides on changes of heads, which need cluster version 20. Only the leader of range 0 has one.
 #[derive(Debug, Default)]

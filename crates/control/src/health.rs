@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use palisade_wire::{Admission, Mode, NodeId, PeerAddress, RangeId, Role, ShardStatus};
 
-use crate::{NodeAddress, RangeDescriptor, Topology};
+use crate::{NodeAddress, RangeDescriptor, ReplicaTargets, Topology};
 
 /// What is wrong with a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -49,17 +49,20 @@ impl Health {
             }
         }
         let (ranges, mut degraded) = (topology.ranges.ranges(), 0);
+        let targets = ReplicaTargets::new(&topology.ranges);
         for range in ranges {
             let replicas = replicas.get(&range.range).map_or(&[][..], Vec::as_slice);
             if !serves(range, replicas) {
                 health.unavailable.insert(range.range);
-            } else if live_copies(range, replicas) < range.placement.replicas.len() {
+            } else if live_copies(range, replicas) < targets.target(range) {
                 degraded += 1;
             }
         }
+        let lack_nodes = ranges.iter().filter(|range| targets.lacks_nodes(range)).count();
         let counts = [
             (health.unavailable.len(), "do not serve"),
             (degraded, "serve with fewer replicas than they should have"),
+            (lack_nodes, "are set to more replicas than there are nodes"),
         ];
         for (count, state) in counts.into_iter().filter(|(count, _)| *count > 0) {
             health.problems.push(format!("{count} of {} ranges {state}", ranges.len()));

@@ -10,12 +10,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use palisade_wire::{MAX_COUNT, NodeId, RangeId, WireError};
 use serde::{Deserialize, Serialize};
 
-use crate::{Plan, RangeDescriptor};
+use crate::{Plan, RangeDescriptor, ReplicaSetting, ReplicaSettings};
 
 /// Limit on the plans in progress in a cluster.
 pub const MAX_PLANS: usize = 256;
 
-/// The plans in progress, and what administrators have decided about splits and merges.
+/// The plans in progress, and what administrators have decided about ranges.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Layout {
     number: u64,
@@ -29,7 +29,44 @@ pub struct Layout {
     resuming: BTreeMap<RangeId, Option<NodeId>>,
     /// The bounds that administrators have chosen.
     chosen_keys: BTreeSet<Vec<u8>>,
+    policy: Policy,
+}
+
+/// Which changes the cluster makes by itself.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "EncodedPolicy", into = "EncodedPolicy")]
+struct Policy {
     is_automatic: bool,
+    replicas: Option<ReplicaSettings>,
+}
+
+/// The binary form of a policy. Without a setting of replicas, it is that of a `bool`.
+#[derive(Serialize, Deserialize)]
+enum EncodedPolicy {
+    Manual,
+    Automatic,
+    WithReplicas(bool, ReplicaSettings),
+}
+
+impl From<Policy> for EncodedPolicy {
+    fn from(Policy { is_automatic, replicas }: Policy) -> Self {
+        match replicas {
+            Some(replicas) => Self::WithReplicas(is_automatic, replicas),
+            None if is_automatic => Self::Automatic,
+            None => Self::Manual,
+        }
+    }
+}
+
+impl From<EncodedPolicy> for Policy {
+    fn from(encoded: EncodedPolicy) -> Self {
+        let (is_automatic, replicas) = match encoded {
+            EncodedPolicy::Manual => (false, None),
+            EncodedPolicy::Automatic => (true, None),
+            EncodedPolicy::WithReplicas(is_automatic, replicas) => (is_automatic, Some(replicas)),
+        };
+        Self { is_automatic, replicas }
+    }
 }
 
 /// A change of the layout. Plans are named by their [ids](Plan::id).
@@ -51,6 +88,8 @@ pub enum LayoutStep {
     Chosen(Vec<u8>),
     /// Automatic changes are switched on or off.
     Automatic(bool),
+    /// A number of replicas is set.
+    Replicas(ReplicaSetting),
 }
 
 /// A step of the layout, with the ranges that it changes or adds.
@@ -84,7 +123,7 @@ impl Layout {
             number,
             next_id: Self::first(ranges).next_id.max(next_id),
             chosen_keys: starts.filter(|key| self.is_chosen(key)).cloned().collect(),
-            is_automatic: self.is_automatic,
+            policy: self.policy.clone(),
             ..Self::default()
         }
     }
@@ -121,7 +160,24 @@ impl Layout {
 
     /// Returns true if ranges split, merge and change their shards by themselves.
     pub fn is_automatic(&self) -> bool {
-        self.is_automatic
+        self.policy.is_automatic
+    }
+
+    /// Returns the numbers of replicas, or `None` if none was ever set.
+    pub fn replicas(&self) -> Option<&ReplicaSettings> {
+        self.policy.replicas.as_ref()
+    }
+
+    /// Returns the numbers of replicas as they would be after another setting.
+    pub(crate) fn replicas_with(&self, setting: &ReplicaSetting) -> ReplicaSettings {
+        let mut settings = self.replicas().cloned().unwrap_or_default();
+        settings.set(setting);
+        settings
+    }
+
+    /// Returns true if the setting of replicas changes at a key. No merge crosses it.
+    pub(crate) fn replicas_change_at(&self, key: &[u8]) -> bool {
+        self.replicas().is_some_and(|settings| settings.changes_at(key))
     }
 
     /// Returns true if a range that is switching will keep its replication mode.
@@ -179,7 +235,10 @@ impl Layout {
             LayoutStep::Reordering(range, head) => drop(self.resuming.insert(range, Some(head))),
             LayoutStep::Resumed(range) => drop(self.resuming.remove(&range)),
             LayoutStep::Chosen(ref key) => drop(self.chosen_keys.insert(key.clone())),
-            LayoutStep::Automatic(is_automatic) => self.is_automatic = is_automatic,
+            LayoutStep::Automatic(is_automatic) => self.policy.is_automatic = is_automatic,
+            LayoutStep::Replicas(ref setting) => {
+                self.policy.replicas.get_or_insert_default().set(setting);
+            }
         }
     }
 

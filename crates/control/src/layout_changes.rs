@@ -6,7 +6,7 @@ use palisade_wire::{MAX_KEY_BYTES, Mode, NodeId, PeerAddress, RangeId, ShardId};
 
 use crate::{
     InvalidChange, LayoutStep, LayoutUpdate, MAX_RANGES, MapUpdate, Plan, Predecessor,
-    RangeDescriptor, RangeMap, Successor,
+    RangeDescriptor, RangeMap, ReplicaSetting, Successor,
 };
 
 type Applied = Result<MapUpdate, InvalidChange>;
@@ -54,6 +54,9 @@ impl RangeMap {
         if lower.mode != upper.mode {
             return Err(InvalidChange::OtherMode);
         }
+        if self.layout().replicas_change_at(&upper.start) {
+            return Err(InvalidChange::OtherReplicas);
+        }
         if nodes(lower) != nodes(upper) {
             return Err(InvalidChange::OtherNodes);
         }
@@ -84,6 +87,22 @@ impl RangeMap {
                 Ok(self.step(LayoutStep::Reordering(range.range, head), vec![switching(chain)]))
             }
         }
+    }
+
+    pub(crate) fn set_replicas(&mut self, setting: &ReplicaSetting) -> Applied {
+        let layout = self.layout();
+        let stays_split = |key: &[u8]| {
+            let mut successors = layout.plans().iter().flat_map(|plan| &plan.successors);
+            layout.is_chosen(key) && !successors.any(|it| it.start != key && it.bounds().holds(key))
+        };
+        let (start, end) = setting.keys();
+        if start.len().max(end.map_or(0, <[u8]>::len)) > MAX_KEY_BYTES {
+            return Err(InvalidChange::InvalidKey);
+        }
+        if !layout.replicas_with(setting).bounds_of(setting).all(stays_split) {
+            return Err(InvalidChange::NotNow);
+        }
+        Ok(self.step(LayoutStep::Replicas(setting.clone()), Vec::new()))
     }
 
     /// Records a plan whose successors begin at the keys of `parts`, on their shards.

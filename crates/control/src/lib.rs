@@ -33,6 +33,7 @@ mod planner;
 mod range_map;
 mod recovery;
 mod repair;
+mod replicas;
 mod shape;
 mod sizes;
 mod stranded;
@@ -46,7 +47,7 @@ mod version;
 mod zones;
 
 pub use balance::Balance;
-pub use bootstrap::{Bootstrap, MAX_RANGES, REPLICAS, ShapeChanged, range_map_of_one_node};
+pub use bootstrap::{Bootstrap, MAX_RANGES, ShapeChanged, range_map_of_one_node};
 pub use change::{Change, InvalidChange};
 pub use clock_verdict::ClockVerdict;
 pub use command::ControlCommand;
@@ -72,6 +73,10 @@ pub use recovery::{
     Remnant, ReplicaSurvey, Survey, continuing_ranges,
 };
 pub use repair::{Finding, RangeReport, Repairs, ShardReport};
+pub use replicas::{
+    InvalidReplicas, REPLICAS, ReplicaCount, ReplicaSetting, ReplicaSettings, ReplicaTargets,
+    ResizeFault,
+};
 pub use shape::Shape;
 pub use topology::{NodeAddress, Topology, TopologyPart};
 pub use transfer::{Fetched, MAP_PAGE_BYTES, MapFetch, MapJournal};

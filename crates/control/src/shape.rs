@@ -3,7 +3,9 @@
 use bytes::Bytes;
 use palisade_wire::{ClusterVersion, MAX_KEY_BYTES, Mode, WireError};
 
-use crate::{Bootstrap, LayoutStep, MAX_RANGES, RangeMap, ShapeChanged};
+use crate::{
+    Bootstrap, LayoutStep, MAX_RANGES, RangeMap, ReplicaCount, ReplicaSetting, ShapeChanged,
+};
 
 /// Limit on the bytes of all split keys. Each record of a shard repeats them.
 const MAX_SPLIT_BYTES: usize = 16 * 1024;
@@ -16,15 +18,23 @@ pub struct Shape {
     pub bootstrap: Bootstrap,
     /// The keys between the first ranges. Empty unless `bootstrap.ranges_per_mode` is 0.
     pub split_keys: Vec<Vec<u8>>,
+    /// The replicas of the first ranges. `None` if the cluster began without that setting: all of
+    /// its first ranges have three then, also range 0.
+    pub replicas: Option<ReplicaCount>,
     /// The version at which the cluster began. It is part of the shape, so that a node which takes
     /// itself for a founder can't pass its newer version to a running cluster.
     pub first_version: ClusterVersion,
 }
 
 impl Shape {
-    /// Returns the shape of a cluster that this build creates.
+    /// Returns the shape of a cluster of the newest version, without further settings.
     pub fn new(bootstrap: Bootstrap) -> Self {
-        Self { bootstrap, split_keys: Vec::new(), first_version: ClusterVersion::NEWEST }
+        Self {
+            bootstrap,
+            split_keys: Vec::new(),
+            replicas: None,
+            first_version: ClusterVersion::NEWEST,
+        }
     }
 
     /// Checks the split keys of a new cluster.
@@ -47,15 +57,23 @@ impl Shape {
 
     /// Computes the first range map. Without `ranges_per_mode`, its ranges split by themselves.
     pub fn range_map(&self) -> RangeMap {
+        let mut map = self.first_ranges();
+        if let Some(count) = self.replicas {
+            map.step(LayoutStep::Replicas(ReplicaSetting::Cluster(count)), Vec::new());
+        }
+        map
+    }
+
+    fn first_ranges(&self) -> RangeMap {
         if self.bootstrap.ranges_per_mode > 0 {
-            return self.bootstrap.range_map();
+            return self.bootstrap.cut_evenly(self.replicas);
         }
         // Nodes and shard numbers both rotate. The numbers skip one whenever the pairs would
         // repeat, so each shard of each node leads one range before any leads two.
         let (nodes, shards) = (self.bootstrap.nodes.len(), usize::from(self.bootstrap.shards));
         let rounds = (1..shards).find(|rounds| (rounds * nodes).is_multiple_of(shards));
         let period = nodes * rounds.unwrap_or(shards);
-        let mut map = self.bootstrap.cut_at(&self.split_keys, |at| at + at / period);
+        let mut map = self.bootstrap.cut_at(&self.split_keys, self.replicas, |at| at + at / period);
         let chosen = self.split_keys.iter().cloned().map(LayoutStep::Chosen);
         for step in chosen.chain([LayoutStep::Automatic(true)]) {
             map.step(step, Vec::new());
@@ -69,6 +87,11 @@ impl Shape {
     ///
     /// [`ShapeChanged`] with the first setting that differs. Not retryable.
     pub fn check_unchanged(&self, recorded: &Self) -> Result<(), ShapeChanged> {
+        if self.replicas != recorded.replicas {
+            let [configured, recorded] = [self, recorded]
+                .map(|shape| shape.replicas.map_or("(not set)".to_owned(), |it| it.to_string()));
+            return Err(ShapeChanged { setting: "replicas", recorded, configured });
+        }
         if self.split_keys == recorded.split_keys {
             return self.bootstrap.check_unchanged(&recorded.bootstrap);
         }
@@ -86,6 +109,7 @@ impl Shape {
         let Self {
             bootstrap: Bootstrap { nodes, shards, ranges_per_mode, only },
             split_keys,
+            replicas,
             first_version,
         } = self;
         let mut numbers = vec![nodes.len()];
@@ -103,6 +127,8 @@ impl Shape {
             numbers.push(key.len());
             numbers.extend(key.iter().copied().map(usize::from));
         }
+        // No split key has the length 0.
+        numbers.extend(replicas.iter().flat_map(|count| [0, count.get()]));
         // Seven bits at a time, lowest first, as programs of version 19 compute it.
         let mut hasher = crc32fast::Hasher::new();
         for mut number in numbers {
@@ -121,6 +147,7 @@ impl Shape {
         if self.bootstrap.ranges_per_mode == 0 {
             out = postcard::to_extend(&self.split_keys, out).expect("keys always encode");
         }
+        out.extend(self.replicas.map(u8::from));
         self.first_version.encode_last(&mut out);
         out.into()
     }
@@ -140,7 +167,10 @@ impl Shape {
             _ => (Vec::<Vec<u8>>::new(), rest),
         };
         Self::check_split_keys(&split_keys).map_err(WireError::Invalid)?;
-        Ok(Self { bootstrap, split_keys, first_version: ClusterVersion::decode_last(rest)? })
+        // Both of the last fields are optional. No version is as low as a number of replicas.
+        let replicas = rest.first().and_then(|byte| ReplicaCount::try_from(*byte).ok());
+        let first_version = ClusterVersion::decode_last(&rest[usize::from(replicas.is_some())..])?;
+        Ok(Self { bootstrap, split_keys, replicas, first_version })
     }
 }
 

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use palisade_wire::{NodeId, PeerAddress, RangeId, ShardId};
 
-use crate::{Change, REPLICAS, RangeDescriptor, RangeMap, Reason};
+use crate::{Change, RangeDescriptor, RangeMap, Reason, ReplicaTargets};
 
 /// Interval between two rounds of steps, and the first wait after a plan, in microseconds.
 pub(crate) const STRANDED_US: u64 = 2_000_000;
@@ -64,6 +64,7 @@ pub(crate) struct NodeStates<'a> {
     pub(crate) drained: &'a BTreeSet<NodeId>,
     /// True if ranges with few replicas receive more.
     pub(crate) adds_replicas: bool,
+    pub(crate) targets: ReplicaTargets<'a>,
 }
 
 impl NodeStates<'_> {
@@ -89,7 +90,8 @@ impl NodeStates<'_> {
             return map.is_at_rest(known).then_some((change, reason));
         };
         // Only a replica that will be added again is given up.
-        let is_replaced = self.adds_replicas && placement.replicas.len() <= REPLICAS;
+        let is_replaced =
+            self.adds_replicas && placement.replicas.len() <= self.targets.grows_to(known);
         let must_leave = self.lost.contains(&silent) || self.drained.contains(&silent);
         let mut placement = placement.clone();
         placement.replicas.remove(placement.replicas.iter().position(|at| at.node == silent)?);
@@ -101,7 +103,7 @@ impl NodeStates<'_> {
     fn need(&self, known: &RangeDescriptor) -> Option<(Reason, usize)> {
         let among = |set: &BTreeSet<_>| known.placement.nodes().find(|node| set.contains(node));
         let lost = among(self.lost).map(Reason::NodeLost);
-        let missing = REPLICAS.saturating_sub(known.placement.replicas.len());
+        let missing = self.targets.grows_to(known).saturating_sub(known.placement.replicas.len());
         match lost.or(among(self.drained).map(Reason::Drained)) {
             Some(reason) => Some((reason, 1)),
             None => (self.adds_replicas && missing > 0).then_some((Reason::FewReplicas, missing)),

@@ -98,6 +98,7 @@ impl RangeMap {
             LayoutStep::Reordering(..)
             | LayoutStep::Resumed(_)
             | LayoutStep::Chosen(_)
+            | LayoutStep::Replicas(_)
             | LayoutStep::Automatic(_) => true,
         };
         fits && update.number == layout.number() + 1

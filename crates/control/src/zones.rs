@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use palisade_wire::NodeId;
 
-use crate::{Placement, REPLICAS, RangeMap};
+use crate::{Placement, RangeMap, ReplicaCount};
 
 /// The zone of each node.
 pub(crate) struct Zones<'a>(BTreeMap<NodeId, &'a str>);
@@ -31,7 +31,7 @@ impl<'a> Zones<'a> {
         nodes.retain(|node| {
             let count = counts.entry(self.0.get(node)).or_default();
             *count += 1;
-            *count <= 2 * REPLICAS
+            *count <= ReplicaCount::MAX.get() + 1
         });
         nodes
     }

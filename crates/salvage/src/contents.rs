@@ -76,7 +76,8 @@ impl Contents {
     pub(crate) fn of_only_copy(only: Directory, first: &RangeMap) -> Result<Self, SalvageError> {
         let control = only.range(&first.ranges()[0], first)?;
         let map = control.map().expect("it is range 0");
-        let ranges = if single_copy::has_layout(&only, map) {
+        // A first map that comes from a configuration may be ahead of that of range 0.
+        let ranges = if first.layout().number() > 0 || single_copy::has_layout(&only, map) {
             single_copy::read_ranges(&only, map, first)
         } else {
             map.ranges().iter().map(|descriptor| only.range(descriptor, first)).collect()

@@ -212,8 +212,8 @@ impl Executor {
             && !self.reported_other_shape.replace(true)
         {
             tracing::error!(
-                "{}: {peer} was started with other node numbers, shards, first ranges or mode \
-                 than this node, or one of both has created a cluster of its own with a newer \
+                "{}: {peer} was started with other node numbers, shards, first ranges, replicas or \
+                 mode than this node, or one of both has created a cluster of its own with a newer \
                  program: the two ignore each other. Compare their configurations. Empty the data \
                  directory of a node that has never taken part, and start it while the others run",
                 self.at

@@ -1,6 +1,6 @@
 //! Faults of the shard that tests plant to prove that their checks can fail.
 
-use palisade_control::PlannerFault;
+use palisade_control::{PlannerFault, ResizeFault};
 use palisade_replication::ProtocolFault;
 use palisade_storage::StorageFault;
 
@@ -160,6 +160,8 @@ pub enum TestFault {
     Protocol(ProtocolFault),
     /// The planner breaks one of its rules.
     Planner(PlannerFault),
+    /// The leader of range 0 breaks a rule about the number of replicas.
+    Resize(ResizeFault),
     /// The storage engine breaks one of its rules.
     Storage(StorageFault),
 }
@@ -169,6 +171,14 @@ impl TestFault {
     pub(crate) fn of_planner(self) -> Option<PlannerFault> {
         match self {
             Self::Planner(fault) => Some(fault),
+            _ => None,
+        }
+    }
+
+    /// Returns the rule about the number of replicas that is broken.
+    pub(crate) fn of_resize(self) -> Option<ResizeFault> {
+        match self {
+            Self::Resize(fault) => Some(fault),
             _ => None,
         }
     }

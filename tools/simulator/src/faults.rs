@@ -10,6 +10,7 @@ use crate::{
     node::Node,
     operator::Operator,
     parameters::{FaultKind, Parameters, stream},
+    resizer::Resizer,
     splitter::Splitter,
     upgrade::Administrator,
 };
@@ -36,6 +37,7 @@ pub(crate) struct Faults {
     compactor: Compactor,
     restorer: Restorer,
     splitter: Splitter,
+    resizer: Resizer,
     pub(crate) cold_rows: ColdRows,
 }
 
@@ -57,6 +59,7 @@ impl Faults {
             compactor: Compactor::new(parameters),
             restorer: Restorer::new(parameters),
             splitter: Splitter::new(parameters),
+            resizer: Resizer::new(parameters),
             cold_rows: ColdRows::new(parameters),
         }
     }
@@ -86,6 +89,7 @@ impl Faults {
             self.compactor.act(world);
             self.restorer.act(world, Self::may_lose);
             self.splitter.act(world);
+            self.resizer.act(world);
             self.cold_rows.act(world);
             world.look_whether_all_have_met();
             let next_us = self.next_us.min(self.next_change_us);

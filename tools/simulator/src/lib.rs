@@ -38,6 +38,7 @@ mod parameters;
 mod plan_counts;
 #[cfg(feature = "planted-faults")]
 mod planted;
+mod resizer;
 mod run;
 mod script;
 mod simulated_log;

@@ -1,7 +1,7 @@
 //! A node: its shards with their disks, its clocks, and its current faults.
 
 use palisade_clock::Now;
-use palisade_control::{Bootstrap, NodeAddress, Shape};
+use palisade_control::{Bootstrap, NodeAddress};
 use palisade_shard::{Inbox, Input, Replayed, Runtime, Shard, ShardConfig, ShardEffects};
 use palisade_wal::{MemoryLogDamage, Record};
 use palisade_wire::{NodeId, PeerAddress, ShardId};
@@ -195,7 +195,7 @@ impl Node {
             let config = shard_config(slot.at, parameters, shape, self.life, self.names_all);
             let recovered = Runtime::recover(
                 config,
-                shape.range_map(),
+                parameters.recorded(shape.clone()).range_map(),
                 || now,
                 |replayed| {
                     let visit = |record: Record<'_>| replayed.visit(record);
@@ -279,7 +279,7 @@ fn shard_config(
         at,
         cluster_id: 1,
         nodes: (0..parameters.nodes).filter(is_known).map(address).collect(),
-        shape: Some(Shape { first_version: parameters.first_version, ..Shape::new(shape.clone()) }),
+        shape: Some(parameters.recorded(shape.clone())),
         // In runs with `clock_lie_us`, a clock that is wrong beyond its bound must be accepted.
         max_offset_us: parameters.max_offset_us + 2 * parameters.clock_lie_us,
         round_trip_us: round_trip_us(at, parameters, life),

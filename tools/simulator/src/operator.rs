@@ -5,9 +5,7 @@ use palisade_control::{Change, Host, NodeLocation, NodeSize, Placement, RangeDes
 use palisade_shard::ConnectionId;
 use palisade_wire::{Mode, NodeId, Operation, PeerAddress, RangeId, Request, Role};
 
-use crate::{
-    World, clients::ClientSend, node::Node, parameters::FaultKind, world::FIRST_OWN_CONNECTION,
-};
+use crate::{World, clients::ClientSend, node::Node, world::FIRST_OWN_CONNECTION};
 
 #[derive(Debug, Default)]
 pub(crate) struct Operator {
@@ -75,10 +73,7 @@ fn draw_placement(world: &World, member: PeerAddress, random: &mut fastrand::Rng
     let mut all: Vec<_> =
         world.nodes.iter().map(|node| PeerAddress { node: node.id, ..member }).collect();
     random.shuffle(&mut all);
-    let losses = [FaultKind::Wipe, FaultKind::BitFlip];
-    let may_lose_node = world.parameters.restores_copy
-        || world.parameters.faults.iter().any(|fault| losses.contains(fault));
-    let fewest = if may_lose_node { all.len().min(3) } else { 1 };
+    let fewest = if world.parameters.may_lose_node() { all.len().min(3) } else { 1 };
     let replicas = all.drain(..random.usize(fewest..=all.len().min(5))).collect();
     all.truncate(random.usize(0..2));
     Placement { replicas, learners: all }

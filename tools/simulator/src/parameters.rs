@@ -3,7 +3,7 @@
 use std::fmt;
 
 use palisade_client::routing::RouterFault;
-use palisade_control::Bootstrap;
+use palisade_control::{Bootstrap, ReplicaCount, Shape};
 use palisade_replication::Planted;
 use palisade_shard::{
     Compression, IDLE_US, MEMORY_RETENTION_US, TURN_WORK, TableFormat, TestFault, Thresholds,
@@ -142,6 +142,10 @@ pub struct Parameters {
     pub restores_copy: bool,
     /// An operator splits and merges ranges, and changes their shards and heads.
     pub splits: bool,
+    /// An operator sets the number of replicas, for the cluster and for spans.
+    pub resizes: bool,
+    /// The replicas with which the cluster is created. `None` for a cluster without that setting.
+    pub replicas: Option<ReplicaCount>,
     /// In a run with `splits`, ranges also change by themselves at these thresholds.
     pub thresholds: Option<Thresholds>,
 
@@ -278,8 +282,16 @@ impl Parameters {
 
     /// Draws a short run in which ranges split, merge and move all the time: by an operator, and by
     /// themselves at tiny thresholds. Its faults are brief, because a plan needs all replicas.
+    /// In a quarter of the runs, the number of replicas changes too.
     pub fn draw_splits(seed: u64) -> Self {
-        Self::draw_plain_splits(seed).with_commit_mix()
+        let plain = Self::draw_plain_splits(seed).with_commit_mix();
+        let mut random = stream(seed, "resizes");
+        if random.u8(0..4) > 0 {
+            return plain;
+        }
+        let is_new = plain.first_version == ClusterVersion::NEWEST && random.bool();
+        let replicas = is_new.then_some(ReplicaCount::DEFAULT);
+        Self { resizes: true, replicas, nodes: random.u16(3..=7), ..plain }
     }
 
     /// Like [`Parameters::draw_splits`], with the default [`CommitMix`].
@@ -382,6 +394,8 @@ impl Parameters {
                 && stream(seed, "founder").u8(0..8) == 0,
             restores_copy: faults.contains(&FaultKind::Wipe) && stream(seed, "copy").bool(),
             splits,
+            resizes: false,
+            replicas: None,
             thresholds: draw_thresholds(seed),
             faults,
             compare_entries: draw_comparisons(seed),
@@ -461,6 +475,17 @@ impl Parameters {
             ranges_per_mode: self.ranges_per_mode,
             only: self.only,
         }
+    }
+
+    /// Returns all that a node records of a shape.
+    pub(crate) fn recorded(&self, shape: Bootstrap) -> Shape {
+        Shape { first_version: self.first_version, replicas: self.replicas, ..Shape::new(shape) }
+    }
+
+    /// Returns true if a node may lose its data for good.
+    pub(crate) fn may_lose_node(&self) -> bool {
+        let losses = [FaultKind::Wipe, FaultKind::BitFlip];
+        self.restores_copy || self.faults.iter().any(|fault| losses.contains(fault))
     }
 
     /// Returns the parameters of a run without faults, for a script to inject its own.
@@ -622,6 +647,9 @@ impl fmt::Display for Parameters {
             self.first_version,
             if self.splits { ", with splits and merges" } else { "" }
         )?;
+        if self.resizes {
+            writeln!(f, "  the number of replicas changes, from {:?}", self.replicas)?;
+        }
         if !self.joining_shards.is_empty() {
             let shards: Vec<_> = (0..self.nodes).map(|node| self.shards_of(NodeId(node))).collect();
             writeln!(f, "shards of each node: {shards:?}")?;

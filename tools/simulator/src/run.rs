@@ -37,6 +37,9 @@ const LOOK_US: u64 = 250_000;
 /// How often an idle cluster may be found to have planned further ranges.
 const MAX_RESTLESS_LOOKS: usize = 100;
 
+/// Time limit for ranges to follow their settings. A shard may count as slow for 640 s.
+const RESIZE_US: u64 = 700_000_000;
+
 /// A run without a violation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Summary {
@@ -115,6 +118,7 @@ fn run(world: &mut World) -> Result<(), Violation> {
     let mut faults = Faults::new(&parameters);
     faults.inject(world);
     heal(world, &mut faults)?;
+    await_replicas(world)?;
     if parameters.splits && can_end_plans(world) {
         await_rest(world)?;
         faults.cold_rows.check(world)?;
@@ -132,6 +136,15 @@ fn run(world: &mut World) -> Result<(), Violation> {
         }
     }
     world.clients.check_histories()
+}
+
+/// Runs until all ranges have the replicas that are set, unless they may wait for a lost node.
+fn await_replicas(world: &mut World) -> Result<(), Violation> {
+    if world.nodes.iter().any(|node| node.lost) {
+        return Ok(());
+    }
+    world.wait_for(RESIZE_US, |world| world.wrong_replicas().is_none());
+    world.violation.take().or_else(|| world.wrong_replicas()).map_or(Ok(()), Err)
 }
 
 /// Runs until the automatic changes of an idle cluster have ended.

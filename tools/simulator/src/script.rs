@@ -13,7 +13,7 @@ use crate::{
     CommitCounts, PlanCounts, Violation, World,
     clients::{ClientSend, put},
     clock::timestamp,
-    invariants::{Leftovers, named},
+    invariants::{Leftovers, ReplicaCounts, named},
     operator,
     world::FIRST_OWN_CONNECTION,
 };
@@ -364,6 +364,11 @@ impl World {
         };
         let mut shards = self.shards().filter(|(at, _)| is_member(at));
         named(Leftovers::NAME, shards.try_for_each(|(at, it)| Leftovers::check(at, it, map))).err()
+    }
+
+    /// Returns a range that does not have the number of replicas that is set.
+    pub fn wrong_replicas(&self) -> Option<Violation> {
+        named(ReplicaCounts::NAME, ReplicaCounts::check(self.latest_ranges())).err()
     }
 
     /// Returns the bytes that the running shards have written to tables since their starts.

@@ -134,7 +134,7 @@ impl World {
     /// Creates a cluster and starts all of its nodes.
     pub fn new(parameters: Parameters, trace: Trace) -> Self {
         let seed = parameters.seed;
-        let ranges = parameters.shape().range_map();
+        let ranges = parameters.recorded(parameters.shape()).range_map();
         let mut clock_random = stream(seed, "clock");
         let nodes = (0..parameters.nodes)
             .map(|node| Node::new(NodeId(node), &parameters, &mut clock_random))

@@ -67,7 +67,7 @@ pub(crate) struct Selection {
 
 impl Selection {
     /// Returns the first flag that was given with an empty value.
-    pub(super) fn empty_flag(&self) -> Option<&'static str> {
+    pub(crate) fn empty_flag(&self) -> Option<&'static str> {
         let flags = [("--prefix", &self.prefix), ("--from", &self.from), ("--to", &self.to)];
         flags.into_iter().find_map(|(flag, value)| value.as_ref()?.is_empty().then_some(flag))
     }

@@ -7,8 +7,10 @@ use std::{path::PathBuf, time::Duration};
 
 use clap::{Args, value_parser};
 use palisade_client::ClientBuilder;
-use palisade_control::{Health, Host, RangeMap};
-use palisade_server::{DEFAULT_CLIENT_PORT, MAX_SHARDS, ModeConfig, new_cluster_id, stop_signals};
+use palisade_control::{Health, Host, RangeMap, ReplicaCount};
+use palisade_server::{
+    Config, DEFAULT_CLIENT_PORT, MAX_SHARDS, ModeConfig, new_cluster_id, stop_signals,
+};
 use serde_json::json;
 use signal_hook::iterator::Signals;
 use tokio::time::{sleep, timeout};
@@ -21,6 +23,7 @@ use crate::{
     node_file::{NodeFile, cluster_address, shards_by_cores},
     output::{Output, print_line},
     range_changes::AUTOMATIC_IS_OFF,
+    range_replicas::warn_of_single_replicas,
 };
 
 const DEFAULT_NODES: u16 = 3;
@@ -48,6 +51,9 @@ pub(crate) struct Arguments {
     /// Replication mode of the ranges [default: raft, or that in the data directory]
     #[arg(long, value_enum)]
     mode: Option<ModeArgument>,
+    /// Replicas per range: 1, 3, 5 or 7 [default: 3, or those in the data directory]
+    #[arg(long)]
+    replicas: Option<ReplicaCount>,
     /// Directory that keeps the data for the next run [default: a temporary one]
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
@@ -66,6 +72,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
     let dir = DevDirectory::open(arguments.data_dir.as_deref())?;
     let files = arguments.files(&dir)?;
     let configs = files.iter().map(|file| dir.write(file)).collect::<Result<Vec<_>, _>>()?;
+    warn_of_single_replicas(arguments.replicas);
     let nodes = files.iter().zip(configs).map(|(file, path)| NodeProcess::start(file.node, path));
     let mut nodes = nodes.collect::<Result<Vec<_>, _>>()?;
     let banner = arguments.banner(&dir, &files, &nodes);
@@ -132,7 +139,9 @@ impl Arguments {
     /// Returns the configurations: of the cluster in the directory, or of a new one.
     fn files(&self, dir: &DevDirectory) -> Result<Vec<NodeFile>, Failure> {
         let wanted_mode = self.mode.map(ModeConfig::from);
-        let (cluster_id, nodes, shards, mode) = match dir.cluster()? {
+        let existing = dir.cluster()?;
+        let replicas = self.first_replicas(existing.as_ref())?;
+        let (cluster_id, nodes, shards, mode) = match existing {
             Some(config) => (config.cluster_id, config.nodes.len(), config.shards, config.mode),
             None => {
                 let nodes = self.nodes.unwrap_or(DEFAULT_NODES).into();
@@ -157,9 +166,24 @@ impl Arguments {
         let mut files = NodeFile::of_cluster(cluster_id, &vec![host; nodes], shards, listen)?;
         for file in &mut files {
             (file.mode, file.memory_limit_bytes) = (Some(mode), Some(NODE_MEMORY));
+            file.replicas = replicas;
             file.allow_unauthenticated = (!self.listen.is_loopback()).then_some(true);
         }
         Ok(files)
+    }
+
+    /// Returns the replicas with which the cluster is created, or was.
+    fn first_replicas(&self, existing: Option<&Config>) -> Result<Option<u8>, Failure> {
+        let wanted = self.replicas.map(u8::from);
+        let Some(&Config { replicas, .. }) = existing else { return Ok(wanted) };
+        let first = replicas.unwrap_or(ReplicaCount::DEFAULT.into());
+        if wanted.is_some_and(|wanted| wanted != first) {
+            return Err(Failure::Usage(format!(
+                "this cluster was created with --replicas {first}: omit the flag, and change the \
+                 number with `palisade range replicas`"
+            )));
+        }
+        Ok(replicas)
     }
 
     /// Returns what is printed once the cluster serves.

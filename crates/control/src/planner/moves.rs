@@ -12,7 +12,7 @@ use super::{
     thresholds::Thresholds,
     weight::Weight,
 };
-use crate::{REPLICAS, RangeDescriptor, RangeMap, Reason, zones::Zones};
+use crate::{REPLICAS, RangeDescriptor, RangeMap, Reason, ReplicaTargets, zones::Zones};
 
 /// The number of nodes that are tried for each replica.
 const TRIED_NODES: usize = 3;
@@ -56,6 +56,7 @@ pub(super) struct Moves<'a> {
     affinity: &'a Affinity,
     thresholds: &'a Thresholds,
     zones: Zones<'a>,
+    targets: ReplicaTargets<'a>,
     mean: Weight,
     /// A few nodes of each zone whose shard of this number has the least weight, lightest first.
     light_nodes: Vec<NodeId>,
@@ -84,7 +85,16 @@ impl<'a> Moves<'a> {
         nodes.sort_by(|one, other| one.0.total_cmp(&other.0));
         let zones = Zones::new(map);
         let light_nodes = zones.first_of_each(nodes.into_iter().map(|(_, node)| node).collect());
-        Self { leader, records, affinity, thresholds, zones, mean, light_nodes }
+        Self {
+            leader,
+            records,
+            affinity,
+            thresholds,
+            zones,
+            targets: ReplicaTargets::new(map),
+            mean,
+            light_nodes,
+        }
     }
 
     /// Returns the load of the leader's shard as a multiple of the mean.
@@ -133,7 +143,8 @@ impl<'a> Moves<'a> {
 
     fn node_moves(&self, known: &RangeDescriptor, load: &RangeLoad) -> impl Iterator<Item = Move> {
         // A range with few replicas receives more first.
-        known.members.iter().filter(|_| known.members.len() >= REPLICAS).flat_map(move |&from| {
+        let has_enough = known.members.len() >= self.targets.setting(known).min(REPLICAS);
+        known.members.iter().filter(move |_| has_enough).flat_map(move |&from| {
             let admits = move |to: &&NodeId| self.zones.admits(&known.placement, from.node, **to);
             self.light_nodes.iter().filter(admits).take(TRIED_NODES).filter_map(move |&node| {
                 let to = PeerAddress { node, ..from };

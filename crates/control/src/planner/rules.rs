@@ -11,7 +11,9 @@ use super::{
     sample::KeyPattern,
     thresholds::Thresholds,
 };
-use crate::{Change, MAX_RANGES, RangeDescriptor, RangeMap, Reason, goal::merge_or_move};
+use crate::{
+    Change, MAX_RANGES, RangeDescriptor, RangeMap, Reason, ReplicaTargets, goal::merge_or_move,
+};
 
 /// A shard with this multiple of the mean load may split a range to give a half away.
 const OVERLOAD: f64 = 1.25;
@@ -266,10 +268,14 @@ impl<'a> Rules<'a> {
         let reason = self.merge_reason([lower, upper])?;
         let [lower_bytes, upper_bytes] =
             [lower, upper].map(|known| self.records.ranges[&known.range].data_bytes);
+        let targets = ReplicaTargets::new(self.map);
         let may_merge = lower.range != upper.range
             && lower.mode == upper.mode
             && self.map.is_at_rest(lower)
             && self.map.is_at_rest(upper)
+            && targets.is_reached(lower)
+            && targets.is_reached(upper)
+            && !self.map.layout().replicas_change_at(&upper.start)
             && !self.map.layout().is_chosen(&upper.start);
         let (stays, joins) =
             if lower_bytes < upper_bytes { (upper, lower) } else { (lower, upper) };

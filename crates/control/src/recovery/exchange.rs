@@ -134,7 +134,7 @@ mod tests {
     fn exchange_map(ranges: usize, key_bytes: usize) {
         let key = |number: usize| [&vec![b'k'; key_bytes - 8][..], &number.to_be_bytes()].concat();
         let shape = Bootstrap { nodes: vec![NodeId(0)], shards: 1, ranges_per_mode: 0, only: None };
-        let map = shape.cut_at(&(1..ranges).map(key).collect::<Vec<_>>(), |_| 0);
+        let map = shape.cut_at(&(1..ranges).map(key).collect::<Vec<_>>(), None, |_| 0);
         let mut call = RecoveryCall::new(&RecoveryRequest::Resume(map.clone()));
         assert!(call.request.len() * CHUNK_BYTES > MAX_FRAME_BYTES);
         let mut responder = RecoveryResponder::default();

@@ -8,7 +8,7 @@ use super::{
     messages::{ReplicaSurvey, Survey},
     remnants::{Holding, Remnant, continuing_ranges},
 };
-use crate::{REPLICAS, RangeDescriptor, RangeMap};
+use crate::{RangeDescriptor, RangeMap, ReplicaTargets};
 
 /// A surviving replica with its address.
 pub(super) type Holder<'a> = (PeerAddress, &'a ReplicaSurvey);
@@ -43,7 +43,7 @@ impl<'a> Survivors<'a> {
     /// Returns range 0 and the ranges that continue, in the order of their keys, as they were last
     /// known. New ranges get ids from `first_new` on. `map` is the latest surviving map.
     pub(super) fn ranges(&self, map: &RangeMap, first_new: RangeId) -> Vec<RangeDescriptor> {
-        let known = |range| map.get(range).cloned().or_else(|| self.unmapped(range));
+        let known = |range| map.get(range).cloned().or_else(|| self.unmapped(range, map));
         let remnants = self.holders.iter().filter_map(|(&range, holders)| {
             let (holding, last_ts) =
                 holders.iter().map(|(_, it)| (it.holding, it.last_ts)).max()?;
@@ -65,12 +65,13 @@ impl<'a> Survivors<'a> {
 
     /// Returns the latest descriptor of a range that the latest map lacks. A replica that has
     /// restarted knows only its bounds, so the range is placed where it has survived.
-    fn unmapped(&self, range: RangeId) -> Option<RangeDescriptor> {
+    fn unmapped(&self, range: RangeId, map: &RangeMap) -> Option<RangeDescriptor> {
         let of_maps = self.surveys.iter().filter_map(|survey| survey.map.get(range));
         let of_replicas = self.holders(range).iter().filter_map(|(_, it)| it.unmapped.as_ref());
         let mut known = of_maps.chain(of_replicas).max_by_key(|it| it.version)?.clone();
+        let wanted = ReplicaTargets::new(map).setting(&known);
         for (at, _) in self.holders(range).iter().filter(|(_, it)| it.holding > Holding::Nothing) {
-            if known.placement.replicas.len() < REPLICAS && !known.placement.contains(*at) {
+            if known.placement.replicas.len() < wanted && !known.placement.contains(*at) {
                 known.placement.replicas.push(*at);
             }
         }

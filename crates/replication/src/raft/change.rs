@@ -79,9 +79,9 @@ impl Raft {
     /// - [`Refusal::NotServing`] if this replica does not lead; retryable.
     /// - [`Refusal::NotNow`] if a change or a transfer is pending, no entry of this term is
     ///   committed, a new voter is not a learner within 1,000 entries of the commit index, or fewer
-    ///   than a majority of the new voters are live; retryable. Lists without a voter, with a
-    ///   duplicate or with more than 64 replicas, and those of an earlier epoch, are always
-    ///   refused.
+    ///   than a majority of the new voters are live (and as close, if the group shrinks);
+    ///   retryable. Lists without a voter, with a duplicate or with more than 64 replicas, and
+    ///   those of an earlier epoch, are always refused.
     pub fn change_members(
         &mut self,
         mut target: Members,
@@ -100,16 +100,18 @@ impl Raft {
         // A new voter must hold the current configuration. Its epoch keeps the shard from dropping
         // the replica because of an earlier placement.
         let configuration_index = self.configurations.index().max(1);
-        let caught_up = |peer| {
-            let match_index = leader.progress.get(&peer).map_or(0, |p| p.match_index);
-            match_index + MAX_BEHIND_ENTRIES >= self.commit_index
-                && match_index >= configuration_index
-        };
+        let match_index = |peer| leader.progress.get(&peer).map_or(0, |p| p.match_index);
+        let is_close = |peer| match_index(peer) + MAX_BEHIND_ENTRIES >= self.commit_index;
+        let caught_up = |peer| is_close(peer) && match_index(peer) >= configuration_index;
         let ready = target.voters.iter().all(|voter| {
             current.voters.contains(voter) || current.learners.contains(voter) && caught_up(*voter)
         });
         // Without a live majority of the new voters the change could not be completed.
-        let there = |voter: &&PeerAddress| **voter == self.me || cx.peers.is_heard(**voter);
+        // A group that shrinks to voters that lag would commit nothing until they have caught up.
+        let shrinks = target.voters.len() < current.voters.len();
+        let there = |&&voter: &&PeerAddress| {
+            voter == self.me || cx.peers.is_heard(voter) && (!shrinks || is_close(voter))
+        };
         let can_go_on = target.voters.iter().filter(there).count() >= majority(target.voters.len());
         let is_later = target.epoch >= current.epoch && !target.is_joint();
         let allowed = target.is_sound() && is_later && ready && can_go_on && settled;

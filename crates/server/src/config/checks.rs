@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use palisade_control::{Host, MAX_RANGES, Shape};
+use palisade_control::{Host, InvalidReplicas, MAX_RANGES, ReplicaCount, Shape};
 use palisade_wire::ShardId;
 
 use super::{
@@ -51,6 +51,7 @@ pub(super) fn check(config: &Config) -> Result<(), Problem> {
             return Err(Problem::new(key, message));
         }
     }
+    check_replicas(config).map_err(|error| Problem::new("replicas", error.to_string()))?;
     check_split_keys(config).map_err(|message| Problem::new("split_keys", message))?;
     if let Some(bytes) = config.split_bytes.filter(|bytes| *bytes < MIN_LIMIT_BYTES) {
         return Err(too_low("split_bytes", bytes, MIN_LIMIT_BYTES, "1GiB"));
@@ -80,6 +81,11 @@ fn check_nodes(Config { node: own, nodes, .. }: &Config) -> Result<(), Problem> 
         return Err(Problem::new("nodes.0.joined", message));
     }
     Ok(())
+}
+
+fn check_replicas(config: &Config) -> Result<(), InvalidReplicas> {
+    let founders = config.nodes.iter().filter(|node| !node.joined).count();
+    config.replicas.map_or(Ok(()), |count| ReplicaCount::try_from(count)?.check_nodes(founders))
 }
 
 fn check_split_keys(config: &Config) -> Result<(), &'static str> {

@@ -3,7 +3,9 @@
 use std::path::PathBuf;
 
 pub use palisade_control::MAX_SHARDS;
-use palisade_control::{Bootstrap, Endpoint, Host, NodeAddress, NodeLocation, Shape, Thresholds};
+use palisade_control::{
+    Bootstrap, Endpoint, Host, NodeAddress, NodeLocation, ReplicaCount, Shape, Thresholds,
+};
 use palisade_shard::{Compression, LOG_AHEAD_BYTES, MEMORY_RETENTION_US, history_us_for};
 use palisade_wal::{Backend, LogOptions};
 use palisade_wire::{
@@ -49,6 +51,11 @@ pub struct Config {
     /// recorded value, and `raft` for a new cluster.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mode: Option<ModeConfig>,
+    /// Replicas of each of the first ranges: 1, 3, 5 or 7. Fixed at the first start, after which
+    /// `palisade range replicas` changes the number. `None` means the cluster's recorded value, and
+    /// 3 for a new cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub replicas: Option<u8>,
     /// Network round trip between the two most distant nodes, in milliseconds, at most 500. 0
     /// within one data center. Larger values delay failure detection, and so failovers.
     #[serde(skip_serializing_if = "is_zero")]
@@ -124,6 +131,7 @@ impl Default for Config {
             split_keys: None,
             ranges_per_mode: None,
             mode: None,
+            replicas: None,
             peer_round_trip_ms: 0,
             rebuild_after_s: 300,
             split_bytes: None,
@@ -289,6 +297,7 @@ struct ShapeDefaults<'a> {
     split_keys: &'a [Vec<u8>],
     ranges_per_mode: u16,
     only: Option<Mode>,
+    replicas: Option<ReplicaCount>,
     first_version: ClusterVersion,
 }
 
@@ -297,6 +306,7 @@ const NEW_CLUSTER: ShapeDefaults<'_> = ShapeDefaults {
     split_keys: &[],
     ranges_per_mode: 0,
     only: Some(Mode::Raft),
+    replicas: Some(ReplicaCount::DEFAULT),
     first_version: ClusterVersion::NEWEST,
 };
 
@@ -305,6 +315,7 @@ const OLDEST_PROGRAM: ShapeDefaults<'_> = ShapeDefaults {
     split_keys: &[],
     ranges_per_mode: 6,
     only: None,
+    replicas: None,
     first_version: ClusterVersion::OLDEST,
 };
 
@@ -393,9 +404,9 @@ impl Config {
         }
         let mut shape = self.shape_with(recorded.map_or(
             new,
-            |Shape { bootstrap, split_keys, first_version }| {
+            |&Shape { ref bootstrap, ref split_keys, replicas, first_version }| {
                 let Bootstrap { ranges_per_mode, only, .. } = *bootstrap;
-                ShapeDefaults { split_keys, ranges_per_mode, only, first_version: *first_version }
+                ShapeDefaults { split_keys, ranges_per_mode, only, replicas, first_version }
             },
         ));
         if let Some(recorded) = recorded.filter(|_| self.own().joined) {
@@ -426,7 +437,8 @@ impl Config {
             Some(keys) => keys.iter().cloned().map(String::into_bytes).collect(),
             None => defaults.split_keys.to_vec(),
         };
-        Shape { bootstrap, split_keys, first_version: defaults.first_version }
+        let replicas = self.replicas.and_then(|it| it.try_into().ok()).or(defaults.replicas);
+        Shape { bootstrap, split_keys, replicas, first_version: defaults.first_version }
     }
 
     /// Returns the memory for the rows of one shard, in bytes.

@@ -210,3 +210,14 @@ fn secret_in_the_working_directory_displaces_that_beside_the_file_only_for_an_ol
     data_dir.set_format(NEWEST_FORMAT).unwrap();
     assert_eq!(secret(), machine.path("etc/s"));
 }
+
+#[test]
+fn replicas_are_checked_and_default_only_in_a_new_cluster() {
+    let machine = Machine::new();
+    assert!(machine.read("replicas = 2").unwrap_err().contains("1, 3, 5 or 7"));
+    assert!(machine.read("replicas = 5").unwrap_err().contains("need 5 nodes"));
+    let (single, omitted) = (machine.config("replicas = 1").shape(None), Config::default());
+    let replicas = |recorded| omitted.shape(recorded).replicas.map(u8::from);
+    let old = omitted.shape_of_oldest_program();
+    assert_eq!([None, Some(&single), Some(&old)].map(replicas), [Some(3), Some(1), None]);
+}

@@ -12,7 +12,8 @@ use std::{
 use hyper::body::Bytes;
 use palisade_client::{Client, ClientBuilder, ClientError, ClientOptions};
 use palisade_control::{
-    ClockVerdict, Endpoint, Health, RangeDescriptor, RangeMap, RangeUsage, Reason, Topology,
+    ClockVerdict, Endpoint, Health, RangeDescriptor, RangeMap, RangeUsage, Reason, ReplicaTargets,
+    Topology,
 };
 use palisade_wire::{AccessKey, Mode, NodeId, PeerAddress, RangeId, ShardId, ShardStatus};
 use serde::Serialize;
@@ -255,7 +256,7 @@ impl RangeOverview {
             end: known.end.as_ref().map(|end| end.escape_ascii().to_string()),
             mode: known.mode,
             members: known.members.clone(),
-            replicas: known.placement.replicas.len(),
+            replicas: ReplicaTargets::new(map).target(known),
             serves: !health.unavailable.contains(&known.range),
             is_moving: known.is_moving || !known.is_in_place() && !known.is_switching,
             is_switching: known.is_switching,

@@ -62,7 +62,7 @@ impl Controller {
             rebuild_after_us: config.rebuild_after_us,
             repairs: Repairs::new(config.round_trip_us),
             plans: PlanProgress::new(config.round_trip_us),
-            balance: Balance::default(),
+            balance: Balance::new(config.planted.and_then(TestFault::of_resize)),
             heads: HeadBalance::default(),
             recovery: VecDeque::new(),
             planner: Planner::new(
@@ -157,6 +157,7 @@ impl Controller {
             return turn.invalid(RangeId::CONTROL, message);
         };
         if report.leaderships.is_none() {
+            self.balance.report_unfit(from, turn.now.monotonic_us);
             self.heads.report_unfit(from, turn.now.monotonic_us);
         }
         self.planner.report(from, report, cluster.ranges(), turn.now.monotonic_us);

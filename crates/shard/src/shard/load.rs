@@ -8,7 +8,7 @@ use crate::{cluster::Decider, protocol::range_messages::RangeMessage};
 
 impl Shard {
     /// Ends the interval of the load if that is due, and reports it while changes are automatic.
-    /// Otherwise only an unfit member of a chain reports, so that no head changes there.
+    /// Otherwise only an unfit shard reports, so that it receives no head and keeps no last copy.
     pub(super) fn measure_load(&mut self, now: Now) {
         let Self { meter, cluster, replicas, throttle, outbox, disk, config, .. } = self;
         if !meter.end_interval(now.monotonic_us) {
@@ -21,7 +21,8 @@ impl Shard {
         let has_chain = || replicas.iter().any(|(_, it)| it.descriptor.mode == Mode::Chain);
         let heads_spread = cluster.versions().cluster >= ClusterVersion::RECORDED_VERSIONS
             && config.rebuild_after_us < u64::MAX;
-        if !is_automatic && (is_fit || !heads_spread || !has_chain()) {
+        let may_shrink = cluster.ranges().layout().replicas().is_some();
+        if !is_automatic && (is_fit || !(may_shrink || heads_spread && has_chain())) {
             return;
         }
         let free_slots = disk.max_slots().saturating_sub(disk.used());

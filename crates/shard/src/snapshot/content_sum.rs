@@ -35,6 +35,7 @@ const PLAN: u8 = 27;
 const RECOVERED: u8 = 28;
 const STAGED: u8 = 29;
 const EVALUATION: u8 = 30;
+const REPLICAS: u8 = 31;
 
 /// The checksum of a state as it was at the start, computed in parts while the state changes.
 #[derive(Debug)]
@@ -203,6 +204,13 @@ fn add_layout(sum: &mut Fingerprint, map: &RangeMap) {
         resuming.map(|(range, head)| [range.0.into(), head.map_or(u64::MAX, |it| it.0.into())]),
     );
     layout.chosen_keys().iter().for_each(|key| sum.add(FIELD, key));
+    if let Some(settings) = layout.replicas() {
+        sum.add(REPLICAS, &[settings.cluster().into()]);
+        for (span, count) in settings.spans() {
+            sum.add(FIELD, &[count.into()]);
+            add_span(sum, &span.begin, span.end.as_deref());
+        }
+    }
     for Plan { predecessors, successors, is_chosen, is_sealing } in layout.plans() {
         sum.add_numbers(PLAN, [*is_chosen, *is_sealing].map(u64::from));
         add_list(

@@ -25,6 +25,7 @@ mod planted;
 mod promises;
 mod recovery;
 mod repair;
+mod replicas;
 mod restore;
 mod scale;
 mod sizes;

@@ -1,0 +1,160 @@
+use bytes::Bytes;
+use palisade_wire::{Mode, NodeId, RangeId, ShardId, Span};
+
+use super::*;
+use crate::{
+    Balance, Bootstrap, Change, Goal, InvalidChange, InvalidGoal, Predecessor, RangeMap, Shape,
+    testing::{complete, map_of},
+};
+
+fn count(count: u8) -> ReplicaCount {
+    count.try_into().unwrap()
+}
+
+fn span(begin: &[u8], end: &[u8], replicas: Option<u8>) -> ReplicaSetting {
+    let [begin, end] = [begin, end].map(Bytes::copy_from_slice);
+    ReplicaSetting::of_span(&Span { begin, end: Some(end) }, replicas.map(count))
+}
+
+fn reach(map: &mut RangeMap, goal: &Goal) {
+    while let Some(step) = goal.next_step(map).unwrap() {
+        let change = step.change.unwrap();
+        map.apply(&change).unwrap();
+        if !matches!(change, Change::SetReplicas(_)) {
+            complete(map, &change);
+        }
+    }
+}
+
+fn set(map: &mut RangeMap, replicas: u8) {
+    reach(map, &Goal::Replicas(ReplicaSetting::Cluster(count(replicas))));
+}
+
+fn sizes(map: &RangeMap) -> Vec<usize> {
+    map.ranges().iter().map(|known| known.members.len()).collect()
+}
+
+/// Carries out all moves, without rebuilds. Returns the numbers of replicas.
+fn settle(map: &mut RangeMap, silent: &[u16], unfit: &[u16]) -> Vec<usize> {
+    let mut balance = Balance::default();
+    for now_us in (0..10).map(|second| second * 1_000_000) {
+        let is_live = |node: NodeId| !silent.contains(&node.0);
+        for (change, _) in balance.next_changes(map, is_live, u64::MAX, now_us) {
+            map.apply(&change).unwrap();
+            complete(map, &change);
+        }
+        for at in crate::testing::placement(unfit, &[]).replicas {
+            balance.report_unfit(at, now_us);
+        }
+    }
+    sizes(map)
+}
+
+fn nodes(map: &RangeMap) -> Vec<u16> {
+    map.ranges()[1].members.iter().map(|at| at.node.0).collect()
+}
+
+#[test]
+fn spans_agree_with_a_setting_for_each_key() {
+    let choices = [None, Some(1), Some(5)];
+    let bounds = (1..5u8).flat_map(|begin| (1..5u8).map(move |end| (begin, end)));
+    let all: Vec<_> = bounds.flat_map(|keys| choices.map(|it| (keys, it))).collect();
+    for pair in all.iter().flat_map(|first| all.iter().map(move |second| [*first, *second])) {
+        let (mut settings, mut model) = (ReplicaSettings::default(), [None; 6]);
+        for ((begin, end), replicas) in pair {
+            settings.set(&span(&[begin], &[end], replicas));
+            (begin..end).for_each(|key| model[usize::from(key)] = replicas);
+        }
+        for (key, both) in (1..).zip(model.windows(2)) {
+            assert_eq!(settings.highest(&[key], Some(&[key + 1])), count(both[1].unwrap_or(3)));
+            assert_eq!(settings.changes_at(&[key]), both[0] != both[1], "{pair:?}");
+        }
+    }
+}
+
+#[test]
+fn first_map_has_the_configured_replicas() {
+    let shape = |nodes, replicas: Option<u8>| {
+        let nodes = (0..nodes).map(NodeId).collect();
+        let bootstrap = Bootstrap { nodes, shards: 1, ranges_per_mode: 1, only: None };
+        Shape { replicas: replicas.map(count), ..Shape::new(bootstrap) }
+    };
+    for (nodes, replicas, control) in [(1, 1, 1), (4, 1, 3), (5, 3, 5), (7, 5, 5), (7, 7, 7)] {
+        let (new, old) = (shape(nodes, Some(replicas)), shape(nodes, None));
+        assert_eq!(sizes(&new.range_map()), [control, replicas.into(), replicas.into()]);
+        assert_eq!(Shape::from_bytes(&new.to_bytes()).as_ref(), Ok(&new));
+        assert_ne!(new.checksum(), old.checksum());
+        assert_eq!(new.check_unchanged(&old).unwrap_err().setting, "replicas");
+        assert_eq!(old.range_map(), old.bootstrap.range_map());
+    }
+}
+
+#[test]
+fn range_0_grows_only_with_a_setting_and_keeps_three() {
+    let mut map = map_of(7, Mode::Raft);
+    assert_eq!(settle(&mut map, &[], &[]), [3, 3]);
+    for (replicas, control) in [(3, 5), (7, 7), (1, 5), (5, 5)] {
+        set(&mut map, replicas);
+        assert_eq!(settle(&mut map, &[], &[]), [control, replicas.into()]);
+    }
+    for (node, left) in (0..).zip([[5, 5], [5, 5], [3, 4], [3, 3], [3, 3]]) {
+        map.apply(&Change::Drain { node: NodeId(node), is_drained: true }).unwrap();
+        assert_eq!(settle(&mut map, &[], &[]), left);
+    }
+    let goal = Goal::Replicas(ReplicaSetting::Cluster(count(7)));
+    assert_eq!(goal.next_step(&map), Err(InvalidReplicas::FewNodes(count(7), 2).into()));
+}
+
+#[test]
+fn shrinking_keeps_the_zones_and_a_sound_last_copy() {
+    for mode in [Mode::Raft, Mode::Chain] {
+        let mut map = map_of(5, mode);
+        set(&mut map, 5);
+        settle(&mut map, &[], &[]);
+        for (node, zone) in (0..).zip(["a", "a", "a", "b", "c"]) {
+            map.apply(&Change::SetZone { node: NodeId(node), zone: zone.into() }).unwrap();
+        }
+        set(&mut map, 3);
+        settle(&mut map, &[0, 1], &[]);
+        assert_eq!(nodes(&map), [2, 3, 4]);
+        set(&mut map, 1);
+        assert_eq!(settle(&mut map, &[4], &[2, 3]), [5, 3]);
+        settle(&mut map, &[], &[2, 4]);
+        assert_eq!(nodes(&map), [3]);
+    }
+}
+
+fn merge_of_the_first_two(map: &RangeMap) -> Change {
+    let pair = [1, 2].map(|at| &map.ranges()[at]);
+    let ranges = pair.map(|it| Predecessor { range: it.range, version: it.version });
+    Change::Merge { ranges, shard: ShardId(0) }
+}
+
+#[test]
+fn no_merge_crosses_the_bound_of_a_span() {
+    let (mut map, five) = (map_of(5, Mode::Raft), span(b"b", b"d", Some(5)));
+    assert_eq!(map.apply(&Change::SetReplicas(five.clone())), Err(InvalidChange::NotNow));
+    reach(&mut map, &Goal::Replicas(five.clone()));
+    assert_eq!(map.apply(&merge_of_the_first_two(&map)), Err(InvalidChange::OtherReplicas));
+    let refusal = Goal::Merge("b".into()).next_step(&map);
+    assert!(matches!(refusal, Err(InvalidGoal::OtherReplicas(..))));
+    reach(&mut map, &Goal::Split("c".into()));
+    assert_eq!(settle(&mut map.clone(), &[], &[]), [5, 3, 5, 5, 3]);
+
+    reach(&mut map, &Goal::Replicas(span(b"a", b"z", None)));
+    assert_eq!(settle(&mut map, &[], &[]), [5, 3, 3, 3, 3]);
+    map.apply(&merge_of_the_first_two(&map)).unwrap();
+    assert_eq!(map.apply(&Change::SetReplicas(five)), Err(InvalidChange::NotNow));
+}
+
+#[test]
+fn settings_survive_encoding_transfer_and_the_loss_of_their_splits() {
+    let first = map_of(5, Mode::Raft);
+    let (mut map, mut other) = (first.clone(), first.clone());
+    reach(&mut map, &Goal::Replicas(span(b"b", b"d", Some(5))));
+    assert_eq!(RangeMap::from_bytes(&map.to_bytes()).as_ref(), Ok(&map));
+    map.updates().iter().for_each(|update| other.install(update));
+    assert_eq!(other, map);
+    let mut recovered = map.rebuilt(first.ranges().into(), 99, RangeId(99), 99).unwrap();
+    assert_eq!(settle(&mut recovered, &[], &[]), [5, 5]);
+}

@@ -1,0 +1,45 @@
+//! In a cluster at rest, each range has the number of replicas that is set for its keys.
+//!
+//! The numbers are derived here a second time, without the rules of the control plane.
+
+use palisade_control::{RangeDescriptor, RangeMap, ReplicaSettings};
+use palisade_wire::RangeId;
+
+pub(crate) struct ReplicaCounts;
+
+impl ReplicaCounts {
+    pub(crate) const NAME: &str = "ranges have the replicas that are set";
+
+    pub(crate) fn check(map: &RangeMap) -> Result<(), String> {
+        let Some(settings) = map.layout().replicas() else { return Ok(()) };
+        let mut bounds = settings.spans().flat_map(|(it, _)| it.end.into_iter().chain([it.begin]));
+        if let Some(key) = bounds.find(|key| map.find(key).start != *key) {
+            return Err(format!("{} crosses the bound {key:?} of a span", map.find(&key).range));
+        }
+        let nodes = map.nodes().iter().filter(|known| !known.is_drained).count();
+        let has_seven = map.ranges()[1..].iter().any(|known| setting_of(known, settings) == 7);
+        for known in map.ranges() {
+            let set = match known.range {
+                RangeId::CONTROL if nodes >= 7 && has_seven => 7,
+                RangeId::CONTROL if nodes >= 5 => 5,
+                RangeId::CONTROL => 3,
+                _ => setting_of(known, settings),
+            };
+            let most = set.min(nodes.max(3));
+            // A learner may occupy the node for which a range would change its shard.
+            let is_stranded =
+                map.founder_shards().is_some() && !known.placement.learners.is_empty();
+            let allowed = if nodes < 3 || is_stranded { 1 } else { most }..=most;
+            let counts = [known.full_copies(), &known.members, &known.placement.replicas];
+            if known.is_moving || !counts.iter().all(|it| allowed.contains(&it.len())) {
+                return Err(format!("{allowed:?} replicas are due on {nodes} nodes: {known:?}"));
+            }
+        }
+        Ok(())
+    }
+}
+
+fn setting_of(known: &RangeDescriptor, settings: &ReplicaSettings) -> usize {
+    let own = settings.spans().find(|(span, _)| span.holds(&known.start));
+    own.map_or(settings.cluster(), |(_, count)| count).get()
+}
