@@ -7,15 +7,13 @@
 
 use std::{
     io,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, AtomicU64, Ordering},
-    },
+    sync::Arc,
     thread::{self, JoinHandle},
     time::Duration,
 };
 
 use palisade_clock::Timestamp;
+use palisade_sync::DurableLimit;
 use palisade_timekeeping::CEILING_LEAD_US;
 use palisade_wal::{ClockMark, DataDir};
 
@@ -38,10 +36,7 @@ pub(crate) struct Ceiling {
 
 struct Shared {
     directory: Arc<DataDir>,
-    /// `durable_us <= wanted_us`, and neither decreases.
-    wanted_us: AtomicU64,
-    durable_us: AtomicU64,
-    is_closed: AtomicBool,
+    limit_us: DurableLimit,
 }
 
 impl Ceiling {
@@ -59,8 +54,7 @@ impl Ceiling {
             thread::sleep(Duration::from_micros(ahead_us));
         }
         clock.move_beyond(Timestamp::from_physical_us(ceiling_us));
-        let [wanted_us, durable_us] = [ceiling_us; 2].map(AtomicU64::new);
-        let shared = Arc::new(Shared { directory, wanted_us, durable_us, is_closed: false.into() });
+        let shared = Arc::new(Shared { directory, limit_us: DurableLimit::new(ceiling_us) });
         let raising = shared.clone();
         let thread = thread::Builder::new().name("palisade-clock".to_owned());
         let thread = Some(thread.spawn(move || raising.raise_until_closed(&shards))?);
@@ -69,35 +63,25 @@ impl Ceiling {
 
     /// Returns the highest timestamp that may be handed out.
     pub(crate) fn durable_ts(&self) -> Timestamp {
-        Timestamp::from_physical_us(self.shared.durable_us.load(Ordering::Acquire))
+        Timestamp::from_physical_us(self.shared.limit_us.durable())
     }
 
     /// Asks for a higher ceiling if `ts`, which is about to be handed out, comes near it.
     pub(crate) fn want(&self, ts: Timestamp) {
         // The lead grows with the time since the open, so a short run leaves a short pause.
-        let (wanted_us, us) = (&self.shared.wanted_us, ts.physical_us());
+        let (limit_us, us) = (&self.shared.limit_us, ts.physical_us());
         let lead_us = us.saturating_sub(self.opened_us).clamp(FIRST_LEAD_US, CEILING_LEAD_US);
-        if ts > Timestamp::ZERO && us + lead_us / 2 > wanted_us.load(Ordering::Relaxed) {
+        if ts > Timestamp::ZERO && us + lead_us / 2 > limit_us.wanted() {
             // One write then covers all reads of the past.
-            wanted_us
-                .fetch_max(us.max(self.clock.now().wall.latest_us) + lead_us, Ordering::Relaxed);
-            self.thread.iter().for_each(|thread| thread.thread().unpark());
+            limit_us.want(us.max(self.clock.now().wall.latest_us) + lead_us);
         }
     }
 }
 
 impl Shared {
     fn raise_until_closed(&self, shards: &Neighbours) {
-        while !self.is_closed.load(Ordering::Relaxed) {
-            let wanted_us = self.wanted_us.load(Ordering::Relaxed);
-            if wanted_us == self.durable_us.load(Ordering::Relaxed) {
-                thread::park();
-                continue;
-            }
-            self.record(wanted_us);
-            self.durable_us.store(wanted_us, Ordering::Release);
-            shards.all().for_each(|shard| shards.send(shard, Message::CeilingRaised));
-        }
+        let wake = || shards.all().for_each(|shard| shards.send(shard, Message::CeilingRaised));
+        self.limit_us.raise_until_closed(|ceiling_us| self.record(ceiling_us), wake);
     }
 
     fn record(&self, ceiling_us: u64) {
@@ -109,15 +93,14 @@ impl Shared {
 
 impl Drop for Ceiling {
     fn drop(&mut self) {
-        self.shared.is_closed.store(true, Ordering::Relaxed);
+        self.shared.limit_us.close();
         // The thread holds the shards while it wakes them, so it may be the one that drops them.
         if let Some(thread) = self.thread.take_if(|it| it.thread().id() != thread::current().id()) {
-            thread.thread().unpark();
             // Fails only after a panic of the thread, which has reported itself.
             let _ = thread.join();
         }
         let now_us = self.clock.now().wall.latest_us;
-        if now_us < self.shared.durable_us.load(Ordering::Relaxed) {
+        if now_us < self.shared.limit_us.durable() {
             self.shared.record(now_us);
         }
     }

@@ -15,7 +15,7 @@ use palisade_client::{
 };
 use palisade_clock::Timestamp;
 use palisade_shard::{KEPT_READS, LoadedRows, ReadNow};
-use palisade_sync::{GroupCommit, Submission, group_commit::Machine as _};
+use palisade_sync::{Alarm, GroupCommit, Submission, group_commit::Machine as _};
 use palisade_wire::{Outcome, ReadKind, ShardId};
 
 use crate::{
@@ -149,8 +149,8 @@ impl SharedShard {
 
 /// Runs the shard when time requires it, until the database ends.
 fn keep_time(shared: &GroupCommit<EmbeddedMachine>) {
-    while let Some(Some(sleep)) = shared.run(|machine| machine.next_sleep(thread::current())) {
-        thread::park_timeout(sleep);
+    while let Some(Some(sleep)) = shared.run(EmbeddedMachine::next_sleep) {
+        Alarm::sleep(sleep);
     }
 }
 

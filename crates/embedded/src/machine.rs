@@ -2,14 +2,13 @@
 
 use std::{
     collections::BTreeSet,
-    io,
-    thread::{self, Thread},
+    io, thread,
     time::{Duration, Instant},
 };
 
 use palisade_client::{Cause, ClientError, Command};
 use palisade_shard::LoadedRows;
-use palisade_sync::group_commit::Machine;
+use palisade_sync::{Alarm, group_commit::Machine};
 use palisade_wal::{Backend, BlockingSync, SyncPlan, WalError};
 use palisade_wire::{ClusterVersion, Outcome};
 
@@ -53,9 +52,8 @@ pub(crate) struct EmbeddedMachine {
     replies: Replies,
     /// `None` while a sync is in progress.
     sync: Option<BlockingSync>,
-    timer: Option<Thread>,
     /// When the timer wakes, on the shard's clock.
-    timer_due_us: u64,
+    alarm: Alarm,
 }
 
 impl EmbeddedMachine {
@@ -67,8 +65,7 @@ impl EmbeddedMachine {
             closing: Vec::new(),
             replies: Vec::new(),
             sync: Some(BlockingSync::new(backend)),
-            timer: None,
-            timer_due_us: 0,
+            alarm: Alarm::default(),
         }
     }
 
@@ -134,20 +131,17 @@ impl EmbeddedMachine {
     }
 
     /// Returns how long the timer may sleep, or `None` if it must end. The timer calls this in
-    /// `timer`, its own thread.
-    pub(crate) fn next_sleep(&mut self, timer: Thread) -> Option<Duration> {
+    /// its own thread.
+    pub(crate) fn next_sleep(&mut self) -> Option<Duration> {
         let (due_us, sleep) = (self.shard()?.due_us(), self.shard()?.until_due());
-        (self.timer, self.timer_due_us) = (Some(timer), due_us);
+        self.alarm.set(due_us);
         Some(sleep)
     }
 
     /// Wakes the timer if something has become due before it would wake.
     fn advance_timer(&mut self) {
-        let (Some(timer), Some(shard)) = (&self.timer, self.shard()) else { return };
-        let due_us = shard.due_us();
-        if due_us < self.timer_due_us {
-            timer.unpark();
-            self.timer_due_us = due_us;
+        if let Some(due_us) = self.shard().map(LocalShard::due_us) {
+            self.alarm.advance(due_us);
         }
     }
 
@@ -161,7 +155,7 @@ impl EmbeddedMachine {
         if self.ended.is_none() || has_stopped {
             self.ended = Some(reason);
         }
-        self.timer.iter().for_each(Thread::unpark);
+        self.alarm.ring();
     }
 
     /// Replies to all calls, and releases the directory once no sync uses it.

@@ -1,7 +1,7 @@
 //! Primitives that pass work and progress between Palisade's threads.
 //!
 //! Palisade's nodes run one executor per core, and executors share no state. Their threads
-//! communicate through three primitives:
+//! communicate through these primitives:
 //!
 //! * [`fn@mailbox`]: a bounded queue with many senders and one receiver, for work. The receiver is
 //!   a task of an executor. A batch of messages wakes it at most once.
@@ -9,8 +9,11 @@
 //!   thread waits. A thread that may block can wait for a value.
 //! * [`WakeQueue`]: an unbounded queue of woken tasks, whose receiver sleeps in a system call. A
 //!   sender interrupts the sleep only if there is one.
+//! * [`Completions`]: the results of the threads that read a shard's SSTables.
+//! * [`FileProgress`]: the progress of the thread that writes them.
 //!
 //! An embedded database has no threads that own its state. Its callers share a [`GroupCommit`].
+//! An [`Alarm`] wakes its timer, and a [`DurableLimit`] holds the ceiling of its timestamps.
 //!
 //! # Invariants
 //!
@@ -34,7 +37,7 @@
 //! # How this is checked
 //!
 //! Each algorithm uses the private module `primitives`, which consists of loom's types under
-//! `--cfg palisade_loom`. `tests/loom.rs` explores the interleavings, and the reorderings that the
+//! `--cfg palisade_loom`. `tests/loom` explores the interleavings, and the reorderings that the
 //! memory model allows, within the bounds stated there. `tests/threads.rs` runs the real
 //! implementation on real threads. There is no `unsafe` in this crate.
 
@@ -43,11 +46,19 @@
 mod primitives;
 mod yielding;
 
+pub mod alarm;
+pub mod completions;
+pub mod durable_limit;
+pub mod file_progress;
 pub mod group_commit;
 pub mod mailbox;
 pub mod wake_queue;
 pub mod watermark;
 
+pub use self::alarm::Alarm;
+pub use self::completions::Completions;
+pub use self::durable_limit::DurableLimit;
+pub use self::file_progress::{Capacity, FileProgress};
 pub use self::group_commit::{GroupCommit, Submission};
 pub use self::mailbox::{Ready, Receiver, Sender, TrySendError, mailbox};
 pub use self::wake_queue::WakeQueue;

@@ -10,12 +10,14 @@
 #[cfg(palisade_loom)]
 pub(crate) use self::modelled::{
     Arc, ArrayQueue, AtomicBool, AtomicU64, AtomicUsize, AtomicWaker, LOCK_TRIES, Mutex, Ordering,
-    Parking, RwLock, RwLockWriteGuard, SegQueue, enter, fence, spin_loop, wait_for,
+    Parking, RwLock, RwLockWriteGuard, SegQueue, Thread, current_thread, enter, fence,
+    park_timeout, spin_loop, wait_for,
 };
 #[cfg(not(palisade_loom))]
 pub(crate) use self::real::{
     Arc, ArrayQueue, AtomicBool, AtomicU64, AtomicUsize, AtomicWaker, LOCK_TRIES, Mutex, Ordering,
-    Parking, RwLock, RwLockWriteGuard, SegQueue, enter, fence, spin_loop, wait_for,
+    Parking, RwLock, RwLockWriteGuard, SegQueue, Thread, current_thread, enter, fence,
+    park_timeout, spin_loop, wait_for,
 };
 
 #[cfg(not(palisade_loom))]
@@ -30,6 +32,7 @@ mod real {
     pub(crate) use std::hint::spin_loop;
     pub(crate) use std::sync::Arc;
     pub(crate) use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering, fence};
+    pub(crate) use std::thread::{Thread, current as current_thread, park_timeout};
 
     /// How often a thread tries to take a lock before it leaves its work to the holder.
     pub(crate) const LOCK_TRIES: u32 = 8;
@@ -105,7 +108,7 @@ mod modelled {
     use std::task::{Context, Poll, Waker};
     use std::time::Duration;
 
-    use loom::sync::{Condvar, MutexGuard, RwLockReadGuard};
+    use loom::sync::{Condvar, MutexGuard, Notify, RwLockReadGuard};
 
     pub(crate) use loom::hint::spin_loop;
     pub(crate) use loom::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering, fence};
@@ -123,6 +126,26 @@ mod modelled {
 
     pub(crate) fn wait_for<T>(mut poll: impl FnMut(&Context<'_>) -> Poll<T>) -> T {
         loom::future::block_on(poll_fn(|cx| poll(cx)))
+    }
+
+    /// The parking token of a thread. Loom's own `unpark` would also end a wait for a lock.
+    #[derive(Clone, Debug, Default)]
+    pub(crate) struct Thread(std::sync::Arc<Notify>);
+
+    impl Thread {
+        pub(crate) fn unpark(&self) {
+            self.0.notify();
+        }
+    }
+
+    pub(crate) fn current_thread() -> Thread {
+        loom::thread_local!(static CURRENT: Thread = Thread::default());
+        CURRENT.with(Thread::clone)
+    }
+
+    /// Ignores the timeout, like [`Parking::wait_while`].
+    pub(crate) fn park_timeout(_timeout: Duration) {
+        current_thread().0.wait();
     }
 
     /// A lock, with the interface of parking_lot.

@@ -12,16 +12,13 @@ use std::{
     ops::Range,
     os::unix::fs::FileExt,
     path::{Path, PathBuf},
-    sync::{
-        Arc,
-        atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering},
-    },
+    sync::Arc,
     thread::{self, JoinHandle},
 };
 
 use bytes::Bytes;
 use crossbeam::channel::{Receiver, Sender, unbounded};
-use parking_lot::Mutex;
+use palisade_sync::{Capacity, FileProgress};
 use rustix::{
     fs::{FallocateFlags, fallocate},
     io::retry_on_intr,
@@ -57,7 +54,7 @@ pub struct TableFile<I> {
     readers: TableReaders<I>,
     orders: Option<Sender<Order>>,
     thread: Option<JoinHandle<()>>,
-    done: Arc<Done>,
+    done: Arc<FileProgress<WalError>>,
     /// `None` for a file outside of a [`DataDir`].
     monitor: Option<ShardMonitor>,
     is_outdated: bool,
@@ -78,25 +75,6 @@ enum Order {
     Shrink {
         slots: u32,
     },
-}
-
-/// What the thread has done.
-#[derive(Debug, Default)]
-struct Done {
-    durable_writes: AtomicU64,
-    slots: AtomicU32,
-    /// Growths that were tried.
-    growths: AtomicU64,
-    /// Truncations that were ordered and have not ended.
-    truncations: AtomicU32,
-    /// The length of the file, in bytes.
-    bytes: AtomicU64,
-    /// True if the file could not grow when that was last tried.
-    cannot_grow: AtomicBool,
-    /// True once the file is no longer needed: what was ordered is not carried out.
-    is_closed: AtomicBool,
-    failure: Mutex<Option<WalError>>,
-    has_failed: AtomicBool,
 }
 
 /// Memory that a thread keeps for its next read with a [`TableReader`], at most.
@@ -145,9 +123,7 @@ impl<I: Send + 'static> TableFile<I> {
             Err(error) => return Err(WalError::io("open", &path)(error)),
         };
         let slots = |bytes| u32::try_from(bytes / slot_bytes).unwrap_or(u32::MAX);
-        let done = Arc::new(Done::default());
-        done.slots.store(slots(file_bytes), Ordering::Relaxed);
-        done.bytes.store(file_bytes, Ordering::Relaxed);
+        let done = Arc::new(FileProgress::new(slots(file_bytes), file_bytes));
         let file = Arc::new(ReadFile::new(path.into(), layout));
         Ok(Self {
             readers: TableReaders::new(file.clone(), wake),
@@ -227,7 +203,7 @@ impl<I: Send + 'static> TableFile<I> {
     /// Panics if the file does not have the slot, or if the table exceeds it.
     pub fn write(&mut self, slot: u32, table: Bytes) {
         assert!(table.len() <= self.file.layout.table_bytes(), "a table exceeds its slot");
-        assert!(slot < self.done.slots.load(Ordering::Relaxed), "the file has no slot {slot}");
+        assert!(slot < self.done.capacity().slots, "the file has no slot {slot}");
         self.writes += 1;
         self.order(Order::Write { slot, table });
     }
@@ -247,15 +223,11 @@ impl<I: Send + 'static> TableFile<I> {
     /// [`WalError::Io`] once a write or a sync has failed. Not retryable: what the disk holds is
     /// unknown.
     pub fn progress(&mut self) -> Result<(u64, u32, u32), WalError> {
-        let done = &self.done;
-        if done.has_failed.load(Ordering::Acquire)
-            && let Some(error) = done.failure.lock().take()
-        {
+        if let Some(error) = self.done.take_failure() {
             return Err(error);
         }
-        let durable_writes = done.durable_writes.load(Ordering::Acquire);
-        let slots = done.slots.load(Ordering::Acquire);
-        let cannot_grow = done.cannot_grow.load(Ordering::Relaxed);
+        let durable_writes = self.done.durable_writes();
+        let Capacity { slots, cannot_grow } = self.done.capacity();
         Ok((durable_writes, slots, if cannot_grow { slots } else { self.limit_slots.max(slots) }))
     }
 
@@ -277,32 +249,30 @@ impl<I: Send + 'static> TableFile<I> {
     /// written from now on.
     pub fn shrink(&mut self, slots: u32) {
         let done = &self.done;
-        if !self.is_growing() && slots < done.slots.load(Ordering::Relaxed) {
+        if !self.is_growing() && slots < done.capacity().slots {
             self.ordered_slots = slots;
-            done.slots.store(slots, Ordering::Relaxed);
-            done.cannot_grow.store(false, Ordering::Relaxed);
-            done.truncations.fetch_add(1, Ordering::Relaxed);
+            done.begin_truncation(slots);
             self.order(Order::Shrink { slots });
         }
     }
 
     /// Returns the size of the file.
     pub fn size(&self) -> FileSize {
-        let is_shrinking = self.done.truncations.load(Ordering::Acquire) > 0;
-        FileSize { bytes: self.done.bytes.load(Ordering::Relaxed), is_shrinking }
+        let (bytes, is_shrinking) = self.done.length();
+        FileSize { bytes, is_shrinking }
     }
 
     /// Lets the next reservation try again what has failed: the disk may have room by now.
     pub fn retry(&mut self) {
         let done = &self.done;
         // Not while an order is pending: a later, smaller one would follow it.
-        if !self.is_growing() && done.cannot_grow.load(Ordering::Relaxed) {
-            self.ordered_slots = done.slots.load(Ordering::Relaxed);
+        if !self.is_growing() && done.capacity().cannot_grow {
+            self.ordered_slots = done.capacity().slots;
         }
     }
 
     fn is_growing(&self) -> bool {
-        self.done.growths.load(Ordering::Acquire) < self.growths
+        self.done.ended_growths() < self.growths
     }
 
     fn order(&mut self, order: Order) {
@@ -336,7 +306,7 @@ impl<I: Send + 'static> TableFile<I> {
 
 impl<I> Drop for TableFile<I> {
     fn drop(&mut self) {
-        self.done.is_closed.store(true, Ordering::Relaxed);
+        self.done.close();
         drop(self.orders.take());
         if let Some(thread) = self.thread.take() {
             // An error was stored, so the thread does not panic.
@@ -345,19 +315,12 @@ impl<I> Drop for TableFile<I> {
     }
 }
 
-impl Done {
-    fn fail(&self, error: WalError) {
-        *self.failure.lock() = Some(error);
-        self.has_failed.store(true, Ordering::Release);
-    }
-}
-
 /// Carries out orders until their sender is dropped.
 fn carry_out(
     path: &Path,
     layout: &SlotLayout,
     orders: Receiver<Order>,
-    done: &Done,
+    done: &FileProgress<WalError>,
     monitor: Option<&ShardMonitor>,
 ) -> Result<(), WalError> {
     let is_new = !path.exists();
@@ -373,7 +336,7 @@ fn carry_out(
     let (slot_bytes, mut writes) = (layout.slot_bytes(), 0);
     let mut unsynced: Option<(u32, Bytes)> = None;
     for order in orders {
-        if done.is_closed.load(Ordering::Relaxed) {
+        if done.is_closed() {
             break;
         }
         match order {
@@ -395,20 +358,18 @@ fn carry_out(
                 if let Some((monitor, (slot, table))) = monitor.zip(unsynced.take()) {
                     monitor.table_synced(TableMark::of(slot, &table));
                 }
-                done.durable_writes.store(writes, Ordering::Release);
+                done.end_sync(writes);
             }
             Order::Grow { slots, needed } => {
-                let before = done.slots.load(Ordering::Relaxed);
+                let before = done.capacity().slots;
                 let has = match slots > before {
                     // Slots in use are never given up.
                     false => before,
                     true => grow(&file, (before, needed, slots), slot_bytes, &mut pages)
                         .map_err(WalError::io("extend", path))?,
                 };
-                done.cannot_grow.store(has < slots, Ordering::Relaxed);
-                done.bytes.fetch_max(layout.slot_at(has), Ordering::Relaxed);
-                done.slots.store(has, Ordering::Release);
-                done.growths.fetch_add(1, Ordering::Release);
+                let capacity = Capacity { slots: has, cannot_grow: has < slots };
+                done.end_growth(capacity, layout.slot_at(has));
             }
             Order::Shrink { slots } => {
                 unsynced.take_if(|(slot, _)| *slot >= slots);
@@ -420,8 +381,7 @@ fn carry_out(
                     Err(error) => return Err(error),
                 }
                 let bytes = file.metadata().map_err(WalError::io("inspect", path))?.len();
-                done.bytes.store(bytes, Ordering::Relaxed);
-                done.truncations.fetch_sub(1, Ordering::Release);
+                done.end_truncation(bytes);
             }
         }
     }

@@ -12,15 +12,13 @@ use std::{
     ops::Range,
     os::unix::fs::FileExt,
     path::Path,
-    sync::{
-        Arc, OnceLock,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::{Arc, OnceLock},
     thread,
 };
 
 use bytes::Bytes;
 use crossbeam::channel::{Receiver, Sender, select_biased, unbounded};
+use palisade_sync::Completions;
 use rustix::io::Errno;
 
 use crate::{
@@ -48,9 +46,7 @@ pub(crate) struct ReadFile {
 pub(crate) struct TableReaders<I> {
     file: Arc<ReadFile>,
     orders: Option<Senders<I>>,
-    /// The results, and where the threads put them.
-    done: (Sender<Read<I>>, Receiver<Read<I>>),
-    bell: Arc<Bell>,
+    done: Arc<Done<I>>,
 }
 
 struct Order<I> {
@@ -75,17 +71,17 @@ struct Receivers<I> {
 /// A read that was carried out: `None` is what the disk can't read. An error concerns all reads.
 type Read<I> = Result<(I, Option<Bytes>), WalError>;
 
-/// Wakes the thread that takes the results.
-struct Bell {
-    /// True if it was woken since it last looked. It will then find those that follow too.
-    has_rung: AtomicBool,
+/// Where the threads put their results.
+struct Done<I> {
+    reads: Completions<Read<I>>,
+    /// Wakes the thread that takes them.
     wake: Box<dyn Fn() + Send + Sync>,
 }
 
 impl<I: Send + 'static> TableReaders<I> {
     pub(crate) fn new(file: Arc<ReadFile>, wake: impl Fn() + Send + Sync + 'static) -> Self {
-        let bell = Arc::new(Bell { has_rung: AtomicBool::new(false), wake: Box::new(wake) });
-        Self { file, orders: None, done: unbounded(), bell }
+        let done = Arc::new(Done { reads: Completions::default(), wake: Box::new(wake) });
+        Self { file, orders: None, done }
     }
 
     /// Starts to read a part of a slot. Reads that are not urgent use few of the threads.
@@ -99,48 +95,38 @@ impl<I: Send + 'static> TableReaders<I> {
         let _ = orders.send(Order { id, slot, part });
     }
 
-    /// Returns true if a result waits. If not, the next one rings.
+    /// Returns true if a result waits. If not, the next one calls `wake`.
     pub(crate) fn has_read(&self) -> bool {
-        self.bell.reset();
-        !self.done.1.is_empty()
+        !self.done.reads.is_empty()
     }
 
     /// Returns the result of a read, in any order.
     pub(crate) fn take(&mut self) -> Result<Option<(I, Option<Bytes>)>, WalError> {
-        self.bell.reset();
-        self.done.1.try_recv().ok().transpose()
+        self.done.reads.pop().transpose()
     }
 
     fn start(&mut self) -> Senders<I> {
         let ((urgent, urgent_orders), (background, background_orders)) = (unbounded(), unbounded());
         for number in 0..THREADS {
-            let (file, done, bell) = (self.file.clone(), self.done.0.clone(), self.bell.clone());
+            let (file, done) = (self.file.clone(), self.done.clone());
             let incoming = Receivers {
                 urgent: urgent_orders.clone(),
                 background: (number < BACKGROUND_THREADS).then(|| background_orders.clone()),
             };
             let thread = thread::Builder::new()
                 .name(format!("palisade-read-{number}"))
-                .spawn(move || carry_out(&file, &incoming, &done, &bell));
+                .spawn(move || carry_out(&file, &incoming, &done));
             // Not joined: a thread that calls `wake` may drop the last use of this file. It ends
             // when the orders do.
             let Err(error) = thread else { continue };
             if number == 0 {
                 let error = WalError::io("start a thread to read", &self.file.path)(error);
-                let _ = self.done.0.send(Err(error));
+                // No wake is needed: this is the thread that takes the results.
+                self.done.reads.push(Err(error));
             }
             break;
         }
         Senders { urgent, background }
-    }
-}
-
-impl Bell {
-    /// Lets the next result ring. Call this before looking for results.
-    fn reset(&self) {
-        if self.has_rung.load(Ordering::SeqCst) {
-            self.has_rung.store(false, Ordering::SeqCst);
-        }
     }
 }
 
@@ -163,7 +149,7 @@ impl<I> fmt::Debug for TableReaders<I> {
 }
 
 /// Carries out reads until their sender is dropped.
-fn carry_out<I>(file: &ReadFile, orders: &Receivers<I>, done: &Sender<Read<I>>, bell: &Bell) {
+fn carry_out<I>(file: &ReadFile, orders: &Receivers<I>, done: &Done<I>) {
     let mut pages = Pages::default();
     while let Some(Order { id, slot, part }) = orders.next() {
         let read = match file.read(&mut pages, slot, &part) {
@@ -171,9 +157,8 @@ fn carry_out<I>(file: &ReadFile, orders: &Receivers<I>, done: &Sender<Read<I>>, 
             Err(error) if is_damage(&error) => Ok((id, None)),
             Err(error) => Err(error),
         };
-        let _ = done.send(read);
-        if !bell.has_rung.swap(true, Ordering::SeqCst) {
-            (bell.wake)();
+        if done.reads.push(read) {
+            (done.wake)();
         }
     }
 }
