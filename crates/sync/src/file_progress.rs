@@ -21,6 +21,16 @@ pub struct Capacity {
     pub cannot_grow: bool,
 }
 
+impl Capacity {
+    fn to_bits(self) -> u64 {
+        u64::from(self.cannot_grow) << u32::BITS | u64::from(self.slots)
+    }
+
+    fn from_bits(bits: u64) -> Self {
+        Self { slots: bits as u32, cannot_grow: bits >> u32::BITS != 0 }
+    }
+}
+
 /// The progress. `E` is the error that ends the writer.
 ///
 /// # Examples
@@ -37,8 +47,8 @@ pub struct Capacity {
 /// ```
 pub struct FileProgress<E> {
     durable_writes: AtomicU64,
-    slots: AtomicU64,
-    cannot_grow: AtomicBool,
+    /// One word, so that `cannot_grow` is never seen with the slots from before its growth.
+    capacity: AtomicU64,
     ended_growths: AtomicU64,
     pending_truncations: AtomicU64,
     bytes: AtomicU64,
@@ -52,8 +62,7 @@ impl<E> FileProgress<E> {
     pub fn new(slots: u32, bytes: u64) -> Self {
         Self {
             durable_writes: AtomicU64::new(0),
-            slots: AtomicU64::new(slots.into()),
-            cannot_grow: AtomicBool::new(false),
+            capacity: AtomicU64::new(Capacity { slots, cannot_grow: false }.to_bits()),
             ended_growths: AtomicU64::new(0),
             pending_truncations: AtomicU64::new(0),
             bytes: AtomicU64::new(bytes),
@@ -87,13 +96,11 @@ impl<E> FileProgress<E> {
 
     /// Returns the capacity after the last growth that ended, or truncation that began.
     pub fn capacity(&self) -> Capacity {
-        let slots = self.slots.load(Ordering::Acquire) as u32;
-        Capacity { slots, cannot_grow: self.cannot_grow.load(Ordering::Relaxed) }
+        Capacity::from_bits(self.capacity.load(Ordering::Acquire))
     }
 
     fn set_capacity(&self, capacity: Capacity) {
-        self.cannot_grow.store(capacity.cannot_grow, Ordering::Relaxed);
-        self.slots.store(capacity.slots.into(), Ordering::Release);
+        self.capacity.store(capacity.to_bits(), Ordering::Release);
     }
 
     /// Lowers the capacity to `slots`. The owner calls this before it orders the truncation, and
