@@ -2,6 +2,8 @@
 //! log with others on the same work.
 #![allow(missing_docs, clippy::disallowed_methods, reason = "a benchmark of the real disk")]
 
+mod settings;
+
 use std::{fs::File, hint::black_box, path::Path, sync::Arc};
 
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
@@ -90,5 +92,9 @@ fn commits(criterion: &mut Criterion) {
     group.finish();
 }
 
-criterion_group!(benches, appends, commits);
+criterion_group! {
+    name = benches;
+    config = settings::criterion();
+    targets = appends, commits
+}
 criterion_main!(benches);

@@ -2,11 +2,13 @@
 //! allocations of each operation.
 #![allow(missing_docs, clippy::print_stdout, reason = "a benchmark")]
 
+mod settings;
+
 use std::{alloc::System, hint::black_box, sync::OnceLock};
 
 use bytes::Bytes;
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
-use palisade_clock::{Hlc, Interval, Timestamp};
+use palisade_clock::{ClockSource, Hlc, Interval, KernelClock, Timestamp};
 use palisade_storage::Memtable;
 use palisade_txn::{
     LockEvent, LockRequest, LockTable, Prepare, Prepared, PreparedTable, Priority, StageTable,
@@ -30,20 +32,28 @@ fn measure(criterion: &mut Criterion, name: &str, operations: u64, mut run: impl
         number += 1;
         run(number);
     };
-    (0..COUNTED).for_each(|_| next());
-    let region = Region::new(&INSTRUMENTED_SYSTEM);
-    (0..COUNTED).for_each(|_| next());
-    let change = region.change();
-    let each = |count: usize| count as f64 / (COUNTED * operations) as f64;
-    println!(
-        "{name}: {:.2} allocations and {:.2} reallocations each",
-        each(change.allocations),
-        each(change.reallocations)
-    );
+    // Stays `None` if a filter leaves the benchmark out.
+    let mut counts = None;
     let mut group = criterion.benchmark_group(name);
     group.throughput(Throughput::Elements(operations));
-    group.bench_function("each", |bencher| bencher.iter(&mut next));
+    group.bench_function("each", |bencher| {
+        counts.get_or_insert_with(|| count_allocations(COUNTED / operations, &mut next));
+        bencher.iter(&mut next);
+    });
     group.finish();
+    if let Some(counts) = counts {
+        let [allocations, reallocations] = counts.map(|count| count as f64 / COUNTED as f64);
+        println!("{name}: {allocations:.2} allocations and {reallocations:.2} reallocations each");
+    }
+}
+
+/// Returns the allocations and reallocations of some calls, after as many calls to warm up.
+fn count_allocations(calls: u64, mut run: impl FnMut()) -> [usize; 2] {
+    (0..calls).for_each(|_| run());
+    let region = Region::new(&INSTRUMENTED_SYSTEM);
+    (0..calls).for_each(|_| run());
+    let change = region.change();
+    [change.allocations, change.reallocations]
 }
 
 /// Returns a key. All keys are made beforehand, so that this is not measured.
@@ -121,7 +131,8 @@ fn store(criterion: &mut Criterion) {
     measure(criterion, "store/a read of the newest", 1, |number| {
         assert!(black_box(store.newest(&key(number))).is_some_and(|found| found.value.is_some()));
     });
-    let at_ts = store.horizon_ts();
+    // All keys exist by then, also if a filter has left the writes out.
+    let at_ts = store.horizon_ts().max(Timestamp::from_physical_us(KEYS));
     measure(criterion, "store/a read of the past", 1, |number| {
         assert!(black_box(store.get(&key(number), at_ts)).is_ok_and(|found| found.is_some()));
     });
@@ -182,6 +193,12 @@ fn prepared(criterion: &mut Criterion) {
 }
 
 fn clock(criterion: &mut Criterion) {
+    let (clock, mut last_us) = (KernelClock::new(ClockSource::Fixed, 50), 0);
+    measure(criterion, "clock/a reading of the machine's clocks", 1, |_| {
+        let now_us = black_box(clock.now()).monotonic_us;
+        assert!(now_us >= last_us);
+        last_us = now_us;
+    });
     let mut hlc = Hlc::new(1_000);
     let wall = |number| Interval::around(1_000_000 + number, 50);
     measure(criterion, "clock/a timestamp of an event", 1, |number| {
@@ -200,7 +217,7 @@ fn clock(criterion: &mut Criterion) {
 
 criterion_group! {
     name = benches;
-    config = Criterion::default().sample_size(30);
+    config = settings::criterion();
     targets = locks, store, prepared, clock
 }
 criterion_main!(benches);
