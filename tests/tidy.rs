@@ -1,4 +1,4 @@
-//! Rules for the text of the workspace: plain words, line widths, and the direction
+//! Rules for the text of the workspace: plain words, line widths, shared state, and the direction
 //! of dependencies between crates and between the modules of a crate.
 #![allow(clippy::disallowed_methods, reason = "reads the sources")]
 
@@ -136,6 +136,85 @@ fn tidy_links_of_documents_lead_to_files_and_headings() {
         }
     }
     assert_none(&faults, "links lead to files and headings that exist");
+}
+
+/// The kinds of sharing between threads, each with the text that shows it in code.
+const SHARING: [(&str, &[&str]); 6] = [
+    ("atomic", &["AtomicBool", "AtomicCell", "AtomicI", "AtomicPtr", "AtomicU", "ArcSwap"]),
+    ("lock", &["Mutex", "RwLock"]),
+    (
+        "channel",
+        &[
+            "channel::",
+            "mpsc",
+            "oneshot",
+            "watch::Sender",
+            "Notify",
+            "Semaphore",
+            "ArrayQueue",
+            "SegQueue",
+        ],
+    ),
+    (
+        "wake-up",
+        &[
+            "AtomicWaker",
+            "Condvar",
+            "Barrier::new",
+            "::park",
+            "unpark",
+            "parking::",
+            "eventfd",
+            "Wake for",
+        ],
+    ),
+    ("once", &["OnceLock", "LazyLock", "Once::"]),
+    ("unsafe", &["unsafe impl", "static mut", "UnsafeCell"]),
+];
+
+/// Returns the kinds of sharing in a source text, outside its comments and unit tests.
+fn sharing_in(text: &str) -> Vec<&'static str> {
+    let text = text.split("\nmod tests {").next().expect("a part");
+    let code: String = text.lines().filter(|line| !line.trim_start().starts_with("//")).collect();
+    let used = SHARING.iter().filter(|(_, signs)| signs.iter().any(|sign| code.contains(sign)));
+    used.map(|(kind, _)| *kind).collect()
+}
+
+/// Returns true if loom runs a file, which is given by its path below `crates`.
+fn has_model(file: &str, text: &str) -> bool {
+    let Some(name) = file.strip_prefix("sync/src/") else { return false };
+    let model = root().join("crates/sync/tests/loom").join(name);
+    name == "primitives.rs" || (model.exists() && text.contains("primitives::"))
+}
+
+#[test]
+fn tidy_shared_state_has_a_model_or_a_reason() {
+    let mut used = BTreeSet::new();
+    for path in files(&["rs"]) {
+        let (name, text) = (shown(&path), fs::read_to_string(&path).expect("text"));
+        let Some(file) = name.strip_prefix("crates/") else { continue };
+        if file.contains("/src/") && !file.contains("/tests") && !has_model(file, &text) {
+            used.extend(sharing_in(&text).iter().map(|kind| format!("{file}: {kind}")));
+        }
+    }
+    let page = fs::read_to_string(root().join("docs/design/threads.md")).expect("a document");
+    let mut listed = BTreeSet::new();
+    for row in page.lines().skip_while(|line| *line != "## Without a model") {
+        if let [_, kind, files, _reason, _] = Vec::from_iter(row.split('|').map(str::trim))[..] {
+            let files = files.split('`').skip(1).step_by(2);
+            listed.extend(files.map(|file| format!("{file}: {kind}")));
+        }
+    }
+    let unlisted = used.difference(&listed).map(|it| format!("{it} is not listed"));
+    let unused = listed.difference(&used).map(|it| format!("{it} is listed, but not used"));
+    let rule = "shared state has a model in crates/sync, or a reason in docs/design/threads.md";
+    assert_none(&Vec::from_iter(unlisted.chain(unused)), rule);
+}
+
+#[test]
+fn tidy_sharing_is_detected_only_in_production_code() {
+    let text = "// A Mutex.\nmod tests;\nstruct Flag(AtomicBool);\nmod tests {\n use mpsc;\n}";
+    assert_eq!(sharing_in(text), ["atomic"]);
 }
 
 /// The packages of the table in ARCHITECTURE.md, in their order, by directory.
