@@ -81,7 +81,9 @@ impl Clusters {
 
 fn start_nodes(options: &CompareOptions, trial: &Trial) -> Result<Servers, ClusterError> {
     let mut cluster = Cluster::prepare(trial.layout.configure(configure(options, trial)))?;
+    let replicas = Some(Scenario::of(trial.phase).replicas);
     for node in 0..cluster.nodes() {
+        cluster.change_config(node, |config| config.replicas = replicas);
         cluster.start_node(node)?;
     }
     Ok(Servers::Started(Box::new(cluster)))
