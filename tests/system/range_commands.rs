@@ -142,6 +142,7 @@ fn replicas_are_set_for_the_cluster_and_for_a_span() {
         expect(&cluster, "replicas 4", 2, "1, 3, 5 or 7").await;
         expect(&cluster, "replicas 7", 1, "need 7 nodes").await;
         expect(&cluster, "replicas 1 --prefix=", 2, "--prefix is empty").await;
+        expect(&cluster, "replicas --reset --prefix=", 2, "--prefix is empty").await;
         expect(&cluster, "replicas 5 --prefix ledger/", 0, r#"to "ledger0": 5"#).await;
         expect(&cluster, "merge ledger/", 1, "different settings of replicas").await;
         expect(&cluster, "replicas 1", 0, "warning: a range with one replica").await;

@@ -32,7 +32,7 @@ pub(crate) struct Arguments {
 pub(crate) async fn run(arguments: Arguments, output: Output) -> Result<(), Failure> {
     let Arguments { count, reset, selection, spelling, connection } = arguments;
     // An unset variable of a script must not take replicas from all keys.
-    if let Some(flag) = selection.empty_flag().filter(|_| count.is_some()) {
+    if let Some(flag) = selection.empty_flag().filter(|_| count.is_some() || reset) {
         return Err(Failure::Usage(format!("{flag} is empty: omit it, or name a key")));
     }
     let span = selection.span(spelling)?;

@@ -99,7 +99,10 @@ impl Balance {
             return Vec::new();
         }
         self.next_look_us = now_us + LOOK_US;
-        self.shrinker.tick(now_us);
+        // Unfit shards may not report before there is a setting.
+        if map.layout().replicas().is_some() {
+            self.shrinker.tick(now_us);
+        }
         let silent: BTreeSet<_> =
             map.nodes().iter().map(|known| known.node).filter(|node| !is_live(*node)).collect();
         self.silent_since_us.retain(|node, _| silent.contains(node));

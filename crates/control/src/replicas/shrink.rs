@@ -30,7 +30,7 @@ pub enum ResizeFault {
 #[derive(Debug, Default)]
 pub(crate) struct Shrinker {
     planted: Planted<ResizeFault>,
-    leads_since_us: Option<u64>,
+    listens_since_us: Option<u64>,
     /// True once each unfit shard has had the time to report.
     has_listened: bool,
     /// The slow, full or damaged shards, each with the time of its last report.
@@ -58,7 +58,7 @@ impl Shrinker {
     }
 
     pub(crate) fn tick(&mut self, now_us: u64) {
-        self.has_listened = now_us >= *self.leads_since_us.get_or_insert(now_us) + LISTEN_US;
+        self.has_listened = now_us >= *self.listens_since_us.get_or_insert(now_us) + LISTEN_US;
         self.unfit.retain(|_, reported_us| now_us < *reported_us + UNFIT_US);
     }
 

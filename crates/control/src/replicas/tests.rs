@@ -158,3 +158,16 @@ fn settings_survive_encoding_transfer_and_the_loss_of_their_splits() {
     let mut recovered = map.rebuilt(first.ranges().into(), 99, RangeId(99), 99).unwrap();
     assert_eq!(settle(&mut recovered, &[], &[]), [5, 5]);
 }
+
+#[test]
+fn first_setting_waits_for_the_reports_of_unfit_shards() {
+    let nodes = (0..3).map(NodeId).collect();
+    let mut map = Bootstrap { nodes, shards: 1, ranges_per_mode: 1, only: None }.range_map();
+    let mut balance = Balance::default();
+    let mut shrinks_at = |map: &RangeMap, second: u64| {
+        !balance.next_changes(map, |_| true, u64::MAX, second * 1_000_000).is_empty()
+    };
+    assert!(!shrinks_at(&map, 0));
+    set(&mut map, 1);
+    assert!(!shrinks_at(&map, 60) && shrinks_at(&map, 70));
+}
