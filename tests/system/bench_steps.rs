@@ -149,12 +149,12 @@ fn bench_sweep_writes_a_report_that_serves_as_a_baseline() {
 fn bench_watches_deliver_puts_and_tpcc_stays_consistent() {
     let dir = tempfile::tempdir().unwrap();
     let measure = |arguments| {
-        exits(0, dir.path(), &format!("bench --connect mem: --seconds 3 --json r {arguments}"));
+        exits(0, dir.path(), &format!("bench --connect mem: --json r {arguments}"));
         json(&dir.path().join("r"))["runs"][0].take()
     };
-    let watched = measure("--watches 2 --rate 200");
+    let watched = measure("--watches 2 --rate 200 --seconds 3");
     assert!(watched["deliveries"]["ops"].as_u64() > watched["ops"].as_u64(), "{watched}");
-    let tpcc = measure("--workload tpcc");
+    let tpcc = measure("--workload tpcc --operations 500");
     assert_eq!(tpcc["kinds"].as_array().unwrap().len(), 5);
     assert!(
         tpcc["check"]["verdict"] == "ok" && tpcc["tpcc"]["tpmc"].as_f64() > Some(0.0),

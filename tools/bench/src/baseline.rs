@@ -40,7 +40,7 @@ enum Verdict {
     Better,
     Worse,
     WithinNoise,
-    /// Both sides have a single run.
+    /// Both sides have a single run, or a run has ended no operation.
     Unknown,
 }
 
@@ -90,9 +90,10 @@ impl Comparison {
                 "Single runs do not show their noise: raise --repeats to compare with the baseline."
                     .to_owned()
             }
-            [0, 0, ..] => "No figure differs from the baseline beyond noise.".to_owned(),
-            [better, worse, even, _] => format!(
-                "Figures against the baseline: {better} better, {worse} worse, {even} within noise."
+            [0, 0, _, 0] => "No figure differs from the baseline beyond noise.".to_owned(),
+            [better, worse, even, unknown] => format!(
+                "Figures against the baseline: {better} better, {worse} worse, {even} within noise, \
+                 {unknown} unknown."
             ),
         }
     }
@@ -117,11 +118,13 @@ impl Comparison {
 
 impl Difference {
     fn new(load: String, figure: &str, new: &[f64], old: &[f64]) -> Option<Self> {
+        // A geometric mean leaves out the runs without an operation.
+        let has_stalled = figure == THROUGHPUT && (new.contains(&0.0) || old.contains(&0.0));
         let (new, old) = (new.iter().copied(), old.iter().copied());
         let mut ratio = Ratio::unpaired(new.clone(), old.clone())?;
         let (new, old) = (Estimate::geometric(new)?, Estimate::geometric(old)?);
         ratio.interval = ratio.interval.or(predict(ratio.value, new)).or(predict(ratio.value, old));
-        let verdict = if ratio.interval.is_none() {
+        let verdict = if has_stalled || ratio.interval.is_none() {
             Verdict::Unknown
         } else if !ratio.differs() || (ratio.value - 1.0).abs() < MIN_CHANGE {
             Verdict::WithinNoise
@@ -213,6 +216,7 @@ mod tests {
             // Outside the interval of the mean, but a single run may lie there.
             (steady, &[104.0], Verdict::WithinNoise),
             (&[101.0; 2], &[100.0; 2], Verdict::WithinNoise),
+            (&[100.0, 101.0, 0.0], steady, Verdict::Unknown),
             (&[500.0], &[100.0], Verdict::Unknown),
         ] {
             let comparison = Comparison::new(&results(new), &results(old));

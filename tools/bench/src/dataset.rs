@@ -185,7 +185,7 @@ impl Dataset {
         })
     }
 
-    /// Deletes the rows, merges their ranges with the surrounding ones, and deletes the record. No
+    /// Deletes the rows, merges the ranges that were split off for them, and deletes the record. No
     /// write of the data set may be in flight.
     ///
     /// # Errors
@@ -200,10 +200,10 @@ impl Dataset {
                 .collect();
             bounds.sort();
             delete_by_range(client, &span, &bounds).await?;
-            let merged = merge(client, map.find_before(Some(&span.start)).mode, &bounds).await;
-            // A merge needs an administrator, but the cluster also undoes its own splits by itself.
+            // Other bounds are the cluster's, and may divide the rows of an application.
             if let Placement::Presplit(_) = self.placement {
-                merged.map_err(TrialError::Ranges)?;
+                let mode = map.find_before(Some(&span.start)).mode;
+                merge(client, mode, &bounds).await.map_err(TrialError::Ranges)?;
             }
         }
         client.delete(self.record_key()).await?;

@@ -66,7 +66,12 @@ impl<'a> Repeats<'a> {
     /// Returns true if the load was served without errors, and with a p99 of at most `limit`.
     pub(crate) fn is_within(&self, limit: Duration) -> bool {
         let is_fast = self.p99_us().is_some_and(|p99| p99.mean.round() <= limit.as_micros() as f64);
-        is_fast && self.errors() == 0 && self.kept_up()
+        // Operations that were overdue at the end have no latency, but count against the p99.
+        let ends_stalled = |run: &&Run| {
+            let in_time = run.rate.map_or(f64::INFINITY, |rate| rate as f64 * limit.as_secs_f64());
+            (run.unsent + run.unanswered) as f64 > in_time.ceil() + run.ops as f64 / 100.0
+        };
+        is_fast && self.errors() == 0 && self.kept_up() && !self.0.iter().any(ends_stalled)
     }
 }
 
@@ -81,4 +86,19 @@ pub(crate) fn label(clients: u32, rate: Option<u64>) -> String {
 
 fn load_of(run: &Run) -> (&str, Phase, u64) {
     (&run.workload, run.phase, run.rate.unwrap_or(run.clients.into()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stall_at_the_end_of_a_run_exceeds_a_latency_limit() {
+        let is_within = |unanswered| {
+            let mut run = Run { rate: Some(1_000), ops: 9_600, unanswered, ..Run::default() };
+            (run.ops_per_s, run.latency_us.p99) = (960.0, 1_000);
+            Repeats(vec![&run]).is_within(Duration::from_millis(5))
+        };
+        assert!(is_within(5) && !is_within(400));
+    }
 }

@@ -37,7 +37,8 @@ pub async fn fill(
     const WRITERS: usize = 8;
     let row = |key: u32| match mix.workload.is_of_integers() {
         true => integers::new_account(&mix.keys, key),
-        false => (mix.keys.key(key), value::encode(u64::from(key) + 1, mix.value_bytes)),
+        // No recorded put writes this number, so a history shows it if such a put is lost.
+        false => (mix.keys.key(key), value::encode(u64::MAX - 1 - u64::from(key), mix.value_bytes)),
     };
     let (batches, written) = (RefCell::new(batches(mix)), Cell::new(0));
     let next_batch = || batches.borrow_mut().next().filter(|_| !stop.is_requested());
