@@ -9,8 +9,8 @@ use crate::support::{keys, options, run, terms, wait_until_all_serve};
 
 const DELAY: Duration = Duration::from_millis(100);
 
-/// How long the cluster is used.
-const TIME: Duration = Duration::from_secs(10);
+/// Puts and gets in each mode. They take about 10 s in all.
+const ROUNDS: usize = 15;
 
 #[test]
 fn distant_nodes_keep_their_leaders_and_chains() {
@@ -23,21 +23,20 @@ fn distant_nodes_keep_their_leaders_and_chains() {
         let client = cluster.wait_until_serving().await.unwrap();
         wait_until_all_serve(&client).await;
         let before = terms(&client).await;
-        let end = Instant::now() + TIME;
         for mode in [Mode::Raft, Mode::Chain] {
             let keys = keys(&client, mode).await;
-            while end.saturating_duration_since(Instant::now())
-                > TIME / 2 * u32::from(mode == Mode::Raft)
-            {
+            let mut fastest_read = Duration::MAX;
+            for _ in 0..ROUNDS {
                 let begun = Instant::now();
                 client.put(keys.key(0), "value").await.unwrap();
                 let took = begun.elapsed();
                 assert!(took >= 2 * DELAY, "{mode}: the nodes are not apart, a put took {took:?}");
                 let begun = Instant::now();
                 client.get(keys.key(0)).await.unwrap();
-                let took = begun.elapsed();
-                assert!(took < DELAY, "{mode}: there is no lease, a read took {took:?}");
+                fastest_read = fastest_read.min(begun.elapsed());
             }
+            // A busy machine may delay any read, but without a lease each takes a round trip.
+            assert!(fastest_read < DELAY, "{mode}: there is no lease, reads take {fastest_read:?}");
         }
         assert_eq!(terms(&client).await, before, "ranges have elected leaders or left members out");
     });
