@@ -1,4 +1,4 @@
-//! Futures that are dropped before they complete, in an embedded database and on a cluster.
+//! Calls that are dropped or time out before they complete, in an embedded database and on a cluster.
 
 use std::{future::poll_fn, pin::pin, task::Poll, time::Duration};
 
@@ -77,6 +77,29 @@ fn dropped_read_holds_no_lock_after_its_transaction() {
             tx.rollback();
             let written = db.with_timeout(RELEASE).put(HIGH, "free").await;
             assert!(written.is_ok(), "backward: {scans_backward}, {written:?}");
+        }
+    });
+}
+
+/// The commit waits for the shared lock of an older transaction, in the range of its read or in
+/// another one.
+#[test]
+fn commit_that_has_timed_out_holds_no_lock() {
+    in_each_database(async |db| {
+        for blocked in [[0x10, b'l'], HIGH] {
+            let mut older = db.begin();
+            older.get(blocked).await.unwrap();
+            let mut tx = db.begin();
+            tx.get_for_update(LOW).await.unwrap();
+            tx.put(blocked, "late").unwrap();
+            tx.set_call_timeout(Duration::from_millis(200));
+            assert!(tx.commit().await.unwrap_err().is_outcome_unknown());
+
+            let read_both = async |tx: &mut Transaction| {
+                Ok::<_, ClientError>((tx.get(LOW).await?, tx.get(blocked).await?))
+            };
+            let read = db.with_timeout(RELEASE).run(read_both).await;
+            assert_eq!(read, Ok((None, None)), "{blocked:?}");
         }
     });
 }

@@ -700,6 +700,9 @@ impl Router {
     /// already.
     fn finish(&mut self, request_id: u64, result: Result<Outcome, ClientError>) {
         let Some(pending) = self.remove(request_id) else { return };
+        if result.as_ref().is_err_and(ClientError::is_outcome_unknown) {
+            self.abandon_commit(&pending);
+        }
         let Some(id) = pending.id else { return };
         let result = match &pending.commit {
             Some(commit) => result.and_then(|outcome| commit.cut.whole_outcome(outcome)),

@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 
 use palisade_clock::Timestamp;
 use palisade_wire::{
-    ClusterVersion, Commit, LockClaim, Operation, PeerAddress, Rejection, Request,
+    ClusterVersion, Commit, LockClaim, MAX_IDLE_US, Operation, PeerAddress, Rejection, Request,
 };
 
 use super::{
     Router,
     cut::Cut,
-    pending::{NewCall, PendingCommit},
+    pending::{NewCall, Pending, PendingCommit},
 };
 use crate::{
     ClientError,
@@ -164,6 +164,19 @@ impl Router {
     pub(super) fn end_commit(&mut self, commit: &PendingCommit) {
         for range in commit.cut.ranges() {
             self.sessions.end(commit.txn, range);
+        }
+    }
+
+    /// Releases the locks of a commit whose outcome stays unknown. It may still wait for other
+    /// locks, or never have arrived. Ranges in which it is prepared keep them.
+    pub(super) fn abandon_commit(&mut self, pending: &Pending) {
+        let Call::Commit { locks: Some(locks), .. } = &pending.call else { return };
+        let deadline_us = self.now_us + MAX_IDLE_US;
+        let call = NewCall { id: None, deadline_us, timeout_us: MAX_IDLE_US, is_restore: false };
+        for range in pending.commit.iter().flat_map(|commit| commit.cut.ranges()) {
+            if self.routes.is_live(range) {
+                self.begin(Call::Release { claim: locks.claim_in(range), range }, None, call);
+            }
         }
     }
 
