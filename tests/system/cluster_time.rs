@@ -100,6 +100,7 @@ fn order_holds_with_skewed_clocks_under_many_kills() {
 }
 
 #[test]
+#[ignore = "nightly"]
 fn cluster_changes_its_source_in_both_directions_while_it_serves() {
     let fixed = ClockConfig::fixed(2_000);
     let own = ClockConfig { source: Some(ClockSourceConfig::Cluster), ..fixed };

@@ -8,6 +8,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use futures_util::future::try_join_all;
 use palisade_client::{Client, ClientError, Rejection, ShardStatus};
 use palisade_cluster::{Cluster, ClusterOptions};
 use palisade_shard::TABLE_BYTES;
@@ -33,8 +34,9 @@ fn value(number: u32, version: u8) -> Vec<u8> {
 }
 
 async fn put_all(client: &Client, version: u8) {
-    for number in 0..KEYS {
-        client.put(key(number), value(number, version)).await.unwrap();
+    for first in (0..KEYS).step_by(10) {
+        let puts = (first..first + 10).map(|it| client.put(key(it), value(it, version)));
+        try_join_all(puts).await.unwrap();
     }
 }
 

@@ -93,7 +93,7 @@ fn commit_that_has_timed_out_holds_no_lock() {
             tx.get_for_update(LOW).await.unwrap();
             tx.put(blocked, "late").unwrap();
             tx.set_call_timeout(Duration::from_millis(200));
-            assert!(tx.commit().await.unwrap_err().is_outcome_unknown());
+            assert!(matches!(tx.commit().await, Err(ClientError::Deadline { .. })));
 
             let read_both = async |tx: &mut Transaction| {
                 Ok::<_, ClientError>((tx.get(LOW).await?, tx.get(blocked).await?))

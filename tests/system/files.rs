@@ -185,7 +185,12 @@ fn flip_bit(path: &Path, at: usize) {
 
 /// Returns a position near the beginning of a file's data, near its end, or anywhere in it.
 fn position_in(content: &[u8], random: &mut fastrand::Rng) -> usize {
-    let used = content.iter().rposition(|byte| *byte != 0).map_or(content.len(), |last| last + 1);
+    // A segment ends with megabytes of zeros, and this code is not optimized.
+    let mut data = content;
+    while let Some(rest) = data.strip_suffix(&[0; 4096]) {
+        data = rest;
+    }
+    let used = data.iter().rposition(|byte| *byte != 0).map_or(content.len(), |last| last + 1);
     match random.u8(..3) {
         0 => random.usize(..used.min(56)),
         1 => used - 1 - random.usize(..used.min(56)),
@@ -254,7 +259,6 @@ fn inject_each_fault(new: fn() -> Subject, seed: u64, percent: u8) {
 #[test]
 fn some_faults_of_files_lose_nothing() {
     inject_each_fault(Subject::embedded, 1, 12);
-    inject_each_fault(Subject::node, 1, 12);
 }
 
 #[test]

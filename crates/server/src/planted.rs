@@ -25,41 +25,31 @@ pub enum FaultConfig {
     FailSyncAfter(u64),
 }
 
-#[cfg(feature = "planted-faults")]
+#[allow(clippy::unused_self, reason = "it is read only with the feature")]
 impl Config {
     /// Returns the rule that the node's shards break.
     pub(crate) fn planted(&self) -> Planted<TestFault> {
-        match self.planted_fault {
-            Some(FaultConfig::StaleReads) => Planted::new(TestFault::StaleReads),
-            Some(FaultConfig::ForgetOnRestart(entries)) => {
-                Planted::new(TestFault::ForgetOnRestart { entries })
-            }
-            Some(FaultConfig::IgnoreLocks) => Planted::new(TestFault::IgnoreLocks),
-            Some(FaultConfig::IgnorePendingWrites) => Planted::new(TestFault::IgnorePendingWrites),
-            Some(FaultConfig::FailSyncAfter(_)) | None => Planted::default(),
+        #[cfg(feature = "planted-faults")]
+        if let Some(fault) = self.planted_fault {
+            return match fault {
+                FaultConfig::StaleReads => Planted::new(TestFault::StaleReads),
+                FaultConfig::ForgetOnRestart(entries) => {
+                    Planted::new(TestFault::ForgetOnRestart { entries })
+                }
+                FaultConfig::IgnoreLocks => Planted::new(TestFault::IgnoreLocks),
+                FaultConfig::IgnorePendingWrites => Planted::new(TestFault::IgnorePendingWrites),
+                FaultConfig::FailSyncAfter(_) => Planted::default(),
+            };
         }
+        Planted::default()
     }
 
     /// Returns the number of syncs after which all others fail.
     pub(crate) fn fails_after_syncs(&self) -> Option<u64> {
-        match self.planted_fault {
-            Some(FaultConfig::FailSyncAfter(syncs)) => Some(syncs),
-            _ => None,
+        #[cfg(feature = "planted-faults")]
+        if let Some(FaultConfig::FailSyncAfter(syncs)) = self.planted_fault {
+            return Some(syncs);
         }
-    }
-}
-
-#[cfg(not(feature = "planted-faults"))]
-impl Config {
-    /// Returns no fault: this build plants none.
-    #[allow(clippy::unused_self, reason = "the other build reads it")]
-    pub(crate) fn planted(&self) -> Planted<TestFault> {
-        Planted::default()
-    }
-
-    /// Returns `None`: in this build, syncs fail only where the disk does.
-    #[allow(clippy::unused_self, reason = "the other build reads it")]
-    pub(crate) fn fails_after_syncs(&self) -> Option<u64> {
         None
     }
 }

@@ -104,6 +104,7 @@ fn full_log_during_a_flush_causes_no_small_tables() {
 
 /// TiKV had a fixed cost for each range that turned 1 GB of data into 1 TB.
 #[test]
+#[ignore = "nightly"]
 fn small_ranges_take_no_table_and_survive_a_restart() {
     const RANGES: u16 = 2_048;
     let mut alone = Alone::with_history(MemoryTables::new(100), RANGES / 2, 0);

@@ -393,6 +393,7 @@ fn delete_span(alone: &mut Alone, model: &mut BTreeMap<u64, u8>, (begin, end): (
 }
 
 #[test]
+#[ignore = "nightly"]
 fn deleted_spans_survive_checkpoints_and_restarts() {
     for memory_bytes in [u64::MAX, MEMORY_BYTES, 0] {
         let mut alone = Alone::with_tables(MemoryTables::new(10_000), memory_bytes);

@@ -86,6 +86,7 @@ fn two_of_three_nodes_start_at_once_above_the_snapshots_of_the_third() {
 }
 
 #[test]
+#[ignore = "nightly"]
 fn cold_start_without_two_nodes_says_why_it_waits() {
     for returns in [true, false] {
         let mut world = cluster(5);
@@ -129,6 +130,7 @@ fn bound_stays_narrow_through_the_loss_of_the_timekeeper() {
 }
 
 #[test]
+#[ignore = "nightly"]
 fn ranges_without_a_timekeeper_serve_until_the_horizon() {
     let mut world = cluster(5);
     world.isolate(&[3, 4]);

@@ -41,6 +41,7 @@ fn with_role(world: &World, role: Role) -> PeerAddress {
 /// The rows of every role are damaged, while clients read and write. The rows of the others replace
 /// them, and no wrong value is read.
 #[test]
+#[ignore = "nightly"]
 fn damaged_replica_receives_rows_of_others() {
     let roles = [
         (Mode::Raft, Role::Leader),

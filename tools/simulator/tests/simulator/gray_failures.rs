@@ -42,6 +42,7 @@ fn node_whose_disk_hangs_is_given_no_leadership() {
 /// Bug: a member with a slow disk left its chain, and joined it again as soon as it had nothing to
 /// write.
 #[test]
+#[ignore = "nightly"]
 fn member_with_slow_disk_stays_out_of_its_chain() {
     let mut parameters = Parameters::quiet(7, 3, 1, 1, Some(Mode::Chain));
     (parameters.callers, parameters.think_us) = (4, 2_000);
