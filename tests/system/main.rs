@@ -52,6 +52,7 @@ mod network;
 mod older_copy;
 mod order;
 mod planned_stops;
+mod preload;
 mod range_commands;
 mod recover;
 mod repair;

@@ -11,7 +11,7 @@ use palisade_history::{Action, Completion, Operation};
 
 use crate::{
     driver::{Stop, nanos},
-    error::{Cause, LoadError, completion},
+    error::{Cause, LoadError},
     integers,
     keys::Keys,
     mix::Mix,
@@ -85,7 +85,8 @@ pub async fn delete_inserted(client: &Client, keys: &Keys) -> Result<(), LoadErr
 ///
 /// # Errors
 ///
-/// Returns [`LoadError::Preload`] if a put did not succeed and a get fails as well.
+/// Returns [`LoadError::Preload`] if a put fails, once no other is in flight. Its key may keep a
+/// value that the history lacks, and a check would report a read of it as a violation.
 pub async fn preload(
     client: &Client,
     keys: &Keys,
@@ -107,23 +108,21 @@ pub async fn preload_until(
     start: Instant,
     stop: &Stop,
 ) -> Result<Vec<Operation>, LoadError> {
+    let has_failed = Cell::new(false);
     let write = async |process: u32| {
         let mut puts = Vec::new();
-        for key in share(keys, process).take_while(|_| !stop.is_requested()) {
+        for key in share(keys, process).take_while(|_| !stop.is_requested() && !has_failed.get()) {
             let (number, start_ns) = (u64::from(key) + 1, nanos(start.elapsed()));
             let result = client.put(keys.key(key), value::encode(number, value_bytes)).await;
-            let (action, end_ns) = (Action::Write(number), nanos(start.elapsed()));
-            let outcome = completion(&result.map(drop).map_err(Cause::from));
+            result.inspect_err(|_| has_failed.set(true)).map_err(LoadError::Preload)?;
+            let (action, end_ns, outcome) =
+                (Action::Write(number), nanos(start.elapsed()), Completion::Ok);
             puts.push(Operation { process, start_ns, end_ns, key, action, outcome });
         }
-        puts
+        Ok(puts)
     };
-    let history = join_all((0..CLIENTS).map(write)).await.concat();
-    if history.iter().any(|put| put.outcome != Completion::Ok) {
-        // The history does not have the cause. A read returns it, and changes nothing.
-        client.get(keys.key(0)).await.map_err(LoadError::Preload)?;
-    }
-    Ok(history)
+    let shares = join_all((0..CLIENTS).map(write)).await;
+    shares.into_iter().collect::<Result<Vec<_>, _>>().map(|shares| shares.concat())
 }
 
 /// Reads every key once after a load, and adds the reads to its history. Only such reads show the
