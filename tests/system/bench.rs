@@ -58,3 +58,18 @@ fn load_reaches_all_ranges_per_mode() {
         assert!(rows.iter().map(|row| map.find(&row.key).mode).eq([Mode::Chain; 12]));
     });
 }
+
+#[test]
+fn cleanup_keeps_a_split_that_the_load_did_not_make() {
+    run(async {
+        let (cluster, client) = start(Some(Vec::new())).await;
+        client.set_automatic_ranges(false).await.unwrap();
+        bench(&cluster, "--mode mixed --keep").await;
+        let bound = accounts(&client).await[6].key.clone();
+        client.split_range(bound.clone()).await.unwrap();
+        let output = palisade(&cluster, &["bench", "cleanup"]).await;
+        assert!(client.scan(..).all().await.unwrap().is_empty(), "{}", text(&output));
+        let map = client.internal().confirm_topology().await.unwrap().ranges;
+        assert_eq!(map.find(&bound).start, bound);
+    });
+}
