@@ -2,6 +2,7 @@
 
 use std::{
     collections::BTreeSet,
+    ops::Range,
     sync::{
         Arc,
         atomic::{AtomicU32, AtomicU64, Ordering::Relaxed},
@@ -25,6 +26,9 @@ const ZIPF_EXPONENT: f64 = 0.99;
 
 /// The longest scan of YCSB E, in rows.
 const MAX_SCAN_ROWS: u32 = 100;
+
+/// The numbers at which the history of a run of TPC-B may begin. All have 19 digits.
+const FIRST_HISTORY_ROWS: Range<u64> = 1 << 60..1 << 63;
 
 /// An operation of a load, with the numbers of its keys.
 #[derive(Clone, Debug)]
@@ -65,6 +69,8 @@ pub(crate) struct Sequences {
     pub(crate) mix: Mix,
     /// If set, the number of a value is the time since then, in nanoseconds.
     pub(crate) stamps_since: Option<Instant>,
+    /// Independent of the seed, so that a run overwrites no rows of an earlier or concurrent one.
+    first_history_row: u64,
     next_value: CachePadded<AtomicU64>,
     next_in_order: CachePadded<AtomicU64>,
     next_insert: AtomicU32,
@@ -76,6 +82,7 @@ impl Sequences {
     pub(crate) fn new(mix: Mix, first_value: u64) -> Self {
         Self {
             stamps_since: None,
+            first_history_row: rand::random_range(FIRST_HISTORY_ROWS),
             next_value: AtomicU64::new(first_value).into(),
             next_in_order: CachePadded::default(),
             next_insert: mix.keys.count().into(),
@@ -181,8 +188,7 @@ impl Chooser {
     }
 
     fn deposit(&mut self, account: u32) -> Deposit {
-        // A later run with another seed inserts other rows.
-        let history_row = (self.shared.mix.seed << 32).wrapping_add(self.shared.unique_value());
+        let history_row = self.shared.first_history_row + self.shared.unique_value();
         Deposit::choose(&self.shared.mix.keys, account, history_row, &mut self.random)
     }
 }
@@ -247,5 +253,16 @@ mod tests {
             let (Step::GetMany(keys) | Step::PutMany(keys)) = step else { panic!("{step:?}") };
             assert_eq!(BTreeSet::from_iter(keys).len(), 3);
         }
+    }
+
+    #[test]
+    fn tpcb_runs_with_one_seed_insert_distinct_rows_of_history() {
+        let keys = Keys::in_buckets(Buckets::USER, 6, 1_000).unwrap();
+        let both = [(); 2].map(|()| steps(Workload::Tpcb, Tuning::default())).concat();
+        let rows = both.iter().map(|step| match step {
+            Step::Tpcb(deposit) => deposit.history(&keys).0,
+            other => panic!("{other:?}"),
+        });
+        assert_eq!(rows.collect::<BTreeSet<_>>().len(), both.len());
     }
 }
