@@ -47,6 +47,9 @@ pub trait Store: 'static {
     /// Reads `keys`, and writes the rows that `change` returns for their values, in one
     /// serializable transaction. The rows may have other keys too. Tries again after a conflict,
     /// and counts it in `aborts`.
+    ///
+    /// Every store reads the keys one after the other and in this order, like the statements of
+    /// `pgbench`. A store that read them in one call would run another workload than its peers.
     async fn update(
         &mut self,
         keys: &[Bytes],
