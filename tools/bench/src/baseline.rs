@@ -199,7 +199,11 @@ fn unequal(new: Vec<(&str, String)>, old: Vec<(&str, String)>) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
+    use palisade_clock::BoundSource;
+    use palisade_cluster::LogBackend;
+
     use super::*;
+    use crate::ClockSeen;
 
     fn results(ops_per_s: &[f64]) -> Results {
         let runs = ops_per_s.iter().map(|&ops_per_s| Run { ops_per_s, keys: 5, ..Run::default() });
@@ -252,6 +256,29 @@ mod tests {
             [
                 r#"Not as in the baseline: keys "7", instead of "5"."#,
                 "The baseline has no run with 8 clients."
+            ]
+        );
+    }
+
+    #[test]
+    fn other_settings_of_the_nodes_are_named() {
+        let with = |executor: &str, backend, mean_bound_us| {
+            let (mut results, source) = (results(&[1.0]), BoundSource::Config);
+            results.settings.log_backend = Some(backend);
+            results.runs[0].executor = executor.to_owned();
+            results.runs[0].clock =
+                Some(ClockSeen { source, mean_bound_us, ..ClockSeen::default() });
+            results
+        };
+        let old = with("ring, because it works", LogBackend::Mapped, 50);
+        let notes = |new| Comparison::new(&new, &old).notes;
+        assert!(notes(with("ring, because it was chosen", LogBackend::Mapped, 50)).is_empty());
+        assert_eq!(
+            notes(with("epoll, because it was chosen", LogBackend::Direct, 900)),
+            [
+                r#"Not as in the baseline: executor "epoll", instead of "ring"."#,
+                r#"Not as in the baseline: fixed clock bound "900 µs", instead of "50 µs"."#,
+                r#"Not as in the baseline: log backend "direct", instead of "mapped"."#,
             ]
         );
     }

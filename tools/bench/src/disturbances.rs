@@ -1,4 +1,4 @@
-//! The loss of a node, the mode switches and the split that a trial causes under load.
+//! The loss of a node, the mode switches, the split and the slow disk of a trial.
 
 use std::time::{Duration, Instant};
 
@@ -10,9 +10,29 @@ use tokio::time::sleep;
 use crate::{
     cpu_use::CpuUse,
     error::TrialError,
-    results::{Kill, Split},
+    results::{Kill, Split, Switch},
     trial::{Outage, Trial},
 };
+
+/// The pause between two requests for the state of the cluster.
+const LOOK: Duration = Duration::from_millis(5);
+
+const SLOW_DISK_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Waits until the slow disk of a trial has delayed a sync, because the time until then depends on
+/// the machine. Returns the number of delayed syncs, which is 0 after a timeout.
+pub(crate) async fn wait_for_slow_disk(trial: &Trial, client: &Client) -> Option<u64> {
+    let ((node, fast_syncs), start) = (trial.slow_disk?, Instant::now());
+    loop {
+        let nodes = client.internal().status().await.unwrap_or_default();
+        let shards = nodes.iter().filter(|it| it.node.0 == node).flat_map(|it| &it.shards);
+        let syncs = shards.map(|shard| shard.log_syncs).max().unwrap_or(0);
+        if syncs > fast_syncs || start.elapsed() > SLOW_DISK_TIMEOUT || trial.stop.is_requested() {
+            return Some(syncs.saturating_sub(fast_syncs));
+        }
+        sleep(LOOK).await;
+    }
+}
 
 /// Causes the disturbances of a trial. Must begin together with the measured time.
 pub(crate) async fn cause(
@@ -21,16 +41,15 @@ pub(crate) async fn cause(
     keys: &Keys,
     cluster: Option<&mut Cluster>,
     cpu: &CpuUse<'_>,
-) -> Result<(Option<Kill>, Option<Split>), TrialError> {
+) -> Result<(Option<Kill>, Option<Split>, Vec<Switch>), TrialError> {
     let all = async {
-        let (killed, split, ()) = tokio::try_join!(
+        tokio::try_join!(
             lose_node(trial, cluster, cpu),
             split(trial, client),
             switch_and_back(trial, client, keys)
-        )?;
-        Ok((killed, split))
+        )
     };
-    trial.stop.unless_requested(all).await.unwrap_or(Ok((None, None)))
+    trial.stop.unless_requested(all).await.unwrap_or(Ok((None, None, Vec::new())))
 }
 
 async fn lose_node(
@@ -58,19 +77,25 @@ async fn split(trial: &Trial, client: &Client) -> Result<Option<Split>, TrialErr
     Ok(Some(Split { at_s: at.as_secs_f64(), duration_s: start.elapsed().as_secs_f64() }))
 }
 
-async fn switch_and_back(trial: &Trial, client: &Client, keys: &Keys) -> Result<(), TrialError> {
+async fn switch_and_back(
+    trial: &Trial,
+    client: &Client,
+    keys: &Keys,
+) -> Result<Vec<Switch>, TrialError> {
+    let (start, mut switches) = (Instant::now(), Vec::new());
     if trial.switches {
-        for _ in 0..2 {
-            sleep(trial.duration.mul_f64(0.3)).await;
+        for share in [0.3, 0.6] {
+            sleep(trial.duration.mul_f64(share).saturating_sub(start.elapsed())).await;
+            let at_s = start.elapsed().as_secs_f64();
             switch_modes(client, keys).await?;
+            switches.push(Switch { at_s, until_s: start.elapsed().as_secs_f64() });
         }
     }
-    Ok(())
+    Ok(switches)
 }
 
 /// Changes the mode of all ranges under load, one after the other.
 async fn switch_modes(client: &Client, keys: &Keys) -> Result<(), ClientError> {
-    const LOOK: Duration = Duration::from_millis(5);
     for range in keys.range_ids(&client.topology().await?.ranges) {
         let known = client.fetch_topology().await?.ranges.get(range).cloned();
         let known = known.expect("automatic changes are paused");

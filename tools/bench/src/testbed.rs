@@ -1,6 +1,6 @@
 //! Runs on Palisade: in a cluster, or in this process.
 
-use std::{ops::Range, time::Duration};
+use std::{cell::Cell, ops::Range, time::Duration};
 
 use palisade_client::{
     Client, ClientBuilder, ClientError, ClientOptions, ShardId, resolver::Endpoint,
@@ -183,9 +183,11 @@ impl Testbed {
         let (client, retries_before) = (&self.client, connector.retries());
         let (cpu, begun) = (CpuUse::new(meter.as_ref()), Notify::new());
         let nodes = NodeWork::new((!is_embedded).then_some(client));
+        let slow_syncs = Cell::new(None);
         // A status may wait for a lost node, so the other readings are closer to the measured time.
         let on = async |moment| match moment {
             Moment::MeasuringBegins => {
+                slow_syncs.set(disturbances::wait_for_slow_disk(trial, client).await);
                 nodes.read().await;
                 on(moment).await;
                 cpu.read();
@@ -202,7 +204,7 @@ impl Testbed {
             begun.notified().await;
             disturbances::cause(trial, client, keys, self.cluster.as_deref_mut(), &cpu).await
         };
-        let (mut finished, (killed, split)) = tokio::try_join!(load.run(on), disturb)?;
+        let (mut finished, (killed, split, switches)) = tokio::try_join!(load.run(on), disturb)?;
         cpu.report(&mut finished.run);
         nodes.report(&mut finished.run);
         finished.run = Run {
@@ -214,6 +216,8 @@ impl Testbed {
             retries: connector.retries() - retries_before,
             killed,
             split,
+            switches,
+            slow_syncs_at_start: slow_syncs.get(),
             ..finished.run
         };
         Ok(finished)

@@ -55,6 +55,9 @@ pub struct Trial {
     /// Whether the ranges under load change their mode after 30 % of the measured time, one after
     /// the other, and change it back after 60 %.
     pub switches: bool,
+    /// The `slow_disk` of the cluster's options: a node, and its number of fast syncs. The warm-up
+    /// lasts until these have passed, but at most 30 s longer.
+    pub slow_disk: Option<(u16, u64)>,
     /// Seeds the choice of keys and of puts or gets.
     pub seed: u64,
     /// Whether to keep the history.
@@ -97,6 +100,7 @@ impl Default for Trial {
             duration: Duration::from_secs(10),
             outage: None,
             switches: false,
+            slow_disk: None,
             seed: 1,
             record: false,
             warm_up: Duration::from_millis(500),

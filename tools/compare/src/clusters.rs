@@ -19,9 +19,6 @@ use crate::{
     scenario::{BANDWIDTH_BYTES_PER_S, Links, SLOW_MEMBER_DELAY, Scenario},
 };
 
-/// Syncs after which the disk of a node becomes slow: about a second of load.
-const SLOW_AFTER_SYNCS: u64 = 1_000;
-
 /// The longest round trip of any scenario. Nodes that expect it keep a distant member in a chain.
 const ROUND_TRIP_MS: u16 = 40;
 
@@ -102,8 +99,8 @@ fn configure(options: &CompareOptions, trial: &Trial) -> ClusterOptions {
         cluster.shaped_links = true;
         cluster.peer_round_trip_ms = ROUND_TRIP_MS;
     }
+    cluster.slow_disk = trial.slow_disk;
     match (phase, trial.mode) {
-        (Phase::SlowDisk, _) => cluster.slow_disk = Some((options.kill, SLOW_AFTER_SYNCS)),
         (Phase::Split, Some(Mode::Chain)) => cluster.mode = ModeConfig::Chain,
         (Phase::Split, _) => cluster.mode = ModeConfig::Raft,
         _ => {}

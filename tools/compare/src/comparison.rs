@@ -12,6 +12,9 @@ use crate::{
 /// The share of its rate below which an open loop measures the latency of a growing queue.
 const KEEPS_UP: f64 = 0.97;
 
+/// The slow syncs that may precede a run with a slow disk. They take 0.2 s.
+const MAX_EARLY_SYNCS: u64 = 10;
+
 /// The runs of a comparison, and the conclusions from them.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Comparison {
@@ -64,6 +67,12 @@ fn distortion(run: &Run) -> Option<String> {
         format!("{} operations failed", run.errors)
     } else if run.split.is_some_and(|split| split.at_s + split.duration_s > run.seconds) {
         "the split ended after the run, whose gap may lack the pause: raise --seconds".to_owned()
+    } else if run.switches.iter().any(|switch| switch.until_s > run.seconds) {
+        "a switch ended after the run, whose gap may lack its pause: raise --seconds".to_owned()
+    } else if run.slow_syncs_at_start == Some(0) {
+        "the node made so few syncs that its disk was still fast when the run began".to_owned()
+    } else if run.slow_syncs_at_start > Some(MAX_EARLY_SYNCS) {
+        "the disk was slow before the run, which may lack the reaction: lower --keys".to_owned()
     } else if run.killed.is_some_and(|kill| kill.at_s + gap_s > run.seconds * KEEPS_UP) {
         "the gap lasted until the end of the run, and may be longer: raise --seconds".to_owned()
     } else {
@@ -76,7 +85,7 @@ fn distortion(run: &Run) -> Option<String> {
 mod tests {
     use super::*;
     use crate::{
-        results::{Kill, Split},
+        results::{Kill, Split, Switch},
         sample,
     };
 
@@ -99,6 +108,12 @@ mod tests {
         assert!(warnings(|run| run.errors = 3).contains("kill 1 on raft: 3 operations failed"));
         let late = warnings(|run| run.split = Some(Split { at_s: 0.6, duration_s: 0.5 }));
         assert!(late.contains("the split ended after the run"));
+        assert_eq!(warnings(|run| run.switches = vec![Switch { at_s: 0.6, until_s: 0.9 }]), "");
+        let late = warnings(|run| run.switches = vec![Switch { at_s: 0.6, until_s: 1.1 }]);
+        assert!(late.contains("a switch ended after the run"));
+        assert_eq!(warnings(|run| run.slow_syncs_at_start = Some(1)), "");
+        assert!(warnings(|run| run.slow_syncs_at_start = Some(0)).contains("was still fast"));
+        assert!(warnings(|run| run.slow_syncs_at_start = Some(99)).contains("slow before the run"));
         let late =
             warnings(|run| run.killed = Some(Kill { node: 0, at_s: 0.75, suspended: false }));
         assert!(late.contains("the gap lasted until the end"));

@@ -45,6 +45,9 @@ const DEFAULT_PHASES: [Phase; 8] =
 
 const WARM_UP: Duration = Duration::from_millis(150);
 
+/// Syncs after which the disk of a node becomes slow: more than its start and the preload take.
+const SLOW_AFTER_SYNCS: u64 = 1_000;
+
 /// Clients on delayed links: so few that no put waits in a queue.
 const FEW_CLIENTS: u32 = 4;
 
@@ -150,6 +153,7 @@ impl Round<'_> {
             outage: matches!(phase, Kill | Pause)
                 .then_some(Outage { node: options.kill, suspends: phase == Pause }),
             switches: phase == ModeSwitch,
+            slow_disk: (phase == SlowDisk).then_some((options.kill, SLOW_AFTER_SYNCS)),
             seed: options.seed.wrapping_add(u64::from(self.number)),
             record: phase != Transfers,
             ..Trial::default()

@@ -46,6 +46,15 @@ pub struct Split {
     pub duration_s: f64,
 }
 
+/// A change of the mode of all ranges under load, one after the other.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Switch {
+    /// When the first change was requested, in seconds since measuring began.
+    pub at_s: f64,
+    /// When the client saw the last one, in seconds since measuring began.
+    pub until_s: f64,
+}
+
 /// The parameters and the result of TPC-C.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct TpccFigures {

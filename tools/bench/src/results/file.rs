@@ -79,6 +79,10 @@ impl Results {
     pub fn environment(&self) -> Vec<(&'static str, String)> {
         let machine = self.machine.clone();
         let memory = (machine.memory_bytes > 0).then(|| format::bytes(machine.memory_bytes as f64));
+        let log_backend = self.settings.log_backend.map_or("", |backend| match backend {
+            LogBackend::Mapped => "mapped",
+            LogBackend::Direct => "direct",
+        });
         vec![
             ("version", self.tool_version.clone()),
             ("commit", self.commit.clone().unwrap_or_default()),
@@ -88,6 +92,7 @@ impl Results {
             ("kernel", machine.kernel),
             ("disk", machine.disk),
             ("file system", machine.file_system),
+            ("log backend", log_backend.to_owned()),
             ("kernel's clock", machine.clock_source),
             ("nodes' clocks", self.clock().map_or("", |clock| clock.source.name()).to_owned()),
         ]

@@ -8,7 +8,7 @@ mod file;
 mod phase;
 mod run;
 
-pub use figures::{Bucket, Check, Kill, KindFigures, Large, Latency, Split, TpccFigures};
+pub use figures::{Bucket, Check, Kill, KindFigures, Large, Latency, Split, Switch, TpccFigures};
 pub use file::{Machine, Results, Settings};
 pub use phase::Phase;
 pub use run::Run;

@@ -1,10 +1,11 @@
 //! The record of one run.
 
+use palisade_clock::BoundSource;
 use palisade_load::{Measured, Tuning};
 use serde::{Deserialize, Serialize};
 
 use super::{
-    figures::{Bucket, Check, Kill, KindFigures, Large, Latency, Split, TpccFigures},
+    figures::{Bucket, Check, Kill, KindFigures, Large, Latency, Split, Switch, TpccFigures},
     phase::Phase,
 };
 use crate::clock::ClockSeen;
@@ -102,6 +103,12 @@ pub struct Run {
     pub killed: Option<Kill>,
     /// The split that was requested under load, if there was one.
     pub split: Option<Split>,
+    /// The changes of the mode under load.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub switches: Vec<Switch>,
+    /// In a run with a slow disk, its slow syncs before the measured part, a count.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub slow_syncs_at_start: Option<u64>,
     /// The transactions of the workload `large`. All other figures count only its puts as
     /// operations.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -165,10 +172,16 @@ impl Run {
     pub(crate) fn parameters(&self) -> Vec<(&'static str, String)> {
         let known = |count: usize| if count == 0 { String::new() } else { count.to_string() };
         let tpcc = |value: fn(TpccFigures) -> String| self.tpcc.map(value).unwrap_or_default();
+        // The name of the executor precedes the reason for it.
+        let executor = self.executor.split(',').next().unwrap_or_default();
+        let fixed_clock = self.clock.filter(|clock| clock.source == BoundSource::Config);
+        let fixed_bound = fixed_clock.map(|clock| format!("{} µs", clock.mean_bound_us));
         vec![
             ("mode", self.mode.clone()),
             ("nodes", self.nodes.to_string()),
             ("shards", self.shards.to_string()),
+            ("executor", executor.to_owned()),
+            ("fixed clock bound", fixed_bound.unwrap_or_default()),
             ("ranges", known(self.ranges_at_start)),
             ("keys", known(self.keys as usize)),
             ("key bytes", known(self.key_bytes)),
