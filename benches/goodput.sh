@@ -61,7 +61,7 @@ addresses=127.0.0.1:17000,127.0.0.1:17010,127.0.0.1:17020
 
 bench() {
     "$program" bench --connect "$addresses" --workload "$workload" --seconds "$seconds" \
-        --json "$dir/run.json" "$@" > "$dir/run.txt"
+        --quiet --json "$dir/run.json" "$@" > "$dir/run.txt"
     sed -n 's/^ *"ops_per_s": \([0-9]*\).*/\1/p' "$dir/run.json" | head -n 1
 }
 figure() {

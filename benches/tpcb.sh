@@ -58,8 +58,8 @@ postgres_rate() {
 }
 
 palisade_rate() {
-    "$palisade" bench --keys 1000000 --value-bytes 100 --clients 16 --seconds "$seconds" "$@" |
-        sed -nE 's|.*: ([0-9]+) operations/s.*|\1|p'
+    "$palisade" bench --keys 1000000 --value-bytes 100 --clients 16 --seconds "$seconds" \
+        --quiet "$@" | sed -nE 's|.*: ([0-9]+) operations/s.*|\1|p'
 }
 
 row() { printf '%12s' "$@" && echo; }

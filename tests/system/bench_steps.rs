@@ -105,6 +105,26 @@ fn bench_cleanup_finds_the_rows_of_a_killed_run() {
 }
 
 #[test]
+#[ignore = "nightly"]
+fn compare_measures_a_slow_disk_and_records_its_switches() {
+    let dir = tempfile::tempdir().unwrap();
+    let first_run = |scenario| {
+        let line = format!("compare --only {scenario} --repeats 1 --seconds 0.1 --keys 50 --out .");
+        exits(0, dir.path(), &line);
+        json(&dir.path().join("results.json"))["runs"][0].take()
+    };
+    assert!(first_run("slow-disk")["slow_syncs_at_start"].as_u64() > Some(0));
+    assert_eq!(first_run("mode-switch")["switches"].as_array().unwrap().len(), 2);
+}
+
+#[test]
+fn quiet_bench_prints_only_its_result() {
+    let line = "bench --connect mem: --keys 10 --rate 10 --warm-up 0s --seconds 1 --quiet";
+    let output = command(Path::new("."), line).output().unwrap();
+    assert!(output.stderr.is_empty() && text(&output).contains("operations/s"), "{output:?}");
+}
+
+#[test]
 fn bench_sweep_writes_a_report_that_serves_as_a_baseline() {
     let dir = tempfile::tempdir().unwrap();
     let bench =

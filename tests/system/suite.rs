@@ -24,8 +24,9 @@ fn interrupted_suite_keeps_its_runs_and_fills_a_page() {
     let mut child = suite("--minutes 5 --out out --data-dir data");
     let mut lines = BufReader::new(child.stderr.take().unwrap()).lines().map(Result::unwrap);
     let first = lines.find(|line| line.contains("round 1: ")).expect("a run ends");
-    kill_process(Pid::from_child(&child), Signal::INT).unwrap();
+    kill_process(Pid::from_child(&child), Signal::TERM).unwrap();
     assert_eq!(child.wait_with_output().unwrap().status.code(), Some(130));
+    assert_eq!(fs::read_dir(dir.path().join("data")).unwrap().count(), 0);
 
     let results: Results = serde_json::from_str(&read("out/results.json")).unwrap();
     assert!(!results.is_finished && results.groups[0].cells[0].samples.len() == 1, "{first}");

@@ -12,7 +12,6 @@ use palisade_chaos::{
     Event, Experiment, FaultClass, Random, RunOptions, SHIPPED, parse_duration, shipped,
 };
 use serde_json::json;
-use tokio::signal::unix::{SignalKind, signal};
 
 use crate::{
     Failure,
@@ -20,6 +19,7 @@ use crate::{
     failed,
     file_argument::{self, input_name, is_stream},
     output::{Output, print_error},
+    signals::stoppable,
 };
 
 /// Limit on the file of an experiment. The longest random one takes about 3 MB.
@@ -112,15 +112,10 @@ struct Runner {
 }
 
 impl Runner {
-    /// Treats SIGTERM like Ctrl-C, so that the nodes' data is removed.
     async fn run(&self, experiments: &[Experiment]) -> Result<(), Failure> {
-        let mut terminated = signal(SignalKind::terminate()).map_err(failed)?;
         let mut refuted = Vec::new();
         for experiment in experiments {
-            let holds = tokio::select! {
-                holds = self.run_one(experiment) => holds?,
-                _ = terminated.recv() => return Err(Failure::Interrupted),
-            };
+            let holds = self.run_one(experiment).await?;
             refuted.extend((!holds).then(|| experiment.name()));
         }
         if refuted.is_empty() {
@@ -145,18 +140,22 @@ impl Runner {
     }
 }
 
-pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
+pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
     match arguments.command {
         Command::Run { files, all, dry_run, runner } => {
             let experiments = read_all(&files, all)?;
-            if dry_run { list(&experiments, runner.output) } else { runner.run(&experiments).await }
+            if dry_run {
+                list(&experiments, runner.output)
+            } else {
+                stoppable(runner.run(&experiments))
+            }
         }
         Command::Random { duration, seed, nodes, faults, runner } => {
             let seed = seed.map_or_else(getrandom::u32, Ok).map_err(failed)?;
             let chosen = if faults.is_empty() { ClassArgument::value_variants() } else { &faults };
             let classes = chosen.iter().map(|it| it.class()).collect();
             let experiment = Random { seed, duration, nodes, ranges: 6, classes }.experiment();
-            runner.run(&[experiment.map_err(|error| Failure::Usage(error.to_string()))?]).await
+            stoppable(runner.run(&[experiment.map_err(|error| Failure::Usage(error.to_string()))?]))
         }
         Command::List { output } => list(&read_all(&[], true)?, output),
         Command::Show { name, output } => {

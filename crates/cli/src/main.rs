@@ -39,6 +39,7 @@ mod recover;
 #[cfg(test)]
 mod reference;
 mod repair;
+mod signals;
 mod sim;
 mod start;
 mod status;
@@ -153,9 +154,9 @@ fn main() -> ExitCode {
         Command::Export(arguments) => interruptible(data::export::run(arguments)),
         Command::Dev(arguments) => dev::run(&arguments),
         Command::Init(arguments) => init::run(&arguments),
-        Command::Compare(arguments) => interruptible(compare::run(arguments)),
+        Command::Compare(arguments) => signals::stoppable(compare::run(arguments)),
         Command::Bench(arguments) => bench::run(arguments),
-        Command::Chaos(arguments) => interruptible(chaos::run(arguments)),
+        Command::Chaos(arguments) => chaos::run(arguments),
         Command::Suite(arguments) => suite::run(&arguments),
         Command::Check(arguments) => check::run(&arguments),
         Command::Start(arguments) => start::run(&arguments),
@@ -200,8 +201,7 @@ fn command_line() -> clap::Command {
     ignore_case(Arguments::command())
 }
 
-/// Runs a command until it ends, or drops it on Ctrl-C. Dropping it stops the processes that it
-/// started.
+/// Runs a command until it ends, or drops it on Ctrl-C.
 fn interruptible(command: impl Future<Output = Result<(), Failure>>) -> Result<(), Failure> {
     block_on(async {
         tokio::select! {

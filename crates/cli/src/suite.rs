@@ -11,8 +11,9 @@ use palisade_suite::{Document, Recording, Results, Suite, SuiteError};
 use serde_json::json;
 
 use crate::{
-    Failure, failed, interruptible,
+    Failure, failed,
     output::{Output, print_error},
+    signals::stoppable,
     version,
 };
 
@@ -73,7 +74,7 @@ fn measure(arguments: &Arguments) -> Result<(), Failure> {
     let plan = Results { commit: version::commit(), ..suite.plan(&data_dir) };
     print_error(format_args!("{}", plan.method));
     let mut recording = Recording::begin(&arguments.out, plan).map_err(failure)?;
-    let ended = interruptible(async {
+    let ended = stoppable(async {
         let progress = |line: &str| print_error(format_args!("{line}"));
         suite.run(&program, &data_dir, &mut recording, progress).await.map_err(failure)
     });

@@ -5,11 +5,12 @@ use std::{
     os::unix::process::CommandExt,
     path::Path,
     process::{Child, Command, Stdio},
-    time::Duration,
+    thread,
+    time::{Duration, Instant},
 };
 
 use palisade_bench::results::{Results, Run};
-use rustix::process::{Pid, Signal, kill_process_group};
+use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 use tokio::time::sleep;
 
@@ -19,7 +20,10 @@ const RESULTS: &str = "results.json";
 const ERRORS: &str = "stderr";
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Dropping it kills the process and its nodes, and removes their files.
+/// How long the process may take to end its nodes, before it is killed.
+const STOP_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Dropping it ends the process and its nodes, and removes their files.
 #[derive(Debug)]
 pub(crate) struct BenchProcess {
     child: Child,
@@ -75,7 +79,13 @@ impl Drop for BenchProcess {
     fn drop(&mut self) {
         // The id of a process that was waited for may belong to another by now.
         if matches!(self.child.try_wait(), Ok(None)) {
-            let _ = kill_process_group(Pid::from_child(&self.child), Signal::KILL);
+            // The nodes of a killed process would still write while their files are removed.
+            let _ = kill_process(Pid::from_child(&self.child), Signal::TERM);
+            let start = Instant::now();
+            while matches!(self.child.try_wait(), Ok(None)) && start.elapsed() < STOP_TIMEOUT {
+                thread::sleep(POLL_INTERVAL);
+            }
+            let _ = self.child.kill();
             let _ = self.child.wait();
         }
     }

@@ -1,12 +1,12 @@
 //! The steps of a benchmark, alone or all together.
 
-use std::{io, path::Path};
+use std::path::Path;
 
 use clap::{Args, Subcommand};
 use palisade_bench::{Dataset, Servers, Testbed, Trial};
 use palisade_load::Stop;
 use serde_json::json;
-use tokio::signal::unix::{SignalKind, signal};
+use signal_hook::consts::{SIGINT, SIGTERM};
 
 use super::{
     data::{self, Data},
@@ -21,6 +21,7 @@ use crate::{
     database::Access,
     failed,
     output::{Output, print_error},
+    signals::StopSignals,
 };
 
 #[derive(Debug, Args)]
@@ -48,7 +49,11 @@ pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
         None => arguments.all_steps.target.kind()? == Kind::Existing,
         Some(step) => matches!(step, Step::Load(_)),
     };
-    let trial = Trial { stop: stop.clone(), ..Trial::default() };
+    let trial = Trial {
+        stop: stop.clone(),
+        progress: Some(|second| print_error(format_args!("{second}"))),
+        ..Trial::default()
+    };
     let work = async {
         match arguments.step.map(|step| *step) {
             None => arguments.all_steps.run(trial).await,
@@ -58,28 +63,29 @@ pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
         }
     };
     block_on(async {
+        let signals = StopSignals::catch()?;
         tokio::select! {
-            // The handlers are installed before anything is written.
             biased;
-            signaled = stop_at_signal(&stop, cleans_up) => Err(signaled.map_or_else(failed, |()| Failure::Interrupted)),
+            signaled = stop_at_signal(signals, &stop, cleans_up) => signaled.and(Err(Failure::Interrupted)),
             result = Box::pin(work) => result,
         }
     })
 }
 
-/// Returns at SIGINT or SIGTERM. If the command `cleans_up`, the first one only requests its stop.
-async fn stop_at_signal(stop: &Stop, cleans_up: bool) -> io::Result<()> {
-    let (mut interrupt, mut terminate) =
-        (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
-    let mut next =
-        async || tokio::select! { _ = interrupt.recv() => {}, _ = terminate.recv() => {} };
-    next().await;
+/// Returns at a signal. If the command `cleans_up`, the first one only requests its stop.
+async fn stop_at_signal(
+    mut signals: StopSignals,
+    stop: &Stop,
+    cleans_up: bool,
+) -> Result<(), Failure> {
+    signals.wait().await;
     stop.request();
     if cleans_up {
         print_error(format_args!(
             "stopping; another Ctrl-C leaves the rows to `palisade bench cleanup`"
         ));
-        next().await;
+        // A terminal that closes sends two hangups.
+        StopSignals::of([SIGINT, SIGTERM])?.wait().await;
     }
     Ok(())
 }

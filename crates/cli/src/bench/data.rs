@@ -135,6 +135,7 @@ pub(super) async fn with_progress<T>(
         let second = start.elapsed().as_secs() + 1;
         match (timeout_at(start + Duration::from_secs(second), &mut load).await, rows.get()) {
             (Ok(result), _) => return result,
+            (Err(_), _) if trial.progress.is_none() => {}
             (Err(_), 0) => print_error(format_args!("{second:>5} s loading")),
             (Err(_), rows) => {
                 print_error(format_args!("{second:>5} s loading: {rows} of {} rows", trial.keys));

@@ -123,7 +123,7 @@ impl<'a> Runner<'a> {
         self.results.machine = machine(data_dir);
         let stolen_time = StolenTime::start();
         while let Some(trial) = self.plan.next(&self.trial, self.runs()) {
-            if !self.plan.is_single() {
+            if !self.plan.is_single() && trial.progress.is_some() {
                 print_error(format_args!("{}", trial.name));
             }
             let finished = measure(&trial).await;

@@ -7,7 +7,7 @@ use palisade_bench::{MAX_RATE, Plan, Sweep, Tpcc, Trial};
 use palisade_load::Workload;
 
 use super::values::refuse;
-use crate::{Failure, output::print_error};
+use crate::Failure;
 
 const MAX_CLIENTS: i64 = 100_000;
 const MAX_SECONDS: u64 = 86_400;
@@ -49,6 +49,9 @@ pub(super) struct Schedule {
     /// that begins at --rate
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     latency_limit: Option<Duration>,
+    /// Print no lines of progress
+    #[arg(long)]
+    quiet: bool,
 }
 
 impl Schedule {
@@ -68,7 +71,7 @@ impl Schedule {
             clients: self.clients.or(trial.tpcc.map(Tpcc::terminals)).unwrap_or(trial.clients),
             timeout: self.timeout_ms.map(Duration::from_millis),
             duration: seconds.map_or(trial.duration, Duration::from_secs),
-            progress: Some(|second| print_error(format_args!("{second}"))),
+            progress: trial.progress.filter(|_| !self.quiet),
             rate,
             threads,
             warm_up,
