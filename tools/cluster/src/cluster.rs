@@ -6,7 +6,7 @@ use std::{
     net::{Ipv4Addr, SocketAddr},
     os::unix::process::CommandExt,
     path::{Path, PathBuf},
-    process::{Child, Command, Stdio},
+    process::{Child, Command, ExitStatus, Stdio},
     time::{Duration, Instant},
 };
 
@@ -22,7 +22,7 @@ use crate::{
     machine::FaultyMachine,
     network::{Network, ProxyThread, Route},
     options::ClusterOptions,
-    ports::free_ports,
+    ports::ReservedPorts,
 };
 
 /// How long a cluster may take until every range is served.
@@ -40,6 +40,7 @@ pub struct Cluster {
     processes: Vec<Option<Child>>,
     links: Option<(Network, ProxyThread)>,
     machines: Vec<FaultyMachine>,
+    reserved: ReservedPorts,
 }
 
 impl Cluster {
@@ -73,7 +74,8 @@ impl Cluster {
             .prefix("palisade-cluster-")
             .tempdir_in(&parent)
             .map_err(failed("create the data directory"))?;
-        let ports = free_ports(2 * options.nodes * options.shards).ok_or(ClusterError::NoPorts)?;
+        let mut reserved = ReservedPorts::default();
+        let ports = reserved.reserve(2 * options.nodes * options.shards)?;
         let node = |number: u16| NodeConfig {
             node: NodeId(number),
             host: (*options.hosts.get(usize::from(number)).unwrap_or(&Ipv4Addr::LOCALHOST.into()))
@@ -112,10 +114,12 @@ impl Cluster {
             ..Config::default()
         };
         let mut configs: Vec<_> = (0..options.nodes).map(config).collect();
-        let links =
-            options.shaped_links.then(|| route_through_proxies(&mut configs)).transpose()?;
+        let links = options
+            .shaped_links
+            .then(|| route_through_proxies(&mut configs, &mut reserved))
+            .transpose()?;
         let processes = (0..options.nodes).map(|_| None).collect();
-        Ok(Self { options, dir, configs, processes, links, machines })
+        Ok(Self { options, dir, configs, processes, links, machines, reserved })
     }
 
     /// Starts a node that is not part of the cluster yet, and returns its addresses. `palisade node
@@ -139,7 +143,7 @@ impl Cluster {
     /// If the links are shaped: all peers would dial the new node at one address, past the proxies.
     pub fn start_new_node_with(&mut self, shards: u16) -> Result<NodeConfig, ClusterError> {
         assert!(self.links.is_none(), "a cluster with shaped links can't grow");
-        let ports = free_ports(2 * shards).ok_or(ClusterError::NoPorts)?;
+        let ports = self.reserved.reserve(2 * shards)?;
         let number = self.options.nodes;
         let added = NodeConfig {
             node: NodeId(number),
@@ -306,6 +310,12 @@ impl Cluster {
     pub fn is_running(&mut self, node: u16) -> bool {
         let process = self.processes[usize::from(node)].as_mut();
         process.is_some_and(|child| matches!(child.try_wait(), Ok(None)))
+    }
+
+    /// Returns how the process of a node has ended. Returns `None` while it runs, and after
+    /// [`Cluster::kill`] or [`Cluster::stop`].
+    pub fn exit_status(&mut self, node: u16) -> Option<ExitStatus> {
+        self.processes[usize::from(node)].as_mut()?.try_wait().ok()?
     }
 
     /// Returns the number of nodes that were ever started.
@@ -499,13 +509,16 @@ impl Drop for Cluster {
 }
 
 /// Replaces the ports of the peers in each configuration by those of proxies.
-fn route_through_proxies(configs: &mut [Config]) -> Result<(Network, ProxyThread), ClusterError> {
+fn route_through_proxies(
+    configs: &mut [Config],
+    reserved: &mut ReservedPorts,
+) -> Result<(Network, ProxyThread), ClusterError> {
     let nodes = u16::try_from(configs.len()).expect("nodes are numbered by u16");
     let network = Network::new(nodes);
     let thread = ProxyThread::start().map_err(failed("start the proxies"))?;
     for config in configs {
         let (from, shards) = (config.node.0, config.shards);
-        let ports = free_ports(nodes * shards).ok_or(ClusterError::NoPorts)?;
+        let ports = reserved.reserve(nodes * shards)?;
         for peer in config.nodes.iter_mut().filter(|peer| peer.node.0 != from) {
             let (to, first) = (peer.node.0, ports + peer.node.0 * shards);
             for shard in 0..shards {
@@ -527,4 +540,18 @@ fn faulty_machines(options: &ClusterOptions) -> io::Result<Vec<FaultyMachine>> {
         (false, false) => return Ok(Vec::new()),
     };
     (0..options.nodes).map(|_| create()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// There are ports for 1,250 clusters at a time.
+    #[test]
+    fn dropped_cluster_releases_its_ports() {
+        for _ in 0..1_300 {
+            Cluster::prepare(ClusterOptions { nodes: 1, ..ClusterOptions::new("none".into()) })
+                .unwrap();
+        }
+    }
 }

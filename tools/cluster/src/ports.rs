@@ -2,7 +2,7 @@
 
 use std::{
     collections::BTreeSet,
-    mem,
+    mem::ManuallyDrop,
     net::{Ipv4Addr, TcpListener},
     ops::Range,
     os::{
@@ -10,6 +10,8 @@ use std::{
         unix::net::{SocketAddr, UnixDatagram},
     },
 };
+
+use crate::error::ClusterError;
 
 /// Ports below the range from which the kernel takes ports for outgoing connections.
 const CANDIDATES: Range<u16> = 10_000..30_000;
@@ -28,17 +30,32 @@ pub fn free_ports(ports: u16) -> Option<u16> {
 
 /// Returns a port, like [`free_ports`], above which `ports` are free at each of the `distances`.
 pub fn free_ports_at(distances: &[u16], ports: u16) -> Option<u16> {
-    let blocks = CANDIDATES.start / BLOCK_PORTS..CANDIDATES.end / BLOCK_PORTS;
-    (0..1_000).find_map(|_| {
-        let first = fastrand::u16(blocks.clone()) * BLOCK_PORTS;
-        let wanted = distances.iter().flat_map(|it| first + it..first + it + ports);
-        let needed: BTreeSet<_> = wanted.clone().map(|port| port - port % BLOCK_PORTS).collect();
-        let locks: Option<Vec<_>> = needed.into_iter().map(lock).collect();
-        let is_free = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok();
-        let locks = locks.filter(|_| wanted.into_iter().all(is_free))?;
-        mem::forget(locks);
-        Some(first)
-    })
+    ManuallyDrop::new(ReservedPorts::default()).reserve_at(distances, ports)
+}
+
+/// Like [`free_ports`], but releases its ports when it is dropped.
+#[derive(Debug, Default)]
+pub(crate) struct ReservedPorts(Vec<UnixDatagram>);
+
+impl ReservedPorts {
+    pub(crate) fn reserve(&mut self, ports: u16) -> Result<u16, ClusterError> {
+        self.reserve_at(&[0], ports).ok_or(ClusterError::NoPorts)
+    }
+
+    fn reserve_at(&mut self, distances: &[u16], ports: u16) -> Option<u16> {
+        let blocks = CANDIDATES.start / BLOCK_PORTS..CANDIDATES.end / BLOCK_PORTS;
+        (0..1_000).find_map(|_| {
+            let first = fastrand::u16(blocks.clone()) * BLOCK_PORTS;
+            let wanted = distances.iter().flat_map(|it| first + it..first + it + ports);
+            let needed: BTreeSet<_> =
+                wanted.clone().map(|port| port - port % BLOCK_PORTS).collect();
+            let locks: Option<Vec<_>> = needed.into_iter().map(lock).collect();
+            let is_free = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok();
+            let locks = locks.filter(|_| wanted.into_iter().all(is_free))?;
+            self.0.extend(locks);
+            Some(first)
+        })
+    }
 }
 
 /// Locks the block that begins with a port. An abstract socket has one owner, and leaves no file.
