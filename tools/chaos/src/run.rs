@@ -151,7 +151,7 @@ impl<'a> Run<'a> {
         let unread = self.read_back(&mut operations, &transactions).await.err();
         for node in 0..cluster.nodes() {
             if !cluster.is_running(node) {
-                timeline.record_crash(cluster, node);
+                timeline.record_crash(cluster, node, "has ended by itself");
             }
         }
         let mut histories = vec![History::Registers(operations), History::Lists(transactions)];

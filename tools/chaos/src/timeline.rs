@@ -32,7 +32,7 @@ pub enum EventKind {
     Cluster,
     /// The clients have left or regained the steady state.
     Clients,
-    /// A node has ended by itself.
+    /// A node has ended by itself, or its planned stop has failed.
     Crash,
 }
 
@@ -75,12 +75,12 @@ impl<'a> Timeline<'a> {
         self.events.borrow_mut().push(event);
     }
 
-    /// Records that a node has ended by itself, with the last lines of its log.
-    pub(crate) fn record_crash(&self, cluster: &Cluster, node: u16) {
+    /// Records how a node has failed, with the last lines of its log.
+    pub(crate) fn record_crash(&self, cluster: &Cluster, node: u16, how: &str) {
         let log = cluster.last_words(node);
         let lines: Vec<_> = log.lines().collect();
         let last = lines[lines.len().saturating_sub(3)..].join(" ");
-        self.record(EventKind::Crash, format!("n{node} has ended by itself: {last}"));
+        self.record(EventKind::Crash, format!("n{node} {how}: {last}"));
     }
 
     pub(crate) fn into_events(self) -> Vec<Event> {

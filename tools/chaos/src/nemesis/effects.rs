@@ -1,6 +1,10 @@
 //! Brings the processes, machines and links of a cluster into the state that faults demand.
 
-use std::time::{Duration, Instant};
+use std::{
+    os::unix::process::ExitStatusExt,
+    process::ExitStatus,
+    time::{Duration, Instant},
+};
 
 use palisade_cluster::{Cluster, ClusterError, FaultHits, LinkShape, Signal};
 
@@ -111,7 +115,8 @@ impl<'a> Effects<'a> {
             (true, false) => self.restart(node).await?,
             // The restart would hide this.
             (false, true) if !self.cluster.is_running(node) => {
-                self.timeline.record_crash(self.cluster, node);
+                self.timeline.record_crash(self.cluster, node, "has ended by itself");
+                self.cluster.kill(node)?;
             }
             _ => {}
         }
@@ -130,9 +135,21 @@ impl<'a> Effects<'a> {
         while self.cluster.is_running(node) && start.elapsed() < STOP_TIMEOUT {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
+        if self.cluster.is_running(node) {
+            let how = format!("did not stop within {STOP_TIMEOUT:?}");
+            self.timeline.record_crash(self.cluster, node, &how);
+        } else if let Some(status) = self.cluster.exit_status(node).filter(|it| !is_planned(*it)) {
+            self.timeline.record_crash(self.cluster, node, &format!("failed to stop ({status})"));
+        }
         self.cluster.kill(node)?;
         self.cluster.start_node(node)
     }
+}
+
+/// Returns true if a fault explains the status. A node that is starting does not catch SIGTERM yet.
+fn is_planned(status: ExitStatus) -> bool {
+    let sent = [Signal::KILL, Signal::TERM].map(|signal| Some(signal.as_raw()));
+    status.success() || sent.contains(&status.signal())
 }
 
 /// Returns how many calls of the target's nodes its kind of fault has changed, if that is counted.
@@ -144,4 +161,23 @@ pub(super) fn hits(cluster: &Cluster, target: &Target<'_>) -> Option<u64> {
         _ => return None,
     };
     Some(target.nodes.iter().filter_map(|node| Some(count(cluster.machine(*node)?.hits()))).sum())
+}
+
+#[cfg(test)]
+mod tests {
+    use palisade_cluster::ClusterOptions;
+
+    use super::*;
+    use crate::timeline::EventKind;
+
+    #[tokio::test]
+    async fn restart_reports_a_node_whose_stop_has_failed() {
+        for (program, crashes) in [("true", 0), ("false", 1)] {
+            let options = ClusterOptions { nodes: 1, ..ClusterOptions::new(program.into()) };
+            let mut cluster = Cluster::start(options).unwrap();
+            let timeline = Timeline::start(&|event| assert_eq!(event.kind, EventKind::Crash));
+            Effects::new(&mut cluster, &timeline).restart(0).await.unwrap();
+            assert_eq!(timeline.into_events().len(), crashes);
+        }
+    }
 }

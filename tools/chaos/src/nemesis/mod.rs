@@ -41,6 +41,8 @@ pub struct Injection {
     pub hits: Option<u64>,
     /// Why it had no effect, if it had none.
     pub miss: Option<String>,
+    /// Why the cluster did not accept its rollback.
+    pub rollback_error: Option<String>,
     /// True if it need not have an effect.
     pub optional: bool,
 }
@@ -115,6 +117,7 @@ impl<'a> Nemesis<'a> {
             touched_ranges: self.admin.touched_ranges(&target).await,
             hits: None,
             miss,
+            rollback_error: None,
             optional: timed.optional,
         };
         self.timeline.record(EventKind::Fault, target.to_string());
@@ -155,8 +158,9 @@ impl<'a> Nemesis<'a> {
             if !self.active.values().any(|other| drains(other, node))
                 && let Err(error) = self.admin.drain(*node, false).await
             {
-                self.timeline
-                    .record(EventKind::Rollback, format!("n{node} stays drained: {error}"));
+                let error = format!("n{node} stays drained: {error}");
+                self.timeline.record(EventKind::Rollback, error.clone());
+                injection.rollback_error = Some(error);
             }
         }
         Ok(())

@@ -57,6 +57,21 @@ impl Record {
         let rollbacks = self.injections.iter().filter_map(|it| it.until_s);
         rollbacks.filter(|at_s| waiting.contains(at_s)).reduce(f64::max)
     }
+
+    /// Returns the length of a disruption, less the time under faults for whose end it has waited.
+    /// The time between those counts, or each new fault would excuse all of the outage before it.
+    fn recovery_s(&self, disruption: &Period) -> f64 {
+        let awaited_s = self.awaited_rollback_s(disruption).unwrap_or(disruption.from_s);
+        let earlier = self.injections.iter().filter(|it| it.at_s < awaited_s);
+        let mut faults: Vec<_> = earlier.filter_map(|it| Some((it.at_s, it.until_s?))).collect();
+        faults.sort_by(|one, other| one.0.total_cmp(&other.0));
+        let (mut between_s, mut healed_s) = (0.0, disruption.from_s);
+        for (at_s, until_s) in faults {
+            between_s += (at_s - healed_s).max(0.0);
+            healed_s = healed_s.max(until_s);
+        }
+        between_s + disruption.until_s - awaited_s
+    }
 }
 
 /// The answer to a hypothesis.
@@ -66,7 +81,7 @@ pub struct Verdict {
     pub holds: bool,
     /// Each expectation that was not met.
     pub failures: Vec<String>,
-    /// The longest disruption, in seconds. One that has waited for a rollback counts from there.
+    /// The longest disruption, in seconds, less the time in which it has waited for rollbacks.
     /// `None` if the steady state was not back at the end.
     pub time_to_recover_s: Option<f64>,
     /// Seconds from the last fault or rollback until all replicas were back; `None` for never.
@@ -145,14 +160,12 @@ impl Verdict {
         let disruptions = join(ranges.iter().flat_map(|it| &it.disruptions).copied());
         let is_back =
             disruptions.last().is_none_or(|it| it.until_s + WINDOW_S <= record.load_end_s);
-        let recovery_s =
-            |it: &Period| it.until_s - record.awaited_rollback_s(it).unwrap_or(it.from_s);
         let repaired_at_s = record.repaired_at_s.as_ref().ok();
         let mut verdict = Self {
             holds: false,
             failures: Vec::new(),
             time_to_recover_s: is_back
-                .then(|| disruptions.iter().map(recovery_s).fold(0.0, f64::max)),
+                .then(|| disruptions.iter().map(|it| record.recovery_s(it)).fold(0.0, f64::max)),
             time_to_repair_s: repaired_at_s.map(|at_s| at_s - record.faulty().until_s),
             spread_to: ranges.iter().filter_map(|it| it.spread(definition, record)).collect(),
             lost_writes: record.checks.iter().map(|check| check.lost_writes).sum(),
@@ -193,10 +206,14 @@ impl Verdict {
             let advice = "lower the load, or raise steady_state.latency";
             flaws.push(format!("the steady state did not hold before the first fault: {advice}"));
         }
-        for Injection { description, miss, .. } in
+        for Injection { description, miss, rollback_error, .. } in
             record.injections.iter().filter(|it| !it.optional)
         {
             flaws.extend(miss.iter().map(|why| format!("\"{description}\" had no effect: {why}")));
+            flaws.extend(rollback_error.iter().map(|why| format!("a rollback failed: {why}")));
+        }
+        if record.injections.iter().all(|it| it.optional && it.miss.is_some()) {
+            flaws.push("no fault had an effect".to_owned());
         }
         flaws
     }
@@ -209,6 +226,10 @@ impl Verdict {
                 unmet.push(format!("the recovery took {took_s:.2} s, and may take {limit}"));
             }
             Some(_) => {}
+        }
+        let limit = expect.repair_within;
+        if let Some(took_s) = self.time_to_repair_s.filter(|took_s| *took_s > limit.seconds()) {
+            unmet.push(format!("the repair took {took_s:.2} s, and may take {limit}"));
         }
         if !expect.may_spread && !self.spread_to.is_empty() {
             unmet.push(format!("the disruption spread to {}", names('r', &self.spread_to)));

@@ -49,7 +49,8 @@ fn stall_decides_recovery_spread_and_need_for_a_person() {
 
 #[test]
 fn steady_clients_do_not_excuse_other_failures() {
-    let changes: [fn(&mut Record); 5] = [
+    let changes: [fn(&mut Record); 6] = [
+        |it| it.injections[0].rollback_error = Some(String::new()),
         |it| it.injections[0].miss = Some(String::new()),
         |it| it.unread = Some(String::new()),
         |it| it.repaired_at_s = Err(String::new()),
@@ -61,6 +62,30 @@ fn steady_clients_do_not_excuse_other_failures() {
         change(&mut record);
         assert!(!judge(&record).holds);
     }
+}
+
+#[test]
+fn later_fault_does_not_excuse_a_slow_recovery() {
+    let mut record = record(1, 2.0..9.0);
+    let during = |(at_s, end_s)| Injection { at_s, until_s: Some(end_s), ..Injection::default() };
+    record.injections = [(8.0, 8.5), (2.0, 4.0), (2.5, 3.0)].map(during).into();
+    assert_eq!(judge(&record).time_to_recover_s.map(|it| (it * 1e3).round()), Some(4_500.0));
+}
+
+#[test]
+fn repair_that_is_seen_after_its_limit_fails() {
+    let record = Record { repaired_at_s: Ok(67.0), ..record(1, 2.0..2.1) };
+    assert_eq!(judge(&record).failures, ["the repair took 61.00 s, and may take 1m"]);
+}
+
+#[test]
+fn optional_fault_may_have_no_effect_only_if_another_has_one() {
+    let mut record = record(1, 2.0..2.1);
+    let hit = record.injections[0].clone();
+    record.injections.push(Injection { optional: true, miss: Some(String::new()), ..hit });
+    assert!(judge(&record).holds);
+    record.injections.remove(0);
+    assert!(!judge(&record).holds);
 }
 
 fn check_in_sequence(actions: &[Action]) -> HistoryCheck {
