@@ -4,6 +4,7 @@ use palisade_report::format;
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    metric::Metric,
     row::Row,
     scenario::Scenario,
     theory::{Agreement, Expected},
@@ -39,8 +40,14 @@ fn choice(rows: &[Row]) -> Vec<Statement> {
         (None, "No difference was shown for these loads:"),
     ];
     let statements = groups.map(|(winner, claim)| {
-        let rows = rows.iter().filter(|row| row.is_deciding() && row.contrast.winner() == winner);
-        Statement { claim: claim.to_owned(), evidence: rows.map(sentence).collect() }
+        let agreeing = || rows.iter().filter(|row| row.contrast.winner() == winner);
+        // Bytes explain the throughput on full links, and decide nothing by themselves.
+        let explains = |row: &Row| {
+            row.metric == Metric::SentBytes
+                && agreeing().any(|it| it.phase == row.phase && it.is_deciding())
+        };
+        let evidence = agreeing().filter(|row| row.is_deciding() || explains(row));
+        Statement { claim: claim.to_owned(), evidence: evidence.map(sentence).collect() }
     });
     statements.into_iter().filter(|statement| !statement.evidence.is_empty()).collect()
 }
@@ -145,6 +152,26 @@ mod tests {
                 run.latency_us.p99 *= if run.mode.ends_with("again") { 2 } else { 1 };
             });
             assert!(comparison.answer[0].claim.ends_with("different in 1 of 3 rows."));
+        }
+    }
+
+    #[test]
+    fn load_on_limited_links_gets_one_recommendation() {
+        let options = CompareOptions { only: Some(Phase::Bandwidth16Kib), ..sample::options() };
+        for (factor, claim, sentences) in
+            [(0.5, "Choose Raft", 1), (1.0, "No difference", 1), (2.0, "Choose chain", 2)]
+        {
+            let comparison = sample::comparison(&options, |run| {
+                if run.mode == "chain" {
+                    run.ops_per_s *= factor;
+                    run.busiest_node_sent_bytes_per_op = Some(350.0);
+                }
+            });
+            let [choice, _theory] = &comparison.answer[..] else {
+                panic!("{:?}", comparison.answer)
+            };
+            assert!(choice.claim.starts_with(claim), "{choice:?}");
+            assert_eq!(choice.evidence.len(), sentences);
         }
     }
 }

@@ -64,12 +64,10 @@ impl Row {
         self.modes[1].ends_with(AGAIN)
     }
 
-    /// Returns true if the answer rests on this row. The purpose of CRAQ is to relieve one node,
-    /// and bytes are the cause of the throughput on full links.
+    /// Returns true if the answer rests on this row. The purpose of CRAQ is to relieve one node.
     pub(crate) fn is_deciding(&self) -> bool {
         let first = Scenario::of(self.phase).metrics()[0];
-        self.metric == Metric::SentBytes
-            || self.metric == if self.is_craq() { Metric::BusiestCpu } else { first }
+        self.metric == if self.is_craq() { Metric::BusiestCpu } else { first }
     }
 
     /// Returns the name of the scenario in a table.

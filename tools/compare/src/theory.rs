@@ -124,7 +124,8 @@ impl Theory<'_> {
             (Links::Limited { .. }, Metric::Throughput) => (
                 each(&|run| Some(BANDWIDTH_BYTES_PER_S as f64 / self.busiest_bytes(run)))?,
                 "The bandwidth, divided by the bytes that the busiest node sends for a put. This \
-                 assumes that its link never idles.",
+                 is an upper limit. A member of a chain forwards only whole batches, so its link \
+                 idles when the clients' puts gather in a few of them.",
             ),
             (Links::Loopback, Metric::P50) if self.results.settings.read_percent < 50 => {
                 let wait_us = 2.0 * self.scenario.phase.clock_bound_us()? as f64;
