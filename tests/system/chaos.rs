@@ -87,6 +87,20 @@ fn interrupt_leaves_no_data_and_no_process_although_one_is_suspended() {
     assert_eq!((processes(), fs::read_dir(dir.path().join("data")).unwrap().count()), (0, 0));
 }
 
+/// Other tests load the machine, so this one does not judge the experiment's times.
+#[test]
+fn shipped_experiment_loses_no_acknowledged_write() {
+    let dir = tempfile::tempdir().unwrap();
+    let experiment = palisade_chaos::shipped("kill-all").unwrap();
+    let output = chaos_run(dir.path(), experiment).output().unwrap();
+    let results: Value =
+        serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{}", text(&output)));
+    assert_eq!(results["verdict"]["lost_writes"], 0, "{}", results["verdict"]);
+    for history in [0, 1].map(|at| &results["histories"][at]) {
+        assert!(history["length"].as_u64() > Some(0) && history["violation"].is_null());
+    }
+}
+
 #[test]
 #[cfg(feature = "planted-faults")]
 fn experiment_fails_on_nodes_that_forget_acknowledged_writes() {
