@@ -128,6 +128,15 @@ fn omitted_keys_mean_the_recorded_shape_which_a_new_node_learns_from_its_peers()
         start_all(&mut cluster, 3);
         let client = cluster.wait_until_serving().await.unwrap();
         assert_eq!(client.get("user/42").await.unwrap().unwrap().value, "Ann");
+        // A value that contradicts the peers ends the start, and is not recorded.
+        for replicas in [1, 5] {
+            cluster.change_config(3, |config| config.replicas = Some(replicas));
+            cluster.start_node(3).unwrap();
+            assert!(!cluster.wait_until_ended(3).unwrap());
+            let (words, cause) = (cluster.last_words(3), format!("says replicas = {replicas}"));
+            assert!(words.contains(&cause), "{words}");
+        }
+        cluster.change_config(3, |config| config.replicas = None);
         cluster.start_node(3).unwrap();
         let NodeConfig { node, host, client_port, peer_port, .. } = new;
         let location = NodeLocation { host: host.ip().unwrap(), client_port, peer_port };

@@ -13,7 +13,7 @@ use std::{
 };
 
 use palisade_clock::{Interval, MAX_COMMIT_LEAD_US, Timestamp};
-use palisade_control::Shape;
+use palisade_control::{Shape, ShapeChanged};
 use palisade_replication::Planted;
 use palisade_shard::{
     COMPARE_ENTRIES, IDLE_US, Input, LOG_RESERVE_BYTES, MEMORY_RETENTION_US, RecoveryError,
@@ -80,6 +80,9 @@ pub enum StartError {
     /// A shard cannot start from its log.
     #[error(transparent)]
     Recovery(#[from] RecoveryError<WalError>),
+    /// The node has no data, and its configuration contradicts the shape that its peers have.
+    #[error(transparent)]
+    Shape(#[from] ShapeChanged),
     /// The clock is too far behind the last timestamp in the log: it was set back now, or was ahead
     /// before. Retryable once the clock is correct.
     #[error(
@@ -206,21 +209,21 @@ pub fn run(mut config: Config, started: impl FnOnce()) -> Result<(), StartError>
     let mut serves = Ok(None);
     if all_reach(&shards, LOG_READ, &mut check_stop) {
         let recorded = shapes.recorded.get();
-        let shape = shapes.resolved.get_or_init(|| match recorded {
-            Some(recorded) => config.shape(Some(recorded)),
-            None => {
-                let key = secrets.first().map(|secret| secret.key(AccessRole::Peer));
-                discover(&config, key, &mut check_stop)
+        let key = secrets.first().map(|secret| secret.key(AccessRole::Peer));
+        let shape = match recorded {
+            Some(recorded) => Ok(config.shape(Some(recorded))),
+            None => discover(&config, key, &mut check_stop).map_err(StartError::from),
+        };
+        serves = shape.and_then(|shape| {
+            let shape = shapes.resolved.get_or_init(|| shape);
+            if !all_reach(&shards, LISTENING, &mut check_stop) {
+                return Ok(None);
             }
+            let clock = times.start_clock(&config, shape, &data_dir, &senders)?;
+            data_dir.begin_monitoring(&[])?;
+            versions.follow(data_dir.clone(), recorded.is_none().then_some(shape.first_version))?;
+            Ok(Some(clock))
         });
-        if all_reach(&shards, LISTENING, &mut check_stop) {
-            let first_version = recorded.is_none().then_some(shape.first_version);
-            serves = times.start_clock(&config, shape, &data_dir, &senders).and_then(|clock| {
-                data_dir.begin_monitoring(&[])?;
-                versions.follow(data_dir.clone(), first_version)?;
-                Ok(Some(clock))
-            });
-        }
     }
     let all_opened = matches!(serves, Ok(Some(_)));
     verdict.advance(if all_opened { SERVE } else { GIVE_UP });

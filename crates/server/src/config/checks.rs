@@ -85,7 +85,12 @@ fn check_nodes(Config { node: own, nodes, .. }: &Config) -> Result<(), Problem> 
 
 fn check_replicas(config: &Config) -> Result<(), InvalidReplicas> {
     let founders = config.nodes.iter().filter(|node| !node.joined).count();
-    config.replicas.map_or(Ok(()), |count| ReplicaCount::try_from(count)?.check_nodes(founders))
+    let Some(count) = config.replicas.map(ReplicaCount::try_from).transpose()? else {
+        return Ok(());
+    };
+    // A node that joins compares the number with that of its peers.
+    let joins = config.nodes.iter().any(|it| it.node == config.node && it.joined);
+    if joins { Ok(()) } else { count.check_nodes(founders) }
 }
 
 fn check_split_keys(config: &Config) -> Result<(), &'static str> {

@@ -5,7 +5,8 @@
 //! no configuration. So the recorded shape counts: that in this node's logs, else that of a peer.
 //!
 //! A founder that no peer answers creates the cluster. It waits while peers refuse it, and a
-//! node that joins waits for an answer.
+//! node that joins waits for an answer. A configuration that contradicts the peers ends the start,
+//! before the logs record it.
 
 use std::{
     io::{self, Read, Write},
@@ -16,7 +17,7 @@ use std::{
 
 use bytes::BytesMut;
 use palisade_client::resolver::look_up;
-use palisade_control::Shape;
+use palisade_control::{Shape, ShapeChanged};
 use palisade_wire::{
     AccessKey, ClusterVersion, Encode, Frame, FrameDecoder, FrameKind, Initiator, Offer,
     PeerAddress, PeerHello, ShardId, Welcome, decode_exact, write_frame,
@@ -58,12 +59,12 @@ pub(crate) fn discover(
     config: &Config,
     key: Option<AccessKey>,
     mut check_stop: impl FnMut(),
-) -> Shape {
+) -> Result<Shape, ShapeChanged> {
     let mut report_due = Instant::now();
     loop {
         let answers = ask_all(config, key);
         if let Some(shape) = choose(config, &answers) {
-            return shape;
+            return check_agreement(config, &shape, &answers).map(|()| shape);
         }
         if Instant::now() >= report_due {
             report_due = Instant::now() + REPORT_INTERVAL;
@@ -103,6 +104,26 @@ fn choose(config: &Config, answers: &[(&NodeConfig, Answer)]) -> Option<Shape> {
     let refusing = founders().filter(|(_, it)| matches!(it, Err(NoAnswer::Refused(_)))).count();
     let is_refused = refusing > 0 && 2 * refusing >= founders().count();
     (!config.own().joined && !is_refused).then(|| config.shape(None))
+}
+
+/// Fails if the peers that would have to admit this node have another shape.
+fn check_agreement(
+    config: &Config,
+    shape: &Shape,
+    answers: &[(&NodeConfig, Answer)],
+) -> Result<(), ShapeChanged> {
+    // A program of version 19 sends no shape, but it has neither of these keys.
+    let of_old_peer = Shape { split_keys: Vec::new(), replicas: None, ..shape.clone() };
+    let joins = config.own().joined;
+    let peers = || answers.iter().filter(|(peer, _)| joins || !peer.joined);
+    let sent = || peers().filter_map(|(_, answer)| answer.as_ref().ok());
+    let differences: Vec<_> = sent()
+        .filter_map(|theirs| shape.check_unchanged(theirs.as_ref().unwrap_or(&of_old_peer)).err())
+        .collect();
+    // The first founder that runs may be the mistaken one, so those yet to start count too.
+    let voters = if joins { sent().count() } else { peers().count() };
+    let is_outvoted = 2 * differences.len() >= voters;
+    differences.into_iter().next().filter(|_| is_outvoted).map_or(Ok(()), Err)
 }
 
 /// Asks all peers at once.
@@ -230,5 +251,29 @@ mod tests {
         assert_eq!(chosen(false, [absent(), absent()]), Some((0, NEW)));
         assert_eq!(chosen(false, [absent(), Err(Refusal::UnknownKey.into())]), None);
         assert_eq!(chosen(true, [absent(), absent()]), None);
+    }
+
+    /// Returns the key for which a start is refused.
+    fn refused_key(config: &Config, answers: Vec<Answer>) -> Option<&'static str> {
+        let answers: Vec<_> = answers.into_iter().map(|it| (&config.nodes[0], it)).collect();
+        let shape = choose(config, &answers).unwrap();
+        check_agreement(config, &shape, &answers).err().map(|error| error.setting)
+    }
+
+    #[test]
+    fn key_that_contradicts_the_peers_is_refused() {
+        for joined in [false, true] {
+            let with = |replicas| Config { replicas, ..config(joined) };
+            for (replicas, key) in [(None, None), (Some(3), None), (Some(1), Some("replicas"))] {
+                assert_eq!(refused_key(&with(replicas), vec![sent(2, NEW), absent()]), key);
+            }
+            assert_eq!(refused_key(&with(None), vec![Ok(None)]), None);
+            assert_eq!(refused_key(&with(Some(3)), vec![Ok(None)]), Some("replicas"));
+
+            let four = Config { ranges_per_mode: Some(4), ..config(joined) };
+            assert_eq!(refused_key(&four, vec![sent(2, NEW), sent(4, NEW), sent(4, NEW)]), None);
+            let by_one_of_three = refused_key(&four, vec![sent(2, NEW), absent(), absent()]);
+            assert_eq!(by_one_of_three, joined.then_some("ranges_per_mode"));
+        }
     }
 }
