@@ -50,7 +50,8 @@ async fn read_pages(mut opened: Opened, mut outcome: Outcome) -> Result<Topology
         let TopologyPart { nodes, now_ts, reply } = match outcome {
             Outcome::RangeMap(topology) => return Ok(Topology::from_bytes(&topology)?),
             Outcome::MapPart(part) => TopologyPart::from_bytes(&part)?,
-            _ => return Err(ConnectError::NoAnswer),
+            Outcome::Rejected(_) => return Err(ConnectError::NoAnswer),
+            _ => return Err(WireError::Invalid("the answer is no range map").into()),
         };
         match (fetch.receive(&reply)?, &mut loaded) {
             (Fetched::Map(map), _) => loaded = Some(*map),
@@ -98,4 +99,59 @@ pub(crate) async fn discover(dialer: &Dialer, limit: Duration) -> Result<Topolog
     }
     let addresses: Vec<_> = addresses.iter().map(ToString::to_string).collect();
     Err(ClientError::Unreachable { addresses: addresses.join(", ") })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{
+        io::{self, Write},
+        net::TcpListener,
+        thread,
+    };
+
+    use bytes::{Bytes, BytesMut};
+    use palisade_wire::{
+        Encode, FrameKind, MapPage, MapReply, NodeId, Offer, PeerAddress, Response, ShardId,
+        Welcome, write_frame,
+    };
+
+    use super::*;
+
+    /// Starts a node that answers one request with an outcome.
+    fn node_that_answers(outcome: Outcome) -> Endpoint {
+        let at = PeerAddress { node: NodeId(0), shard: ShardId(0) };
+        let welcome =
+            Welcome { cluster_id: 1, at, nonce: Offer::NEWEST.in_nonce([0; _]), proof: None };
+        let (response, mut out) = (Response { request_id: 0, outcome }, BytesMut::new());
+        write_frame(&mut out, FrameKind::Welcome, |out| welcome.encode(out));
+        write_frame(&mut out, FrameKind::Response, |out| response.encode(out));
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap();
+        thread::spawn(move || {
+            let (mut stream, _) = listener.accept()?;
+            stream.write_all(&out)?;
+            io::copy(&mut stream, &mut io::sink())
+        });
+        address.into()
+    }
+
+    #[test]
+    fn answer_without_a_valid_map_is_a_protocol_error() {
+        let bytes = Bytes::from_static(&[0xff; 16]);
+        let page = MapPage { checksum: crc32fast::hash(&bytes), offset_bytes: 0, is_last: true };
+        let reply = MapReply { version: 1, page: Some(page), bytes: bytes.clone() };
+        let part = TopologyPart { nodes: Vec::new(), now_ts: None, reply };
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        for outcome in [
+            Outcome::RangeMap(bytes.clone()),
+            Outcome::MapPart(bytes),
+            Outcome::MapPart(part.to_bytes()),
+            Outcome::ControlDone,
+        ] {
+            let dialer =
+                Dialer { seeds: vec![node_that_answers(outcome.clone())], ..Dialer::default() };
+            let found = runtime.block_on(discover(&dialer, Duration::from_secs(5)));
+            assert!(matches!(found, Err(ClientError::Protocol(_))), "{outcome:?}: {found:?}");
+        }
+    }
 }
