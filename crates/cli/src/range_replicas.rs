@@ -62,9 +62,10 @@ pub(crate) fn warn_of_single_replicas(count: Option<ReplicaCount>) {
 /// Prints the setting of the cluster, and those of the spans with some of the `selected` keys.
 fn print(map: &RangeMap, selected: &Span, output: Output) -> Result<(), Failure> {
     let settings = map.layout().replicas().cloned().unwrap_or_default();
-    let is_set = map.layout().replicas().is_some();
+    let is_set = settings.cluster().is_some();
+    let of_cluster = settings.cluster().unwrap_or(ReplicaCount::DEFAULT);
     let note = if is_set { "" } else { " (not set)" };
-    let mut lines = vec![format!("{}{note}", ReplicaSetting::Cluster(settings.cluster()))];
+    let mut lines = vec![format!("{}{note}", ReplicaSetting::Cluster(of_cluster))];
     let mut spans = Vec::new();
     let overlaps = |span: &Span| span.holds(&selected.begin) || selected.holds(&span.begin);
     for (span, count) in settings.spans().filter(|(span, _)| overlaps(span)) {
@@ -79,7 +80,7 @@ fn print(map: &RangeMap, selected: &Span, output: Output) -> Result<(), Failure>
     lines.push(format!("replicas of the range map: {control}"));
     lines.push(format!("{} of {all} ranges have their replicas", all - pending));
     let json = json!({
-        "replicas": settings.cluster(),
+        "replicas": of_cluster,
         "is_set": is_set,
         "spans": spans,
         "range_map_replicas": control,

@@ -152,7 +152,7 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// As for [`Client::set_replicas`].
+    /// As for [`Client::set_replicas`]. An upgraded cluster refuses until that has set a number.
     ///
     /// # Examples
     ///

@@ -18,7 +18,7 @@ use palisade_base::Planted;
 use palisade_wire::{NodeId, PeerAddress, RangeId, ShardId};
 
 use crate::{
-    Change, REPLICAS, RangeDescriptor, RangeMap, Reason, ReplicaTargets, ResizeFault,
+    Change, Outage, REPLICAS, RangeDescriptor, RangeMap, Reason, ReplicaTargets, ResizeFault,
     replicas::Shrinker,
     stranded::{Backoff, NodeStates, STRANDED_US},
     zones::Zones,
@@ -62,8 +62,7 @@ pub struct Balance {
 #[derive(Debug, PartialEq, Eq)]
 struct Situation {
     map_version: u64,
-    silent: BTreeSet<NodeId>,
-    lost: BTreeSet<NodeId>,
+    outage: Outage,
 }
 
 /// Nodes that can receive replicas, with the number of replicas that they should hold.
@@ -111,13 +110,13 @@ impl Balance {
         }
         let lost = self.silent_since_us.iter().filter(|(_, us)| now_us - **us >= patience_us);
         let lost: BTreeSet<_> = lost.map(|(node, _)| *node).collect();
-        let situation = Situation { map_version: map.version(), silent, lost };
+        let situation = Situation { map_version: map.version(), outage: Outage { silent, lost } };
         if self.at_rest.as_ref() == Some(&situation) {
             return Vec::new();
         }
         let skips_stranded = map.founder_shards().is_some() && now_us < self.next_stranded_us;
-        let changes = self.look(map, &situation, patience_us, now_us);
-        let targets = ReplicaTargets::new(map);
+        let changes = self.look(map, &situation.outage, patience_us, now_us);
+        let targets = ReplicaTargets::new(map).during(&situation.outage);
         let waits = !self.moves.is_empty()
             || map.ranges().iter().any(|range| targets.has_surplus(range))
             || self.uneven_since_us.is_some()
@@ -131,7 +130,7 @@ impl Balance {
     fn look(
         &mut self,
         map: &RangeMap,
-        Situation { silent, lost, .. }: &Situation,
+        outage @ Outage { silent, lost }: &Outage,
         patience_us: u64,
         now_us: u64,
     ) -> Vec<(Change, Reason)> {
@@ -139,7 +138,7 @@ impl Balance {
         let drained: BTreeSet<_> = drained.map(|known| known.node).collect();
 
         let mut moving = self.count_moves(map, silent, now_us);
-        let mut load = Load::new(map, |node| !silent.contains(&node) && !drained.contains(&node));
+        let mut load = Load::new(map, outage, |node| !drained.contains(&node));
         let mut ranges: Vec<_> = map
             .ranges()
             .iter()
@@ -151,7 +150,7 @@ impl Balance {
         if self.planted.is(ResizeFault::FixedControlRange) {
             ranges.retain(|range| range.range != RangeId::CONTROL);
         }
-        let mut changes = load.remove_replicas(&mut ranges, silent, &self.shrinker);
+        let mut changes = load.remove_replicas(&mut ranges, outage, &self.shrinker);
         for range in &ranges {
             // A range that is moving is placed again only if its move waits for this node.
             let must_leave = |node: &NodeId| {
@@ -173,14 +172,15 @@ impl Balance {
                 changes.extend(moved(range, from, to).map(|change| (change, reason)));
             }
         }
-        let adds_replicas = patience_us < u64::MAX
-            || map.layout().replicas().is_some()
-                && !self.planted.is(ResizeFault::GrowOnlyWithRebuilds);
-        if adds_replicas {
-            let more = load.add_replicas(&ranges, silent, MAX_MOVES.saturating_sub(moving));
-            moving += more.len();
-            changes.extend(more.into_iter().map(|change| (change, Reason::FewReplicas)));
-        }
+        let (targets, planted) = (load.targets, self.planted);
+        let may_grow = |range: &RangeDescriptor| {
+            patience_us < u64::MAX
+                || targets.is_set(range) && !planted.is(ResizeFault::GrowOnlyWithRebuilds)
+        };
+        let growing: Vec<_> = ranges.iter().copied().filter(|range| may_grow(range)).collect();
+        let more = load.add_replicas(&growing, silent, MAX_MOVES.saturating_sub(moving));
+        moving += more.len();
+        changes.extend(more.into_iter().map(|change| (change, Reason::FewReplicas)));
         if now_us >= self.next_stranded_us && map.founder_shards().is_some() {
             self.next_stranded_us = now_us + STRANDED_US;
             let nodes = NodeStates {
@@ -188,8 +188,8 @@ impl Balance {
                 silent,
                 lost,
                 drained: &drained,
-                adds_replicas,
-                targets: load.targets,
+                may_grow: &may_grow,
+                targets,
             };
             let steps = ranges.iter().filter_map(|range| nodes.next_step(map, range));
             self.backoff.forget_retired(map);
@@ -274,11 +274,11 @@ impl Balance {
 }
 
 impl<'a> Load<'a> {
-    fn new(map: &'a RangeMap, is_usable: impl Fn(NodeId) -> bool) -> Self {
+    fn new(map: &'a RangeMap, outage: &'a Outage, is_usable: impl Fn(NodeId) -> bool) -> Self {
         let nodes = map.nodes().iter().map(|known| known.node).filter(|node| is_usable(*node));
-        let counts = nodes.map(|node| (node, 0)).collect();
-        let mut load =
-            Self { map, counts, zones: Zones::new(map), targets: ReplicaTargets::new(map) };
+        let counts = nodes.filter(|node| !outage.silent.contains(node)).map(|it| (it, 0)).collect();
+        let targets = ReplicaTargets::new(map).during(outage);
+        let mut load = Self { map, counts, zones: Zones::new(map), targets };
         map.ranges()
             .iter()
             .flat_map(|range| range.placement.nodes())
@@ -316,7 +316,7 @@ impl<'a> Load<'a> {
     fn remove_replicas(
         &mut self,
         ranges: &mut Vec<&RangeDescriptor>,
-        silent: &BTreeSet<NodeId>,
+        outage: &Outage,
         shrinker: &Shrinker,
     ) -> Vec<(Change, Reason)> {
         let mut changes = Vec::new();
@@ -329,12 +329,14 @@ impl<'a> Load<'a> {
                 return false;
             }
             let target = self.targets.target(known);
-            let shrunk = shrinker.shrunk(known, target, silent, &self.counts, &self.zones);
+            let shrunk = shrinker.shrunk(known, target, outage, &self.counts, &self.zones);
             let Some(placement) = shrunk else { return true };
             for left in known.placement.replicas.iter().filter(|at| !placement.contains(**at)) {
                 self.counts.entry(left.node).and_modify(|count| *count -= 1);
             }
-            changes.push((Change::Place { range, version, placement }, Reason::SurplusReplicas));
+            let lost = known.placement.replicas.iter().find(|at| outage.lost.contains(&at.node));
+            let reason = lost.map_or(Reason::SurplusReplicas, |at| Reason::NodeLost(at.node));
+            changes.push((Change::Place { range, version, placement }, reason));
             false
         });
         changes
@@ -369,7 +371,7 @@ impl<'a> Load<'a> {
     /// Returns the placement of a range with as many replicas as it should have, or `None` if it
     /// gets no more. They go where few others are.
     fn add_replicas_to(&mut self, range: &RangeDescriptor) -> Option<Change> {
-        let wanted = self.targets.grows_to(range);
+        let (wanted, is_set) = (self.targets.grows_to(range), self.targets.is_set(range));
         if range.placement.replicas.len() >= wanted || self.stays_alone(range) {
             return None;
         }
@@ -386,7 +388,7 @@ impl<'a> Load<'a> {
             placement.replicas.push(PeerAddress { node, ..first });
             self.add(node);
         }
-        if self.map.layout().replicas().is_some() {
+        if is_set {
             // Without a free node, only learners can fulfil the setting.
             let usable = placement.learners.extract_if(.., |at| self.counts.contains_key(&at.node));
             placement.replicas.extend(usable.take(wanted - placement.replicas.len()));
@@ -482,7 +484,7 @@ mod tests {
         }
 
         fn counts(&self) -> Vec<usize> {
-            Load::new(&self.map, |_| true).counts.into_values().collect()
+            Load::new(&self.map, &Outage::default(), |_| true).counts.into_values().collect()
         }
 
         fn drain(&mut self, node: u16, is_drained: bool) {

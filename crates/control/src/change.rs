@@ -238,6 +238,12 @@ pub enum InvalidChange {
     /// The ranges of a merge have different settings of replicas. Not retryable.
     #[error("the ranges have different settings of replicas")]
     OtherReplicas,
+    /// A span is to follow a cluster that has no number of replicas. Not retryable.
+    #[error(
+        "the cluster has no number of replicas that the span could return to: set one first, or \
+         give the span another number"
+    )]
+    NoClusterReplicas,
 }
 
 impl RangeMap {

@@ -182,7 +182,9 @@ fn set_replicas<'a>(map: &'a RangeMap, setting: &ReplicaSetting) -> Next<'a> {
         count.check_nodes(ReplicaTargets::new(map).nodes())?;
     }
     let wanted = map.layout().replicas_with(setting);
-    let split = wanted.bounds_of(setting).find_map(|key| split(map, key));
+    // The map refuses a reset without a number of the cluster, so no range splits for it.
+    let count = setting.count().or(wanted.cluster());
+    let split = count.and_then(|_| wanted.bounds_of(setting).find_map(|key| split(map, key)));
     let is_new = map.layout().replicas() != Some(&wanted);
     Ok(split.or(is_new.then(|| GoalStep::of_map(map, Change::SetReplicas(setting.clone())))))
 }

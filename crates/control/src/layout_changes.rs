@@ -99,7 +99,12 @@ impl RangeMap {
         if start.len().max(end.map_or(0, <[u8]>::len)) > MAX_KEY_BYTES {
             return Err(InvalidChange::InvalidKey);
         }
-        if !layout.replicas_with(setting).bounds_of(setting).all(stays_split) {
+        let wanted = layout.replicas_with(setting);
+        // The ranges would keep the number of the span, which may be 1.
+        if setting.count().or(wanted.cluster()).is_none() {
+            return Err(InvalidChange::NoClusterReplicas);
+        }
+        if !wanted.bounds_of(setting).all(stays_split) {
             return Err(InvalidChange::NotNow);
         }
         Ok(self.step(LayoutStep::Replicas(setting.clone()), Vec::new()))

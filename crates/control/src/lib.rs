@@ -74,8 +74,8 @@ pub use recovery::{
 };
 pub use repair::{Finding, RangeReport, Repairs, ShardReport};
 pub use replicas::{
-    InvalidReplicas, REPLICAS, ReplicaCount, ReplicaSetting, ReplicaSettings, ReplicaTargets,
-    ResizeFault,
+    InvalidReplicas, Outage, REPLICAS, ReplicaCount, ReplicaSetting, ReplicaSettings,
+    ReplicaTargets, ResizeFault,
 };
 pub use shape::Shape;
 pub use topology::{NodeAddress, Topology, TopologyPart};

@@ -62,8 +62,8 @@ pub(crate) struct NodeStates<'a> {
     pub(crate) silent: &'a BTreeSet<NodeId>,
     pub(crate) lost: &'a BTreeSet<NodeId>,
     pub(crate) drained: &'a BTreeSet<NodeId>,
-    /// True if ranges with few replicas receive more.
-    pub(crate) adds_replicas: bool,
+    /// Returns true if a range receives more replicas when it has too few.
+    pub(crate) may_grow: &'a dyn Fn(&RangeDescriptor) -> bool,
     pub(crate) targets: ReplicaTargets<'a>,
 }
 
@@ -91,7 +91,7 @@ impl NodeStates<'_> {
         };
         // Only a replica that will be added again is given up.
         let is_replaced =
-            self.adds_replicas && placement.replicas.len() <= self.targets.grows_to(known);
+            (self.may_grow)(known) && placement.replicas.len() <= self.targets.grows_to(known);
         let must_leave = self.lost.contains(&silent) || self.drained.contains(&silent);
         let mut placement = placement.clone();
         placement.replicas.remove(placement.replicas.iter().position(|at| at.node == silent)?);
@@ -106,7 +106,9 @@ impl NodeStates<'_> {
         let missing = self.targets.grows_to(known).saturating_sub(known.placement.replicas.len());
         match lost.or(among(self.drained).map(Reason::Drained)) {
             Some(reason) => Some((reason, 1)),
-            None => (self.adds_replicas && missing > 0).then_some((Reason::FewReplicas, missing)),
+            None => {
+                (missing > 0 && (self.may_grow)(known)).then_some((Reason::FewReplicas, missing))
+            }
         }
     }
 }

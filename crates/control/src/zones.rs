@@ -25,6 +25,13 @@ impl<'a> Zones<'a> {
         zones.all(|zone| Some(zone) == first)
     }
 
+    /// Returns true if so many voters fit on some nodes with a minority in each zone.
+    pub(crate) fn can_survive_loss(&self, nodes: &[NodeId], voters: usize) -> bool {
+        let mut sizes = BTreeMap::<_, usize>::new();
+        nodes.iter().for_each(|node| *sizes.entry(self.0.get(node)).or_default() += 1);
+        sizes.into_values().map(|size| size.min((voters - 1) / 2)).sum::<usize>() >= voters
+    }
+
     /// Keeps the first few nodes of each zone: enough that one of them is free for a range.
     pub(crate) fn first_of_each(&self, mut nodes: Vec<NodeId>) -> Vec<NodeId> {
         let mut counts = BTreeMap::<_, usize>::new();

@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 use palisade_wire::{Mode, NodeId, PeerAddress};
 
 use super::model::{KEYS, Keys, Model, Work, key};
-use crate::{Change, Goal, Planner, RangeDescriptor, Reason, Thresholds};
+use crate::{
+    Change, Goal, LayoutStep, Planner, RangeDescriptor, Reason, ReplicaSetting, Thresholds,
+};
 
 /// About the work of 64 clients.
 const PUTS: Work = Work { per_s: 950_000, applied_percent: 45 };
@@ -181,6 +183,32 @@ fn merges_wait_for_an_unfit_node() {
     for (unfit, ranges) in [(Some(NodeId(1)), 6), (None, 1)] {
         model.unfit = unfit;
         model.run(700);
+        assert_eq!(model.ranges().len(), ranges);
+    }
+}
+
+#[test]
+fn merges_stop_at_the_bound_of_a_setting_that_is_not_chosen() {
+    let mut model = Model::new(Mode::Raft, 400, IDLE, 0);
+    model.run(60);
+    // As after a recovery that has undone the administrator's split.
+    let (start, count) = (model.ranges()[3].start.clone(), 3.try_into().ok());
+    let setting = ReplicaSetting::Span { start, end: None, count };
+    model.map.step(LayoutStep::Replicas(setting), Vec::new());
+    model.row_bytes = 0;
+    model.run(900);
+    assert_eq!((model.ranges().len(), model.run(700)), (2, Vec::new()));
+}
+
+#[test]
+fn merges_wait_until_ranges_have_their_replicas() {
+    let mut model = Model::new(Mode::Raft, 400, IDLE, 0);
+    model.run(60);
+    (model.row_bytes, model.dead) = (0, Some(model.add_node()));
+    for (replicas, ranges) in [(5, 6), (3, 1)] {
+        let setting = ReplicaSetting::Cluster(replicas.try_into().unwrap());
+        model.map.apply(&Change::SetReplicas(setting)).unwrap();
+        model.run(900);
         assert_eq!(model.ranges().len(), ranges);
     }
 }

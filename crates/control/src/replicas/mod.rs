@@ -3,7 +3,7 @@
 //! Invariants:
 //! - No merge crosses a key at which the setting changes.
 //! - Only a setting of 1 takes a range below three replicas, and none takes range 0 there.
-//! - A map without a setting never loses a replica by these rules.
+//! - A range without a setting never loses a replica by these rules.
 
 mod count;
 mod settings;
@@ -16,4 +16,4 @@ pub use count::{InvalidReplicas, REPLICAS, ReplicaCount};
 pub use settings::{ReplicaSetting, ReplicaSettings};
 pub use shrink::ResizeFault;
 pub(crate) use shrink::Shrinker;
-pub use targets::ReplicaTargets;
+pub use targets::{Outage, ReplicaTargets};

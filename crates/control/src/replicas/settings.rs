@@ -71,23 +71,18 @@ impl fmt::Display for ReplicaSetting {
 }
 
 /// The result of all requests so far.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaSettings {
-    cluster: ReplicaCount,
+    #[serde(with = "zero_if_unset")]
+    cluster: Option<ReplicaCount>,
     /// The number from each key up to the next one, or `None` for that of the cluster. Each entry
     /// differs from the one before it.
     bounds: BTreeMap<Vec<u8>, Option<ReplicaCount>>,
 }
 
-impl Default for ReplicaSettings {
-    fn default() -> Self {
-        Self { cluster: ReplicaCount::DEFAULT, bounds: BTreeMap::new() }
-    }
-}
-
 impl ReplicaSettings {
-    /// Returns the number for the keys outside all [spans](Self::spans).
-    pub fn cluster(&self) -> ReplicaCount {
+    /// Returns the number for the keys outside all [spans](Self::spans), if one is set.
+    pub fn cluster(&self) -> Option<ReplicaCount> {
         self.cluster
     }
 
@@ -98,12 +93,16 @@ impl ReplicaSettings {
         all.filter_map(|((start, count), end)| Some((span_of(start, end), (*count)?)))
     }
 
-    /// Returns the highest number of the keys from `start` on and below `end`.
-    pub(crate) fn highest(&self, start: &[u8], end: Option<&[u8]>) -> ReplicaCount {
+    /// Returns the highest number of the keys from `start` on and below `end`, or `None` if none
+    /// of them has one. Beside keys with a number, the others count as the default.
+    pub(crate) fn highest(&self, start: &[u8], end: Option<&[u8]>) -> Option<ReplicaCount> {
         let later = self.bounds.range::<[u8], _>((Excluded(start), Unbounded));
         let within = later.take_while(|(key, _)| end.is_none_or(|end| key[..] < *end));
-        let first = self.last_up_to(Included(start)).unwrap_or(self.cluster);
-        within.map(|(_, count)| count.unwrap_or(self.cluster)).fold(first, Ord::max)
+        let own = within.map(|(_, count)| *count).chain([self.last_up_to(Included(start))]);
+        own.map(|count| count.or(self.cluster)).reduce(|one, other| {
+            let default = Some(ReplicaCount::DEFAULT);
+            one.or(default).max(other.or(default))
+        })?
     }
 
     /// Returns true if the keys below `key` have another setting than that key.
@@ -123,7 +122,7 @@ impl ReplicaSettings {
     /// Applies a setting. That of an empty span changes nothing.
     pub(crate) fn set(&mut self, setting: &ReplicaSetting) {
         match setting {
-            ReplicaSetting::Cluster(count) => self.cluster = *count,
+            ReplicaSetting::Cluster(count) => self.cluster = Some(*count),
             ReplicaSetting::Span { start, end: Some(end), .. } if end <= start => {}
             ReplicaSetting::Span { start, end, count } => {
                 let above = end.as_ref().map(|end| (end.clone(), self.last_up_to(Included(end))));
@@ -138,5 +137,21 @@ impl ReplicaSettings {
 
     fn last_up_to(&self, key: Bound<&[u8]>) -> Option<ReplicaCount> {
         *self.bounds.range::<[u8], _>((Unbounded, key)).next_back()?.1
+    }
+}
+
+/// Encodes an optional number in one byte.
+mod zero_if_unset {
+    use serde::{Deserialize, Deserializer, Serializer, de::Error};
+
+    type Count = Option<super::ReplicaCount>;
+
+    pub(super) fn serialize<S: Serializer>(count: &Count, to: S) -> Result<S::Ok, S::Error> {
+        to.serialize_u8(count.map_or(0, u8::from))
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Count, D::Error> {
+        let byte = u8::deserialize(from)?;
+        (byte > 0).then(|| byte.try_into().map_err(Error::custom)).transpose()
     }
 }

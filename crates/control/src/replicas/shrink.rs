@@ -3,11 +3,12 @@
 //! Committed entries are safe with any choice: a group drops no replica before its new placement
 //! holds them. A poor choice would stall the range, or keep only a damaged copy.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use palisade_base::Planted;
 use palisade_wire::{NodeId, PeerAddress};
 
+use super::targets::Outage;
 use crate::{Placement, RangeDescriptor, heads::UNFIT_US, zones::Zones};
 
 /// How long a new leader of range 0 waits for the reports of unfit shards, in microseconds.
@@ -40,6 +41,7 @@ pub(crate) struct Shrinker {
 /// The reasons to give up a replica, the strongest first.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Drawbacks {
+    is_lost: bool,
     is_silent: bool,
     lacks_entries: bool,
     is_drained: bool,
@@ -68,7 +70,7 @@ impl Shrinker {
         &self,
         known: &RangeDescriptor,
         target: usize,
-        silent: &BTreeSet<NodeId>,
+        Outage { silent, lost }: &Outage,
         usable: &BTreeMap<NodeId, usize>,
         zones: &Zones<'_>,
     ) -> Option<Placement> {
@@ -79,6 +81,7 @@ impl Shrinker {
             return None;
         }
         let drawbacks = |placement: &Placement, at @ PeerAddress { node, .. }| Drawbacks {
+            is_lost: lost.contains(&node),
             is_silent: silent.contains(&node),
             lacks_entries: !known.full_copies().contains(&at),
             is_drained: !usable.contains_key(&node),

@@ -1,23 +1,40 @@
 //! The number of replicas that each range should have, with the nodes that the cluster has.
 
-use palisade_wire::RangeId;
+use std::collections::BTreeSet;
 
-use super::{count::REPLICAS, settings::ReplicaSettings};
-use crate::{RangeDescriptor, RangeMap};
+use palisade_wire::{NodeId, RangeId};
 
-/// The numbers of replicas that follow from a map. Nodes that are down count, so a failure lowers
-/// no target.
+use super::count::{REPLICAS, ReplicaCount};
+use crate::{RangeDescriptor, RangeMap, zones::Zones};
+
+/// The nodes that are down.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct Outage {
+    /// The nodes that do not answer. They receive no replicas.
+    pub silent: BTreeSet<NodeId>,
+    /// The silent nodes whose replicas are given up, after `rebuild_after_s`.
+    pub lost: BTreeSet<NodeId>,
+}
+
+/// The numbers of replicas that follow from a map, and [optionally](Self::during) from an outage.
 #[derive(Clone, Copy, Debug)]
 pub struct ReplicaTargets<'a> {
-    settings: Option<&'a ReplicaSettings>,
+    map: &'a RangeMap,
     nodes: usize,
+    outage: Option<&'a Outage>,
 }
 
 impl<'a> ReplicaTargets<'a> {
-    /// Returns the targets of a map's ranges.
+    /// Returns the targets of a map's ranges while all nodes are live.
     pub fn new(map: &'a RangeMap) -> Self {
-        let usable = map.nodes().iter().filter(|known| !known.is_drained && !known.is_removed);
-        Self { settings: map.layout().replicas(), nodes: usable.count() }
+        Self { map, nodes: undrained(map).count(), outage: None }
+    }
+
+    /// Returns the targets that can be reached during an outage. It raises none, and lowers none
+    /// below three.
+    #[must_use]
+    pub fn during(self, outage: &'a Outage) -> Self {
+        Self { outage: Some(outage), ..self }
     }
 
     /// Returns the number of nodes that are not drained.
@@ -25,31 +42,37 @@ impl<'a> ReplicaTargets<'a> {
         self.nodes
     }
 
+    /// Returns true if a setting applies to a range. Any setting applies to range 0.
+    pub(crate) fn is_set(self, known: &RangeDescriptor) -> bool {
+        self.highest(known).is_some()
+    }
+
     /// Returns the number that is set for a range, or else the default.
     pub fn setting(self, known: &RangeDescriptor) -> usize {
-        match self.settings {
+        match self.highest(known) {
             None => REPLICAS,
-            Some(settings) if known.range == RangeId::CONTROL => {
-                settings.highest(&[], None).of_control_range(self.nodes)
+            Some(highest) if known.range == RangeId::CONTROL => {
+                let on_all = self.of_control_range(highest, undrained(self.map));
+                on_all.min(self.of_control_range(highest, self.candidates(known)))
             }
-            Some(settings) => settings.highest(&known.start, known.end.as_deref()).get(),
+            Some(highest) => highest.get(),
         }
     }
 
     /// Returns the number that a range should have. Without a setting, its placement decides.
     pub fn target(self, known: &RangeDescriptor) -> usize {
         let placed = known.placement.replicas.len();
-        match self.settings {
-            None => placed,
-            // Two voters tolerate no failure, so no range grows or shrinks to two.
-            Some(_) if self.nodes < REPLICAS => self.setting(known).min(placed).min(REPLICAS),
-            Some(_) => self.setting(known).min(self.nodes),
+        if !self.is_set(known) {
+            return placed;
         }
+        let fitting = self.fit(known, self.setting(known));
+        // Two voters tolerate no failure, so no range grows or shrinks to two.
+        if self.nodes < REPLICAS { fitting.min(placed) } else { fitting }
     }
 
     /// Returns the number up to which a range receives replicas.
     pub(crate) fn grows_to(self, known: &RangeDescriptor) -> usize {
-        if self.settings.is_some() { self.target(known) } else { REPLICAS }
+        if self.is_set(known) { self.target(known) } else { REPLICAS }
     }
 
     /// Returns true if the placement of a range has more replicas than its target.
@@ -59,7 +82,8 @@ impl<'a> ReplicaTargets<'a> {
 
     /// Returns true if a range is set to more than the default, and to more than there are nodes.
     pub fn lacks_nodes(self, known: &RangeDescriptor) -> bool {
-        self.setting(known) > self.nodes.max(REPLICAS)
+        let setting = self.setting(known);
+        self.fit(known, setting) < setting
     }
 
     /// Returns true if a range has exactly its target of replicas, and all of them hold its data.
@@ -68,4 +92,40 @@ impl<'a> ReplicaTargets<'a> {
             && known.holds_placement()
             && !known.is_moving
     }
+
+    /// Returns the highest setting of a range's keys, or of all keys for range 0.
+    fn highest(self, known: &RangeDescriptor) -> Option<ReplicaCount> {
+        let end = known.end.as_deref().filter(|_| known.range != RangeId::CONTROL);
+        self.map.layout().replicas()?.highest(&known.start, end)
+    }
+
+    /// Lowers a number to the candidates of a range, but not below three.
+    fn fit(self, known: &RangeDescriptor, replicas: usize) -> usize {
+        self.candidates(known).take(replicas).count().max(REPLICAS).min(replicas)
+    }
+
+    /// Returns the nodes that can keep or receive a replica of a range. A silent node without one
+    /// is left out at once, because a new leader of range 0 does not know that it was lost.
+    fn candidates(self, known: &RangeDescriptor) -> impl Iterator<Item = NodeId> {
+        undrained(self.map).filter(move |node| {
+            self.outage.is_none_or(|Outage { silent, lost }| {
+                let keeps_replica = || known.placement.replicas.iter().any(|at| at.node == *node);
+                !silent.contains(node) || !lost.contains(node) && keeps_replica()
+            })
+        })
+    }
+
+    /// Returns the replicas of range 0 on some nodes. In zones of 3, 1 and 1 nodes, three voters
+    /// survive the loss of any zone, and five do not. It has five there only if some keys do.
+    fn of_control_range(self, highest: ReplicaCount, nodes: impl Iterator<Item = NodeId>) -> usize {
+        let (nodes, zones) = (nodes.collect::<Vec<_>>(), Zones::new(self.map));
+        let by_nodes = highest.of_control_range(nodes.len());
+        let are_three_safer =
+            zones.can_survive_loss(&nodes, REPLICAS) && !zones.can_survive_loss(&nodes, by_nodes);
+        if are_three_safer && highest.get() <= REPLICAS { REPLICAS } else { by_nodes }
+    }
+}
+
+fn undrained(map: &RangeMap) -> impl Iterator<Item = NodeId> {
+    map.nodes().iter().filter(|it| !it.is_drained && !it.is_removed).map(|it| it.node)
 }

@@ -205,7 +205,7 @@ fn add_layout(sum: &mut Fingerprint, map: &RangeMap) {
     );
     layout.chosen_keys().iter().for_each(|key| sum.add(FIELD, key));
     if let Some(settings) = layout.replicas() {
-        sum.add(REPLICAS, &[settings.cluster().into()]);
+        sum.add(REPLICAS, &[settings.cluster().map_or(0, u8::from)]);
         for (span, count) in settings.spans() {
             sum.add(FIELD, &[count.into()]);
             add_span(sum, &span.begin, span.end.as_deref());

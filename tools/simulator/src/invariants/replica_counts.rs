@@ -1,8 +1,9 @@
 //! In a cluster at rest, each range has the number of replicas that is set for its keys.
 //!
-//! The numbers are derived here a second time, without the rules of the control plane.
+//! The numbers are derived here a second time, without the rules of the control plane. The
+//! nodes must be in one zone, and none may be lost.
 
-use palisade_control::{RangeDescriptor, RangeMap, ReplicaSettings};
+use palisade_control::{RangeDescriptor, RangeMap, ReplicaCount, ReplicaSettings};
 use palisade_wire::RangeId;
 
 pub(crate) struct ReplicaCounts;
@@ -17,13 +18,17 @@ impl ReplicaCounts {
             return Err(format!("{} crosses the bound {key:?} of a span", map.find(&key).range));
         }
         let nodes = map.nodes().iter().filter(|known| !known.is_drained).count();
-        let has_seven = map.ranges()[1..].iter().any(|known| setting_of(known, settings) == 7);
+        let has_seven =
+            map.ranges()[1..].iter().any(|known| setting_of(known, settings) == Some(7));
         for known in map.ranges() {
             let set = match known.range {
                 RangeId::CONTROL if nodes >= 7 && has_seven => 7,
                 RangeId::CONTROL if nodes >= 5 => 5,
                 RangeId::CONTROL => 3,
-                _ => setting_of(known, settings),
+                _ => match setting_of(known, settings) {
+                    Some(set) => set,
+                    None => continue,
+                },
             };
             let most = set.min(nodes.max(3));
             // A learner may occupy the node for which a range would change its shard.
@@ -39,7 +44,7 @@ impl ReplicaCounts {
     }
 }
 
-fn setting_of(known: &RangeDescriptor, settings: &ReplicaSettings) -> usize {
+fn setting_of(known: &RangeDescriptor, settings: &ReplicaSettings) -> Option<usize> {
     let own = settings.spans().find(|(span, _)| span.holds(&known.start));
-    own.map_or(settings.cluster(), |(_, count)| count).get()
+    own.map(|(_, count)| count).or(settings.cluster()).map(ReplicaCount::get)
 }

@@ -79,6 +79,38 @@ fn five_replicas_survive_the_loss_of_two_nodes_and_seven_of_three() {
     }
 }
 
+#[test]
+fn five_nodes_survive_three_successive_losses_and_regain_their_replicas() {
+    for (mode, replicas) in MODES.into_iter().flat_map(|mode| [(mode, 3), (mode, 5)]) {
+        let mut world =
+            start(Parameters { rebuild_after_us: SECOND_US, ..parameters(5, mode, replicas) });
+        let mut lost = Vec::new();
+        for written in 2..5 {
+            let node = world.await_leader(RangeId::CONTROL).node;
+            world.crash(node.0.into());
+            lost.push(node);
+            world.run_for(8 * SECOND_US);
+            ask(&mut world, Some(written));
+        }
+        assert_eq!(request(&mut world, &Change::SetAutomatic(false)), Some(Outcome::ControlDone));
+        lost.iter().for_each(|node| world.start(node.0.into()));
+        assert_eq!(settle(&mut world), [5, replicas, replicas].map(usize::from));
+        assert_eq!(value(&mut world), Some(4));
+        holds(world);
+    }
+}
+
+#[test]
+fn node_of_six_is_drained_while_the_free_one_is_down() {
+    let mut world = start(parameters(6, Mode::Raft, 3));
+    world.crash(5);
+    world.run_for(2 * SECOND_US);
+    drain(&mut world, NodeId(0));
+    world.start(5);
+    assert_eq!(settle(&mut world), [5, 3, 3]);
+    holds(world);
+}
+
 /// Returns a value that changes with each step of a resize, in the map or in a Raft log.
 fn stage(world: &World) -> impl PartialEq + use<> {
     let view = world.sequencer(RANGE).and_then(|at| world.view(at, RANGE));
@@ -148,6 +180,7 @@ fn span_keeps_its_replicas_through_splits_and_a_recovery() {
         world.run_for(SECOND_US);
         let mut world = world.recover(&[0, 1]).unwrap();
         assert_eq!(settle(&mut world), [5, 3, 5, 5, 3, 3]);
+        set(&mut world, of_cluster(3));
         set(&mut world, ReplicaSetting::of_span(&Span { begin: key(MIDDLE), end: None }, None));
         assert_eq!(settle(&mut world), [5, 3, 5, 3, 3, 3]);
         assert_eq!(plans::rows(&mut world, ReadKind::Latest).len(), usize::from(ROWS));
