@@ -6,7 +6,7 @@ use clap::{Args, Subcommand, value_parser};
 use comfy_table::{Table, presets::UTF8_FULL_CONDENSED};
 use palisade_client::{Client, ClientError, NodeId, Rejection};
 use palisade_control::{
-    Change, Host, MAX_SHARDS, NodeDescriptor, NodeLocation, NodeSize, RangeDescriptor,
+    Change, Host, MAX_SHARDS, NodeDescriptor, NodeLocation, NodeSize, Outage, RangeDescriptor,
     ReplicaTargets, Topology,
 };
 use palisade_wire::{Admission, ClusterVersion, PeerAddress, ShardStatus};
@@ -289,30 +289,44 @@ async fn remove(client: &Client, node: NodeId, output: Output) -> Result<(), Fai
     }
 }
 
-/// Marks a node as drained, and waits until the cluster has moved its replicas.
-async fn drain(client: &Client, node: NodeId, output: Output) -> Result<(), Failure> {
-    let topology = client.internal().fetch_topology().await.map_err(failed)?;
-    let alive = nodes_that_answer(client).await?;
+/// Returns the outage that a command can see. It does not know for how long a node has been silent.
+fn outage(topology: &Topology, alive: &[NodeId]) -> Outage {
+    let nodes = topology.ranges.nodes().iter().map(|known| known.node);
+    Outage { silent: nodes.filter(|node| !alive.contains(node)).collect(), ..Outage::default() }
+}
+
+/// Fails unless each range of a node can move or shrink. Returns a warning if some will have fewer
+/// replicas than are set.
+fn check_drain(
+    node: NodeId,
+    topology: &Topology,
+    alive: &[NodeId],
+) -> Result<Option<&'static str>, Failure> {
     let mut held = topology.ranges.ranges().iter().filter(|range| range.is_on(node));
-    let mut drained = topology.ranges.clone();
+    let (mut drained, outage) = (topology.ranges.clone(), outage(topology, alive));
     // `mark` reports a node that does not exist.
     let _ = drained.apply(&Change::Drain { node, is_drained: true });
-    let targets = ReplicaTargets::new(&drained);
+    let targets = ReplicaTargets::new(&drained).during(&outage);
     let has_nowhere = |range: &&RangeDescriptor| {
-        !targets.has_surplus(range) && !has_free_node(range, &topology, &alive)
+        !targets.has_surplus(range) && !has_free_node(range, topology, alive)
     };
-    if let Some(range) = held.find(has_nowhere).filter(|_| !is_drained(&topology, node)) {
+    if let Some(range) = held.find(has_nowhere).filter(|_| !is_drained(topology, node)) {
         return Err(Failure::Failed(format!(
             "{node} can't be drained: no live node is free for its replica of {}. Add a node first",
             range.range
         )));
     }
+    let warning = "warning: too few nodes remain for the setting of `palisade range replicas`";
+    Ok(drained.ranges().iter().any(|range| targets.lacks_nodes(range)).then_some(warning))
+}
+
+/// Marks a node as drained, and waits until the cluster has moved its replicas.
+async fn drain(client: &Client, node: NodeId, output: Output) -> Result<(), Failure> {
+    let topology = client.internal().fetch_topology().await.map_err(failed)?;
+    let warning = check_drain(node, &topology, &nodes_that_answer(client).await?)?;
     mark(client, node, true).await?;
-    if drained.ranges().iter().any(|range| targets.lacks_nodes(range)) {
-        output
-            .step("warning: too few nodes remain for the setting of `palisade range replicas`")?;
-    }
-    let (mut left, mut free_since) = (0, Instant::now());
+    warning.map_or(Ok(()), |warning| output.step(warning))?;
+    let (mut left, mut fewest_placed, mut free_since) = (0, usize::MAX, Instant::now());
     loop {
         let topology = client.internal().fetch_topology().await.map_err(failed)?;
         let ranges = topology.ranges.ranges().iter();
@@ -324,6 +338,11 @@ async fn drain(client: &Client, node: NodeId, output: Output) -> Result<(), Fail
         if held.len() != left {
             left = held.len();
             output.step(format_args!("{node} has replicas of {left} ranges"))?;
+        }
+        // Few ranges shrink at once, so those of this node may wait behind others.
+        let placed = topology.ranges.ranges().iter().map(|it| it.placement.replicas.len()).sum();
+        if placed < fewest_placed {
+            (fewest_placed, free_since) = (placed, Instant::now());
         }
         let alive = nodes_that_answer(client).await?;
         match held.iter().find_map(|range| obstacle(range, node, &topology, &alive)) {
@@ -348,14 +367,22 @@ fn obstacle(
         let range = range.range;
         return Some(format!("{range} has too few live replicas to move: restart its nodes"));
     }
-    if ReplicaTargets::new(&topology.ranges).has_surplus(range) {
-        return None;
-    }
     if !range.is_in_place() {
         let others = [alive, &[node]].concat();
         return silent_node(range, &others).map(|silent| waits_for(range, silent));
     }
     let is_any_free = has_free_node(range, topology, alive);
+    let (map, outage) = (&topology.ranges, outage(topology, alive));
+    if !is_any_free && ReplicaTargets::new(map).during(&outage).has_surplus(range) {
+        let range = range.range;
+        // A split or a merge ends first.
+        return map.layout().plan_of(range).is_none().then(|| {
+        format!(
+                "{range} can't shrink while its other replicas are down, slow, full or damaged: see \
+                 `palisade status`. {node} is drained once they recover"
+        )
+    });
+    }
     let has_shard =
         |&node: &NodeId| !topology.ranges.lacks_shard(PeerAddress { node, shard: range.shard() });
     let fitting: Vec<_> = alive.iter().copied().filter(has_shard).collect();
@@ -386,7 +413,7 @@ fn has_free_node(range: &RangeDescriptor, topology: &Topology, alive: &[NodeId])
 #[cfg(test)]
 mod tests {
     use palisade_client::Mode;
-    use palisade_control::{Bootstrap, NodeAddress};
+    use palisade_control::{Bootstrap, NodeAddress, ReplicaSetting, Shape};
 
     use super::*;
 
@@ -412,5 +439,32 @@ mod tests {
         assert!(!has_one(ranges.clone(), &nodes[..3]));
         ranges.apply(&Change::Drain { node: NodeId(3), is_drained: true }).unwrap();
         assert!(!has_one(ranges, &nodes));
+    }
+
+    fn new_cluster(nodes: &[NodeId], replicas: u8) -> Topology {
+        let bootstrap =
+            Bootstrap { nodes: nodes.into(), shards: 1, ranges_per_mode: 1, only: None };
+        let shape = Shape { replicas: replicas.try_into().ok(), ..Shape::new(bootstrap) };
+        Topology { cluster_id: 1, nodes: Vec::new(), ranges: shape.range_map(), now_ts: None }
+    }
+
+    #[test]
+    fn drain_shrinks_ranges_of_five_while_the_free_node_is_down() {
+        let warns = |count, replicas| {
+            let nodes: Vec<_> = (0..count).map(NodeId).collect();
+            let (topology, alive) = (new_cluster(&nodes, replicas), &nodes[..nodes.len() - 1]);
+            check_drain(NodeId(0), &topology, alive).ok().map(|warning| warning.is_some())
+        };
+        assert_eq!([warns(6, 3), warns(6, 5), warns(4, 3)], [Some(false), Some(true), None]);
+    }
+
+    #[test]
+    fn drain_reports_a_shrink_that_does_not_begin() {
+        let nodes = [0, 1, 2].map(NodeId);
+        let mut topology = new_cluster(&nodes, 3);
+        let single = ReplicaSetting::Cluster(1.try_into().unwrap());
+        topology.ranges.apply(&Change::SetReplicas(single)).unwrap();
+        let cause = obstacle(&topology.ranges.ranges()[1], nodes[0], &topology, &nodes);
+        assert!(cause.unwrap().contains("can't shrink"));
     }
 }
