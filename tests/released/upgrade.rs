@@ -356,3 +356,33 @@ fn released_spare_node_neither_delays_a_finalization_nor_joins_after_it() {
         assert_eq!(status.admission, Admission::Joining);
     });
 }
+
+#[test]
+#[ignore = "needs the released program"]
+fn released_client_follows_settings_of_replicas_until_a_split() {
+    run(async {
+        let six = ClusterOptions { nodes: 6, shards: 1, ranges_per_mode: 1, ..options() };
+        let mut cluster = Cluster::start(six).unwrap();
+        let client = cluster.wait_until_serving().await.unwrap();
+        let address = cluster.addresses()[0].to_string();
+        let seed = address.clone();
+        let load = thread::spawn(move || released_transactions(&seed, 1, Duration::from_secs(8)));
+        while !load.is_finished() {
+            for replicas in [5, 1, 3] {
+                client.set_replicas(replicas).await.unwrap();
+            }
+        }
+        assert!(load.join().unwrap() > 0);
+        let expect = |arguments: &str, expected: &str| {
+            let mut command = Command::new(released_program());
+            command.args(arguments.split(' ')).args(["--connect", &address]);
+            let printed = text(&command.output().unwrap());
+            assert!(printed.contains(expected), "{arguments}: {printed}");
+        };
+        expect("node drain 4", "is drained");
+        // It does not know that range 0 shrinks.
+        expect("node drain 3", "no live node is free");
+        client.set_span_replicas("a".."b", 5).await.unwrap();
+        expect("node list", "protocol version 20");
+    });
+}
