@@ -263,16 +263,18 @@ mod tests {
     #[test]
     fn key_that_contradicts_the_peers_is_refused() {
         for joined in [false, true] {
+            let with_ranges = |count| Config { ranges_per_mode: Some(count), ..config(joined) };
+            let peer = |ranges| Ok(Some(with_ranges(ranges).shape(None)));
             let with = |replicas| Config { replicas, ..config(joined) };
             for (replicas, key) in [(None, None), (Some(3), None), (Some(1), Some("replicas"))] {
-                assert_eq!(refused_key(&with(replicas), vec![sent(2, NEW), absent()]), key);
+                assert_eq!(refused_key(&with(replicas), vec![peer(2), absent()]), key);
             }
             assert_eq!(refused_key(&with(None), vec![Ok(None)]), None);
             assert_eq!(refused_key(&with(Some(3)), vec![Ok(None)]), Some("replicas"));
 
-            let four = Config { ranges_per_mode: Some(4), ..config(joined) };
-            assert_eq!(refused_key(&four, vec![sent(2, NEW), sent(4, NEW), sent(4, NEW)]), None);
-            let by_one_of_three = refused_key(&four, vec![sent(2, NEW), absent(), absent()]);
+            let four = with_ranges(4);
+            assert_eq!(refused_key(&four, vec![peer(2), peer(4), peer(4)]), None);
+            let by_one_of_three = refused_key(&four, vec![peer(2), absent(), absent()]);
             assert_eq!(by_one_of_three, joined.then_some("ranges_per_mode"));
         }
     }

@@ -176,11 +176,11 @@ fn span_keeps_its_replicas_through_splits_and_a_recovery() {
         let span = Span { begin: key(1), end: Some(key(ROWS - 1)) };
         set(&mut world, ReplicaSetting::of_span(&span, Some(5.try_into().unwrap())));
         assert_eq!(settle(&mut world), [5, 3, 5, 3, 3]);
+        set(&mut world, of_cluster(3));
         plans::carry_out(&mut world, Kind::Split);
         world.run_for(SECOND_US);
         let mut world = world.recover(&[0, 1]).unwrap();
         assert_eq!(settle(&mut world), [5, 3, 5, 5, 3, 3]);
-        set(&mut world, of_cluster(3));
         set(&mut world, ReplicaSetting::of_span(&Span { begin: key(MIDDLE), end: None }, None));
         assert_eq!(settle(&mut world), [5, 3, 5, 3, 3, 3]);
         assert_eq!(plans::rows(&mut world, ReadKind::Latest).len(), usize::from(ROWS));
