@@ -80,6 +80,36 @@ async fn indexes(db: &Client) {
     seats.drop_table().await.unwrap();
 }
 
+/// The first call of a transaction requests its row while the read of the schema still waits. It
+/// fails all the same if the schema has changed.
+async fn schema_and_row_share_a_round_trip(db: &Client) {
+    for row in 0..3 {
+        let table: Table<u32, u32> = Table::open(db, "shared").await.unwrap();
+        let (mut older, mut tx) = (db.begin(), db.begin());
+        older.priority();
+        older.get_for_update("shared\0\x02").await.unwrap();
+        let call = async {
+            match row {
+                0 => table.get_in(&mut tx, row).await.map(drop),
+                1 => table.get_for_update(&mut tx, row).await.map(drop),
+                _ => table.insert_in(&mut tx, row, &0).await,
+            }
+        };
+        let change = async {
+            // The older transaction's deadline ends this loop if the row is never locked.
+            while db.begin().try_get_for_update(table.key(row)).await.is_ok() {
+                older.get("shared\0\x02").await.unwrap();
+            }
+            older.put("shared\0\x02", "no schema").unwrap();
+            older.commit().await.unwrap();
+        };
+        let (result, ()) = tokio::join!(call, change);
+        assert!(matches!(result, Err(ClientError::SchemaMismatch { .. })), "{result:?}");
+        tx.rollback();
+        db.delete("shared\0\x02").await.unwrap();
+    }
+}
+
 /// Takes jobs from a typed table, in transactions that the caller ends.
 fn blocking_calls(db: &BlockingClient) {
     let jobs: Table<(String, i32), u64, _> = Table::new(db, "jobs");
@@ -508,6 +538,7 @@ fn database_on_cluster_passes_common_suite() {
         let nodes: Vec<_> = cluster.addresses().iter().map(ToString::to_string).collect();
         let db = palisade::open(&format!("palisade://{}", nodes.join(","))).await.unwrap();
         suite(&db).await;
+        schema_and_row_share_a_round_trip(&db).await;
         example::visit(&nodes.join(",")).await.unwrap();
     });
 }

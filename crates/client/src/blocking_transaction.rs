@@ -256,6 +256,30 @@ impl BlockingTransaction {
         block_on(self.transaction.get_many_for_update(keys))
     }
 
+    /// Reads keys under both kinds of lock in one round trip, like [`Transaction::get_many_mixed`].
+    ///
+    /// # Errors
+    ///
+    /// As for [`Transaction::get_many_mixed`].
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
+    /// # let mut tx = client.begin();
+    /// if let [Some(price), None] = &tx.get_many_mixed(["price"], ["seats/1"])?[..] {
+    ///     tx.put("seats/1", price)?;
+    /// }
+    /// # Ok::<(), Error>(())
+    /// ```
+    pub fn get_many_mixed<K: BytesLike>(
+        &mut self,
+        shared: impl IntoIterator<Item = K>,
+        for_update: impl IntoIterator<Item = K>,
+    ) -> Result<Vec<Option<Bytes>>, ClientError> {
+        block_on(self.transaction.get_many_mixed(shared, for_update))
+    }
+
     /// Adds a number to the integer of a key, like [`Transaction::add`].
     ///
     /// # Errors

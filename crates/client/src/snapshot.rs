@@ -224,9 +224,13 @@ impl Snapshot {
     ) -> Result<Vec<Option<Versioned>>, ClientError> {
         // Collected, so that the future is `Send` although the iterator may not be.
         let mut keys = keys.into_iter().collect::<Vec<_>>().into_iter();
-        let Some(first) = keys.next() else { return Ok(Vec::new()) };
-        // It sets the timestamp, which the others then share.
-        let mut values = vec![self.get(first).await?];
+        let mut values = Vec::with_capacity(keys.len());
+        if self.at_ts().is_none()
+            && let Some(first) = keys.next()
+        {
+            // It sets the timestamp, which the others then share.
+            values.push(self.get(first).await?);
+        }
         while keys.len() > 0 {
             let reads = keys.by_ref().take(MAX_CONCURRENT_GETS).map(|key| self.get(key));
             values.extend(try_join_all(reads).await?);

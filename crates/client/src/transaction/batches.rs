@@ -9,7 +9,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use palisade_wire::{Basis, Commit, Evaluation, NewValue, Outcome, Write};
 
-use super::{Transaction, many_reads::Answers};
+use super::{
+    Transaction,
+    many_reads::{Answer, Read, distinct},
+};
 use crate::{ClientError, error::unexpected};
 
 /// Limit on the pending reads of one commit.
@@ -20,6 +23,8 @@ const SINGLE_CONDITIONS: usize = 8;
 
 /// The stored value of each key that was read.
 type Found<'a> = BTreeMap<&'a Bytes, Option<Bytes>>;
+
+type Answers<'a> = BTreeMap<&'a Bytes, Answer>;
 
 impl Transaction {
     /// Buffers the writes of a commit if all of its conditions hold. The transaction must be new.
@@ -62,7 +67,8 @@ impl Transaction {
             if !answers.contains_key(key) {
                 let end = wave_end(index, commit.conditions.len()).min(reads.len());
                 let wave = unanswered(&reads[index..end], &answers);
-                answers.extend(self.read_wave(wave, self.deadline).await);
+                let answered = self.read_wave(&wave, self.deadline).await;
+                answers.extend(wave.into_iter().map(|(key, _)| key).zip(answered));
             }
             let (version_ts, value) = match &answers[key] {
                 Ok(Outcome::Value { version_ts, value, basis: Basis::Locked(grant), .. }) => {
@@ -88,9 +94,8 @@ impl Transaction {
 }
 
 /// Returns the reads whose keys have no answer yet.
-fn unanswered(reads: &[(&Bytes, bool)], answers: &Answers) -> BTreeMap<Bytes, bool> {
-    let reads = reads.iter().filter(|(key, _)| !answers.contains_key(*key));
-    reads.map(|&(key, exclusive)| (key.clone(), exclusive)).collect()
+fn unanswered<'a>(reads: &[Read<'a>], answers: &Answers<'_>) -> Vec<Read<'a>> {
+    distinct(reads.iter().filter(|(key, _)| !answers.contains_key(*key)).copied().collect())
 }
 
 /// Returns the end of the wave that begins once `judged` reads have passed. Waves of conditions

@@ -5,15 +5,12 @@
 //! - A wave is awaited whole: a range does not vote on a transaction whose read still waits.
 //! - Each key is noted for the rollback before its read starts, so the future may be dropped.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Instant,
-};
+use std::time::Instant;
 
 use bytes::Bytes;
 use futures_lite::future::poll_once;
 use futures_util::{FutureExt, StreamExt, stream::FuturesUnordered};
-use palisade_wire::{Basis, BytesLike, Outcome, check_key};
+use palisade_wire::{Basis, BytesLike, Outcome};
 
 use super::Transaction;
 use crate::{
@@ -25,8 +22,13 @@ use crate::{
 /// Limit on the pending reads of one call.
 const MAX_WAVE_READS: usize = 1024;
 
-/// The answer to the read of each key.
-pub(super) type Answers = BTreeMap<Bytes, Result<Outcome, ClientError>>;
+/// A key, and true if its lock is exclusive.
+pub(super) type Read<'a> = (&'a Bytes, bool);
+
+pub(super) type Answer = Result<Outcome, ClientError>;
+
+/// The value of each key, in the order of the keys.
+type Values = Vec<Option<Bytes>>;
 
 impl Transaction {
     /// Reads several keys and locks them against writes. Returns the values in the order of the
@@ -83,15 +85,67 @@ impl Transaction {
         self.read_many(&keys, true, self.call_deadline()).await
     }
 
-    /// Locks keys exclusively, so that `get_cached` needs no call for them. For typed tables; no
-    /// part of the public API.
+    /// Does the work of [`Transaction::get_many`] and [`Transaction::get_many_for_update`] in one
+    /// round trip. Returns the values of `shared`, followed by those of `for_update`. A key in both
+    /// gets an exclusive lock.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Transaction::get_many`].
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
+    /// # let mut tx = client.begin();
+    /// if let [Some(price), None] = &tx.get_many_mixed(["price"], ["seats/1"]).await?[..] {
+    ///     tx.put("seats/1", price)?;
+    /// }
+    /// # Ok::<(), Error>(()) }).unwrap();
+    /// ```
+    pub async fn get_many_mixed<K: BytesLike>(
+        &mut self,
+        shared: impl IntoIterator<Item = K>,
+        for_update: impl IntoIterator<Item = K>,
+    ) -> Result<Vec<Option<Bytes>>, ClientError> {
+        let shared: Vec<_> = shared.into_iter().map(K::into_bytes_like).collect();
+        let for_update: Vec<_> = for_update.into_iter().map(K::into_bytes_like).collect();
+        let reads = [reads_of(&shared, false), reads_of(&for_update, true)].concat();
+        self.read_and_cache(&reads, &[], self.call_deadline()).await
+    }
+
+    /// Reads `keys`, and in the same round trip caches `guard` for `get_cached`, under a shared
+    /// lock. For typed tables; no part of the public API.
     #[doc(hidden)]
-    pub async fn prefetch_for_update(&mut self, keys: &[Bytes]) -> Result<(), ClientError> {
-        let mut missing = self.keys_to_read(keys)?;
-        missing.retain(|key| self.cached_value(key, true).is_none());
-        let stored = self.read_stored(missing, true, self.call_deadline()).await?;
-        self.cached.extend(stored);
-        Ok(())
+    pub async fn get_guarded(
+        &mut self,
+        guard: Option<&Bytes>,
+        keys: &[Bytes],
+        exclusive: bool,
+    ) -> Result<Values, ClientError> {
+        let guard = guard.map(|key| (key, false));
+        self.read_and_cache(&reads_of(keys, exclusive), guard.as_slice(), self.call_deadline())
+            .await
+    }
+
+    /// Caches `keys` for `get_cached` under exclusive locks, and `guard` under a shared one. For
+    /// typed tables; no part of the public API.
+    #[doc(hidden)]
+    pub async fn prefetch_for_update(
+        &mut self,
+        guard: Option<&Bytes>,
+        keys: &[Bytes],
+    ) -> Result<(), ClientError> {
+        let mut reads = reads_of(keys, true);
+        reads.extend(guard.map(|key| (key, false)));
+        self.read_and_cache(&[], &reads, self.call_deadline()).await.map(drop)
+    }
+
+    /// Returns true if `get_cached` would take a round trip to a cluster. For typed tables; no part
+    /// of the public API.
+    #[doc(hidden)]
+    pub fn needs_round_trip(&self, key: &Bytes) -> bool {
+        !self.client.transport.is_in_process() && self.cached_value(key, false).is_none()
     }
 
     pub(super) async fn read_many(
@@ -99,35 +153,54 @@ impl Transaction {
         keys: &[Bytes],
         exclusive: bool,
         deadline: Instant,
-    ) -> Result<Vec<Option<Bytes>>, ClientError> {
-        let missing = self.keys_to_read(keys)?;
-        let stored = self.read_stored(missing, exclusive, deadline).await?;
-        keys.iter()
-            .map(|key| self.writes.resolve(key, stored.get(key).cloned().flatten()))
-            .collect()
+    ) -> Result<Values, ClientError> {
+        self.read_and_cache(&reads_of(keys, exclusive), &[], deadline).await
     }
 
-    /// Checks the sizes of keys, and returns those whose stored values are needed.
-    fn keys_to_read(&self, keys: &[Bytes]) -> Result<BTreeSet<Bytes>, ClientError> {
-        keys.iter().try_for_each(|key| check_key(key)).map_err(ClientError::rejected)?;
-        Ok(keys.iter().filter(|key| self.writes.needs_stored(key)).cloned().collect())
+    /// Returns the values of `reads`, and caches those of `to_cache`.
+    async fn read_and_cache(
+        &mut self,
+        reads: &[Read<'_>],
+        to_cache: &[Read<'_>],
+        deadline: Instant,
+    ) -> Result<Values, ClientError> {
+        let missing = self.missing(reads, to_cache)?;
+        let values = self.read_stored(&missing, deadline).await?;
+        let stored = |key: &Bytes| {
+            missing.binary_search_by_key(&key, |(key, _)| key).ok().map(|at| values[at].clone())
+        };
+        self.cached
+            .extend(to_cache.iter().filter_map(|&(key, _)| Some((key.clone(), stored(key)?))));
+        reads.iter().map(|(key, _)| self.writes.resolve(key, stored(key).flatten())).collect()
     }
 
-    /// Locks keys, and returns their stored values.
+    /// Checks the sizes of the keys, and returns the reads that need a request.
+    fn missing<'a>(
+        &self,
+        reads: &[Read<'a>],
+        to_cache: &[Read<'a>],
+    ) -> Result<Vec<Read<'a>>, ClientError> {
+        let uncached = to_cache.iter().filter(|it| self.cached_value(it.0, it.1).is_none());
+        let mut missing = Vec::with_capacity(reads.len());
+        for &read in reads.iter().chain(uncached) {
+            missing.extend(self.needs_stored(read.0)?.then_some(read));
+        }
+        Ok(distinct(missing))
+    }
+
+    /// Locks distinct keys, and returns their stored values.
     async fn read_stored(
         &mut self,
-        keys: BTreeSet<Bytes>,
-        exclusive: bool,
+        reads: &[Read<'_>],
         deadline: Instant,
-    ) -> Result<BTreeMap<Bytes, Option<Bytes>>, ClientError> {
-        let (mut keys, mut stored) = (keys.into_iter().peekable(), BTreeMap::new());
-        while keys.peek().is_some() {
+    ) -> Result<Values, ClientError> {
+        let mut stored = Vec::with_capacity(reads.len());
+        for wave in reads.chunks(MAX_WAVE_READS) {
             let (tokens, unanswered) = (self.locks.tokens.len(), self.locks.unanswered.len());
-            let wave = keys.by_ref().take(MAX_WAVE_READS).map(|key| (key, exclusive)).collect();
-            for (key, answer) in self.read_wave(wave, deadline).await {
+            for answer in self.read_wave(wave, deadline).await {
                 let error = match answer {
                     Ok(Outcome::Value { value, .. }) => {
-                        stored.insert(key, value);
+                        stored.push(value);
                         continue;
                     }
                     Ok(other) => unexpected(&other),
@@ -143,43 +216,40 @@ impl Transaction {
         Ok(stored)
     }
 
-    /// Reads keys side by side, and waits for all of them. A key comes with true if its lock is
-    /// exclusive. Records the grants, but no failure, and leaves the keys noted as unanswered.
-    pub(super) async fn read_wave(
-        &mut self,
-        reads: BTreeMap<Bytes, bool>,
-        deadline: Instant,
-    ) -> Answers {
+    /// Reads distinct keys side by side, and returns all answers in their order. Records the
+    /// grants, but no failure, and leaves the keys noted as unanswered.
+    pub(super) async fn read_wave(&mut self, reads: &[Read<'_>], deadline: Instant) -> Vec<Answer> {
         if let Err(error) = self.admit() {
-            return reads.into_keys().map(|key| (key, Err(error.clone()))).collect();
+            return vec![Err(error); reads.len()];
         }
         if reads.len() > 1 {
             self.fix_start_ts();
         }
+        self.locks.unanswered.reserve(reads.len());
         let client = self.client.clone();
-        let (mut pending, mut answers) = (FuturesUnordered::new(), Answers::new());
-        for (key, exclusive) in reads {
-            let exclusive = exclusive || self.writes.get(&key).is_some();
+        let (mut pending, mut answers) = (FuturesUnordered::new(), vec![None; reads.len()]);
+        for (at, &(key, exclusive)) in reads.iter().enumerate() {
+            let exclusive = exclusive || self.writes.get(key).is_some();
             let mode = ReadMode::Locked(self.locks(ScanSpan::new(key.clone(), None), exclusive));
             self.locks.unanswered.extend(self.reading.take());
             let read = client.call_until(Call::Get { key: key.clone(), mode }, deadline);
-            pending.push(read.map(move |answer| (key, exclusive, answer)));
+            pending.push(read.map(move |answer| (at, exclusive, answer)));
             // The next read of an embedded database may block, while this lock needs renewals.
-            if let Some(Some((key, exclusive, answer))) = poll_once(pending.next()).await {
-                answers.insert(key.clone(), answer.and_then(|it| self.accept(key, exclusive, it)));
+            if let Some(Some((at, exclusive, answer))) = poll_once(pending.next()).await {
+                answers[at] = Some(answer.and_then(|it| self.accept(reads[at].0, exclusive, it)));
             }
         }
-        while let Some((key, exclusive, answer)) = pending.next().await {
-            answers.insert(key.clone(), answer.and_then(|it| self.accept(key, exclusive, it)));
+        while let Some((at, exclusive, answer)) = pending.next().await {
+            answers[at] = Some(answer.and_then(|it| self.accept(reads[at].0, exclusive, it)));
         }
-        answers
+        answers.into_iter().map(|answer| answer.expect("each read has ended")).collect()
     }
 
     /// Records the lock of a pipelined read. Fails if its range has granted two tokens, because the
     /// locks of one are lost. The range can't detect that in a read which was sent without a token.
     fn accept(
         &mut self,
-        key: Bytes,
+        key: &Bytes,
         exclusive: bool,
         outcome: Outcome,
     ) -> Result<Outcome, ClientError> {
@@ -188,8 +258,19 @@ impl Transaction {
                 return Err(ClientError::Aborted);
             }
             self.record_grant(*grant);
-            self.read_for_update.extend(exclusive.then_some(key));
+            self.read_for_update.extend(exclusive.then(|| key.clone()));
         }
         Ok(outcome)
     }
+}
+
+fn reads_of(keys: &[Bytes], exclusive: bool) -> Vec<Read<'_>> {
+    keys.iter().map(|key| (key, exclusive)).collect()
+}
+
+/// Returns one read of each key, with its strongest lock, in the order of the keys.
+pub(super) fn distinct(mut reads: Vec<Read<'_>>) -> Vec<Read<'_>> {
+    reads.sort_unstable_by_key(|&(key, exclusive)| (key, !exclusive));
+    reads.dedup_by_key(|(key, _)| *key);
+    reads
 }

@@ -23,6 +23,9 @@ const ROWS: u8 = 1;
 const SCHEMA: u8 = 2;
 const INDEXES: u8 = 3;
 
+/// A key of up to this size is encoded without a reallocation.
+const USUAL_KEY_BYTES: usize = 24;
+
 /// The keys of one table.
 #[derive(Debug)]
 pub(super) struct Layout {
@@ -72,7 +75,8 @@ impl Layout {
     }
 
     pub(super) fn row_key<K>(&self, key: &impl KeyLike<K>) -> Bytes {
-        let mut bytes = self.row_prefix.clone();
+        let mut bytes = Vec::with_capacity(self.row_prefix.len() + USUAL_KEY_BYTES);
+        bytes.extend_from_slice(&self.row_prefix);
         key.append_key(&mut bytes);
         bytes.into()
     }

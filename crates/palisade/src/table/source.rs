@@ -106,7 +106,7 @@ impl Locking {
             Self::Shared => return tx.get_many(keys).await,
             Self::Exclusive => {
                 // A row's write needs the value again, for its index entries.
-                tx.prefetch_for_update(keys).await?;
+                tx.prefetch_for_update(None, keys).await?;
                 for key in keys {
                     values.push(tx.get_cached(key, true).await?);
                 }

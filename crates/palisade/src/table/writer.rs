@@ -8,7 +8,7 @@
 //! - A write locks the entry of a unique index before it takes it, even if the entry is absent. Of
 //!   two concurrent writes of one index key, the second waits or runs again, and sees the first.
 
-use std::sync::Arc;
+use std::{slice, sync::Arc};
 
 use palisade_client::{
     Bytes, Client, ClientError, Commit, Committed, Expected, Savepoint, Transaction,
@@ -113,6 +113,9 @@ impl<K: Key, V: Value> Writer<K, V> {
         tx: &mut Transaction,
         row_key: &Bytes,
     ) -> Result<Option<Bytes>, ClientError> {
+        if self.schema_needs_round_trip(tx) {
+            return Ok(Box::pin(self.read_rows(tx, slice::from_ref(row_key))).await?.remove(0));
+        }
         self.check_types(tx).await?;
         tx.get(row_key).await
     }
@@ -123,8 +126,18 @@ impl<K: Key, V: Value> Writer<K, V> {
         tx: &mut Transaction,
         row_keys: &[Bytes],
     ) -> Result<Vec<Option<Bytes>>, ClientError> {
+        let values = tx.get_guarded(self.schema_key(), row_keys, false).await?;
         self.check_types(tx).await?;
-        tx.get_many(row_keys).await
+        Ok(values)
+    }
+
+    fn schema_key(&self) -> Option<&Bytes> {
+        self.schema.as_ref().map(|_| self.layout.schema_key())
+    }
+
+    /// Returns true if the read of a row should share its round trip with that of the schema.
+    fn schema_needs_round_trip(&self, tx: &Transaction) -> bool {
+        self.schema_key().is_some_and(|key| tx.needs_round_trip(key))
     }
 
     async fn check_types(&self, tx: &mut Transaction) -> Result<(), ClientError> {
@@ -142,7 +155,9 @@ impl<K: Key, V: Value> Writer<K, V> {
         tx: &mut Transaction,
         row_key: &Bytes,
     ) -> Result<Option<Bytes>, ClientError> {
-        // The schema comes first, so that its read does not prolong the lock of a popular row.
+        if self.schema_needs_round_trip(tx) {
+            return Ok(Box::pin(self.lock_rows(tx, slice::from_ref(row_key))).await?.remove(0));
+        }
         self.lock_schema(tx).await?;
         if self.indexes.is_empty() {
             tx.get_for_update(row_key).await
@@ -157,12 +172,14 @@ impl<K: Key, V: Value> Writer<K, V> {
         tx: &mut Transaction,
         row_keys: &[Bytes],
     ) -> Result<Vec<Option<Bytes>>, ClientError> {
-        self.lock_schema(tx).await?;
-        if self.indexes.is_empty() {
-            tx.get_many_for_update(row_keys).await
+        let values = if self.indexes.is_empty() {
+            tx.get_guarded(self.schema_key(), row_keys, true).await?
         } else {
-            Locking::Exclusive.read_all(tx, row_keys).await
-        }
+            tx.prefetch_for_update(self.schema_key(), row_keys).await?;
+            Locking::Exclusive.read_all(tx, row_keys).await?
+        };
+        self.lock_schema(tx).await?;
+        Ok(values)
     }
 
     /// Buffers all of the changes or none. Reads their rows and unique entries side by side.
@@ -171,9 +188,9 @@ impl<K: Key, V: Value> Writer<K, V> {
         tx: &mut Transaction,
         changes: &[(Bytes, RowChange)],
     ) -> Result<(), ClientError> {
-        self.lock_schema(tx).await?;
         let keys = self.keys_read_by(changes)?;
-        tx.prefetch_for_update(&keys).await?;
+        tx.prefetch_for_update(self.schema_key(), &keys).await?;
+        self.lock_schema(tx).await?;
         let mut batch = Batch { start: tx.savepoint(), tx, is_complete: false };
         for (row_key, change) in changes {
             self.write(batch.tx, row_key, change).await?;
@@ -186,7 +203,7 @@ impl<K: Key, V: Value> Writer<K, V> {
     fn keys_read_by(&self, changes: &[(Bytes, RowChange)]) -> Result<Vec<Bytes>, ClientError> {
         let mut keys = Vec::new();
         for (row_key, change) in changes {
-            if !self.indexes.is_empty() || matches!(change, RowChange::Insert(_)) {
+            if self.reads_row(change) {
                 keys.push(row_key.clone());
             }
             if self.indexes.iter().any(|index| index.kind.is_unique) {
@@ -199,6 +216,10 @@ impl<K: Key, V: Value> Writer<K, V> {
         Ok(keys)
     }
 
+    fn reads_row(&self, change: &RowChange) -> bool {
+        !self.indexes.is_empty() || matches!(change, RowChange::Insert(_))
+    }
+
     /// Buffers a change and its index entries in a transaction.
     pub(super) async fn write(
         &self,
@@ -206,6 +227,9 @@ impl<K: Key, V: Value> Writer<K, V> {
         row_key: &Bytes,
         change: &RowChange,
     ) -> Result<(), ClientError> {
+        if self.reads_row(change) && self.schema_needs_round_trip(tx) {
+            Box::pin(tx.prefetch_for_update(self.schema_key(), slice::from_ref(row_key))).await?;
+        }
         self.lock_schema(tx).await?;
         if matches!(change, RowChange::Insert(_)) && tx.get_cached(row_key, true).await?.is_some() {
             return Err(self.layout.duplicate_row::<K>(row_key));

@@ -29,6 +29,27 @@ fn first_get_many_locks_later_keys_while_an_earlier_one_waits() -> Outcome {
 }
 
 #[test]
+fn get_many_mixed_requests_both_kinds_of_lock_at_once() -> Outcome {
+    let (db, client) = database();
+    db.put("z", "2")?;
+    let mut older = db.begin();
+    older.get_for_update("a")?;
+    let mut tx = client.begin();
+    let mut read = pin!(tx.get_many_mixed(["z", "a", "k"], ["b", "z"]));
+    assert_eq!(block_on(poll_once(&mut read)), None);
+    assert!(is_locked(&db, "b") && is_locked(&db, "k"));
+    older.put("a", "1")?;
+    older.commit()?;
+    let (one, two) = (Some("1".into()), Some("2".into()));
+    assert_eq!(block_on(read)?, [two.clone(), one, None, None, two]);
+
+    assert_eq!(db.begin().get("k")?, None);
+    let blocked = db.with_timeout(Duration::from_millis(20)).begin().get("z");
+    assert!(matches!(blocked, Err(ClientError::Deadline { .. })), "{blocked:?}");
+    Ok(())
+}
+
+#[test]
 fn transaction_commits_or_rolls_back_after_a_dropped_get_many() -> Outcome {
     for commits in [false, true] {
         let (db, client) = database();
