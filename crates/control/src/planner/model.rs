@@ -47,6 +47,8 @@ pub(super) struct Model {
     pub(super) team_size: usize,
     /// The units of work for each commit within a team.
     pub(super) work_per_shared_commit: u64,
+    /// The units of work for each commit within one range.
+    pub(super) work_per_local_commit: u64,
     /// True if commits cross every key.
     pub(super) is_crossed: bool,
     pub(super) cancels_plans: bool,
@@ -87,6 +89,7 @@ impl Model {
             row_bytes: megabytes,
             team_size: 1,
             work_per_shared_commit: u64::MAX,
+            work_per_local_commit: 100,
             is_crossed: false,
             cancels_plans: false,
             dead: None,
@@ -256,6 +259,7 @@ impl Model {
                 }
                 .pattern(),
                 is_crossed: self.is_crossed,
+                local_commits_per_s: self.work_at(known, at) / self.work_per_local_commit,
                 shared_commits_per_s: self.work_at(known, at) / self.work_per_shared_commit,
                 partners: self.partners(known, &mut random),
             }

@@ -45,6 +45,8 @@ pub struct RangeLoad {
     /// True if many commits have keys on both sides of `middle_key`, or of the key that divides its
     /// requests.
     pub is_crossed: bool,
+    /// Its commits without another range.
+    pub local_commits_per_s: u64,
     /// Its commits with other ranges. A coordinator counts one for each participant.
     pub shared_commits_per_s: u64,
     /// The ranges with most of these commits: at most [`RangeLoad::MAX_PARTNERS`].

@@ -45,7 +45,11 @@ pub enum KeyPattern {
 /// assert_eq!(sample.pattern(), KeyPattern::Divisible(b"e".to_vec()));
 /// ```
 #[derive(Debug, Default)]
-pub struct RequestSample(Vec<(Vec<u8>, Vec<u8>)>);
+pub struct RequestSample {
+    spans: Vec<(Vec<u8>, Vec<u8>)>,
+    /// How many of them are reads of transactions.
+    locked_reads: usize,
+}
 
 impl RequestSample {
     /// The number of requests that a sample should have. It holds twice as many at most.
@@ -53,28 +57,38 @@ impl RequestSample {
 
     /// Adds a request, unless the sample is full.
     pub fn push(&mut self, lowest: &[u8], highest: &[u8]) {
-        if self.0.len() < 2 * Self::REQUESTS {
-            self.0.push((lowest.to_vec(), highest.max(lowest).to_vec()));
+        if self.spans.len() < 2 * Self::REQUESTS {
+            self.spans.push((lowest.to_vec(), highest.max(lowest).to_vec()));
         }
     }
 
-    /// Returns true if over a sixteenth of the requests have keys on both sides of `key`. The share
-    /// is low because a transaction's reads are separate requests, and only its commit crosses.
+    /// Adds a read of a transaction, unless the sample is full.
+    pub fn push_locked_read(&mut self, lowest: &[u8], highest: &[u8]) {
+        let before = self.spans.len();
+        self.push(lowest, highest);
+        self.locked_reads += self.spans.len() - before;
+    }
+
+    /// Returns true if over a sixteenth of the requests, and at least three, have keys on both
+    /// sides of `key`. A transaction counts only with its commit, however many keys it reads.
     pub fn crosses(&self, key: &[u8]) -> bool {
-        let across = self.0.iter().filter(|(lowest, highest)| **lowest < *key && *key <= **highest);
-        self.0.len() >= MIN_REQUESTS && 16 * across.count() > self.0.len()
+        let across =
+            self.spans.iter().filter(|(lowest, highest)| **lowest < *key && *key <= **highest);
+        let counted = self.spans.len() - self.locked_reads;
+        self.spans.len() >= MIN_REQUESTS && 16 * across.count() > counted.max(MIN_REQUESTS)
     }
 
     /// Returns the pattern of the requests.
     pub fn pattern(&self) -> KeyPattern {
-        if self.0.len() < MIN_REQUESTS {
+        if self.spans.len() < MIN_REQUESTS {
             return KeyPattern::Unknown;
         }
-        let (earlier, later) = self.0.split_at(self.0.len() / 2);
-        let (all, halves) = (Sorted::of(&self.0), [earlier, later].map(Sorted::of));
-        let median = all.lowest[self.0.len() / 2];
-        let hits = self.0.iter().filter(|(lowest, highest)| lowest == median && highest == median);
-        if 2 * hits.count() >= self.0.len() {
+        let (earlier, later) = self.spans.split_at(self.spans.len() / 2);
+        let (all, halves) = (Sorted::of(&self.spans), [earlier, later].map(Sorted::of));
+        let median = all.lowest[self.spans.len() / 2];
+        let hits =
+            self.spans.iter().filter(|(lowest, highest)| lowest == median && highest == median);
+        if 2 * hits.count() >= self.spans.len() {
             return KeyPattern::Hot(median.to_vec());
         }
         let keys = all.lowest.iter().filter_map(|key| all.separator_below(key));
@@ -173,6 +187,16 @@ mod tests {
             [b"a", b"x", b"z", b"~"].map(|key| sample.crosses(key)),
             [false, true, true, false]
         );
+    }
+
+    #[test]
+    fn transaction_with_many_reads_counts_once() {
+        let mut sample = RequestSample::default();
+        for highest in [b"m", b"m", b"m", b"z"] {
+            (0..30).for_each(|_| sample.push_locked_read(b"c", b"c"));
+            sample.push(b"a", highest);
+        }
+        assert_eq!([b"k", b"x"].map(|key| sample.crosses(key)), [true, false]);
     }
 
     #[test]

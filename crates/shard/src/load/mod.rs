@@ -52,6 +52,7 @@ struct Counts {
     work: u64,
     /// The part of `work` that has applied entries.
     applied_work: u64,
+    local_commits: u64,
     shared_commits: u64,
 }
 
@@ -59,6 +60,7 @@ struct Counts {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct BegunRequest {
     range: RangeId,
+    is_local_commit: bool,
     input_work: u64,
     /// The work that the turn had used before.
     used_work: u64,
@@ -89,13 +91,15 @@ impl LoadMeter {
             sampler.offer(operation, &mut self.random);
         }
         let input_work = Work::of_input(operation.bytes() as u64);
-        BegunRequest { range, input_work, used_work: work.used() }
+        let is_local_commit = matches!(operation, Operation::Commit { .. });
+        BegunRequest { range, is_local_commit, input_work, used_work: work.used() }
     }
 
     #[inline]
     pub(crate) fn count_request(&mut self, request: BegunRequest, work: &Work) {
         let counts = self.counts.entry(request.range).or_default();
         counts.requests += 1;
+        counts.local_commits += u64::from(request.is_local_commit);
         counts.work += request.input_work + work.used() - request.used_work;
     }
 
@@ -250,6 +254,7 @@ impl LoadMeter {
             middle_key: None,
             is_crossed: matches!(&pattern, KeyPattern::Divisible(at) if self.is_crossed(range, at)),
             pattern,
+            local_commits_per_s: rate.local_commits,
             shared_commits_per_s: rate.shared_commits,
             partners: self.last_partners.get(&range).map(Partners::frequent).unwrap_or_default(),
         }
@@ -271,6 +276,7 @@ impl Counts {
             requests: rate(self.requests),
             work: rate(self.work),
             applied_work: rate(self.applied_work),
+            local_commits: rate(self.local_commits),
             shared_commits: rate(self.shared_commits),
         }
     }

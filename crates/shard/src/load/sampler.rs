@@ -1,7 +1,7 @@
 //! Samples the keys of a replica's requests during one interval.
 
 use palisade_control::RequestSample;
-use palisade_wire::{Commit, Operation};
+use palisade_wire::{Commit, Operation, ReadKind};
 
 /// Takes requests at random distances, because a fixed one could match a client's cycle.
 #[derive(Debug)]
@@ -46,19 +46,26 @@ impl Sampler {
     #[cold]
     fn take(&mut self, operation: &Operation) {
         match operation {
-            Operation::Get { key, .. } => self.sample.push(key, key),
+            Operation::Get { key, kind, .. } => self.take_read(key, key, kind),
             Operation::Commit { request, .. } | Operation::CommitDistributed { request, .. } => {
                 self.take_commit(&request.commit);
             }
             Operation::Prepare { part, .. } => self.take_commit(&part.commit),
             // A page counts where it begins, since its span may reach far beyond its rows. It
             // counts as two keys, so that its bound is never named as a hot key.
-            Operation::Scan { scan, .. } if scan.after_ts.is_none() => {
+            Operation::Scan { scan, kind } if scan.after_ts.is_none() => {
                 let bound = if scan.backward { scan.end.as_ref() } else { Some(&scan.begin) };
                 let bound = bound.map_or(&[u8::MAX][..], |bound| bound);
-                self.sample.push(bound, &[bound, &[0]].concat());
+                self.take_read(bound, &[bound, &[0]].concat(), kind);
             }
             _ => {}
+        }
+    }
+
+    fn take_read(&mut self, lowest: &[u8], highest: &[u8], kind: &ReadKind) {
+        match kind {
+            ReadKind::Locking(_) => self.sample.push_locked_read(lowest, highest),
+            _ => self.sample.push(lowest, highest),
         }
     }
 
