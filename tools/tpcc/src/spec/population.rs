@@ -7,7 +7,9 @@ use fastrand::Rng;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    random::{NuRand, address, chance, digits, last_name, product_data, stream, text},
+    random::{
+        NuRand, address, chance, digits, district_info, last_name, product_data, stream, text,
+    },
     rows::{
         Account, Cents, Customer, History, Id, Item, Order, OrderLine, Site, Stock, StockInfo, now,
     },
@@ -68,7 +70,7 @@ impl Population {
     pub fn stock(self, warehouse: Id) -> impl Iterator<Item = (Id, (Stock, StockInfo))> {
         numbered(self.scale.items, self.rng(Part::Stock, warehouse, 0), |rng, _| {
             let stock = Stock { quantity: rng.i32(10..=100), ..Stock::default() };
-            let district_info = std::array::from_fn(|_| text(rng, 24..=24));
+            let district_info = std::array::from_fn(|_| district_info(rng));
             (stock, StockInfo { district_info, data: product_data(rng) })
         })
     }
@@ -173,7 +175,7 @@ impl Population {
             delivery_date: is_delivered.then_some(self.date),
             quantity: 5,
             amount: if is_delivered { 0 } else { rng.i64(1..=999_999) },
-            district_info: text(rng, 24..=24),
+            district_info: district_info(rng),
         }
     }
 
@@ -208,6 +210,9 @@ mod tests {
 
         let buyers: BTreeSet<_> = population.orders(1, 1).map(|(_, it)| it.0.customer).collect();
         assert!(buyers.into_iter().eq(1..=3_000));
+
+        let (_, (_, stock)) = population.stock(1).next().unwrap();
+        assert_eq!(stock.district_info.concat().matches(char::is_alphabetic).count(), 240);
 
         let items = population.items().take(3_000);
         assert!((250..350).contains(&items.filter(|it| it.1.data.contains("ORIGINAL")).count()));

@@ -65,6 +65,11 @@ pub(super) fn text(rng: &mut Rng, length: RangeInclusive<usize>) -> String {
     (0..rng.usize(length)).map(|_| rng.alphanumeric()).collect()
 }
 
+/// Returns `S_DIST_xx` or `OL_DIST_INFO`.
+pub(super) fn district_info(rng: &mut Rng) -> String {
+    (0..24).map(|_| rng.alphabetic()).collect()
+}
+
 /// Returns an "n-string".
 pub(super) fn digits(rng: &mut Rng, length: usize) -> String {
     (0..length).map(|_| rng.digit(10)).collect()

@@ -1,9 +1,9 @@
 //! Delivery in one district (clause 2.7.4.2).
 
-use palisade::Transaction;
+use palisade::{Prefix, Transaction};
 
 use super::{
-    reads::{Values, required},
+    reads::required,
     tables::{InDistrict, Tables},
 };
 use crate::{
@@ -38,13 +38,10 @@ async fn charge(
     input: &Delivery,
 ) -> Result<(), TpccError> {
     let customer = (district, order.customer);
-    let lines = (1..=order.line_count).map(|number| (district, id, number));
-    let line_keys = lines.clone().map(|key| tables.order_lines.key(key));
-    let keys = [tables.accounts.key(customer)].into_iter().chain(line_keys);
-    let mut values = Values::new(tx.get_many_for_update(keys).await?);
-    let mut account = values.row(&tables.accounts)?;
-    for key in lines {
-        let mut line = values.row(&tables.order_lines)?;
+    let lines = tables.order_lines.rows_for_update(tx, Prefix((district, id))).all().await?;
+    let account = tables.accounts.get_for_update(tx, customer).await?;
+    let mut account = required(account, &tables.accounts)?;
+    for (key, mut line) in lines {
         line.delivery_date = Some(input.date);
         account.balance += line.amount;
         tables.order_lines.put_in(tx, key, &line).await?;

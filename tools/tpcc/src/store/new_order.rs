@@ -1,14 +1,11 @@
-//! New-Order (clause 2.4.2). The constant rows are read first, so that the contended ones are
-//! locked for the shortest time.
+//! New-Order (clause 2.4.2) in three round trips: one reads, one checks that the order's id is
+//! free, and one commits.
 
 use std::mem;
 
 use palisade::{ClientError, Transaction};
 
-use super::{
-    reads::Values,
-    tables::{InDistrict, Warehouses},
-};
+use super::{reads::Values, tables::Warehouses};
 use crate::{
     error::TpccError,
     spec::{NewOrder, NewOrderOutput, Offer, OrderHeader, Placed},
@@ -31,8 +28,7 @@ pub(super) async fn run(
     warehouses: &Warehouses,
     input: &NewOrder,
 ) -> Result<NewOrderOutput, Rollback> {
-    let constant = read_constant(tx, warehouses, input).await?;
-    let locked = lock_changing(tx, warehouses, input).await?;
+    let (constant, locked) = read(tx, warehouses, input).await?;
     let placed = place(warehouses, input, constant, locked).map_err(Rollback::Failed)?;
     // An invalid order does the work for its valid items too (clause 2.4.2.3).
     write(tx, warehouses, input, &placed).await?;
@@ -42,14 +38,13 @@ pub(super) async fn run(
     }
 }
 
-async fn read_constant(
+/// Returns the constant rows, and those that the order changes.
+async fn read(
     tx: &mut Transaction,
     warehouses: &Warehouses,
     input: &NewOrder,
-) -> Result<Values, ClientError> {
+) -> Result<(Values, Values), ClientError> {
     let home = warehouses.of(input.warehouse);
-    // Reads only the schema, which the write of the order would read under the district's lock.
-    home.orders.get_many_in(tx, None::<InDistrict>).await?;
     let header = [
         home.warehouse.key(input.warehouse),
         home.districts.key(input.district),
@@ -58,17 +53,11 @@ async fn read_constant(
     let lines = input.items.iter().flat_map(|it| {
         [home.items.key(it.item), warehouses.of(it.supply_warehouse).stock_info.key(it.item)]
     });
-    tx.get_many(header.into_iter().chain(lines)).await.map(Values::new)
-}
-
-async fn lock_changing(
-    tx: &mut Transaction,
-    warehouses: &Warehouses,
-    input: &NewOrder,
-) -> Result<Values, ClientError> {
-    let next_order = warehouses.of(input.warehouse).next_order.key(input.district);
     let stock = input.items.iter().map(|it| warehouses.of(it.supply_warehouse).stock.key(it.item));
-    tx.get_many_for_update([next_order].into_iter().chain(stock)).await.map(Values::new)
+    let changing = [home.next_order.key(input.district)].into_iter().chain(stock);
+    let mut constant = tx.get_many_mixed(header.into_iter().chain(lines), changing).await?;
+    let locked = constant.split_off(constant.len() - 1 - input.items.len());
+    Ok((Values::new(constant), Values::new(locked)))
 }
 
 fn place(

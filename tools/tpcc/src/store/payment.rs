@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     error::TpccError,
-    spec::{Cents, CustomerChoice, History, Id, Payment, PaymentOutput},
+    spec::{Account, Cents, Customer, CustomerChoice, History, Id, Payment, PaymentOutput},
 };
 
 const STORED_DATA_CHARS: usize = 500;
@@ -21,19 +21,14 @@ pub(super) async fn run(
     input: &Payment,
 ) -> Result<PaymentOutput, TpccError> {
     let (home, payer) = (warehouses.of(input.warehouse), warehouses.of(input.customer_warehouse));
-    let mut keys = vec![home.warehouse.key(input.warehouse), home.districts.key(input.district)];
-    if let CustomerChoice::Id(id) = input.customer {
-        keys.push(payer.customers.key((input.customer_district, id)));
-    }
-    let mut values = Values::new(tx.get_many(keys).await?);
+    let (customer_id, found) = identify(tx, payer, input).await?;
+    let key = (input.customer_district, customer_id);
+    let sites = [home.warehouse.key(input.warehouse), home.districts.key(input.district)];
+    let constant = sites.into_iter().chain(found.is_none().then(|| payer.customers.key(key)));
+    let mut values = Values::new(tx.get_many_mixed(constant, [payer.accounts.key(key)]).await?);
     let (warehouse, district) = (values.row(&home.warehouse)?, values.row(&home.districts)?);
-    let (customer_id, customer) = match &input.customer {
-        CustomerChoice::Id(id) => (*id, values.row(&payer.customers)?),
-        CustomerChoice::LastName(name) => {
-            let namesakes = BY_NAME.range(Prefix((input.customer_district, name)));
-            middle_customer(payer, payer.customers.rows_in(tx, namesakes)).await?
-        }
-    };
+    let customer = found.map_or_else(|| values.row(&payer.customers), Ok)?;
+    let account = values.row(&payer.accounts)?;
 
     let data = if customer.has_bad_credit() {
         Some(note_payment(tx, payer, customer_id, input).await?)
@@ -41,10 +36,27 @@ pub(super) async fn run(
         None
     };
     let history = input.history(&warehouse, &district);
-    let balance = book(tx, payer, (input.customer_district, customer_id), &history).await?;
+    let balance = book(tx, payer, key, account, &history).await?;
     tx.add(home.warehouse_ytd.key(input.warehouse), input.amount)?;
     tx.add(home.district_ytd.key(input.district), input.amount)?;
     Ok(PaymentOutput { warehouse, district, customer_id, customer, balance, data })
+}
+
+/// Returns the customer's id, with the row if a search by name has read it.
+async fn identify(
+    tx: &mut Transaction,
+    tables: &Tables,
+    input: &Payment,
+) -> Result<(Id, Option<Customer>), TpccError> {
+    match &input.customer {
+        CustomerChoice::Id(id) => Ok((*id, None)),
+        CustomerChoice::LastName(name) => {
+            let namesakes = BY_NAME.range(Prefix((input.customer_district, name)));
+            let (id, row) =
+                middle_customer(tables, tables.customers.rows_in(tx, namesakes)).await?;
+            Ok((id, Some(row)))
+        }
+    }
 }
 
 /// Returns the displayed part of the new `C_DATA`.
@@ -67,9 +79,9 @@ async fn book(
     tx: &mut Transaction,
     tables: &Tables,
     key @ (district, customer): InDistrict,
+    mut account: Account,
     history: &History,
 ) -> Result<Cents, TpccError> {
-    let mut account = required(tables.accounts.get_for_update(tx, key).await?, &tables.accounts)?;
     account.balance -= history.amount;
     account.ytd_payment += history.amount;
     account.payment_count += 1;

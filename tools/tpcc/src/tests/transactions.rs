@@ -118,6 +118,16 @@ async fn delivery_takes_the_oldest_orders_and_skips_empty_districts() {
 }
 
 #[tokio::test]
+async fn delivery_selects_the_lines_by_their_order_and_not_by_their_count() {
+    let fixture = Fixture::load(1).await;
+    let tables = fixture.tables(1);
+    fixture.edit(&tables.orders, (3, 22), |it| it.line_count = 1).await;
+    let input = Delivery { warehouse: 1, carrier: 6, date: UNIX_EPOCH, delivered: [0; 10] };
+    fixture.execute(Input::Delivery(input)).await;
+    assert_eq!(row(&tables.order_lines, (3, 22, 5)).await.delivery_date, Some(UNIX_EPOCH));
+}
+
+#[tokio::test]
 async fn stock_level_counts_distinct_items_of_the_last_twenty_orders() {
     let fixture = Fixture::load(1).await;
     let lines = fixture.population.orders(1, 3).skip(10).flat_map(|(_, (_, lines))| lines);
