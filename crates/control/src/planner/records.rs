@@ -7,6 +7,9 @@ use palisade_wire::{MAX_COUNT, NodeId, PeerAddress, RangeId};
 use super::{fragments::Fragments, report::LoadReport, sample::KeyPattern, thresholds::Thresholds};
 use crate::{Plan, RangeMap};
 
+/// A range is being imported while each report adds more than one part in so many to its size.
+const IMPORT_GROWTH: u64 = 32;
+
 /// The shards that have reported recently, and the live ranges that were in any report.
 #[derive(Debug, Default)]
 pub(super) struct Records {
@@ -45,6 +48,9 @@ pub(super) struct RangeRecord {
     pub(super) hot_until_us: u64,
     /// Until when it splits only if it is large or its shard is busy.
     pub(super) crossed_until_us: u64,
+    /// Until when its samples may not have shown that it is crossed, because it is new or is being
+    /// imported. `None` before its first report.
+    unsampled_until_us: Option<u64>,
     /// When it was split off a range that should have stayed whole. It does not merge back soon.
     parted_us: Option<u64>,
     /// The number of recent proposals for it. Each doubles its rest.
@@ -73,6 +79,10 @@ impl ShardRecord {
 impl RangeRecord {
     pub(super) fn rests(&self, thresholds: &Thresholds, now_us: u64) -> bool {
         self.changed_us.is_some_and(|us| now_us < us + thresholds.rest_us(self.tries))
+    }
+
+    pub(super) fn awaits_samples(&self) -> bool {
+        self.unsampled_until_us.is_none_or(|us| self.reported_us < us)
     }
 
     /// Returns true if it may merge with a partner.
@@ -111,6 +121,11 @@ impl Records {
             let data_bytes = load.data_bytes;
             let first = RangeRecord { data_bytes, warm_us: now_us, ..RangeRecord::default() };
             let record = self.ranges.entry(load.range).or_insert(first);
+            let is_new = record.unsampled_until_us.is_none();
+            let is_imported = record.data_bytes + record.data_bytes / IMPORT_GROWTH < data_bytes;
+            let waits = (is_new || is_imported) && load.may_have_large_commits();
+            let wait_us = if waits { thresholds.patience_us() } else { 0 };
+            record.unsampled_until_us = record.unsampled_until_us.max(Some(now_us + wait_us));
             record.grows = record.data_bytes < data_bytes;
             (record.data_bytes, record.reported_us) = (data_bytes, now_us);
             if load.work_per_s >= thresholds.cold_work_per_s() {

@@ -9,6 +9,9 @@ use super::sample::KeyPattern;
 /// A report has this many of the busiest ranges, of the largest, and of the others in turn.
 pub const REPORTED_RANGES: usize = 16;
 
+/// About the work of a transaction that reads and writes ten keys.
+const LARGE_COMMIT_WORK: u64 = 150;
+
 /// The load of a shard in one interval.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LoadReport {
@@ -61,6 +64,12 @@ impl RangeLoad {
     /// ranges which grow together do not split together.
     pub fn is_large(&self, split_bytes: u64) -> bool {
         self.data_bytes > split_bytes.saturating_add(split_bytes / 35 * u64::from(self.range.0 % 8))
+    }
+
+    /// Returns true if it has commits, and enough work for many keys in each.
+    pub(super) fn may_have_large_commits(&self) -> bool {
+        let commits_per_s = self.local_commits_per_s.saturating_add(self.shared_commits_per_s);
+        (1..self.work_per_s / LARGE_COMMIT_WORK).contains(&commits_per_s)
     }
 
     /// Returns the newest of ascending keys, once the range has three quarters of a split size. A

@@ -158,6 +158,15 @@ impl<'a> Rules<'a> {
         self.thresholds.split_bytes_with(range_count, self.records.shards.len())
     }
 
+    /// Returns the present split size of a range.
+    fn split_bytes_of(&self, known: &RangeDescriptor) -> u64 {
+        if self.records.ranges[&known.range].awaits_samples() {
+            return self.thresholds.split_bytes;
+        }
+        // A rejoined range counts twice, so that its merge causes no split of the next range.
+        self.split_bytes(self.range_count + self.records.fragments.count_rejoined(self.map))
+    }
+
     fn is_busy(&self) -> bool {
         self.records.shards[&self.leader].is_busy(self.thresholds)
     }
@@ -169,10 +178,7 @@ impl<'a> Rules<'a> {
     }
 
     fn split_by_size(&self, known: &RangeDescriptor, load: &RangeLoad) -> Option<Action> {
-        let middle = load.middle_key.as_deref()?;
-        // A rejoined range counts twice, so that its merge causes no split of the next range.
-        let rejoined = self.records.fragments.count_rejoined(self.map);
-        let split_bytes = self.split_bytes(self.range_count + rejoined);
+        let (middle, split_bytes) = (load.middle_key.as_deref()?, self.split_bytes_of(known));
         // A client that reads or overwrites the rows in order has ascending keys too.
         let is_appended = |newest| newest > middle && self.records.ranges[&known.range].grows;
         // Merged partners do not split because ranges are few. A new planner does not know the

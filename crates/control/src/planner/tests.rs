@@ -417,3 +417,31 @@ fn busy_partners_with_many_local_commits_or_reads_stay_apart() {
         assert_eq!(model.ranges().len(), 2, "{work_per_commit:?}");
     }
 }
+
+#[test]
+fn imported_range_and_its_parts_wait_for_samples_before_they_spread() {
+    let mut model = Model::new(Mode::Raft, 0, TRANSFERS, 0);
+    // Without sampled keys, no range splits by load.
+    (model.team_size, model.work_per_local_commit) = (usize::MAX, 500);
+    for _ in 0..20 {
+        model.row_bytes += 15;
+        assert_eq!(model.run(1), []);
+    }
+    assert_eq!(model.run(5), []);
+    assert!((0..20).any(|_| {
+        model.run(1);
+        model.ranges().len() == 2
+    }));
+    model.run(4);
+    model.is_crossed = true;
+    model.run(30);
+    assert_eq!(model.ranges().len(), 2);
+}
+
+#[test]
+fn import_in_key_order_is_not_cut_below_the_full_size() {
+    let mut model = Model::new(Mode::Raft, 4_000, TRANSFERS, 0);
+    (model.rows, model.keys, model.work_per_local_commit) = (0, Keys::Ascending(400), 500);
+    assert_eq!(model.run(40), []);
+    assert!(model.run(60).contains(&Some(Reason::Appended)));
+}

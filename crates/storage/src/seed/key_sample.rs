@@ -54,7 +54,8 @@ impl KeySample {
         LiveData { keys: part(all.keys), bytes: part(all.bytes) }
     }
 
-    /// Returns the separator of two neighbouring keys that is closest to the middle of the bytes.
+    /// Returns the shortest separator of two neighbouring keys that has 40% to 60% of the bytes
+    /// below it, or else the closest one. A short key most likely lies between tenants or tables.
     pub(crate) fn split_key(&self) -> Option<Bytes> {
         let (half_bytes, mut below_bytes) = (self.bytes() / 2, 0);
         let pairs = self.0.iter().zip(self.0.iter().skip(1));
@@ -64,7 +65,10 @@ impl KeySample {
             (before < key && separator.len() <= MAX_SPLIT_KEY_BYTES)
                 .then_some((half_bytes.abs_diff(below_bytes), separator))
         });
-        candidates.min().map(|(_, separator)| Bytes::copy_from_slice(separator))
+        let rank = |&(distance_bytes, separator): &(u64, &[u8])| {
+            (distance_bytes.max(half_bytes / 5), separator.len(), distance_bytes)
+        };
+        candidates.min_by_key(rank).map(|(_, separator)| Bytes::copy_from_slice(separator))
     }
 }
 
@@ -76,4 +80,18 @@ fn keys_of(table: &SsTable, max_pieces: usize) -> Vec<Bytes> {
         keys.extend((1..pieces).map(|piece| index.separator(piece * index.blocks() / pieces)));
     }
     keys
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn split_key_prefers_the_end_of_a_prefix_near_the_middle() {
+        let split_key = |rows_of_first| {
+            let key = |row| format!("shop/{}/{row:02}", if row < rows_of_first { 1 } else { 2 });
+            KeySample((0..100).map(|row| (key(row).into(), 10)).collect()).split_key().unwrap()
+        };
+        assert_eq!([39, 42, 60, 61].map(split_key), ["shop/2/5", "shop/2", "shop/2", "shop/1/5"]);
+    }
 }
