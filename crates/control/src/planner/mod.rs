@@ -13,7 +13,6 @@
 //! drains and zones are left to [`Balance`](crate::Balance). See `docs/design/placement.md`.
 
 mod affinity;
-mod fragments;
 #[cfg(test)]
 mod model;
 mod moves;
@@ -91,7 +90,6 @@ impl Planner {
     pub fn follow_plans(&mut self, map: &RangeMap) {
         for plan in map.layout().plans() {
             self.records.inherit(plan);
-            self.records.fragments.follow(plan, map);
             let tied = plan.predecessors.iter().filter(|it| self.affinity.is_tied(it.range));
             let starts: Vec<_> = tied.filter_map(|it| Some(&map.get(it.range)?.start)).collect();
             if let [one, other] = starts[..] {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use palisade_wire::{MAX_COUNT, NodeId, PeerAddress, RangeId};
 
-use super::{fragments::Fragments, report::LoadReport, sample::KeyPattern, thresholds::Thresholds};
+use super::{report::LoadReport, sample::KeyPattern, thresholds::Thresholds};
 use crate::{Plan, RangeMap};
 
 /// A range is being imported while each report adds more than one part in so many to its size.
@@ -17,7 +17,6 @@ pub(super) struct Records {
     pub(super) ranges: BTreeMap<RangeId, RangeRecord>,
     /// For each range into which two partners have merged, the key at which they met.
     pub(super) seams: BTreeMap<RangeId, Vec<u8>>,
-    pub(super) fragments: Fragments,
     /// The time of the first report.
     since_us: Option<u64>,
     /// A version of the map in which all ranges were in place.
@@ -103,11 +102,6 @@ impl Records {
         self.since_us.is_none_or(|since_us| now_us < since_us + thresholds.patience_us())
     }
 
-    /// Returns true if a range stems from a merge of partners.
-    pub(super) fn is_merged(&self, range: RangeId) -> bool {
-        self.seams.contains_key(&range) || self.fragments.is_rejoined(range)
-    }
-
     pub(super) fn report(
         &mut self,
         from: PeerAddress,
@@ -117,7 +111,6 @@ impl Records {
     ) {
         self.since_us.get_or_insert(now_us);
         for load in &report.ranges {
-            self.fragments.report(load, thresholds, now_us);
             let data_bytes = load.data_bytes;
             let first = RangeRecord { data_bytes, warm_us: now_us, ..RangeRecord::default() };
             let record = self.ranges.entry(load.range).or_insert(first);
@@ -161,7 +154,6 @@ impl Records {
         if self.ranges.len() > 2 * map.ranges().len() {
             self.ranges.retain(|range, _| !map.is_retired(*range));
             self.seams.retain(|range, _| !map.is_retired(*range));
-            self.fragments.forget_retired(map);
         }
         self.follow_moves(map, is_usable, now_us);
         for plan in map.layout().plans() {

@@ -163,8 +163,7 @@ impl<'a> Rules<'a> {
         if self.records.ranges[&known.range].awaits_samples() {
             return self.thresholds.split_bytes;
         }
-        // A rejoined range counts twice, so that its merge causes no split of the next range.
-        self.split_bytes(self.range_count + self.records.fragments.count_rejoined(self.map))
+        self.split_bytes(self.range_count)
     }
 
     fn is_busy(&self) -> bool {
@@ -174,16 +173,16 @@ impl<'a> Rules<'a> {
     /// Returns true if a split would make many commits two-phase, and the load does not need it.
     fn stays_whole(&self, known: &RangeDescriptor) -> bool {
         let is_crossed = self.now_us < self.records.ranges[&known.range].crossed_until_us;
-        (is_crossed || self.records.is_merged(known.range)) && !self.is_busy()
+        (is_crossed || self.records.seams.contains_key(&known.range)) && !self.is_busy()
     }
 
     fn split_by_size(&self, known: &RangeDescriptor, load: &RangeLoad) -> Option<Action> {
-        let (middle, split_bytes) = (load.middle_key.as_deref()?, self.split_bytes_of(known));
+        let (split_bytes, middle) = (self.split_bytes_of(known), load.middle_key.as_deref()?);
         // A client that reads or overwrites the rows in order has ascending keys too.
         let is_appended = |newest| newest > middle && self.records.ranges[&known.range].grows;
         // Merged partners do not split because ranges are few. A new planner does not know the
         // merges of earlier ones, so it waits until samples can show that the range is crossed.
-        let may_be_merged = self.records.is_merged(known.range)
+        let may_be_merged = self.records.seams.contains_key(&known.range)
             || self.records.are_new(self.thresholds, self.now_us);
         let (key, reason) = match load.newest_key(split_bytes) {
             Some(newest) if is_appended(newest) => (newest, Reason::Appended),
@@ -203,7 +202,6 @@ impl<'a> Rules<'a> {
         };
         let helps = (self.is_busy() || load.data_bytes >= self.thresholds.small_bytes())
             && !self.stays_whole(known)
-            && self.records.fragments.allows_split(known.range, key, self.thresholds, self.now_us)
             && self.range_count / self.records.shards.len() < self.thresholds.ranges_per_shard
             && self.moves.relative_load() > OVERLOAD
             // Neither part is cold enough to merge again.
@@ -261,13 +259,14 @@ impl<'a> Rules<'a> {
         if are_small && lower.is_cold(thresholds) && upper.is_cold(thresholds) {
             return Some(Reason::Cold);
         }
-        let ranges = pair.map(|known| known.range);
-        let are_partners = lower.may_join(thresholds)
+        let belong_together = bytes < thresholds.split_bytes / 2
+            && lower.may_join(thresholds)
             && upper.may_join(thresholds)
-            && self.affinity.belong_together(ranges, self.records, thresholds);
-        let has_fragment = thresholds.merge_after_us < u64::MAX
-            && self.records.fragments.belong_together(ranges, thresholds);
-        let belong_together = bytes < thresholds.split_bytes / 2 && (are_partners || has_fragment);
+            && self.affinity.belong_together(
+                pair.map(|known| known.range),
+                self.records,
+                thresholds,
+            );
         belong_together.then_some(Reason::SharedCommits)
     }
 

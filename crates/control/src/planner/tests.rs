@@ -380,44 +380,6 @@ fn new_planner_waits_for_samples_before_it_spreads_a_range() {
     assert_eq!(model.ranges().len(), 1);
 }
 
-/// Returns two ranges on busy shards. Transactions with many reads cross the key between them.
-fn fragments() -> Model {
-    let mut model = Model::new(Mode::Raft, 100, IDLE, 0);
-    model.run(30);
-    assert_eq!(model.ranges().len(), 2);
-    (model.team_size, model.work) = (usize::MAX, Work { per_s: 4_000_000, ..TRANSFERS });
-    (model.work_per_shared_commit, model.work_per_local_commit) = (500, u64::MAX);
-    model
-}
-
-#[test]
-fn fragments_merge_on_busy_shards_and_split_only_at_a_shorter_key() {
-    // The second share also ties them, which records the removed key as a seam.
-    for work_per_shared_commit in [500, 90] {
-        let mut model = fragments();
-        model.work_per_shared_commit = work_per_shared_commit;
-        let removed_bytes = key(KEYS / 2).len();
-        assert!(model.run(40).contains(&Some(Reason::SharedCommits)));
-        model.run(60);
-        assert_eq!(model.ranges().len(), 1);
-
-        model.team_size = 1;
-        assert!(!model.run(120).contains(&Some(Reason::FewRanges)));
-        let ranges = model.ranges();
-        assert!(ranges.len() > 1 && ranges.iter().all(|it| it.start.len() < removed_bytes));
-    }
-}
-
-#[test]
-fn busy_partners_with_many_local_commits_or_reads_stay_apart() {
-    for work_per_commit in [(500, 3_000), (2_000, u64::MAX)] {
-        let mut model = fragments();
-        (model.work_per_shared_commit, model.work_per_local_commit) = work_per_commit;
-        model.run(60);
-        assert_eq!(model.ranges().len(), 2, "{work_per_commit:?}");
-    }
-}
-
 #[test]
 fn imported_range_and_its_parts_wait_for_samples_before_they_spread() {
     let mut model = Model::new(Mode::Raft, 0, TRANSFERS, 0);

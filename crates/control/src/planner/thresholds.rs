@@ -93,11 +93,6 @@ impl Thresholds {
         15 * self.report_us
     }
 
-    /// Returns how long the merge of a fragment restricts the keys of splits by load.
-    pub(super) fn rejoined_pause_us(&self) -> u64 {
-        900 * self.report_us
-    }
-
     /// Returns how long a range is not split by load after it had a hot key.
     pub(super) fn hot_pause_us(&self) -> u64 {
         150 * self.report_us
