@@ -155,6 +155,11 @@ fn replicas_are_set_for_the_cluster_and_for_a_span() {
         let status = text(&palisade(&cluster, &["status"]).await);
         assert!(status.contains("more replicas than there are nodes"), "{status}");
         expect(&cluster, "replicas --reset --from a --json", 0, r#""spans":[]"#).await;
+        // Range 0 can't grow to five while a node is down, and the command does not wait for that.
+        cluster.kill(4).unwrap();
+        let undrained = palisade(&cluster, &["node", "undrain", "4"]).await;
+        assert!(undrained.status.success(), "{}", text(&undrained));
+        client.set_replicas(1).await.unwrap();
         assert_eq!(client.get("ledger/1").await.unwrap().unwrap().value, "kept");
     });
 }

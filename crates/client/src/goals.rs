@@ -10,10 +10,12 @@ use bytes::Bytes;
 use futures_timer::Delay;
 use futures_util::future::join_all;
 use palisade_control::{
-    Change, Goal, GoalStep, InvalidChange, NodeAddress, RangeDescriptor, RangeMap, ReplicaSetting,
-    ReplicaTargets, Topology,
+    Change, Goal, GoalStep, InvalidChange, NodeAddress, Outage, RangeDescriptor, RangeMap,
+    ReplicaSetting, ReplicaTargets, Topology,
 };
-use palisade_wire::{Admission, ClusterVersion, PeerAddress, RangeId, ShardId, ShardStatus};
+use palisade_wire::{
+    Admission, ClusterVersion, NodeId, PeerAddress, RangeId, ShardId, ShardStatus,
+};
 
 use crate::{Client, ClientError, Rejection};
 
@@ -72,7 +74,7 @@ pub(crate) async fn resize(client: &Client, setting: ReplicaSetting) -> Result<(
         let targets = ReplicaTargets::new(&map);
         let ranges = map.overlapping(begin, end).iter().chain(&map.ranges()[..1]);
         let pending: Vec<_> = ranges.filter(|known| !targets.is_reached(known)).collect();
-        if pending.is_empty() {
+        if pending.is_empty() || progress.only_range_0_lacks_nodes(&pending, &map).await? {
             return Ok(());
         }
         if pending.len() < fewest {
@@ -151,18 +153,40 @@ impl<'a> Progress<'a> {
         Self { client, accepted: None, checked_at: Instant::now(), refused_since: None }
     }
 
-    /// Fails unless some range is changing on live nodes. The `pending` ones may wait behind it.
-    async fn check_resize(
+    async fn problems_of_nodes(
         &self,
-        pending: &[&RangeDescriptor],
         map: &RangeMap,
-    ) -> Result<(), ClientError> {
+    ) -> Result<Vec<(NodeId, &'static str)>, ClientError> {
         let mut problems = Vec::new();
         for known in map.nodes().iter().filter(|known| !known.is_removed) {
             let problem =
                 self.problem_of(PeerAddress { node: known.node, shard: ShardId(0) }).await?;
             problems.extend(problem.map(|problem| (known.node, problem)));
         }
+        Ok(problems)
+    }
+
+    /// Returns true if only range 0 is pending, and it has the right number for the live nodes.
+    async fn only_range_0_lacks_nodes(
+        &self,
+        pending: &[&RangeDescriptor],
+        map: &RangeMap,
+    ) -> Result<bool, ClientError> {
+        let [known @ RangeDescriptor { range: RangeId::CONTROL, .. }] = pending else {
+            return Ok(false);
+        };
+        let silent = self.problems_of_nodes(map).await?.into_iter().map(|(node, _)| node).collect();
+        let outage = Outage { silent, ..Outage::default() };
+        Ok(ReplicaTargets::new(map).during(&outage).is_reached(known))
+    }
+
+    /// Fails unless some range is changing on live nodes. The `pending` ones may wait behind it.
+    async fn check_resize(
+        &self,
+        pending: &[&RangeDescriptor],
+        map: &RangeMap,
+    ) -> Result<(), ClientError> {
+        let problems = self.problems_of_nodes(map).await?;
         let is_live = |node| problems.iter().all(|(other, _)| *other != node);
         let mut changing = map.ranges().iter().filter(|known| !map.is_at_rest(known));
         if changing.any(|known| known.can_move(is_live) && known.placement.nodes().all(is_live)) {

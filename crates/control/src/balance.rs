@@ -165,11 +165,10 @@ impl Balance {
                 },
             };
             if moving < limit
-                && let Some(to) = load.replacement_for(from, range)
+                && let Some(change) = load.replace(from, range)
             {
                 moving += 1;
-                load.add(to);
-                changes.extend(moved(range, from, to).map(|change| (change, reason)));
+                changes.push((change, reason));
             }
         }
         let (targets, planted) = (load.targets, self.planted);
@@ -297,6 +296,22 @@ impl<'a> Load<'a> {
         let are_equal = self.map.founder_shards().is_none();
         let has_shard = move |node| are_equal || !self.map.lacks_shard(PeerAddress { node, shard });
         self.counts.iter().filter(move |(node, _)| has_shard(**node))
+    }
+
+    /// Moves the replica of a range on `from` to a free node. Without one, a learner takes the
+    /// place of a voter, if a setting applies.
+    fn replace(&mut self, from: NodeId, range: &RangeDescriptor) -> Option<Change> {
+        if let Some(to) = self.replacement_for(from, range) {
+            self.add(to);
+            return moved(range, from, to);
+        }
+        let mut placement = self.targets.is_set(range).then(|| range.placement.clone())?;
+        let voter = placement.replicas.iter().position(|at| at.node == from)?;
+        let learner =
+            placement.learners.iter().position(|at| self.counts.contains_key(&at.node))?;
+        placement.replicas.remove(voter);
+        placement.replicas.push(placement.learners.remove(learner));
+        Some(Change::Place { range: range.range, version: range.version, placement })
     }
 
     /// Returns the node that should receive the replica of a range on `from`: of those in the zone

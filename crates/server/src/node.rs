@@ -81,7 +81,10 @@ pub enum StartError {
     #[error(transparent)]
     Recovery(#[from] RecoveryError<WalError>),
     /// The node has no data, and its configuration contradicts the shape that its peers have.
-    #[error(transparent)]
+    #[error(
+        "this new node differs from a running peer: {0}. In a new cluster, that peer may be the \
+         mistaken one. To change `shards` here, also delete this node's unused data directory"
+    )]
     Shape(#[from] ShapeChanged),
     /// The clock is too far behind the last timestamp in the log: it was set back now, or was ahead
     /// before. Retryable once the clock is correct.

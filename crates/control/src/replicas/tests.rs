@@ -152,6 +152,17 @@ fn lost_replicas_without_a_replacement_are_given_up_down_to_three() {
 }
 
 #[test]
+fn learner_replaces_a_lost_voter_if_no_node_is_free() {
+    let mut map = cluster("aaaaaa", Mode::Raft, 5);
+    let (known, placed) = (&map.ranges()[1], placement(&[0, 1, 2, 3, 4], &[5]));
+    let change = Change::Place { range: known.range, version: known.version, placement: placed };
+    map.apply(&change).unwrap();
+    complete(&mut map, &change);
+    lose(&mut map, &[0, 1]);
+    assert_eq!(map.ranges()[1].placement, placement(&[2, 3, 4, 5], &[]));
+}
+
+#[test]
 fn lost_replica_leaves_before_one_that_restarts() {
     let (mut map, mut balance) = (cluster("aaaaa", Mode::Raft, 5), Balance::default());
     balance.next_changes(&map, |node| node.0 > 0, 1, 0);

@@ -120,7 +120,7 @@ fn check_agreement(
     let differences: Vec<_> = sent()
         .filter_map(|theirs| shape.check_unchanged(theirs.as_ref().unwrap_or(&of_old_peer)).err())
         .collect();
-    // The first founder that runs may be the mistaken one, so those yet to start count too.
+    // A founder needs more than half of the others, including those yet to start.
     let voters = if joins { sent().count() } else { peers().count() };
     let is_outvoted = 2 * differences.len() >= voters;
     differences.into_iter().next().filter(|_| is_outvoted).map_or(Ok(()), Err)
