@@ -210,7 +210,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("unsynced-confirmation", "", 0, |p| protocol(p, ProtocolFault::UnsyncedConfirmation)),
     fault("commit-by-counting", "", 1, |p| protocol(p, ProtocolFault::CommitByCounting)),
     fault("endless-lease", "", 2, |p| protocol(p, ProtocolFault::EndlessLease)),
-    fault("break-promises", "", 3, |p| protocol(p, ProtocolFault::BreakPromises)),
+    fault("break-promises", "", 2, |p| protocol(p, ProtocolFault::BreakPromises)),
     fault("early-reads", "", 48, |p| protocol(p, ProtocolFault::EarlyReads)),
     // Only groups that grow or shrink replace several voters at once.
     fault("no-joint-consensus", "", 1, |p| {
@@ -226,7 +226,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("any-epoch", "", 3, |p| removals(p, ProtocolFault::AnyEpoch)),
     fault("endless-lease-of-chain", "", 2, |p| removals(p, ProtocolFault::EndlessLease)),
     fault("unfed-tail", "", 78, |p| removals(p, ProtocolFault::UnfedTail)),
-    fault("hasty-tail", "", 26, |p| removals(p, ProtocolFault::HastyTail)),
+    fault("hasty-tail", "", 37, |p| removals(p, ProtocolFault::HastyTail)),
     // A leader with a longer timing outlasts a silence in which its followers begin pre-votes. Lost
     // heartbeats let one of them renew its promise before the other.
     fault("stand-unlooked", LEASES, 1, |p| {
@@ -237,7 +237,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         (p.has_uneven_timing, p.loss, p.delay_us) = (true, 2_000, 15_000);
     }),
     fault("forget-votes", "", 2, |p| plant(p, TestFault::ForgetVotes)),
-    fault("forget-outcomes", "", 35, |p| plant(p, TestFault::ForgetOutcomes)),
+    fault("forget-outcomes", "", 2, |p| plant(p, TestFault::ForgetOutcomes)),
     // The node that loses its logs must hold what another one missed.
     fault("trust-empty-log", "", 34, |p| {
         plant(p, TestFault::TrustEmptyLog);
@@ -279,7 +279,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         (p.ranges_per_mode, p.sync_us) = (2, 5_000);
         (p.transaction_percent, p.callers, p.think_us) = (90, 8, 2_000);
     }),
-    fault("eager-votes", TRANSACTIONS, 26, |p| plant(p, TestFault::EagerVotes)),
+    fault("eager-votes", TRANSACTIONS, 27, |p| plant(p, TestFault::EagerVotes)),
     fault("skip-participant", "", 2, |p| plant(p, TestFault::SkipParticipant)),
     fault("forget-decisions", "", 28, |p| plant(p, TestFault::ForgetDecisions)),
     // A chain with a prepared part changes its epoch while another part is delayed.
@@ -322,7 +322,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         p.only = Some(Mode::Chain);
     }),
     fault("early-immediate-reads", "", 0, |p| plant(p, TestFault::EarlyImmediateReads)),
-    fault("ignore-dirty-keys", "", 40, |p| {
+    fault("ignore-dirty-keys", "", 164, |p| {
         plant(p, TestFault::IgnoreDirtyKeys);
         p.only = Some(Mode::Chain);
     }),
@@ -340,7 +340,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         p.operator_interval_us = 300_000;
         p.max_message_bytes = 1;
     }),
-    fault("sealed-reads", "", 41, |p| {
+    fault("sealed-reads", "", 2, |p| {
         switches(p, TestFault::Protocol(ProtocolFault::SealedReads));
     }),
     fault("eager-founders", "", 0, |p| {
@@ -360,7 +360,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         plans(p, TestFault::ReviveRetired, &[FaultKind::Crash]);
     }),
     fault("early-founder", "at most one range", 0, |p| plans(p, TestFault::EarlyFounder, &[])),
-    fault("equal-thresholds", "comes to rest", 123, |p| {
+    fault("equal-thresholds", "comes to rest", 39, |p| {
         *p = Parameters { faults: vec![FaultKind::Pause], ..Parameters::draw_plain_splits(p.seed) };
         plant(p, TestFault::Planner(PlannerFault::EqualThresholds));
     }),
@@ -371,7 +371,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         retries(p, RouterFault::DropRetiredTokens);
         p.transaction_percent = 90;
     }),
-    fault("no-resumption", "a healed cluster", 0, |p| {
+    fault("no-resumption", "a healed cluster", 1, |p| {
         plans(p, TestFault::NoResumption, &[FaultKind::Crash]);
     }),
     fault("name-unsynced-tables", "", 0, |p| {
@@ -390,7 +390,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         tables(p, TestFault::Storage(StorageFault::IgnoreDeletedSpans));
     }),
     fault("forget-changes", "", 2, |p| tables(p, TestFault::Storage(StorageFault::ForgetChanges))),
-    fault("read-tables-early", "", 0, |p| {
+    fault("read-tables-early", "", 1, |p| {
         cold_tables(p, TestFault::Storage(StorageFault::ReadTablesEarly));
     }),
     fault("use-replaced-tables", "", 5, |p| {
@@ -421,12 +421,12 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         plant(p, TestFault::OtherState);
         (p.nodes, p.compare_entries, p.first_version) = (3, 16, ClusterVersion::OLDEST);
     }),
-    fault("finalize-early", "older programs never", 0, |p| {
+    fault("finalize-early", "older programs never", 2, |p| {
         plant(p, TestFault::FinalizeEarly);
         (p.nodes, p.first_version) = (3, ClusterVersion::OLDEST);
     }),
     fault("run-expired", "", 2, |p| plant(p, TestFault::RunExpired)),
-    fault("forget-forwarded", "", 42, |p| plant(p, TestFault::ForgetForwarded)),
+    fault("forget-forwarded", "", 53, |p| plant(p, TestFault::ForgetForwarded)),
     // Stale responses reach a restarted shard while the commits that it has passed on wait long.
     fault("reuse-forward-ids", "", 3, |p| {
         focused(p, TestFault::ReuseForwardIds, Some(Mode::Raft), &[FaultKind::Crash]);
