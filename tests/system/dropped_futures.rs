@@ -1,4 +1,4 @@
-//! Calls that are dropped or time out before they complete, in an embedded database and on a cluster.
+//! Calls that are dropped or time out, in an embedded database and on a cluster.
 
 use std::{future::poll_fn, pin::pin, task::Poll, time::Duration};
 

@@ -377,11 +377,11 @@ fn obstacle(
         let range = range.range;
         // A split or a merge ends first.
         return map.layout().plan_of(range).is_none().then(|| {
-        format!(
-                "{range} can't shrink while its other replicas are down, slow, full or damaged: see \
-                 `palisade status`. {node} is drained once they recover"
-        )
-    });
+            format!(
+                "{range} can't shrink while its other replicas are down, slow, full or damaged: \
+                 see `palisade status`. {node} is drained once they recover"
+            )
+        });
     }
     let has_shard =
         |&node: &NodeId| !topology.ranges.lacks_shard(PeerAddress { node, shard: range.shard() });
