@@ -36,6 +36,9 @@ const IDLE: Duration = Duration::from_secs(35);
 /// Time after the last write of that work in which a database gives space back.
 const SHRINKING: Duration = Duration::from_secs(18);
 
+/// So few written bytes are no flush or compaction. Palisade updates its manifest after each put.
+const BOOKKEEPING_BYTES: f64 = 65_536.0;
+
 /// A part of the measurement.
 #[derive(Clone, Copy, Debug, ValueEnum)]
 pub(super) enum Step {
@@ -165,13 +168,13 @@ impl Steps<'_> {
         self.wait_for_silence(|| self.stay_busy())
     }
 
-    /// Waits until the database has written nothing for two seconds. Calls `before` for each try.
+    /// Waits until the database has written no rows for two seconds. Calls `before` for each try.
     fn wait_for_silence(&self, before: impl Fn() -> anyhow::Result<()>) -> anyhow::Result<()> {
         for _ in 0..300 {
             before()?;
             let meter = Meter::start(self.path)?;
             thread::sleep(Duration::from_secs(2));
-            if meter.usage()?.written_bytes == 0.0 {
+            if meter.usage()?.written_bytes < BOOKKEEPING_BYTES {
                 return Ok(());
             }
         }
