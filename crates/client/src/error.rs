@@ -87,6 +87,16 @@ pub enum ClientError {
          transaction or try; nothing was changed"
     )]
     InvalidSavepoint,
+    /// A node refuses the credential, or a connection without TLS. Nothing was changed. Retryable
+    /// if the refusal is.
+    #[error("{address} refuses the login: {refusal}")]
+    #[non_exhaustive]
+    LoginRefused {
+        /// The address of the node.
+        address: SocketAddr,
+        /// The cause.
+        refusal: wire::LoginRefusal,
+    },
     /// A leadership can't go to this shard. Nothing was changed. Not retryable.
     #[error("{to} can't lead {range}: {reason}")]
     #[non_exhaustive]
@@ -289,6 +299,7 @@ impl ClientError {
             | Self::NoResources(_)
             | Self::Aborted => true,
             Self::Rejected(rejection) => rejection.is_retryable(),
+            Self::LoginRefused { refusal, .. } => refusal.is_retryable(),
             Self::CannotChangeRanges { is_retryable, .. } => *is_retryable,
             Self::ConditionFailed { .. }
             | Self::NotInteger { .. }
@@ -347,6 +358,7 @@ impl ClientError {
             | Self::CannotLead { .. }
             | Self::CannotChangeRanges { .. }
             | Self::WrongPort { .. }
+            | Self::LoginRefused { .. }
             | Self::TooManyConnections { .. }
             | Self::NoResources(_)
             | Self::NodeDown => false,
@@ -374,6 +386,7 @@ impl ClientError {
             wire::Refusal::PeerPort => {
                 Self::WrongPort { address, found: "it is a `peer_port`; use the `client_port`" }
             }
+            wire::Refusal::Login(refusal) => Self::LoginRefused { address, refusal },
             other => Self::Refused(Refusal::of(other)),
         }
     }

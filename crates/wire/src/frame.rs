@@ -70,6 +70,8 @@ pub enum FrameKind {
     /// A client's first frame after its handshake: the [`PeerAddress`](crate::PeerAddress) of
     /// another shard, to which all further bytes are relayed. From version 20 on.
     Tunnel = 11,
+    /// A client's first frame over TLS: a [`TokenHello`](crate::TokenHello). From version 20 on.
+    TokenHello = 12,
 }
 
 impl FrameKind {
@@ -86,6 +88,7 @@ impl FrameKind {
             9 => Self::Shape,
             10 => Self::Time,
             11 => Self::Tunnel,
+            12 => Self::TokenHello,
             tag => return Err(WireError::UnknownTag { what: "frame kind", tag }),
         })
     }

@@ -56,8 +56,9 @@ pub use frame::{
 };
 pub use generation::{Generation, Origin};
 pub use handshake::{
-    Accepted, Acceptor, AccessKey, AccessRole, ClientHello, ClusterSecret, Initiator, KeyError,
-    KeyId, Keyring, NONCE_BYTES, Nonce, Offer, PROOF_BYTES, PeerHello, Proof, Refusal, Welcome,
+    Accepted, Acceptor, AccessKey, AccessRole, ChannelBinding, ClientHello, ClusterSecret,
+    Initiator, KeyError, KeyId, Keyring, LoginRefusal, NONCE_BYTES, Nonce, Offer, PROOF_BYTES,
+    PeerHello, Proof, Refusal, Token, TokenHash, TokenHello, Welcome,
 };
 pub use ids::{Mode, NodeId, PeerAddress, RangeId, SessionId, ShardId, TxnId};
 pub use key_span::{KeySpan, Prefix};

@@ -133,9 +133,12 @@ pub enum Rejection {
          with `joined = true`, and restart the first node"
     )]
     NotConfigured,
-    /// Only administrators may change ranges, members and modes, or restore a backup. Not
+    /// The request needs an administrator, or covers keys that the user's roles do not grant. Not
     /// retryable.
-    #[error("only the key of an administrator allows this change")]
+    #[error(
+        "not permitted: it needs an administrator, or keys that the user's roles do not grant \
+         (see `palisade user whoami`)"
+    )]
     NotPermitted,
     /// A backup is being restored, or its restore was interrupted: the range has a part of the
     /// rows. Not retryable until a restore has ended.

@@ -47,7 +47,9 @@ impl Refusal {
             wire::Refusal::NoProof => Self::NoProof,
             wire::Refusal::Removed => Self::Removed,
             wire::Refusal::WrongProof => Self::WrongProof,
-            wire::Refusal::TooManyConnections { .. } | wire::Refusal::PeerPort => {
+            wire::Refusal::TooManyConnections { .. }
+            | wire::Refusal::PeerPort
+            | wire::Refusal::Login(_) => {
                 unreachable!("{refusal:?} has a variant of `ClientError`")
             }
         }

@@ -73,6 +73,7 @@ impl ConnectError {
                 "a node of another cluster has the node's address"
             }
             Self::Refused(Refusal::OtherAddress) => "another shard has the shard's address",
+            Self::Refused(Refusal::Login(refusal)) => refusal.message(),
             Self::Refused(Refusal::Removed) => "the node was removed from the cluster",
             Self::Refused(Refusal::OtherVersion { .. })
             | Self::Invalid(WireError::Version { .. }) => {

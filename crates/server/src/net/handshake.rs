@@ -140,7 +140,7 @@ impl Handshake<'_> {
         let Gate { cluster_id, at, .. } = *gate;
         let nonce = nonce(Offer::NEWEST)?;
         let welcome = Welcome { cluster_id, at, nonce, proof: None };
-        let (welcome, acceptor) = Acceptor::answer(&port.keys, (payload, key), welcome)?;
+        let (welcome, acceptor) = Acceptor::answer(&port.keys, (payload, key), welcome, None)?;
         self.send(FrameKind::Welcome, &welcome).await?;
         if let Some(accepted) = acceptor.without_proof() {
             return Ok((hello, accepted));

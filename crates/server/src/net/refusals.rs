@@ -51,6 +51,7 @@ impl ConnectionError {
                 Refusal::Removed => "removed",
                 Refusal::TooManyConnections { .. } => "too_many_connections",
                 Refusal::PeerPort => "other_port",
+                Refusal::Login(refusal) => refusal.name(),
             },
         }
     }

@@ -3,7 +3,10 @@
 use bytes::{BufMut, BytesMut};
 use thiserror::Error;
 
-use super::keys::{KeyId, Proof};
+use super::{
+    keys::{KeyId, Proof},
+    login_refusal::LoginRefusal,
+};
 use crate::{Decode, Encode, PeerAddress, Reader, WireError};
 
 /// Length of a [`Nonce`], in bytes.
@@ -52,10 +55,10 @@ pub struct Welcome {
     pub proof: Option<Proof>,
 }
 
-/// Why a connection is refused. Nothing was done on it. Only [`Refusal::TooManyConnections`] is
-/// retryable: for the others, a setting must change first.
+/// Why a connection is refused. Nothing was done on it. Only [`Refusal::TooManyConnections`] and
+/// some refusals of a login are retryable: for the others, a setting must change first.
 ///
-/// Programs of version 19 lack the last two. They take a refusal that they can't decode for a
+/// Programs of version 19 lack the last three. They take a refusal that they can't decode for a
 /// closed connection, which is what a node of their version does in these cases.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum Refusal {
@@ -110,6 +113,9 @@ pub enum Refusal {
     /// A client has connected to the port for peers.
     #[error("the port is the node's `peer_port`, and clients need its `client_port`")]
     PeerPort,
+    /// The login is refused. It may also end an open connection, whose requests may take effect.
+    #[error(transparent)]
+    Login(#[from] LoginRefusal),
 }
 
 fn put_key(out: &mut BytesMut, key: Option<KeyId>) {
@@ -209,6 +215,10 @@ impl Encode for Refusal {
                 out.put_u32_le(limit);
             }
             Self::PeerPort => out.put_u8(17),
+            Self::Login(refusal) => {
+                out.put_u8(18);
+                refusal.encode(out);
+            }
         }
     }
 }
@@ -226,6 +236,7 @@ impl Decode for Refusal {
             8 => Self::Removed,
             16 => Self::TooManyConnections { limit: reader.u32()? },
             17 => Self::PeerPort,
+            18 => Self::Login(LoginRefusal::decode(reader)?),
             tag => return Err(WireError::UnknownTag { what: "refusal", tag }),
         })
     }

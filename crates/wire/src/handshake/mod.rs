@@ -13,23 +13,24 @@
 //! proof as its own. Each key belongs to one [`AccessRole`]; a key of a client proves nothing to a
 //! peer.
 //!
-//! The nonces also negotiate the version of the connection: see [`Offer`].
+//! The nonces also negotiate the version of the connection: see [`Offer`]. A cluster without a
+//! secret neither gives nor asks for proofs. A side that holds a key refuses such a cluster.
 //!
-//! A cluster without a secret neither gives nor asks for proofs. A side that holds a key refuses
-//! such a cluster.
-//!
-//! Left out: encryption and the integrity of what follows. Someone who can change the packets of a
-//! connection can take it over after the handshake. TLS belongs below the first frame, where both
-//! sides read and write a stream.
+//! TLS lies below the first frame, and the proofs cover its session. A user needs no proof: it logs
+//! in with the certificate of that session, or with a [`TokenHello`].
 
 mod keys;
+mod login_refusal;
 mod messages;
 mod offer;
 mod proof;
+mod token;
 
 pub use keys::{
     AccessKey, AccessRole, ClusterSecret, KeyError, KeyId, Keyring, PROOF_BYTES, Proof,
 };
+pub use login_refusal::LoginRefusal;
 pub use messages::{ClientHello, NONCE_BYTES, Nonce, PeerHello, Refusal, Welcome};
 pub use offer::Offer;
-pub use proof::{Accepted, Acceptor, Initiator};
+pub use proof::{Accepted, Acceptor, ChannelBinding, Initiator};
+pub use token::{Token, TokenHash, TokenHello};

@@ -14,17 +14,23 @@ enum Side {
     Acceptor,
 }
 
+/// Bytes that only the two ends of one TLS session have (RFC 9266). A proof that covers them can't
+/// be passed on to another session, or to a connection without TLS.
+pub type ChannelBinding = [u8; 32];
+
 /// The messages of a handshake, of which a proof is made.
 #[derive(Debug)]
 struct Transcript {
     hello: Bytes,
+    /// The welcome without its proof, which has a fixed length, and the channel binding.
     welcome: Bytes,
 }
 
 impl Transcript {
-    fn new(hello: Bytes, welcome: &Welcome) -> Self {
+    fn new(hello: Bytes, welcome: &Welcome, binding: Option<ChannelBinding>) -> Self {
         let mut out = BytesMut::new();
         Welcome { proof: None, ..*welcome }.encode(&mut out);
+        out.extend(binding.iter().flatten());
         Self { hello, welcome: out.freeze() }
     }
 
@@ -53,6 +59,7 @@ impl Transcript {
 pub struct Initiator {
     key: Option<AccessKey>,
     hello: Bytes,
+    binding: Option<ChannelBinding>,
 }
 
 impl Initiator {
@@ -60,7 +67,13 @@ impl Initiator {
     pub fn new(key: Option<AccessKey>, hello: &impl Encode) -> Self {
         let mut out = BytesMut::new();
         hello.encode(&mut out);
-        Self { key, hello: out.freeze() }
+        Self { key, hello: out.freeze(), binding: None }
+    }
+
+    /// Makes the proofs cover a TLS session, if the connection has one.
+    #[must_use]
+    pub fn bound_to(self, binding: Option<ChannelBinding>) -> Self {
+        Self { binding, ..self }
     }
 
     /// Returns the encoded hello.
@@ -76,7 +89,7 @@ impl Initiator {
     pub fn check(&self, welcome: &Welcome) -> Result<Option<Proof>, Refusal> {
         let Some(key) = &self.key else { return Ok(None) };
         let proof = welcome.proof.ok_or(Refusal::NoProof)?;
-        let transcript = Transcript::new(self.hello.clone(), welcome);
+        let transcript = Transcript::new(self.hello.clone(), welcome, self.binding);
         transcript.verify(key, Side::Acceptor, proof)?;
         Ok(Some(transcript.prove(key, Side::Initiator)))
     }
@@ -115,12 +128,13 @@ impl Acceptor {
         keyring: &Keyring,
         (hello, key): (Bytes, Option<KeyId>),
         welcome: Welcome,
+        binding: Option<ChannelBinding>,
     ) -> Result<(Welcome, Self), Refusal> {
         if keyring.is_empty() {
             return Ok((Welcome { proof: None, ..welcome }, Self { expected: None }));
         }
         let key = keyring.find(key.ok_or(Refusal::KeyNeeded)?).ok_or(Refusal::UnknownKey)?;
-        let transcript = Transcript::new(hello, &welcome);
+        let transcript = Transcript::new(hello, &welcome, binding);
         let proof = Some(transcript.prove(key, Side::Acceptor));
         Ok((Welcome { proof, ..welcome }, Self { expected: Some((*key, transcript)) }))
     }
@@ -169,7 +183,7 @@ mod tests {
         let keyring = Keyring::new(&[secret(1), secret(2)], &CLIENTS);
         for (held, role) in [(1, AccessRole::Client), (2, AccessRole::Admin)] {
             let (initiator, id) = initiator(Some(secret(held).key(role)), 3);
-            let answer = Acceptor::answer(&keyring, (initiator.hello(), id), welcome(4));
+            let answer = Acceptor::answer(&keyring, (initiator.hello(), id), welcome(4), None);
             let (welcome, acceptor) = answer.unwrap();
             assert_eq!(acceptor.without_proof(), None);
             let proof = initiator.check(&welcome).unwrap().unwrap();
@@ -184,14 +198,14 @@ mod tests {
         let keyring = Keyring::new(&[secret(1)], &CLIENTS);
         let refused = |key| {
             let (initiator, id) = initiator(key, 3);
-            Acceptor::answer(&keyring, (initiator.hello(), id), welcome(4)).unwrap_err()
+            Acceptor::answer(&keyring, (initiator.hello(), id), welcome(4), None).unwrap_err()
         };
         assert_eq!(refused(None), Refusal::KeyNeeded);
         assert_eq!(refused(Some(secret(2).key(AccessRole::Client))), Refusal::UnknownKey);
         assert_eq!(refused(Some(secret(1).key(AccessRole::Peer))), Refusal::UnknownKey);
         // A client with a key trusts neither a cluster without a secret nor a wrong proof.
         let (initiator, id) = initiator(Some(secret(1).key(AccessRole::Client)), 3);
-        let open = Acceptor::answer(&Keyring::default(), (initiator.hello(), id), welcome(4));
+        let open = Acceptor::answer(&Keyring::default(), (initiator.hello(), id), welcome(4), None);
         let (open, acceptor) = open.unwrap();
         assert_eq!(acceptor.without_proof(), Some(Accepted::Open));
         assert_eq!(initiator.check(&open), Err(Refusal::NoProof));
@@ -201,12 +215,24 @@ mod tests {
     }
 
     #[test]
+    fn proof_is_bound_to_its_tls_session() {
+        let keyring = Keyring::new(&[secret(1)], &CLIENTS);
+        let sessions = [None, Some([1; 32]), Some([2; 32])];
+        for (ours, theirs) in sessions.iter().flat_map(|ours| sessions.map(|it| (*ours, it))) {
+            let (initiator, id) = initiator(Some(secret(1).key(AccessRole::Client)), 3);
+            let answer = Acceptor::answer(&keyring, (initiator.hello(), id), welcome(4), theirs);
+            assert_eq!(initiator.bound_to(ours).check(&answer.unwrap().0).is_ok(), ours == theirs);
+        }
+    }
+
+    #[test]
     fn proof_is_bound_to_nonces_and_messages() {
         let key = secret(1).key(AccessRole::Client);
         let keyring = Keyring::new(&[secret(1)], &CLIENTS);
         let handshake = |hello_nonce, welcome: Welcome| {
             let (initiator, id) = initiator(Some(key), hello_nonce);
-            let answer = Acceptor::answer(&keyring, (initiator.hello(), id), welcome).unwrap();
+            let answer =
+                Acceptor::answer(&keyring, (initiator.hello(), id), welcome, None).unwrap();
             (initiator, answer.0, answer.1)
         };
         let other_shard = PeerAddress { node: NodeId(2), shard: ShardId(0) };

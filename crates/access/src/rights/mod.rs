@@ -1,0 +1,158 @@
+//! Decides whether the rights of a connection permit a request.
+//!
+//! Invariants:
+//! - A request needs to read each key on which its answer depends. So a condition needs reading,
+//!   and arithmetic needs both reading and writing.
+//! - A request needs to write each key that it changes or locks exclusively.
+//! - A request without keys names its transaction by a random id, which no other client learns.
+//! - No match has a wildcard, so a new kind of request does not build until it has a rule.
+
+mod denial;
+mod key_set;
+
+use bytes::Bytes;
+use palisade_wire::{Commit, Locking, Operation, Protection, ReadKind, Request, ScanRequest, Span};
+
+pub use denial::{Denial, request_kind};
+pub use key_set::KeySet;
+
+/// All that the roles of a user grant. None of the three rights implies another.
+///
+/// # Examples
+///
+/// ```
+/// use palisade_access::{Denial, Rights};
+/// use palisade_wire::{Operation, Request};
+///
+/// let request = Request::new(1, Operation::Finalize);
+/// assert_eq!(Rights::client().check(&request), Err(Denial::Administer));
+/// assert_eq!(Rights::admin().check(&request), Ok(()));
+/// ```
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Rights {
+    /// The keys that may be read, watched, and locked for reading.
+    pub read: KeySet,
+    /// The keys that may be written and deleted.
+    pub write: KeySet,
+    /// True if nodes, ranges, users and roles may be changed.
+    pub administers: bool,
+}
+
+impl Rights {
+    /// Returns the rights of the built-in role `client`: reading and writing all keys.
+    pub fn client() -> Self {
+        Self { read: KeySet::all(), write: KeySet::all(), administers: false }
+    }
+
+    /// Returns the rights of the built-in role `admin`: those of `client`, and administration.
+    pub fn admin() -> Self {
+        Self { administers: true, ..Self::client() }
+    }
+
+    /// Returns true if status and range map may show any key, such as the bound of a range.
+    pub fn sees_all_keys(&self) -> bool {
+        self.administers || self.read.is_all()
+    }
+
+    /// Checks that a request is permitted.
+    ///
+    /// # Errors
+    ///
+    /// The first right that it lacks. Not retryable.
+    pub fn check(&self, request: &Request) -> Result<(), Denial> {
+        if request.is_restore {
+            self.check_administers()?;
+        }
+        match &request.operation {
+            Operation::Get { key, kind, .. } => {
+                self.check_read(key)?;
+                if locks_exclusively(kind) { self.check_write(key) } else { Ok(()) }
+            }
+            Operation::Scan { scan, kind } => self.check_scan(scan, kind),
+            Operation::Commit { request, .. } => self.check_commit(&request.commit),
+            Operation::CommitDistributed { request, participants, .. } => {
+                self.check_commit(&request.commit)?;
+                participants.iter().try_for_each(|part| self.check_commit(&part.commit))
+            }
+            Operation::Prepare { part, .. } => self.check_commit(&part.commit),
+            Operation::Stage { request, .. } => self.check_commit(&request.writes),
+            Operation::Discard { .. } => self.check_writes_any(),
+            Operation::KeepLocks { .. } | Operation::FindOutcome { .. } => self.check_any_key(),
+            Operation::KeepVersions { .. } | Operation::Protect(Protection::Snapshots { .. }) => {
+                require(!self.read.is_empty(), || Denial::ReadAny)
+            }
+            Operation::Protect(Protection::Backup { .. }) => {
+                require(self.read.is_all(), || Denial::ReadSpan(ALL_KEYS))
+            }
+            // A transaction must be able to release its locks after it has lost its rights.
+            Operation::Rollback { .. } => Ok(()),
+            // The node removes the keys from the answers that the user may not see.
+            Operation::RangeMap | Operation::MapPart(_) | Operation::Status => Ok(()),
+            Operation::Versions => Ok(()),
+            Operation::MarkRestore { .. } => {
+                self.check_administers()?;
+                require(self.write.is_all(), || Denial::WriteSpan(ALL_KEYS))
+            }
+            Operation::Control(_)
+            | Operation::Transfer { .. }
+            | Operation::Finalize
+            | Operation::Recover(_)
+            | Operation::Compact { .. } => self.check_administers(),
+        }
+    }
+
+    fn check_scan(&self, scan: &ScanRequest, kind: &ReadKind) -> Result<(), Denial> {
+        let is_in = |keys: &KeySet| keys.covers(&scan.begin, scan.end.as_deref());
+        let span = || Span { begin: scan.begin.clone(), end: scan.end.clone() };
+        require(is_in(&self.read), || Denial::ReadSpan(span()))?;
+        require(!locks_exclusively(kind) || is_in(&self.write), || Denial::WriteSpan(span()))
+    }
+
+    fn check_commit(&self, commit: &Commit) -> Result<(), Denial> {
+        commit.writes.iter().try_for_each(|write| self.check_write(&write.key))?;
+        commit.keys_read().try_for_each(|key| self.check_read(key))?;
+        for span in commit.deleted_spans() {
+            let is_granted = self.write.covers(&span.begin, span.end.as_deref());
+            require(is_granted, || Denial::WriteSpan(span.clone()))?;
+        }
+        // The keys of staged chunks were checked on their arrival.
+        if commit.is_staged() { self.check_writes_any() } else { self.check_any_key() }
+    }
+
+    fn check_read(&self, key: &Bytes) -> Result<(), Denial> {
+        require(self.read.holds(key), || Denial::Read(key.clone()))
+    }
+
+    fn check_write(&self, key: &Bytes) -> Result<(), Denial> {
+        require(self.write.holds(key), || Denial::Write(key.clone()))
+    }
+
+    fn check_writes_any(&self) -> Result<(), Denial> {
+        require(!self.write.is_empty(), || Denial::WriteAny)
+    }
+
+    fn check_any_key(&self) -> Result<(), Denial> {
+        require(!self.read.is_empty() || !self.write.is_empty(), || Denial::ReadAny)
+    }
+
+    fn check_administers(&self) -> Result<(), Denial> {
+        require(self.administers, || Denial::Administer)
+    }
+}
+
+const ALL_KEYS: Span = Span { begin: Bytes::new(), end: None };
+
+fn require(is_granted: bool, denial: impl FnOnce() -> Denial) -> Result<(), Denial> {
+    if is_granted { Ok(()) } else { Err(denial()) }
+}
+
+fn locks_exclusively(kind: &ReadKind) -> bool {
+    match kind {
+        ReadKind::Locking(Locking { exclusive, .. }) => *exclusive,
+        ReadKind::Latest
+        | ReadKind::LatestOfKey
+        | ReadKind::Snapshot
+        | ReadKind::AsOf(_)
+        | ReadKind::Stale { .. } => false,
+    }
+}

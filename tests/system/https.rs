@@ -1,0 +1,1 @@
+//! TLS and tokens at the HTTP port.

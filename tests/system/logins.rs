@@ -1,0 +1,1 @@
+//! Logins, revocations and the audit log.

@@ -1,0 +1,1 @@
+//! Every kind of request against every kind of grant.

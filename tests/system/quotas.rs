@@ -1,0 +1,1 @@
+//! The limits of users and of source addresses.

@@ -1,0 +1,1 @@
+//! What programs can do and see with the rights of a role.

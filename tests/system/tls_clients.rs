@@ -1,0 +1,1 @@
+//! Clients over TLS: captures, the change-over and a rotation.
