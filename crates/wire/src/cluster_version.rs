@@ -59,6 +59,7 @@ pub const VERSIONS: &[VersionInfo] = &[
             "a transaction may write a million keys or 256 MiB",
             "a value may have 16 MiB",
             "conditions and arithmetic over several ranges commit in one round",
+            "users and roles",
         ],
     },
 ];

@@ -91,6 +91,11 @@ pub enum Outcome {
     Survey(Bytes),
     /// Only answers [`Operation::Compact`](crate::Operation::Compact).
     Compaction(CompactionProgress),
+    /// Only answers [`Operation::Policy`](crate::Operation::Policy), in the encoding of the crate
+    /// `palisade-access`.
+    Policy(Bytes),
+    /// Only answers [`Operation::Identity`](crate::Operation::Identity), in the same encoding.
+    Identity(Bytes),
     /// The request was rejected.
     Rejected(Rejection),
 }
@@ -212,6 +217,14 @@ impl Encode for Response {
                 out.put_u8(25);
                 progress.encode(out);
             }
+            Outcome::Policy(reply) => {
+                out.put_u8(34);
+                put_bytes(out, reply);
+            }
+            Outcome::Identity(identity) => {
+                out.put_u8(35);
+                put_bytes(out, identity);
+            }
             Outcome::ControlDone => out.put_u8(6),
             Outcome::Versions(versions) => {
                 out.put_u8(11);
@@ -267,6 +280,8 @@ impl Decode for Response {
             6 => Outcome::ControlDone,
             24 => Outcome::Survey(reader.bytes()?),
             25 => Outcome::Compaction(CompactionProgress::decode(reader)?),
+            34 => Outcome::Policy(reader.bytes()?),
+            35 => Outcome::Identity(reader.bytes()?),
             11 => Outcome::Versions(NodeVersions::decode(reader)?),
             7 => Outcome::Rejected(Rejection::decode(reader)?),
             tag => return Err(WireError::UnknownTag { what: "outcome", tag }),
@@ -365,6 +380,8 @@ mod tests {
             Outcome::MapPart(Bytes::from_static(b"p")),
             Outcome::Status(Bytes::from_static(b"s")),
             Outcome::ControlDone,
+            Outcome::Policy(Bytes::from_static(b"u")),
+            Outcome::Identity(Bytes::from_static(b"i")),
             Outcome::Compaction(CompactionProgress {
                 ticket: 1,
                 state: CompactionState::Incomplete,

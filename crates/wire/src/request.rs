@@ -179,6 +179,11 @@ pub enum Operation {
         /// 0 begins a compaction. Later requests repeat the ticket of the last reply.
         ticket: u64,
     },
+    /// Reads or changes users and roles, at the leader of the control plane's range. The crate
+    /// `palisade-access` defines the encoding. Only for programs from version 20 on.
+    Policy(Bytes),
+    /// Fetches the user and the rights of this connection. Only for programs from version 20 on.
+    Identity,
 }
 
 impl Operation {
@@ -197,8 +202,8 @@ impl Operation {
             | Self::Transfer { range, .. } => Some(*range),
             Self::Scan { scan, .. } => Some(scan.range),
             Self::Prepare { part, .. } => Some(part.range),
-            Self::Control(_) | Self::Finalize => Some(RangeId::CONTROL),
-            Self::MapPart(_) => None,
+            Self::Control(_) | Self::Finalize | Self::Policy(_) => Some(RangeId::CONTROL),
+            Self::MapPart(_) | Self::Identity => None,
             Self::KeepVersions { .. } | Self::RangeMap | Self::Status | Self::Versions => None,
             Self::Recover(_) | Self::Protect(_) | Self::Compact { .. } => None,
         }
@@ -216,7 +221,7 @@ impl Operation {
             Self::Stage { request, .. } => request.writes.bytes(),
             Self::Get { key, .. } => key.len(),
             Self::Scan { scan, .. } => scan.begin.len() + scan.end.as_ref().map_or(0, Bytes::len),
-            Self::Control(bytes) | Self::Recover(bytes) => bytes.len(),
+            Self::Control(bytes) | Self::Recover(bytes) | Self::Policy(bytes) => bytes.len(),
             _ => 0,
         }
     }
@@ -286,6 +291,7 @@ impl Operation {
                 | Self::Transfer { .. }
                 | Self::MarkRestore { .. }
                 | Self::Finalize
+                | Self::Policy(_)
                 | Self::Recover(_)
                 | Self::Compact { .. }
         )
@@ -408,6 +414,11 @@ impl Encode for Request {
             }
             Operation::Versions => out.put_u8(14),
             Operation::Finalize => out.put_u8(15),
+            Operation::Policy(request) => {
+                out.put_u8(34);
+                put_bytes(out, request);
+            }
+            Operation::Identity => out.put_u8(35),
             Operation::Compact { ticket } => {
                 out.put_u8(26);
                 out.put_u64_le(*ticket);
@@ -502,6 +513,8 @@ impl Decode for Request {
             24 => Operation::Recover(reader.bytes()?),
             25 => Operation::Protect(Protection::decode(reader)?),
             26 => Operation::Compact { ticket: reader.u64()? },
+            34 => Operation::Policy(reader.bytes()?),
+            35 => Operation::Identity,
             tag => return Err(WireError::UnknownTag { what: "operation", tag }),
         };
         Ok(Self { request_id, limit_us, may_forward, is_restore, operation })
@@ -629,6 +642,8 @@ mod tests {
             Operation::MapPart(MapQuery::Since(7)),
             Operation::Status,
             Operation::Compact { ticket: 7 },
+            Operation::Policy(Bytes::from_static(b"p")),
+            Operation::Identity,
             control,
             transfer,
         ];

@@ -43,6 +43,8 @@ pub fn request_kind(operation: &Operation) -> &'static str {
         Operation::Control(_) => "change_cluster",
         Operation::Transfer { .. } => "transfer",
         Operation::MarkRestore { .. } => "restore",
+        Operation::Policy(_) => "users",
+        Operation::Identity => "whoami",
         Operation::Finalize => "finalize",
         Operation::Recover(_) => "recover",
         Operation::Compact { .. } => "compact",

@@ -78,6 +78,8 @@ impl Rights {
             Operation::Stage { request, .. } => self.check_commit(&request.writes),
             Operation::Discard { .. } => self.check_writes_any(),
             Operation::KeepLocks { .. } | Operation::FindOutcome { .. } => self.check_any_key(),
+            // Clients probe a connection with this. It has no effect.
+            Operation::KeepVersions { at_ts } if at_ts.to_bits() == 0 => Ok(()),
             Operation::KeepVersions { .. } | Operation::Protect(Protection::Snapshots { .. }) => {
                 require(!self.read.is_empty(), || Denial::ReadAny)
             }
@@ -88,7 +90,7 @@ impl Rights {
             Operation::Rollback { .. } => Ok(()),
             // The node removes the keys from the answers that the user may not see.
             Operation::RangeMap | Operation::MapPart(_) | Operation::Status => Ok(()),
-            Operation::Versions => Ok(()),
+            Operation::Versions | Operation::Identity => Ok(()),
             Operation::MarkRestore { .. } => {
                 self.check_administers()?;
                 require(self.write.is_all(), || Denial::WriteSpan(ALL_KEYS))
@@ -96,6 +98,7 @@ impl Rights {
             Operation::Control(_)
             | Operation::Transfer { .. }
             | Operation::Finalize
+            | Operation::Policy(_)
             | Operation::Recover(_)
             | Operation::Compact { .. } => self.check_administers(),
         }

@@ -84,6 +84,8 @@ pub(crate) fn dispatch(
         }
         Operation::Control(_)
         | Operation::Finalize
+        | Operation::Policy(_)
+        | Operation::Identity
         | Operation::RangeMap
         | Operation::MapPart(_)
         | Operation::Status

@@ -1,5 +1,6 @@
 //! The order in which a request passes the owners of a shard.
 
+use palisade_access::Identity;
 use palisade_clock::Now;
 use palisade_control::{Decision, RangeDescriptor, Reason, RecoveryRequest, RecoveryStep};
 use palisade_wire::{Generation, Operation, Outcome, PeerAddress, RangeId, Rejection, Request};
@@ -130,6 +131,10 @@ impl Shard {
                 return Ok(Served::Done(Outcome::Status(self.status(now).to_bytes())));
             }
             Operation::Versions => return Ok(Served::Done(Outcome::Versions(self.versions()))),
+            // A driver that has logins answers this itself.
+            Operation::Identity => {
+                return Ok(Served::Done(Outcome::Identity(Identity::open().to_bytes())));
+            }
             _ => {}
         }
         if self.requests.drain().rejects() {
@@ -169,6 +174,7 @@ impl Shard {
         self.clock.check(now)?;
         match self.requests.pass(origin, operation, now)? {
             None => Ok(Served::Pending),
+            Some(Operation::Policy(_)) => Err(Rejection::InvalidChange),
             Some(Operation::Finalize) => self.cluster.finalize(&self.replicas),
             Some(Operation::Control(change)) => self.propose_change(origin, &change, now),
             Some(operation) => {

@@ -16,7 +16,7 @@ pub enum LoginRefusal {
     UnknownToken = 2,
     /// The lifetime of the token has ended.
     TokenExpired = 3,
-    /// The common name of the certificate is no user that may log in with one.
+    /// The common name of the certificate is no user.
     UnknownUser = 4,
     /// The certificate was revoked.
     CertificateRevoked = 5,
@@ -24,12 +24,16 @@ pub enum LoginRefusal {
     CertificateExpired = 6,
     /// The certificate of a peer is not valid for the host of its node.
     NotANode = 7,
-    /// The node has started, and does not know the current users yet. Retryable.
+    /// The node has no recent evidence that it knows the current users. Retryable.
     UsersUnknown = 8,
     /// The user has as many connections as it may. Retryable.
     UserLimit = 9,
     /// The source address has as many connections as it may. Retryable.
     AddressLimit = 10,
+    /// The user may not log in with a certificate.
+    CertificatesDisabled = 11,
+    /// All certificates of the user were revoked after the validity of this one began.
+    CertificateTooOld = 12,
 }
 
 impl LoginRefusal {
@@ -52,12 +56,18 @@ impl LoginRefusal {
                 "the certificate names no user of this cluster: see `palisade user list`"
             }
             Self::CertificateRevoked => "the certificate was revoked",
+            Self::CertificatesDisabled => "logins with a certificate are not enabled for the user",
+            Self::CertificateTooOld => {
+                "the certificate was revoked with all earlier ones of its user. If it is a new \
+                 one that its issuer has backdated, run `palisade user accept-cert`"
+            }
             Self::CertificateExpired => "the certificate has expired",
             Self::NotANode => {
                 "the certificate is not valid for the host of the node that presents it"
             }
             Self::UsersUnknown => {
-                "the node does not know the current users yet: it is starting, or cut off"
+                "the node can't confirm the current users: it is starting or cut off, or range 0 \
+                 has no majority. Keys still work"
             }
             Self::UserLimit => {
                 "the user has reached its limit of connections: share clients, or raise \
@@ -79,6 +89,8 @@ impl LoginRefusal {
             Self::UnknownUser => "unknown_user",
             Self::CertificateRevoked => "certificate_revoked",
             Self::CertificateExpired => "certificate_expired",
+            Self::CertificatesDisabled => "certificates_disabled",
+            Self::CertificateTooOld => "certificate_too_old",
             Self::NotANode => "not_a_node",
             Self::UsersUnknown => "users_unknown",
             Self::UserLimit => "user_limit",
@@ -106,6 +118,8 @@ impl Decode for LoginRefusal {
             8 => Self::UsersUnknown,
             9 => Self::UserLimit,
             10 => Self::AddressLimit,
+            11 => Self::CertificatesDisabled,
+            12 => Self::CertificateTooOld,
             tag => return Err(WireError::UnknownTag { what: "refusal of a login", tag }),
         })
     }

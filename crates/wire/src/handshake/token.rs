@@ -77,6 +77,16 @@ impl TokenHash {
     pub fn id(&self) -> String {
         to_hex(&self.0[..8])
     }
+
+    /// Returns all 64 hexadecimal digits, for an export of the users.
+    pub fn to_hex(&self) -> String {
+        to_hex(&self.0)
+    }
+
+    /// Parses the output of [`TokenHash::to_hex`]. Returns `None` for other text.
+    pub fn from_hex(digits: &str) -> Option<Self> {
+        from_hex(digits).map(Self)
+    }
 }
 
 /// The first frame of a client that logs in with a token.
