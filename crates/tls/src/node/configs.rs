@@ -1,0 +1,165 @@
+//! The configurations of rustls that follow from one state of a node's files.
+
+use std::{slice, sync::Arc, time::SystemTime};
+
+use humantime::format_rfc3339_seconds;
+use rustls::{
+    CertificateError, ClientConfig, DigitallySignedStruct, DistinguishedName, OtherError,
+    PeerIncompatible, ServerConfig, SignatureScheme,
+    client::{danger::HandshakeSignatureValid, verify_server_name},
+    crypto::verify_tls13_signature,
+    pki_types::{CertificateDer, UnixTime},
+    server::{
+        NoClientAuth, NoServerSessionStorage, ParsedCertificate,
+        danger::{ClientCertVerified, ClientCertVerifier},
+    },
+    sign::{CertifiedKey, SingleCertAndKey},
+    version::TLS13,
+};
+
+use super::{
+    facts::CertificateFacts,
+    trust::{Purpose, Trust},
+};
+use crate::{
+    credentials::{Credentials, root_store},
+    error::CertificateFault,
+    pem::{LoadError, PemText},
+    protocol::{client_config, has_aes_instructions, provider, server_name},
+};
+
+/// The authorities and the verified certificate of a node, prepared for each use.
+pub(super) struct Configs {
+    pub(super) trust: Arc<Trust>,
+    pub(super) facts: CertificateFacts,
+    pub(super) expires_at: SystemTime,
+    pub(super) client_port: Arc<ServerConfig>,
+    pub(super) peer_port: Arc<ServerConfig>,
+    pub(super) http_port: Arc<ServerConfig>,
+    pub(super) to_peer_port: Arc<ClientConfig>,
+    pub(super) to_client_port: Arc<ClientConfig>,
+}
+
+impl Configs {
+    /// Parses the texts, and checks the certificate as a peer that dials `host` would.
+    pub(super) fn parse(
+        authorities: &PemText,
+        credentials: &Credentials,
+        host: &str,
+    ) -> Result<Self, LoadError> {
+        let (trust, own) = (Arc::new(Trust::parse(authorities)?), credentials.parse()?);
+        let source = &credentials.chain;
+        let facts = CertificateFacts::of_der(&own.cert[0]).map_err(|fault| source.error(fault))?;
+        let explained = |fault| source.error(explain(fault, &facts, host));
+        let path = trust.verify(&own.cert, Purpose::Node, UnixTime::now()).map_err(explained)?;
+        check_host(&own.cert[0], host).map_err(explained)?;
+
+        let port = |purpose| server_config(&own, PortVerifier { trust: trust.clone(), purpose });
+        let mut http_port = server_config(&own, NoClientAuth);
+        http_port.alpn_protocols = vec![b"http/1.1".to_vec(), b"http/1.0".to_vec()];
+        let roots = root_store(authorities, authorities.certificates()?)?;
+        Ok(Self {
+            facts,
+            expires_at: path.expires_at,
+            client_port: Arc::new(port(Purpose::User)),
+            peer_port: Arc::new(port(Purpose::Node)),
+            http_port: Arc::new(http_port),
+            to_peer_port: client_config(roots.clone(), Some(own)),
+            to_client_port: client_config(roots, None),
+            trust,
+        })
+    }
+}
+
+/// Fails unless a certificate lists the host, or a wildcard that covers it.
+pub(super) fn check_host(leaf: &CertificateDer<'_>, host: &str) -> Result<(), CertificateFault> {
+    let name = server_name(host).map_err(|_| CertificateFault::WrongName)?;
+    let checked = ParsedCertificate::try_from(leaf).and_then(|it| verify_server_name(&it, &name));
+    checked.map_err(|error| CertificateFault::of(&error))
+}
+
+/// Returns the text of a fault with the facts that show it.
+fn explain(fault: CertificateFault, facts: &CertificateFacts, host: &str) -> String {
+    let [from, until] = [facts.not_before, facts.not_after].map(format_rfc3339_seconds);
+    match fault {
+        CertificateFault::Expired | CertificateFault::NotYetValid => {
+            format!("{fault} (its own dates are {from} to {until})")
+        }
+        CertificateFault::WrongName => format!("{fault} ({host:?} is not in {:?})", facts.hosts),
+        CertificateFault::ForeignAuthority => format!("{fault} (its issuer is {:?})", facts.issuer),
+        _ => fault.to_string(),
+    }
+}
+
+fn server_config(
+    own: &Arc<CertifiedKey>,
+    verifier: impl ClientCertVerifier + 'static,
+) -> ServerConfig {
+    let mut config = ServerConfig::builder_with_provider(provider())
+        .with_protocol_versions(&[&TLS13])
+        .expect("the provider has suites of TLS 1.3")
+        .with_client_cert_verifier(Arc::new(verifier))
+        .with_cert_resolver(Arc::new(SingleCertAndKey::from(own.clone())));
+    config.session_storage = Arc::new(NoServerSessionStorage {});
+    config.send_tls13_tickets = 0;
+    // AES is the fastest choice only if both sides have instructions for it.
+    config.ignore_client_order = !has_aes_instructions();
+    config
+}
+
+/// Verifies the side that connects to a port. A user may omit its certificate, and a node may not.
+#[derive(Debug)]
+struct PortVerifier {
+    trust: Arc<Trust>,
+    purpose: Purpose,
+}
+
+impl ClientCertVerifier for PortVerifier {
+    fn client_auth_mandatory(&self) -> bool {
+        self.purpose == Purpose::Node
+    }
+
+    fn root_hint_subjects(&self) -> &[DistinguishedName] {
+        &[]
+    }
+
+    fn verify_client_cert(
+        &self,
+        leaf: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        now: UnixTime,
+    ) -> Result<ClientCertVerified, rustls::Error> {
+        let chain = [slice::from_ref(leaf), intermediates].concat();
+        // The error selects the alert from which the other side learns the fault.
+        self.trust.verify(&chain, self.purpose, now).map_err(|fault| match fault {
+            CertificateFault::Expired => CertificateError::Expired,
+            CertificateFault::NotYetValid => CertificateError::NotValidYet,
+            CertificateFault::ForeignAuthority => CertificateError::UnknownIssuer,
+            CertificateFault::WrongPurpose => CertificateError::InvalidPurpose,
+            other => CertificateError::Other(OtherError(Arc::new(other))),
+        })?;
+        Ok(ClientCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        _message: &[u8],
+        _leaf: &CertificateDer<'_>,
+        _signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        Err(PeerIncompatible::Tls12NotOfferedOrEnabled.into())
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        leaf: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        verify_tls13_signature(message, leaf, signature, &self.trust.algorithms)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.trust.algorithms.supported_schemes()
+    }
+}
