@@ -36,8 +36,8 @@ mod web;
 
 pub use config::{
     ClockConfig, ClockSourceConfig, Config, ConfigError, ConfigFile, DEFAULT_CLIENT_PORT,
-    ListenConfig, LogBackend, LogConfig, MAX_SHARDS, ModeConfig, NodeConfig, PORT_DISTANCE,
-    new_cluster_id,
+    HttpConfig, ListenConfig, LogBackend, LogConfig, MAX_SHARDS, ModeConfig, NodeConfig,
+    PORT_DISTANCE, TlsConfig, TlsMode, new_cluster_id,
 };
 pub use net::network::ListenError;
 pub use node::{StartError, run};

@@ -57,6 +57,7 @@ pub(super) fn check(config: &Config) -> Result<(), Problem> {
         return Err(too_low("split_bytes", bytes, MIN_LIMIT_BYTES, "1GiB"));
     }
     check_secret(config)?;
+    check_http(config)?;
     check_clock(config)?;
     let log = config.log_options(ShardId(0));
     let is_segment_usable =
@@ -107,6 +108,12 @@ fn check_secret(config: &Config) -> Result<(), Problem> {
     if config.secret_file.is_some() || config.allow_unauthenticated {
         return Ok(());
     }
+    if config.tls.is_some() {
+        let message = "[tls] needs secret_file, or clients would not have to log in: make one with \
+                       `palisade key create FILE` and copy it to all nodes, or set \
+                       allow_unauthenticated = true";
+        return Err(Problem::new("tls", message));
+    }
     let listening = config.listen.host.iter().map(|host| ("listen.host".to_owned(), host));
     match advertised_hosts(config).chain(listening).find(|(_, host)| !host.is_loopback()) {
         None => Ok(()),
@@ -119,6 +126,19 @@ fn check_secret(config: &Config) -> Result<(), Problem> {
             Err(Problem::new(key, message))
         }
     }
+}
+
+fn check_http(config: &Config) -> Result<(), Problem> {
+    if config.http.tls == Some(true) && config.tls.is_none() {
+        return Err(Problem::new("http.tls", "http.tls needs the certificate of a [tls] section"));
+    }
+    let is_exposed = config.metrics_address.as_ref().is_some_and(|it| !it.host.is_loopback());
+    if config.http.require_token && is_exposed && config.http_tls().is_none() {
+        let message = "http.require_token needs TLS, or tokens would cross the network \
+                       unencrypted: use TLS for HTTP, or a metrics_address on loopback";
+        return Err(Problem::new("http.require_token", message));
+    }
+    Ok(())
 }
 
 fn check_clock(config: &Config) -> Result<(), Problem> {

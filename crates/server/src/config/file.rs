@@ -142,6 +142,11 @@ impl Draft<'_> {
         };
         let found = (find("secret_file", secret)?, find("encryption_key_file", key)?);
         (self.config.secret_file, self.config.encryption_key_file) = found;
+        if let Some(tls) = &mut self.config.tls {
+            tls.ca_file = self.bases.resolve("tls.ca_file", &tls.ca_file)?;
+            tls.cert_file = self.bases.resolve("tls.cert_file", &tls.cert_file)?;
+            tls.key_file = self.bases.resolve("tls.key_file", &tls.key_file)?;
+        }
         check(&self.config)?;
         let mut nonsense = nonsense(&self.config);
         if !has_data && !nonsense.is_empty() {

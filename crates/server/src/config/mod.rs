@@ -11,6 +11,7 @@ mod paths;
 mod settings;
 #[cfg(test)]
 mod tests;
+mod tls;
 
 pub use clock::{ClockConfig, ClockSourceConfig};
 pub use file::{ConfigError, ConfigFile, new_cluster_id};
@@ -18,3 +19,4 @@ pub use settings::{
     Config, DEFAULT_CLIENT_PORT, ListenConfig, LogBackend, LogConfig, MAX_SHARDS, ModeConfig,
     NodeConfig, PORT_DISTANCE,
 };
+pub use tls::{HttpConfig, TlsConfig, TlsMode};

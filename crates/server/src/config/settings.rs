@@ -13,7 +13,10 @@ use palisade_wire::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::clock::ClockConfig;
+use super::{
+    clock::ClockConfig,
+    tls::{HttpConfig, TlsConfig, TlsMode},
+};
 use crate::{memory::available_bytes, reactor::ExecutorConfig};
 
 /// The port for clients of a node's first shard, unless it is configured.
@@ -110,6 +113,12 @@ pub struct Config {
     /// for none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub metrics_address: Option<Endpoint>,
+    /// Settings of that endpoint.
+    #[serde(skip_serializing_if = "HttpConfig::is_default")]
+    pub http: HttpConfig,
+    /// The certificates of the node. `None` for a node without TLS.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tls: Option<TlsConfig>,
     /// Where the node listens, if that differs from its entry in `nodes`.
     #[serde(skip_serializing_if = "ListenConfig::is_empty")]
     pub listen: ListenConfig,
@@ -147,6 +156,8 @@ impl Default for Config {
             encryption_key_file: None,
             allow_unauthenticated: false,
             metrics_address: None,
+            http: HttpConfig::default(),
+            tls: None,
             listen: ListenConfig::default(),
             #[cfg(feature = "planted-faults")]
             planted_fault: None,
@@ -357,6 +368,22 @@ impl Config {
     /// Returns this node's entry in `nodes`.
     pub(crate) fn own(&self) -> &NodeConfig {
         self.nodes.iter().find(|node| node.node == self.node).expect("checked when it was read")
+    }
+
+    /// Returns true if an advertised host, or the one at which this node listens, is not loopback.
+    pub fn is_beyond_loopback(&self) -> bool {
+        let advertised = self.nodes.iter().map(|node| &node.host);
+        advertised.chain(&self.listen.host).any(|host| !host.is_loopback())
+    }
+
+    /// Returns how the HTTP endpoint uses TLS, or `None` if it does not.
+    pub fn http_tls(&self) -> Option<TlsMode> {
+        let mode = self.tls.as_ref()?.mode;
+        match self.http {
+            HttpConfig { tls: Some(false), .. } => None,
+            HttpConfig { tls: None, require_token: false } => Some(mode),
+            _ => Some(TlsMode::Required),
+        }
     }
 
     pub(crate) fn rebuild_after_us(&self) -> u64 {

@@ -8,6 +8,7 @@ use super::{
     file::ConfigFile,
     paths::Bases,
     settings::{Config, LogBackend, ModeConfig},
+    tls::TlsMode,
 };
 
 const OWNER: Owner = Owner { cluster_id: 1, node: 0, shards: 2 };
@@ -100,6 +101,27 @@ fn values_are_read_as_people_type_them() {
     assert_eq!(config.client_addresses()[0].client[1].to_string(), "db-0:7001");
 }
 
+#[test]
+fn tls_paths_start_at_the_file_and_http_follows_the_mode() {
+    let machine = Machine::new();
+    let files = "secret_file = 's'\n[tls]\nca_file = 'CA.crt'\ncert_file = '~/n'\nkey_file = 'k'";
+    let tls = machine.config(files).tls.unwrap();
+    let expected = ["etc/CA.crt", "home/n", "etc/k"].map(|name| machine.path(name));
+    assert_eq!(
+        ([tls.ca_file, tls.cert_file, tls.key_file], tls.mode),
+        (expected, TlsMode::Required)
+    );
+    for (http, mode) in [
+        ("", Some(TlsMode::Optional)),
+        ("tls = false", None),
+        ("tls = true", Some(TlsMode::Required)),
+        ("require_token = true", Some(TlsMode::Required)),
+    ] {
+        let config = machine.config(&format!("{files}\nmode = 'Optional'\n[http]\n{http}"));
+        assert_eq!(config.http_tls(), mode, "{http}");
+    }
+}
+
 /// Returns the start of a message about the last line of a text.
 fn last_line(text: &str) -> String {
     format!("line {}: ", text.lines().count())
@@ -136,6 +158,11 @@ fn error_names_the_line_and_the_cause_also_with_data() {
         ("[log]\nlimit_bytes = 100", "too low"),
         ("[clock]\nbound_us = '900ms'", "max_offset_us"),
         ("[listen]\nhost = '0.0.0.0'", "secret_file"),
+        ("\ntls = { ca_file = 'a', cert_file = 'b', key_file = 'c' }", "needs secret_file"),
+        ("\ntls = { ca_file = 'a', cert_file = 'b' }", "missing field `key_file`"),
+        ("[tls]\nmode = 'off'", "`required` or `optional`"),
+        ("[http]\ntls = true", "[tls] section"),
+        ("metrics_address = '0.0.0.0:1'\nhttp.require_token = true", "needs TLS"),
         ("[listen]\npeer_port = 65535", "leaves no ports"),
         ("[[nodes]]\nclient_port = 65535", "leaves no ports"),
         ("[[nodes]]\nhost = 'db-0'", "secret_file"),
