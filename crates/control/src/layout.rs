@@ -195,6 +195,23 @@ impl Layout {
         &self.chosen_keys
     }
 
+    /// Returns all parts that have keys, for a view to mask them.
+    pub(crate) fn parts_with_keys(
+        &mut self,
+    ) -> (&mut [Plan], &mut BTreeSet<Vec<u8>>, Option<&mut ReplicaSettings>) {
+        let Self {
+            plans,
+            chosen_keys,
+            policy,
+            number: _,
+            next_id: _,
+            version_offset: _,
+            resuming: _,
+        } = self;
+        let Policy { replicas, is_automatic: _ } = policy;
+        (plans, chosen_keys, replicas.as_mut())
+    }
+
     pub(crate) fn next_head(&self, range: RangeId) -> Option<NodeId> {
         *self.resuming.get(&range)?
     }
@@ -261,17 +278,14 @@ impl Layout {
         }
     }
 
-    /// Checks a decoded layout against the ranges that `get` returns.
-    pub(crate) fn check<'a>(
-        &self,
-        get: impl Fn(RangeId) -> Option<&'a RangeDescriptor>,
-    ) -> Result<(), WireError> {
+    /// Checks a decoded layout, and that each of its plans `fits` the ranges.
+    pub(crate) fn check(&self, fits: impl Fn(&Plan) -> bool) -> Result<(), WireError> {
         let mut seen = BTreeSet::new();
         let mut planned = self.plans.iter().flat_map(Plan::ranges);
         let is_valid = self.number < MAX_COUNT
             && self.plans.len() <= MAX_PLANS
             && planned.all(|range| range < self.next_id && seen.insert(range))
-            && self.plans.iter().all(|plan| plan.fits(&get));
+            && self.plans.iter().all(fits);
         is_valid.then_some(()).ok_or(WireError::Invalid("the plans of a map do not fit its ranges"))
     }
 }

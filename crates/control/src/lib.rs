@@ -44,6 +44,7 @@ mod transfer;
 mod update;
 mod usage;
 mod version;
+mod view;
 mod zones;
 
 pub use balance::Balance;
@@ -82,3 +83,4 @@ pub use topology::{NodeAddress, Topology, TopologyPart};
 pub use transfer::{Fetched, MAP_PAGE_BYTES, MapFetch, MapJournal};
 pub use update::MapUpdate;
 pub use usage::RangeUsage;
+pub use view::{UserView, ViewCopies, ViewId, VisibleKeys};

@@ -87,11 +87,17 @@ impl Plan {
     }
 
     /// Returns true if the predecessors exist, and the successors are new and hold the same keys.
-    pub(crate) fn fits<'a>(&self, get: impl Fn(RangeId) -> Option<&'a RangeDescriptor>) -> bool {
+    /// Only the ranges of a view may be empty.
+    pub(crate) fn fits<'a>(
+        &self,
+        get: impl Fn(RangeId) -> Option<&'a RangeDescriptor>,
+        is_view: bool,
+    ) -> bool {
         let known: Option<Vec<_>> = self.predecessors.iter().map(|it| get(it.range)).collect();
         let known = known.unwrap_or_default();
-        let before = joined(known.iter().map(|it| (&it.start[..], it.end.as_deref())));
-        let after = joined(self.successors.iter().map(|it| (&it.start[..], it.end.as_deref())));
+        let before = joined(known.iter().map(|it| (&it.start[..], it.end.as_deref())), is_view);
+        let after =
+            joined(self.successors.iter().map(|it| (&it.start[..], it.end.as_deref())), is_view);
         let follows =
             |one: &Successor, next: &Successor| one.range.0.checked_add(1) == Some(next.range.0);
         before.is_some()
@@ -104,12 +110,13 @@ impl Plan {
 
 type Bounds<'a> = (&'a [u8], Option<&'a [u8]>);
 
-/// Returns the span that adjoining spans form. `None` if one is empty, or if they do not adjoin.
-fn joined<'a>(spans: impl Iterator<Item = Bounds<'a>>) -> Option<Bounds<'a>> {
+/// Returns the span that adjoining spans form. `None` if one is invalid, or they do not adjoin.
+fn joined<'a>(spans: impl Iterator<Item = Bounds<'a>>, may_be_empty: bool) -> Option<Bounds<'a>> {
     let mut spans = spans.peekable();
     let (first, _) = *spans.peek()?;
     spans.try_fold((first, Some(first)), |(_, reached), (start, end)| {
-        (reached == Some(start) && end.is_none_or(|end| start < end)).then_some((first, end))
+        let is_valid = end.is_none_or(|end| start < end || may_be_empty && start == end);
+        (reached == Some(start) && is_valid).then_some((first, end))
     })
 }
 

@@ -1,17 +1,21 @@
 //! The map of all ranges.
 
+mod encoding;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fmt, ops,
+    ops,
 };
 
 use bytes::Bytes;
 use palisade_wire::{NodeId, RangeId, WireError, decode_cold};
-use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
-use crate::{Layout, NodeDescriptor, NodeLocation, RangeDescriptor, version::FIRST_EPOCH};
+use crate::{
+    Layout, NodeDescriptor, NodeLocation, Plan, Predecessor, RangeDescriptor, ViewId, VisibleKeys,
+    version::FIRST_EPOCH,
+};
 
-/// All ranges of a cluster, and its nodes.
+/// All ranges of a cluster, and its nodes. Or a user's [view](Self::is_view) of them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RangeMap {
     /// Sorted by first key, after range 0, the control plane's own.
@@ -20,10 +24,19 @@ pub struct RangeMap {
     layout: Layout,
     /// The first key of each range. Unlike a position, it stays when other ranges split.
     starts: BTreeMap<RangeId, Vec<u8>>,
-    /// Always `changes_of(&ranges)`.
+    view: Option<Box<View>>,
+    /// Always `changes_of` all ranges, also the hidden ones.
     range_changes: u64,
     /// Always `start_bytes_of(&ranges)`.
     start_bytes: u64,
+}
+
+/// The parts of a map that only a view has.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct View {
+    keys: VisibleKeys,
+    /// The ranges with empty bounds. They are neither in `ranges` nor in `starts`.
+    hidden: BTreeMap<RangeId, RangeDescriptor>,
 }
 
 impl RangeMap {
@@ -48,7 +61,43 @@ impl RangeMap {
     ) -> Self {
         let starts = ranges.iter().map(|known| (known.range, known.start.clone())).collect();
         let (range_changes, start_bytes) = (changes_of(&ranges), start_bytes_of(&ranges));
-        Self { ranges, nodes, layout, starts, range_changes, start_bytes }
+        Self { ranges, nodes, layout, starts, view: None, range_changes, start_bytes }
+    }
+
+    /// Returns a view. The bounds of `layout` and `ranges` are masked already.
+    pub(crate) fn of_view(
+        layout: Layout,
+        mut ranges: Vec<RangeDescriptor>,
+        nodes: Vec<NodeDescriptor>,
+        keys: VisibleKeys,
+    ) -> Self {
+        let hidden: BTreeMap<_, _> =
+            ranges.extract_if(.., |it| is_hidden(it)).map(|it| (it.range, it)).collect();
+        let range_changes = changes_of(ranges.iter().chain(hidden.values()));
+        let view = Some(Box::new(View { keys, hidden }));
+        Self { view, range_changes, ..Self::of(layout, ranges, nodes) }
+    }
+
+    /// Returns the map with other nodes.
+    pub(crate) fn with_nodes(self, nodes: Vec<NodeDescriptor>) -> Self {
+        Self { nodes, ..self }
+    }
+
+    /// Returns true for the map of a user who may not see all keys. It may return a wrong range for
+    /// other keys than the [visible](Self::visible_keys) ones. Most ranges of those keys are
+    /// hidden: only [`RangeMap::get`] returns them, with empty bounds.
+    pub fn is_view(&self) -> bool {
+        self.view.is_some()
+    }
+
+    /// Returns the keys whose ranges a view knows, or `None` if the map knows those of all keys.
+    pub fn visible_keys(&self) -> Option<&VisibleKeys> {
+        self.view.as_ref().map(|view| &view.keys)
+    }
+
+    /// Returns the name of a view, or `None` if the map is no view.
+    pub fn view_id(&self) -> Option<ViewId> {
+        self.visible_keys().map(VisibleKeys::id)
     }
 
     /// Returns the map with other ranges and without plans, after a disaster. Its layout has the
@@ -129,9 +178,21 @@ impl RangeMap {
         &self.ranges
     }
 
+    /// Returns the [listed](Self::ranges) ranges, and then the hidden ones.
+    pub(crate) fn all_ranges(&self) -> impl Iterator<Item = &RangeDescriptor> {
+        self.ranges.iter().chain(self.hidden())
+    }
+
+    fn hidden(&self) -> impl Iterator<Item = &RangeDescriptor> {
+        self.view.iter().flat_map(|view| view.hidden.values())
+    }
+
     /// Returns a range by its id, or `None` if it does not exist.
     pub fn get(&self, range: RangeId) -> Option<&RangeDescriptor> {
-        Some(&self.ranges[self.index_of(range)?])
+        match self.index_of(range) {
+            Some(at) => Some(&self.ranges[at]),
+            None => self.view.as_ref()?.hidden.get(&range),
+        }
     }
 
     fn index_of(&self, range: RangeId) -> Option<usize> {
@@ -159,14 +220,35 @@ impl RangeMap {
 
     /// Replaces the descriptor of a range that exists, by one with the same keys.
     pub(crate) fn put(&mut self, later: &RangeDescriptor) {
-        let at = self.index_of(later.range).expect("the range exists");
-        self.range_changes = self.range_changes + later.version - self.ranges[at].version;
-        self.ranges[at].clone_from(later);
+        let known = match self.index_of(later.range) {
+            Some(at) => self.ranges.get_mut(at),
+            None => self.view.as_mut().and_then(|view| view.hidden.get_mut(&later.range)),
+        };
+        let known = known.expect("the range exists");
+        self.range_changes = self.range_changes + later.version - known.version;
+        known.clone_from(later);
+    }
+
+    /// Returns true if a plan replaces ranges of this map by new ones with the same keys.
+    pub(crate) fn fits(&self, plan: &Plan) -> bool {
+        plan.fits(|range| self.get(range), self.is_view())
+    }
+
+    /// Replaces the predecessors of a plan by its successors.
+    pub(crate) fn retire(&mut self, predecessors: &[Predecessor], successors: &[RangeDescriptor]) {
+        let Some(view) = &mut self.view else { return self.splice(successors) };
+        let (hidden, listed): (Vec<_>, Vec<_>) = successors.iter().cloned().partition(is_hidden);
+        self.range_changes += changes_of(&hidden);
+        view.hidden.extend(hidden.into_iter().map(|it| (it.range, it)));
+        for predecessor in predecessors {
+            self.range_changes -= changes_of(&view.hidden.remove(&predecessor.range));
+        }
+        self.splice(&listed);
     }
 
     /// Replaces neighbouring ranges by others that hold the same keys.
-    pub(crate) fn splice(&mut self, successors: &[RangeDescriptor]) {
-        let (first, last) = (&successors[0], &successors[successors.len() - 1]);
+    fn splice(&mut self, successors: &[RangeDescriptor]) {
+        let Some((first, last)) = successors.first().zip(successors.last()) else { return };
         let replaced = self.indexes_of(&first.start, last.end.as_deref());
         self.range_changes += changes_of(successors);
         self.range_changes -= changes_of(&self.ranges[replaced.clone()]);
@@ -213,14 +295,15 @@ impl RangeMap {
     /// Checks that the map is one that a cluster can have: the control plane's range, and ranges
     /// that cover the key space without overlap.
     pub(crate) fn check(&self) -> Result<(), WireError> {
-        self.ranges.iter().try_for_each(RangeDescriptor::check)?;
+        self.all_ranges().try_for_each(RangeDescriptor::check)?;
         self.nodes.iter().try_for_each(NodeDescriptor::check)?;
         let distinct: BTreeSet<_> = self.nodes.iter().map(|known| known.node).collect();
         if distinct.len() < self.nodes.len() {
             return Err(WireError::Invalid("a range map has a node twice"));
         }
         let has_valid_ids = self.starts.len() == self.ranges.len()
-            && self.ranges.iter().all(|known| known.range < self.layout.next_id());
+            && self.hidden().all(|known| !self.starts.contains_key(&known.range))
+            && self.all_ranges().all(|known| known.range < self.layout.next_id());
         let [control, keyed @ ..] = &self.ranges[..] else {
             return Err(WireError::Invalid("a range map is empty"));
         };
@@ -232,56 +315,21 @@ impl RangeMap {
         let begins = keyed.first().is_some_and(|first| first.start.is_empty());
         let ends = keyed.last().is_some_and(|last| last.end.is_none());
         if has_valid_ids && is_control && adjoin && begins && ends {
-            self.layout.check(|range| self.get(range))
+            self.layout.check(|plan| self.fits(plan))
         } else {
             Err(WireError::Invalid("the ranges of a map do not cover the keys, each once"))
         }
     }
 }
 
-/// Version 19 encodes the ranges and the nodes. Once the layout has changed, an empty list stands
-/// in place of the ranges, and they follow the nodes together with the layout.
-impl Serialize for RangeMap {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let Self { ranges, nodes, layout, .. } = self;
-        if layout.number() == 0 {
-            (ranges, nodes).serialize(serializer)
-        } else {
-            (&ranges[..0], nodes, (ranges, layout)).serialize(serializer)
-        }
-    }
-}
-
-impl<'de> Deserialize<'de> for RangeMap {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_tuple(3, MapVisitor)
-    }
-}
-
-struct MapVisitor;
-
-impl<'de> de::Visitor<'de> for MapVisitor {
-    type Value = RangeMap;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a range map")
-    }
-
-    fn visit_seq<A: de::SeqAccess<'de>>(self, mut fields: A) -> Result<RangeMap, A::Error> {
-        let lacks = de::Error::missing_field;
-        let ranges: Vec<_> = fields.next_element()?.ok_or_else(|| lacks("ranges"))?;
-        let nodes = fields.next_element()?.ok_or_else(|| lacks("nodes"))?;
-        if !ranges.is_empty() {
-            return Ok(RangeMap::of(Layout::first(&ranges), ranges, nodes));
-        }
-        let (ranges, layout) = fields.next_element()?.ok_or_else(|| lacks("layout"))?;
-        Ok(RangeMap::of(layout, ranges, nodes))
-    }
-}
-
 /// Returns how often some ranges have changed. It wraps, because the versions may be unchecked.
-fn changes_of(ranges: &[RangeDescriptor]) -> u64 {
-    ranges.iter().map(|range| range.version.wrapping_sub(FIRST_EPOCH)).fold(0, u64::wrapping_add)
+fn changes_of<'a>(ranges: impl IntoIterator<Item = &'a RangeDescriptor>) -> u64 {
+    let changes = ranges.into_iter().map(|range| range.version.wrapping_sub(FIRST_EPOCH));
+    changes.fold(0, u64::wrapping_add)
+}
+
+fn is_hidden(known: &RangeDescriptor) -> bool {
+    known.range != RangeId::CONTROL && known.end.as_ref() == Some(&known.start)
 }
 
 fn start_bytes_of(ranges: &[RangeDescriptor]) -> u64 {

@@ -36,10 +36,10 @@ impl NodeLocation {
 
 impl RangeMap {
     /// Returns true while no range of the cluster's first map is retired. A client of version 19
-    /// follows only such a map.
+    /// follows only such a map, and no view.
     pub fn has_first_ranges(&self) -> bool {
         // A successor's id is above the position of every range of the first map.
-        self.ranges().iter().zip(0..).all(|(known, position)| known.range.0 == position)
+        !self.is_view() && self.ranges().iter().zip(0..).all(|(known, at)| known.range.0 == at)
     }
 
     /// Returns the map in the form of version 19, if it [has one](Self::has_first_ranges).

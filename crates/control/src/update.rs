@@ -51,7 +51,7 @@ impl MapUpdate {
 impl RangeMap {
     /// Returns all that has changed since the cluster's first map.
     pub fn updates(&self) -> Vec<MapUpdate> {
-        let ranges = self.ranges().iter().filter(|range| range.version > FIRST_EPOCH);
+        let ranges = self.all_ranges().filter(|range| range.version > FIRST_EPOCH);
         let nodes = self.nodes().iter().filter(|node| node.version > FIRST_EPOCH);
         let nodes = nodes.cloned().map(MapUpdate::Node);
         if self.layout().number() == 0 {
@@ -66,9 +66,10 @@ impl RangeMap {
         match update {
             MapUpdate::Range(later) => self.lacks_range(later),
             MapUpdate::Layout(update) => self.is_next(update),
+            MapUpdate::Whole(other) if other.visible_keys() != self.visible_keys() => false,
             MapUpdate::Whole(other) => {
                 other.layout().number() > self.layout().number()
-                    || other.ranges().iter().any(|later| self.lacks_range(later))
+                    || other.all_ranges().any(|later| self.lacks_range(later))
             }
             MapUpdate::Node(later) => {
                 let known = self.node(later.node);
@@ -87,9 +88,7 @@ impl RangeMap {
     fn is_next(&self, update: &LayoutUpdate) -> bool {
         let layout = self.layout();
         let fits = match update.step {
-            LayoutStep::Planned(ref plan) => {
-                plan.fits(|range| self.get(range)) && layout.admits(plan)
-            }
+            LayoutStep::Planned(ref plan) => self.fits(plan) && layout.admits(plan),
             LayoutStep::Sealing(id) | LayoutStep::Cancelled(id) => layout.plan(id).is_some(),
             LayoutStep::Succeeded(id) => layout.plan(id).is_some_and(|plan| {
                 let planned = plan.successors.iter().map(|it| (it.range, &it.start, &it.end));
@@ -131,15 +130,11 @@ impl RangeMap {
             MapUpdate::Range(later) => self.put(later),
             MapUpdate::Layout(update) => self.install_step(update),
             MapUpdate::Whole(other) if other.layout().number() > self.layout().number() => {
-                let later = Self::of(
-                    other.layout().clone(),
-                    other.ranges().to_vec(),
-                    self.nodes().to_vec(),
-                );
+                let later = other.clone().with_nodes(self.nodes().to_vec());
                 let earlier = mem::replace(self, later);
-                self.install_ranges(earlier.ranges());
+                self.install_ranges(earlier.all_ranges());
             }
-            MapUpdate::Whole(other) => self.install_ranges(other.ranges()),
+            MapUpdate::Whole(other) => self.install_ranges(other.all_ranges()),
             MapUpdate::Node(later) => match self.node_mut(later.node) {
                 Some(known) => known.clone_from(later),
                 None => self.add_node(later.clone()),
@@ -147,16 +142,30 @@ impl RangeMap {
         }
     }
 
-    pub(crate) fn install_step(&mut self, update: &LayoutUpdate) {
-        self.layout_mut().take(&update.step);
-        self.layout_mut().version_offset = update.version_offset;
-        match update.step {
-            LayoutStep::Succeeded(_) => self.splice(&update.ranges),
-            _ => self.install_ranges(&update.ranges),
+    /// Replaces the map by another view of its cluster. Returns false, and changes nothing, if that
+    /// has an earlier layout: retired ranges would return.
+    pub fn switch_view(&mut self, mut other: Self) -> bool {
+        let is_current = other.layout().number() >= self.layout().number();
+        if is_current {
+            self.nodes().iter().for_each(|node| other.install(&MapUpdate::Node(node.clone())));
+            *self = other;
         }
+        is_current
     }
 
-    fn install_ranges(&mut self, ranges: &[RangeDescriptor]) {
+    pub(crate) fn install_step(&mut self, update: &LayoutUpdate) {
+        match update.step {
+            LayoutStep::Succeeded(id) => {
+                let plan = self.layout().plan(id).expect("the plan exists");
+                self.retire(&plan.predecessors.clone(), &update.ranges);
+            }
+            _ => self.install_ranges(&update.ranges),
+        }
+        self.layout_mut().take(&update.step);
+        self.layout_mut().version_offset = update.version_offset;
+    }
+
+    fn install_ranges<'a>(&mut self, ranges: impl IntoIterator<Item = &'a RangeDescriptor>) {
         for later in ranges {
             if self.lacks_range(later) {
                 self.put(later);

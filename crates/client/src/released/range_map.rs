@@ -11,6 +11,9 @@ use super::{change::Change, node::NodeDescriptor, range_descriptor::RangeDescrip
 
 /// All ranges of a cluster, and its nodes.
 ///
+/// A user who may neither read all keys nor administer sees only the ranges around its own keys. A
+/// bound outside of these keys is replaced by the end of a granted prefix, or by the empty key.
+///
 /// Its serde form has only the ranges and the nodes. [`RangeMap::to_bytes`] also keeps the count of
 /// splits and merges, on which [`RangeMap::version`] and [`RangeMap::install`] depend.
 #[derive(Clone, Serialize)]
@@ -121,7 +124,7 @@ impl RangeMap {
 
     /// Returns true if the map has state that its frozen fields lack.
     pub(super) fn has_layout(&self) -> bool {
-        self.internal.layout().number() > 0
+        self.internal.layout().number() > 0 || self.internal.is_view()
     }
 
     pub(super) fn internal(self) -> control::RangeMap {

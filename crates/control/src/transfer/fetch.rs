@@ -6,7 +6,8 @@
 
 use palisade_wire::{MapPage, MapQuery, MapReply, WireError};
 
-use crate::{MapUpdate, RangeMap};
+use super::content::Difference;
+use crate::{MapUpdate, RangeMap, ViewId};
 
 /// How far the first, second and third query for differences look back, in changes.
 const LOOK_BACK: [u64; 3] = [0, 64, 1024];
@@ -36,6 +37,8 @@ const MAX_MAP_BYTES: usize = 1 << 30;
 pub struct MapFetch {
     /// The version in the last reply.
     goal: Option<u64>,
+    /// The view of the last updates or map.
+    view: Option<ViewId>,
     stage: Stage,
 }
 
@@ -43,6 +46,8 @@ pub struct MapFetch {
 enum Stage {
     /// So many lists of updates have arrived.
     Differences(usize),
+    /// The caller needs the whole map, even if it has the same version.
+    Reloading,
     /// The first pages of a map have arrived.
     Pages { checksum: u32, bytes: Vec<u8> },
     /// A whole map of this version has arrived.
@@ -89,6 +94,7 @@ impl MapFetch {
             Stage::Pages { checksum, ref bytes } => {
                 Some(MapQuery::Page { checksum, offset_bytes: bytes.len() as u64 })
             }
+            Stage::Reloading => Some(MapQuery::Whole),
             _ if self.goal.is_some_and(|goal| goal <= version) => None,
             Stage::Differences(count) => {
                 let since = |back: &u64| MapQuery::Since(version.saturating_sub(*back));
@@ -97,6 +103,16 @@ impl MapFetch {
             Stage::Loaded(loaded) => Some(MapQuery::Since(loaded)),
             Stage::Done => None,
         }
+    }
+
+    /// Returns the [view](RangeMap::view_id) of the last updates or map. They fit no other view.
+    pub fn view_id(&self) -> Option<ViewId> {
+        self.view
+    }
+
+    /// Makes the fetch continue with the whole map.
+    pub fn reload(&mut self) {
+        self.stage = Stage::Reloading;
     }
 
     /// Takes in a reply.
@@ -112,10 +128,12 @@ impl MapFetch {
         }
         match &mut self.stage {
             Stage::Differences(count) => *count += 1,
-            Stage::Loaded(_) => self.stage = Stage::Done,
+            Stage::Reloading | Stage::Loaded(_) => self.stage = Stage::Done,
             Stage::Pages { .. } | Stage::Done => {}
         }
-        MapUpdate::from_bytes(&reply.bytes).map(Fetched::Updates)
+        let Difference { view, updates } = Difference::from_bytes(&reply.bytes)?;
+        self.view = view;
+        Ok(Fetched::Updates(updates))
     }
 
     fn add_page(&mut self, page: MapPage, content: &[u8]) -> Result<Fetched, WireError> {
@@ -139,7 +157,7 @@ impl MapFetch {
             return Err(WireError::Invalid("the pages of a range map do not match their checksum"));
         }
         let map = RangeMap::from_bytes(bytes)?;
-        self.stage = Stage::Loaded(map.version());
+        (self.stage, self.view) = (Stage::Loaded(map.version()), map.view_id());
         Ok(Fetched::Map(Box::new(map)))
     }
 }

@@ -2,10 +2,9 @@
 
 use std::{collections::VecDeque, slice};
 
-use bytes::Bytes;
-use palisade_wire::{MapPage, MapQuery, MapReply};
+use palisade_wire::{MapQuery, MapReply};
 
-use super::MAP_PAGE_BYTES;
+use super::{MAP_PAGE_BYTES, content::EncodedMap};
 use crate::{MapUpdate, RangeMap};
 
 /// Limits on the updates of a journal. With these bytes, any difference fits a frame.
@@ -33,13 +32,6 @@ struct Entry {
     version: u64,
     update: MapUpdate,
     bytes: usize,
-}
-
-#[derive(Debug)]
-struct EncodedMap {
-    version: u64,
-    checksum: u32,
-    bytes: Bytes,
 }
 
 impl MapJournal {
@@ -72,13 +64,10 @@ impl MapJournal {
         {
             return MapReply { version, page: None, bytes: MapUpdate::to_bytes(&updates) };
         }
-        let copy = self.copy.take().unwrap_or_else(|| {
-            let bytes = map.to_bytes();
-            EncodedMap { version, checksum: crc32fast::hash(&bytes), bytes }
-        });
-        let (page, bytes) = copy.page(query);
-        self.copy = Some(copy).filter(|copy| copy.bytes.len() > MAP_PAGE_BYTES);
-        MapReply { version, page: Some(page), bytes }
+        let copy = self.copy.take().unwrap_or_else(|| EncodedMap::new(map));
+        let reply = copy.reply(query, version);
+        self.copy = Some(copy).filter(|copy| copy.bytes() > MAP_PAGE_BYTES);
+        reply
     }
 
     /// Returns the version of the map. Restarts the journal if the map has unrecorded changes.
@@ -97,21 +86,5 @@ impl MapJournal {
         let is_short = later.len() <= map.ranges().len() || self.copy.is_some();
         let updates = later.map(|entry| entry.update.clone());
         (known >= self.first_version && is_short).then(|| updates.collect())
-    }
-}
-
-impl EncodedMap {
-    /// Returns the page that a query names, or else the first one.
-    fn page(&self, query: MapQuery) -> (MapPage, Bytes) {
-        let total = self.bytes.len();
-        let offset = match query {
-            MapQuery::Page { checksum, offset_bytes } if checksum == self.checksum => {
-                usize::try_from(offset_bytes).ok().filter(|offset| *offset < total).unwrap_or(0)
-            }
-            _ => 0,
-        };
-        let end = total.min(offset + MAP_PAGE_BYTES);
-        let (checksum, offset_bytes) = (self.checksum, offset as u64);
-        (MapPage { checksum, offset_bytes, is_last: end == total }, self.bytes.slice(offset..end))
     }
 }

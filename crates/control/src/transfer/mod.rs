@@ -10,6 +10,7 @@
 //!
 //! Left out: the choice of a shard, timeouts and retries.
 
+pub(crate) mod content;
 mod fetch;
 mod journal;
 
