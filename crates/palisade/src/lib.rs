@@ -134,7 +134,7 @@ pub use error::Error;
 pub use open::{open, open_blocking, open_blocking_with, open_with};
 pub use table::{
     AnyIndex, Index, Key, KeyFor, KeyLike, KeyRange, MAX_INDEXES, PrefixFor, Selection, StableName,
-    Table, TableClient, TableScan, Value, ValueFor,
+    Table, TableClient, TableScan, Value, ValueFor, table_prefixes,
 };
 #[cfg(feature = "serde")]
 pub use table::{SerdeFormat, SerdeValue};

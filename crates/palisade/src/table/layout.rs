@@ -44,6 +44,20 @@ fn part_prefix(name: &str, part: u8) -> Vec<u8> {
     prefix
 }
 
+/// Returns the prefixes of all keys of a table: those of its rows, its schema and its indexes. A
+/// role that grants them grants the table, and no key of another one.
+///
+/// A write of an opened table checks its schema, so it needs the right to read as well.
+///
+/// # Examples
+///
+/// ```
+/// assert_eq!(palisade::table_prefixes("stock"), ["stock\0\x01", "stock\0\x02", "stock\0\x03"]);
+/// ```
+pub fn table_prefixes(name: &str) -> Vec<Bytes> {
+    [ROWS, SCHEMA, INDEXES].map(|part| part_prefix(name, part).into()).into()
+}
+
 impl Layout {
     pub(super) fn new(name: &str) -> Self {
         let (row_prefix, schema_key) = (part_prefix(name, ROWS), part_prefix(name, SCHEMA).into());

@@ -25,6 +25,9 @@ where
     ///
     /// - [`SchemaMismatch`](crate::ClientError::SchemaMismatch): the table has other types, or an
     ///   index. Not retryable.
+    /// - [`NotPermitted`](crate::Rejection::NotPermitted): the user may not read the table's
+    ///   [keys](crate::table_prefixes), or may only read them and no writer has opened the table
+    ///   yet. Not retryable.
     /// - As for [`Table::row`] and [`Client::commit`](crate::Client::commit). It is safe to open
     ///   the table again after an unknown outcome.
     ///

@@ -41,6 +41,7 @@ pub use encoding::{Key, KeyFor, PrefixFor};
 pub use index::{AnyIndex, Index};
 pub use key_like::KeyLike;
 pub use key_range::KeyRange;
+pub use layout::table_prefixes;
 pub use scan::TableScan;
 pub use schema_change::MAX_INDEXES;
 pub use selection::Selection;
