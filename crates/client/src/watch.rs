@@ -8,7 +8,7 @@
 use std::time::Instant;
 
 use palisade_clock::Timestamp;
-use palisade_wire::{Basis, Outcome};
+use palisade_wire::{Basis, MAX_KEY_BYTES, Outcome};
 
 use crate::{
     Client, ClientError, KeySpan, WatchEvent,
@@ -51,8 +51,7 @@ impl Client {
     pub async fn watch(&self, span: impl KeySpan) -> Result<Watch, ClientError> {
         let (span, snapshot) = (ScanSpan::over(span), self.snapshot());
         span.check().map_err(ClientError::rejected)?;
-        let any_row = ScanSpan { max_rows: 1, ..ScanSpan::new(span.begin.clone(), None) };
-        match snapshot.page(&any_row, |span, mode| Call::Scan { span, mode }).await? {
+        match snapshot.page(&first_row(&span), |span, mode| Call::Scan { span, mode }).await? {
             Outcome::Page { basis: Basis::AsOf(now_ts), .. } => {
                 Ok(self.watch_of(WatchLoop::from_present(span, now_ts, 0)))
             }
@@ -105,6 +104,14 @@ impl Client {
         let protected = Some(self.open_snapshot(state.seen_ts()));
         Watch { client: self.clone(), state, protected, epoch: Instant::now() }
     }
+}
+
+/// Returns the scan that sets the first timestamp of a watch. It needs the rights of the watch.
+fn first_row(watched: &ScanSpan) -> ScanSpan {
+    // No range holds an empty span, so the key at its beginning stands for it.
+    let key = &watched.begin[..watched.begin.len().min(MAX_KEY_BYTES)];
+    let span = if watched.is_empty() { ScanSpan::over(key..=key) } else { watched.clone() };
+    ScanSpan { max_rows: 1, ..span }
 }
 
 impl Watch {
