@@ -172,7 +172,8 @@ impl<'a> Progress<'a> {
         pending: &[&RangeDescriptor],
         map: &RangeMap,
     ) -> Result<bool, ClientError> {
-        let [known @ RangeDescriptor { range: RangeId::CONTROL, .. }] = pending else {
+        let [known @ RangeDescriptor { range: RangeId::CONTROL, is_moving: false, .. }] = pending
+        else {
             return Ok(false);
         };
         let silent = self.problems_of_nodes(map).await?.into_iter().map(|(node, _)| node).collect();
