@@ -32,6 +32,8 @@ use crate::{
 /// - [`BackupError::Client`] with [`ClientError::SnapshotTooOld`] if those versions were lost, for
 ///   example to a full disk. Also after `max_snapshot_age_s`, if the nodes run the release
 ///   `0dc50e9`.
+/// - [`BackupError::Client`] with [`NotPermitted`](palisade_client::Rejection::NotPermitted) unless
+///   the user may read all keys.
 /// - [`BackupError::Io`] of the kind `AlreadyExists` if there is a file at `path`.
 /// - [`BackupError::Io`] if the file can't be written.
 /// - Those of [`verify`](crate::verify) if `before` can't be read.

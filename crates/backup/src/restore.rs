@@ -59,7 +59,7 @@ pub async fn verify(paths: &[PathBuf], keys: &[EncryptionKey]) -> Result<Summary
 /// - [`BackupError::NotEmpty`]. Nothing was changed.
 /// - [`BackupError::Differs`] if a commit was in progress, or another restore is.
 /// - [`BackupError::Client`] if the database does not answer, or refuses a write. A cluster with a
-///   secret needs the key of an administrator.
+///   secret needs an administrator who may read and write all keys.
 ///
 /// # Examples
 ///

@@ -45,14 +45,15 @@ impl ClientState {
     pub fn renewals(&self) -> impl Iterator<Item = RouterInput> {
         let claims = self.transactions.renew(Instant::now());
         let locks = (!claims.is_empty()).then_some(RouterInput::KeepLocks(claims));
-        let backups = self.backups.spaced().into_iter().map(|at_ts| Protection::Backup { at_ts });
-        self.versions().chain(backups.map(RouterInput::Protect)).chain(locks)
+        self.versions().chain(locks)
     }
 
-    /// Returns the renewals of the open snapshots.
+    /// Returns the renewals of the open snapshots and backups.
     pub(crate) fn versions(&self) -> impl Iterator<Item = RouterInput> {
         let (named, between) = self.snapshots.to_protect();
-        named.into_iter().map(RouterInput::KeepVersions).chain(between.map(RouterInput::Protect))
+        let backups = self.backups.spaced().into_iter().map(|at_ts| Protection::Backup { at_ts });
+        let protections = between.into_iter().chain(backups).map(RouterInput::Protect);
+        named.into_iter().map(RouterInput::KeepVersions).chain(protections)
     }
 
     /// Counts requests that were sent again, for [`Client::stats`](crate::Client::stats).
