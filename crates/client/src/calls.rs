@@ -1,6 +1,7 @@
 //! The calls that a client makes of a cluster, as the router receives them.
 
 use bytes::Bytes;
+use palisade_access::PolicyRequest;
 use palisade_clock::Timestamp;
 use palisade_wire::{
     Commit, CommitProtocol, KeySpan, LockClaim, LockToken, Locking, MAX_PAGE_ROWS, Mode,
@@ -118,6 +119,10 @@ pub enum Call {
     },
     /// Changes the range map. The control plane defines the encoding.
     Control(Bytes),
+    /// Reads or changes users and roles. The crate `palisade-access` defines the encoding.
+    Policy(Bytes),
+    /// Fetches the user and the rights of the client, from one shard or from any.
+    Identity(Option<PeerAddress>),
 }
 
 impl Call {
@@ -130,7 +135,7 @@ impl Call {
             Self::Scan { span, .. } | Self::WideScan { span, .. } => {
                 span.begin.len() + span.end.as_ref().map_or(0, Bytes::len)
             }
-            Self::Control(change) => change.len(),
+            Self::Control(request) | Self::Policy(request) => request.len(),
             Self::Rollback(_)
             | Self::Release { .. }
             | Self::KeepLocks { .. }
@@ -141,6 +146,7 @@ impl Call {
             | Self::MarkRestore { .. }
             | Self::Compact { .. }
             | Self::Discard { .. }
+            | Self::Identity(_)
             | Self::Status(_) => 0,
         };
         bytes + OVERHEAD_BYTES
@@ -166,6 +172,8 @@ impl Call {
             | Self::Status(_)
             | Self::Compact { .. }
             | Self::Discard { .. }
+            | Self::Policy(_)
+            | Self::Identity(_)
             | Self::Control(_) => true,
         }
     }
@@ -186,9 +194,20 @@ impl Call {
         matches!(self, Self::Commit { locks: Some(locks), .. } if locks.exclusive)
     }
 
-    /// Returns true if the call may change data or the range map.
+    /// Returns true if the call may change data, the range map or the policy.
     pub(crate) fn is_change(&self) -> bool {
-        matches!(self, Self::Commit { .. } | Self::Control(_) | Self::MarkRestore { .. })
+        match self {
+            Self::Policy(request) => *request != PolicyRequest::Read.to_bytes(),
+            _ => matches!(self, Self::Commit { .. } | Self::Control(_) | Self::MarkRestore { .. }),
+        }
+    }
+
+    /// Returns the shard of a call that no other shard can serve.
+    pub(crate) fn only_shard(&self) -> Option<PeerAddress> {
+        match *self {
+            Self::Status(at) | Self::Compact { at, .. } | Self::Identity(Some(at)) => Some(at),
+            _ => None,
+        }
     }
 
     /// Returns true if the next try may go to any replica of a range in this mode.

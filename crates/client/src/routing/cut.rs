@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeMap, mem};
 
+use palisade_control::RangeMap;
 use palisade_wire::{ClusterVersion, Commit, Outcome, RangeId, check_parts};
 
 use super::{fault::RouterFault, routes::Routes};
@@ -18,6 +19,8 @@ pub(super) struct Cut {
     places: Vec<RangeId>,
     /// True if the own part has a row that is far more popular than the others.
     pub(super) is_popular: bool,
+    /// True if a later view has shown that a part lies outside its range.
+    pub(super) is_misplaced: bool,
 }
 
 impl Cut {
@@ -40,6 +43,7 @@ impl Cut {
                 participants: Vec::new(),
                 places: Vec::new(),
                 is_popular: false,
+                is_misplaced: false,
             });
         }
         let mut locked: Vec<_> = tokens.iter().map(|token| token.range).collect();
@@ -72,6 +76,7 @@ impl Cut {
             participants: parts.into_iter().collect(),
             places,
             is_popular: popular.is_some(),
+            is_misplaced: false,
         })
     }
 
@@ -87,6 +92,15 @@ impl Cut {
         }
         let all = self.participants.iter().map(|(_, part)| part).chain([own]);
         check_parts(all, version).map_err(ClientError::rejected)
+    }
+
+    /// Compares the parts with a new view, as far as that knows the ranges of their keys.
+    pub(super) fn check_places(&mut self, own: &Commit, map: &RangeMap) {
+        let others = self.participants.iter().map(|(range, part)| (*range, part));
+        self.is_misplaced |= others.chain([(self.range, own)]).any(|(range, part)| {
+            map.visible_keys().is_none_or(|keys| keys.holds_all_of(part))
+                && map.get(range).is_some_and(|known| !known.holds_all_of(part))
+        });
     }
 
     /// Puts the other parts back into the coordinator's, in their first order.

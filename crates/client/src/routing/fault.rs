@@ -10,4 +10,8 @@ pub enum RouterFault {
     SettleInherited,
     /// A transaction commits without its locks in retired ranges.
     DropRetiredTokens,
+    /// The outcome of a commit is requested from the range that a view returns for a foreign key.
+    TrustMaskedBounds,
+    /// A large commit keeps its chunks although another view divides their keys differently.
+    KeepMisplacedChunks,
 }

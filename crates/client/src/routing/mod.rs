@@ -39,6 +39,7 @@ mod staged_commit;
 mod staging;
 mod topology;
 mod transactions;
+mod views;
 mod watch_loop;
 mod waves;
 mod wide_scans;
@@ -575,6 +576,7 @@ impl Router {
             | Rejection::CommitSize { .. }
             | Rejection::Damaged
             | Rejection::Restoring
+            | Rejection::NotPermitted
                 if may_have_run && pending.call.is_change() =>
             {
                 // An earlier try may have made this change, or committed.

@@ -207,6 +207,8 @@ impl Pending {
             &Call::Compact { ticket, .. } => Operation::Compact { ticket },
             Call::ConfirmTopology => Operation::Control(BARRIER.to_bytes()),
             Call::Control(change) => Operation::Control(change.clone()),
+            Call::Policy(request) => Operation::Policy(request.clone()),
+            Call::Identity(_) => Operation::Identity,
         }
     }
 }

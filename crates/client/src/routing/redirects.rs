@@ -3,7 +3,7 @@
 use palisade_wire::{PeerAddress, Rejection};
 
 use super::Router;
-use crate::{ClientError, calls::Call};
+use crate::ClientError;
 
 impl Router {
     /// Sends a read to another replica, because one no longer keeps its versions. A replica that
@@ -56,7 +56,7 @@ impl Router {
     /// Tries the next member of the range, after a pause.
     pub(super) fn try_elsewhere(&mut self, request_id: u64, reason: &'static str) {
         let Some(pending) = self.requests.get_mut(request_id) else { return };
-        if let Call::Status(_) | Call::Compact { .. } = pending.call {
+        if pending.call.only_shard().is_some() {
             return self.finish(request_id, Err(ClientError::NodeDown));
         }
         if pending.call.read_at_sequencer() {

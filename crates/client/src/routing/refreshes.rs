@@ -5,8 +5,8 @@
 //! connection closes, and every 10 s. A client that has missed the replacement nevertheless, as
 //! during a suspend, searches the cluster at the addresses with which it was opened.
 
-use palisade_control::MapFetch;
-use palisade_wire::PeerAddress;
+use palisade_control::{Fetched, MapFetch, MapUpdate, RangeMap};
+use palisade_wire::{MapQuery, MapReply, PeerAddress, WireError};
 
 /// Shortest time between two requests for the topology, in microseconds.
 const PAUSE_US: u64 = 200_000;
@@ -30,9 +30,39 @@ pub(super) struct Fetch {
 /// The state of a fetch between its requests.
 #[derive(Debug, Default)]
 pub(super) struct Progress {
-    pub(super) map: MapFetch,
+    map: MapFetch,
+    /// The shard's map, if that is another view than the router's. Pages may be old, so it receives
+    /// the later updates before it replaces the router's map.
+    pub(super) other_view: Option<RangeMap>,
     /// The requests of the calls that end with the fetch.
     pub(super) waiting: Vec<u64>,
+}
+
+impl Progress {
+    /// Takes in a reply, and returns the updates for the router's `own` map.
+    pub(super) fn receive(
+        &mut self,
+        reply: &MapReply,
+        own: &RangeMap,
+    ) -> Result<Vec<MapUpdate>, WireError> {
+        let fetched = self.map.receive(reply)?;
+        let is_own_view = self.map.view_id() == own.view_id();
+        match (fetched, &mut self.other_view) {
+            (fetched, None) if is_own_view => return Ok(fetched.into_updates()),
+            (Fetched::Updates(_), None) => self.map.reload(),
+            (Fetched::Updates(updates), Some(view)) => {
+                updates.iter().for_each(|it| view.install(it));
+            }
+            (Fetched::Map(map), view) => *view = Some(*map),
+            (Fetched::Page | Fetched::Stray, _) => {}
+        }
+        Ok(Vec::new())
+    }
+
+    /// Returns the next query, or `None` if the fetch has ended.
+    pub(super) fn next_query(&self, own: &RangeMap) -> Option<MapQuery> {
+        self.map.next_query(self.other_view.as_ref().unwrap_or(own).version())
+    }
 }
 
 /// When the topology is requested.

@@ -110,6 +110,9 @@ impl Pending {
 
     fn next(&self, routes: &Routes) -> Next {
         if let (Call::Commit { commit, locks, .. }, Some(named)) = (&self.call, &self.commit) {
+            if named.cut.is_misplaced {
+                return Next::Rename;
+            }
             if named.cut.ranges().all(|range| routes.is_live(range)) {
                 return Next::Send(Some(named.cut.range));
             }
@@ -117,7 +120,10 @@ impl Pending {
                 self.may_have_run && !routes.planted.is(RouterFault::CutRetriesAgain);
             // A coordinator's part is empty only if the transaction writes nothing.
             return match named.staged_key.as_deref().or(any_key(commit)).filter(|_| may_have_run) {
-                Some(key) => Next::Send(Some(routes.range_of(key))),
+                Some(_) if routes.is_live(named.cut.range) => Next::Send(Some(named.cut.range)),
+                Some(key) if routes.knows_range_of(key) => Next::Send(Some(routes.range_of(key))),
+                // Any range but a successor would reply that the commit never ran.
+                Some(_) => Next::End(Err(ClientError::rejected(Rejection::Unknown))),
                 None if locks.is_some() => Next::Abort,
                 None => Next::Rename,
             };

@@ -116,10 +116,11 @@ impl Routes {
             | Call::Stage { range, .. }
             | Call::Discard { range, .. }
             | Call::Transfer { range, .. } => Some(*range),
-            Call::Control(_) | Call::ConfirmTopology => Some(RangeId::CONTROL),
+            Call::Control(_) | Call::Policy(_) | Call::ConfirmTopology => Some(RangeId::CONTROL),
             // The router names a commit with its range, and makes several calls of a rollback.
             Call::Commit { .. } | Call::Rollback(_) => None,
-            Call::Topology | Call::FetchTopology | Call::Status(_) | Call::Compact { .. } => None,
+            Call::Topology | Call::FetchTopology => None,
+            Call::Identity(_) | Call::Status(_) | Call::Compact { .. } => None,
         }
     }
 
@@ -142,6 +143,12 @@ impl Routes {
     /// Returns the range that holds a key.
     pub(super) fn range_of(&self, key: &[u8]) -> RangeId {
         self.topology.ranges.find(key).range
+    }
+
+    /// Returns false if [`Routes::range_of`] can only guess, because the map is a user's view.
+    pub(super) fn knows_range_of(&self, key: &[u8]) -> bool {
+        self.topology.ranges.visible_keys().is_none_or(|keys| keys.holds(key))
+            || self.planted.is(RouterFault::TrustMaskedBounds)
     }
 
     /// Returns the range of a commit, or `None` if there are several.
@@ -224,10 +231,10 @@ impl Routes {
     /// Returns the shard to which a call goes next. `range` is that of the call. `None` for
     /// [`Call::Topology`], which is not sent.
     pub(super) fn target(&mut self, call: &Call, range: Option<RangeId>) -> Option<PeerAddress> {
-        if let Call::Status(at) | Call::Compact { at, .. } = call {
-            return Some(*at);
+        if let Some(at) = call.only_shard() {
+            return Some(at);
         }
-        if let Call::FetchTopology = call {
+        if let Call::FetchTopology | Call::Identity(None) = call {
             return self.random_open_shard();
         }
         let range = range?;

@@ -87,6 +87,8 @@ pub(super) struct StagedCommit {
     /// The ranges that lack chunks, in the order of their keys. Commits that wait for room in that
     /// order form no cycle.
     unsent: VecDeque<RangeId>,
+    /// True once the commit of the present try is sent.
+    is_sent: bool,
     /// The requests without an answer.
     pub(super) requests: Vec<u64>,
 }
@@ -131,8 +133,20 @@ impl StagedCommit {
     ) -> Self {
         commit.sort_writes();
         let (bytes, writes) = (commit.bytes(), mem::take(&mut commit.writes));
-        let (parts, unsent, requests) = Default::default();
-        Self { call, bytes, name, start_ts, locks, spans: commit, writes, parts, unsent, requests }
+        let (parts, unsent, is_sent, requests) = Default::default();
+        Self {
+            call,
+            bytes,
+            name,
+            start_ts,
+            locks,
+            spans: commit,
+            writes,
+            parts,
+            unsent,
+            is_sent,
+            requests,
+        }
     }
 
     pub(super) fn txn(&self) -> TxnId {
@@ -156,6 +170,17 @@ impl StagedCommit {
     /// Begins another try.
     pub(super) fn rename(&mut self, name: (TxnId, Timestamp)) {
         (self.name, self.parts, self.unsent) = (name, BTreeMap::new(), VecDeque::new());
+        self.is_sent = false;
+    }
+
+    /// Returns true if the try may continue in a new view: that divides the writes in the same way,
+    /// or the commit is sent already.
+    pub(super) fn fits_view(&self, routes: &Routes) -> bool {
+        let fits = |(range, part): (&RangeId, &Part)| {
+            let ends = [part.first, part.unsent.end - 1];
+            ends.into_iter().all(|at| routes.range_of(&self.writes[at].key) == *range)
+        };
+        self.is_sent || self.parts.iter().all(fits)
     }
 
     /// Returns the calls that drop the chunks of the present try.
@@ -183,6 +208,7 @@ impl StagedCommit {
             // This also refuses a commit before its chunks are sent in vain.
             let (commit, named) = self.commit(routes)?;
             if self.unsent.is_empty() {
+                self.is_sent = true;
                 return Ok(Some((commit, Some(named))));
             }
         }

@@ -6,7 +6,7 @@
 use palisade_clock::Timestamp;
 use palisade_wire::{Commit, Outcome, RangeId, TxnId};
 
-use super::{Router, pending::NewCall, staged_commit::StagedCommit};
+use super::{Router, fault::RouterFault, pending::NewCall, staged_commit::StagedCommit};
 use crate::{
     ClientError,
     calls::{CallId, Locks, MAX_PENDING_BYTES},
@@ -79,6 +79,17 @@ impl Router {
                 self.end_staged(id, Err(ClientError::rejected(rejection)));
             }
             result => self.end_staged(id, result),
+        }
+    }
+
+    /// Aborts the tries whose chunks were divided by another view. Their commits would omit some.
+    pub(super) fn abort_misplaced_chunks(&mut self) {
+        if self.routes.planted.is(RouterFault::KeepMisplacedChunks) {
+            return;
+        }
+        let misplaced = self.staged.iter().filter(|(_, staged)| !staged.fits_view(&self.routes));
+        for id in misplaced.map(|(id, _)| *id).collect::<Vec<_>>() {
+            self.end_staged(id, Err(ClientError::Aborted));
         }
     }
 

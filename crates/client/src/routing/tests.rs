@@ -2,10 +2,12 @@
 
 mod many_ranges;
 mod maps;
+mod model;
 mod nodes;
 mod reads;
 mod retirements;
 mod transactions;
+mod views;
 
 use std::{
     collections::{BTreeMap, BTreeSet},

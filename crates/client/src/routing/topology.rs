@@ -127,11 +127,11 @@ impl Router {
     pub(super) fn receive_map_part(&mut self, from: PeerAddress, request_id: u64, part: &Bytes) {
         let mut progress = self.take_progress(request_id);
         let learned = TopologyPart::from_bytes(part).and_then(|part| {
-            let updates = progress.map.receive(&part.reply)?.into_updates();
+            let updates = progress.receive(&part.reply, &self.topology().ranges)?;
             self.install(&updates, part.nodes, part.now_ts);
             Ok(())
         });
-        match (progress.map.next_query(self.topology().ranges.version()), &learned) {
+        match (progress.next_query(&self.topology().ranges), &learned) {
             (Some(query), Ok(())) => self.fetch_from(from, Operation::MapPart(query), progress),
             _ => self.end_fetch(progress, &learned),
         }
@@ -150,6 +150,9 @@ impl Router {
     }
 
     fn end_fetch(&mut self, progress: Progress, learned: &Result<(), WireError>) {
+        if let Some(view) = progress.other_view {
+            self.switch_view(view);
+        }
         for request_id in progress.waiting {
             let result = match learned {
                 Ok(()) => Ok(Outcome::RangeMap(self.topology().to_bytes())),
@@ -161,7 +164,11 @@ impl Router {
 
     /// Takes in the topology that a shard returned, however late.
     pub(super) fn learn(&mut self, later: Topology) {
-        self.install(&later.ranges.updates(), later.nodes, later.now_ts);
+        if later.ranges.visible_keys() == self.topology().ranges.visible_keys() {
+            return self.install(&later.ranges.updates(), later.nodes, later.now_ts);
+        }
+        self.install(&[], later.nodes, later.now_ts);
+        self.switch_view(later.ranges);
     }
 
     fn install(

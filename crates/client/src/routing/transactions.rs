@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 
 use palisade_clock::Timestamp;
 use palisade_wire::{
-    ClusterVersion, Commit, LockClaim, MAX_IDLE_US, Operation, PeerAddress, Rejection, Request,
+    ClusterVersion, Commit, LockClaim, MAX_IDLE_US, Operation, Outcome, PeerAddress, RangeId,
+    Rejection, Request,
 };
 
 use super::{
@@ -39,6 +40,10 @@ impl Router {
         commit: &mut Commit,
         locks: Option<&Locks>,
     ) -> Result<PendingCommit, ClientError> {
+        if self.topology().ranges.visible_keys().is_some_and(|keys| !keys.holds_all_of(commit)) {
+            // The rights may have grown. A participant with the wrong keys only causes an abort.
+            self.refresh();
+        }
         let (is_plain, fits_oldest) = (commit.is_plain(), commit.fits_oldest_version());
         let cut = Cut::new(commit, locks, &mut self.routes)?;
         let is_oldest_form = is_plain || fits_oldest && cut.participants.is_empty();
@@ -173,11 +178,7 @@ impl Router {
         let Call::Commit { locks: Some(locks), .. } = &pending.call else { return };
         let deadline_us = self.now_us + MAX_IDLE_US;
         let call = NewCall { id: None, deadline_us, timeout_us: MAX_IDLE_US, is_restore: false };
-        for range in pending.commit.iter().flat_map(|commit| commit.cut.ranges()) {
-            if self.routes.is_live(range) {
-                self.begin(Call::Release { claim: locks.claim_in(range), range }, None, call);
-            }
-        }
+        self.release_locks(locks, pending.commit.iter().flat_map(|it| it.cut.ranges()), call);
     }
 
     /// Keeps locks for some more seconds.
@@ -201,14 +202,22 @@ impl Router {
             ranges.extend(pending.and_then(|pending| pending.tried_range));
             self.finish(request_id, Err(ClientError::Aborted));
         }
-        ranges.retain(|range| self.routes.is_live(*range));
-        if ranges.is_empty() {
-            return self.complete(call.id, Ok(palisade_wire::Outcome::RolledBack));
+        self.release_locks(locks, ranges, call);
+    }
+
+    /// Releases the locks in those of some ranges that are live. The first of them ends the call.
+    fn release_locks(
+        &mut self,
+        locks: &Locks,
+        ranges: impl IntoIterator<Item = RangeId>,
+        mut call: NewCall,
+    ) {
+        for range in ranges {
+            if self.routes.is_live(range) {
+                self.begin(Call::Release { claim: locks.claim_in(range), range }, None, call);
+                call.id = None;
+            }
         }
-        for (at, range) in ranges.into_iter().enumerate() {
-            let release = Call::Release { claim: locks.claim_in(range), range };
-            let id = call.id.filter(|_| at == 0);
-            self.begin(release, None, NewCall { id, ..call });
-        }
+        self.complete(call.id, Ok(Outcome::RolledBack));
     }
 }
