@@ -5,6 +5,8 @@ use std::time::Duration;
 use palisade_wire::AccessKey;
 
 use crate::{ClientOptions, CommitProtocol};
+#[cfg(feature = "remote")]
+use crate::{TlsOptions, Token};
 
 /// Starts a [`Client`](crate::Client) with options. It has all options of [`ClientOptions`], with
 /// the same defaults, and those of later releases.
@@ -24,6 +26,10 @@ use crate::{ClientOptions, CommitProtocol};
 #[must_use]
 pub struct ClientBuilder {
     pub(crate) options: ClientOptions,
+    #[cfg(feature = "remote")]
+    pub(crate) tls: Option<TlsOptions>,
+    #[cfg(feature = "remote")]
+    pub(crate) token: Option<Token>,
 }
 
 impl ClientBuilder {
@@ -50,6 +56,22 @@ impl ClientBuilder {
         self
     }
 
+    /// Uses TLS for every connection to a cluster. The client never falls back to plain text.
+    #[cfg(feature = "remote")]
+    pub fn tls(mut self, tls: TlsOptions) -> Self {
+        self.tls = Some(tls);
+        self
+    }
+
+    /// Logs in as the user of a token from `palisade user token`. Connecting fails with
+    /// [`InvalidCredentials`](crate::ClientError::InvalidCredentials) without [`Self::tls`], or if
+    /// a key or a client certificate is set too.
+    #[cfg(feature = "remote")]
+    pub fn token(mut self, token: Token) -> Self {
+        self.token = Some(token);
+        self
+    }
+
     /// Sets the protocol of commits over several ranges. [`CommitProtocol::Parallel`] by default.
     pub fn commit_protocol(mut self, commit_protocol: CommitProtocol) -> Self {
         self.options.commit_protocol = commit_protocol;
@@ -59,6 +81,12 @@ impl ClientBuilder {
 
 impl From<ClientOptions> for ClientBuilder {
     fn from(options: ClientOptions) -> Self {
-        Self { options }
+        Self {
+            options,
+            #[cfg(feature = "remote")]
+            tls: None,
+            #[cfg(feature = "remote")]
+            token: None,
+        }
     }
 }

@@ -8,7 +8,7 @@ use palisade_wire::{self as wire, Outcome, PeerAddress, RangeId};
 use thiserror::Error;
 
 use crate::{
-    Refusal, Rejection,
+    Refusal, Rejection, TlsFailure,
     calls::{MAX_PENDING, MAX_PENDING_BYTES},
 };
 
@@ -87,16 +87,40 @@ pub enum ClientError {
          transaction or try; nothing was changed"
     )]
     InvalidSavepoint,
-    /// A node refuses the credential, or a connection without TLS. Nothing was changed. Retryable
-    /// if the refusal is.
-    #[error("{address} refuses the login: {refusal}")]
+    /// A node refuses the credential, or a connection without TLS. The calls of a connected client
+    /// fail with it once the cluster refuses for good, as after a revocation. Retryable if the
+    /// refusal is.
+    #[error("{address} refuses the login: {refusal}{}", unknown_note(*outcome_unknown))]
     #[non_exhaustive]
     LoginRefused {
         /// The address of the node.
         address: SocketAddr,
         /// The cause.
         refusal: wire::LoginRefusal,
+        /// True if the call is a change that was sent before, and may have taken effect.
+        outcome_unknown: bool,
     },
+    /// One side refuses the other's certificate, or the node has no TLS. The calls of a connected
+    /// client fail with it once no connection is left. Not retryable.
+    #[error(
+        "TLS with the host {host} at {address} fails: {failure}{}",
+        unknown_note(*outcome_unknown)
+    )]
+    #[non_exhaustive]
+    Tls {
+        /// The address that was dialed.
+        address: SocketAddr,
+        /// The host for which the node's certificate must be valid.
+        host: String,
+        /// The cause.
+        failure: TlsFailure,
+        /// True if the call is a change that was sent before, and may have taken effect.
+        outcome_unknown: bool,
+    },
+    /// A TLS file is unusable, a token lacks TLS, or several credentials are given. Only connecting
+    /// fails with it. Nothing was sent. Not retryable.
+    #[error("the client's credentials can't be used: {0}")]
+    InvalidCredentials(String),
     /// A leadership can't go to this shard. Nothing was changed. Not retryable.
     #[error("{to} can't lead {range}: {reason}")]
     #[non_exhaustive]
@@ -317,6 +341,8 @@ impl ClientError {
             | Self::InvalidSavepoint
             | Self::CannotLead { .. }
             | Self::WrongPort { .. }
+            | Self::Tls { .. }
+            | Self::InvalidCredentials(_)
             | Self::Closed => false,
             #[expect(deprecated, reason = "a program may build it")]
             Self::SeveralRanges => false,
@@ -335,9 +361,10 @@ impl ClientError {
     /// ```
     pub fn is_outcome_unknown(&self) -> bool {
         match self {
-            Self::Deadline { outcome_unknown, .. } | Self::Stopped { outcome_unknown, .. } => {
-                *outcome_unknown
-            }
+            Self::Deadline { outcome_unknown, .. }
+            | Self::Stopped { outcome_unknown, .. }
+            | Self::LoginRefused { outcome_unknown, .. }
+            | Self::Tls { outcome_unknown, .. } => *outcome_unknown,
             Self::Rejected(rejection) => rejection.is_outcome_unknown(),
             Self::Closed | Self::Protocol(_) => true,
             Self::ConditionFailed { .. }
@@ -358,13 +385,23 @@ impl ClientError {
             | Self::CannotLead { .. }
             | Self::CannotChangeRanges { .. }
             | Self::WrongPort { .. }
-            | Self::LoginRefused { .. }
             | Self::TooManyConnections { .. }
             | Self::NoResources(_)
+            | Self::InvalidCredentials(_)
             | Self::NodeDown => false,
             #[expect(deprecated, reason = "a program may build it")]
             Self::SeveralRanges => false,
         }
+    }
+
+    /// Turns the error of a refused connection into that of a call, which may have taken effect.
+    pub(crate) fn with_unknown_outcome(mut self, is_unknown: bool) -> Self {
+        if let Self::LoginRefused { outcome_unknown, .. } | Self::Tls { outcome_unknown, .. } =
+            &mut self
+        {
+            *outcome_unknown = is_unknown;
+        }
+        self
     }
 
     /// Returns the error of a call that ends with a rejection. All rejections reach callers through
@@ -386,7 +423,9 @@ impl ClientError {
             wire::Refusal::PeerPort => {
                 Self::WrongPort { address, found: "it is a `peer_port`; use the `client_port`" }
             }
-            wire::Refusal::Login(refusal) => Self::LoginRefused { address, refusal },
+            wire::Refusal::Login(refusal) => {
+                Self::LoginRefused { address, refusal, outcome_unknown: false }
+            }
             other => Self::Refused(Refusal::of(other)),
         }
     }
@@ -425,6 +464,10 @@ impl PartialEq for Cause {
 }
 
 impl Eq for Cause {}
+
+fn unknown_note(outcome_unknown: bool) -> &'static str {
+    if outcome_unknown { "; the outcome of this call is unknown" } else { "" }
+}
 
 fn row_name(key: Option<&Bytes>) -> String {
     key.map_or(String::new(), |key| format!(", at the key {key:?}"))

@@ -12,7 +12,7 @@ use crate::{Client, ClientError, calls::Call, error::unexpected, goals};
 ///
 /// Each call has the results and errors of the client's call of the same name.
 #[derive(Clone, Copy, Debug)]
-pub struct InternalClient<'a>(&'a Client);
+pub struct InternalClient<'a>(pub(crate) &'a Client);
 
 impl Client {
     /// Returns the administrative calls with internal types. No part of the public API.
@@ -38,7 +38,9 @@ impl InternalClient<'_> {
     /// guard is dropped. Nodes with a program of version 19 keep their limit.
     #[must_use]
     pub fn protect_backup(self, at_ts: Timestamp) -> impl Send + Sync + use<> {
-        self.0.state.backups.open(at_ts)
+        let open = self.0.state.backups.open(at_ts);
+        self.0.transport.snapshot_opened();
+        open
     }
 
     /// Returns a topology in its released type, which has IP addresses instead of names.

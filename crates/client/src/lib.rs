@@ -72,6 +72,7 @@ mod rows;
 mod scan;
 mod sessions;
 mod snapshot;
+mod tls_failure;
 mod transaction;
 mod transaction_scan;
 mod transport;
@@ -92,10 +93,10 @@ pub use in_process::{Command, InProcess};
 pub use internal::InternalClient;
 pub use palisade_clock::Timestamp;
 pub use palisade_wire::{
-    AccessKey, BytesLike, Generation, KeySpan, MAX_COMMIT_BYTES, MAX_COMMIT_PARTS, MAX_KEY_BYTES,
-    MAX_PAGE_BYTES, MAX_PAGE_ROWS, MAX_SNAPSHOT_AGE_US, MAX_TRANSACTION_BYTES,
+    AccessKey, BytesLike, Generation, KeySpan, LoginRefusal, MAX_COMMIT_BYTES, MAX_COMMIT_PARTS,
+    MAX_KEY_BYTES, MAX_PAGE_BYTES, MAX_PAGE_ROWS, MAX_SNAPSHOT_AGE_US, MAX_TRANSACTION_BYTES,
     MAX_TRANSACTION_PARTS, MAX_VALUE_BYTES, Mode, NodeId, PeerAddress, Prefix, RangeId, Row,
-    ShardId, Span,
+    ShardId, Span, Token,
 };
 pub use released::{
     Admission, Arithmetic, BoundSource, Change, ClientOptions, Commit, CommitProtocol, Condition,
@@ -104,6 +105,8 @@ pub use released::{
     StorageStatus, Topology, Write, router,
 };
 #[cfg(feature = "remote")]
+pub use remote::tls_options::TlsOptions;
+#[cfg(feature = "remote")]
 #[doc(hidden)]
 pub use remote::{resolver, upgrade};
 pub use restore::Restore;
@@ -111,6 +114,7 @@ pub use results::{ClientStats, CommitResults, Committed, Versioned};
 pub use rows::{BlockingScan, Rows};
 pub use scan::Scan;
 pub use snapshot::Snapshot;
+pub use tls_failure::TlsFailure;
 pub use transaction::{Transaction, priority::TransactionPriority, savepoints::Savepoint};
 pub use transaction_scan::TransactionScan;
 #[doc(hidden)]

@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use palisade_client::{AccessKey, ClientBuilder, ClientOptions, CommitProtocol};
+#[cfg(feature = "remote")]
+use palisade_client::{TlsOptions, Token};
 #[cfg(feature = "embedded")]
 use palisade_embedded::{RetentionOptions, ShardOptions, StorageOptions};
 
@@ -59,6 +61,34 @@ impl DatabaseBuilder {
     /// Sets the key for a cluster that has a secret: see [`ClientOptions::key`].
     pub fn key(mut self, key: AccessKey) -> Self {
         self.client = self.client.key(key);
+        self
+    }
+
+    /// Uses TLS for every connection to a cluster. The client never falls back to plain text.
+    #[cfg(feature = "remote")]
+    pub fn tls(mut self, tls: TlsOptions) -> Self {
+        self.client = self.client.tls(tls);
+        self
+    }
+
+    /// Logs in as the user of a token from `palisade user token`. Connecting fails with
+    /// [`InvalidCredentials`](crate::ClientError::InvalidCredentials) without [`Self::tls`], or if
+    /// a key or a client certificate is set too.
+    ///
+    /// # Examples
+    ///
+    /// ```no_run
+    /// use palisade::{DatabaseBuilder, TlsOptions};
+    ///
+    /// let db = DatabaseBuilder::new()
+    ///     .tls(TlsOptions::ca_file("ca.crt"))
+    ///     .token(std::fs::read_to_string("ann.token")?.parse()?)
+    ///     .open_blocking("palisade://db-1:7000")?;
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    #[cfg(feature = "remote")]
+    pub fn token(mut self, token: Token) -> Self {
+        self.client = self.client.token(token);
         self
     }
 
@@ -161,8 +191,14 @@ impl DatabaseBuilder {
 
 impl From<ClientOptions> for DatabaseBuilder {
     fn from(options: ClientOptions) -> Self {
+        ClientBuilder::from(options).into()
+    }
+}
+
+impl From<ClientBuilder> for DatabaseBuilder {
+    fn from(client: ClientBuilder) -> Self {
         Self {
-            client: options.into(),
+            client,
             #[cfg(feature = "embedded")]
             storage: None,
             #[cfg(feature = "embedded")]

@@ -159,6 +159,11 @@ pub use palisade_client::{
     RangeId, RangeMap, RangeStatus, Refusal, Role, ShardId, ShardStatus, StorageStatus, Topology,
 };
 
+// TLS and users.
+#[cfg(feature = "remote")]
+pub use palisade_client::TlsOptions;
+pub use palisade_client::{LoginRefusal, TlsFailure, Token};
+
 // Limits.
 pub use palisade_client::{
     MAX_COMMIT_BYTES, MAX_COMMIT_PARTS, MAX_KEY_BYTES, MAX_PAGE_BYTES, MAX_PAGE_ROWS,

@@ -5,9 +5,7 @@ use std::{net::SocketAddr, sync::Arc};
 use palisade_control::Endpoint;
 use tokio::sync::{Notify, mpsc, oneshot, watch};
 
-use super::{
-    dialer::Dialer, driver::Driver, handle::Remote, handshake::Access, resolver::Resolver,
-};
+use super::{access::Access, dialer::Dialer, driver::Driver, handle::Remote, resolver::Resolver};
 use crate::{
     Client, ClientBuilder, ClientError, ClientOptions, ClientState, entropy::fresh_session,
     transport::Target,
@@ -30,6 +28,8 @@ impl Client {
     ///   Retryable.
     /// - [`ClientError::Refused`]: a node refuses the connection, such as one without the right
     ///   key, and no other address answers. Not retryable.
+    /// - [`ClientError::LoginRefused`]: a node requires TLS, refuses the user, or is at a limit for
+    ///   it. Retryable if the refusal is.
     /// - [`ClientError::WrongPort`]: another service answers, and no node does. Not retryable.
     /// - [`ClientError::TooManyConnections`] and [`ClientError::NoResources`]: a node, or this
     ///   process, is at a limit. Retryable.
@@ -96,11 +96,10 @@ impl Client {
         let (calls, queued) = mpsc::channel(MAX_CALLS);
         let (ready, is_ready) = oneshot::channel();
         let (state, snapshot_opened) = (Arc::new(ClientState::default()), Arc::new(Notify::new()));
-        let ClientOptions { cluster_id, timeout, key, .. } = builder.options;
-        let (access, (dialing, dialed)) = (Access { cluster_id, key }, watch::channel(()));
+        let (access, (dialing, dialed)) = (Access::load(builder)?, watch::channel(()));
         start(Driver {
             dialer: Dialer { seeds, access, resolver: Resolver::default() },
-            timeout,
+            timeout: builder.options.timeout,
             session: fresh_session()?,
             queued,
             state: state.clone(),
@@ -119,7 +118,8 @@ impl ClientBuilder {
     ///
     /// # Errors
     ///
-    /// As for [`Client::connect`].
+    /// As for [`Client::connect`], and [`ClientError::InvalidCredentials`] or
+    /// [`ClientError::Tls`], which are not retryable.
     pub async fn connect(&self, addresses: &[SocketAddr]) -> Result<Client, ClientError> {
         self.connect_to(endpoints(addresses)).await
     }

@@ -2,9 +2,11 @@
 
 use std::{io, net::SocketAddr};
 
-use palisade_wire::{Refusal, WireError};
+use palisade_control::{Endpoint, Host};
+use palisade_tls::{CertificateFault, TlsError};
+use palisade_wire::{LoginRefusal, Refusal, WireError};
 
-use crate::ClientError;
+use crate::{ClientError, TlsFailure};
 
 /// The error numbers of a full table of files: `ENFILE` and `EMFILE`.
 const NO_FILES: [i32; 2] = [23, 24];
@@ -17,6 +19,7 @@ pub(crate) enum ConnectError {
     /// The host name can't be resolved.
     NoName,
     Refused(Refusal),
+    Tls(TlsFailure),
     Invalid(WireError),
     /// This process can't open a socket.
     NoSocket(io::Error),
@@ -27,10 +30,16 @@ pub(crate) enum ConnectError {
 #[derive(Debug)]
 pub(crate) struct DialError {
     pub(crate) address: SocketAddr,
+    /// The host for which the node was to be verified.
+    pub(crate) host: Host,
     pub(crate) cause: ConnectError,
 }
 
 impl DialError {
+    pub(crate) fn new(endpoint: &Endpoint, cause: ConnectError) -> Self {
+        Self { address: endpoint.socket_address(), host: endpoint.host.clone(), cause }
+    }
+
     /// Returns the failure that explains more, or this one if both explain as much.
     pub(crate) fn or(self, other: Self) -> Self {
         let rank = |cause: &ConnectError| (!cause.is_of_address(), cause.reason().is_some());
@@ -39,7 +48,7 @@ impl DialError {
 
     /// Returns the error for a caller, or `None` if nothing has answered.
     pub(crate) fn for_caller(self) -> Option<ClientError> {
-        self.cause.at(self.address)
+        self.cause.at(self.address, &self.host)
     }
 }
 
@@ -47,13 +56,23 @@ impl ConnectError {
     /// Returns true if the address does not lead to the shard, so that another way may.
     pub(crate) fn is_of_address(&self) -> bool {
         use Refusal::{OtherAddress, OtherCluster, PeerPort};
+        use TlsFailure::{Incompatible, NoTls, NodeUntrusted, NodeWrongName};
         matches!(
             self,
             Self::NoAnswer
                 | Self::NoName
                 | Self::Invalid(_)
                 | Self::Refused(OtherAddress | OtherCluster { .. } | PeerPort)
+                | Self::Tls(Incompatible | NoTls | NodeUntrusted | NodeWrongName)
         )
+    }
+
+    /// Returns true if a node will probably refuse the next login too.
+    pub(crate) fn is_lasting(&self) -> bool {
+        match self {
+            Self::Refused(Refusal::Login(refusal)) => *refusal != LoginRefusal::UsersUnknown,
+            other => matches!(other, Self::Tls(_)),
+        }
     }
 
     /// Returns the cause for a [`ClientError::Deadline`], or `None` if no cause is known.
@@ -82,16 +101,23 @@ impl ConnectError {
             Self::Refused(Refusal::PeerPort) | Self::Invalid(_) => {
                 "the node's address is not a client port"
             }
+            Self::Tls(failure) => failure.message(),
             Self::NoSocket(_) => "this process has reached its limit of open files",
             Self::NoEntropy(_) => "the operating system gives no randomness",
         })
     }
 
     /// Returns the error for a caller, or `None` if no cause is known.
-    pub(crate) fn at(self, address: SocketAddr) -> Option<ClientError> {
+    fn at(self, address: SocketAddr, host: &Host) -> Option<ClientError> {
         Some(match self {
             Self::NoAnswer | Self::NoName => return None,
             Self::Refused(refusal) => ClientError::refused(address, refusal),
+            Self::Tls(failure) => ClientError::Tls {
+                address,
+                host: host.to_string(),
+                failure,
+                outcome_unknown: false,
+            },
             Self::Invalid(WireError::OtherProtocol) => {
                 let found = "it speaks another protocol, as a node's `metrics_address` does";
                 ClientError::WrongPort { address, found }
@@ -110,8 +136,35 @@ impl ConnectError {
 
 impl From<io::Error> for ConnectError {
     fn from(error: io::Error) -> Self {
+        if let Some(error) = TlsError::of_io(&error) {
+            return error.into();
+        }
         let is_local = error.raw_os_error().is_some_and(|number| NO_FILES.contains(&number));
         if is_local { Self::NoSocket(error) } else { Self::NoAnswer }
+    }
+}
+
+impl From<TlsError> for ConnectError {
+    fn from(error: TlsError) -> Self {
+        use CertificateFault as Fault;
+        use TlsError::{OwnCertificate, TheirCertificate};
+        Self::Tls(match error {
+            TheirCertificate(Fault::Expired) => TlsFailure::NodeExpired,
+            TheirCertificate(Fault::NotYetValid) => TlsFailure::NodeNotYetValid,
+            TheirCertificate(Fault::ForeignAuthority) => TlsFailure::NodeUntrusted,
+            TheirCertificate(Fault::WrongName) => TlsFailure::NodeWrongName,
+            TheirCertificate(_) => TlsFailure::NodeUnusable,
+            // Only the port for peers requires a certificate.
+            OwnCertificate(Fault::Missing) => return Refusal::PeerPort.into(),
+            OwnCertificate(Fault::OutsideValidity) => TlsFailure::ClientExpired,
+            OwnCertificate(Fault::ForeignAuthority) => TlsFailure::ClientUntrusted,
+            OwnCertificate(_) => TlsFailure::ClientUnusable,
+            TlsError::NoTls => TlsFailure::NoTls,
+            TlsError::Incompatible => TlsFailure::Incompatible,
+            TlsError::InvalidHost => TlsFailure::InvalidHost,
+            // A record was damaged on its way. Another connection may work.
+            _ => return Self::NoAnswer,
+        })
     }
 }
 

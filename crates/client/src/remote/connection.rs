@@ -22,7 +22,7 @@ use palisade_wire::{
     Response, decode_exact, write_frame,
 };
 use tokio::{
-    io::{AsyncRead, AsyncWrite, AsyncWriteExt},
+    io::{AsyncRead, AsyncWrite, AsyncWriteExt, split},
     sync::Notify,
     time::{Instant, sleep},
 };
@@ -30,14 +30,18 @@ use tokio::{
 use super::{
     connect_error::ConnectError,
     dialer::Dialer,
-    handshake::{Opened, read},
+    handshake::{Opened, next_frame, read},
 };
+use crate::ClientError;
 
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 /// Longest pause between two tries through a gateway. They cost a live node a handshake, and most
 /// are for a node that is down.
 const MAX_GATEWAY_PAUSE: Duration = Duration::from_secs(1);
+
+/// Longest pause after a refused login. Each costs the node a TLS handshake and an audit record.
+const MAX_REFUSAL_PAUSE: Duration = Duration::from_secs(1);
 
 /// An event of a connection.
 #[derive(Debug)]
@@ -52,8 +56,11 @@ pub(crate) enum ConnectionEvent {
     /// A part of an answer came, or a part of the requests was written.
     Progressed,
     Closed,
-    /// A try to connect has failed, with this cause if one is known.
-    NotOpened(Option<&'static str>),
+    /// A try to connect has failed, with its cause in short and in full if one is known.
+    NotOpened {
+        cause: Option<&'static str>,
+        error: Option<ClientError>,
+    },
 }
 
 /// The sending side of a connection. Requests collect in a buffer until it is flushed.
@@ -117,7 +124,7 @@ impl Connection {
         dialer: &Dialer,
         report: impl Fn(ConnectionEvent),
     ) {
-        let mut logged = None;
+        let (mut logged, mut pause) = (None, RETRY_PAUSE);
         let (mut gateway_due, mut gateway_pause) = (Instant::now(), RETRY_PAUSE);
         while let Some(endpoint) = address() {
             let asks_gateways = Instant::now() >= gateway_due;
@@ -128,6 +135,8 @@ impl Connection {
             } else {
                 dialer.open_direct(at, &endpoint).await
             };
+            let is_refused = opened.as_ref().is_err_and(|failure| failure.cause.is_lasting());
+            pause = if is_refused { (2 * pause).min(MAX_REFUSAL_PAUSE) } else { RETRY_PAUSE };
             match opened {
                 Ok(opened) => {
                     (logged, gateway_pause) = (None, RETRY_PAUSE);
@@ -140,8 +149,9 @@ impl Connection {
                 // The cause that a gateway has found stays.
                 Err(failure) if !asks_gateways && failure.cause.is_of_address() => {}
                 Err(failure) => {
-                    report(ConnectionEvent::NotOpened(failure.cause.reason()));
-                    if let Some(error) = failure.for_caller()
+                    let (cause, error) = (failure.cause.reason(), failure.for_caller());
+                    report(ConnectionEvent::NotOpened { cause, error: error.clone() });
+                    if let Some(error) = error
                         && logged.as_ref() != Some(&error)
                     {
                         tracing::warn!("cannot connect to {at} at {endpoint}: {error}");
@@ -149,7 +159,7 @@ impl Connection {
                     }
                 }
             }
-            sleep(RETRY_PAUSE).await;
+            sleep(pause).await;
         }
     }
 
@@ -164,7 +174,7 @@ impl Connection {
     ) -> Option<Opened> {
         self.is_node_old.set(opened.node_version() < ClusterVersion::RECORDED_VERSIONS);
         let Opened { stream, mut decoder, round_trip_us, is_tunnel, .. } = opened;
-        let (mut reader, writer) = stream.into_split();
+        let (mut reader, writer) = split(stream);
         self.buffer.borrow_mut().clear();
         self.is_open.set(true);
         report(ConnectionEvent::Opened { round_trip_us, is_tunnel });
@@ -173,6 +183,7 @@ impl Connection {
             biased;
             () = self.wait_until_closed() => None,
             Err(error) = read_answers(&mut reader, &mut decoder, &report) => {
+                // After a refusal, the next login shows whether the credential was renewed.
                 if let ConnectError::Invalid(error) = error {
                     tracing::warn!("the connection to {at} is closed: {error}");
                 }
@@ -210,6 +221,10 @@ impl Connection {
                     report(ConnectionEvent::Progressed);
                 }
             }
+            // TLS keeps the records for which the socket has no room.
+            if stream.flush().await.is_err() {
+                return;
+            }
         }
     }
 }
@@ -222,16 +237,26 @@ async fn read_answers(
 ) -> Result<Infallible, ConnectError> {
     loop {
         let mut answers = Vec::new();
-        while let Some(frame) = decoder.next_frame()? {
-            answers.push(decode_exact(frame.payload)?);
-        }
+        // Answers that precede a refusal count.
+        let decoded = decode_answers(decoder, &mut answers);
         if !answers.is_empty() {
             report(ConnectionEvent::Answers(answers));
         } else if !decoder.buffer().is_empty() {
             report(ConnectionEvent::Progressed);
         }
+        decoded?;
         read(stream, decoder).await?;
     }
+}
+
+fn decode_answers(
+    decoder: &mut FrameDecoder,
+    answers: &mut Vec<Response>,
+) -> Result<(), ConnectError> {
+    while let Some(frame) = next_frame(decoder)? {
+        answers.push(decode_exact(frame.payload)?);
+    }
+    Ok(())
 }
 
 #[cfg(test)]

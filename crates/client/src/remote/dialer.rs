@@ -8,7 +8,9 @@
 //! client ──► localhost:5000 ──► shard n0/0 ──► shard n2/0  a tunnel
 //! ```
 //!
-//! The router sees one connection for each shard in both cases.
+//! The router sees one connection for each shard in both cases. With TLS, a seed is verified for
+//! its own host or the configured server name. The end of a tunnel is verified for its advertised
+//! host, in a session that the gateway can't read.
 
 use std::{
     net::SocketAddr,
@@ -19,21 +21,25 @@ use std::{
 
 use futures_util::{
     StreamExt,
-    future::{Either, join_all, select},
+    future::{Either, join_all, ok, select},
     stream::FuturesUnordered,
 };
-use palisade_control::{Endpoint, Topology};
+use palisade_control::{Endpoint, Host, Topology};
 use palisade_wire::PeerAddress;
 use tokio::time::{sleep, timeout};
 
 use super::{
+    access::Access,
     connect_error::{ConnectError, DialError},
-    handshake::{Access, Opened, open},
+    handshake::{Opened, open},
     resolver::Resolver,
 };
 
 /// Time limit for the lookup of a name, and for a connection with its handshake.
 const STEP_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The same with TLS, which adds a round trip and signatures.
+const TLS_STEP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Time limit for a gateway to open a tunnel. It takes two round trips between nodes.
 const TUNNEL_TIMEOUT: Duration = Duration::from_secs(3);
@@ -64,7 +70,7 @@ impl Dialer {
         endpoint: &Endpoint,
     ) -> Result<Opened, DialError> {
         let mut direct = pin!(self.open_direct(at, endpoint));
-        let mut tunnel = pin!(self.open_tunnel(at));
+        let mut tunnel = pin!(self.open_tunnel(at, &endpoint.host));
         let direct = match timeout(HEAD_START, &mut direct).await {
             Ok(direct) => direct,
             Err(_) => match select(direct, &mut tunnel).await {
@@ -89,7 +95,7 @@ impl Dialer {
         at: PeerAddress,
         endpoint: &Endpoint,
     ) -> Result<Opened, DialError> {
-        self.open_at(endpoint, |opened| async move { opened.check_shard(at) }).await
+        self.open_at(endpoint, &endpoint.host, |opened| async move { opened.check_shard(at) }).await
     }
 
     /// Dials the present `address` of a shard at growing intervals, until it answers there.
@@ -110,33 +116,37 @@ impl Dialer {
         }
     }
 
-    /// Connects to the addresses of an endpoint, and returns the first success of `then`.
+    /// Returns the host for which an endpoint is verified, which may be a seed.
+    pub(crate) fn host_of<'a>(&'a self, endpoint: &'a Endpoint) -> &'a Host {
+        let seed_host = self.access.tls.as_ref().and_then(|tls| tls.seed_host.as_ref());
+        seed_host.filter(|_| self.seeds.contains(endpoint)).unwrap_or(&endpoint.host)
+    }
+
+    /// Connects to the addresses of an endpoint, and returns the first success of `then`. With TLS,
+    /// the node is verified for `host`.
     pub(crate) async fn open_at<T, F: Future<Output = Result<T, ConnectError>>>(
         &self,
         endpoint: &Endpoint,
+        host: &Host,
         then: impl Fn(Opened) -> F,
     ) -> Result<T, DialError> {
         let Ok(Ok(addresses)) = timeout(STEP_TIMEOUT, self.resolver.resolve(endpoint)).await else {
-            return Err(DialError {
-                address: endpoint.socket_address(),
-                cause: ConnectError::NoName,
-            });
+            return Err(DialError::new(endpoint, ConnectError::NoName));
         };
         let then = &then;
+        let limit = if self.access.tls.is_some() { TLS_STEP_TIMEOUT } else { STEP_TIMEOUT };
         let tries = addresses.into_iter().map(|address| {
-            step(
-                address,
-                STEP_TIMEOUT,
-                async move { then(open(address, self.access).await?).await },
-            )
+            step(address, host, limit, async move {
+                then(open(address, host, &self.access).await?).await
+            })
         });
         first_success(tries.collect()).await
     }
 
-    async fn open_tunnel(&self, at: PeerAddress) -> Result<Opened, DialError> {
+    async fn open_tunnel(&self, at: PeerAddress, host: &Host) -> Result<Opened, DialError> {
         let asked = AtomicUsize::new(0);
         let mut tries: Vec<_> =
-            self.seeds.iter().map(|it| self.open_through(it, at, &asked)).collect();
+            self.seeds.iter().map(|it| self.open_through(it, at, host, &asked)).collect();
         // That spreads the tunnels over the gateways.
         fastrand::shuffle(&mut tries);
         first_success(tries).await
@@ -147,20 +157,20 @@ impl Dialer {
         &self,
         seed: &Endpoint,
         at: PeerAddress,
+        host: &Host,
         asked: &AtomicUsize,
     ) -> Result<Opened, DialError> {
-        let no_answer = DialError { address: seed.socket_address(), cause: ConnectError::NoAnswer };
+        let no_answer = DialError::new(seed, ConnectError::NoAnswer);
         if asked.load(Ordering::Relaxed) >= MAX_GATEWAYS {
             return Err(no_answer);
         }
-        let with_address = |opened: Opened| async { Ok((opened.stream.peer_addr()?, opened)) };
-        let (address, gateway) = match self.open_at(seed, with_address).await {
+        let gateway = match self.open_at(seed, self.host_of(seed), ok).await {
             // An outdated seed says nothing about the shard.
             Err(failure) if failure.cause.is_of_address() => return Err(no_answer),
             opened => opened?,
         };
         asked.fetch_add(1, Ordering::Relaxed);
-        step(address, TUNNEL_TIMEOUT, gateway.extend_to(at, self.access)).await
+        step(gateway.address, host, TUNNEL_TIMEOUT, gateway.extend_to(at, host, &self.access)).await
     }
 
     /// Looks up the names in a topology, and waits for them a moment.
@@ -174,11 +184,12 @@ impl Dialer {
 /// Limits the time of a step at an address.
 async fn step<T>(
     address: SocketAddr,
+    host: &Host,
     limit: Duration,
     work: impl Future<Output = Result<T, ConnectError>>,
 ) -> Result<T, DialError> {
     let result = timeout(limit, work).await.unwrap_or(Err(ConnectError::NoAnswer));
-    result.map_err(|cause| DialError { address, cause })
+    result.map_err(|cause| DialError { address, host: host.clone(), cause })
 }
 
 /// Starts tries in their order, and returns the results as they come. A try that hangs does not

@@ -36,11 +36,16 @@ async fn fetch_topology(dialer: &Dialer, endpoint: &Endpoint) -> Result<Topology
         let whole = if is_old { Operation::RangeMap } else { Operation::MapPart(MapQuery::Whole) };
         match opened.ask(whole).await? {
             Outcome::Rejected(_) => Err(ConnectError::NoAnswer),
-            first => Ok((opened.stream.peer_addr()?, opened, first)),
+            first => Ok((opened.address, opened, first)),
         }
     };
-    let (address, opened, first) = dialer.open_at(endpoint, begin).await?;
-    read_pages(opened, first).await.map_err(|cause| DialError { address, cause })
+    let (address, opened, first) =
+        dialer.open_at(endpoint, dialer.host_of(endpoint), begin).await?;
+    read_pages(opened, first).await.map_err(|cause| DialError {
+        address,
+        host: endpoint.host.clone(),
+        cause,
+    })
 }
 
 /// Completes a topology, of which `outcome` is the first answer.

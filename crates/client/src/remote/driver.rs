@@ -33,6 +33,7 @@ use super::{
     connection::{Connection, ConnectionEvent},
     dialer::Dialer,
     discovery::{ask_all, discover},
+    lockout::Lockout,
 };
 use crate::{
     ClientError, ClientState,
@@ -156,6 +157,7 @@ struct Shared {
     connections: RefCell<BTreeMap<PeerAddress, Rc<Connection>>>,
     /// The shards to which no connection was opened yet.
     unconnected: RefCell<Vec<PeerAddress>>,
+    lockout: RefCell<Lockout>,
     state: Arc<ClientState>,
     /// The zero of the router's time.
     epoch: Instant,
@@ -195,6 +197,7 @@ impl Shared {
             dialer,
             connections: RefCell::new(connections.collect()),
             unconnected: RefCell::new(router.shards().to_vec()),
+            lockout: RefCell::default(),
             core: RefCell::new(Core { router, effects: Vec::new(), replies: Replies::default() }),
             state,
             epoch: Instant::now(),
@@ -211,6 +214,7 @@ impl Shared {
         dialing: Option<&watch::Sender<()>>,
     ) {
         for at in self.unconnected.take() {
+            self.lockout.borrow_mut().add_shard(at);
             let connection = self.connections.borrow().get(&at).cloned();
             let connection = connection.expect("it was added with its shard");
             let (shared, dialing) = (self.clone(), Cell::new(dialing.cloned()));
@@ -222,6 +226,7 @@ impl Shared {
                 };
                 connection.keep_open(at, address, &shared.dialer, report).await;
                 shared.connections.borrow_mut().remove(&at);
+                shared.lockout.borrow_mut().remove_shard(at);
             });
         }
     }
@@ -257,6 +262,7 @@ impl Shared {
     fn handle(&self, at: PeerAddress, event: ConnectionEvent) {
         match event {
             ConnectionEvent::Opened { round_trip_us, is_tunnel } => {
+                self.update_lockout(|lockout| lockout.opened(at));
                 self.step(RouterInput::Connected { at, round_trip_us });
                 if is_tunnel {
                     self.step(RouterInput::Tunneled(at));
@@ -267,10 +273,19 @@ impl Shared {
                 self.process(answers.map(|response| RouterInput::Answer { from: at, response }));
             }
             ConnectionEvent::Progressed => self.step(RouterInput::Progressed(at)),
-            ConnectionEvent::NotOpened(cause) => self.step(RouterInput::NotConnected { at, cause }),
+            ConnectionEvent::NotOpened { cause, error } => {
+                self.step(RouterInput::NotConnected { at, cause });
+                self.update_lockout(|lockout| lockout.failed(at, error, self.now_us()));
+            }
             ConnectionEvent::Closed => self.step(RouterInput::Disconnected(at)),
         }
         self.end_batch();
+    }
+
+    fn update_lockout(&self, update: impl FnOnce(&mut Lockout)) {
+        let mut lockout = self.lockout.borrow_mut();
+        update(&mut lockout);
+        self.step(RouterInput::LockedOut(lockout.error().cloned().map(Box::new)));
     }
 
     fn step(&self, input: RouterInput) {

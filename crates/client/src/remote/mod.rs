@@ -1,15 +1,16 @@
 //! The client of a cluster: all code that uses the network.
 //!
 //! ```text
-//! Client ──▶ handle ──▶ driver ──▶ connection ──▶ dialer ──▶ handshake ──▶ a shard
-//!            a queue    runs the   one for each   direct, or
-//!            of calls   router     shard          by a tunnel
+//! Client ──▶ handle ──▶ driver ──▶ connection ──▶ dialer ──▶ handshake ──▶ stream ──▶ a shard
+//!            a queue    runs the   one for each   direct, or               TCP, or
+//!            of calls   router     shard          by a tunnel              TLS
 //! ```
 //!
 //! `connect` starts the driver's thread, and `discovery` finds the cluster by its seeds.
 //!
 //! Left out: where a call goes, and when it is retried. [`routing`](crate::routing) decides that.
 
+mod access;
 mod connect;
 mod connect_error;
 mod connection;
@@ -18,5 +19,8 @@ mod discovery;
 mod driver;
 pub(crate) mod handle;
 mod handshake;
+mod lockout;
 pub mod resolver;
+mod stream;
+pub(crate) mod tls_options;
 pub mod upgrade;

@@ -8,6 +8,7 @@ use palisade_control::{Endpoint, RecoveryCall, RecoveryRequest, Survey};
 use palisade_wire::{ClusterVersion, NodeVersions, Operation, Outcome, PeerAddress};
 use tokio::time::timeout;
 
+use super::connect_error::DialError;
 use crate::{Client, ClientError, error::unexpected};
 
 /// Returns the versions of a shard. Needs a Tokio runtime.
@@ -88,7 +89,11 @@ async fn ask_at(
         if opened.node_version() < ClusterVersion::RECORDED_VERSIONS {
             return Ok(None);
         }
-        opened.ask(operation).await.map(Some).map_err(|it| it.at(endpoint.socket_address()))
+        opened
+            .ask(operation)
+            .await
+            .map(Some)
+            .map_err(|it| DialError::new(endpoint, it).for_caller())
     };
     let answer = timeout(client.timeout, asking).await.unwrap_or(Err(None));
     answer.map_err(|error| error.unwrap_or(ClientError::NodeDown))

@@ -143,6 +143,8 @@ pub enum RouterInput {
         /// The cause, such as a refusal. `None` if the shard does not answer.
         cause: Option<&'static str>,
     },
+    /// The cluster refuses the client for good, so that calls fail with this error. `None` ends it.
+    LockedOut(Option<Box<ClientError>>),
     /// The connection to a shard is closed. Requests that were sent on it may not have arrived.
     Disconnected(PeerAddress),
     /// The request of a [`RouterEffect::Send`] was not sent and will not be.
@@ -252,6 +254,7 @@ pub struct Router {
     refreshes: Refreshes,
     fetch: Option<Fetch>,
     expects_old_nodes: bool,
+    lockout: Option<Box<ClientError>>,
     retries: u64,
     retry_budget: RetryBudget,
     fresh_session: Box<dyn FnMut() -> Option<SessionId> + Send + Sync>,
@@ -285,6 +288,7 @@ impl Router {
             refreshes: Refreshes::default(),
             fetch: None,
             expects_old_nodes: false,
+            lockout: None,
             retries: 0,
             retry_budget: RetryBudget::new(now_us),
             fresh_session,
@@ -323,6 +327,7 @@ impl Router {
             }
             RouterInput::Tunneled(at) => drop(self.routes.tunnels.insert(at)),
             RouterInput::NotConnected { at, cause } => self.routes.links.not_opened(at, cause),
+            RouterInput::LockedOut(error) => self.lockout = error,
             RouterInput::Disconnected(at) => self.disconnected(at),
             RouterInput::NotSent { to, request_id } => {
                 self.routes.links.not_sent(to);
@@ -381,6 +386,9 @@ impl Router {
         if let Call::Topology = call {
             let topology = self.topology().to_bytes();
             return self.complete(id, Ok(Outcome::RangeMap(topology)));
+        }
+        if let Some(error) = self.lockout.clone() {
+            return self.complete(id, Err(*error));
         }
         if deadline_us <= self.now_us {
             let (after, reason) = (Duration::from_micros(timeout_us), "it was not sent in time");
@@ -464,6 +472,13 @@ impl Router {
             pending.at = open.or(pending.at);
         }
         let Some(at) = open else {
+            // A read of a wide scan must not end before the scan is registered.
+            if pending.tries > 0
+                && let Some(error) = self.lockout.clone()
+            {
+                let is_unknown = pending.call.is_change() && pending.may_have_run;
+                return self.finish(request_id, Err(error.with_unknown_outcome(is_unknown)));
+            }
             let reason = self.routes.links.why_closed(pending.at, &self.routes.shards);
             return self.try_elsewhere(request_id, reason);
         };
