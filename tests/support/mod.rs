@@ -5,6 +5,8 @@ pub(crate) mod job;
 pub(crate) mod killed;
 pub(crate) mod operations;
 pub(crate) mod preload;
+pub(crate) mod raw;
+pub(crate) mod secure;
 pub(crate) mod stopped;
 pub(crate) mod terminal;
 
@@ -184,6 +186,9 @@ pub(crate) async fn palisade(cluster: &Cluster, arguments: &[&str]) -> Output {
     let addresses: Vec<_> = cluster.addresses().iter().map(ToString::to_string).collect();
     let mut command = Command::new(env!("CARGO_BIN_EXE_palisade"));
     command.args(arguments).arg("--connect").arg(addresses.join(","));
+    if cluster.has_tls() {
+        command.env("PALISADE_CA_FILE", cluster.certificates().ca_file());
+    }
     tokio::task::spawn_blocking(move || command.output().unwrap()).await.unwrap()
 }
 

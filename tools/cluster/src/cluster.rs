@@ -10,13 +10,16 @@ use std::{
     time::{Duration, Instant},
 };
 
-use palisade_client::{Client, ClientError, ClientOptions, Mode, NodeId, RangeStatus, Role};
-use palisade_server::{Config, ExecutorConfig, LogBackend, LogConfig, NodeConfig};
-use palisade_wire::AccessRole;
+use palisade_client::{
+    Client, ClientBuilder, ClientError, ClientOptions, Mode, NodeId, RangeStatus, Role, TlsOptions,
+};
+use palisade_server::{Config, ExecutorConfig, LogBackend, LogConfig, NodeConfig, TlsMode};
+use palisade_wire::{AccessRole, ClusterSecret};
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
 use crate::{
+    certificates::{Certificates, replace_private},
     cpu::CpuMeter,
     error::{ClusterError, failed},
     machine::FaultyMachine,
@@ -31,6 +34,9 @@ const START_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a node may take to drain and end.
 const STOP_TIMEOUT: Duration = Duration::from_secs(20);
 
+const SECRET_FILE: &str = "secret";
+const ADMIN_KEY_FILE: &str = "cluster-admin.key";
+
 /// Node processes; all are killed when this is dropped.
 #[derive(Debug)]
 pub struct Cluster {
@@ -41,6 +47,7 @@ pub struct Cluster {
     links: Option<(Network, ProxyThread)>,
     machines: Vec<FaultyMachine>,
     reserved: ReservedPorts,
+    certificates: Option<Certificates>,
 }
 
 impl Cluster {
@@ -67,6 +74,9 @@ impl Cluster {
         if options.faulty_disks {
             (options.executor, options.log.backend) = (ExecutorConfig::Epoll, LogBackend::Mapped);
         }
+        if options.tls.is_some() && options.secret.is_none() {
+            options.secret = Some(ClusterSecret::from_bytes(random_secret()?));
+        }
         let machines = faulty_machines(&options).map_err(failed("prepare faulty machines"))?;
         let parent = options.data_dir.clone().unwrap_or_else(std::env::temp_dir);
         fs::create_dir_all(&parent).map_err(failed("create the data directory"))?;
@@ -85,10 +95,10 @@ impl Cluster {
             joined: false,
         };
         let nodes: Vec<_> = (0..options.nodes).map(node).collect();
-        let secret_file = options.secret.as_ref().map(|_| dir.path().join("secret"));
-        if let (Some(secret), Some(path)) = (&options.secret, &secret_file) {
-            fs::write(path, secret.expose()).map_err(failed("write the secret file"))?;
-        }
+        let secret_file = options.secret.as_ref().map(|_| dir.path().join(SECRET_FILE));
+        let certificates =
+            options.secret.as_ref().map(|it| write_credentials(dir.path(), it, &nodes));
+        let certificates = certificates.transpose().map_err(failed("write the credentials"))?;
         let cluster_id = fastrand::u64(1..1 << 48);
         let slow_after_syncs = |number: u16| {
             options.slow_disk.filter(|(node, _)| *node == number).map(|(_, syncs)| syncs)
@@ -109,6 +119,7 @@ impl Cluster {
             log: LogConfig { slow_after_syncs: slow_after_syncs(number), ..options.log },
             clock: options.clock,
             secret_file: secret_file.clone(),
+            tls: certificates.as_ref().zip(options.tls).map(|(it, mode)| it.config(number, mode)),
             encryption_key_file: options.encryption_key_file.clone(),
             nodes: nodes.clone(),
             ..Config::default()
@@ -119,7 +130,7 @@ impl Cluster {
             .then(|| route_through_proxies(&mut configs, &mut reserved))
             .transpose()?;
         let processes = (0..options.nodes).map(|_| None).collect();
-        Ok(Self { options, dir, configs, processes, links, machines, reserved })
+        Ok(Self { options, dir, configs, processes, links, machines, reserved, certificates })
     }
 
     /// Starts a node that is not part of the cluster yet, and returns its addresses. `palisade node
@@ -156,6 +167,10 @@ impl Cluster {
         (config.node, config.shards) = (added.node, shards);
         config.data_dir = self.dir.path().join(format!("node-{number}"));
         config.nodes.push(added.clone());
+        if let Some(certificates) = &self.certificates {
+            certificates.add(&added).map_err(failed("write the credentials"))?;
+            config.tls = config.tls.map(|tls| certificates.config(number, tls.mode));
+        }
         self.configs.push(config);
         self.processes.push(None);
         self.options.nodes += 1;
@@ -230,12 +245,12 @@ impl Cluster {
     pub async fn wait_until_serving(&mut self) -> Result<Client, ClusterError> {
         let start = Instant::now();
         let mut reason = "no node answers".to_owned();
-        let options = ClientOptions { timeout: Duration::from_secs(1), ..self.client_options() };
+        let builder = self.client_builder().timeout(Duration::from_secs(1));
         let mut client = None;
         while start.elapsed() < START_TIMEOUT {
             self.check_running()?;
             if client.is_none() {
-                client = Client::connect(&self.addresses(), options).await.ok();
+                client = builder.connect(&self.addresses()).await.ok();
             }
             match &client {
                 Some(client) => match self.missing(client).await {
@@ -335,11 +350,63 @@ impl Cluster {
         own.host.with_port(own.peer_port).socket_address()
     }
 
-    /// Returns options for a client that connects to no other cluster.
+    /// Returns options for a client that connects to no other cluster, without TLS.
     pub fn client_options(&self) -> ClientOptions {
         let key = self.options.secret.as_ref().map(|secret| secret.key(AccessRole::Admin));
         let cluster_id = Some(self.configs[0].cluster_id);
         ClientOptions { cluster_id, key, ..ClientOptions::default() }
+    }
+
+    /// Returns a builder for the client of an administrator. It uses TLS if all nodes have it.
+    pub fn client_builder(&self) -> ClientBuilder {
+        let builder = ClientBuilder::from(self.client_options());
+        match &self.configs[0].tls {
+            Some(tls) if self.has_tls() => builder.tls(TlsOptions::ca_file(&tls.ca_file)),
+            _ => builder,
+        }
+    }
+
+    /// Returns a builder for a client with TLS, and without a credential.
+    ///
+    /// # Panics
+    ///
+    /// If the cluster has no secret.
+    pub fn tls_builder(&self) -> ClientBuilder {
+        let tls = TlsOptions::ca_file(self.certificates().ca_file());
+        ClientBuilder::new().cluster_id(self.configs[0].cluster_id).tls(tls)
+    }
+
+    /// Returns true if all nodes are configured with TLS.
+    pub fn has_tls(&self) -> bool {
+        self.configs.iter().all(|config| config.tls.is_some())
+    }
+
+    /// Sets whether a node uses TLS from its next start on.
+    ///
+    /// # Panics
+    ///
+    /// If the cluster has no secret.
+    pub fn set_tls(&mut self, node: u16, mode: Option<TlsMode>) {
+        self.configs[usize::from(node)].tls = mode.map(|it| self.certificates().config(node, it));
+    }
+
+    /// Returns the authority and the TLS files.
+    ///
+    /// # Panics
+    ///
+    /// If the cluster has no secret.
+    pub fn certificates(&self) -> &Certificates {
+        self.certificates.as_ref().expect("the cluster has a secret")
+    }
+
+    /// Returns the secret of the cluster, if it has one.
+    pub fn secret(&self) -> Option<&ClusterSecret> {
+        self.options.secret.as_ref()
+    }
+
+    /// Returns the file with an administrator's key, which exists if the cluster has a secret.
+    pub fn admin_key_file(&self) -> PathBuf {
+        self.dir.path().join(ADMIN_KEY_FILE)
     }
 
     /// Returns the path of a node's config file.
@@ -506,6 +573,23 @@ impl Drop for Cluster {
             let _ = child.wait();
         }
     }
+}
+
+/// Returns the bytes for a secret or a token.
+pub(crate) fn random_secret() -> Result<[u8; 32], ClusterError> {
+    let mut bytes = [0; 32];
+    getrandom::fill(&mut bytes).map_err(io::Error::other).map_err(failed("draw a secret"))?;
+    Ok(bytes)
+}
+
+fn write_credentials(
+    dir: &Path,
+    secret: &ClusterSecret,
+    nodes: &[NodeConfig],
+) -> io::Result<Certificates> {
+    replace_private(&dir.join(SECRET_FILE), &secret.expose())?;
+    replace_private(&dir.join(ADMIN_KEY_FILE), &secret.key(AccessRole::Admin).expose())?;
+    Certificates::create(dir, nodes)
 }
 
 /// Replaces the ports of the peers in each configuration by those of proxies.

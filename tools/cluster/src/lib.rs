@@ -9,6 +9,7 @@
 //! and the disk of one.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "drives real processes")]
 
+mod certificates;
 mod cluster;
 mod cpu;
 mod error;
@@ -18,6 +19,7 @@ mod network;
 mod options;
 mod ports;
 
+pub use certificates::Certificates;
 pub use cluster::Cluster;
 pub use cpu::{CpuMeter, own_cpu_us};
 pub use error::ClusterError;
@@ -29,6 +31,7 @@ pub use options::ClusterOptions;
 pub use palisade_server::FaultConfig;
 pub use palisade_server::{
     ClockConfig, ClockSourceConfig, Compression, ExecutorConfig, LogBackend, LogConfig, ModeConfig,
+    TlsMode,
 };
 pub use ports::{free_ports, free_ports_at};
 pub use rustix::process::Signal;

@@ -2,7 +2,7 @@
 
 use std::{net::IpAddr, path::PathBuf};
 
-use palisade_server::{ClockConfig, ExecutorConfig, LogConfig, ModeConfig};
+use palisade_server::{ClockConfig, ExecutorConfig, LogConfig, ModeConfig, TlsMode};
 use palisade_wire::ClusterSecret;
 
 /// The parameters of a cluster.
@@ -41,6 +41,8 @@ pub struct ClusterOptions {
     pub hosts: Vec<IpAddr>,
     /// The secret of the cluster. Clients then have the key of an administrator.
     pub secret: Option<ClusterSecret>,
+    /// Whether the nodes use TLS. They then have a random secret, unless `secret` is set.
+    pub tls: Option<TlsMode>,
     /// The file with the key that encrypts the data directories.
     pub encryption_key_file: Option<PathBuf>,
     /// True if the nodes reach each other through proxies: see [`crate::Cluster::network`]. No node
@@ -75,6 +77,7 @@ impl ClusterOptions {
             clock: ClockConfig::default(),
             hosts: Vec::new(),
             secret: None,
+            tls: None,
             encryption_key_file: None,
             shaped_links: false,
             faulty_clocks: false,
