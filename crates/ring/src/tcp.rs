@@ -6,6 +6,7 @@ use std::{
     net::SocketAddr,
     os::fd::{AsRawFd, OwnedFd, RawFd},
     rc::Rc,
+    task::Poll,
 };
 
 use bytes::BytesMut;
@@ -117,13 +118,31 @@ impl ReadHalf {
         });
         check(result.await)
     }
+
+    /// Stops receiving, and returns the bytes that were received ahead. Another descriptor of the
+    /// socket can then read the rest of the stream.
+    pub async fn into_unread(self) -> BytesMut {
+        let mut unread = BytesMut::new();
+        poll_fn(|cx| {
+            // Repeated, because a cancellation may miss a receive that is delivering bytes.
+            self.stop_receiving();
+            while let Poll::Ready(1..) = self.inflow.poll_read(&mut unread, cx) {}
+            if self.inflow.receive_key().is_some() { Poll::Pending } else { Poll::Ready(()) }
+        })
+        .await;
+        unread
+    }
+
+    fn stop_receiving(&self) {
+        if let Some(key) = self.inflow.receive_key() {
+            self.local.ring.borrow_mut().stop_receiving(key);
+        }
+    }
 }
 
 impl Drop for ReadHalf {
     fn drop(&mut self) {
-        if let Some(key) = self.inflow.receive_key() {
-            self.local.ring.borrow_mut().stop_receiving(key);
-        }
+        self.stop_receiving();
     }
 }
 

@@ -31,6 +31,7 @@ mod signal;
 mod stop_signals;
 mod tables;
 mod time;
+mod tls;
 mod versions;
 mod web;
 

@@ -53,6 +53,7 @@ use crate::{
     stop_signals::stop_signals,
     tables::NodeTables,
     time::{ClockHandle, ClockThread, ShardClock},
+    tls::NodeTls,
     versions::SharedVersions,
     web::{Access, OverviewCache},
 };
@@ -104,6 +105,9 @@ pub enum StartError {
     /// The secret of the cluster or the encryption key cannot be read.
     #[error(transparent)]
     Secret(#[from] SecretError),
+    /// A file of the section `[tls]` cannot be used.
+    #[error(transparent)]
+    Tls(#[from] palisade_tls::LoadError),
     /// The node cannot listen on an address. Retryable once the port is free.
     #[error(transparent)]
     Listen(#[from] ListenError),
@@ -133,6 +137,7 @@ pub fn run(mut config: Config, started: impl FnOnce()) -> Result<(), StartError>
     {
         tracing::warn!("a core dump would show the keys and the data: {error}");
     }
+    let tls = NodeTls::start(&config)?;
     let age =
         if matches!(DataDir::is_claimed(&config.data_dir), Ok(true)) { "existing" } else { "new" };
     let data_dir = Arc::new(DataDir::open(&config.data_dir, owner, &keys)?);
@@ -146,7 +151,7 @@ pub fn run(mut config: Config, started: impl FnOnce()) -> Result<(), StartError>
         config.log.backend = LogBackend::Direct;
     }
     let config = Arc::new(config);
-    let network = Network::new(&config)?;
+    let network = Network::new(&config, tls)?;
     log_ports(&network, shards);
     raise_file_limit();
     let (executor, threads) = config.executor.start(shards).map_err(StartError::Executor)?;
@@ -215,7 +220,8 @@ pub fn run(mut config: Config, started: impl FnOnce()) -> Result<(), StartError>
         let key = secrets.first().map(|secret| secret.key(AccessRole::Peer));
         let shape = match recorded {
             Some(recorded) => Ok(config.shape(Some(recorded))),
-            None => discover(&config, key, &mut check_stop).map_err(StartError::from),
+            None => discover(&config, key, network.tls.as_ref(), &mut check_stop)
+                .map_err(StartError::from),
         };
         serves = shape.and_then(|shape| {
             let shape = shapes.resolved.get_or_init(|| shape);
@@ -547,7 +553,8 @@ async fn run_shard(start: ShardThread) -> Result<(), StartError> {
     let executor = Executor::new(at, clock, versions, network, runtime, siblings, peers.clone());
 
     let most = max_connections(config.shards);
-    let gate = Rc::new(Gate::new(config.cluster_id, at, shape, &secrets));
+    let gate =
+        Rc::new(Gate::new(config.cluster_id, at, shape, &secrets, executor.network.tls.clone()));
     let for_clients = (executor.clone(), gate.clone());
     spawn(accept(
         (client_listener, Side::Client),

@@ -48,8 +48,12 @@ async fn serve(
         Offer::of(&hello.nonce).accept(executor.oldest_client())?;
         room.map(|()| hello.key)
     };
-    let (hello, accepted) =
-        handshake.accept((gate, &gate.clients), FrameKind::ClientHello, check).await?;
+    let port = (gate, &gate.clients);
+    let log_in = async |handshake: &mut Handshake<'_>, _| {
+        let (hello, payload, _) = handshake.receive_client_hello().await?;
+        Ok((hello, handshake.welcome_key(port, payload, check(&hello)?).await?))
+    };
+    let (hello, accepted) = handshake.accept(port, log_in).await?;
     decoder.end_handshake();
     let Connection { reader, writer, .. } = &mut accepting;
     let (connection, outbound) =

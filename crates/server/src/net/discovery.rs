@@ -9,27 +9,18 @@
 //! before the logs record it.
 
 use std::{
-    io::{self, Read, Write},
-    net::TcpStream,
     thread,
     time::{Duration, Instant},
 };
 
-use bytes::BytesMut;
-use palisade_client::resolver::look_up;
 use palisade_control::{Shape, ShapeChanged};
 use palisade_wire::{
-    AccessKey, ClusterVersion, Encode, Frame, FrameDecoder, FrameKind, Initiator, Offer,
-    PeerAddress, PeerHello, ShardId, Welcome, decode_exact, write_frame,
+    AccessKey, ClusterVersion, FrameKind, Initiator, Offer, PeerAddress, PeerHello, ShardId,
+    Welcome, decode_exact,
 };
-use thiserror::Error;
 
-use super::handshake::nonce;
-use crate::{Config, NodeConfig};
-
-/// Time limit for a connection to open, and for the answer on it. It allows for the longest round
-/// trip that a cluster may have.
-const TIMEOUT: Duration = Duration::from_secs(3);
+use super::{blocking::BlockingPeer, handshake::nonce, refusals::ConnectionError};
+use crate::{Config, NodeConfig, tls::NodeTls};
 
 /// Pause between two questions to the same peer.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
@@ -37,32 +28,20 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// Interval between two log lines of a node that waits.
 const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Why a peer has not sent the shape.
-#[derive(Debug, Error)]
-enum NoAnswer {
-    #[error(transparent)]
-    Io(#[from] io::Error),
-    #[error(transparent)]
-    Wire(#[from] palisade_wire::WireError),
-    #[error(transparent)]
-    Refused(#[from] palisade_wire::Refusal),
-    #[error("it ends the connection, or sends an unexpected frame")]
-    Unexpected,
-}
-
 /// The answer of a peer: its shape, or `None` from a program of version 19, which sends none.
-type Answer = Result<Option<Shape>, NoAnswer>;
+type Answer = Result<Option<Shape>, ConnectionError>;
 
 /// Returns the shape of the cluster for a node whose logs have recorded none. Calls `check_stop`
 /// while it waits.
 pub(crate) fn discover(
     config: &Config,
     key: Option<AccessKey>,
+    tls: Option<&NodeTls>,
     mut check_stop: impl FnMut(),
 ) -> Result<Shape, ShapeChanged> {
     let mut report_due = Instant::now();
     loop {
-        let answers = ask_all(config, key);
+        let answers = ask_all(config, key, tls);
         if let Some(shape) = choose(config, &answers) {
             return check_agreement(config, &shape, &answers).map(|()| shape);
         }
@@ -101,7 +80,8 @@ fn choose(config: &Config, answers: &[(&NodeConfig, Answer)]) -> Option<Shape> {
     }
     // A founder needs more than half of the others. Those that refuse it may have a cluster.
     let founders = || answers.iter().filter(|(peer, _)| !peer.joined);
-    let refusing = founders().filter(|(_, it)| matches!(it, Err(NoAnswer::Refused(_)))).count();
+    let refusing =
+        founders().filter(|(_, it)| it.as_ref().is_err_and(ConnectionError::is_refusal)).count();
     let is_refused = refusing > 0 && 2 * refusing >= founders().count();
     (!config.own().joined && !is_refused).then(|| config.shape(None))
 }
@@ -127,25 +107,27 @@ fn check_agreement(
 }
 
 /// Asks all peers at once.
-fn ask_all(config: &Config, key: Option<AccessKey>) -> Vec<(&NodeConfig, Answer)> {
+fn ask_all<'a>(
+    config: &'a Config,
+    key: Option<AccessKey>,
+    tls: Option<&NodeTls>,
+) -> Vec<(&'a NodeConfig, Answer)> {
     thread::scope(|scope| {
         let others = config.nodes.iter().filter(|other| other.node != config.node);
-        let asking = others.map(|other| scope.spawn(move || (other, ask(config, key, other))));
+        let asking = others.map(|other| scope.spawn(move || (other, ask(config, key, tls, other))));
         let asking: Vec<_> = asking.collect();
         asking.into_iter().map(|thread| thread.join().expect("a panic ends the process")).collect()
     })
 }
 
-fn ask(config: &Config, key: Option<AccessKey>, other: &NodeConfig) -> Answer {
+fn ask(
+    config: &Config,
+    key: Option<AccessKey>,
+    tls: Option<&NodeTls>,
+    other: &NodeConfig,
+) -> Answer {
     let to = PeerAddress { node: other.node, shard: ShardId(0) };
-    let addresses = look_up(&other.location().peer_address(to.shard))?;
-    let dial = |address| TcpStream::connect_timeout(address, TIMEOUT);
-    let stream = dial(&addresses[0])
-        .or_else(|error| addresses[1..].iter().find_map(|next| dial(next).ok()).ok_or(error))?;
-    stream.set_read_timeout(Some(TIMEOUT))?;
-    stream.set_write_timeout(Some(TIMEOUT))?;
-    let mut peer =
-        Peer { stream, decoder: FrameDecoder::for_handshake(), deadline: Instant::now() + TIMEOUT };
+    let mut peer = BlockingPeer::open(&other.location().peer_address(to.shard), tls)?;
     let hello = PeerHello {
         cluster_id: config.cluster_id,
         from: PeerAddress { node: config.node, ..to },
@@ -155,7 +137,7 @@ fn ask(config: &Config, key: Option<AccessKey>, other: &NodeConfig) -> Answer {
     };
     peer.send(FrameKind::PeerHello, &hello)?;
     let welcome = decode_exact::<Welcome>(peer.receive(FrameKind::Welcome)?.payload)?;
-    let proof = Initiator::new(key, &hello).check(&welcome)?;
+    let proof = Initiator::new(key, &hello).bound_to(peer.binding()?).check(&welcome)?;
     if Offer::of(&welcome.nonce).version == ClusterVersion::OLDEST {
         return Ok(None);
     }
@@ -164,44 +146,9 @@ fn ask(config: &Config, key: Option<AccessKey>, other: &NodeConfig) -> Answer {
     Ok(Some(Shape::from_bytes(&peer.receive(FrameKind::Shape)?.payload)?))
 }
 
-/// A blocking connection: the executors do not run yet.
-struct Peer {
-    stream: TcpStream,
-    decoder: FrameDecoder,
-    /// No read begins after this time, so a peer that trickles bytes can't hold up the start.
-    deadline: Instant,
-}
-
-impl Peer {
-    fn send(&mut self, kind: FrameKind, message: &impl Encode) -> Result<(), NoAnswer> {
-        let mut out = BytesMut::new();
-        write_frame(&mut out, kind, |out| message.encode(out));
-        Ok(self.stream.write_all(&out)?)
-    }
-
-    fn receive(&mut self, kind: FrameKind) -> Result<Frame, NoAnswer> {
-        let mut bytes = [0; 512];
-        loop {
-            match self.decoder.next_frame()? {
-                Some(frame) if frame.kind == kind => return Ok(frame),
-                Some(Frame { kind: FrameKind::Refusal, payload }) => {
-                    return Err(NoAnswer::Refused(decode_exact(payload)?));
-                }
-                Some(_) => return Err(NoAnswer::Unexpected),
-                None if Instant::now() > self.deadline => {
-                    return Err(io::Error::from(io::ErrorKind::TimedOut).into());
-                }
-                None => match self.stream.read(&mut bytes)? {
-                    0 => return Err(NoAnswer::Unexpected),
-                    read => self.decoder.buffer().extend_from_slice(&bytes[..read]),
-                },
-            }
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use palisade_tls::TlsError;
     use palisade_wire::Refusal;
 
     use super::*;
@@ -235,7 +182,7 @@ mod tests {
     }
 
     fn absent() -> Answer {
-        Err(NoAnswer::Unexpected)
+        Err(ConnectionError::Closed)
     }
 
     #[test]
@@ -250,6 +197,7 @@ mod tests {
     fn only_a_founder_that_is_not_refused_creates_a_cluster() {
         assert_eq!(chosen(false, [absent(), absent()]), Some((0, NEW)));
         assert_eq!(chosen(false, [absent(), Err(Refusal::UnknownKey.into())]), None);
+        assert_eq!(chosen(false, [absent(), Err(TlsError::NoTls.into())]), None);
         assert_eq!(chosen(true, [absent(), absent()]), None);
     }
 

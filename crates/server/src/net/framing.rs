@@ -13,7 +13,7 @@ use crate::reactor::{Reader, sleep};
 const LONG_FRAME_BYTES: usize = 64 * 1024;
 
 /// Room behind a long frame, so that the last read for it does not double the buffer.
-const FRAME_ROOM_BYTES: usize = LONG_FRAME_BYTES;
+const FRAME_ROOM_BYTES: usize = 80 * 1024;
 
 /// Room for the long frames that have arrived in part, over all clients or all peers of a shard, in
 /// bytes.

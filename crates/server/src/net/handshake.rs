@@ -1,25 +1,37 @@
-//! The handshake of a connection, on both sides.
+//! The steps of a connection's handshake, and the limits of the side that accepts.
 
-use std::{cell::RefCell, collections::VecDeque, io, rc::Rc, time::Duration};
+use std::{
+    cell::RefCell,
+    collections::{BTreeMap, VecDeque},
+    io,
+    rc::Rc,
+    time::Duration,
+};
 
 use bytes::{Bytes, BytesMut};
 use futures_lite::FutureExt;
-use palisade_control::Shape;
+use palisade_control::{Host, Shape};
+use palisade_tls::{Opening, TlsError, Verified};
 use palisade_wire::{
-    Accepted, Acceptor, AccessKey, AccessRole, ClusterSecret, ClusterVersion, Decode, Encode,
-    Frame, FrameDecoder, FrameKind, Initiator, KeyId, Keyring, NONCE_BYTES, Nonce, Offer,
-    PeerAddress, Proof, Refusal, Welcome, WireError, decode_exact, write_frame,
+    Accepted, Acceptor, AccessKey, AccessRole, ChannelBinding, ClientHello, ClusterSecret, Encode,
+    Frame, FrameDecoder, FrameKind, KeyId, Keyring, LoginRefusal, NONCE_BYTES, NodeId, Nonce,
+    Offer, PeerAddress, Proof, Refusal, Token, TokenHello, Welcome, WireError, decode_exact,
+    write_frame,
 };
 
-use super::{framing::read_frame, refusals::ConnectionError};
+use super::{
+    framing::read_frame,
+    refusals::{ConnectionError, Side},
+    tls_handshake,
+};
 use crate::{
     reactor::{Connection, sleep},
     signal::Signal,
+    tls::NodeTls,
 };
 
-/// Time limit of a handshake, on the side that accepts and on the side that connects.
+/// Time limit of a handshake on the side that accepts, including that of TLS.
 const ACCEPT_TIMEOUT: Duration = Duration::from_secs(5);
-const OPEN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Connections to a port whose handshake may be under way. One more ends the oldest, so that those
 /// that send nothing keep no others out.
@@ -36,11 +48,15 @@ pub(crate) struct Gate {
     pub(crate) own_key: Option<AccessKey>,
     pub(crate) peers: Port,
     pub(crate) clients: Port,
+    tls: Option<NodeTls>,
+    /// The hosts at which this shard dials its peers. Their certificates must be valid for those.
+    peer_hosts: RefCell<BTreeMap<NodeId, Host>>,
 }
 
 /// A port at which a shard accepts connections.
 #[derive(Debug)]
 pub(crate) struct Port {
+    side: Side,
     /// The keys that are accepted.
     keys: Keyring,
     /// The connections whose handshake is under way, oldest first.
@@ -54,21 +70,41 @@ impl Gate {
         at: PeerAddress,
         shape: &Shape,
         secrets: &[ClusterSecret],
+        tls: Option<NodeTls>,
     ) -> Self {
         Self {
             cluster_id,
             at,
             shape: shape.to_bytes(),
             own_key: secrets.first().map(|secret| secret.key(AccessRole::Peer)),
-            peers: Port::new(Keyring::new(secrets, &[AccessRole::Peer])),
-            clients: Port::new(Keyring::new(secrets, &[AccessRole::Client, AccessRole::Admin])),
+            peers: Port::new(Side::Peer, Keyring::new(secrets, &[AccessRole::Peer])),
+            clients: Port::new(
+                Side::Client,
+                Keyring::new(secrets, &[AccessRole::Client, AccessRole::Admin]),
+            ),
+            tls,
+            peer_hosts: RefCell::default(),
         }
+    }
+
+    pub(super) fn set_peer_host(&self, node: NodeId, host: Host) {
+        self.peer_hosts.borrow_mut().insert(node, host);
+    }
+
+    pub(super) fn peer_host(&self, node: NodeId) -> Option<Host> {
+        self.peer_hosts.borrow().get(&node).cloned()
+    }
+
+    /// Returns a welcome without a proof.
+    fn welcome(&self) -> io::Result<Welcome> {
+        let Self { cluster_id, at, .. } = *self;
+        Ok(Welcome { cluster_id, at, nonce: nonce(Offer::NEWEST)?, proof: None })
     }
 }
 
 impl Port {
-    fn new(keys: Keyring) -> Self {
-        Self { keys, handshakes: RefCell::default() }
+    fn new(side: Side, keys: Keyring) -> Self {
+        Self { side, keys, handshakes: RefCell::default() }
     }
 
     /// Adds a handshake. Returns the signal that ends it.
@@ -97,21 +133,24 @@ pub(crate) struct Handshake<'a> {
 }
 
 impl Handshake<'_> {
-    /// Accepts a connection to a port. `check` inspects the hello, and returns the id of its key.
-    /// Returns the hello and what the other side may do.
+    /// Accepts a connection to a port, within the limits of a handshake. Begins TLS if the other
+    /// side does, and then calls `log_in` with that side's certificate.
     ///
     /// # Errors
     ///
     /// The refusal, which was sent, or the error of a connection that broke, was too slow, or sent
     /// no hello.
-    pub(crate) async fn accept<H: Decode>(
+    pub(crate) async fn accept<T>(
         mut self,
         (gate, port): (&Gate, &Port),
-        kind: FrameKind,
-        check: impl Fn(&H) -> Result<Option<KeyId>, Refusal>,
-    ) -> Result<(H, Accepted), ConnectionError> {
+        log_in: impl AsyncFnOnce(&mut Self, Option<Verified>) -> Result<T, ConnectionError>,
+    ) -> Result<T, ConnectionError> {
         let accepting = async {
-            let result = self.accept_hello((gate, port), kind, check).await;
+            // Boxed, so that the task of an open connection keeps no room for this step.
+            let result = match Box::pin(self.accept_tls(gate.tls.as_ref(), port.side)).await {
+                Ok(certificate) => log_in(&mut self, certificate).await,
+                Err(error) => Err(error),
+            };
             if let Err(ConnectionError::Refused(refusal)) = &result {
                 // The other side may have closed the connection.
                 let _ = self.send(FrameKind::Refusal, refusal).await;
@@ -128,73 +167,68 @@ impl Handshake<'_> {
         result
     }
 
-    async fn accept_hello<H: Decode>(
+    async fn accept_tls(
+        &mut self,
+        tls: Option<&NodeTls>,
+        side: Side,
+    ) -> Result<Option<Verified>, ConnectionError> {
+        let received = self.decoder.buffer();
+        match tls_handshake::sniff(&mut self.connection.reader, received).await? {
+            Opening::Tls => {
+                let identity = tls.map(|tls| &tls.identity);
+                tls_handshake::accept(self.connection, received, identity, side).await
+            }
+            Opening::Plain if tls.is_none_or(NodeTls::is_optional) => Ok(None),
+            Opening::Plain => {
+                self.receive_or_refuse_version().await?;
+                Err(Refusal::from(LoginRefusal::TlsNeeded).into())
+            }
+        }
+    }
+
+    /// Returns a client's hello, the payload of its frame, and its token if it has one.
+    pub(crate) async fn receive_client_hello(
+        &mut self,
+    ) -> Result<(ClientHello, Bytes, Option<Token>), ConnectionError> {
+        let Frame { kind, payload } = self.receive_or_refuse_version().await?;
+        match kind {
+            FrameKind::ClientHello => Ok((decode_exact(payload.clone())?, payload, None)),
+            FrameKind::TokenHello if self.connection.is_tls() => {
+                let TokenHello { hello, token } = decode_exact(payload.clone())?;
+                Ok((hello, payload, Some(token)))
+            }
+            FrameKind::TokenHello => Err(Refusal::from(LoginRefusal::TlsNeeded).into()),
+            FrameKind::PeerHello => Err(Refusal::OtherAddress.into()),
+            _ => Err(ConnectionError::UNEXPECTED),
+        }
+    }
+
+    /// Answers an encoded hello that names `key`, and checks the proof that follows. Returns what
+    /// the other side may do.
+    pub(crate) async fn welcome_key(
         &mut self,
         (gate, port): (&Gate, &Port),
-        kind: FrameKind,
-        check: impl Fn(&H) -> Result<Option<KeyId>, Refusal>,
-    ) -> Result<(H, Accepted), ConnectionError> {
-        let payload = self.receive_as_acceptor(kind).await?.payload;
-        let hello = decode_exact::<H>(payload.clone())?;
-        let key = check(&hello)?;
-        let Gate { cluster_id, at, .. } = *gate;
-        let nonce = nonce(Offer::NEWEST)?;
-        let welcome = Welcome { cluster_id, at, nonce, proof: None };
-        let (welcome, acceptor) = Acceptor::answer(&port.keys, (payload, key), welcome, None)?;
+        hello: Bytes,
+        key: Option<KeyId>,
+    ) -> Result<Accepted, ConnectionError> {
+        let (welcome, acceptor) =
+            Acceptor::answer(&port.keys, (hello, key), gate.welcome()?, self.binding()?)?;
         self.send(FrameKind::Welcome, &welcome).await?;
         if let Some(accepted) = acceptor.without_proof() {
-            return Ok((hello, accepted));
+            return Ok(accepted);
         }
         let proof = self.receive_as_acceptor(FrameKind::Proof).await?.payload;
-        let proof = decode_exact::<Proof>(proof)?;
-        Ok((hello, acceptor.check(proof)?))
+        Ok(acceptor.check(decode_exact::<Proof>(proof)?)?)
     }
 
-    /// Opens a connection to the shard `to`, whose version must not be below `oldest`. Returns the
-    /// version of the connection, and the proof to send first if one is needed.
-    ///
-    /// # Errors
-    ///
-    /// As for [`Handshake::accept`]. The refusal may come from the other side.
-    pub(crate) async fn open(
-        mut self,
-        gate: &Gate,
-        to: PeerAddress,
-        initiator: &Initiator,
-        oldest: ClusterVersion,
-    ) -> Result<(ClusterVersion, Option<Proof>), ConnectionError> {
-        let opening = async {
-            let hello = initiator.hello();
-            let mut out = BytesMut::new();
-            write_frame(&mut out, FrameKind::PeerHello, |out| out.extend_from_slice(&hello));
-            self.connection.writer.write_all(out).await.0?;
-            let welcome = self.receive_as_initiator().await?.payload;
-            let welcome = decode_exact::<Welcome>(welcome)?;
-            if welcome.cluster_id != gate.cluster_id {
-                return Err(Refusal::OtherCluster { cluster_id: welcome.cluster_id }.into());
-            }
-            if welcome.at != to {
-                return Err(Refusal::OtherAddress.into());
-            }
-            let offer = Offer::of(&welcome.nonce);
-            let too_old = Refusal::OtherVersion { theirs: offer.version.0, ours: oldest.0 };
-            Ok((offer.accept(oldest).map_err(|_| too_old)?, initiator.check(&welcome)?))
-        };
-        opening.or(timeout(OPEN_TIMEOUT)).await
+    /// Answers the hello of a user, which has verified this node through TLS.
+    pub(crate) async fn welcome_user(&mut self, gate: &Gate) -> Result<(), ConnectionError> {
+        Ok(self.send(FrameKind::Welcome, &gate.welcome()?).await?)
     }
 
-    /// Sends the proof of a connection that was opened. Returns the refusal that follows, if any.
-    pub(crate) async fn refusal_after(mut self, proof: Option<Proof>) -> Option<Refusal> {
-        let asking = async {
-            if let Some(proof) = proof {
-                self.send(FrameKind::Proof, &proof).await?;
-            }
-            self.receive_as_initiator().await
-        };
-        match asking.or(timeout(OPEN_TIMEOUT)).await {
-            Err(ConnectionError::Refused(refusal)) => Some(refusal),
-            _ => None,
-        }
+    /// Returns the bytes that bind a proof to the TLS session, if there is one.
+    pub(super) fn binding(&self) -> Result<Option<ChannelBinding>, TlsError> {
+        self.connection.session().map(|session| session.binding()).transpose()
     }
 
     /// Returns the next frame, which must be of a kind, or the refusal to send.
@@ -202,18 +236,24 @@ impl Handshake<'_> {
         &mut self,
         kind: FrameKind,
     ) -> Result<Frame, ConnectionError> {
+        let frame = self.receive_or_refuse_version().await?;
+        match (kind, frame.kind) {
+            _ if frame.kind == kind => Ok(frame),
+            (FrameKind::PeerHello, FrameKind::ClientHello | FrameKind::TokenHello) => {
+                Err(Refusal::PeerPort.into())
+            }
+            (FrameKind::ClientHello, FrameKind::PeerHello) => Err(Refusal::OtherAddress.into()),
+            _ => Err(ConnectionError::UNEXPECTED),
+        }
+    }
+
+    async fn receive_or_refuse_version(&mut self) -> Result<Frame, ConnectionError> {
         match self.receive().await {
-            Ok(frame) if frame.kind == kind => Ok(frame),
-            Ok(frame) => Err(match (kind, frame.kind) {
-                (FrameKind::PeerHello, FrameKind::ClientHello) => Refusal::PeerPort.into(),
-                (FrameKind::ClientHello, FrameKind::PeerHello) => Refusal::OtherAddress.into(),
-                _ => ConnectionError::UNEXPECTED,
-            }),
             // In the words of the other side.
             Err(ConnectionError::Invalid(WireError::Version { theirs, ours })) => {
                 Err(Refusal::OtherVersion { theirs: ours, ours: theirs }.into())
             }
-            Err(error) => Err(error),
+            result => result,
         }
     }
 

@@ -6,11 +6,15 @@
 //! a socket ◀── outbound ◀────────────────────────── the replies and messages of a turn
 //! ```
 //!
-//! `network` has the addresses. With `discovery`, a node without data finds its cluster.
+//! `network` has the addresses, and `dial` opens connections to peers. On both sides,
+//! `tls_handshake` precedes the first frame. With `discovery`, a node without data finds its
+//! cluster.
 //!
 //! Left out: how an executor waits for a socket, which is in [`reactor`](crate::reactor).
 
+mod blocking;
 pub(crate) mod client_connections;
+mod dial;
 pub(crate) mod discovery;
 pub(crate) mod framing;
 pub(crate) mod handshake;
@@ -20,4 +24,5 @@ pub(crate) mod outbound;
 pub(crate) mod peer_connections;
 pub(crate) mod refusals;
 pub(crate) mod sockets;
+mod tls_handshake;
 mod tunnel;

@@ -17,6 +17,7 @@ use thiserror::Error;
 use crate::{
     Config,
     reactor::{Connection, connect, sleep},
+    tls::NodeTls,
 };
 
 /// How long to wait for a port that is in use.
@@ -46,17 +47,18 @@ impl ListenError {
     }
 }
 
-/// The addresses of a node, and the names that it has resolved. Clones share the names.
+/// The addresses and the TLS of a node, and the names that it has resolved. Clones share them.
 #[derive(Clone, Debug)]
 pub(crate) struct Network {
     /// Where the first shard listens, for clients and for peers.
     first: [SocketAddr; 2],
     resolver: Resolver,
+    pub(crate) tls: Option<NodeTls>,
 }
 
 impl Network {
     /// Resolves the node's own host, and checks that the ports of all shards are free.
-    pub(crate) fn new(config: &Config) -> Result<Self, ListenError> {
+    pub(crate) fn new(config: &Config, tls: Option<NodeTls>) -> Result<Self, ListenError> {
         let NodeLocation { host, client_port, peer_port, .. } = config.listen_location();
         let client = own_address(&host.with_port(client_port))?;
         if client.ip().is_loopback() && !host.is_loopback() {
@@ -66,7 +68,7 @@ impl Network {
             );
         }
         let first = [client, with_port(client, peer_port)];
-        let network = Self { first, resolver: Resolver::default() };
+        let network = Self { first, resolver: Resolver::default(), tls };
         for address in (0..config.shards).flat_map(|at| network.listen_addresses(ShardId(at))) {
             check_free(address)
                 .map_err(|source| ListenError { address: address.into(), source })?;

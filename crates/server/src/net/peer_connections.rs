@@ -1,22 +1,25 @@
 //! Connections between shards of different nodes. Each shard dials a connection to send on.
 
-use std::{rc::Rc, time::Duration};
+use std::{future::pending, rc::Rc, time::Duration};
 
 use bytes::BytesMut;
 use futures_lite::FutureExt;
 use palisade_control::Endpoint;
 use palisade_shard::{Input, PeerMessage};
+use palisade_tls::Verified;
 use palisade_wire::{
-    AccessKey, ClusterVersion, Encode, FrameDecoder, FrameKind, Initiator, NodeId, Offer,
-    PeerAddress, PeerHello, Proof, Refusal, decode_exact, write_frame,
+    ClusterVersion, Encode, FrameDecoder, FrameKind, LoginRefusal, NodeId, Offer, PeerAddress,
+    PeerHello, Refusal, decode_exact, write_frame,
 };
 use tokio::sync::oneshot;
 
 use super::{
-    handshake::{Gate, Handshake, nonce},
+    dial::Dialed,
+    handshake::{Gate, Handshake},
     outbound::Outbound,
     refusals::{ConnectionError, Side},
-    sockets::{duplicate, prepare_for_peer, remote_address},
+    sockets::{prepare_for_peer, remote_address},
+    tls_handshake::watch,
 };
 use crate::{
     executor::Executor,
@@ -39,26 +42,26 @@ pub(crate) async fn dial_peer(
     address: Endpoint,
     outbound: Rc<Outbound>,
 ) {
+    gate.set_peer_host(to.node, address.host.clone());
     if to.shard.0 == 0 {
         spawn(dial_clock(executor.clone(), gate.clone(), (to, address.clone()), outbound.clone()));
     }
     // A peer that is down is reported once. A refusal needs an operator, and is repeated.
     let mut is_reported = false;
     while !outbound.has_ended() {
-        match open(&executor, &gate, (to, &address), Offer::NEWEST, executor.versions.oldest_peer())
-            .await
-        {
-            Ok(_) if outbound.has_ended() => return,
-            Ok((mut connection, _, version, proof)) => {
-                is_reported = false;
-                outbound.reopen(version, |out| {
-                    if let Some(proof) = proof {
-                        write_frame(out, FrameKind::Proof, |out| proof.encode(out));
-                    }
-                });
-                // A write to a peer that does not read may wait for minutes.
-                outbound.drain_into(&mut connection.writer).or(outbound.wait_closed()).await;
-            }
+        let oldest = executor.versions.oldest_peer();
+        let ended =
+            match Dialed::open(&executor.network, &gate, (to, &address), Offer::NEWEST, oldest)
+                .await
+            {
+                Ok(_) if outbound.has_ended() => return,
+                Ok(dialed) => {
+                    is_reported = false;
+                    send_messages(dialed, &outbound).await
+                }
+                Err(error) => Err(error),
+            };
+        match ended {
             Err(ConnectionError::Refused(Refusal::Removed))
                 if !executor.is_removed(gate.at.node)
                     && proves_removal(&executor, &gate, (to, &address)).await =>
@@ -71,14 +74,44 @@ pub(crate) async fn dial_peer(
                 // Without a drain, which would go on serving. The log is safe as after a crash.
                 signal_hook::low_level::exit(1);
             }
-            Err(error) if !is_reported || matches!(error, ConnectionError::Refused(_)) => {
+            Err(error) if !is_reported || error.is_refusal() => {
                 is_reported = true;
                 executor.report_connection(Side::Outgoing, format!("{to} at {address}"), &error);
             }
-            Err(_) => {}
+            _ => {}
         }
         sleep(RETRY_PAUSE).await;
     }
+}
+
+/// Sends the frames of `outbound` until the connection ends. Fails if the peer's certificate is no
+/// longer valid.
+async fn send_messages(dialed: Dialed, outbound: &Outbound) -> Result<(), ConnectionError> {
+    let Dialed { mut connection, certificate, version, proof, .. } = dialed;
+    outbound.reopen(version, |out| {
+        if let Some(proof) = proof {
+            write_frame(out, FrameKind::Proof, |out| proof.encode(out));
+        }
+    });
+    let is_tls = connection.is_tls();
+    let Connection { reader, writer } = &mut connection;
+    // A peer closes a session whose certificate has expired. A write would notice that only after
+    // it has lost messages.
+    let closed_by_peer = async {
+        if is_tls {
+            drop(reader.read(&mut BytesMut::new()).await);
+        } else {
+            pending::<()>().await;
+        }
+    };
+    let sending = async {
+        // A write to a peer that does not read may wait for minutes.
+        outbound.drain_into(writer).or(outbound.wait_closed()).or(closed_by_peer).await;
+        Ok(())
+    };
+    let ended = sending.or(watch(certificate)).await;
+    outbound.close();
+    ended
 }
 
 /// Keeps the connection of the node's clock to a peer open, once all peers know its protocol.
@@ -91,13 +124,11 @@ async fn dial_clock(
 ) {
     let dial = async |oldest| {
         let offer = Offer { asks_time: true, ..Offer::NEWEST };
-        let (mut connection, mut decoder, _, proof) =
-            open(&executor, &gate, (to, &address), offer, oldest).await?;
-        if let Some(proof) = proof {
-            let mut handshake = Handshake { connection: &mut connection, decoder: &mut decoder };
-            handshake.send(FrameKind::Proof, &proof).await?;
-        }
-        hand_to_clock(&executor, to.node, true, connection).await
+        let mut dialed =
+            Dialed::open(&executor.network, &gate, (to, &address), offer, oldest).await?;
+        dialed.send_proof().await?;
+        let Dialed { connection, decoder, certificate, .. } = dialed;
+        hand_to_clock(&executor, to.node, true, connection, decoder).or(watch(certificate)).await
     };
     while !outbound.has_ended() {
         let oldest = executor.versions.oldest_peer();
@@ -112,17 +143,17 @@ async fn dial_clock(
     }
 }
 
-/// Passes a connection to the thread of the clock, and waits until it ends. A message that this
-/// executor has received meanwhile is lost, which the protocol expects.
+/// Passes a connection to the thread of the clock, and waits until it ends.
 async fn hand_to_clock(
     executor: &Executor,
     peer: NodeId,
     is_dialed: bool,
     connection: Connection,
+    mut decoder: FrameDecoder,
 ) -> Result<(), ConnectionError> {
-    let (stream, (ended, end)) = (duplicate(&connection)?, oneshot::channel());
-    drop(connection);
-    executor.clock.node.add_link(Link { peer, is_dialed, stream, ended });
+    let (stream, session) = connection.detach(decoder.buffer()).await?;
+    let (session, (ended, end)) = (session.map(Box::new), oneshot::channel());
+    executor.clock.node.add_link(Link { peer, is_dialed, stream, session, decoder, ended });
     let removed = async {
         while !executor.is_removed(peer) {
             sleep(REMOVAL_PAUSE).await;
@@ -136,34 +167,9 @@ async fn hand_to_clock(
 /// process that has taken the peer's address can refuse a connection before that.
 async fn proves_removal(executor: &Executor, gate: &Gate, peer: (PeerAddress, &Endpoint)) -> bool {
     let offer = Offer { asks_shape: true, ..Offer::NEWEST };
-    let opened = open(executor, gate, peer, offer, ClusterVersion::OLDEST).await;
-    let Ok((mut connection, mut decoder, _, proof)) = opened else { return false };
-    let handshake = Handshake { connection: &mut connection, decoder: &mut decoder };
-    handshake.refusal_after(proof).await == Some(Refusal::Removed)
-}
-
-/// Returns a connection, what was received on it, its version, and the proof to send on it.
-async fn open(
-    executor: &Executor,
-    gate: &Gate,
-    (to, address): (PeerAddress, &Endpoint),
-    offer: Offer,
-    oldest: ClusterVersion,
-) -> Result<(Connection, FrameDecoder, ClusterVersion, Option<Proof>), ConnectionError> {
-    let mut connection = executor.network.connect(address).await?;
-    prepare_for_peer(&connection)?;
-    let key = gate.own_key;
-    let hello = PeerHello {
-        cluster_id: gate.cluster_id,
-        from: gate.at,
-        to,
-        key: key.as_ref().map(AccessKey::id),
-        nonce: nonce(offer)?,
-    };
-    let mut decoder = FrameDecoder::for_handshake();
-    let handshake = Handshake { connection: &mut connection, decoder: &mut decoder };
-    let (version, proof) = handshake.open(gate, to, &Initiator::new(key, &hello), oldest).await?;
-    Ok((connection, decoder, version, proof))
+    let opened = Dialed::open(&executor.network, gate, peer, offer, ClusterVersion::OLDEST).await;
+    let Ok(dialed) = opened else { return false };
+    dialed.refusal_after_proof().await == Some(Refusal::Removed)
 }
 
 /// Receives a peer's messages, until it disconnects or sends an invalid frame. Refuses it if the
@@ -189,23 +195,16 @@ async fn receive(
     prepare_for_peer(&connection)?;
     let mut decoder = FrameDecoder::for_handshake();
     let handshake = Handshake { connection: &mut connection, decoder: &mut decoder };
-    let check = |hello: &PeerHello| {
-        if hello.cluster_id != gate.cluster_id {
-            return Err(Refusal::OtherCluster { cluster_id: gate.cluster_id });
-        }
-        let offer = Offer::of(&hello.nonce);
-        if executor.is_removed(hello.from.node) && !offer.asks_shape {
-            return Err(Refusal::Removed);
-        }
-        // A node that joins asks for the shape before it is added.
-        let is_known = offer.asks_shape || executor.peers.borrow().contains_key(&hello.from);
-        if hello.to != gate.at || !is_known {
-            return Err(Refusal::OtherAddress);
-        }
-        offer.accept(executor.versions.oldest_peer())?;
-        room.map(|()| hello.key)
+    let port = (gate, &gate.peers);
+    let log_in = async |handshake: &mut Handshake<'_>, certificate: Option<Verified>| {
+        let payload = handshake.receive_as_acceptor(FrameKind::PeerHello).await?.payload;
+        let hello = decode_exact::<PeerHello>(payload.clone())?;
+        check_hello(executor, gate, &hello, certificate.as_ref())?;
+        room?;
+        handshake.welcome_key(port, payload, hello.key).await?;
+        Ok((hello, certificate))
     };
-    let (hello, _) = handshake.accept((gate, &gate.peers), FrameKind::PeerHello, check).await?;
+    let (hello, certificate) = handshake.accept(port, log_in).await?;
     let (from, Offer { version, asks_shape, asks_time }) = (hello.from, Offer::of(&hello.nonce));
     if asks_shape {
         let mut out = BytesMut::new();
@@ -217,8 +216,46 @@ async fn receive(
         return Ok(connection.writer.write_all(out).await.0?);
     }
     if asks_time {
-        return hand_to_clock(executor, from.node, false, connection).await;
+        return hand_to_clock(executor, from.node, false, connection, decoder)
+            .or(watch(certificate))
+            .await;
     }
+    receive_messages(executor, (from, version), connection, decoder).or(watch(certificate)).await
+}
+
+/// Fails unless the hello comes from a peer of this shard, to which the certificate belongs.
+fn check_hello(
+    executor: &Executor,
+    gate: &Gate,
+    hello: &PeerHello,
+    certificate: Option<&Verified>,
+) -> Result<(), Refusal> {
+    if hello.cluster_id != gate.cluster_id {
+        return Err(Refusal::OtherCluster { cluster_id: gate.cluster_id });
+    }
+    let offer = Offer::of(&hello.nonce);
+    if executor.is_removed(hello.from.node) && !offer.asks_shape {
+        return Err(Refusal::Removed);
+    }
+    let is_peer = executor.peers.borrow().contains_key(&hello.from);
+    let host = gate.peer_host(hello.from.node).filter(|_| is_peer);
+    // A node that joins asks for the shape before it is added.
+    if hello.to != gate.at || (host.is_none() && !offer.asks_shape) {
+        return Err(Refusal::OtherAddress);
+    }
+    if certificate.zip(host).is_some_and(|(it, host)| !it.is_for_host(&host.to_string())) {
+        return Err(LoginRefusal::NotANode.into());
+    }
+    offer.accept(executor.versions.oldest_peer()).map(drop)
+}
+
+/// Passes the messages of a peer to the shard.
+async fn receive_messages(
+    executor: &Executor,
+    (from, version): (PeerAddress, ClusterVersion),
+    mut connection: Connection,
+    mut decoder: FrameDecoder,
+) -> Result<(), ConnectionError> {
     decoder.end_handshake();
     let partial = &executor.partial_of_peers;
     loop {

@@ -5,7 +5,8 @@
 
 use std::{cell::RefCell, collections::BTreeMap, fmt, io};
 
-use palisade_wire::{PeerAddress, Refusal, WireError};
+use palisade_tls::TlsError;
+use palisade_wire::{ClusterVersion, PeerAddress, Refusal, WireError};
 use thiserror::Error;
 
 /// Time between two log lines about one cause, in microseconds.
@@ -17,7 +18,11 @@ pub(crate) enum ConnectionError {
     #[error("the other side has closed it")]
     Closed,
     #[error(transparent)]
-    Io(#[from] io::Error),
+    Io(io::Error),
+    #[error(transparent)]
+    Tls(#[from] TlsError),
+    #[error("the other side speaks TLS, and this node has no [tls] section")]
+    TlsNotConfigured,
     /// In the words of the side that connects.
     #[error("refused with the words: {0}")]
     Refused(#[from] Refusal),
@@ -29,14 +34,42 @@ pub(crate) enum ConnectionError {
     Unread,
 }
 
+impl From<io::Error> for ConnectionError {
+    fn from(error: io::Error) -> Self {
+        match TlsError::of_io(&error) {
+            Some(cause) => Self::Tls(cause),
+            None if error.kind() == io::ErrorKind::UnexpectedEof => Self::Closed,
+            None => Self::Io(error),
+        }
+    }
+}
+
 impl ConnectionError {
     /// The error for a frame of a kind that has no place on its connection.
     pub(crate) const UNEXPECTED: Self = Self::Invalid(WireError::Invalid("an unexpected frame"));
 
+    /// Returns true if the other side runs, and one side does not accept the other.
+    pub(super) fn is_refusal(&self) -> bool {
+        matches!(self, Self::Refused(_) | Self::Tls(_))
+    }
+
+    /// Returns true if this error of a TLS handshake means that the peer speaks no TLS. `oldest` is
+    /// the lowest version that the peer may have.
+    pub(super) fn shows_no_tls(&self, oldest: ClusterVersion) -> bool {
+        match self {
+            Self::Tls(TlsError::NoTls) => true,
+            // For some lengths of a `ClientHello`, a program of version 19 sends no answer.
+            Self::Closed => oldest == ClusterVersion::OLDEST,
+            _ => false,
+        }
+    }
+
     /// Returns the label of the cause in metrics.
-    fn name(&self) -> &'static str {
+    pub(crate) fn name(&self) -> &'static str {
         match self {
             Self::Closed | Self::Io(_) => "unreachable",
+            Self::Tls(cause) => cause.name(),
+            Self::TlsNotConfigured => TlsError::NoTls.name(),
             Self::Invalid(_) => "invalid_frame",
             Self::TimedOut => "timeout",
             Self::Unread => "unread_answers",
@@ -67,7 +100,7 @@ pub(crate) enum Side {
 }
 
 impl Side {
-    fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Client => "client",
             Self::Peer => "peer",

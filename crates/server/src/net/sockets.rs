@@ -35,7 +35,7 @@ pub(crate) fn prepare_for_peer(stream: &impl AsRawFd) -> io::Result<()> {
 }
 
 /// Returns another descriptor of the same socket.
-pub(crate) fn duplicate(stream: &impl AsRawFd) -> io::Result<TcpStream> {
+fn duplicate(stream: &impl AsRawFd) -> io::Result<TcpStream> {
     Ok(SockRef::from(stream).try_clone()?.into())
 }
 

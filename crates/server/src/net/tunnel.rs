@@ -8,23 +8,30 @@
 //!   ◄───────────────────────── all further bytes ───────────►
 //! ```
 //!
+//! On a connection with TLS, the bytes after the tunnel frame are a second TLS session, from the
+//! client to the target. The gateway can't read that welcome. It verifies the target's certificate
+//! on a connection of its own instead.
+//!
 //! Invariants:
-//! - The client proves its key to both shards, so the gateway lends it no right.
-//! - Only a hello reaches an address before a shard of this cluster has answered there.
+//! - The client logs in at both shards, so the gateway lends it no right.
+//! - Only a hello reaches an address before a node of this cluster has answered there.
+//! - What arrives encrypted leaves encrypted.
 //! - The gateway holds one read in each direction, so a slow side slows the other.
 
 use std::{convert::Infallible, mem, time::Duration};
 
 use bytes::BytesMut;
 use futures_lite::{FutureExt, future::yield_now};
+use palisade_tls::{Identity, Opening, Session};
 use palisade_wire::{
-    ClientHello, FrameDecoder, FrameKind, PeerAddress, Refusal, Welcome, decode_exact,
+    ClientHello, FrameDecoder, FrameKind, LoginRefusal, PeerAddress, Refusal, Welcome, decode_exact,
 };
 
 use super::{
     handshake::{Gate, Handshake, timeout},
-    refusals::ConnectionError,
+    refusals::{ConnectionError, Side},
     sockets::prepare,
+    tls_handshake::sniff,
 };
 use crate::{
     executor::Executor,
@@ -43,9 +50,13 @@ pub(crate) async fn relay(
 ) -> Result<Infallible, ConnectionError> {
     client.decoder.begin_handshake();
     let mut decoder = FrameDecoder::for_handshake();
-    let opened =
-        open(executor, gate, &mut client, to, &mut decoder).or(timeout(OPEN_TIMEOUT)).await;
-    let mut target = match opened {
+    let opening = async {
+        match executor.network.tls.as_ref().filter(|_| client.connection.is_tls()) {
+            Some(tls) => Box::pin(open_for_tls(executor, &tls.identity, &mut client, to)).await,
+            None => open(executor, gate, &mut client, to, &mut decoder).await,
+        }
+    };
+    let mut target = match opening.or(timeout(OPEN_TIMEOUT)).await {
         Ok(target) => target,
         // The target has logged and counted it.
         Err(ConnectionError::Refused(refusal)) => {
@@ -81,6 +92,30 @@ async fn open(
         return Err(Refusal::OtherAddress.into());
     }
     client.send(FrameKind::Welcome, &welcome).await?;
+    Ok(connection)
+}
+
+/// Returns a connection for the client's own session, once the target has shown its certificate.
+async fn open_for_tls(
+    executor: &Executor,
+    identity: &Identity,
+    client: &mut Handshake<'_>,
+    to: PeerAddress,
+) -> Result<Connection, ConnectionError> {
+    if sniff(&mut client.connection.reader, client.decoder.buffer()).await? != Opening::Tls {
+        return Err(Refusal::from(LoginRefusal::TlsNeeded).into());
+    }
+    let address = executor.client_address(to).ok_or(ConnectionError::Closed)?;
+    if to.node != executor.at.node {
+        let mut probe = executor.network.connect(&address).await?;
+        let session = Session::connect(identity.to_client_port(), &address.host.to_string())?;
+        if let Err(error) = probe.start_tls(session, &mut BytesMut::new()).await {
+            executor.report_connection(Side::Outgoing, format!("{to} at {address}"), &error.into());
+            return Err(ConnectionError::Closed);
+        }
+    }
+    let connection = executor.network.connect(&address).await?;
+    prepare(&connection)?;
     Ok(connection)
 }
 

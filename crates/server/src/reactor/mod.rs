@@ -5,11 +5,13 @@
 //! without io_uring. Each function uses the one that runs on the current thread.
 
 mod choice;
+mod connection;
 mod direct_file;
 mod epoll;
 mod kind;
 mod log_file;
 mod restrictions;
+mod socket;
 mod tasks;
 mod tcp;
 #[cfg(test)]
@@ -22,8 +24,9 @@ pub use self::{
     log_file::LogFile,
 };
 pub(crate) use self::{
+    connection::{Connection, Reader, Writer},
     direct_file::DirectFile,
     tasks::{kernel_entries, sleep, spawn, yield_now},
-    tcp::{Connection, Reader, TcpListener, Writer, connect},
+    tcp::{TcpListener, connect},
     thread::{ExecutorThread, IdleThread},
 };

@@ -2,13 +2,16 @@
 //! hands them over after the handshake. The side that has dialed asks, and the other answers.
 
 use std::{
+    cell::RefCell,
     collections::BTreeMap,
     io, net,
+    rc::Rc,
     time::{Duration, Instant},
 };
 
 use bytes::BytesMut;
 use palisade_timekeeping::{Audience, TimeMessage};
+use palisade_tls::Session;
 use palisade_wire::{Encode, FrameDecoder, FrameKind, NodeId, write_frame};
 use tokio::{
     io::AsyncReadExt,
@@ -17,7 +20,7 @@ use tokio::{
         tcp::{OwnedReadHalf, OwnedWriteHalf},
     },
     sync::{mpsc, oneshot},
-    task::JoinHandle,
+    task::{JoinHandle, spawn_local},
 };
 
 use crate::net::refusals::ConnectionError;
@@ -35,6 +38,9 @@ pub(crate) struct Link {
     pub(crate) peer: NodeId,
     pub(crate) is_dialed: bool,
     pub(crate) stream: net::TcpStream,
+    pub(crate) session: Option<Box<Session>>,
+    /// The decoder of the handshake, with the bytes that followed it. Its limit suits the clock.
+    pub(crate) decoder: FrameDecoder,
     /// Receives the error that ends the connection. Dropping either side ends it too.
     pub(crate) ended: oneshot::Sender<ConnectionError>,
 }
@@ -51,6 +57,7 @@ pub(super) struct Links {
 
 struct OpenLink {
     writer: OwnedWriteHalf,
+    session: Option<Rc<RefCell<Session>>>,
     reading: JoinHandle<()>,
     /// When the first question since the last answer was sent.
     asked: Option<Instant>,
@@ -63,20 +70,23 @@ impl Links {
     }
 
     /// Adds a connection, in place of an earlier one.
-    pub(super) async fn add(&mut self, Link { peer, is_dialed, stream, mut ended }: Link) {
+    pub(super) async fn add(&mut self, link: Link) {
+        let Link { peer, is_dialed, stream, session, decoder, mut ended } = link;
         // Sending fails only if the shard has ended.
         let (reader, writer) = match register(stream).await {
             Ok(stream) => stream.into_split(),
             Err(error) => return drop(ended.send(error.into())),
         };
         let (key, sender) = ((peer, is_dialed), self.sender.clone());
-        let reading = tokio::spawn(async move {
+        let session = session.map(|session| Rc::new(RefCell::new(*session)));
+        let messages = read(reader, session.clone(), decoder, key, sender);
+        let reading = spawn_local(async move {
             tokio::select! {
-                Err(error) = read(reader, key, &sender) => drop(ended.send(error)),
+                Err(error) = messages => drop(ended.send(error)),
                 () = ended.closed() => {}
             }
         });
-        self.open.insert(key, OpenLink { writer, reading, asked: None });
+        self.open.insert(key, OpenLink { writer, session, reading, asked: None });
     }
 
     /// Waits for the next message.
@@ -110,7 +120,10 @@ impl OpenLink {
 
     /// Returns false if the connection must end. One whose buffer is full is of no use for time.
     fn send(&self, frame: &[u8]) -> bool {
-        self.writer.try_write(frame).is_ok_and(|written| written == frame.len())
+        let write = |bytes: &[u8]| self.writer.try_write(bytes).is_ok_and(|it| it == bytes.len());
+        let Some(session) = &self.session else { return write(frame) };
+        let mut records = BytesMut::new();
+        session.borrow_mut().send(frame, &mut records).is_ok() && write(&records)
     }
 }
 
@@ -137,11 +150,12 @@ fn frame_of(message: &TimeMessage) -> BytesMut {
 /// Passes the messages of a connection on, until it fails or the clock ends.
 async fn read(
     mut reader: OwnedReadHalf,
+    session: Option<Rc<RefCell<Session>>>,
+    mut decoder: FrameDecoder,
     key: LinkKey,
-    arrived: &mpsc::Sender<(LinkKey, TimeMessage)>,
+    arrived: mpsc::Sender<(LinkKey, TimeMessage)>,
 ) -> Result<(), ConnectionError> {
-    // These messages are as short as those of a handshake.
-    let (mut decoder, mut bytes) = (FrameDecoder::for_handshake(), [0; 1024]);
+    let mut bytes = [0; 1024];
     loop {
         match decoder.next_frame()? {
             Some(frame) if frame.kind == FrameKind::Time => {
@@ -150,9 +164,10 @@ async fn read(
                 }
             }
             Some(_) => return Err(ConnectionError::UNEXPECTED),
-            None => match reader.read(&mut bytes).await? {
-                0 => return Err(ConnectionError::Closed),
-                read => decoder.buffer().extend_from_slice(&bytes[..read]),
+            None => match (reader.read(&mut bytes).await?, &session) {
+                (0, _) => return Err(ConnectionError::Closed),
+                (read, Some(tls)) => tls.borrow_mut().receive(&bytes[..read], decoder.buffer())?,
+                (read, None) => decoder.buffer().extend_from_slice(&bytes[..read]),
             },
         }
     }

@@ -11,7 +11,7 @@ use palisade_timekeeping::{
 use palisade_wal::{ClockMark, DataDir, DataDirError};
 use tokio::{
     sync::mpsc,
-    task::JoinSet,
+    task::{JoinSet, LocalSet},
     time::{Instant, sleep},
 };
 
@@ -86,7 +86,7 @@ impl ClockThread {
         let thread = thread::Builder::new().name("palisade-clock".to_owned()).spawn(move || {
             let (utc, links, writes) = (settings.utc_clock(), Links::new(), JoinSet::new());
             let driver = Driver { clock, utc, view, links, directory, writes, shards };
-            runtime.block_on(driver.run(events));
+            LocalSet::new().block_on(&runtime, driver.run(events));
         })?;
         Ok(Self { handle, thread })
     }

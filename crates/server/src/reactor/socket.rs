@@ -1,0 +1,69 @@
+//! Reads and writes a TCP socket with each executor.
+
+use std::io;
+
+use bytes::BytesMut;
+use futures_lite::{AsyncReadExt, AsyncWriteExt, io as halves};
+use glommio::net::TcpStream;
+use tokio::{io::AsyncWriteExt as _, net::TcpStream as EpollStream};
+
+use super::epoll;
+
+/// Bytes that the first read of a connection takes at most, and a later one. A connection takes
+/// little memory until it is accepted.
+const FIRST_READ_BYTES: usize = 512;
+const READ_BYTES: usize = 64 * 1024;
+
+/// The receiving side of a socket.
+#[derive(Debug)]
+pub(super) enum SocketReader {
+    Ring(palisade_ring::ReadHalf),
+    /// With the memory for a read, which doubles with each read up to [`READ_BYTES`].
+    Glommio(halves::ReadHalf<TcpStream>, Vec<u8>),
+    Epoll(tokio::io::ReadHalf<EpollStream>),
+}
+
+/// The sending side of a socket.
+#[derive(Debug)]
+pub(super) enum SocketWriter {
+    Ring(palisade_ring::WriteHalf),
+    Glommio(halves::WriteHalf<TcpStream>),
+    Epoll(tokio::io::WriteHalf<EpollStream>),
+}
+
+impl SocketReader {
+    /// Waits for bytes, and adds them to `into`. Returns their number, or 0 at the end of the
+    /// stream.
+    pub(super) async fn read(&mut self, into: &mut BytesMut) -> io::Result<usize> {
+        match self {
+            Self::Ring(half) => half.read(into).await,
+            Self::Glommio(half, scratch) => {
+                let len = (2 * scratch.len()).clamp(FIRST_READ_BYTES, READ_BYTES);
+                scratch.resize(len, 0);
+                let read = half.read(scratch).await?;
+                into.extend_from_slice(&scratch[..read]);
+                Ok(read)
+            }
+            Self::Epoll(half) => epoll::read(half, into).await,
+        }
+    }
+
+    /// Stops receiving. Returns the bytes that have left the socket, and were not read.
+    pub(super) async fn into_unread(self) -> BytesMut {
+        match self {
+            Self::Ring(half) => half.into_unread().await,
+            Self::Glommio(..) | Self::Epoll(_) => BytesMut::new(),
+        }
+    }
+}
+
+impl SocketWriter {
+    /// Writes all bytes. Returns their memory for reuse.
+    pub(super) async fn write_all(&mut self, bytes: BytesMut) -> (io::Result<()>, BytesMut) {
+        match self {
+            Self::Ring(half) => half.write_all(bytes).await,
+            Self::Glommio(half) => (half.write_all(&bytes).await, bytes),
+            Self::Epoll(half) => (half.write_all(&bytes).await, bytes),
+        }
+    }
+}
