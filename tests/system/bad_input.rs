@@ -250,6 +250,7 @@ fn hostile_bodies(topology: &Topology, at: PeerAddress) -> Vec<PeerBody> {
             leaderships: 0,
             ranges_version: u64::MAX,
             marks: None,
+            policy: None,
             heartbeat: Heartbeat {
                 sent_us: u64::MAX,
                 promise_us: u64::MAX,

@@ -1,12 +1,15 @@
 //! The commands in the log of the control plane's range.
 
 use bytes::Bytes;
+use palisade_access::{Policy, PolicyUpdate};
 use palisade_wire::{ClusterVersion, WireError, decode_cold};
 
 use crate::{Chunk, Decision};
 
 // The first bytes of commands. A decision begins with the number of its kind of change, which stays
 // below these.
+const UPDATE_POLICY: u8 = 0x7c;
+const RECOVER_POLICY: u8 = 0x7d;
 const RECOVER: u8 = 0x7e;
 const FINALIZE: u8 = 0x7f;
 
@@ -26,6 +29,15 @@ pub enum ControlCommand {
         /// As in a [`Decision`].
         proposed_us: u64,
     },
+    /// Changes users or roles. From version 20 on.
+    UpdatePolicy {
+        /// The changes.
+        update: PolicyUpdate,
+        /// As in a [`Decision`]. It dates new tokens and revocations.
+        proposed_us: u64,
+    },
+    /// Replaces an earlier policy by the one that has survived a recovery. From version 20 on.
+    RecoverPolicy(Policy),
 }
 
 impl ControlCommand {
@@ -36,6 +48,13 @@ impl ControlCommand {
             Self::Recover { chunk, proposed_us } => {
                 let encoded = postcard::to_stdvec(&(RECOVER, chunk, proposed_us));
                 encoded.expect("a chunk always encodes").into()
+            }
+            Self::UpdatePolicy { update, proposed_us } => {
+                let encoded = postcard::to_stdvec(&(UPDATE_POLICY, update, proposed_us));
+                encoded.expect("an update always encodes").into()
+            }
+            Self::RecoverPolicy(policy) => {
+                [&[RECOVER_POLICY], &policy.to_bytes()[..]].concat().into()
             }
             Self::Finalize(version) => {
                 let mut out = vec![FINALIZE];
@@ -56,6 +75,9 @@ impl ControlCommand {
             [RECOVER, rest @ ..] => {
                 decode_cold(rest).map(|(chunk, proposed_us)| Self::Recover { chunk, proposed_us })
             }
+            [UPDATE_POLICY, rest @ ..] => decode_cold(rest)
+                .map(|(update, proposed_us)| Self::UpdatePolicy { update, proposed_us }),
+            [RECOVER_POLICY, rest @ ..] => Policy::from_bytes(rest).map(Self::RecoverPolicy),
             _ => Decision::from_bytes(bytes).map(Self::Decide),
         }
     }

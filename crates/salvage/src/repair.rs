@@ -152,7 +152,9 @@ fn flaws(directory: &Directory, first: &RangeMap) -> Result<Vec<String>, Salvage
     if directory.records().any(|it| it.shape.is_some())
         && directory.shards[0].log.cut(control).is_some()
     {
-        flaws.push("the latest changes of zones and replication modes may be lost".to_owned());
+        let flaw = "the latest changes of zones, replication modes, users and roles may be lost: \
+                    repeat recent revocations before clients can connect";
+        flaws.push(flaw.to_owned());
     }
     Ok(flaws)
 }

@@ -156,6 +156,20 @@ pub enum TestFault {
     KeepExpiredStages,
     /// The copy of an entry in the log replaces the entries after it.
     CopiesTruncate,
+    /// An update is applied to a later policy than its base.
+    RepeatPolicyUpdates,
+    /// Snapshots leave out the policy.
+    ForgetPolicy,
+    /// A shard takes the policy from entries that are not committed.
+    UncommittedPolicy,
+    /// A shard replaces its policy by an earlier one.
+    RewindPolicy,
+    /// A shard does not fetch a later policy from its peers.
+    NoPolicyFetch,
+    /// A shard trusts its policy without recent evidence.
+    EndlessPolicyTrust,
+    /// A shard trusts its policy on evidence from before its start.
+    InheritedPolicyTrust,
     /// A replication protocol breaks one of its rules.
     Protocol(ProtocolFault),
     /// The planner breaks one of its rules.

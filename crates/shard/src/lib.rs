@@ -43,6 +43,7 @@ mod work;
 pub use clock_health::ClockReport;
 pub use cluster::{
     lineage::{Mark, Marks, RecordedMarks},
+    policy_exchange::POLICY_TRUST_US,
     refusal::{RefusalCause, WrongSize},
 };
 pub use cold_read::{ColdRow, ReadNow};
@@ -65,6 +66,7 @@ pub use protocol::{
         Hello, PeerBody, PeerMessage, ResponsePiece, SafeTimeMessage, SnapshotMessage, StateSum,
         SumOf,
     },
+    policy_messages::{NodePolicy, PolicyClaim},
     range_messages::{Ballot, PrepareRequest, Promise, RangeEnvelope, RangeMessage, Vote},
 };
 pub use replay::{Recovered, ReplayError, Replayed, record_of};

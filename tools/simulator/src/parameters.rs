@@ -144,6 +144,9 @@ pub struct Parameters {
     pub splits: bool,
     /// An operator sets the number of replicas, for the cluster and for spans.
     pub resizes: bool,
+    /// True if an administrator changes users and roles. Otherwise only shard 0 of a node follows
+    /// the policy, which saves turns.
+    pub has_users: bool,
     /// The replicas with which the cluster is created. `None` for a cluster without that setting.
     pub replicas: Option<ReplicaCount>,
     /// In a run with `splits`, ranges also change by themselves at these thresholds.
@@ -395,6 +398,7 @@ impl Parameters {
             restores_copy: faults.contains(&FaultKind::Wipe) && stream(seed, "copy").bool(),
             splits,
             resizes: false,
+            has_users: false,
             replicas: None,
             thresholds: draw_thresholds(seed),
             faults,

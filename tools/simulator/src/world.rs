@@ -19,7 +19,7 @@ use palisade_clock::Now;
 use palisade_control::{MapUpdate, RangeMap};
 use palisade_replication::Append;
 use palisade_shard::{
-    ConnectionId, Damage, Input, PeerBody, PeerMessage, Runtime, Shard, ShardEffects,
+    ConnectionId, Damage, Input, PeerBody, PeerMessage, RangeMessage, Runtime, Shard, ShardEffects,
 };
 use palisade_timekeeping::TimeInput;
 use palisade_wire::{
@@ -496,6 +496,9 @@ impl World {
             self.violation.get_or_insert(Violation { invariant, detail });
         }
         for envelope in relays {
+            if matches!(envelope.message, RangeMessage::Policy(_)) && !self.parameters.has_users {
+                continue;
+            }
             // A full mailbox drops messages.
             let may_drop = self.parameters.splits && self.now_us < self.parameters.fault_us;
             let is_dropped = may_drop && self.schedule.u8(..) == 0;

@@ -187,6 +187,15 @@ impl Policy {
         }
     }
 
+    /// Returns true if it is later than `earlier`, and does not remember another update in the
+    /// place of that one's last. Uncommitted entries of a deposed leader may lead to such a fork.
+    pub fn continues(&self, earlier: &Self) -> bool {
+        let is_replaced = |&(base, id): &(u64, u64)| {
+            self.applied.iter().any(|known| known.0 == base && known.1 != id)
+        };
+        self.number > earlier.number && !earlier.applied.back().is_some_and(is_replaced)
+    }
+
     /// Returns the same users under another number. A recovery skips the numbers that the lost
     /// nodes may have used.
     #[must_use]

@@ -135,7 +135,10 @@ mod tests {
         let key = |number: usize| [&vec![b'k'; key_bytes - 8][..], &number.to_be_bytes()].concat();
         let shape = Bootstrap { nodes: vec![NodeId(0)], shards: 1, ranges_per_mode: 0, only: None };
         let map = shape.cut_at(&(1..ranges).map(key).collect::<Vec<_>>(), None, |_| 0);
-        let mut call = RecoveryCall::new(&RecoveryRequest::Resume(map.clone()));
+        let mut call = RecoveryCall::new(&RecoveryRequest::Resume {
+            map: map.clone(),
+            policy: Default::default(),
+        });
         assert!(call.request.len() * CHUNK_BYTES > MAX_FRAME_BYTES);
         let mut responder = RecoveryResponder::default();
         loop {
@@ -155,7 +158,7 @@ mod tests {
     }
 
     fn survey_after(request: &[u8]) -> Survey {
-        let Ok(RecoveryRequest::Resume(map)) = RecoveryRequest::from_bytes(request) else {
+        let Ok(RecoveryRequest::Resume { map, .. }) = RecoveryRequest::from_bytes(request) else {
             panic!("another request has arrived");
         };
         Survey {
@@ -166,6 +169,7 @@ mod tests {
             fenced: Vec::new(),
             is_recovering: false,
             map,
+            policy: None,
             replicas: Vec::new(),
         }
     }

@@ -1,6 +1,7 @@
 //! The requests of a recovery, and the survey with which a shard answers each of them.
 
 use bytes::Bytes;
+use palisade_access::Policy;
 use palisade_clock::Timestamp;
 use palisade_wire::{Generation, NodeId, PeerAddress, RangeId, WireError, decode_cold};
 use serde::{Deserialize, Serialize};
@@ -25,8 +26,13 @@ pub enum RecoveryRequest {
         /// The ranges that get an empty, halted replica here unless they have one.
         empty: Vec<RangeDescriptor>,
     },
-    /// Continues range 0 from the halted replica at this shard, and commits this map in it.
-    Resume(RangeMap),
+    /// Continues range 0 from the halted replica at this shard, and commits a map in it.
+    Resume {
+        /// The new map.
+        map: RangeMap,
+        /// The latest policy in any survey.
+        policy: Box<Policy>,
+    },
 }
 
 /// The state of a surviving shard.
@@ -46,6 +52,8 @@ pub struct Survey {
     pub is_recovering: bool,
     /// The latest descriptors that it knows, including those in uncommitted entries of range 0.
     pub map: RangeMap,
+    /// The latest committed policy that it knows. Only shard 0 reports one.
+    pub policy: Option<Policy>,
     /// Its replicas.
     pub replicas: Vec<ReplicaSurvey>,
 }
@@ -129,7 +137,7 @@ impl RecoveryRequest {
                     return Err(WireError::Invalid("a halt has an impossible generation"));
                 }
             }
-            Self::Resume(map) => map.check()?,
+            Self::Resume { map, .. } => map.check()?,
         }
         Ok(request)
     }

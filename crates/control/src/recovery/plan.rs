@@ -408,6 +408,7 @@ mod tests {
             fenced: Vec::new(),
             is_recovering: false,
             map,
+            policy: None,
             replicas: Vec::new(),
         };
         let mut plan = RecoveryPlan::new(&[NodeId(1), NodeId(2)], 1, &[survey]).unwrap().unwrap();

@@ -1,5 +1,6 @@
 //! The rounds of requests that carry out a confirmed plan.
 
+use palisade_access::Policy;
 use palisade_wire::{Generation, NodeId, PeerAddress, RangeId};
 
 use super::{
@@ -18,13 +19,15 @@ pub struct Recovery {
     confirmed: RecoveryPlan,
     /// The plan from the logs of the halted replicas.
     plan: RecoveryPlan,
+    /// The latest policy in any survey. A node without range 0 may be the only one to know it.
+    policy: Policy,
     has_halted: bool,
 }
 
 impl Recovery {
     /// Begins to carry out a plan that the administrator has confirmed.
     pub fn new(confirmed: RecoveryPlan) -> Self {
-        Self { plan: confirmed.clone(), confirmed, has_halted: false }
+        Self { plan: confirmed.clone(), confirmed, policy: Policy::default(), has_halted: false }
     }
 
     /// Returns true once all replicas have halted, so that the next round resumes the ranges.
@@ -58,7 +61,10 @@ impl Recovery {
                     empty: empty.map(|range| range.known.clone()).collect(),
                 }
             } else if founded.any(|range| range.descriptor.range == RangeId::CONTROL) {
-                RecoveryRequest::Resume(self.plan.map.clone())
+                RecoveryRequest::Resume {
+                    map: self.plan.map.clone(),
+                    policy: self.policy.clone().into(),
+                }
             } else {
                 RecoveryRequest::Survey
             }
@@ -80,6 +86,11 @@ impl Recovery {
         }
         if self.has_halted {
             return Ok(surveys.iter().all(|survey| !survey.is_recovering));
+        }
+        for policy in surveys.iter().flat_map(|survey| &survey.policy) {
+            if policy.number() > self.policy.number() {
+                self.policy.clone_from(policy);
+            }
         }
         let (first, lost) = (self.plan.first, self.plan.lost().map(|known| known.node));
         let lost: Vec<NodeId> = lost.collect();

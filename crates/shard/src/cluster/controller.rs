@@ -186,8 +186,10 @@ impl Controller {
     fn propose_recovery(&mut self, replicas: &mut Replicas, turn: &Turn<'_>) {
         let control = replicas.touch(RangeId::CONTROL).expect("it has resumed here");
         while let Some(command) = self.recovery.front() {
-            let is_large =
-                matches!(command, ControlCommand::Recover { chunk, .. } if !chunk.is_last);
+            let is_large = match command {
+                ControlCommand::Recover { chunk, .. } => !chunk.is_last,
+                command => matches!(command, ControlCommand::RecoverPolicy(_)),
+            };
             if is_large && !turn.log_room.accepts_failover(turn.log_reserve) {
                 return;
             }

@@ -1,7 +1,7 @@
 //! Sends and receives the heartbeats of a shard, which decide whose other messages count.
 
 use palisade_clock::Now;
-use palisade_replication::Revocation;
+use palisade_replication::{Heartbeat, Revocation};
 use palisade_wire::{Mode, NodeId, NodeVersions, PeerAddress, RangeId};
 
 use super::{Cluster, leaderships::Decider, siblings::may_lack_peers};
@@ -36,6 +36,8 @@ impl Cluster {
             let (incarnation, registered) = self.admission.introduction(to);
             let shape_checksum = self.admission.shape_checksum();
             let is_admitted = self.admission.is_admitted();
+            let marks = self.admission.marks_for(to);
+            let has_claim = marks.is_some() && self.me.shard.0 == 0;
             let hello = Hello {
                 shape_checksum,
                 incarnation,
@@ -44,7 +46,8 @@ impl Cluster {
                 leaderships,
                 ranges_version,
                 heartbeat,
-                marks: self.admission.marks_for(to),
+                marks,
+                policy: has_claim.then(|| self.policies.claim(now.monotonic_us)),
             };
             outbox.send(to, PeerBody::Hello(hello));
         }
@@ -116,11 +119,19 @@ impl Cluster {
         from: PeerAddress,
         hello: &Hello,
         versions: NodeVersions,
+        outbox: &mut Outbox,
         now: Now,
     ) -> Vec<Revocation> {
         self.upgrade.receive(from.node, versions);
         let revocations = self.peers.receive(from, &hello.heartbeat, now.monotonic_us);
         self.spreading.receive(from, hello);
+        let Heartbeat { to_session, echo_us, .. } = hello.heartbeat;
+        if let Some(claim) = hello.policy
+            && to_session == self.admission.session()
+            && (1..=now.monotonic_us).contains(&echo_us)
+        {
+            self.policies.receive_claim((from, echo_us), claim, outbox, now.monotonic_us);
+        }
         if self.is_admitted() { revocations } else { Vec::new() }
     }
 

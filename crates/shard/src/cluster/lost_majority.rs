@@ -1,5 +1,6 @@
 //! Answers the requests of a recovery from a lost majority: see `docs/design/recovery.md`.
 
+use palisade_access::Policy;
 use palisade_control::{
     Change, Chunk, ControlCommand, Decision, MapUpdate, NodeDescriptor, RangeDescriptor, RangeMap,
     Reason, RecoveryRequest, RecoveryResponder, ReplicaSurvey, Survey,
@@ -17,6 +18,9 @@ use crate::{
 
 /// Prepared transactions in a survey, at most, and as many decisions.
 const MAX_TRANSACTIONS: usize = 8 * 1_024;
+
+/// Position of the generation of a recovery in the number of a policy.
+const GENERATION_SHIFT: u32 = 32;
 
 impl Cluster {
     /// Returns the exchange with the command that runs a recovery.
@@ -97,11 +101,11 @@ impl Cluster {
         effects.installs.push(update);
     }
 
-    /// Continues range 0 from the replica here. Returns the commands for the parts of `map` that
-    /// its log lacks. The ranges come last, so this replica stays the only voter.
+    /// Continues range 0 from the replica here. Returns the commands for the parts of `map` and
+    /// the policy that its log lacks. The ranges come last, so this replica stays the only voter.
     pub(crate) fn resume(
         &self,
-        map: &RangeMap,
+        (map, surveyed): (&RangeMap, &Policy),
         proposed_us: u64,
         replicas: &mut Replicas,
         turn: &mut Turn<'_>,
@@ -127,7 +131,9 @@ impl Cluster {
         let lacks_ranges = logged.map.layout().number() < map.layout().number();
         let chunks = lacks_ranges.then(|| Chunk::cut(&map.to_bytes())).into_iter().flatten();
         let chunks = chunks.filter(|it| it.number >= logged.recovered.count_of(it.checksum));
+        let policy = recovered_policy(logged.policy.get(), surveyed, next.generation());
         Ok(nodes
+            .chain(policy.map(ControlCommand::RecoverPolicy))
             .chain(chunks.map(|chunk| ControlCommand::Recover { chunk, proposed_us }))
             .collect())
     }
@@ -161,7 +167,16 @@ impl Cluster {
             fenced: recorded.iter().filter(is_fenced).map(|known| known.node).collect(),
             is_recovering: self.ranges.is_recovering(),
             map,
+            policy: (self.me.shard.0 == 0).then(|| Policy::clone(self.policies.policy().get())),
             replicas,
         }
     }
+}
+
+/// Returns the latest surviving policy, numbered above all that the lost nodes may have committed.
+/// `None` if the log has it already, or if no survivor knows any update.
+fn recovered_policy(logged: &Policy, surveyed: &Policy, generation: Generation) -> Option<Policy> {
+    let latest = if logged.continues(surveyed) { logged } else { surveyed };
+    let number = generation.index() << GENERATION_SHIFT;
+    (latest.number() > 0 && logged.number() < number).then(|| latest.renumbered(number))
 }

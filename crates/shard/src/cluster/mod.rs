@@ -11,6 +11,7 @@ pub(crate) mod lineage;
 mod lost_majority;
 mod map_exchange;
 mod placement;
+pub(crate) mod policy_exchange;
 pub(crate) mod refusal;
 mod siblings;
 mod upgrade;
@@ -41,6 +42,7 @@ use catch_up::CatchUp;
 use courier::Courier;
 pub(crate) use leaderships::Decider;
 use leaderships::Spreading;
+use policy_exchange::PolicyExchange;
 use siblings::Siblings;
 use upgrade::Upgrade;
 
@@ -78,6 +80,7 @@ pub(crate) struct Cluster {
     spreading: Spreading,
     courier: Courier,
     siblings: Siblings,
+    policies: PolicyExchange,
     planted: Planted<TestFault>,
 }
 
@@ -141,6 +144,7 @@ impl Cluster {
             spreading: Spreading::new(config.rebuild_after_us),
             courier: Courier::default(),
             siblings: Siblings::new(config.at),
+            policies: PolicyExchange::new(config, now.monotonic_us),
             planted: config.planted,
         })
     }
@@ -151,6 +155,10 @@ impl Cluster {
 
     pub(crate) fn peers(&self) -> &Peers {
         &self.peers
+    }
+
+    pub(crate) fn policies_mut(&mut self) -> &mut PolicyExchange {
+        &mut self.policies
     }
 
     pub(crate) fn admission(&self) -> &Admission {

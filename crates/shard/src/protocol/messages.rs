@@ -9,7 +9,10 @@ use palisade_wire::{
     Response, WireError,
 };
 
-use crate::{cluster::lineage::Marks, protocol::range_messages::RangeEnvelope};
+use crate::{
+    cluster::lineage::Marks,
+    protocol::{policy_messages::PolicyClaim, range_messages::RangeEnvelope},
+};
 
 /// A message from one shard to another.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -71,6 +74,10 @@ pub enum PeerBody {
     MapQuery(MapQuery),
     /// The reply to a [`PeerBody::MapQuery`].
     MapReply(MapReply),
+    /// Asks for the receiver's policy. From version 20 on.
+    PolicyQuery,
+    /// The reply to a [`PeerBody::PolicyQuery`]: an encoded policy that is committed.
+    Policy(Bytes),
     /// A request of a client that the sender passes on.
     Request {
         /// The session of the receiver, as the sender knows it.
@@ -127,6 +134,8 @@ impl PeerBody {
             | Self::Ranges(_)
             | Self::MapQuery(_)
             | Self::MapReply(_)
+            | Self::PolicyQuery
+            | Self::Policy(_)
             | Self::Request { .. }
             | Self::ResponsePiece(_)
             | Self::NextPiece { .. }
@@ -194,6 +203,8 @@ impl PeerBody {
             | Self::Ranges(_)
             | Self::MapQuery(_)
             | Self::MapReply(_)
+            | Self::PolicyQuery
+            | Self::Policy(_)
             | Self::Snapshot { .. }
             | Self::SafeTime { .. }
             | Self::StateSum { .. }
@@ -214,6 +225,8 @@ impl PeerBody {
             | Self::Ranges(_)
             | Self::MapQuery(_)
             | Self::MapReply(_)
+            | Self::PolicyQuery
+            | Self::Policy(_)
             | Self::SafeTime { .. }
             | Self::StateSum { .. }
             | Self::Request { .. }
@@ -257,6 +270,8 @@ pub struct Hello {
     pub heartbeat: Heartbeat,
     /// How far the logs of both shards have come. `None` at cluster version 19.
     pub marks: Option<Marks>,
+    /// The policy of a shard 0. It is sent only together with `marks`.
+    pub policy: Option<PolicyClaim>,
 }
 
 /// The checksum of a replica's state.
@@ -323,7 +338,7 @@ pub enum SafeTimeMessage {
 /// The tag of the sender's versions, which precede the tag of the content.
 const VERSIONS: u8 = 11;
 
-/// The tag of a [`Hello`] that ends with [`Marks`].
+/// The tag of a [`Hello`] that ends with [`Marks`] and an optional [`PolicyClaim`].
 const MARKED_HELLO: u8 = 13;
 
 impl Encode for PeerMessage {
@@ -354,7 +369,11 @@ impl Encode for PeerMessage {
                 out.put_u32_le(hello.leaderships);
                 out.put_u64_le(hello.ranges_version);
                 hello.heartbeat.encode(out);
-                hello.marks.inspect(|marks| marks.encode(out));
+                if let Some(marks) = hello.marks {
+                    marks.encode(out);
+                    out.put_u8(u8::from(hello.policy.is_some()));
+                    hello.policy.inspect(|claim| claim.encode(out));
+                }
             }
             PeerBody::Snapshot { range, message } => {
                 out.put_u8(4);
@@ -372,6 +391,11 @@ impl Encode for PeerMessage {
             PeerBody::MapReply(reply) => {
                 out.put_u8(15);
                 reply.encode(out);
+            }
+            PeerBody::PolicyQuery => out.put_u8(18),
+            PeerBody::Policy(policy) => {
+                out.put_u8(19);
+                policy.encode(out);
             }
             PeerBody::Request { to_session, request } => {
                 out.put_u8(7);
@@ -449,6 +473,9 @@ impl Decode for PeerMessage {
                 ranges_version: reader.u64()?,
                 heartbeat: Heartbeat::decode(reader)?,
                 marks: (tag == MARKED_HELLO).then(|| Marks::decode(reader)).transpose()?,
+                policy: (tag == MARKED_HELLO && reader.bool()?)
+                    .then(|| PolicyClaim::decode(reader))
+                    .transpose()?,
             }),
             4 => PeerBody::Snapshot {
                 range: RangeId(reader.u32()?),
@@ -457,6 +484,8 @@ impl Decode for PeerMessage {
             5 => PeerBody::Ranges(reader.bytes()?),
             14 => PeerBody::MapQuery(MapQuery::decode(reader)?),
             15 => PeerBody::MapReply(MapReply::decode(reader)?),
+            18 => PeerBody::PolicyQuery,
+            19 => PeerBody::Policy(reader.payload()?),
             6 => PeerBody::SafeTime {
                 range: RangeId(reader.u32()?),
                 message: match reader.u8()? {

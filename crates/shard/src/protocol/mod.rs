@@ -2,4 +2,5 @@
 
 pub(crate) mod feed_messages;
 pub(crate) mod messages;
+pub(crate) mod policy_messages;
 pub(crate) mod range_messages;

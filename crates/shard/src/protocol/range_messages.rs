@@ -32,7 +32,7 @@ use palisade_wire::{
     ShardId, TxnId, WireError,
 };
 
-use super::feed_messages::FeedMessage;
+use super::{feed_messages::FeedMessage, policy_messages::NodePolicy};
 
 /// A message from one range to another.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -111,6 +111,8 @@ pub enum RangeMessage {
     Feed(FeedMessage),
     /// Between shard 0 and another shard of the same node. It has no encoding.
     Greeting(Greeting),
+    /// From shard 0 to another shard of the same node. It has no encoding.
+    Policy(NodePolicy),
 }
 
 /// The part of a heartbeat that the shards of one node exchange, if the nodes differ in size.
@@ -229,6 +231,7 @@ impl RangeMessage {
             | Self::Reports(_)
             | Self::Feed(_)
             | Self::Greeting(_)
+            | Self::Policy(_)
             | Self::Prevent { .. }
             | Self::Prevented { .. } => None,
         };
@@ -357,7 +360,7 @@ impl Encode for RangeEnvelope {
                 ballot.encode(out);
                 out.put_u64_le(commit_ts.to_bits());
             }
-            RangeMessage::Feed(_) | RangeMessage::Greeting(_) => {
+            RangeMessage::Feed(_) | RangeMessage::Greeting(_) | RangeMessage::Policy(_) => {
                 unreachable!("this message never leaves its node")
             }
             RangeMessage::Reports(reports) => {

@@ -16,7 +16,7 @@ use palisade_wire::{Locking, Operation, PeerAddress, ReadKind, Request};
 use crate::{
     protocol::{
         messages::{PeerBody, PeerMessage},
-        range_messages::RangeEnvelope,
+        range_messages::{RangeEnvelope, RangeMessage},
     },
     turn::{ConnectionId, Input},
 };
@@ -34,7 +34,7 @@ const MAX_BYTES: u64 = 16 * 1024 * 1024;
 #[derive(Debug, Default)]
 pub struct Inbox {
     ticked: bool,
-    /// Finished syncs, installs and the drain.
+    /// Finished syncs, installs, the policy and the drain.
     urgent: VecDeque<Input>,
     heartbeats: VecDeque<(PeerAddress, PeerMessage)>,
     messages: Queue<(PeerAddress, PeerMessage)>,
@@ -83,6 +83,8 @@ impl Inbox {
             Input::Peer { from, message } if matches!(message.body, PeerBody::Hello(_)) => {
                 self.heartbeats.push_back((from, message));
             }
+            // No backlog may delay a revocation.
+            input if is_about_policy(&input) => self.urgent.push_back(input),
             Input::Peer { from, message } => {
                 let bytes = message.body.log_bytes();
                 self.messages.push((from, message), bytes);
@@ -217,6 +219,16 @@ fn continues_transaction(operation: &Operation) -> bool {
         Operation::Get { kind, .. } | Operation::Scan { kind, .. } => {
             matches!(kind, ReadKind::Locking(Locking { claim, .. }) if claim.token.is_some())
         }
+        _ => false,
+    }
+}
+
+fn is_about_policy(input: &Input) -> bool {
+    match input {
+        Input::Peer { message, .. } => {
+            matches!(message.body, PeerBody::PolicyQuery | PeerBody::Policy(_))
+        }
+        Input::Relayed(envelope) => matches!(envelope.message, RangeMessage::Policy(_)),
         _ => false,
     }
 }

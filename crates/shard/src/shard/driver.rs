@@ -1,9 +1,6 @@
 //! The calls by which the runtime and the driver exchange state with a shard between its turns.
 
-use std::sync::Arc;
-
 use bytes::Bytes;
-use palisade_access::Policy;
 use palisade_clock::{Now, Timestamp};
 use palisade_control::{NodeAddress, NodeDescriptor};
 use palisade_replication::Append;
@@ -275,12 +272,6 @@ impl Shard {
     /// those that were removed.
     pub fn added_nodes(&self) -> &[NodeDescriptor] {
         self.cluster.admission().added_nodes()
-    }
-
-    /// Returns the users and roles, or `None` without recent evidence that they are current. The
-    /// driver must then serve no user. [`Policy::number`] never decreases.
-    pub fn policy(&self, _now_us: u64) -> Option<&Arc<Policy>> {
-        None
     }
 
     /// Returns the versions of this shard.

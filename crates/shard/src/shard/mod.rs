@@ -7,6 +7,7 @@ mod driver;
 mod immediate_reads;
 mod inputs;
 mod load;
+mod policy;
 mod receive;
 mod report;
 mod requests;
@@ -33,6 +34,7 @@ use crate::{
     },
     metrics::Metrics,
     outbox::Outbox,
+    protocol::policy_messages::NodePolicy,
     replay::SHARD_RECORD,
     replica::Replica,
     replicas::{Replicas, round_robin},
@@ -59,6 +61,8 @@ pub struct Shard {
     requests: Requests,
     metrics: Metrics,
     meter: LoadMeter,
+    /// See [`Shard::policy`].
+    node_policy: NodePolicy,
 
     /// The effects of this turn so far.
     effects: ShardEffects,
@@ -131,6 +135,7 @@ impl Shard {
             cluster,
             metrics: Metrics::default(),
             meter: LoadMeter::new(config.thresholds, config.random_seed, now.monotonic_us),
+            node_policy: NodePolicy::default(),
             effects,
             work: Work::new(config.turn_work),
             installs: Allowance::default(),
@@ -273,6 +278,9 @@ impl Shard {
         self.replicas.write_removals(&mut self.outbox, &mut self.disk, &mut self.effects);
         self.cluster.forget_retired();
         self.end_replica_turns(now);
+        if ticked {
+            self.share_policy(now);
+        }
         self.end_cluster_turn(ticked, now);
         self.maintenance.evict(&mut self.replicas, &self.disk);
         let mut effects = self.take_effects(now);

@@ -33,7 +33,8 @@ impl Shard {
             || self.throttle.has_room_for(&mut body, &self.replicas, &self.disk);
         match body {
             PeerBody::Hello(hello) => {
-                for revocation in self.cluster.receive_hello(from, &hello, versions, now) {
+                let Self { cluster, outbox, .. } = self;
+                for revocation in cluster.receive_hello(from, &hello, versions, outbox, now) {
                     self.with_replica(revocation.range, now, |replica, turn| {
                         replica.group.revoked(from, revocation, turn.context());
                     });
@@ -52,6 +53,10 @@ impl Shard {
                 let (mut turn, Parts { cluster, .. }) = self.lend(now);
                 cluster.receive_ranges(from, updates, versions, &mut turn);
             }
+            PeerBody::PolicyQuery => {
+                self.cluster.policies_mut().answer_query(from, &mut self.outbox);
+            }
+            PeerBody::Policy(encoded) => self.receive_policy(from, encoded, now),
             PeerBody::Request { to_session, request } => {
                 self.receive_request(sender, to_session, request, now);
             }
@@ -121,6 +126,11 @@ impl Shard {
     pub(super) fn receive_envelope(&mut self, envelope: RangeEnvelope, now: Now) {
         if let RangeMessage::Greeting(greeting) = envelope.message {
             return self.cluster.receive_greeting(envelope.from, greeting, &mut self.effects);
+        }
+        if let RangeMessage::Policy(next) = envelope.message {
+            // The messages of one shard arrive in order.
+            self.node_policy = next;
+            return;
         }
         if let RangeMessage::Feed(message) = envelope.message {
             let from = (envelope.from_range, envelope.from.shard);

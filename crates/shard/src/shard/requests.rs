@@ -2,7 +2,9 @@
 
 use palisade_access::Identity;
 use palisade_clock::Now;
-use palisade_control::{Decision, RangeDescriptor, Reason, RecoveryRequest, RecoveryStep};
+use palisade_control::{
+    ControlCommand, Decision, RangeDescriptor, Reason, RecoveryRequest, RecoveryStep,
+};
 use palisade_wire::{Generation, Operation, Outcome, PeerAddress, RangeId, Rejection, Request};
 
 use super::{Parts, Shard};
@@ -174,7 +176,7 @@ impl Shard {
         self.clock.check(now)?;
         match self.requests.pass(origin, operation, now)? {
             None => Ok(Served::Pending),
-            Some(Operation::Policy(_)) => Err(Rejection::InvalidChange),
+            Some(Operation::Policy(request)) => self.serve_policy(origin, &request, now),
             Some(Operation::Finalize) => self.cluster.finalize(&self.replicas),
             Some(Operation::Control(change)) => self.propose_change(origin, &change, now),
             Some(operation) => {
@@ -198,8 +200,18 @@ impl Shard {
         self.controller.record_request(&change, now.monotonic_us);
         let proposed_us = self.clock.wall_us(now);
         let decision = Decision { change, reason: Reason::Requested, proposed_us };
+        self.propose_command(origin, &ControlCommand::Decide(decision), now)
+    }
+
+    /// Proposes a command in range 0.
+    pub(super) fn propose_command(
+        &mut self,
+        origin: RequestOrigin,
+        command: &ControlCommand,
+        now: Now,
+    ) -> Result<Served, Rejection> {
         let served = self.with_replica(RangeId::CONTROL, now, |control, turn| {
-            control.propose(origin, decision.to_bytes(), turn)
+            control.propose(origin, command.to_bytes(), turn)
         });
         served.unwrap_or(Err(Rejection::NotHere))
     }
@@ -216,9 +228,10 @@ impl Shard {
                 self.cluster.fence(lost, &mut self.config, &mut self.effects)?;
                 self.halt(Generation::of(first_term), &empty, now)?;
             }
-            RecoveryRequest::Resume(map) => {
+            RecoveryRequest::Resume { map, policy } => {
                 let (mut turn, Parts { cluster, controller, replicas, clock, .. }) = self.lend(now);
-                let commands = cluster.resume(&map, clock.wall_us(now), replicas, &mut turn)?;
+                let commands =
+                    cluster.resume((&map, &policy), clock.wall_us(now), replicas, &mut turn)?;
                 controller.recover(commands, replicas, &turn);
             }
         }

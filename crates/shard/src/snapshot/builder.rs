@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     config::{DamagedTable, ShardError},
-    state::{Built, ControlState, DataState, RangeState},
+    state::{Built, ControlState, DataState, RangeState, StoredPolicy},
 };
 
 const OTHER_KIND: WireError = WireError::Invalid("a snapshot of another kind of range");
@@ -29,6 +29,7 @@ pub(super) struct StateBuilder {
     map_pages: Vec<u8>,
     map: Option<RangeMap>,
     recovered: Assembly,
+    policy: Option<StoredPolicy>,
     version: ClusterVersion,
     digest: u32,
     last_ts: Timestamp,
@@ -91,6 +92,7 @@ impl StateBuilder {
             map_pages: Vec::new(),
             map: None,
             recovered: Assembly::default(),
+            policy: None,
             version: ClusterVersion::OLDEST,
             digest: 0,
             last_ts: Timestamp::ZERO,
@@ -131,6 +133,9 @@ impl StateBuilder {
             }
             (StateItem::Recovered(chunk), true) => drop(self.recovered.add(chunk)?),
             (StateItem::ClusterVersion(version), true) => self.version = version,
+            (StateItem::Policy(encoded), true) => {
+                self.policy = Some(StoredPolicy::decode(encoded)?);
+            }
             _ => return Err(OTHER_KIND),
         }
         Ok(())
@@ -151,6 +156,7 @@ impl StateBuilder {
                 map,
                 version: self.version,
                 recovered: self.recovered,
+                policy: self.policy.unwrap_or_default(),
             })),
             None if self.range != RangeId::CONTROL => RangeState::Data(self.data),
             None => return Err(WireError::Invalid("a snapshot has no range map")),

@@ -36,6 +36,7 @@ const RECOVERED: u8 = 28;
 const STAGED: u8 = 29;
 const EVALUATION: u8 = 30;
 const REPLICAS: u8 = 31;
+const POLICY: u8 = 32;
 
 /// The checksum of a state as it was at the start, computed in parts while the state changes.
 #[derive(Debug)]
@@ -71,7 +72,7 @@ impl ContentSum {
                 outcomes.to_pieces()
             }
             RangeState::Control(control) => {
-                let ControlState { map, version, recovered } = &**control;
+                let ControlState { map, version, recovered, policy } = &**control;
                 sum.add_numbers(VERSION, [version.0.into()]);
                 map.ranges().iter().for_each(|range| add_range(&mut sum, range));
                 map.nodes().iter().for_each(|node| add_node(&mut sum, node));
@@ -79,6 +80,10 @@ impl ContentSum {
                     add_layout(&mut sum, map);
                 }
                 recovered.chunks().iter().for_each(|chunk| sum.add(RECOVERED, &chunk.bytes));
+                // A policy has only one encoding, which changes only with a cluster version.
+                if let Some(encoded) = policy.encoded() {
+                    sum.add(POLICY, encoded);
+                }
                 OutcomePieces::default()
             }
         };

@@ -17,6 +17,7 @@
 //! | 7 | decided transaction | bytes |
 //! | 20 | the last restore: when it began, and when it ended | `u64`, 0 or 1 and `u64` |
 //! | 21 | cluster version, from version 20 on | bytes |
+//! | 54 | the policy of users and roles, from version 20 on | bytes |
 //! | 52, 53 | a [fragment](super::fragments), the last one; from version 20 on | the rest |
 
 use std::iter;
@@ -40,6 +41,7 @@ pub(crate) const PREPARED: u8 = 6;
 pub(crate) const DECIDED: u8 = 7;
 const RESTORE: u8 = 20;
 const CLUSTER_VERSION: u8 = 21;
+pub(crate) const POLICY: u8 = 54;
 pub(crate) const SHADOW: u8 = 40;
 
 /// An item of a snapshot or a checkpoint.
@@ -62,6 +64,7 @@ pub(crate) enum StateItem {
     MapPage(Bytes),
     RangeMap(Bytes),
     Recovered(Chunk),
+    Policy(Bytes),
     Restore(RestoreMark),
     Shadow,
     ClusterVersion(ClusterVersion),
@@ -86,6 +89,7 @@ fn take_item(part: &mut Bytes) -> Result<Item, WireError> {
         MAP_PAGE => StateItem::MapPage(reader.bytes()?),
         RANGE_MAP => StateItem::RangeMap(reader.bytes()?),
         RECOVERED => StateItem::Recovered(Chunk::from_bytes(&reader.bytes()?)?),
+        POLICY => StateItem::Policy(reader.payload()?),
         SHADOW => StateItem::Shadow,
         RESTORE => StateItem::Restore(RestoreMark::decode(reader)?),
         CLUSTER_VERSION => {

@@ -19,7 +19,7 @@ use palisade_wire::{Encode, RestoreMark};
 use super::{
     fragments::Fragmenter,
     items::{
-        DECIDED, OUTCOMES, PREPARED, RECOVERED, SHADOW, STAGED, first_items, map_items,
+        DECIDED, OUTCOMES, POLICY, PREPARED, RECOVERED, SHADOW, STAGED, first_items, map_items,
         restore_item, version_item,
     },
 };
@@ -64,9 +64,12 @@ impl StateReader {
                 }
             }
             RangeState::Control(control) => {
-                let ControlState { map, version, recovered } = &**control;
+                let ControlState { map, version, recovered, policy } = &**control;
                 items.extend(map_items(map));
                 items.extend(version_item(*version));
+                if !planted.is(TestFault::ForgetPolicy) {
+                    items.extend(policy.encoded().map(|encoded| item(POLICY, encoded)));
+                }
                 items.extend(recovered.chunks().iter().map(|it| item(RECOVERED, &it.to_bytes())));
             }
         }

@@ -178,7 +178,14 @@ impl Applied {
                 self.doubts.apply((data, &mut self.engine), payload, apply).map(Some)
             }
             (EntryKind::Command, RangeState::Control(control)) => {
-                Ok(Some(control.apply(ControlCommand::from_bytes(payload)?)))
+                let mut command = ControlCommand::from_bytes(payload)?;
+                if let ControlCommand::UpdatePolicy { update, .. } = &mut command {
+                    work.keys(control.policy.get().users().len(), control.policy.bytes());
+                    if planted.is(TestFault::RepeatPolicyUpdates) {
+                        update.base = control.policy.number();
+                    }
+                }
+                Ok(Some(control.apply(command)))
             }
             (EntryKind::Members, _) => Ok(Some(Effect::done())),
             (EntryKind::Seal, RangeState::Data(data)) => {

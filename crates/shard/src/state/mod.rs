@@ -9,6 +9,7 @@ mod effect;
 mod key_spans;
 mod large_values;
 mod staged;
+mod stored_policy;
 mod writes;
 
 pub(crate) use applied::{Applied, Built, RangeState};
@@ -17,3 +18,4 @@ pub(crate) use data::{DataState, settled};
 pub(crate) use distributed::{Decided, Distributed};
 pub(crate) use effect::{NotApplied, Settling};
 pub(crate) use key_spans::{KeySpans, written_by};
+pub(crate) use stored_policy::StoredPolicy;

@@ -308,6 +308,8 @@ impl LogRoom {
                 self.accepts_part(&part.commit, reserve)
             }
             Operation::Discard { .. } => self.accepts_peers(reserve),
+            // A user that has filled the log must still be revocable.
+            Operation::Policy(_) => self.accepts_peers(reserve),
             _ => self.accepts_values(reserve),
         }
     }

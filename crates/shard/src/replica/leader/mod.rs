@@ -274,6 +274,7 @@ impl Leading<'_> {
             | RangeMessage::Feed(_)
             | RangeMessage::Load(_)
             | RangeMessage::Greeting(_)
+            | RangeMessage::Policy(_)
             | RangeMessage::Transfer { .. } => {}
         }
         self.continue_locked(turn);
