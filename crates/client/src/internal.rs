@@ -34,6 +34,12 @@ impl InternalClient<'_> {
         }
     }
 
+    /// Returns true if the connections use TLS.
+    #[cfg(feature = "remote")]
+    pub fn uses_tls(self) -> bool {
+        self.0.transport.remote().is_some_and(|remote| remote.dialer.access.tls.is_some())
+    }
+
     /// Keeps an open snapshot at `at_ts` readable beyond `max_snapshot_age_s`, until the returned
     /// guard is dropped. Nodes with a program of version 19 keep their limit.
     #[must_use]

@@ -76,6 +76,7 @@ mod tls_failure;
 mod transaction;
 mod transaction_scan;
 mod transport;
+mod users;
 mod watch;
 mod watch_event;
 
@@ -119,5 +120,7 @@ pub use transaction::{Transaction, priority::TransactionPriority, savepoints::Sa
 pub use transaction_scan::TransactionScan;
 #[doc(hidden)]
 pub use transport::block_on;
+#[doc(hidden)]
+pub use users::UsersError;
 pub use watch::{BlockingWatch, Watch};
 pub use watch_event::{DataChange, WatchEvent};

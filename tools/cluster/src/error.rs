@@ -2,6 +2,7 @@
 
 use std::{io, time::Duration};
 
+use palisade_client::UsersError;
 use thiserror::Error;
 
 /// Why an operation on a cluster failed.
@@ -31,6 +32,9 @@ pub enum ClusterError {
         /// The condition that was not met.
         reason: String,
     },
+    /// A user was not added.
+    #[error("cannot add a user: {0}")]
+    User(UsersError),
     /// No block of free ports was found.
     #[error("no block of free ports was found on the loopback address")]
     NoPorts,

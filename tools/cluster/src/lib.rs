@@ -18,6 +18,7 @@ mod machine;
 mod network;
 mod options;
 mod ports;
+mod users;
 
 pub use certificates::Certificates;
 pub use cluster::Cluster;
@@ -35,3 +36,4 @@ pub use palisade_server::{
 };
 pub use ports::{free_ports, free_ports_at};
 pub use rustix::process::Signal;
+pub use users::add_user;

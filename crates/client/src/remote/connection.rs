@@ -16,9 +16,10 @@ use std::{
 };
 
 use bytes::BytesMut;
+use palisade_access::{PolicyError, PolicyReply};
 use palisade_control::Endpoint;
 use palisade_wire::{
-    ClusterVersion, Encode, FrameDecoder, FrameKind, Operation, PeerAddress, Rejection, Request,
+    ClusterVersion, Encode, FrameDecoder, FrameKind, Operation, Outcome, PeerAddress, Request,
     Response, decode_exact, write_frame,
 };
 use tokio::{
@@ -76,12 +77,15 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
-    /// Refuses a request that exceeds the limits of an old node, which might not decode it.
-    pub(crate) fn check(&self, request: &Request) -> Result<(), Rejection> {
-        if self.is_node_old.get() {
-            request.operation.check_for(ClusterVersion::OLDEST)
-        } else {
-            Ok(())
+    /// Returns the outcome of a request that an old node might not decode: one about users, or one
+    /// that exceeds its limits.
+    pub(crate) fn refuse(&self, request: &Request) -> Option<Outcome> {
+        match &request.operation {
+            _ if !self.is_node_old.get() => None,
+            Operation::Policy(_) | Operation::Identity => {
+                Some(PolicyReply::Failed(PolicyError::NotFinalized).to_outcome())
+            }
+            other => other.check_for(ClusterVersion::OLDEST).err().map(Outcome::Rejected),
         }
     }
 
@@ -261,10 +265,46 @@ fn decode_answers(
 
 #[cfg(test)]
 mod tests {
+    use futures_lite::future::{block_on, poll_once};
     use palisade_clock::Timestamp;
-    use palisade_wire::{MapQuery, Protection};
+    use palisade_wire::{LoginRefusal, MapQuery, Protection, Refusal};
+    use tokio::io::BufWriter;
 
     use super::*;
+
+    #[test]
+    fn old_node_receives_no_request_about_users() {
+        for is_old in [false, true] {
+            let connection = Connection { is_node_old: is_old.into(), ..Default::default() };
+            for operation in [Operation::Identity, Operation::Policy("request".into())] {
+                assert_eq!(connection.refuse(&Request::new(1, operation)).is_some(), is_old);
+            }
+        }
+    }
+
+    #[test]
+    fn answer_before_a_refusal_is_reported() {
+        let (answer, mut sent) =
+            (Response { request_id: 1, outcome: Outcome::Kept }, BytesMut::new());
+        let refusal = Refusal::Login(LoginRefusal::UnknownToken);
+        write_frame(&mut sent, FrameKind::Response, |out| answer.encode(out));
+        write_frame(&mut sent, FrameKind::Refusal, |out| refusal.encode(out));
+        let (event, decoder) = (Cell::new(None), &mut FrameDecoder::default());
+        let end = block_on(read_answers(&mut &sent[..], decoder, |it| event.set(Some(it))));
+        assert!(matches!(end, Err(ConnectError::Refused(it)) if it == refusal));
+        assert!(matches!(event.take(), Some(ConnectionEvent::Answers(it)) if it == [answer]));
+    }
+
+    #[test]
+    fn requests_leave_a_stream_that_buffers_them() {
+        let connection = Connection { is_open: true.into(), ..Default::default() };
+        assert!(connection.push(&Request::new(1, Operation::Status)));
+        connection.flush();
+        let (pushed, mut stream) =
+            (connection.buffer.borrow().to_vec(), BufWriter::new(Vec::new()));
+        block_on(poll_once(connection.write_out(&mut stream, drop)));
+        assert_eq!(stream.into_inner(), pushed);
+    }
 
     #[test]
     fn old_node_is_asked_for_its_whole_map() {

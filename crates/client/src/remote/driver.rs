@@ -331,8 +331,8 @@ impl Shared {
         let request_id = request.request_id;
         let connections = self.connections.borrow();
         let connection = connections.get(&to);
-        if let Some(Err(rejection)) = connection.map(|connection| connection.check(request)) {
-            let response = Response { request_id, outcome: Outcome::Rejected(rejection) };
+        if let Some(outcome) = connection.and_then(|connection| connection.refuse(request)) {
+            let response = Response { request_id, outcome };
             return Some(RouterInput::Answer { from: to, response });
         }
         let is_accepted = connection.is_some_and(|connection| connection.push(request));
