@@ -105,7 +105,7 @@ fn checker_detects_stale_final_reads_of_write_only_load() {
         };
         let servers = Servers::Running(
             cluster.addresses().into_iter().map(Into::into).collect(),
-            cluster.client_options(),
+            cluster.client_builder(),
         );
         let finished = run_trial(servers, &trial).await.unwrap();
         let mut runs = vec![finished.run.clone()];

@@ -4,7 +4,7 @@ use std::{path::PathBuf, time::Duration};
 
 use clap::Args;
 use palisade_client::Mode;
-use palisade_cluster::{ClockConfig, ClusterOptions};
+use palisade_cluster::{ClockConfig, ClusterOptions, TlsMode};
 use palisade_compare::{
     CompareOptions, Comparison, results::Phase, table, write_all, write_comparison,
 };
@@ -86,6 +86,9 @@ pub(crate) struct Arguments {
     /// What runs the tasks of the nodes' shards
     #[arg(long, value_enum, default_value = "auto")]
     executor: ExecutorArgument,
+    /// Use TLS on all links of the clusters, and run the load as a user with a token and a role
+    #[arg(long)]
+    tls: bool,
     /// Directory for report.html, results.json and the histories
     #[arg(long, default_value = "palisade-compare")]
     out: PathBuf,
@@ -121,6 +124,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
             shards: arguments.shards,
             data_dir: arguments.data_dir,
             executor: arguments.executor.config(),
+            tls: arguments.tls.then_some(TlsMode::Required),
             log: arguments.log_backend.log(),
             clock: arguments.clock_bound.unwrap_or_default(),
             ..ClusterOptions::new(program)

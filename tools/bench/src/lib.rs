@@ -27,6 +27,7 @@ mod stolen_time;
 mod testbed;
 mod tpcc;
 mod trial;
+mod user;
 
 pub use clock::ClockSeen;
 pub use dataset::Dataset;

@@ -19,6 +19,7 @@ use crate::{
     node_work::NodeWork,
     results::Run,
     trial::{Finished, Trial},
+    user::add_load_user,
 };
 
 /// The servers of a run.
@@ -27,7 +28,7 @@ pub enum Servers {
     /// Processes that were started for the run.
     Started(Box<Cluster>),
     /// The client addresses of a cluster that is already running, and how to connect.
-    Running(Vec<Endpoint>, ClientOptions),
+    Running(Vec<Endpoint>, ClientBuilder),
     /// A database in this process. It has no modes, and its ranges are used as they are.
     Embedded(Client),
 }
@@ -60,30 +61,35 @@ pub async fn run_trial(servers: Servers, trial: &Trial) -> Result<Finished, Tria
 pub struct Testbed {
     /// For all calls but the measured ones.
     client: Client,
-    /// `None` for an embedded database.
-    remote: Option<(Vec<Endpoint>, ClientOptions)>,
+    /// How the measured clients connect. `None` for an embedded database.
+    remote: Option<(Vec<Endpoint>, ClientBuilder)>,
     cluster: Option<Box<Cluster>>,
 }
 
 impl Testbed {
-    /// Waits until the servers serve, and connects.
+    /// Waits until the servers serve, and connects. A cluster that was started with TLS gets a
+    /// user for the load.
     ///
     /// # Errors
     ///
     /// Returns [`TrialError::Cluster`] or [`TrialError::Client`] if they do not answer in time.
     pub async fn open(servers: Servers) -> Result<Self, TrialError> {
-        let (nodes, options, cluster) = match servers {
+        let (nodes, builder, cluster) = match servers {
             Servers::Embedded(client) => return Ok(Self { client, remote: None, cluster: None }),
-            Servers::Running(nodes, options) => (nodes, options, None),
+            Servers::Running(nodes, builder) => (nodes, builder, None),
             Servers::Started(mut cluster) => {
                 cluster.wait_until_serving().await?;
                 let nodes = cluster.addresses().into_iter().map(Endpoint::from).collect();
-                (nodes, cluster.client_options(), Some(cluster))
+                (nodes, cluster.client_builder(), Some(cluster))
             }
         };
-        let client = ClientBuilder::from(options).connect_to(nodes.clone()).await?;
+        let client = builder.connect_to(nodes.clone()).await?;
         client.internal().wait_until_dialed().await;
-        Ok(Self { client, remote: Some((nodes, options)), cluster })
+        let builder = match &cluster {
+            Some(cluster) if cluster.has_tls() => add_load_user(cluster, &client).await?,
+            _ => builder,
+        };
+        Ok(Self { client, remote: Some((nodes, builder)), cluster })
     }
 
     /// Returns a client of the database.
@@ -211,6 +217,7 @@ impl Testbed {
             mode: if is_embedded { Run::EMBEDDED.to_owned() } else { trial.mode_name() },
             nodes: topology.nodes.len() as u32,
             shards: topology.nodes.first().map_or(0, |node| node.client.len() as u32),
+            tls: self.client.internal().uses_tls(),
             ranges_at_start: keys.range_ids(&topology.ranges).len(),
             ranges_at_end: self.count_ranges(keys).await?,
             retries: connector.retries() - retries_before,
@@ -224,14 +231,11 @@ impl Testbed {
     }
 
     fn connector(&self, trial: &Trial) -> Connector {
-        let Some((nodes, options)) = self.remote.clone() else {
+        let Some((nodes, builder)) = self.remote.clone() else {
             return Connector::shared(self.client.clone());
         };
-        let timeout = trial.timeout.unwrap_or_default().max(options.timeout);
-        Connector::cluster(
-            nodes,
-            ClientOptions { commit_protocol: trial.protocol, timeout, ..options },
-        )
+        let timeout = trial.timeout.unwrap_or_default().max(ClientOptions::default().timeout);
+        Connector::cluster(nodes, builder.commit_protocol(trial.protocol).timeout(timeout))
     }
 
     async fn count_ranges(&self, keys: &Keys) -> Result<usize, TrialError> {

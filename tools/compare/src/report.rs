@@ -151,6 +151,7 @@ fn facts(results: &Results) -> Vec<(&'static str, String)> {
                 LogBackend::Direct => "written past the page cache".to_owned(),
             }),
         ),
+        ("TLS", if results.runs.iter().any(|run| run.tls) { "yes" } else { "no" }.to_owned()),
         ("Executor", results.runs.first().map_or(String::new(), |run| run.executor.clone())),
         ("Processor", machine.cpu.clone()),
         ("Cores", machine.cores.to_string()),

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use palisade_client::{Client, ClientBuilder, ClientError, ClientOptions, resolver::Endpoint};
+use palisade_client::{Client, ClientBuilder, ClientError, resolver::Endpoint};
 use parking_lot::Mutex;
 
 /// The way to a database of Palisade. Clones share their count of retries.
@@ -11,14 +11,14 @@ pub struct Connector(Route);
 
 #[derive(Clone, Debug)]
 enum Route {
-    Cluster { nodes: Vec<Endpoint>, options: ClientOptions, clients: Arc<Mutex<Vec<Client>>> },
+    Cluster { nodes: Vec<Endpoint>, builder: Box<ClientBuilder>, clients: Arc<Mutex<Vec<Client>>> },
     Shared(Client),
 }
 
 impl Connector {
     /// Gives each thread its own connections to a cluster.
-    pub fn cluster(nodes: Vec<Endpoint>, options: ClientOptions) -> Self {
-        Self(Route::Cluster { nodes, options, clients: Arc::default() })
+    pub fn cluster(nodes: Vec<Endpoint>, builder: ClientBuilder) -> Self {
+        Self(Route::Cluster { nodes, builder: Box::new(builder), clients: Arc::default() })
     }
 
     /// Gives each thread a clone of one client, such as that of an embedded database.
@@ -38,8 +38,8 @@ impl Connector {
     pub async fn connect(&self) -> Result<Client, ClientError> {
         match &self.0 {
             Route::Shared(client) => Ok(client.clone()),
-            Route::Cluster { nodes, options, clients } => {
-                let client = ClientBuilder::from(*options).connect_local_to(nodes.clone()).await?;
+            Route::Cluster { nodes, builder, clients } => {
+                let client = builder.connect_local_to(nodes.clone()).await?;
                 client.internal().wait_until_dialed().await;
                 clients.lock().push(client.clone());
                 Ok(client)

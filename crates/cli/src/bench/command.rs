@@ -66,7 +66,9 @@ pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
         let signals = StopSignals::catch()?;
         tokio::select! {
             biased;
-            signaled = stop_at_signal(signals, &stop, cleans_up) => signaled.and(Err(Failure::Interrupted)),
+            signaled = stop_at_signal(signals, &stop, cleans_up) => {
+                signaled.and(Err(Failure::Interrupted))
+            }
             result = Box::pin(work) => result,
         }
     })

@@ -4,7 +4,7 @@ use std::{env, path::PathBuf};
 
 use clap::{Args, value_parser};
 use palisade_bench::{KeyLayout, Outage, Servers, Trial, results::Run};
-use palisade_cluster::{ClockConfig, ClusterOptions, Floor};
+use palisade_cluster::{ClockConfig, ClusterOptions, Floor, TlsMode};
 use palisade_control::REPLICAS;
 
 use super::{
@@ -40,6 +40,9 @@ pub(super) struct NewCluster {
     /// What runs the tasks of the nodes' shards
     #[arg(long, value_enum, default_value = "auto", conflicts_with = "connect")]
     executor: ExecutorArgument,
+    /// Use TLS on all links of the new cluster, and run the load as a user with a token and a role
+    #[arg(long, conflicts_with = "connect")]
+    tls: bool,
     /// Kill this node of the new cluster after 40% of the time
     #[arg(long, value_name = "NODE", value_parser = ids::node, conflicts_with_all = ["connect", "suspend"])]
     kill: Option<u16>,
@@ -88,6 +91,7 @@ impl NewCluster {
             mode: mode.into(),
             data_dir: self.data_dir.clone(),
             executor: self.executor.config(),
+            tls: self.tls.then_some(TlsMode::Required),
             log: self.log_backend.log(),
             clock: self.clock_bound.unwrap_or_default(),
             ..ClusterOptions::new(env::current_exe().map_err(failed)?)

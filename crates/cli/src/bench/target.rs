@@ -90,7 +90,7 @@ impl Target {
             "--storage-key-file needs --connect file:DIRECTORY",
         )?;
         let options = ClientOptions { key: connection.options()?.key, ..ClientOptions::default() };
-        work_on(Servers::Running(connection.endpoints()?, options)).await
+        work_on(Servers::Running(connection.endpoints()?, options.into())).await
     }
 
     /// Returns the data set that `bench load` has completed under the prefix.

@@ -34,6 +34,9 @@ pub struct Run {
     pub nodes: u32,
     /// Shards per server, a count.
     pub shards: u32,
+    /// True if the clients used TLS. In a cluster that was started for the run, the nodes did too.
+    #[serde(default)]
+    pub tls: bool,
     /// Concurrent clients, a count.
     pub clients: u32,
     /// Threads that ran the clients, a count; 0 if not recorded.
@@ -180,6 +183,7 @@ impl Run {
             ("mode", self.mode.clone()),
             ("nodes", self.nodes.to_string()),
             ("shards", self.shards.to_string()),
+            ("TLS", if self.tls { "yes" } else { "no" }.to_owned()),
             ("executor", executor.to_owned()),
             ("fixed clock bound", fixed_bound.unwrap_or_default()),
             ("ranges", known(self.ranges_at_start)),
