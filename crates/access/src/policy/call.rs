@@ -58,6 +58,8 @@ impl PolicyCall {
                 Ok(None)
             }
             (PolicyReply::Updated(number), true) => Ok(Some(number)),
+            // The base came from a finalized cluster, so this shard lags. Another try may have run.
+            (PolicyReply::Failed(PolicyError::NotFinalized), true) => Ok(None),
             (PolicyReply::Failed(error), _) => Err(error),
             _ => Err(PolicyError::Malformed),
         }

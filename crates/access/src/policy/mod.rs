@@ -9,6 +9,8 @@ mod limits;
 mod messages;
 mod numbered;
 mod role;
+#[cfg(test)]
+mod tests;
 mod user;
 
 pub use call::PolicyCall;

@@ -89,3 +89,55 @@ impl KeySet {
 fn reaches(span: &Span, bound: &[u8]) -> bool {
     span.end.as_ref().is_none_or(|end| bound <= end)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns all strings up to a length, including the empty one.
+    fn strings(alphabet: &[u8], max_bytes: usize) -> Vec<Vec<u8>> {
+        let shorter = max_bytes.checked_sub(1).map_or(Vec::new(), |max| strings(alphabet, max));
+        let longer =
+            shorter.iter().flat_map(|it| alphabet.iter().map(|byte| [&it[..], &[*byte]].concat()));
+        [Vec::new()].into_iter().chain(longer).collect()
+    }
+
+    #[test]
+    fn key_set_agrees_with_a_list_of_prefixes() {
+        // Every gap between these bounds holds one of the keys.
+        let (bounds, keys) = (strings(&[0, 1, 255], 2), &strings(&[0, 1, 2, 255], 3)[1..]);
+        let mut random = fastrand::Rng::with_seed(1);
+        for _ in 0..100 {
+            let prefixes: Vec<_> =
+                (0..random.u8(0..6)).map(|_| random.choice(&bounds).unwrap()).collect();
+            let is_granted = |key: &Vec<u8>| prefixes.iter().any(|it| key.starts_with(it));
+            let (set, (one, other)) =
+                (KeySet::of_prefixes(&prefixes), prefixes.split_at(prefixes.len() / 2));
+            assert_eq!(KeySet::of_prefixes(one).union(&KeySet::of_prefixes(other)), set);
+            assert_eq!(set.is_all(), keys.iter().all(is_granted), "{prefixes:?}");
+            assert!(keys.iter().all(|key| set.holds(key) == is_granted(key)), "{prefixes:?}");
+            for begin in &bounds {
+                for end in bounds.iter().map(|end| Some(&end[..])).chain([None]) {
+                    let mut inside = keys
+                        .iter()
+                        .filter(|key| *key >= begin && end.is_none_or(|end| key[..] < *end))
+                        .peekable();
+                    if inside.peek().is_some() {
+                        assert_eq!(
+                            set.covers(begin, end),
+                            inside.all(is_granted),
+                            "{prefixes:?}: {begin:?} to {end:?}"
+                        );
+                    }
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn empty_span_is_covered_only_with_both_bounds() {
+        let set = KeySet::of_prefixes(["b"]);
+        assert!(set.covers(b"b2", Some(b"b1")) && set.covers(b"c", Some(b"c")));
+        assert!(!set.covers(b"b", Some(b"a")) && !set.covers(b"d", Some(b"b")));
+    }
+}
