@@ -13,6 +13,7 @@ use crate::{
     resizer::Resizer,
     splitter::Splitter,
     upgrade::Administrator,
+    user_admins::UserAdmins,
 };
 
 /// Longest interval between two checks for faults that end.
@@ -39,6 +40,7 @@ pub(crate) struct Faults {
     splitter: Splitter,
     resizer: Resizer,
     pub(crate) cold_rows: ColdRows,
+    pub(crate) user_admins: UserAdmins,
 }
 
 impl Faults {
@@ -61,6 +63,7 @@ impl Faults {
             splitter: Splitter::new(parameters),
             resizer: Resizer::new(parameters),
             cold_rows: ColdRows::new(parameters),
+            user_admins: UserAdmins::new(parameters),
         }
     }
 
@@ -91,6 +94,7 @@ impl Faults {
             self.splitter.act(world);
             self.resizer.act(world);
             self.cold_rows.act(world);
+            self.user_admins.act(world);
             world.look_whether_all_have_met();
             let next_us = self.next_us.min(self.next_change_us);
             world.run_until((world.now_us + CHECK_US).min(next_us).min(end_us));

@@ -50,6 +50,7 @@ mod time;
 mod trace;
 mod turn_cost;
 mod upgrade;
+mod user_admins;
 mod world;
 
 pub use commit_counts::CommitCounts;

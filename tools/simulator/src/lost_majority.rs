@@ -22,7 +22,7 @@ use crate::{
     faults::Faults,
     invariants::named,
     parameters::stream,
-    run::{catch_panic, heal},
+    run::{await_policy, catch_panic, heal},
 };
 
 const SECOND_US: u64 = 1_000_000;
@@ -64,7 +64,7 @@ pub fn simulate_recovery(
     planted: Planted<TestFault>,
 ) -> Result<RecoverySummary, Violation> {
     let mut random = stream(seed, "recovery");
-    let mut parameters = Parameters { planted, ..Parameters::draw_plain(seed) };
+    let mut parameters = Parameters { planted, ..Parameters::draw_plain(seed).with_users() };
     parameters.faults.retain(|kind| ![FaultKind::Wipe, FaultKind::BitFlip].contains(kind));
     parameters.restores_copy = false;
     parameters.nodes = parameters.nodes.clamp(3, 5);
@@ -138,6 +138,7 @@ impl Run {
         self.return_old_nodes()?;
         self.add_spare_node();
         heal(&mut self.world, &mut faults)?;
+        await_policy(&mut self.world)?;
         self.check_replicas()?;
         if self.world.parameters.splits && self.lossy.is_empty() {
             faults.cold_rows.check(&mut self.world)?;

@@ -259,7 +259,7 @@ impl Parameters {
     /// Draws a run with faults from a seed. One run in 32 has 30 nodes. Half of the clusters keep
     /// their own time.
     pub fn draw(seed: u64) -> Self {
-        Self::draw_plain(seed).with_commit_mix()
+        Self::draw_plain(seed).with_commit_mix().with_users()
     }
 
     /// Like [`Parameters::draw`], with the default [`CommitMix`].
@@ -287,7 +287,7 @@ impl Parameters {
     /// themselves at tiny thresholds. Its faults are brief, because a plan needs all replicas.
     /// In a quarter of the runs, the number of replicas changes too.
     pub fn draw_splits(seed: u64) -> Self {
-        let plain = Self::draw_plain_splits(seed).with_commit_mix();
+        let plain = Self::draw_plain_splits(seed).with_commit_mix().with_users();
         let mut random = stream(seed, "resizes");
         if random.u8(0..4) > 0 {
             return plain;
@@ -342,6 +342,11 @@ impl Parameters {
             self.checkpoint_bytes = random.u64(1_000..4_000);
         }
         self
+    }
+
+    /// Gives users to a third of the runs.
+    pub(crate) fn with_users(self) -> Self {
+        Self { has_users: stream(self.seed, "users").u8(0..3) == 0, ..self }
     }
 
     /// Draws a run with faults and at most seven nodes.
@@ -651,6 +656,9 @@ impl fmt::Display for Parameters {
             self.first_version,
             if self.splits { ", with splits and merges" } else { "" }
         )?;
+        if self.has_users {
+            writeln!(f, "  users and roles change")?;
+        }
         if self.resizes {
             writeln!(f, "  the number of replicas changes, from {:?}", self.replicas)?;
         }

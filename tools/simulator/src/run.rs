@@ -10,6 +10,7 @@ use std::{
 };
 
 use bytes::Bytes;
+use palisade_access::Policy;
 use palisade_clock::Timestamp;
 use palisade_shard::ConnectionId;
 use palisade_wire::{
@@ -22,7 +23,7 @@ use crate::{
     clients::{ClientSend, put},
     faults::Faults,
     interactive::is_among_cells,
-    invariants::RETENTION,
+    invariants::{Policies, RETENTION, named},
     node::Node,
     upgrade::Administrator,
     world::FIRST_OWN_CONNECTION,
@@ -39,6 +40,9 @@ const MAX_RESTLESS_LOOKS: usize = 100;
 
 /// Time limit for ranges to follow their settings. A shard may count as slow for 640 s.
 const RESIZE_US: u64 = 700_000_000;
+
+/// Time limit for the policy to reach all shards of a healed cluster.
+const POLICY_US: u64 = 3_000_000;
 
 /// A run without a violation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -118,6 +122,8 @@ fn run(world: &mut World) -> Result<(), Violation> {
     let mut faults = Faults::new(&parameters);
     faults.inject(world);
     heal(world, &mut faults)?;
+    await_policy(world)?;
+    faults.user_admins.check(world)?;
     await_replicas(world)?;
     if parameters.splits && can_end_plans(world) {
         await_rest(world)?;
@@ -136,6 +142,25 @@ fn run(world: &mut World) -> Result<(), Violation> {
         }
     }
     world.clients.check_histories()
+}
+
+/// Runs until all shards that take part trust the same policy, unless range 0 can't work.
+pub(crate) fn await_policy(world: &mut World) -> Result<(), Violation> {
+    if !world.parameters.has_users || !can_work(world, RangeId::CONTROL) {
+        return Ok(());
+    }
+    let check = |world: &World| {
+        let shards = world.shards().filter(|(at, it)| {
+            it.is_admitted()
+                && !world.latest_ranges().node(at.node).is_none_or(|known| known.is_removed)
+        });
+        let numbers: Vec<_> =
+            shards.map(|(at, _)| (at, world.policy(at).map(Policy::number))).collect();
+        let agree = numbers.iter().all(|(_, number)| number.is_some() && *number == numbers[0].1);
+        if agree { Ok(()) } else { Err(format!("the shards trust {numbers:?}")) }
+    };
+    world.wait_for(POLICY_US, |world| check(world).is_ok());
+    world.violation.take().map_or_else(|| named(Policies::ARRIVES, check(world)), Err)
 }
 
 /// Runs until all ranges have the replicas that are set, unless they may wait for a lost node.

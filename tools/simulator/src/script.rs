@@ -2,6 +2,7 @@
 //! microseconds of virtual time.
 
 use bytes::Bytes;
+use palisade_access::Policy;
 use palisade_clock::{Interval, Timestamp};
 use palisade_shard::{ConnectionId, ReplicaView};
 use palisade_wire::{
@@ -61,6 +62,12 @@ impl World {
     /// Returns the view of a replica, or `None` if its node is down or does not have it.
     pub fn view(&self, at: PeerAddress, range: RangeId) -> Option<ReplicaView<'_>> {
         self.shard(at)?.view(range)
+    }
+
+    /// Returns the policy that a shard trusts, or `None` if it is down or trusts none.
+    pub fn policy(&self, at: PeerAddress) -> Option<&Policy> {
+        let now = self.nodes[usize::from(at.node.0)].now(self.now_us);
+        Some(self.shard(at)?.policy(now.monotonic_us)?)
     }
 
     /// Returns the views of all replicas at a shard. None while its node is down.

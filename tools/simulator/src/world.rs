@@ -388,6 +388,10 @@ impl World {
         // Nothing is promised about the data of a cluster with a liar, or about an older copy.
         if visits_replicas && !self.lies.are_told() && !is_copy && self.violation.is_none() {
             self.violation = self.invariants.after_turn(at, runtime.shard(), now).err();
+            if self.parameters.has_users && self.violation.is_none() {
+                self.violation =
+                    self.invariants.check_policy((at, runtime.shard()), now, self.now_us).err();
+            }
         }
         self.plans.follow(runtime.shard().range_map());
         place.turn = Some(effects);

@@ -14,6 +14,7 @@ impl Invariants {
     pub(crate) fn fence(&mut self, node: NodeId) {
         self.after_loss(node);
         self.fenced.insert(node);
+        self.policies.forget_trusted();
         // A range may continue if its successors have begun only on lost nodes.
         self.owners = OneRangePerKey::default();
     }

@@ -20,6 +20,7 @@ mod observation;
 mod one_range_per_key;
 mod own_term_commits;
 mod pairs;
+mod policies;
 mod replica_counts;
 mod retired_replicas;
 mod seal_order;
@@ -60,6 +61,7 @@ use observation::{Committed, Log, Observation, is_local};
 use one_range_per_key::OneRangePerKey;
 use own_term_commits::OwnTermCommits;
 pub(crate) use pairs::Pairs;
+pub(crate) use policies::Policies;
 pub(crate) use replica_counts::ReplicaCounts;
 use retired_replicas::RetiredReplicas;
 use seal_order::SealOrder;
@@ -116,6 +118,7 @@ pub(crate) struct Invariants {
     pub(crate) forms: CommitForms,
     pub(crate) chunks: StagedChunks,
     pub(crate) clocks: ClockOrder,
+    pub(crate) policies: Policies,
 }
 
 impl Invariants {
@@ -140,6 +143,7 @@ impl Invariants {
             forms: CommitForms::new(parameters.first_version),
             chunks: StagedChunks::default(),
             clocks: ClockOrder::default(),
+            policies: Policies::default(),
         }
     }
 
@@ -181,6 +185,25 @@ impl Invariants {
         named(SealOrder::NAME, self.seals.check(at, shard))
     }
 
+    /// Checks the policy of a shard after a turn at the true time `now_us`.
+    pub(crate) fn check_policy(
+        &mut self,
+        (at, shard): (PeerAddress, &Shard),
+        now: Now,
+        now_us: u64,
+    ) -> Result<(), Violation> {
+        let has_model = self.fenced.is_empty();
+        if has_model && let Some(control) = shard.view(RangeId::CONTROL) {
+            self.policies.follow(&control, now_us);
+        }
+        let Some(policy) = shard.policy(now.monotonic_us) else { return Ok(()) };
+        if has_model {
+            named(Policies::COMMITTED, self.policies.check_committed(at, policy))?;
+            named(Policies::RECENT, self.policies.check_recent(at, policy.number(), now_us))?;
+        }
+        named(Policies::ORDERED, self.policies.check_order(at, policy.number()))
+    }
+
     /// Checks what a shard has replayed at its start, and compares later changes with it.
     pub(crate) fn after_start(&mut self, at: PeerAddress, shard: &Shard) -> Result<(), Violation> {
         for view in shard.views() {
@@ -206,6 +229,9 @@ impl Invariants {
     /// Records that a node has crashed: its replicas keep the entries known to be durable.
     pub(crate) fn after_crash(&mut self, node: NodeId) {
         self.shadows.forget(node);
+        if !self.fenced.is_empty() {
+            self.policies.forget_trusted();
+        }
         for replicas in self.seen.values_mut() {
             for (_, seen) in replicas.iter_mut().filter(|(at, _)| at.node == node) {
                 seen.log.truncate(seen.durable_index);

@@ -1,6 +1,7 @@
 //! Simulated clusters under chosen faults.
 
 mod atomicity;
+mod bad_requests;
 mod cluster_time;
 mod commit_kinds;
 mod damage;
@@ -36,3 +37,4 @@ mod support;
 mod time_and_locks;
 mod turns;
 mod upgrades;
+mod users;
