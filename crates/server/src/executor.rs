@@ -9,6 +9,7 @@ use std::{
     time::Duration,
 };
 
+use palisade_access::Policy;
 use palisade_clock::{read_monotonic_us, read_wall_us};
 use palisade_control::{Decision, Endpoint, MapUpdate, NodeDescriptor};
 use palisade_replication::{Append, InvalidMessage};
@@ -19,17 +20,22 @@ use palisade_shard::{
 use palisade_sync::Sender;
 use palisade_wal::{Log, SyncPlan};
 use palisade_wire::{
-    ClusterVersion, Encode, FrameKind, NodeId, Outcome, PeerAddress, RangeId, Rejection, Response,
+    ClusterVersion, Encode, FrameKind, LoginRefusal, NodeId, PeerAddress, RangeId, Response,
     ShardId, write_frame,
 };
 
 use crate::{
+    access::{
+        client::Client,
+        clients::Clients,
+        login::{Claim, Login},
+    },
     inbox::Inbox,
     metrics::ShardReport,
     net::{
         framing::PartialFrames,
         network::Network,
-        outbound::{Outbound, QueuedBytes},
+        outbound::Outbound,
         refusals::{ConnectionError, Refusals, Side},
     },
     reactor::{kernel_entries, sleep, yield_now},
@@ -53,13 +59,11 @@ pub(crate) struct Executor {
     pub(crate) versions: Arc<SharedVersions>,
     pub(crate) network: Network,
     pub(crate) inbox: Inbox,
-    pub(crate) clients: RefCell<BTreeMap<ConnectionId, Rc<Outbound>>>,
+    pub(crate) clients: RefCell<Clients>,
     pub(crate) peers: RefCell<BTreeMap<PeerAddress, Rc<Outbound>>>,
     /// Peers that were added while the node runs, and are to be dialed.
     added_peers: RefCell<Vec<(PeerAddress, Endpoint, Rc<Outbound>)>>,
     was_added: Signal,
-    /// Bytes of answers that wait for clients to read.
-    pub(crate) queued_bytes: QueuedBytes,
     pub(crate) partial_of_clients: PartialFrames,
     pub(crate) partial_of_peers: PartialFrames,
     /// Raised when a record was appended to the log.
@@ -68,7 +72,6 @@ pub(crate) struct Executor {
     siblings: Vec<Sender<ShardCommand>>,
     /// Changes that a sibling's mailbox had no room for; sent again in the next turn.
     unsent: RefCell<Vec<(usize, MapUpdate)>>,
-    next_connection: Cell<u64>,
     refusals: Refusals,
     /// When the shard started, in microseconds since the Unix epoch.
     started_us: u64,
@@ -98,7 +101,7 @@ impl Executor {
         network: Network,
         runtime: Runtime<Log, NodeTables>,
         siblings: Vec<Sender<ShardCommand>>,
-        peers: BTreeMap<PeerAddress, Rc<Outbound>>,
+        (clients, peers): (Clients, BTreeMap<PeerAddress, Rc<Outbound>>),
     ) -> Rc<Self> {
         versions.take_from(runtime.shard());
         let added = runtime.shard().added_nodes().to_vec();
@@ -109,18 +112,16 @@ impl Executor {
             versions,
             network,
             inbox: Inbox::default(),
-            clients: RefCell::default(),
+            clients: RefCell::new(clients),
             peers: RefCell::new(peers),
             added_peers: RefCell::default(),
             was_added: Signal::default(),
-            queued_bytes: QueuedBytes::default(),
             partial_of_clients: PartialFrames::default(),
             partial_of_peers: PartialFrames::default(),
             appended: Signal::default(),
             runtime: RefCell::new(runtime),
             siblings,
             unsent: RefCell::default(),
-            next_connection: Cell::new(0),
             refusals: Refusals::new(at),
             started_us,
             drained_us: Cell::new(None),
@@ -138,15 +139,10 @@ impl Executor {
         executor
     }
 
-    pub(crate) fn new_connection(&self) -> ConnectionId {
-        let id = self.next_connection.get();
-        self.next_connection.set(id + 1);
-        ConnectionId(id)
-    }
-
     /// Runs turns until the shard is drained.
     pub(crate) async fn run(&self) {
         self.run_until(|| self.is_drained()).await;
+        self.clients.borrow().abandon_requests();
     }
 
     /// Runs turns until a condition holds after one.
@@ -227,7 +223,7 @@ impl Executor {
     fn spread_refusal(&self, cause: RefusalCause) {
         if !self.reported_refusal.replace(true) {
             tracing::error!("{}: {cause}", self.at);
-            self.clients.borrow().values().for_each(|client| client.close());
+            self.clients.borrow().close_all();
         }
         if !self.shared_refusal.get() && !matches!(cause, RefusalCause::Sibling(_)) {
             self.shared_refusal.set(self.notify_siblings(ShardCommand::FollowRefusal));
@@ -264,7 +260,7 @@ impl Executor {
     }
 
     fn carry_out(&self, effects: ShardEffects) {
-        let ShardEffects { appends, mut sends, replies, reconnects, installs, .. } = effects;
+        let ShardEffects { appends, mut sends, mut replies, reconnects, installs, .. } = effects;
         let ShardEffects { relays, slow, storm, invalid, diverged, decisions, .. } = effects;
         for peer in effects.suspected {
             tracing::info!("{} suspects {peer}: its heartbeats have ceased", self.at);
@@ -319,7 +315,7 @@ impl Executor {
         reconnects.iter().filter_map(|at| peers.get(at)).for_each(|peer| peer.close());
         drop(peers);
         self.send(&mut sends);
-        self.reply(&replies);
+        self.reply(&mut replies);
         self.runtime.borrow_mut().shard_mut().reuse_lists(sends, replies);
         relays.into_iter().for_each(|envelope| self.relay(envelope));
         for descriptor in installs {
@@ -460,47 +456,30 @@ impl Executor {
         self.refusals.report(side, other, error, self.now_us());
     }
 
-    /// Rejects a request that the shard does not see.
-    pub(crate) fn reject(&self, connection: ConnectionId, response: Response) {
-        self.runtime.borrow_mut().shard_mut().record_rejected(&response);
-        self.reply(&[(connection, response)]);
+    /// Returns the users and roles, or `None` if the shard can't tell that they are current.
+    pub(crate) fn policy(&self) -> Option<Arc<Policy>> {
+        self.runtime.borrow().shard().policy(self.now_us()).cloned()
     }
 
-    /// Queues answers to clients, and starts sending them.
-    fn reply(&self, replies: &[(ConnectionId, Response)]) {
-        let clients = self.clients.borrow();
-        for (connection, response) in replies {
-            let Some(client) = clients.get(connection) else { continue };
-            let version = client.version();
-            let push = |response: &Response| {
-                client.push(|out| {
-                    write_frame(out, FrameKind::Response, |out| response.encode_for(version, out));
-                })
-            };
-            let is_queued = match (&response.outcome, version) {
-                (Outcome::RangeMap(topology), ClusterVersion::OLDEST) => {
-                    let outcome = self.network.for_oldest_client(topology).map(Outcome::RangeMap);
-                    outcome.is_some_and(|outcome| push(&Response { outcome, ..*response }))
-                }
-                (Outcome::MapPart(_), ClusterVersion::OLDEST) => false,
-                (outcome, _)
-                    if outcome.large_value_bytes().is_some_and(|it| !client.has_room_for(it)) =>
-                {
-                    // A few such reads at once must not close the connection. They are retried.
-                    let outcome = Outcome::Rejected(Rejection::Overloaded);
-                    push(&Response { outcome, ..*response })
-                }
-                _ => push(response),
-            };
-            if !is_queued {
-                // The client does not read its answers, or is too old for the map.
-                client.close();
-            }
-        }
-        for (connection, _) in replies {
-            if let Some(client) = clients.get(connection) {
-                client.send();
-            }
+    /// Looks up the rights of a credential.
+    pub(crate) fn log_in(&self, claim: Claim) -> Result<Login, LoginRefusal> {
+        Login::new(claim, self.policy().as_deref(), read_wall_us())
+    }
+
+    /// Answers and counts a request that the shard does not see.
+    pub(crate) fn answer(&self, client: &Client, response: &Response) {
+        self.runtime.borrow_mut().shard_mut().record_rejected(response);
+        client.answer(response);
+    }
+
+    /// Sends the answers of a turn, and then reviews the logins. In this order, an administrator
+    /// who revokes its own token receives the outcome.
+    fn reply(&self, replies: &mut [(ConnectionId, Response)]) {
+        let (runtime, mut clients) = (self.runtime.borrow(), self.clients.borrow_mut());
+        let (shard, now_us) = (runtime.shard(), self.now_us());
+        clients.reply(replies, shard.range_map(), &self.network);
+        if clients.maintain(shard.policy(now_us).map(Arc::as_ref), now_us) {
+            self.inbox.wake();
         }
     }
 
@@ -596,9 +575,9 @@ impl Executor {
             status: shard.status(now),
             versions: shard.versions(),
             is_draining: shard.is_draining(),
-            connections: self.clients.borrow().len(),
+            clients: self.clients.borrow().report(),
+            certificate: self.network.tls.as_ref().map(|tls| tls.identity.status()),
             failed_connections: self.refusals.counts(),
-            client_queued_bytes: self.queued_bytes.get(),
             peer_queued_bytes: peers.map(|(at, peer)| (*at, peer.queued_bytes())).collect(),
         }
     }
@@ -618,7 +597,7 @@ impl Executor {
         let now_us = self.now_us();
         let since_us = self.drained_us.get().unwrap_or(now_us);
         self.drained_us.set(Some(since_us));
-        let sent = self.clients.borrow().values().all(|client| client.is_empty());
+        let sent = self.clients.borrow().are_answers_sent();
         let ends = sent || now_us >= since_us + SEND_REPLIES_US;
         if ends {
             tracing::info!("{}: drained, leads {} ranges", self.at, runtime.shard().leaderships());

@@ -11,6 +11,7 @@
 //! - No borrow of a shard's state is held across an await.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "drives the real machine")]
 
+mod access;
 mod config;
 mod executor;
 mod health_log;
@@ -35,6 +36,10 @@ mod tls;
 mod versions;
 mod web;
 
+pub use access::{
+    audit::AuditError,
+    config::{AuditConfig, LimitsConfig},
+};
 pub use config::{
     ClockConfig, ClockSourceConfig, Config, ConfigError, ConfigFile, DEFAULT_CLIENT_PORT,
     HttpConfig, ListenConfig, LogBackend, LogConfig, MAX_SHARDS, ModeConfig, NodeConfig,

@@ -3,8 +3,9 @@
 //! Names use base units. A released name that does not stays beside its successor, with a help text
 //! that begins with "Deprecated". A test compares all names with `docs/reference/metrics.md`.
 
-use std::{collections::BTreeMap, fmt};
+use std::{collections::BTreeMap, fmt, time::SystemTime};
 
+use palisade_tls::IdentityStatus;
 use palisade_wire::{
     Admission, Durations, NodeVersions, PeerAddress, PeerStatus, Role, ShardStatus, StorageStatus,
 };
@@ -15,7 +16,9 @@ use prometheus_client::{
     registry::Registry,
 };
 
-use crate::{net::refusals::Cause, process_metrics::ProcessMetrics};
+use crate::{
+    access::clients::ClientsReport, net::refusals::Cause, process_metrics::ProcessMetrics,
+};
 
 /// What a shard reports for one scrape.
 #[derive(Debug)]
@@ -23,10 +26,10 @@ pub(crate) struct ShardReport {
     pub(crate) status: ShardStatus,
     pub(crate) versions: NodeVersions,
     pub(crate) is_draining: bool,
-    pub(crate) connections: usize,
+    pub(crate) clients: ClientsReport,
+    /// Of the whole node. `None` without TLS.
+    pub(crate) certificate: Option<IdentityStatus>,
     pub(crate) failed_connections: Vec<(Cause, u64)>,
-    /// Bytes of answers that wait for clients to read.
-    pub(crate) client_queued_bytes: usize,
     /// Bytes that wait to be sent to each peer.
     pub(crate) peer_queued_bytes: BTreeMap<PeerAddress, usize>,
 }
@@ -273,7 +276,7 @@ impl Scrape {
             shard.not_ready().is_none().into()
         })?;
         self.gauge(out, ("connections", "Connections of clients"), |shard| {
-            shard.connections as u64
+            shard.clients.connections as u64
         })?;
         let failed = self.shards.iter().flat_map(|shard| {
             shard.failed_connections.iter().map(move |&((port, reason), count)| {
@@ -285,7 +288,7 @@ impl Scrape {
         let name = ("failed_connections", "Connections that were refused, ended or not opened");
         values_of(out, name, MetricType::Counter, failed)?;
         self.gauge(out, ("client_queued_bytes", "Answers that clients have not read"), |shard| {
-            shard.client_queued_bytes as u64
+            shard.clients.queued_bytes as u64
         })?;
         self.duration(out, ("clock_bound", "Error bound of the clock"), |shard| {
             shard.status.clock_bound_us
@@ -307,6 +310,42 @@ impl Scrape {
         self.counter(out, ("messages_sent", "Messages to other nodes"), |shard| {
             shard.status.messages_sent
         })
+    }
+
+    fn encode_access(&self, out: &mut DescriptorEncoder<'_>) -> fmt::Result {
+        let logins = self.shards.iter().flat_map(|shard| {
+            let counts = shard.clients.logins.iter();
+            counts.map(|(method, count)| (labels(shard, "method", (*method).to_owned()), *count))
+        });
+        values_of(out, ("logins", "Logins of clients"), MetricType::Counter, logins)?;
+        let known = ("users_known", "1 while the shard knows the current users");
+        self.gauge(out, known, |shard| shard.clients.are_users_known.into())?;
+        let limited = ("limited_requests", "Requests beyond a limit on bytes in flight");
+        self.counter(out, limited, |shard| shard.clients.limited_requests)?;
+        let audit = self.shards.iter().take(1).flat_map(|shard| &shard.clients.audit);
+        let class = |name: &str| vec![("class", name.to_owned())];
+        let events = audit.clone().map(|counts| (class(counts.class), counts.events));
+        values_of(out, ("audit_events", "Events for the audit log"), MetricType::Counter, events)?;
+        let lost = audit.map(|counts| (class(counts.class), counts.lost));
+        let name = ("audit_lost_events", "Events that the audit log lacks");
+        values_of(out, name, MetricType::Counter, lost)
+    }
+
+    fn encode_certificate(&self, out: &mut DescriptorEncoder<'_>) -> fmt::Result {
+        let status = self.shards.first().and_then(|shard| shard.certificate);
+        let mut encode = |name, kind, value_of: fn(IdentityStatus) -> u64| {
+            values_of(out, name, kind, status.map(|status| (Labels::new(), value_of(status))))
+        };
+        let expiry = ("certificate_expiry_timestamp_seconds", "Expiry of the node's chain");
+        encode(expiry, MetricType::Gauge, |status| {
+            status.expires_at.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_secs()
+        })?;
+        let reloads = ("certificate_reloads", "Replacements of TLS files that took effect");
+        encode(reloads, MetricType::Counter, |status| status.generation)?;
+        let failures = ("certificate_reload_failures", "Refused replacements of TLS files");
+        encode(failures, MetricType::Counter, |status| status.failed_reloads)?;
+        let failing = ("certificate_reload_failing", "1 while the TLS files are unusable");
+        encode(failing, MetricType::Gauge, |status| status.is_reload_failing.into())
     }
 
     fn encode_process(&self, out: &mut DescriptorEncoder<'_>) -> fmt::Result {
@@ -334,6 +373,8 @@ impl Collector for Scrape {
         self.encode_tables(&mut out)?;
         self.encode_replication(&mut out)?;
         self.encode_node(&mut out)?;
+        self.encode_access(&mut out)?;
+        self.encode_certificate(&mut out)?;
         self.encode_process(&mut out)
     }
 }

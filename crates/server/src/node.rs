@@ -32,6 +32,13 @@ use thiserror::Error;
 
 use crate::{
     Config, LogBackend,
+    access::{
+        audit::{AuditError, AuditLog, AuditThread},
+        clients::Clients,
+        config::limit_of,
+        login::Claim,
+        places::Places,
+    },
     executor::Executor,
     health_log,
     http::{Shards, serve},
@@ -108,6 +115,9 @@ pub enum StartError {
     /// A file of the section `[tls]` cannot be used.
     #[error(transparent)]
     Tls(#[from] palisade_tls::LoadError),
+    /// The audit log cannot be written.
+    #[error(transparent)]
+    Audit(#[from] AuditError),
     /// The node cannot listen on an address. Retryable once the port is free.
     #[error(transparent)]
     Listen(#[from] ListenError),
@@ -151,6 +161,7 @@ pub fn run(mut config: Config, started: impl FnOnce()) -> Result<(), StartError>
         config.log.backend = LogBackend::Direct;
     }
     let config = Arc::new(config);
+    let audit = AuditThread::start(&config)?;
     let network = Network::new(&config, tls)?;
     log_ports(&network, shards);
     raise_file_limit();
@@ -192,6 +203,7 @@ pub fn run(mut config: Config, started: impl FnOnce()) -> Result<(), StartError>
             network: network.clone(),
             choice: executor.clone(),
             secrets: secrets.clone(),
+            audit: audit.log(),
             data_dir: data_dir.clone(),
             shapes: shapes.clone(),
             times: times.clone(),
@@ -410,6 +422,7 @@ struct ShardThread {
     network: Network,
     choice: ExecutorChoice,
     secrets: Vec<ClusterSecret>,
+    audit: Arc<AuditLog>,
     data_dir: Arc<DataDir>,
     shapes: Arc<Shapes>,
     times: Arc<Times>,
@@ -464,6 +477,7 @@ async fn run_shard(start: ShardThread) -> Result<(), StartError> {
         network,
         choice,
         secrets,
+        audit,
         data_dir,
         shapes,
         times,
@@ -550,26 +564,16 @@ async fn run_shard(start: ShardThread) -> Result<(), StartError> {
     }
     let node_clock = times.clock.get().expect("it has started before the verdict").clone();
     let clock = ShardClock::new(node_clock, clock, shard.0 == 0);
-    let executor = Executor::new(at, clock, versions, network, runtime, siblings, peers.clone());
+    let port_limit = max_connections(config.shards);
+    let connections = (Clients::new(shard, config.limits, port_limit, audit), peers.clone());
+    let executor = Executor::new(at, clock, versions, network, runtime, siblings, connections);
 
-    let most = max_connections(config.shards);
     let gate =
         Rc::new(Gate::new(config.cluster_id, at, shape, &secrets, executor.network.tls.clone()));
-    let for_clients = (executor.clone(), gate.clone());
-    spawn(accept(
-        (client_listener, Side::Client),
-        most,
-        executor.clone(),
-        move |connection, room| {
-            let (executor, gate) = for_clients.clone();
-            serve_client(executor, gate, connection, room)
-        },
-    ));
-    let for_peers = (executor.clone(), gate.clone());
-    spawn(accept((peer_listener, Side::Peer), most, executor.clone(), move |connection, room| {
-        let (executor, gate) = for_peers.clone();
-        serve_peer(executor, gate, connection, room)
-    }));
+    let server = (executor.clone(), gate.clone());
+    let places = Places::new(port_limit, limit_of(config.limits.connections_per_address));
+    spawn(accept((client_listener, Side::Client), places, server.clone(), serve_client));
+    spawn(accept((peer_listener, Side::Peer), Places::new(port_limit, None), server, serve_peer));
     for (to, outbound) in peers {
         let address = config.peer_address(to).expect("peers were made from the config");
         spawn(dial_peer(executor.clone(), gate.clone(), to, address, outbound));
@@ -604,6 +608,9 @@ async fn run_shard(start: ShardThread) -> Result<(), StartError> {
                     // Fails if the asker has given up.
                     ShardCommand::Report(reply) => drop(reply.send(obeying.report())),
                     ShardCommand::Ping(reply) => drop(reply.send(())),
+                    ShardCommand::CheckToken(hash, reply) => {
+                        drop(reply.send(obeying.log_in(Claim::Token(hash))));
+                    }
                     ShardCommand::FollowRefusal(sibling) => obeying.follow_refusal(sibling),
                     ShardCommand::SiblingChecked(sibling) => obeying.sibling_checked(sibling),
                     ShardCommand::Wake => {}

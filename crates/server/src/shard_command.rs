@@ -2,9 +2,9 @@
 
 use palisade_control::MapUpdate;
 use palisade_shard::RangeEnvelope;
-use palisade_wire::ShardId;
+use palisade_wire::{LoginRefusal, ShardId, TokenHash};
 
-use crate::metrics::ShardReport;
+use crate::{access::login::Login, metrics::ShardReport};
 
 /// A message between the shards of one node, or from its other threads.
 #[derive(Debug)]
@@ -13,6 +13,8 @@ pub(crate) enum ShardCommand {
     Report(tokio::sync::oneshot::Sender<ShardReport>),
     /// Show that the shard works.
     Ping(tokio::sync::oneshot::Sender<()>),
+    /// Look up the user and the rights of a token.
+    CheckToken(TokenHash, tokio::sync::oneshot::Sender<Result<Login, LoginRefusal>>),
     /// A range or a node has changed.
     Install(MapUpdate),
     /// A message from one range to another.

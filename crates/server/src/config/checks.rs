@@ -16,6 +16,10 @@ const MAX_ROUND_TRIP_MS: u16 = 500;
 /// A lower limit on memory or disk space is a number that lacks its unit.
 const MIN_LIMIT_BYTES: u64 = 1 << 20;
 const MIN_CHECKPOINT_BYTES: u64 = 4 << 10;
+const MIN_ACCESS_BYTES: u64 = 64 << 10;
+
+/// Limit on `audit.kept_files`. A rotation renames them all.
+const MAX_KEPT_FILES: u16 = 1000;
 
 /// What is wrong with the value of a key, such as `nodes.2.host`.
 #[derive(Debug)]
@@ -58,6 +62,7 @@ pub(super) fn check(config: &Config) -> Result<(), Problem> {
     }
     check_secret(config)?;
     check_http(config)?;
+    check_limits_and_audit(config)?;
     check_clock(config)?;
     let log = config.log_options(ShardId(0));
     let is_segment_usable =
@@ -126,6 +131,25 @@ fn check_secret(config: &Config) -> Result<(), Problem> {
             Err(Problem::new(key, message))
         }
     }
+}
+
+fn check_limits_and_audit(Config { limits, audit, .. }: &Config) -> Result<(), Problem> {
+    let nonzero = |limit: Option<u64>| limit.filter(|bytes| *bytes > 0);
+    let sizes = [
+        ("limits.in_flight_bytes_per_user", nonzero(limits.in_flight_bytes_per_user)),
+        ("limits.in_flight_bytes_per_address", nonzero(limits.in_flight_bytes_per_address)),
+        ("audit.file_bytes", Some(audit.file_bytes)),
+    ];
+    for (key, bytes) in sizes {
+        if let Some(bytes @ ..MIN_ACCESS_BYTES) = bytes {
+            return Err(too_low(key, bytes, MIN_ACCESS_BYTES, "32MiB"));
+        }
+    }
+    if !(1..=MAX_KEPT_FILES).contains(&audit.kept_files) {
+        let key = "audit.kept_files";
+        return Err(Problem::new(key, format!("{key} must be between 1 and {MAX_KEPT_FILES}")));
+    }
+    Ok(())
 }
 
 fn check_http(config: &Config) -> Result<(), Problem> {

@@ -13,7 +13,7 @@ use toml::{
 use typed_arena::Arena;
 
 /// The ends of the keys whose values stay as they are typed.
-const TEXT_KEYS: [&str; 4] = ["_dir", "_file", "_address", "host"];
+const TEXT_KEYS: [&str; 4] = ["_dir", "file", "_address", "host"];
 
 /// The ends of the keys that are durations, with their units.
 const DURATION_KEYS: [(&str, Duration); 3] = [
@@ -149,7 +149,7 @@ fn plain_value<'t>(
     let digits = text.strip_prefix('n').filter(|_| key.ends_with("node")).unwrap_or(&text);
     let number: u64 = if let Ok(number) = digits.parse() {
         number
-    } else if key.ends_with("_bytes") {
+    } else if key.contains("_bytes") {
         parse_size::parse_size(&text).map_err(|_| "a size, such as \"512MiB\" or \"8GB\"")?
     } else if let Some((_, unit)) = DURATION_KEYS.iter().find(|(end, _)| key.ends_with(end)) {
         count_units(typed, *unit)?

@@ -147,6 +147,9 @@ impl Draft<'_> {
             tls.cert_file = self.bases.resolve("tls.cert_file", &tls.cert_file)?;
             tls.key_file = self.bases.resolve("tls.key_file", &tls.key_file)?;
         }
+        if let Some(file) = &mut self.config.audit.file {
+            *file = self.bases.resolve("audit.file", file)?;
+        }
         check(&self.config)?;
         let mut nonsense = nonsense(&self.config);
         if !has_data && !nonsense.is_empty() {

@@ -17,7 +17,11 @@ use super::{
     clock::ClockConfig,
     tls::{HttpConfig, TlsConfig, TlsMode},
 };
-use crate::{memory::available_bytes, reactor::ExecutorConfig};
+use crate::{
+    access::config::{AuditConfig, LimitsConfig},
+    memory::available_bytes,
+    reactor::ExecutorConfig,
+};
 
 /// The port for clients of a node's first shard, unless it is configured.
 pub const DEFAULT_CLIENT_PORT: u16 = 7000;
@@ -122,6 +126,12 @@ pub struct Config {
     /// Where the node listens, if that differs from its entry in `nodes`.
     #[serde(skip_serializing_if = "ListenConfig::is_empty")]
     pub listen: ListenConfig,
+    /// Limits for each user and each source address.
+    #[serde(skip_serializing_if = "is_default")]
+    pub limits: LimitsConfig,
+    /// Settings of the audit log.
+    #[serde(skip_serializing_if = "is_default")]
+    pub audit: AuditConfig,
     /// A fault to plant, in tests of the checks.
     #[cfg(feature = "planted-faults")]
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -159,6 +169,8 @@ impl Default for Config {
             http: HttpConfig::default(),
             tls: None,
             listen: ListenConfig::default(),
+            limits: LimitsConfig::default(),
+            audit: AuditConfig::default(),
             #[cfg(feature = "planted-faults")]
             planted_fault: None,
             nodes: vec![NodeConfig::default()],
@@ -182,6 +194,10 @@ impl ListenConfig {
     fn is_empty(&self) -> bool {
         *self == Self::default()
     }
+}
+
+fn is_default<T: Default + PartialEq>(table: &T) -> bool {
+    *table == T::default()
 }
 
 /// Number and advertised addresses of a node: those that its peers and clients dial.

@@ -1,98 +1,98 @@
-//! Connections of clients.
+//! The connection of a client, from its login to its end.
 
-use std::{mem, rc::Rc};
+use std::time::Duration;
 
 use futures_lite::FutureExt;
-use palisade_shard::Input;
-use palisade_wire::{
-    ClientHello, FrameDecoder, FrameKind, Offer, Outcome, Refusal, Rejection, Request, Response,
-    decode_exact,
-};
+use palisade_shard::ConnectionId;
+use palisade_wire::{Encode, FrameDecoder, FrameKind, PeerAddress, Refusal, write_frame};
 
 use super::{
+    client_login::log_in,
+    client_requests::RequestReader,
     handshake::{Gate, Handshake},
-    outbound::Outbound,
     refusals::{ConnectionError, Side},
-    sockets::{prepare, remote_address},
+    sockets::prepare,
     tunnel,
 };
-use crate::{executor::Executor, reactor::Connection};
+use crate::{
+    access::{audit::Event, client::Client, login::Ending, places::Place},
+    executor::Executor,
+    reactor::{Connection, sleep},
+};
 
-/// Serves one client until it disconnects or sends an invalid frame. Refuses it if the port has no
-/// `room`.
+/// How long the queued answers and the refusal are sent after a login has ended.
+const LINGER: Duration = Duration::from_millis(200);
+
+/// Serves one client until it disconnects, sends an invalid frame, or its login ends.
 pub(crate) async fn serve_client(
-    executor: Rc<Executor>,
-    gate: Rc<Gate>,
-    connection: Connection,
-    room: Result<(), Refusal>,
-) {
-    let address = remote_address(&connection);
-    if let Err(error) = serve(&executor, &gate, connection, room).await {
-        executor.report_connection(Side::Client, address, &error);
-    }
-}
-
-async fn serve(
     executor: &Executor,
     gate: &Gate,
-    mut accepting: Connection,
-    room: Result<(), Refusal>,
+    mut connection: Connection,
+    place: &Place,
 ) -> Result<(), ConnectionError> {
-    prepare(&accepting)?;
+    prepare(&connection)?;
     let mut decoder = FrameDecoder::for_handshake();
-    let handshake = Handshake { connection: &mut accepting, decoder: &mut decoder };
-    let check = |hello: &ClientHello| {
-        if hello.cluster_id.is_some_and(|expected| expected != gate.cluster_id) {
-            return Err(Refusal::OtherCluster { cluster_id: gate.cluster_id });
-        }
-        Offer::of(&hello.nonce).accept(executor.oldest_client())?;
-        room.map(|()| hello.key)
+    let handshake = Handshake { connection: &mut connection, decoder: &mut decoder };
+    let steps = async |handshake: &mut Handshake<'_>, certificate| {
+        log_in((executor, gate), handshake, certificate, place).await
     };
-    let port = (gate, &gate.clients);
-    let log_in = async |handshake: &mut Handshake<'_>, _| {
-        let (hello, payload, _) = handshake.receive_client_hello().await?;
-        Ok((hello, handshake.welcome_key(port, payload, check(&hello)?).await?))
-    };
-    let (hello, accepted) = handshake.accept(port, log_in).await?;
+    let (login, _seat, version) = handshake.accept((gate, &gate.clients), steps).await?;
     decoder.end_handshake();
-    let Connection { reader, writer, .. } = &mut accepting;
-    let (connection, outbound) =
-        (executor.new_connection(), Outbound::new(executor.queued_bytes.clone()));
-    outbound.set_version(Offer::of(&hello.nonce).version);
-    executor.clients.borrow_mut().insert(connection, outbound.clone());
-
-    let requests = async {
-        let partial = &executor.partial_of_clients;
-        let mut is_first = true;
-        loop {
-            let frame = partial.read_frame(reader, &mut decoder).await?;
-            if mem::take(&mut is_first) && frame.kind == FrameKind::Tunnel {
-                return Ok(Some(decode_exact(frame.payload)?));
-            }
-            if frame.kind != FrameKind::Request {
-                return Err(ConnectionError::UNEXPECTED);
-            }
-            let request = decode_exact::<Request>(frame.payload)?;
-            if request.operation.is_administrative() && !accepted.is_admin() {
-                let outcome = Outcome::Rejected(Rejection::NotPermitted);
-                executor.reject(connection, Response { request_id: request.request_id, outcome });
-                // Nothing else here may wait. Turns and other connections must go on.
-                futures_lite::future::yield_now().await;
-            } else {
-                executor.inbox.push(Input::Request { connection, request });
-            }
-            executor.inbox.wait_for_requests().await;
+    let (id, client) = executor.clients.borrow_mut().connect(login, place.address, version);
+    let result = match exchange(executor, (id, &client), &mut connection, &mut decoder).await {
+        Ok(Some(to)) => {
+            let stream = Handshake { connection: &mut connection, decoder: &mut decoder };
+            relay(executor, gate, &client, stream, to).await
         }
+        result => result.map(drop),
+    };
+    if let Some(Ending::Refused(refusal)) = client.disconnect() {
+        let error = Refusal::from(refusal).into();
+        executor.report_connection(Side::Client, place.address.to_string(), &error);
+    }
+    result
+}
+
+/// Reads requests and writes answers. Returns the target if the client requests a tunnel.
+async fn exchange(
+    executor: &Executor,
+    (id, client): (ConnectionId, &Client),
+    Connection { reader, writer, .. }: &mut Connection,
+    decoder: &mut FrameDecoder,
+) -> Result<Option<PeerAddress>, ConnectionError> {
+    let outbound = &client.outbound;
+    let requests = async {
+        let reading = RequestReader::new(executor, id, client).run(reader, decoder);
+        let ending = match client.until_ended(reading).await {
+            Ok(result) => return result.map(Some),
+            Err(ending) => ending,
+        };
+        if let Ending::Refused(refusal) = ending {
+            let refusal = Refusal::from(refusal);
+            outbound.push(|out| write_frame(out, FrameKind::Refusal, |out| refusal.encode(out)));
+        }
+        outbound.end();
+        sleep(LINGER).await;
+        Ok(None)
     };
     let answers = async {
         outbound.drain_into(writer).or(outbound.wait_closed()).await;
         if outbound.is_overfull() { Err(ConnectionError::Unread) } else { Ok(None) }
     };
     // Both end together, so that no queue or socket outlives its place among the connections.
-    let tunnel_to = requests.or(answers).await;
-    executor.clients.borrow_mut().remove(&connection);
-    outbound.close();
-    let Some(to) = tunnel_to? else { return Ok(()) };
-    let client = Handshake { connection: &mut accepting, decoder: &mut decoder };
-    tunnel::relay(executor, gate, client, to).await.map(drop)
+    requests.or(answers).await
+}
+
+/// Relays a tunnel while the login holds. Only its target can send a refusal within it.
+async fn relay(
+    executor: &Executor,
+    gate: &Gate,
+    client: &Client,
+    stream: Handshake<'_>,
+    to: PeerAddress,
+) -> Result<(), ConnectionError> {
+    client.outbound.close();
+    client.record(Event::Tunnel { to: to.to_string() });
+    let relayed = client.until_ended(Box::pin(tunnel::relay(executor, gate, stream, to))).await;
+    relayed.map_or(Ok(()), |result| result.map(drop))
 }

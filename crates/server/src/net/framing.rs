@@ -7,6 +7,7 @@ use palisade_wire::{Frame, FrameDecoder};
 use tokio::sync::Semaphore;
 
 use super::refusals::ConnectionError;
+use crate::access::quota::{Charge, Quota, Usage};
 use crate::reactor::{Reader, sleep};
 
 /// Frames beyond this length need room before their rest is read, in bytes.
@@ -40,12 +41,25 @@ impl PartialFrames {
         reader: &mut Reader,
         decoder: &mut FrameDecoder,
     ) -> Result<Frame, ConnectionError> {
+        Ok(self.read_frame_within(&Quota::default(), reader, decoder).await?.0)
+    }
+
+    /// Like [`PartialFrames::read_frame`], but a long frame needs room in a quota first. It counts
+    /// there until its charge is dropped.
+    pub(crate) async fn read_frame_within(
+        &self,
+        quota: &Quota,
+        reader: &mut Reader,
+        decoder: &mut FrameDecoder,
+    ) -> Result<(Frame, Option<Charge>), ConnectionError> {
         loop {
             if let Some(frame) = decoder.next_frame()? {
-                return Ok(frame);
+                return Ok((frame, None));
             }
             let bytes = decoder.partial_frame_bytes();
             if bytes > LONG_FRAME_BYTES {
+                quota.wait_for_room(Usage::Frame, || true).await;
+                let charge = quota.charge(Usage::Frame, bytes);
                 let permits = u32::try_from(bytes).expect("the decoder has checked the length");
                 let _room = self.0.acquire_many(permits).await.expect("it is never closed");
                 let missing = FRAME_ROOM_BYTES + bytes - decoder.buffer().len();
@@ -54,7 +68,7 @@ impl PartialFrames {
                     sleep(LONG_FRAME_TIMEOUT).await;
                     Err(ConnectionError::TimedOut)
                 };
-                return read_frame(reader, decoder).or(timeout).await;
+                return Ok((read_frame(reader, decoder).or(timeout).await?, Some(charge)));
             }
             read(reader, decoder).await?;
         }

@@ -1,12 +1,6 @@
-//! The steps of a connection's handshake, and the limits of the side that accepts.
+//! The steps of a connection's handshake.
 
-use std::{
-    cell::RefCell,
-    collections::{BTreeMap, VecDeque},
-    io,
-    rc::Rc,
-    time::Duration,
-};
+use std::{cell::RefCell, collections::BTreeMap, io, time::Duration};
 
 use bytes::{Bytes, BytesMut};
 use futures_lite::FutureExt;
@@ -26,16 +20,11 @@ use super::{
 };
 use crate::{
     reactor::{Connection, sleep},
-    signal::Signal,
     tls::NodeTls,
 };
 
 /// Time limit of a handshake on the side that accepts, including that of TLS.
 const ACCEPT_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// Connections to a port whose handshake may be under way. One more ends the oldest, so that those
-/// that send nothing keep no others out.
-const MAX_HANDSHAKES: usize = 256;
 
 /// Decides who may connect to a shard.
 #[derive(Debug)]
@@ -46,6 +35,8 @@ pub(crate) struct Gate {
     pub(crate) shape: Bytes,
     /// The key with which this shard connects to its peers.
     pub(crate) own_key: Option<AccessKey>,
+    /// A hello that names one of these keys may prove it at a full port.
+    pub(super) admin_keys: Vec<KeyId>,
     pub(crate) peers: Port,
     pub(crate) clients: Port,
     tls: Option<NodeTls>,
@@ -59,8 +50,6 @@ pub(crate) struct Port {
     side: Side,
     /// The keys that are accepted.
     keys: Keyring,
-    /// The connections whose handshake is under way, oldest first.
-    handshakes: RefCell<VecDeque<Rc<Signal>>>,
 }
 
 impl Gate {
@@ -77,11 +66,12 @@ impl Gate {
             at,
             shape: shape.to_bytes(),
             own_key: secrets.first().map(|secret| secret.key(AccessRole::Peer)),
-            peers: Port::new(Side::Peer, Keyring::new(secrets, &[AccessRole::Peer])),
-            clients: Port::new(
-                Side::Client,
-                Keyring::new(secrets, &[AccessRole::Client, AccessRole::Admin]),
-            ),
+            admin_keys: secrets.iter().map(|secret| secret.key(AccessRole::Admin).id()).collect(),
+            peers: Port { side: Side::Peer, keys: Keyring::new(secrets, &[AccessRole::Peer]) },
+            clients: Port {
+                side: Side::Client,
+                keys: Keyring::new(secrets, &[AccessRole::Client, AccessRole::Admin]),
+            },
             tls,
             peer_hosts: RefCell::default(),
         }
@@ -102,29 +92,6 @@ impl Gate {
     }
 }
 
-impl Port {
-    fn new(side: Side, keys: Keyring) -> Self {
-        Self { side, keys, handshakes: RefCell::default() }
-    }
-
-    /// Adds a handshake. Returns the signal that ends it.
-    fn begin(&self) -> Rc<Signal> {
-        let signal = Rc::new(Signal::default());
-        let mut handshakes = self.handshakes.borrow_mut();
-        if handshakes.len() >= MAX_HANDSHAKES
-            && let Some(oldest) = handshakes.pop_front()
-        {
-            oldest.raise();
-        }
-        handshakes.push_back(signal.clone());
-        signal
-    }
-
-    fn end(&self, signal: &Rc<Signal>) {
-        self.handshakes.borrow_mut().retain(|other| !Rc::ptr_eq(other, signal));
-    }
-}
-
 /// A connection during its handshake.
 #[derive(Debug)]
 pub(crate) struct Handshake<'a> {
@@ -133,7 +100,7 @@ pub(crate) struct Handshake<'a> {
 }
 
 impl Handshake<'_> {
-    /// Accepts a connection to a port, within the limits of a handshake. Begins TLS if the other
+    /// Accepts a connection to a port, within the time of a handshake. Begins TLS if the other
     /// side does, and then calls `log_in` with that side's certificate.
     ///
     /// # Errors
@@ -157,14 +124,7 @@ impl Handshake<'_> {
             }
             result
         };
-        let ended = port.begin();
-        let evicted = async {
-            ended.wait().await;
-            Err(ConnectionError::TimedOut)
-        };
-        let result = accepting.or(timeout(ACCEPT_TIMEOUT)).or(evicted).await;
-        port.end(&ended);
-        result
+        accepting.or(timeout(ACCEPT_TIMEOUT)).await
     }
 
     async fn accept_tls(

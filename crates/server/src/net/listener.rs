@@ -1,53 +1,70 @@
-//! Accepts connections, and bounds their number.
+//! Accepts the connections at a port, and reports those that fail.
 
-use std::{cell::Cell, future::Future, rc::Rc, time::Duration};
+use std::{rc::Rc, time::Duration};
 
-use palisade_wire::Refusal;
+use futures_lite::{FutureExt, future::yield_now};
 
-use super::{refusals::Side, sockets::remote_address};
+use super::{
+    handshake::Gate,
+    refusals::{ConnectionError, Side},
+    sockets::remote_address,
+};
 use crate::{
+    access::{
+        audit::Event,
+        places::{Place, Places},
+    },
     executor::Executor,
     reactor::{Connection, TcpListener, sleep, spawn},
 };
 
-/// Connections beyond the limit that may be open until their handshake has refused them.
-const MAX_REFUSING: usize = 8;
-
-/// Accepts connections, and serves each in a task of its own. Beyond `max_connections`, `serve`
-/// receives the refusal to send.
-pub(crate) async fn accept<F>(
+/// Accepts connections, and serves each in a task of its own. That ends if its handshake is evicted
+/// before `serve` occupies the place.
+pub(crate) async fn accept<S>(
     (listener, side): (TcpListener, Side),
-    max_connections: usize,
-    executor: Rc<Executor>,
-    serve: impl Fn(Connection, Result<(), Refusal>) -> F,
+    places: Rc<Places>,
+    (executor, gate): (Rc<Executor>, Rc<Gate>),
+    serve: S,
 ) where
-    F: Future<Output = ()> + 'static,
+    S: AsyncFn(&Executor, &Gate, Connection, &Place) -> Result<(), ConnectionError>,
+    S: Copy + 'static,
 {
-    let limit = u32::try_from(max_connections).unwrap_or(u32::MAX);
-    let full = Refusal::TooManyConnections { limit };
-    let (open, refusing) = (Rc::new(Cell::new(0)), Rc::new(Cell::new(0)));
     loop {
-        let accepted = match listener.accept().await {
-            Ok(accepted) => accepted,
+        let connection = match listener.accept().await {
+            Ok(connection) => connection,
             Err(error) => {
                 tracing::warn!("cannot accept a connection: {error}");
                 sleep(Duration::from_millis(100)).await;
                 continue;
             }
         };
-        let (count, room) = if open.get() < max_connections {
-            (open.clone(), Ok(()))
-        } else if refusing.get() < MAX_REFUSING {
-            (refusing.clone(), Err(full))
-        } else {
-            executor.report_connection(side, remote_address(&accepted), &full.into());
-            continue;
-        };
-        count.set(count.get() + 1);
-        let connection = serve(accepted, room);
+        let Some(address) = remote_address(&connection) else { continue };
+        let (executor, gate, place) = (executor.clone(), gate.clone(), places.begin(address));
         spawn(async move {
-            connection.await;
-            count.set(count.get() - 1);
+            let evicted = async {
+                place.evicted().await;
+                Err(ConnectionError::Evicted)
+            };
+            if let Err(error) = evicted.or(serve(&executor, &gate, connection, &place)).await {
+                report(&executor, side, &place, &error);
+            }
         });
+        // An evicted handshake must close its socket before a flood opens more.
+        yield_now().await;
     }
+}
+
+/// Counts, logs and audits a connection that this side has refused or ended.
+fn report(executor: &Executor, side: Side, place: &Place, error: &ConnectionError) {
+    let detail = match error {
+        ConnectionError::Closed | ConnectionError::Io(_) => return,
+        ConnectionError::Refused(refusal) => refusal.to_string(),
+        _ => error.to_string(),
+    };
+    executor.report_connection(side, place.address.to_string(), error);
+    let event = match place.is_open() {
+        true => Event::ConnectionEnded { reason: error.name(), detail },
+        false => Event::ConnectionRefused { reason: error.name(), detail },
+    };
+    executor.clients.borrow().record(side, place, event);
 }

@@ -14,6 +14,8 @@
 
 mod blocking;
 pub(crate) mod client_connections;
+mod client_login;
+mod client_requests;
 mod dial;
 pub(crate) mod discovery;
 pub(crate) mod framing;

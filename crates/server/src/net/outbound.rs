@@ -15,7 +15,7 @@ use std::{
 use bytes::BytesMut;
 use palisade_wire::ClusterVersion;
 
-use crate::{reactor::Writer, signal::Signal};
+use crate::{access::quota::Charge, reactor::Writer, signal::Signal};
 
 /// Limit on the queued bytes of a slow receiver. Further frames are refused.
 const MAX_QUEUED_BYTES: usize = 64 * 1024 * 1024;
@@ -47,8 +47,10 @@ pub(crate) struct Outbound {
     spare: RefCell<BytesMut>,
     queued_bytes: Cell<usize>,
     shared_bytes: QueuedBytes,
-    /// True while frames that have left the queue are sent.
-    is_sending: Cell<bool>,
+    /// Bytes that have left the queue, and are being sent.
+    sending_bytes: Cell<usize>,
+    /// The queued bytes and those being sent, in the quota of a client.
+    charge: Option<Charge>,
     filled: Signal,
     closing: Signal,
     closed: Cell<bool>,
@@ -59,9 +61,9 @@ pub(crate) struct Outbound {
 }
 
 impl Outbound {
-    pub(crate) fn new(shared_bytes: QueuedBytes) -> Rc<Self> {
+    pub(crate) fn new(shared_bytes: QueuedBytes, charge: Charge) -> Rc<Self> {
         let mut outbound = Self::default();
-        outbound.shared_bytes = shared_bytes;
+        (outbound.shared_bytes, outbound.charge) = (shared_bytes, Some(charge));
         Rc::new(outbound)
     }
 
@@ -108,11 +110,18 @@ impl Outbound {
         self.closing.raise();
     }
 
-    /// Closes the connection once all frames are sent, and opens no other: the peer was removed
-    /// from the cluster.
+    /// Closes the connection once all frames are sent, and opens no other.
     pub(crate) fn end(&self) {
         self.has_ended.set(true);
         self.filled.raise();
+    }
+
+    /// Closes the queue of a connection that no task writes any more, and frees its memory.
+    pub(crate) fn discard(&self) {
+        self.close();
+        self.sending_bytes.set(0);
+        self.spare.take();
+        self.drop_queued();
     }
 
     /// Returns true if no other connection is to be opened.
@@ -124,7 +133,7 @@ impl Outbound {
     /// them may have been sent.
     pub(crate) fn reopen(&self, version: ClusterVersion, hello: impl FnOnce(&mut BytesMut)) {
         self.version.set(Some(version));
-        self.is_sending.set(false);
+        self.sending_bytes.set(0);
         self.drop_queued();
         self.add(&mut self.urgent.borrow_mut(), hello);
         self.closed.set(false);
@@ -156,7 +165,7 @@ impl Outbound {
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.queued_bytes.get() == 0 && !self.is_sending.get()
+        self.queued_bytes.get() == 0 && self.sending_bytes.get() == 0
     }
 
     /// Waits until this side closes the connection.
@@ -174,12 +183,12 @@ impl Outbound {
                 return;
             }
             while let Some(frames) = self.take() {
-                self.is_sending.set(true);
                 let (sent, mut frames) = writer.write_all(frames).await;
                 if sent.is_err() {
                     return self.close();
                 }
-                self.is_sending.set(false);
+                self.sending_bytes.set(0);
+                self.count(self.queued_bytes.get());
                 frames.clear();
                 if frames.capacity() <= KEPT_BYTES {
                     self.spare.replace(frames);
@@ -195,6 +204,7 @@ impl Outbound {
     fn take(&self) -> Option<BytesMut> {
         let urgent = self.urgent.take();
         let next = if urgent.is_empty() { self.frames.borrow_mut().pop_front()? } else { urgent };
+        self.sending_bytes.set(next.len());
         self.count(self.queued_bytes.get() - next.len());
         Some(next)
     }
@@ -231,6 +241,9 @@ impl Outbound {
     fn count(&self, queued_bytes: usize) {
         let before = self.queued_bytes.replace(queued_bytes);
         self.shared_bytes.set(self.shared_bytes.get() + queued_bytes - before);
+        if let Some(charge) = &self.charge {
+            charge.set(queued_bytes + self.sending_bytes.get());
+        }
     }
 }
 
@@ -245,6 +258,11 @@ mod tests {
     use bytes::BufMut;
 
     use super::*;
+    use crate::access::quota::{Quota, Usage};
+
+    fn queue(shared: QueuedBytes) -> Rc<Outbound> {
+        Outbound::new(shared, Quota::default().charge(Usage::Answer, 0))
+    }
 
     fn write(byte: u8, bytes: usize) -> impl FnOnce(&mut BytesMut) {
         move |out| out.put_bytes(byte, bytes)
@@ -257,26 +275,26 @@ mod tests {
 
     #[test]
     fn urgent_frames_precede_others_and_frames_stay_whole() {
-        let outbound = Outbound::new(QueuedBytes::default());
+        let outbound = queue(QueuedBytes::default());
         assert!(outbound.push(write(1, WRITE_BYTES - 1)) && outbound.push(write(1, 9)));
         assert!(outbound.push(write(2, 9)));
         assert!(outbound.push_urgent(write(3, 9)));
         assert_eq!(take_all(&outbound), [(3, 9), (1, WRITE_BYTES + 8), (2, 9)]);
-        assert!(outbound.is_empty());
+        assert_eq!(outbound.queued_bytes(), 0);
     }
 
     #[test]
     fn queues_are_limited_each_and_together() {
         let shared = QueuedBytes::default();
-        let full = Outbound::new(shared.clone());
+        let full = queue(shared.clone());
         while full.push(write(0, 1 << 20)) {}
         assert_eq!(shared.get(), MAX_QUEUED_BYTES + (1 << 20));
-        let others: Vec<_> = (0..3).map(|_| Outbound::new(shared.clone())).collect();
+        let others: Vec<_> = (0..3).map(|_| queue(shared.clone())).collect();
         for other in &others {
             while other.push(write(0, 1 << 20)) {}
         }
         assert!(shared.get() > MAX_SHARED_BYTES);
-        let modest = Outbound::new(shared.clone());
+        let modest = queue(shared.clone());
         assert!(modest.push(write(0, FAIR_BYTES)) && modest.push(write(0, 1)));
         assert!(!modest.push(write(0, 1)));
         drop((full, others));

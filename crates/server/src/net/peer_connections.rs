@@ -18,10 +18,14 @@ use super::{
     handshake::{Gate, Handshake},
     outbound::Outbound,
     refusals::{ConnectionError, Side},
-    sockets::{prepare_for_peer, remote_address},
+    sockets::prepare_for_peer,
     tls_handshake::watch,
 };
 use crate::{
+    access::{
+        audit::{Actor, Event},
+        places::{Place, Priority},
+    },
     executor::Executor,
     reactor::{Connection, sleep, spawn},
     time::Link,
@@ -173,24 +177,12 @@ async fn proves_removal(executor: &Executor, gate: &Gate, peer: (PeerAddress, &E
 }
 
 /// Receives a peer's messages, until it disconnects or sends an invalid frame. Refuses it if the
-/// port has no `room`.
+/// port has no room.
 pub(crate) async fn serve_peer(
-    executor: Rc<Executor>,
-    gate: Rc<Gate>,
-    connection: Connection,
-    room: Result<(), Refusal>,
-) {
-    let address = remote_address(&connection);
-    if let Err(error) = receive(&executor, &gate, connection, room).await {
-        executor.report_connection(Side::Peer, address, &error);
-    }
-}
-
-async fn receive(
     executor: &Executor,
     gate: &Gate,
     mut connection: Connection,
-    room: Result<(), Refusal>,
+    place: &Place,
 ) -> Result<(), ConnectionError> {
     prepare_for_peer(&connection)?;
     let mut decoder = FrameDecoder::for_handshake();
@@ -199,9 +191,12 @@ async fn receive(
     let log_in = async |handshake: &mut Handshake<'_>, certificate: Option<Verified>| {
         let payload = handshake.receive_as_acceptor(FrameKind::PeerHello).await?.payload;
         let hello = decode_exact::<PeerHello>(payload.clone())?;
+        place.actor.replace(Some(Actor::node(hello.from.node)));
         check_hello(executor, gate, &hello, certificate.as_ref())?;
-        room?;
+        place.room(Priority::Normal)?;
         handshake.welcome_key(port, payload, hello.key).await?;
+        place.occupy(Priority::Normal)?;
+        executor.clients.borrow().record(Side::Peer, place, Event::Login);
         Ok((hello, certificate))
     };
     let (hello, certificate) = handshake.accept(port, log_in).await?;

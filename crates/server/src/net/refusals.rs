@@ -30,6 +30,8 @@ pub(crate) enum ConnectionError {
     Invalid(#[from] WireError),
     #[error("a handshake or a frame has not arrived in time")]
     TimedOut,
+    #[error("too many handshakes are in progress, and this was the oldest of its address")]
+    Evicted,
     #[error("the client does not read its answers")]
     Unread,
 }
@@ -71,7 +73,7 @@ impl ConnectionError {
             Self::Tls(cause) => cause.name(),
             Self::TlsNotConfigured => TlsError::NoTls.name(),
             Self::Invalid(_) => "invalid_frame",
-            Self::TimedOut => "timeout",
+            Self::TimedOut | Self::Evicted => "timeout",
             Self::Unread => "unread_answers",
             Self::Refused(refusal) => match refusal {
                 Refusal::OtherCluster { .. } => "other_cluster",

@@ -1,6 +1,11 @@
 //! Options of the sockets of connections.
 
-use std::{io, net::TcpStream, os::fd::AsRawFd, time::Duration};
+use std::{
+    io,
+    net::{SocketAddr, TcpStream},
+    os::fd::AsRawFd,
+    time::Duration,
+};
 
 use socket2::{SockRef, TcpKeepalive};
 
@@ -19,12 +24,9 @@ const USER_TIMEOUT: Duration = Duration::from_secs(20);
 /// queued, but not what the kernel has.
 const UNSENT_BYTES: u32 = 128 * 1024;
 
-/// Returns the address of the other side, for the log.
-pub(crate) fn remote_address(stream: &impl AsRawFd) -> String {
-    match SockRef::from(stream).peer_addr().map(|address| address.as_socket()) {
-        Ok(Some(address)) => address.to_string(),
-        _ => "an address that has disconnected".to_owned(),
-    }
+/// Returns the address of the other side, or `None` if it has disconnected.
+pub(crate) fn remote_address(stream: &impl AsRawFd) -> Option<SocketAddr> {
+    SockRef::from(stream).peer_addr().ok()?.as_socket()
 }
 
 /// Sets the options of a connection to a peer.

@@ -1,0 +1,96 @@
+//! Describes the requests that the audit log records with their outcome.
+
+use palisade_access::{PolicyError, PolicyReply, PolicyRequest, request_kind};
+use palisade_control::Change;
+use palisade_wire::{CompactionState, Mode, Operation, Outcome, Protection, RangeId, Rejection};
+
+use super::event::Event;
+
+const MALFORMED: &str = "a malformed change";
+
+/// An administrative change or a backup that awaits its outcome.
+#[derive(Debug)]
+pub(crate) struct Action {
+    request: &'static str,
+    detail: String,
+    kind: Kind,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+enum Kind {
+    Change,
+    /// Asks whether a compaction has ended.
+    Poll,
+    Backup,
+}
+
+impl Action {
+    /// Returns the action of a permitted request, or `None` if it is not recorded.
+    #[inline]
+    pub(crate) fn of(operation: &Operation) -> Option<Box<Self>> {
+        let kind = match operation {
+            Operation::Protect(Protection::Backup { .. }) => Kind::Backup,
+            Operation::Compact { ticket: 1.. } => Kind::Poll,
+            _ if operation.is_administrative() => Kind::Change,
+            _ => return None,
+        };
+        let detail = describe(operation)?;
+        Some(Box::new(Self { request: request_kind(operation), detail, kind }))
+    }
+
+    /// Returns the event, or `None` for an outcome after which the client only asks again.
+    pub(crate) fn end(self, outcome: &Outcome) -> Option<Event> {
+        let Self { request, mut detail, kind } = self;
+        let outcome = match outcome {
+            Outcome::Rejected(Rejection::NotServing { .. } | Rejection::NotHere) => return None,
+            Outcome::Rejected(rejection) => rejection.name(),
+            Outcome::Compaction(progress) => match progress.state {
+                CompactionState::Running if kind == Kind::Poll => return None,
+                CompactionState::Running => "running",
+                CompactionState::Complete => "done",
+                CompactionState::Incomplete => "incomplete",
+            },
+            Outcome::Policy(reply) => match PolicyReply::from_bytes(reply) {
+                PolicyReply::Failed(PolicyError::Conflict { .. }) => return None,
+                PolicyReply::Failed(PolicyError::OutcomeUnknown) => Rejection::Unknown.name(),
+                PolicyReply::Failed(error) => {
+                    detail = format!("{detail} ({error})");
+                    "failed"
+                }
+                _ => "done",
+            },
+            _ => "done",
+        };
+        Some(match kind {
+            Kind::Change | Kind::Poll => Event::Change { request, detail, outcome },
+            Kind::Backup => Event::Backup { detail, outcome },
+        })
+    }
+}
+
+/// Returns the details of an action, or `None` if the request only reads.
+#[cold]
+fn describe(operation: &Operation) -> Option<String> {
+    Some(match operation {
+        Operation::Control(change) => match Change::from_bytes(change) {
+            // Every map refuses it. Clients send it as a barrier before they read the map.
+            Ok(Change::SetMode { range: RangeId::CONTROL, mode: Mode::Chain, .. }) => return None,
+            Ok(change) => change.to_string(),
+            Err(_) => MALFORMED.to_owned(),
+        },
+        Operation::Policy(request) => match PolicyRequest::from_bytes(request) {
+            Ok(PolicyRequest::Read | PolicyRequest::Number) => return None,
+            Ok(PolicyRequest::Update(update)) => {
+                update.changes.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ")
+            }
+            Err(_) => MALFORMED.to_owned(),
+        },
+        Operation::Transfer { range, to } => format!("{range}: {to} becomes the leader"),
+        Operation::MarkRestore { range, mark } => {
+            let step = if mark.ended_ts.is_some() { "ends" } else { "begins" };
+            format!("{range}: the restore of {} {step}", mark.begun_ts)
+        }
+        Operation::Protect(Protection::Backup { at_ts }) => format!("the snapshot at {at_ts}"),
+        _ => String::new(),
+    })
+}
