@@ -1,1 +1,281 @@
 //! TLS at the ports of nodes.
+
+use std::{
+    fs,
+    io::{self, Read, Write},
+    net::{SocketAddr, TcpListener, TcpStream},
+    process::{Command, Stdio},
+    thread,
+    time::{Duration, Instant, SystemTime},
+};
+
+use bytes::BytesMut;
+use palisade_cluster::{Cluster, ClusterOptions, TlsMode};
+use palisade_server::ExecutorConfig;
+use palisade_tls::{
+    Authority, CertificateFault, ClientTls, Identity, Issued, NO_TLS_ANSWER, Opening, Pem, Session,
+    TlsError, Validity,
+};
+use palisade_wire::{
+    AccessRole, Encode, Frame, FrameDecoder, FrameKind, Initiator, LoginRefusal, NodeId, Offer,
+    PeerAddress, PeerHello, Refusal, ShardId, decode_exact, write_frame,
+};
+
+use crate::support::{run, secure, text};
+
+const PATIENCE: Duration = Duration::from_secs(60);
+const HOST: &str = "127.0.0.1";
+
+/// Returns two nodes that do not run yet. The tests start node 0, and act as node 1.
+fn prepare(mode: TlsMode) -> Cluster {
+    let options = ClusterOptions { nodes: 2, shards: 1, tls: Some(mode), ..secure::options() };
+    Cluster::prepare(options).unwrap()
+}
+
+fn start_first_node() -> Cluster {
+    let mut cluster = prepare(TlsMode::Required);
+    cluster.start_node(0).unwrap();
+    wait_for_log(&cluster, "cannot connect to n1");
+    cluster
+}
+
+fn wait_for_log(cluster: &Cluster, words: &str) {
+    let deadline = Instant::now() + PATIENCE;
+    while !fs::read_to_string(cluster.log_path(0)).unwrap().contains(words) {
+        assert!(Instant::now() < deadline, "no {words:?} in {}", cluster.last_words(0));
+        thread::sleep(Duration::from_millis(10));
+    }
+}
+
+fn node_certificate(authority: &Authority, host: &str) -> Issued {
+    authority.issue_node(&[host], Validity::days(1)).unwrap()
+}
+
+/// Why a connection has ended.
+#[derive(Debug, PartialEq)]
+enum End {
+    Closed,
+    Tls(TlsError),
+    Refused(Refusal),
+}
+
+/// The test's side of a connection between peers.
+struct Peer {
+    socket: TcpStream,
+    session: Session,
+    decoder: FrameDecoder,
+}
+
+impl Peer {
+    fn start_tls(socket: TcpStream, session: Session) -> Result<Self, End> {
+        socket.set_read_timeout(Some(PATIENCE)).and_then(|()| socket.set_nodelay(true)).unwrap();
+        let mut peer = Self { socket, session, decoder: FrameDecoder::default() };
+        while peer.session.is_handshaking() {
+            let mut records = BytesMut::new();
+            peer.session.flush(&mut records);
+            peer.socket.write_all(&records).unwrap();
+            peer.read()?;
+        }
+        Ok(peer)
+    }
+
+    /// Connects to node 0 as node 1, with a certificate and the cluster's secret.
+    fn log_in(cluster: &Cluster, own: &Issued) -> Result<Self, End> {
+        let [chain, key] = [&*own.certificate_pem, &own.key_pem].map(Pem::bytes);
+        let tls =
+            ClientTls::load(&Pem::file(cluster.certificates().ca_file()), Some((&chain, &key)));
+        let socket = TcpStream::connect(cluster.peer_address(0)).unwrap();
+        let mut peer =
+            Self::start_tls(socket, Session::connect(tls.unwrap().config(), HOST).unwrap())?;
+        let (hello, initiator) = hello(cluster);
+        peer.send(&frame(FrameKind::PeerHello, &hello));
+        let welcome = decode_exact(peer.receive()?.payload).unwrap();
+        let proof = initiator.bound_to(peer.session.binding().ok()).check(&welcome).unwrap();
+        peer.send(&frame(FrameKind::Proof, &proof.unwrap()));
+        Ok(peer)
+    }
+
+    fn send(&mut self, frame: &[u8]) {
+        let mut records = BytesMut::new();
+        self.session.send(frame, &mut records).unwrap();
+        self.socket.write_all(&records).unwrap();
+    }
+
+    fn receive(&mut self) -> Result<Frame, End> {
+        loop {
+            match self.decoder.next_frame().unwrap() {
+                Some(Frame { kind: FrameKind::Refusal, payload }) => {
+                    return Err(End::Refused(decode_exact(payload).unwrap()));
+                }
+                Some(frame) => return Ok(frame),
+                None => self.read()?,
+            }
+        }
+    }
+
+    fn read(&mut self) -> Result<(), End> {
+        let mut bytes = [0; 4096];
+        match self.socket.read(&mut bytes) {
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => Ok(()),
+            Ok(0) => Err(End::Closed),
+            read => self
+                .session
+                .receive(&bytes[..read.unwrap()], self.decoder.buffer())
+                .map_err(End::Tls),
+        }
+    }
+}
+
+fn hello(cluster: &Cluster) -> (PeerHello, Initiator) {
+    let [to, from] = [0, 1].map(|node| PeerAddress { node: NodeId(node), shard: ShardId(0) });
+    let key = cluster.secret().unwrap().key(AccessRole::Peer);
+    let cluster_id = cluster.client_options().cluster_id.unwrap();
+    let nonce = Offer::NEWEST.in_nonce([7; _]);
+    let hello = PeerHello { cluster_id, from, to, key: Some(key.id()), nonce };
+    (hello, Initiator::new(Some(key), &hello))
+}
+
+fn frame(kind: FrameKind, message: &impl Encode) -> BytesMut {
+    let mut out = BytesMut::new();
+    write_frame(&mut out, kind, |out| message.encode(out));
+    out
+}
+
+#[test]
+fn nodes_on_all_executors_replicate_and_keep_time_over_tls() {
+    run(async {
+        let mut cluster =
+            Cluster::prepare(ClusterOptions { shards: 1, ..secure::options() }).unwrap();
+        let executors = [ExecutorConfig::Ring, ExecutorConfig::Glommio, ExecutorConfig::Epoll];
+        for (node, executor) in (0..).zip(executors) {
+            if executor.probe(1).is_ok() {
+                cluster.change_config(node, |config| config.executor = executor);
+            }
+            cluster.start_node(node).unwrap();
+        }
+        // This includes the clock of each node.
+        let client = cluster.wait_until_serving().await.unwrap();
+        let value = Vec::from_iter(0..251).repeat(3_000);
+        // The lowest and the highest range have different modes, and a chain needs every node.
+        for key in [vec![0], vec![255]] {
+            client.put(key.clone(), value.clone()).await.unwrap();
+            assert!(client.get(key).await.unwrap().unwrap().value == value);
+        }
+        for node in 0..3 {
+            let log = fs::read_to_string(cluster.log_path(node)).unwrap();
+            assert!(!log.contains(&TlsError::Broken.to_string()), "{log}");
+        }
+    });
+}
+
+#[test]
+fn peer_with_the_secret_is_refused_without_the_certificate_of_its_node() {
+    let cluster = start_first_node();
+    let ca = cluster.certificates().authority();
+    let foreign = Authority::create("foreign", Validity::days(1)).unwrap();
+    let not_after = SystemTime::now() - Duration::from_secs(60);
+    let expired = ca.issue_node(&[HOST], Validity { not_after, ..Validity::days(0) }).unwrap();
+    let user = ca.issue_user(HOST, Validity::days(1)).unwrap();
+    let alert = |fault| End::Tls(TlsError::OwnCertificate(fault));
+    for (own, end, logged) in [
+        (expired, alert(CertificateFault::OutsideValidity), "has expired"),
+        (node_certificate(&foreign, HOST), alert(CertificateFault::ForeignAuthority), "trusted"),
+        (user, alert(CertificateFault::WrongPurpose), "wrong purpose"),
+        (node_certificate(ca, "db-9"), End::Refused(LoginRefusal::NotANode.into()), "the host"),
+    ] {
+        assert_eq!(Peer::log_in(&cluster, &own).err(), Some(end));
+        wait_for_log(&cluster, logged);
+    }
+    Peer::log_in(&cluster, &node_certificate(ca, HOST)).unwrap();
+
+    let (mut plain, mut answer) =
+        (TcpStream::connect(cluster.peer_address(0)).unwrap(), Vec::new());
+    plain.write_all(&frame(FrameKind::PeerHello, &hello(&cluster).0)).unwrap();
+    plain.read_to_end(&mut answer).unwrap();
+    assert_eq!(answer, frame(FrameKind::Refusal, &Refusal::from(LoginRefusal::TlsNeeded)));
+}
+
+/// Answers the next connection as a node without TLS. Returns how the connection began.
+fn answer_without_tls(listener: &TcpListener) -> Option<Opening> {
+    let (mut socket, mut first) = (listener.accept().unwrap().0, [0; 6]);
+    socket.read_exact(&mut first).and_then(|()| socket.write_all(NO_TLS_ANSWER)).unwrap();
+    // The node ends the connection, perhaps with a reset.
+    let _ = socket.read_to_end(&mut Vec::new());
+    Opening::of(&first)
+}
+
+#[test]
+fn node_dials_without_tls_only_if_that_is_optional_and_the_peer_speaks_none() {
+    for (mode, after_no_tls) in
+        [(TlsMode::Required, Opening::Tls), (TlsMode::Optional, Opening::Plain)]
+    {
+        for is_discovering in [true, false] {
+            let mut cluster = prepare(mode);
+            let (files, address) = (cluster.certificates(), cluster.peer_address(1));
+            let wrong = node_certificate(files.authority(), "db-9");
+            let [chain, key] = [wrong.certificate_pem, wrong.key_pem].map(Pem::bytes);
+            let (wrong, _) =
+                Identity::load(&Pem::file(files.ca_file()), (&chain, &key), "db-9").unwrap();
+            let early = is_discovering.then(|| TcpListener::bind(address).unwrap());
+            cluster.start_node(0).unwrap();
+            let listener = early.unwrap_or_else(|| {
+                wait_for_log(&cluster, "cannot connect to n1");
+                TcpListener::bind(address).unwrap()
+            });
+
+            let session = Session::accept(wrong.peer_port()).unwrap();
+            let end = Peer::start_tls(listener.accept().unwrap().0, session).err();
+            assert_eq!(end, Some(End::Tls(TlsError::OwnCertificate(CertificateFault::WrongName))));
+            let openings = [(); 2].map(|()| answer_without_tls(&listener).unwrap());
+            assert_eq!(openings, [Opening::Tls, after_no_tls], "{mode:?}, {is_discovering}");
+            wait_for_log(&cluster, "the other side's certificate is not valid for the host");
+        }
+    }
+}
+
+#[test]
+fn bad_replacement_changes_nothing_and_a_new_authority_ends_old_connections() {
+    let mut cluster = start_first_node();
+    let (files, next) =
+        (cluster.certificates(), Authority::create("next", Validity::days(9)).unwrap());
+    files.install(0, &node_certificate(&next, HOST)).unwrap();
+    wait_for_log(&cluster, "The node keeps its certificate");
+    let mut open = Peer::log_in(&cluster, &node_certificate(files.authority(), HOST)).unwrap();
+
+    files.trust(&[&next]).unwrap();
+    assert_eq!(open.receive(), Err(End::Closed));
+    assert!(open.session.has_ended(), "the node sends close_notify");
+    Peer::log_in(&cluster, &node_certificate(&next, HOST)).unwrap();
+    wait_for_log(&cluster, "expires at");
+
+    fs::write(files.key_file(1), "").unwrap();
+    cluster.start_node(1).unwrap();
+    assert!(!cluster.wait_until_ended(1).unwrap());
+    assert!(cluster.last_words(1).contains("node-1.key\" has no usable private key"));
+}
+
+fn s_client(cluster: &Cluster, address: SocketAddr, arguments: &str) -> (bool, String) {
+    let verify = format!("-CAfile ca.crt -verify_ip {HOST} -verify_return_error -x509_strict");
+    let line = format!("s_client -brief -connect {address} {verify} {arguments}");
+    let mut openssl = Command::new("openssl");
+    openssl.args(line.split(' ')).current_dir(cluster.dir()).stdin(Stdio::null());
+    let output = openssl.output().expect("this test needs the program openssl");
+    (output.status.success(), text(&output))
+}
+
+#[test]
+fn openssl_connects_to_both_ports_with_tls_1_3_only() {
+    let cluster = start_first_node();
+    let (clients, peers) = (cluster.addresses()[0], cluster.peer_address(0));
+    for (address, own) in [(clients, ""), (peers, " -cert node-1.crt -key node-1.key")] {
+        let (is_ok, shown) = s_client(&cluster, address, &format!("-tls1_3{own}"));
+        assert!(
+            is_ok && shown.contains("TLSv1.3") && shown.contains("Verification: OK"),
+            "{shown}"
+        );
+        let (is_ok, shown) = s_client(&cluster, address, &format!("-tls1_2{own}"));
+        assert!(!is_ok && shown.contains("alert protocol version"), "{shown}");
+    }
+    let (_, shown) = s_client(&cluster, peers, "-ign_eof");
+    assert!(shown.contains("alert certificate required"), "{shown}");
+}

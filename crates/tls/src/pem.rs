@@ -61,8 +61,8 @@ impl Pem {
 impl fmt::Debug for Pem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.0 {
-            Source::File(path) => write!(f, "Pem({path:?})"),
-            Source::Bytes(_) => f.write_str("Pem(..)"),
+            Source::File(path) if !is_pem_text(path) => write!(f, "Pem({path:?})"),
+            _ => f.write_str("Pem(..)"),
         }
     }
 }
@@ -141,8 +141,13 @@ impl fmt::Debug for PemText {
     }
 }
 
+/// Returns true if a path is the contents of a file, given by mistake. It must not be shown.
+fn is_pem_text(path: &Path) -> bool {
+    path.to_string_lossy().contains("-----BEGIN")
+}
+
 fn read_file(path: &Path, role: &str) -> Result<Vec<u8>, LoadError> {
-    if path.to_string_lossy().contains("-----BEGIN") {
+    if is_pem_text(path) {
         return Err(LoadError(format!("the {role} file needs a path, and was given PEM text")));
     }
     let mut bytes = Vec::new();

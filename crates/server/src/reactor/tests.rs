@@ -1,7 +1,7 @@
 //! The behaviour that all executors share.
 
 use std::{
-    io,
+    io::{self, Read},
     net::SocketAddr,
     thread,
     time::{Duration, Instant},
@@ -9,6 +9,7 @@ use std::{
 
 use bytes::BytesMut;
 use futures_lite::future::{poll_once, zip};
+use palisade_tls::{Authority, Identity, Pem, Session, Validity};
 use rustix::thread::{CpuSet, sched_getaffinity, sched_setaffinity};
 use socket2_current::{Domain, Socket, Type};
 use tokio::sync::oneshot;
@@ -80,6 +81,60 @@ fn connection_carries_more_than_its_buffers_hold() {
             received
         };
         assert!(zip(send, receive).await.1 == sent);
+    });
+}
+
+/// Returns both ends of a connection with TLS.
+async fn tls_pair() -> (Connection, Connection) {
+    let authority = Authority::create("test", Validity::days(1)).unwrap();
+    let own = authority.issue_node(&["db"], Validity::days(1)).unwrap();
+    let [ca, chain, key] =
+        [authority.certificate_pem(), own.certificate_pem, own.key_pem].map(Pem::bytes);
+    let (identity, _) = Identity::load(&ca, (&chain, &key), "db").unwrap();
+    let (_reserved, address) = reserve_port();
+    let listener = TcpListener::bind(address).unwrap();
+    let (dialed, accepted) = zip(connect(address, NEVER), listener.accept()).await;
+    let start = async |mut connection: Connection, session| {
+        connection.start_tls(session, &mut BytesMut::new()).await.unwrap();
+        connection
+    };
+    let client = start(dialed.unwrap(), Session::connect(identity.to_peer_port(), "db").unwrap());
+    zip(client, start(accepted.unwrap(), Session::accept(identity.peer_port()).unwrap())).await
+}
+
+#[test]
+fn tls_connection_carries_a_message_of_many_pieces() {
+    on_each_executor(|| async {
+        let (mut sender, mut receiver) = tls_pair().await;
+        let sent = BytesMut::from(&Vec::from_iter(0..251).repeat(20_000)[..]);
+        let send = async {
+            sender.writer.write_all(sent.clone()).await.0.unwrap();
+            drop(sender);
+        };
+        let mut received = BytesMut::new();
+        zip(send, async { while receiver.reader.read(&mut received).await.unwrap() > 0 {} }).await;
+        assert!(received == sent);
+    });
+}
+
+#[test]
+fn tls_connection_leaves_its_executor_without_losing_bytes() {
+    on_each_executor(|| async {
+        let (mut sender, receiver) = tls_pair().await;
+        sender.writer.write_all("before, ".into()).await.0.unwrap();
+        // The ring receives ahead meanwhile.
+        sleep(Duration::from_millis(1)).await;
+        let mut received = BytesMut::new();
+        let (mut stream, session) = receiver.detach(&mut received).await.unwrap();
+        sender.writer.write_all("after".into()).await.0.unwrap();
+        drop(sender);
+        let (mut session, mut byte) = (session.unwrap(), [0]);
+        stream.set_nonblocking(false).unwrap();
+        while !session.has_ended() {
+            stream.read_exact(&mut byte).unwrap();
+            session.receive(&byte, &mut received).unwrap();
+        }
+        assert_eq!(received, "before, after");
     });
 }
 

@@ -5,4 +5,6 @@ mod configs;
 pub(crate) mod facts;
 pub(crate) mod identity;
 pub(crate) mod session;
+#[cfg(test)]
+mod tests;
 pub(crate) mod trust;

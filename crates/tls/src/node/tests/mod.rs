@@ -1,0 +1,4 @@
+mod formats;
+mod replacement;
+mod sessions;
+mod support;
