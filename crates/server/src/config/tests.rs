@@ -248,3 +248,14 @@ fn replicas_are_checked_and_default_only_in_a_new_cluster() {
     let old = omitted.shape_of_oldest_program();
     assert_eq!([None, Some(&single), Some(&old)].map(replicas), [Some(3), Some(1), None]);
 }
+
+#[test]
+fn limits_take_units_and_the_audit_file_keeps_its_case() {
+    let machine = Machine::new();
+    let config = machine.config("limits.in_flight_bytes_per_user = '2 MiB'\naudit.file = 'A.log'");
+    assert_eq!(config.limits.in_flight_bytes_per_user, Some(2 << 20));
+    assert_eq!(config.audit.file, Some(machine.path("etc/A.log")));
+    let error = |text| machine.read(text).unwrap_err();
+    assert!(error("limits.in_flight_bytes_per_address = 64").contains("with a unit"));
+    assert!(error("audit.kept_files = 0").contains("between 1 and 1000"));
+}
