@@ -22,4 +22,4 @@ pub(crate) mod login;
 mod pending;
 pub(crate) mod places;
 pub(crate) mod quota;
-mod source;
+pub(crate) mod source;

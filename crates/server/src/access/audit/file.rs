@@ -28,7 +28,10 @@ impl RotatedFile {
     /// Creates the file if necessary, and makes it private. Follows a link, so that a rotation
     /// renames its target.
     pub(super) fn prepare(&mut self) -> io::Result<()> {
-        self.open()?.set_permissions(Permissions::from_mode(MODE))?;
+        if let Err(error) = self.open()?.set_permissions(Permissions::from_mode(MODE)) {
+            // Some file systems have no modes, and a node must still start on them.
+            tracing::warn!("other users may be able to read {:?}: {error}", self.path);
+        }
         self.path = self.path.canonicalize()?;
         Ok(())
     }
