@@ -116,8 +116,8 @@ mod tests {
 
     use bytes::{Bytes, BytesMut};
     use palisade_wire::{
-        Encode, FrameKind, MapPage, MapReply, NodeId, Offer, PeerAddress, Response, ShardId,
-        Welcome, write_frame,
+        Encode, FrameKind, LoginRefusal, MapPage, MapReply, NodeId, Offer, PeerAddress, Refusal,
+        Response, ShardId, Welcome, write_frame,
     };
 
     use super::*;
@@ -130,14 +130,35 @@ mod tests {
         let (response, mut out) = (Response { request_id: 0, outcome }, BytesMut::new());
         write_frame(&mut out, FrameKind::Welcome, |out| welcome.encode(out));
         write_frame(&mut out, FrameKind::Response, |out| response.encode(out));
+        node_that_sends(vec![out])
+    }
+
+    /// Starts a node that sends the next of some answers on each connection.
+    fn node_that_sends(answers: Vec<BytesMut>) -> Endpoint {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
         thread::spawn(move || {
-            let (mut stream, _) = listener.accept()?;
-            stream.write_all(&out)?;
-            io::copy(&mut stream, &mut io::sink())
+            for out in answers {
+                let (mut stream, _) = listener.accept()?;
+                stream.write_all(&out)?;
+                io::copy(&mut stream, &mut io::sink())?;
+            }
+            io::Result::Ok(())
         });
         address.into()
+    }
+
+    #[tokio::test]
+    async fn final_refusal_replaces_an_earlier_retryable_one() {
+        let refusals = [LoginRefusal::UsersUnknown, LoginRefusal::UnknownToken].map(Refusal::from);
+        let seed = node_that_sends(Vec::from(refusals.map(|refusal| {
+            let mut out = BytesMut::new();
+            write_frame(&mut out, FrameKind::Refusal, |out| refusal.encode(out));
+            out
+        })));
+        let expected = ClientError::refused(seed.socket_address(), refusals[1]);
+        let dialer = Dialer { seeds: vec![seed], ..Dialer::default() };
+        assert_eq!(discover(&dialer, Duration::from_secs(60)).await.err(), Some(expected));
     }
 
     #[test]

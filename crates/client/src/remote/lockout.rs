@@ -2,8 +2,8 @@
 //!
 //! A client is locked out while both hold:
 //! - The last try to connect has failed at every shard.
-//! - Most shards refuse for good. One misconfigured node does not make an outage of the others
-//!   permanent.
+//! - Most shards refuse for good. A single node may be misconfigured while the others restart. The
+//!   refusal of a gateway counts for the shards behind it.
 //!
 //! The client keeps dialing, so a renewed certificate ends the lockout.
 

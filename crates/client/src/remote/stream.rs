@@ -60,3 +60,46 @@ pub(crate) async fn encrypt(
     let binding = channel_binding(stream.get_ref().1)?;
     Ok((Box::new(stream), binding))
 }
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use palisade_tls::{Authority, Issued, Pem, Validity};
+    use tokio_rustls::{
+        TlsAcceptor,
+        rustls::{ServerConfig, pki_types::pem::PemObject},
+    };
+
+    use super::*;
+    use crate::TlsFailure;
+
+    /// Returns a server with any certificate. A node does not start with a bad one.
+    fn server(issued: &Issued, client: &ClientTls) -> TlsAcceptor {
+        let chain = vec![PemObject::from_pem_slice(issued.certificate_pem.as_bytes()).unwrap()];
+        let key = PemObject::from_pem_slice(issued.key_pem.as_bytes()).unwrap();
+        let builder =
+            ServerConfig::builder_with_provider(client.config().crypto_provider().clone());
+        let builder = builder.with_safe_default_protocol_versions().unwrap().with_no_client_auth();
+        Arc::new(builder.with_single_cert(chain, key).unwrap()).into()
+    }
+
+    #[tokio::test]
+    async fn node_needs_a_current_certificate_of_a_server() {
+        let (day, host) = (Validity::days(1), "db-1".parse().unwrap());
+        let authority = Authority::create("test", day).unwrap();
+        let client = ClientTls::load(&Pem::bytes(authority.certificate_pem()), None).unwrap();
+        let valid_at =
+            |time| authority.issue_node(&["db-1"], Validity { not_before: time, not_after: time });
+        for (issued, expected) in [
+            (valid_at(day.not_before), TlsFailure::NodeExpired),
+            (valid_at(day.not_after), TlsFailure::NodeNotYetValid),
+            (authority.issue_user("db-1", day), TlsFailure::NodeUnusable),
+        ] {
+            let (ours, theirs) = tokio::io::duplex(READ_BYTES);
+            tokio::spawn(server(&issued.unwrap(), &client).accept(theirs));
+            let error = encrypt(Box::new(ours), &client, &host).await.err();
+            assert!(matches!(error, Some(ConnectError::Tls(it)) if it == expected), "{error:?}");
+        }
+    }
+}

@@ -1,5 +1,6 @@
 //! Tests of the routing core, with a cluster of three nodes that answers as each test decides.
 
+mod lockout;
 mod many_ranges;
 mod maps;
 mod model;
