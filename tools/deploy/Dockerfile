@@ -29,6 +29,7 @@ VOLUME /var/lib/palisade
 # Clients and peers of the first shard, and HTTP.
 EXPOSE 7000 7300 7600
 # Not /readyz: an orchestrator must not restart a node that waits for its peers.
+# Both routes also answer without TLS and without a token.
 HEALTHCHECK --interval=10s --timeout=5s --start-period=30s \
     CMD ["curl", "-fsS", "--noproxy", "*", "http://127.0.0.1:7600/healthz"]
 ENTRYPOINT ["palisade"]

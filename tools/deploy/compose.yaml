@@ -24,8 +24,9 @@ x-node: &node
   environment:
     # For `docker compose exec node-0 palisade ...`.
     PALISADE_CONNECT: 127.0.0.1:7000
+    PALISADE_CA_FILE: /etc/palisade/ca.crt
     PALISADE_KEY_FILE: /etc/palisade/admin.key
-  # With /readyz, `docker compose up --wait` returns when the nodes serve.
+  # With /readyz, `docker compose up --wait` returns when the nodes serve. It needs no TLS.
   healthcheck:
     test: [CMD, curl, -fsS, --noproxy, "*", "http://127.0.0.1:7600/readyz"]
     interval: 5s
@@ -33,7 +34,7 @@ x-node: &node
     start_period: 60s
 
 services:
-  # Writes the configurations, the secret and the keys at the first start.
+  # Writes the configurations, the secret, the keys and the certificates at the first start.
   init:
     <<: *container
     build:
@@ -41,11 +42,12 @@ services:
       dockerfile: tools/deploy/Dockerfile
     command: >-
       init --if-missing --hosts node-0,node-1,node-2 --shards 1 --listen 0.0.0.0
-      --data-dir /var/lib/palisade --out /etc/palisade
+      --data-dir /var/lib/palisade --out /etc/palisade --authority /var/lib/palisade/authority
     network_mode: none
     healthcheck:
       disable: true
-    volumes: ["config:/etc/palisade"]
+    # No node mounts the volume with the key of the authority.
+    volumes: ["config:/etc/palisade", "authority:/var/lib/palisade"]
 
   node-0:
     <<: *node
@@ -66,6 +68,7 @@ services:
     volumes: ["config:/etc/palisade:ro", "data-2:/var/lib/palisade"]
 
 volumes:
+  authority:
   config:
   data-0:
   data-1:

@@ -10,7 +10,7 @@ use clap::{Args, Subcommand};
 use palisade_backup::{
     BackupError, EncryptionKey, Summary, create, create_from_rows, create_stream, restore, verify,
 };
-use palisade_client::{Client, Timestamp};
+use palisade_client::{Client, ClientError, Rejection, Timestamp};
 use palisade_legacy::LegacyError;
 use palisade_salvage::Contents;
 use serde_json::{Value, json};
@@ -25,6 +25,9 @@ use crate::{
     key::EncryptionKeys,
     output::Output,
 };
+
+const BACKUP_RIGHTS: &str = "a backup needs the right to read all keys";
+const RESTORE_RIGHTS: &str = "a restore needs the admin key or the role admin";
 
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
@@ -105,7 +108,7 @@ pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
             let files = BackupFiles::open(&files)?;
             interruptible(database.with(Access::Write, async |client| {
                 let restored = restore(client, files.paths(), &keys, replace).await;
-                let summary = restored.map_err(|error| files.explain(error))?;
+                let summary = restored.map_err(|error| explain(error, &files, RESTORE_RIGHTS))?;
                 let Summary { at_ts, rows, changes } = summary;
                 let took_s = start.elapsed().as_secs_f64();
                 output.result(
@@ -136,7 +139,17 @@ async fn write(
     } else {
         create(client, after.paths(), file, keys).await
     };
-    created.map_err(|error| after.explain(error))
+    created.map_err(|error| explain(error, after, BACKUP_RIGHTS))
+}
+
+/// Describes an error, and names the `rights` that the command needs if they are its cause.
+fn explain(error: BackupError, files: &BackupFiles, rights: &str) -> Failure {
+    match error {
+        BackupError::Client(ClientError::Rejected(Rejection::NotPermitted)) => {
+            failed(format!("{rights}: {error}"))
+        }
+        other => files.explain(other),
+    }
 }
 
 fn extract(

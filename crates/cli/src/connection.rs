@@ -1,17 +1,16 @@
 //! How a command reaches a running cluster.
 
-use std::{env, path::PathBuf, time::Duration};
+use std::{env, time::Duration};
 
 use clap::Args;
 use palisade::{DatabaseBuilder, Error};
-use palisade_client::{Client, ClientError, ClientOptions, resolver::look_up_any};
+use palisade_client::{Client, ClientError, resolver::look_up_any};
 use palisade_control::{Endpoint, Host};
 use palisade_server::DEFAULT_CLIENT_PORT;
 
-use crate::{Failure, address::Address, failed, key};
+use crate::{Failure, address::Address, credentials::Credentials, failed};
 
 const ADDRESS_VARIABLE: &str = "PALISADE_CONNECT";
-const KEY_VARIABLE: &str = "PALISADE_KEY_FILE";
 
 /// Time limit of connecting, and of a call that operates the cluster.
 const TIMEOUT: Duration = Duration::from_secs(3);
@@ -24,23 +23,13 @@ pub(crate) struct Connection {
          127.0.0.1:{DEFAULT_CLIENT_PORT}]"
     ))]
     connect: Vec<String>,
-    #[arg(long, value_name = "FILE", display_order = 101, help = format!(
-        "File with a key from `palisade key derive`, for a cluster that has a secret \
-         [default: ${KEY_VARIABLE}]"
-    ))]
-    key_file: Option<PathBuf>,
+    #[command(flatten)]
+    credentials: Credentials,
 }
 
 impl Connection {
-    pub(crate) fn new(connect: Vec<String>, key_file: Option<PathBuf>) -> Self {
-        Self { connect, key_file }
-    }
-
-    pub(crate) fn options(&self) -> Result<ClientOptions, Failure> {
-        let from_variable = || env::var_os(KEY_VARIABLE).filter(|path| !path.is_empty());
-        let file = self.key_file.clone().or_else(|| from_variable().map(PathBuf::from));
-        let key = key::read(file.as_deref())?;
-        Ok(ClientOptions { timeout: TIMEOUT, key, ..ClientOptions::default() })
+    pub(crate) fn new(connect: Vec<String>, credentials: Credentials) -> Self {
+        Self { connect, credentials }
     }
 
     /// Returns the address in the flags or in the environment, or `None` if the default applies.
@@ -75,7 +64,8 @@ impl Connection {
     /// Connects for reads and writes, which wait for the connections that they need.
     pub(crate) async fn open_for_data(&self) -> Result<Client, Failure> {
         let address = Address::Cluster(self.nodes()?).to_string();
-        match DatabaseBuilder::from(self.options()?).open(&address).await {
+        let builder = self.credentials.builder()?.timeout(TIMEOUT);
+        match DatabaseBuilder::from(builder).open(&address).await {
             Err(error @ Error::Client(ClientError::Unreachable { .. }))
                 if self.given_address()?.is_none() =>
             {
@@ -83,6 +73,9 @@ impl Connection {
                     "{error}. Start a local cluster with `palisade dev`, or name a database with \
                      --connect or {ADDRESS_VARIABLE}"
                 )))
+            }
+            Err(error @ Error::Client(ClientError::InvalidCredentials(_))) => {
+                Err(Failure::Usage(error.to_string()))
             }
             opened => opened.map_err(failed),
         }

@@ -1,22 +1,18 @@
 //! `palisade key`: the secret of a cluster, the keys of its clients, and encryption keys.
 
-use std::{
-    fs,
-    os::unix::fs::PermissionsExt,
-    path::{Path, PathBuf},
-};
+use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand, ValueEnum};
 use palisade_encryption::EncryptionKey;
-use palisade_server::{SecretError, read_secrets};
-use palisade_wire::{AccessKey, AccessRole, ClusterSecret};
+use palisade_server::read_secrets;
+use palisade_wire::{AccessRole, ClusterSecret};
 use serde_json::json;
 
 use crate::{
     Failure, failed,
     file_argument::is_stream,
     new_files::{NewFile, create_all},
-    output::{Output, print_error},
+    output::Output,
 };
 
 #[derive(Debug, Args)]
@@ -114,24 +110,4 @@ pub(crate) fn new_secret() -> Result<ClusterSecret, Failure> {
     let mut bytes = [0; ClusterSecret::BYTES];
     getrandom::fill(&mut bytes).map_err(failed)?;
     Ok(ClusterSecret::from_bytes(bytes))
-}
-
-/// Returns the key in a file, or `None` without a file.
-pub(crate) fn read(file: Option<&Path>) -> Result<Option<AccessKey>, Failure> {
-    let Some(path) = file else { return Ok(None) };
-    let usage = |error: &dyn std::fmt::Display| {
-        Failure::Usage(format!("cannot use the key file {}: {error}", path.display()))
-    };
-    let keys = read_secrets::<AccessKey>(path).map_err(|error| match error {
-        SecretError::Unreadable { source, .. } => usage(&source),
-        SecretError::Invalid { line, source, .. } => usage(&format!("line {line}: {source}")),
-        SecretError::Empty { .. } => usage(&"it is empty"),
-    })?;
-    let [key] = keys[..] else { return Err(usage(&"it holds several keys; keep one")) };
-    let mode = fs::metadata(path).map_err(|error| usage(&error))?.permissions().mode();
-    if mode & 0o077 != 0 {
-        let path = path.display();
-        print_error(format_args!("warning: other users may read {path}: set its mode to 600"));
-    }
-    Ok(Some(key))
 }

@@ -9,12 +9,15 @@ mod allocator;
 mod backup;
 mod backup_files;
 mod bench;
+mod cert;
 mod chaos;
 mod check;
 mod compact;
 mod compare;
 mod completion;
 mod connection;
+mod credential_file;
+mod credentials;
 mod data;
 mod database;
 mod decoding;
@@ -25,6 +28,7 @@ mod file_argument;
 mod ids;
 mod init;
 mod key;
+mod lifetime;
 mod mode_switch;
 mod moves;
 mod new_files;
@@ -50,6 +54,7 @@ mod suite;
 mod survey;
 mod transfer;
 mod upgrade;
+mod users;
 mod version;
 mod wal;
 
@@ -93,7 +98,7 @@ enum Command {
     Export(data::export::Arguments),
     /// Show the state of a running cluster; exit status 1 if it is not healthy
     Status(status::Arguments),
-    /// Write the config files and the secret of a new cluster
+    /// Write the config files, the secret and the certificates of a new cluster
     Init(init::Arguments),
     /// Run one node from a config file until SIGTERM or Ctrl-C
     Start(start::Arguments),
@@ -101,6 +106,12 @@ enum Command {
     Doctor(doctor::Arguments),
     /// Create the secret of a cluster, or derive keys for its clients
     Key(key::Arguments),
+    /// Create an authority, and issue, renew and show certificates for TLS
+    Cert(cert::command::Arguments),
+    /// Manage users, their tokens and their certificates
+    User(users::user::Arguments),
+    /// Manage roles, and the keys that they may read and write
+    Role(users::role::Arguments),
     /// Back up a database, and restore or verify backups
     Backup(backup::Arguments),
     /// List, add, drain and remove nodes
@@ -171,6 +182,10 @@ fn main() -> ExitCode {
         Command::Storage(arguments) => storage::run(&arguments),
         Command::Wal(arguments) => wal::run(&arguments),
         Command::Key(arguments) => key::run(&arguments),
+        Command::Cert(arguments) => cert::command::run(arguments),
+        // It may block on standard input, where a handler of Ctrl-C would not run.
+        Command::User(arguments) => block_on(users::user::run(arguments)),
+        Command::Role(arguments) => interruptible(users::role::run(arguments)),
         Command::Completion(arguments) => completion::run(&arguments),
     };
     match result {
@@ -214,6 +229,10 @@ fn interruptible(command: impl Future<Output = Result<(), Failure>>) -> Result<(
 fn block_on(command: impl Future<Output = Result<(), Failure>>) -> Result<(), Failure> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.map_err(|error| Failure::Failed(format!("no runtime: {error}")))?.block_on(command)
+}
+
+fn usage(error: impl std::fmt::Display) -> Failure {
+    Failure::Usage(error.to_string())
 }
 
 fn failed(error: impl std::fmt::Display) -> Failure {

@@ -22,9 +22,18 @@ impl NewFile {
         Self { path, text, permissions: 0o644 }
     }
 
-    /// Returns a file with one key, which only its owner may read.
+    /// Returns a file that only its owner may read.
+    pub(crate) fn private(path: PathBuf, text: String) -> Self {
+        Self { path, text, permissions: 0o600 }
+    }
+
+    /// Returns a private file with one key.
     pub(crate) fn with_key(path: PathBuf, key: &str) -> Self {
-        Self { path, text: format!("{key}\n"), permissions: 0o600 }
+        Self::private(path, format!("{key}\n"))
+    }
+
+    pub(crate) fn exists(&self) -> bool {
+        self.path.symlink_metadata().is_ok()
     }
 
     /// Writes and syncs the file. Adds its path to `created` as soon as it exists.
@@ -41,6 +50,19 @@ impl NewFile {
             directory => directory?.sync_all(),
         }
     }
+}
+
+/// Fails with a sentence of advice if one of the files exists.
+pub(crate) fn refuse_existing(files: &[NewFile], advice: &str) -> Result<(), Failure> {
+    let Some(file) = files.iter().find(|file| file.exists()) else { return Ok(()) };
+    let path = file.path.display();
+    Err(failed(format!("{path} exists, and a cluster may need it: nothing was changed. {advice}")))
+}
+
+/// Creates a directory and its parents, unless they exist.
+pub(crate) fn create_dir(dir: &Path) -> Result<(), Failure> {
+    fs::create_dir_all(dir)
+        .map_err(|error| failed(format!("cannot create {}: {error}", dir.display())))
 }
 
 /// Creates all files durably, or none. Their directories must exist.

@@ -191,7 +191,8 @@ async fn wait_until_admitted(client: &Client, node: NodeId, output: Output) -> R
     }
     Err(Failure::Failed(format!(
         "{node} was added, and takes no part yet: start it with these addresses and `joined = true`, \
-         let all nodes reach its ports, and check that `--shards` is its number of shards"
+         let all nodes reach its ports, and check that `--shards` is its number of shards. With \
+         TLS, its certificate must be valid for `--host`"
     )))
 }
 

@@ -3,7 +3,9 @@
 use std::path::PathBuf;
 
 use palisade_control::{Endpoint, Host};
-use palisade_server::{ConfigFile, ListenConfig, ModeConfig, NodeConfig, PORT_DISTANCE};
+use palisade_server::{
+    ConfigFile, HttpConfig, ListenConfig, ModeConfig, NodeConfig, PORT_DISTANCE, TlsConfig,
+};
 use palisade_wire::NodeId;
 use serde::Serialize;
 
@@ -23,8 +25,18 @@ pub(crate) struct NodeFile {
     pub(crate) secret_file: Option<&'static str>,
     pub(crate) allow_unauthenticated: Option<bool>,
     pub(crate) metrics_address: Endpoint,
+    pub(crate) tls: Option<TlsConfig>,
+    pub(crate) http: Option<HttpConfig>,
+    pub(crate) limits: Option<AddressLimits>,
     listen: Option<ListenConfig>,
     nodes: Vec<NodeConfig>,
+}
+
+/// The limits of each source address, which are off in a file without them.
+#[derive(Debug, Serialize)]
+pub(crate) struct AddressLimits {
+    pub(crate) connections_per_address: u64,
+    pub(crate) in_flight_bytes_per_address: &'static str,
 }
 
 impl NodeFile {
@@ -69,6 +81,9 @@ impl NodeFile {
             secret_file: None,
             allow_unauthenticated: None,
             metrics_address: listen.unwrap_or(&own.host).with_port(own.peer_port + PORT_DISTANCE),
+            tls: None,
+            http: None,
+            limits: None,
             listen: listen.map(|it| ListenConfig { host: Some(it.clone()), ..Default::default() }),
             nodes: nodes.clone(),
         };
@@ -83,7 +98,8 @@ impl NodeFile {
 
     /// Returns the URL of the node's web page.
     pub(crate) fn web_page(&self) -> String {
-        format!("http://{}/", self.client_address().host.with_port(self.metrics_address.port))
+        let scheme = if self.tls.is_some() { "https" } else { "http" };
+        format!("{scheme}://{}/", self.client_address().host.with_port(self.metrics_address.port))
     }
 
     /// Returns the text of the file below a line of comment, if a node would start with it.

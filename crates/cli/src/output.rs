@@ -61,6 +61,16 @@ pub(crate) fn json_line(value: &impl Serialize) -> String {
     line
 }
 
+/// Aligns the values of named fields. A value may have several lines.
+pub(crate) fn fields(fields: &[(&str, String)]) -> String {
+    let width = fields.iter().map(|(name, _)| name.len() + 2).max().unwrap_or(0);
+    let line_break = format!("\n{:width$}", "");
+    let lines = fields
+        .iter()
+        .map(|(name, value)| format!("{name:width$}{}", value.replace('\n', &line_break)));
+    lines.collect::<Vec<_>>().join("\n")
+}
+
 /// Writes a line, like [`print_bytes`].
 pub(crate) fn print_line(line: Arguments<'_>) -> Result<(), Failure> {
     print_bytes(format!("{line}\n").as_bytes()).map(drop)

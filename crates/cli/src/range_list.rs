@@ -10,7 +10,7 @@ use crate::{
     Failure, failed,
     output::{Output, print_line},
     range_changes::automatic_state,
-    status::{print_decisions, print_hot_keys},
+    status::{print_decisions, print_hot_keys, print_if_partial},
 };
 
 /// The length of the busiest range's bar, in characters.
@@ -55,6 +55,7 @@ pub(crate) async fn list(client: &Client, output: Output) -> Result<(), Failure>
         table(&listed, map),
         automatic_state(map.layout().is_automatic())
     ))?;
+    print_if_partial(map)?;
     print_hot_keys(&nodes)?;
     // The later steps of each change would push out the reasons.
     let later_step = Reason::StepDone.to_string();

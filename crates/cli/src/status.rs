@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use clap::Args;
 use comfy_table::{Table, presets::UTF8_FULL_CONDENSED};
-use palisade_control::{ClockVerdict, RangeUsage};
+use palisade_control::{ClockVerdict, RangeMap, RangeUsage};
 use palisade_wire::{
     Admission, Durations, Generation, NodeProblem, NodeStatus, PeerStatus, ShardStatus, Stage,
 };
@@ -83,6 +83,7 @@ fn print(
         }
     }
     print_line(format_args!("{table}"))?;
+    print_if_partial(&known.ranges)?;
     print_line(format_args!("{}", stages(nodes)))?;
     for shard in &shards {
         print_line(format_args!("{}: {}", shard.at, shard.storage))?;
@@ -153,6 +154,14 @@ fn print(
         }
     }
     Ok(())
+}
+
+/// States that a map lacks the ranges which the user may not see, if it does.
+pub(crate) fn print_if_partial(map: &RangeMap) -> Result<(), Failure> {
+    if !map.is_view() {
+        return Ok(());
+    }
+    print_line(format_args!("only the ranges with keys of this user are shown, cut to its grants"))
 }
 
 pub(crate) fn print_hot_keys(nodes: &[NodeStatus]) -> Result<(), Failure> {

@@ -4,13 +4,13 @@ use std::path::PathBuf;
 
 use clap::Args;
 use palisade_bench::{Dataset, Servers, Testbed};
-use palisade_client::ClientOptions;
 
 use super::values::refuse;
 use crate::{
     Failure,
     address::Address,
     connection::Connection,
+    credentials::Credentials,
     database::{Access, Database},
     failed,
 };
@@ -24,9 +24,8 @@ pub(super) struct Target {
     /// [default: a new cluster; for load, run and cleanup as for `palisade get`]
     #[arg(long, value_name = "ADDRESS")]
     connect: Vec<String>,
-    /// File with a key from `palisade key derive`, for a running cluster that has a secret
-    #[arg(long, value_name = "FILE")]
-    key_file: Option<PathBuf>,
+    #[command(flatten)]
+    credentials: Credentials,
     /// For file:DIRECTORY, the file with its encryption key
     #[arg(long, value_name = "FILE")]
     storage_key_file: Option<PathBuf>,
@@ -51,8 +50,8 @@ impl Target {
             return Ok(Kind::Existing);
         }
         refuse(
-            self.prefix.is_some() || self.key_file.is_some() || self.storage_key_file.is_some(),
-            "--prefix and key files need --connect with a cluster or file:DIRECTORY",
+            self.prefix.is_some() || self.credentials.is_given() || self.storage_key_file.is_some(),
+            "--prefix, credentials and key files need --connect with a cluster or file:DIRECTORY",
         )?;
         Ok(if self.connect.is_empty() { Kind::NewCluster } else { Kind::Memory })
     }
@@ -89,8 +88,7 @@ impl Target {
             self.storage_key_file.is_some(),
             "--storage-key-file needs --connect file:DIRECTORY",
         )?;
-        let options = ClientOptions { key: connection.options()?.key, ..ClientOptions::default() };
-        work_on(Servers::Running(connection.endpoints()?, options.into())).await
+        work_on(Servers::Running(connection.endpoints()?, self.credentials.builder()?)).await
     }
 
     /// Returns the data set that `bench load` has completed under the prefix.
@@ -104,7 +102,7 @@ impl Target {
     }
 
     fn connection(&self) -> Connection {
-        Connection::new(self.connect.clone(), self.key_file.clone())
+        Connection::new(self.connect.clone(), self.credentials.clone())
     }
 }
 

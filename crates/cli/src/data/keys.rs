@@ -20,7 +20,7 @@ pub(crate) struct Spelling {
 
 impl Spelling {
     /// Returns the bytes of an argument, which errors call `name`.
-    pub(super) fn bytes(self, name: &str, argument: &OsStr) -> Result<Bytes, Failure> {
+    pub(crate) fn bytes(self, name: &str, argument: &OsStr) -> Result<Bytes, Failure> {
         if !self.escaped {
             return Ok(Bytes::copy_from_slice(argument.as_bytes()));
         }

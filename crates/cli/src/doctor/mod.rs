@@ -1,5 +1,8 @@
 //! `palisade doctor`: checks what on this machine would make a node slow or unsafe.
 
+mod finding;
+mod tls;
+
 use std::{
     fs::{self, OpenOptions},
     os::unix::fs::OpenOptionsExt,
@@ -10,20 +13,22 @@ use clap::Args;
 use comfy_table::{ContentArrangement, Table, presets::UTF8_FULL_CONDENSED};
 use palisade_clock::Estimate;
 use palisade_control::ClockVerdict;
-use palisade_server::{ClockConfig, ExecutorConfig, ExecutorKind};
+use palisade_server::{ClockConfig, Config, ConfigFile, ExecutorConfig, ExecutorKind};
 use palisade_wire::ShardStatus;
 use rustix::{
     fs::{OFlags, statfs},
     process::{Resource, getrlimit},
     system::uname,
 };
-use serde::Serialize;
 
+use self::finding::{Finding, Verdict};
 use crate::{
     Failure,
     connection::Connection,
+    credentials::Credentials,
     output::print_line,
     survey::{Survey, check_health},
+    usage,
 };
 
 /// The first version of Linux that can populate a mapping for writing.
@@ -45,84 +50,37 @@ const CLOCKSOURCE: &str = "/sys/devices/system/clocksource/clocksource0/current_
 const TABLE_COLUMNS: u16 = 160;
 
 #[derive(Debug, Args)]
+#[command(mut_group("credentials", |group| group.requires("connect")))]
 pub(crate) struct Arguments {
-    /// Data directory of a node; it must exist
-    #[arg(long, default_value = ".")]
-    data_dir: PathBuf,
-    /// Number of shards of the node; the number of cores by default
+    /// Config file of a node: also check its certificates and key files
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
+    /// Data directory of a node; it must exist [default: as in --config, or .]
+    #[arg(long)]
+    data_dir: Option<PathBuf>,
+    /// Number of shards of the node [default: as in --config, or the number of cores]
     #[arg(long)]
     shards: Option<u16>,
-    /// Also check a running cluster and its storage: its client addresses, comma-separated
+    /// Also check a running cluster, its storage and certificates: its addresses, comma-separated
     #[arg(long, value_name = "ADDRESS")]
     connect: Vec<String>,
-    /// File with a key from `palisade key derive`, for a cluster that has a secret
-    #[arg(long, requires = "connect")]
-    key_file: Option<PathBuf>,
+    #[command(flatten)]
+    credentials: Credentials,
     /// Print JSON
     #[arg(long)]
     json: bool,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "lowercase")]
-enum Verdict {
-    Ok,
-    /// A node works if an assumption holds that this program cannot check.
-    Assumed,
-    /// A node works, but slowly.
-    Slow,
-    /// A node does not start or can lose acknowledged data, or the cluster is not healthy.
-    Unsafe,
-}
-
-/// A check and its result.
-#[derive(Debug, Serialize)]
-struct Finding {
-    check: &'static str,
-    verdict: Verdict,
-    found: String,
-    /// Advice for the operator; empty if all is well.
-    advice: &'static str,
-}
-
-impl Finding {
-    fn new(check: &'static str, found: impl Into<String>) -> Self {
-        Self { check, verdict: Verdict::Ok, found: found.into(), advice: "" }
-    }
-
-    fn unless(mut self, holds: bool, verdict: Verdict, advice: &'static str) -> Self {
-        if !holds {
-            (self.verdict, self.advice) = (verdict, advice);
-        }
-        self
-    }
-}
-
 pub(crate) async fn run(arguments: &Arguments) -> Result<(), Failure> {
-    let dir = &arguments.data_dir;
-    if !dir.is_dir() {
-        return Err(Failure::Usage(format!("{} is no directory", dir.display())));
-    }
-    let mut findings = vec![
-        kernel(),
-        ring(arguments.shards),
-        clock(),
-        suspension(),
-        cores(arguments.shards),
-        files(),
-        swap(),
-        file_system(dir),
-        room(dir),
-        direct_writes(dir),
-        syncs(dir),
-        kernel_clock(),
-    ];
+    let file = arguments.config.as_deref().map(ConfigFile::read).transpose().map_err(usage)?;
+    let config = file.map(|file| file.config);
+    let mut findings = examine_machine(arguments, config.as_ref())?;
+    findings.extend(config.iter().flat_map(tls::of_config));
     let bad = findings.iter().filter(|finding| finding.verdict == Verdict::Unsafe);
     let bad: Vec<_> = bad.map(|finding| finding.check).collect();
     let mut problems = Vec::new();
     if !arguments.connect.is_empty() {
-        let connection = Connection::new(arguments.connect.clone(), arguments.key_file.clone());
-        problems = examine(&connection, &mut findings).await?;
+        problems = examine(arguments, &mut findings).await?;
     }
     if arguments.json {
         let json = serde_json::to_string_pretty(&findings).expect("findings always encode");
@@ -146,15 +104,43 @@ pub(crate) async fn run(arguments: &Arguments) -> Result<(), Failure> {
     }
 }
 
+fn examine_machine(
+    arguments: &Arguments,
+    config: Option<&Config>,
+) -> Result<Vec<Finding>, Failure> {
+    // Before its first start, a node has no directory. The one above has the same disk.
+    let configured = config.and_then(|it| it.data_dir.ancestors().find(|dir| dir.exists()));
+    let dir = arguments.data_dir.as_deref().or(configured).unwrap_or(Path::new("."));
+    if !dir.is_dir() {
+        return Err(Failure::Usage(format!("{} is no directory", dir.display())));
+    }
+    let shards = arguments.shards.or(config.map(|config| config.shards));
+    Ok(vec![
+        kernel(),
+        ring(shards),
+        clock(),
+        suspension(),
+        cores(shards),
+        files(),
+        swap(),
+        file_system(dir),
+        room(dir),
+        direct_writes(dir),
+        syncs(dir),
+        kernel_clock(),
+    ])
+}
+
 /// Adds the findings about a running cluster, and returns its problems.
 async fn examine(
-    connection: &Connection,
+    arguments: &Arguments,
     findings: &mut Vec<Finding>,
 ) -> Result<Vec<String>, Failure> {
+    let connection = Connection::new(arguments.connect.clone(), arguments.credentials.clone());
     let survey = async { Survey::take(&connection.open().await?).await };
-    let (nodes, mut problems) = match survey.await {
-        Ok(Survey { nodes, problems, .. }) => (nodes, problems),
-        Err(Failure::Failed(problem)) => (Vec::new(), vec![problem]),
+    let (topology, nodes, mut problems) = match survey.await {
+        Ok(Survey { topology, nodes, problems }) => (Some(topology), nodes, problems),
+        Err(Failure::Failed(problem)) => (None, Vec::new(), vec![problem]),
         Err(other) => return Err(other),
     };
     let is_healthy = problems.is_empty();
@@ -169,6 +155,7 @@ async fn examine(
         findings.push(finding);
     }
     findings.extend(nodes.iter().filter_map(|node| node.shards.first()).map(node_clock));
+    findings.extend(topology.iter().flat_map(|it| tls::of_cluster(it, &arguments.credentials)));
     Ok(problems)
 }
 

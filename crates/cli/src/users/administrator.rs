@@ -1,0 +1,46 @@
+//! The connection over which a command reads and changes users and roles.
+
+use palisade_access::{LoginMethod, Policy, PolicyChange};
+use palisade_client::{Client, ClientOptions};
+use serde_json::json;
+
+use crate::{
+    Failure,
+    connection::Connection,
+    failed,
+    output::{Output, print_error},
+};
+
+pub(super) struct Administrator {
+    pub(super) client: Client,
+    pub(super) output: Output,
+}
+
+impl Administrator {
+    /// Connects, and warns if users have no effect in the cluster.
+    pub(super) async fn connect(connection: &Connection, output: Output) -> Result<Self, Failure> {
+        let client = connection.open().await?.with_timeout(ClientOptions::default().timeout);
+        if client.internal().whoami().await.map_err(failed)?.method == LoginMethod::Open {
+            print_error(format_args!(
+                "warning: the cluster has no secret, so every client may do everything. Users \
+                 and roles need secret_file and [tls] on all nodes"
+            ));
+        } else if !client.internal().uses_tls() {
+            print_error(format_args!(
+                "warning: this connection has no TLS. Users can log in only at nodes with [tls]"
+            ));
+        }
+        Ok(Self { client, output })
+    }
+
+    pub(super) async fn policy(&self) -> Result<Policy, Failure> {
+        self.client.internal().policy().await.map_err(failed)
+    }
+
+    /// Applies all changes or none, and prints the result.
+    pub(super) async fn change(&self, changes: Vec<PolicyChange>) -> Result<(), Failure> {
+        let described: Vec<_> = changes.iter().map(ToString::to_string).collect();
+        self.client.internal().change_policy(changes).await.map_err(failed)?;
+        self.output.result("OK", &json!({ "changes": described }))
+    }
+}
