@@ -74,6 +74,39 @@ groups:
           summary: "Shard {{ $labels.shard }} of {{ $labels.instance }} received messages that no correct node sends"
           description: "Its log names the sender. Check the program and the data of that node."
 
+      - alert: PalisadeCertificateExpiryImminent
+        expr: palisade_certificate_expiry_timestamp_seconds - time() < 3 * 86400
+        labels:
+          severity: critical
+        annotations:
+          summary: "The certificate of {{ $labels.instance }} or its authority has less than 3 days left"
+          description: "Peers and clients refuse the node after that. Run `palisade cert renew`, or replace the authority."
+
+      - alert: PalisadeCertificateExpiring
+        expr: palisade_certificate_expiry_timestamp_seconds - time() < 30 * 86400
+        labels:
+          severity: warning
+        annotations:
+          summary: "The certificate of {{ $labels.instance }} or its authority has less than 30 days left"
+          description: "`palisade doctor --config` shows which of the two. Renew or replace it."
+
+      - alert: PalisadeCertificateReloadFailing
+        expr: palisade_certificate_reload_failing == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} cannot use its changed TLS files"
+          description: "The node keeps its old certificate, but would not start again. Its log names the cause."
+
+      - alert: PalisadeAuditEventsLost
+        expr: increase(palisade_audit_lost_events_total[1h]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} has lost audit events ({{ $labels.class }})"
+          description: "Check the disk of the audit log, and look in it for a flood of logins or refusals."
+
       - alert: PalisadeDiskDamage
         expr: increase(palisade_damaged_tables_total[1h]) > 0
         labels:
