@@ -7,6 +7,7 @@ pub(crate) mod operations;
 pub(crate) mod preload;
 pub(crate) mod raw;
 pub(crate) mod secure;
+pub(crate) mod shell;
 pub(crate) mod stopped;
 pub(crate) mod terminal;
 

@@ -2,22 +2,17 @@
 
 use std::{
     collections::BTreeSet,
-    env, fs,
+    fs,
     path::{Path, PathBuf},
-    process::Command,
     time::Duration,
 };
 
-use palisade::DatabaseBuilder;
+use palisade::{DatabaseBuilder, TlsOptions};
 use palisade_server::{Config, ConfigError, ConfigFile, read_secrets};
 use palisade_wire::{AccessRole, ClusterSecret};
 use rustix::process::Signal;
 
-use crate::support::{
-    job::{Job, first_port},
-    preload::with_own_names,
-    text,
-};
+use crate::support::{job::Job, preload::with_own_names, shell::Shell};
 
 fn path(name: impl AsRef<Path>) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(name)
@@ -36,48 +31,6 @@ fn blocks(page: &str, language: &str) -> Vec<String> {
 fn rows(page: &str) -> impl Iterator<Item = (&str, &str)> {
     let named = page.lines().filter_map(|line| line.strip_prefix("| `")?.split_once("` | "));
     named.map(|(name, rest)| (name, rest.split(" |").next().unwrap()))
-}
-
-/// A shell in an empty directory, with the program installed and with ports of its own.
-struct Shell {
-    dir: tempfile::TempDir,
-    port: u16,
-}
-
-impl Shell {
-    fn new() -> Self {
-        Self { dir: tempfile::tempdir().unwrap(), port: first_port() }
-    }
-
-    /// Replaces the manual's ports, and listens only on the loopback address.
-    fn adapt(&self, text: &str) -> String {
-        let ports = [("7000", 0), ("17000", 3), ("7300", 300), ("7600", 600)];
-        let words = text.split_inclusive(|it: char| !it.is_ascii_digit()).map(|word| {
-            let known = ports
-                .iter()
-                .find(|it| word.trim_end_matches(|it: char| !it.is_ascii_digit()) == it.0);
-            known.map_or(word.to_owned(), |(old, at)| {
-                word.replace(old, &(self.port + at).to_string())
-            })
-        });
-        words.collect::<String>().replace("0.0.0.0", "127.0.0.1")
-    }
-
-    fn command(&self, line: &str) -> Command {
-        let programs = Path::new(env!("CARGO_BIN_EXE_palisade")).parent().unwrap();
-        let mut command = Command::new("sh");
-        command.args(["-c", line]).current_dir(&self.dir).env("TMPDIR", self.dir.path());
-        command.env("PATH", format!("{}:{}", programs.display(), env::var("PATH").unwrap()));
-        command.env("PALISADE_CONNECT", format!("127.0.0.1:{}", self.port));
-        command.env_remove("PALISADE_KEY_FILE");
-        command
-    }
-
-    fn run(&self, line: &str) -> Vec<String> {
-        let output = self.command(line).output().unwrap();
-        assert!(output.status.success(), "{line}: {}", text(&output));
-        String::from_utf8(output.stdout).unwrap().lines().map(str::to_owned).collect()
-    }
 }
 
 #[test]
@@ -106,6 +59,14 @@ fn commands_of_the_tutorial_print_what_it_shows() {
 }
 
 #[test]
+fn commands_of_the_page_on_users_succeed() {
+    let (shell, _node) = Shell::with_secure_node();
+    let script = shell.adapt(&blocks(&read("docs/operating/users.md"), "sh").concat());
+    let printed = shell.run(&script.replace("db0.example.com", "127.0.0.1"));
+    assert_eq!(printed.last().unwrap(), "added 0 users and 0 roles");
+}
+
+#[test]
 fn each_sample_configuration_starts_a_node_that_stores_a_key() {
     with_own_names(|hosts| {
         fs::write(hosts.join("localhost"), "127.0.0.1").unwrap();
@@ -124,8 +85,21 @@ fn each_sample_configuration_starts_a_node_that_stores_a_key() {
                 adapted += &format!("[[nodes]]\nclient_port = {}", shell.port);
             }
             let config = parse(shell.dir.path(), &adapted).expect(&sample);
-            let _node = Job::start(&mut shell.command("exec palisade start --config node.toml"));
             let mut builder = DatabaseBuilder::new().timeout(Duration::from_secs(60));
+            if let Some(tls) = &config.tls {
+                shell.run("palisade cert authority");
+                shell.run(&format!(
+                    "palisade cert node 0 --hosts {},127.0.0.1",
+                    config.nodes[0].host
+                ));
+                let created = ["authority/ca.crt", "node-0.crt", "node-0.key"];
+                for (from, to) in created.iter().zip([&tls.ca_file, &tls.cert_file, &tls.key_file])
+                {
+                    fs::rename(shell.file(from), to).unwrap();
+                }
+                builder = builder.tls(TlsOptions::ca_file(&tls.ca_file));
+            }
+            let _node = Job::start(&mut shell.command("exec palisade start --config node.toml"));
             if let Some(file) = config.secret_file {
                 builder = builder
                     .key(read_secrets::<ClusterSecret>(&file).unwrap()[0].key(AccessRole::Client));

@@ -14,7 +14,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::support::{options, run, text, wait_until_all_serve};
+use crate::support::{options, run, shell::without_settings, text, wait_until_all_serve};
 
 /// A working directory and a value of `PALISADE_CONNECT`. Single spaces separate arguments.
 struct Shell {
@@ -31,7 +31,7 @@ impl Shell {
     fn command(&self, line: &str) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_palisade"));
         command.args(line.split(' ')).current_dir(&self.dir).env("HOME", self.dir.path());
-        command.env("PALISADE_CONNECT", &self.address).env_remove("PALISADE_KEY_FILE");
+        without_settings(&mut command).env("PALISADE_CONNECT", &self.address);
         command
     }
 

@@ -208,3 +208,7 @@ struct KeysPage;
 #[cfg(all(doctest, feature = "embedded", feature = "remote"))]
 #[doc = include_str!("../../../docs/programming/watches.md")]
 struct WatchesPage;
+
+#[cfg(all(doctest, feature = "remote"))]
+#[doc = include_str!("../../../docs/operating/users.md")]
+struct UsersPage;
