@@ -45,7 +45,7 @@ impl Run {
             match effect {
                 RouterEffect::Send { to, request } => self.in_flight.push((to, request)),
                 RouterEffect::Complete { id, result } => {
-                    assert_eq!(self.results.insert(id, result), None)
+                    assert_eq!(self.results.insert(id, result), None);
                 }
                 RouterEffect::Reconnect(at) | RouterEffect::Connect(at) => self.reconnect(at),
             }
@@ -109,7 +109,7 @@ impl Run {
         match self.random.u8(..40) {
             0 | 1 if self.random.bool() => self.granted = KeySet::all(),
             0 | 1 => {
-                self.granted = KeySet::of_prefixes(PREFIXES.iter().filter(|_| self.random.bool()))
+                self.granted = KeySet::of_prefixes(PREFIXES.iter().filter(|_| self.random.bool()));
             }
             2 | 3 => {
                 let key = self.random_key();
