@@ -215,10 +215,11 @@ impl LockTable {
             self.leave(place, &mut gone);
             self.events.push_back((ticket, LockEvent::Wounded));
         }
-        self.wake(gone);
         let owner = self.owners.get_mut(&txn).expect("it was there just now");
         let oldest = Priority { start_ts: Timestamp::ZERO, txn };
         owner.prepared = Some(std::mem::replace(&mut owner.priority, oldest));
+        // Last, or a request of the same age could still wound it.
+        self.wake(gone);
     }
 
     /// Adds a transaction that was prepared under an earlier leader, with its locks. Call this for

@@ -53,7 +53,7 @@ use crate::{
     protections::recent_ts,
     protocol::messages::PeerBody,
     recorded_bounds::{bounds_prefix, prefix_states},
-    state::{Applied, ControlState, Distributed, NotApplied, RangeState, Settling},
+    state::{Applied, ControlState, Distributed, Effect, NotApplied, RangeState, Settling},
     throttle::usage::{MemoryUse, Tally},
     turn::Turn,
 };
@@ -574,7 +574,7 @@ impl Replica {
             Ok(effect) => effect,
             Err(NotApplied::Contradiction(reason)) => {
                 turn.invalid(range, InvalidMessage { from: None, reason });
-                None
+                Effect::of_skipped(&entry.payload)
             }
             Err(NotApplied::Unreadable(cause)) => {
                 let unreadable = UnreadableEntry { range, index: entry.index, cause };

@@ -38,6 +38,9 @@ pub(crate) fn dispatch(
 ) -> Result<Served, Rejection> {
     let is_read = matches!(operation, Operation::Get { .. } | Operation::Scan { .. });
     let served = match operation {
+        Operation::Transfer { range, to } => serving(replicas, range)?.transfer(to, turn),
+        // Range 0 could not decode an entry of a transaction, and would stop.
+        _ if operation.range() == Some(RangeId::CONTROL) => Err(Rejection::WrongRange),
         Operation::Commit { range, request, claim } => {
             serving(replicas, range)?.commit(origin, request, claim, turn)
         }
@@ -75,7 +78,6 @@ pub(crate) fn dispatch(
         }
         Operation::Rollback { range, claim } => serving(replicas, range)?.rollback(claim, turn),
         Operation::KeepLocks { range, claim } => serving(replicas, range)?.keep_locks(claim, turn),
-        Operation::Transfer { range, to } => serving(replicas, range)?.transfer(to, turn),
         Operation::FindOutcome { range, txn, expires_ts } => {
             serving(replicas, range)?.find_outcome(txn, expires_ts, turn)
         }

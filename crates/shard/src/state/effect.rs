@@ -1,7 +1,9 @@
 //! What follows from an entry that was applied.
 
+use bytes::Bytes;
 use palisade_clock::Timestamp;
 use palisade_control::{Decision, MapUpdate};
+use palisade_txn::{Command, Prepare};
 use palisade_wire::{Evaluation, Outcome, RangeId, Span, TxnId, WireError};
 
 /// What follows from an entry that was applied.
@@ -20,6 +22,14 @@ pub(crate) struct Effect {
 impl Effect {
     pub(crate) fn done() -> Self {
         Self { outcome: Outcome::ControlDone, changed: None, settling: None, lost: None }
+    }
+
+    /// Returns the effect of an entry that [contradicts](NotApplied::Contradiction) the state. The
+    /// leader must release the locks of a `Prepare`, which no decision would end.
+    pub(crate) fn of_skipped(payload: &Bytes) -> Option<Self> {
+        let Command::Prepare(prepare) = Command::of_distributed(payload)? else { return None };
+        let Prepare { txn, owner, coordinator, .. } = *prepare;
+        Some(Self::of(Settling::Refused { txn, owner, coordinator }))
     }
 
     pub(super) fn of(settling: Settling) -> Self {

@@ -16,6 +16,6 @@ pub(crate) use applied::{Applied, Built, RangeState};
 pub(crate) use control::ControlState;
 pub(crate) use data::{DataState, settled};
 pub(crate) use distributed::{Decided, Distributed};
-pub(crate) use effect::{NotApplied, Settling};
+pub(crate) use effect::{Effect, NotApplied, Settling};
 pub(crate) use key_spans::{KeySpans, written_by};
 pub(crate) use stored_policy::StoredPolicy;

@@ -387,3 +387,23 @@ fn full_table_accepts_the_escalation_that_empties_it() {
     assert!(desk.lock(1, b"next", Shared).1);
     assert_eq!(desk.table.locks, 2);
 }
+
+#[test]
+fn request_of_the_same_age_does_not_wound_an_owner_that_is_being_prepared() {
+    let mut table = LockTable::new(RangeId(1), 0);
+    let [older, own] = [1, 2].map(|sequence| {
+        let txn = TxnId { session: SessionId(1), sequence };
+        let claim = LockClaim { owner: txn, start_ts: None, token: None };
+        Priority { start_ts: table.enter(claim, Timestamp::ZERO, 0).unwrap().start_ts, txn }
+    });
+    let request = |ticket, priority, keys: &[u8]| {
+        let wants = keys.iter().map(|key| (Span::key(&[*key]), Strength::Exclusive));
+        LockRequest::new(ticket, priority, wants.collect(), u64::MAX)
+    };
+    assert_eq!(table.request(request(1, older, b"a")), Ok(true));
+    assert_eq!(table.request(request(2, own, b"b")), Ok(true));
+    assert_eq!(table.request(request(3, own, b"ab")), Ok(false));
+    assert_eq!(table.request(LockRequest { keeps: false, ..request(4, own, b"b") }), Ok(false));
+    table.prepare(own.txn);
+    assert!(table.is_prepared(own.txn));
+}

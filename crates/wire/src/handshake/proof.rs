@@ -104,13 +104,6 @@ pub enum Accepted {
     As(AccessRole),
 }
 
-impl Accepted {
-    /// Returns true if it may change ranges, members and modes.
-    pub fn is_admin(self) -> bool {
-        matches!(self, Self::Open | Self::As(AccessRole::Admin))
-    }
-}
-
 /// The side that accepted a connection.
 #[derive(Debug)]
 pub struct Acceptor {

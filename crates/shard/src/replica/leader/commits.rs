@@ -183,7 +183,18 @@ impl Leading<'_> {
         commit: PendingCommit,
         turn: &mut Turn<'_>,
     ) -> Result<(), Rejection> {
+        // A faulty client may have used the owner or the id for another commit meanwhile.
+        let locks = self.sequencer.transactions.locks();
+        let is_owner_taken = commit.owner.is_some_and(|owner| locks.is_prepared(owner));
         let (is_alone, owns_locks) = match commit.role {
+            CommitRole::Alone | CommitRole::Coordinator { .. } | CommitRole::Participant { .. }
+                if is_owner_taken =>
+            {
+                return Err(Rejection::Unknown);
+            }
+            CommitRole::Participant { .. } if self.coordinator.is_voting(commit.request.txn) => {
+                return Err(Rejection::Aborted);
+            }
             CommitRole::Alone => (true, true),
             // Otherwise, another copy of the commit may be voting with the same locks.
             CommitRole::Coordinator { is_fresh, .. } => (false, is_fresh),

@@ -249,7 +249,13 @@ impl Leading<'_> {
         match message {
             RangeMessage::Prepare(request) => {
                 let (txn, expires_ts) = (request.txn, request.expires_ts);
-                if let Err(rejection) = participation.prepare(from, *request, sequencer, turn) {
+                // No correct client names two coordinators.
+                let prepared = if coordinator.is_voting(txn) {
+                    Err(Rejection::Aborted)
+                } else {
+                    participation.prepare(from, *request, sequencer, turn)
+                };
+                if let Err(rejection) = prepared {
                     sequencer.vote(from, txn, expires_ts, Err(rejection), turn);
                 }
             }

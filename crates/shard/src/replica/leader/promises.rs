@@ -127,7 +127,8 @@ impl Promises {
         let Promised { owner, start_ts, promise, .. } = promised;
         let PrepareRequest { txn, part, ballot, may_promise, .. } = request;
         let is_same = coordinator == promised.coordinator && part.claim.owner == owner;
-        if !is_same || !part.commit.is_empty() {
+        let has_locks = sequencer.transactions.locks().is_prepared(owner);
+        if !is_same || !has_locks || !part.commit.is_empty() {
             return Err(Rejection::Aborted);
         }
         if *ballot < promise.ballot {

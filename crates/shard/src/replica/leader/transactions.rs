@@ -263,6 +263,12 @@ impl Transactions {
         self.locks.is_held(owner, token)
     }
 
+    /// Returns true if it has these locks, and no prepared part relies on them. Only a faulty
+    /// client uses one owner for two commits.
+    pub(super) fn may_commit(&self, owner: TxnId, token: LockToken) -> bool {
+        self.is_held(owner, token) && !self.locks.is_prepared(owner)
+    }
+
     /// Requests exclusive locks on the keys that a commit writes, and shared locks on those that it
     /// only checks: a prepared transaction may write them. Returns the commit if it has them now,
     /// or `None` if it waits for them.

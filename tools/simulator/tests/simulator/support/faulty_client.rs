@@ -8,6 +8,8 @@ use palisade_wire::{
     StageRequest, TxnId,
 };
 
+const SEQUENCES: [u64; 3] = [0, 1, u64::MAX];
+
 /// A client that reuses a few ids and keys for everything, and often names the wrong range, time
 /// or token.
 pub(crate) struct FaultyClient {
@@ -30,6 +32,14 @@ impl FaultyClient {
     pub(crate) fn begin_session(&mut self, now_ts: Timestamp) {
         (self.session, self.now_ts) = (SessionId(self.session.0 + 1), now_ts);
         self.granted.clear();
+    }
+
+    /// Returns the requests that release the locks of this session in a range.
+    pub(crate) fn rollbacks(&self, range: RangeId) -> [Operation; 3] {
+        SEQUENCES.map(|sequence| {
+            let owner = TxnId { session: self.session, sequence };
+            Operation::Rollback { range, claim: LockClaim { owner, start_ts: None, token: None } }
+        })
     }
 
     pub(crate) fn operation(&mut self) -> Operation {
@@ -86,7 +96,7 @@ impl FaultyClient {
     }
 
     fn txn(&mut self) -> TxnId {
-        TxnId { session: self.session, sequence: self.pick([0, 1, u64::MAX]) }
+        TxnId { session: self.session, sequence: self.pick(SEQUENCES) }
     }
 
     fn ts(&mut self) -> Timestamp {

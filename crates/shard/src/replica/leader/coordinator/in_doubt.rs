@@ -38,7 +38,9 @@ impl Coordinator {
         for txn in std::mem::take(&mut self.in_doubt) {
             let state = sequencer.applied.state.distributed();
             let own = state.and_then(|state| state.coordinated(txn));
-            let Some(own) = own.filter(|_| !participation.is_resolving(txn)) else {
+            // A client may have reused the id since its part was found without votes.
+            let is_left = !participation.is_resolving(txn) && !self.is_voting(txn);
+            let Some(own) = own.filter(|_| is_left) else {
                 continue;
             };
             let voter = |range: &RangeId| Voter::new(*range, None);

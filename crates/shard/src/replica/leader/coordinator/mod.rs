@@ -146,6 +146,11 @@ impl Coordinator {
         self.voting.values().all(|voting| voting.origin.is_none())
     }
 
+    /// Returns true if this replica counts the votes for a transaction.
+    pub(super) fn is_voting(&self, txn: TxnId) -> bool {
+        self.voting.contains_key(&txn)
+    }
+
     /// Returns true if messages may have to be repeated.
     pub(super) fn wants_ticks(&self) -> bool {
         let is_voting = !self.voting.is_empty() || !self.in_doubt.is_empty();
@@ -426,7 +431,7 @@ impl Coordinator {
         let last = self.voting.get(&txn).and_then(|voting| voting.last_part(owner)).cloned();
         let Some(LastPart { request, token, start_ts, .. }) = last else { return };
         let mut voting = self.end(txn).expect("it has a part");
-        if voting.refusal.is_some() || !sequencer.transactions.is_held(owner, token) {
+        if voting.refusal.is_some() || !sequencer.transactions.may_commit(owner, token) {
             voting.refusal.get_or_insert(Rejection::Aborted);
         } else if voting.do_others_hold() || sequencer.config.planted.is(TestFault::DecideAlone) {
             voting.own = OwnPart::Locked { request, token };
@@ -504,7 +509,7 @@ impl Coordinator {
         let Some(voting) = self.voting.get_mut(&txn) else { return };
         if let OwnPart::Locked { token, .. } | OwnPart::Last(LastPart { token, .. }) = voting.own
             && voting.refusal.is_none()
-            && !sequencer.transactions.is_held(voting.owner, token)
+            && !sequencer.transactions.may_commit(voting.owner, token)
         {
             voting.refusal = Some(Rejection::Aborted);
         }
