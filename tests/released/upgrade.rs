@@ -176,8 +176,12 @@ fn nodes_are_replaced_put_back_replaced_and_finalized_under_load() {
         }
     }
     load.during("finalization", async || {
+        let early = palisade(&cluster, &["user", "add", "ada"]).await;
+        assert!(text(&early).contains("upgrade finalize"), "{}", text(&early));
         let finalized = palisade(&cluster, &["upgrade", "finalize"]).await;
         assert!(finalized.status.success(), "{}", text(&finalized));
+        let added = palisade(&cluster, &["user", "add", "ada"]).await;
+        assert!(added.status.success(), "{}", text(&added));
     });
     assert_eq!(run(versions(&cluster)), [(NEW, NEW); 3]);
     load.during("the released program is refused", async || {
@@ -194,6 +198,7 @@ fn nodes_are_replaced_put_back_replaced_and_finalized_under_load() {
             replace(&mut cluster, node, &present).await;
         });
     }
+    assert!(text(&run(palisade(&cluster, &["user", "list"]))).contains("ada"));
     let status = text(&run(palisade(&cluster, &["status"])));
     assert_eq!(status.matches("by the cluster's own time").count(), 3, "{status}");
     load.check();
