@@ -58,7 +58,7 @@ pub enum CertificateFault {
     /// The certificate is malformed, or uses a feature that is not supported.
     #[error(
         "is malformed or unsupported: it must be X.509 version 3, not an authority's own, and \
-         signed with SHA-2 or Ed25519"
+         signed with SHA-2 or Ed25519, with at most four intermediates"
     )]
     Unusable,
 }
@@ -138,7 +138,11 @@ impl CertificateFault {
             rustls::Error::InvalidCertificate(cause) => match cause {
                 Cause::Expired | Cause::ExpiredContext { .. } => Self::Expired,
                 Cause::NotValidYet | Cause::NotValidYetContext { .. } => Self::NotYetValid,
-                Cause::UnknownIssuer | Cause::BadSignature => Self::ForeignAuthority,
+                Cause::UnknownIssuer
+                | Cause::BadSignature
+                | Cause::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => {
+                    Self::ForeignAuthority
+                }
                 Cause::NotValidForName | Cause::NotValidForNameContext { .. } => Self::WrongName,
                 Cause::InvalidPurpose | Cause::InvalidPurposeContext { .. } => Self::WrongPurpose,
                 _ => Self::Unusable,

@@ -25,6 +25,10 @@ use crate::{
     protocol::provider,
 };
 
+/// Limit on the certificates after the first. The search for a path may try them in every order,
+/// on a shard's thread and before any login.
+const MAX_INTERMEDIATES: usize = 4;
+
 /// A certificate, followed by its intermediates.
 pub type Chain = Vec<CertificateDer<'static>>;
 
@@ -83,6 +87,9 @@ impl Trust {
         now: UnixTime,
     ) -> Result<TrustPath, CertificateFault> {
         let (leaf, rest) = chain.split_first().ok_or(CertificateFault::Missing)?;
+        if rest.len() > MAX_INTERMEDIATES {
+            return Err(CertificateFault::Unusable);
+        }
         let parsed = ParsedCertificate::try_from(leaf).map_err(|_| CertificateFault::Unusable)?;
         let mut fault = CertificateFault::ForeignAuthority;
         for anchor in &self.anchors {
@@ -97,10 +104,6 @@ impl Trust {
             match signed.and_then(|()| anchor.path(chain, now)) {
                 Ok(path) => return Ok(path),
                 Err(CertificateFault::ForeignAuthority) => {}
-                // rustls bounds the work of one search. A hostile chain gets no second one.
-                Err(CertificateFault::Unusable) if !rest.is_empty() => {
-                    return Err(CertificateFault::Unusable);
-                }
                 Err(other) => fault = other,
             }
         }

@@ -1,10 +1,12 @@
 //! TLS at the ports of nodes.
 
+mod openssl;
+mod peer;
+
 use std::{
     fs,
-    io::{self, Read, Write},
-    net::{SocketAddr, TcpListener, TcpStream},
-    process::{Command, Stdio},
+    io::{Read, Write},
+    net::{TcpListener, TcpStream},
     thread,
     time::{Duration, Instant, SystemTime},
 };
@@ -13,15 +15,13 @@ use bytes::BytesMut;
 use palisade_cluster::{Cluster, ClusterOptions, TlsMode};
 use palisade_server::ExecutorConfig;
 use palisade_tls::{
-    Authority, CertificateFault, ClientTls, Identity, Issued, NO_TLS_ANSWER, Opening, Pem, Session,
-    TlsError, Validity,
+    Authority, CertificateFault, Identity, Issued, NO_TLS_ANSWER, Opening, Pem, Session, TlsError,
+    Validity,
 };
-use palisade_wire::{
-    AccessRole, Encode, Frame, FrameDecoder, FrameKind, Initiator, LoginRefusal, NodeId, Offer,
-    PeerAddress, PeerHello, Refusal, ShardId, decode_exact, write_frame,
-};
+use palisade_wire::{FrameKind, LoginRefusal, Refusal};
 
-use crate::support::{run, secure, text};
+use self::peer::{End, Peer, client_session, frame, hello};
+use crate::support::{run, secure};
 
 const PATIENCE: Duration = Duration::from_secs(60);
 const HOST: &str = "127.0.0.1";
@@ -49,96 +49,6 @@ fn wait_for_log(cluster: &Cluster, words: &str) {
 
 fn node_certificate(authority: &Authority, host: &str) -> Issued {
     authority.issue_node(&[host], Validity::days(1)).unwrap()
-}
-
-/// Why a connection has ended.
-#[derive(Debug, PartialEq)]
-enum End {
-    Closed,
-    Tls(TlsError),
-    Refused(Refusal),
-}
-
-/// The test's side of a connection between peers.
-struct Peer {
-    socket: TcpStream,
-    session: Session,
-    decoder: FrameDecoder,
-}
-
-impl Peer {
-    fn start_tls(socket: TcpStream, session: Session) -> Result<Self, End> {
-        socket.set_read_timeout(Some(PATIENCE)).and_then(|()| socket.set_nodelay(true)).unwrap();
-        let mut peer = Self { socket, session, decoder: FrameDecoder::default() };
-        while peer.session.is_handshaking() {
-            let mut records = BytesMut::new();
-            peer.session.flush(&mut records);
-            peer.socket.write_all(&records).unwrap();
-            peer.read()?;
-        }
-        Ok(peer)
-    }
-
-    /// Connects to node 0 as node 1, with a certificate and the cluster's secret.
-    fn log_in(cluster: &Cluster, own: &Issued) -> Result<Self, End> {
-        let [chain, key] = [&*own.certificate_pem, &own.key_pem].map(Pem::bytes);
-        let tls =
-            ClientTls::load(&Pem::file(cluster.certificates().ca_file()), Some((&chain, &key)));
-        let socket = TcpStream::connect(cluster.peer_address(0)).unwrap();
-        let mut peer =
-            Self::start_tls(socket, Session::connect(tls.unwrap().config(), HOST).unwrap())?;
-        let (hello, initiator) = hello(cluster);
-        peer.send(&frame(FrameKind::PeerHello, &hello));
-        let welcome = decode_exact(peer.receive()?.payload).unwrap();
-        let proof = initiator.bound_to(peer.session.binding().ok()).check(&welcome).unwrap();
-        peer.send(&frame(FrameKind::Proof, &proof.unwrap()));
-        Ok(peer)
-    }
-
-    fn send(&mut self, frame: &[u8]) {
-        let mut records = BytesMut::new();
-        self.session.send(frame, &mut records).unwrap();
-        self.socket.write_all(&records).unwrap();
-    }
-
-    fn receive(&mut self) -> Result<Frame, End> {
-        loop {
-            match self.decoder.next_frame().unwrap() {
-                Some(Frame { kind: FrameKind::Refusal, payload }) => {
-                    return Err(End::Refused(decode_exact(payload).unwrap()));
-                }
-                Some(frame) => return Ok(frame),
-                None => self.read()?,
-            }
-        }
-    }
-
-    fn read(&mut self) -> Result<(), End> {
-        let mut bytes = [0; 4096];
-        match self.socket.read(&mut bytes) {
-            Err(error) if error.kind() == io::ErrorKind::Interrupted => Ok(()),
-            Ok(0) => Err(End::Closed),
-            read => self
-                .session
-                .receive(&bytes[..read.unwrap()], self.decoder.buffer())
-                .map_err(End::Tls),
-        }
-    }
-}
-
-fn hello(cluster: &Cluster) -> (PeerHello, Initiator) {
-    let [to, from] = [0, 1].map(|node| PeerAddress { node: NodeId(node), shard: ShardId(0) });
-    let key = cluster.secret().unwrap().key(AccessRole::Peer);
-    let cluster_id = cluster.client_options().cluster_id.unwrap();
-    let nonce = Offer::NEWEST.in_nonce([7; _]);
-    let hello = PeerHello { cluster_id, from, to, key: Some(key.id()), nonce };
-    (hello, Initiator::new(Some(key), &hello))
-}
-
-fn frame(kind: FrameKind, message: &impl Encode) -> BytesMut {
-    let mut out = BytesMut::new();
-    write_frame(&mut out, kind, |out| message.encode(out));
-    out
 }
 
 #[test]
@@ -176,10 +86,13 @@ fn peer_with_the_secret_is_refused_without_the_certificate_of_its_node() {
     let not_after = SystemTime::now() - Duration::from_secs(60);
     let expired = ca.issue_node(&[HOST], Validity { not_after, ..Validity::days(0) }).unwrap();
     let user = ca.issue_user(HOST, Validity::days(1)).unwrap();
+    let mut long = node_certificate(ca, HOST);
+    long.certificate_pem += &foreign.certificate_pem().repeat(5);
     let alert = |fault| End::Tls(TlsError::OwnCertificate(fault));
     for (own, end, logged) in [
         (expired, alert(CertificateFault::OutsideValidity), "has expired"),
         (node_certificate(&foreign, HOST), alert(CertificateFault::ForeignAuthority), "trusted"),
+        (long, alert(CertificateFault::Unusable), "four intermediates"),
         (user, alert(CertificateFault::WrongPurpose), "wrong purpose"),
         (node_certificate(ca, "db-9"), End::Refused(LoginRefusal::NotANode.into()), "the host"),
     ] {
@@ -254,28 +167,28 @@ fn bad_replacement_changes_nothing_and_a_new_authority_ends_old_connections() {
     assert!(cluster.last_words(1).contains("node-1.key\" has no usable private key"));
 }
 
-fn s_client(cluster: &Cluster, address: SocketAddr, arguments: &str) -> (bool, String) {
-    let verify = format!("-CAfile ca.crt -verify_ip {HOST} -verify_return_error -x509_strict");
-    let line = format!("s_client -brief -connect {address} {verify} {arguments}");
-    let mut openssl = Command::new("openssl");
-    openssl.args(line.split(' ')).current_dir(cluster.dir()).stdin(Stdio::null());
-    let output = openssl.output().expect("this test needs the program openssl");
-    (output.status.success(), text(&output))
-}
-
 #[test]
-fn openssl_connects_to_both_ports_with_tls_1_3_only() {
-    let cluster = start_first_node();
-    let (clients, peers) = (cluster.addresses()[0], cluster.peer_address(0));
-    for (address, own) in [(clients, ""), (peers, " -cert node-1.crt -key node-1.key")] {
-        let (is_ok, shown) = s_client(&cluster, address, &format!("-tls1_3{own}"));
-        assert!(
-            is_ok && shown.contains("TLSv1.3") && shown.contains("Verification: OK"),
-            "{shown}"
-        );
-        let (is_ok, shown) = s_client(&cluster, address, &format!("-tls1_2{own}"));
-        assert!(!is_ok && shown.contains("alert protocol version"), "{shown}");
+fn tunnel_relays_only_tls_and_only_to_a_node() {
+    let mut cluster = start_first_node();
+    let refused = Peer::tunnel(&cluster, b"GET / HTTP/1.1\r\n").receive();
+    assert_eq!(refused, Err(End::Refused(LoginRefusal::TlsNeeded.into())));
+
+    let (mut inner, mut first_bytes) = (client_session(&cluster), BytesMut::new());
+    inner.flush(&mut first_bytes);
+    let other_service = TcpListener::bind(cluster.addresses()[1]).unwrap();
+    let mut outer = Peer::tunnel(&cluster, &first_bytes);
+    answer_without_tls(&other_service);
+    assert_eq!(outer.receive(), Err(End::Closed));
+    other_service.set_nonblocking(true).unwrap();
+    assert!(other_service.accept().is_err());
+    drop(other_service);
+
+    cluster.start_node(1).unwrap();
+    run(async { drop(cluster.wait_until_serving().await.unwrap()) });
+    let mut outer = Peer::tunnel(&cluster, &first_bytes);
+    while inner.is_handshaking() {
+        outer.read().unwrap();
+        inner.receive(&outer.decoder.buffer().split(), &mut BytesMut::new()).unwrap();
     }
-    let (_, shown) = s_client(&cluster, peers, "-ign_eof");
-    assert!(shown.contains("alert certificate required"), "{shown}");
+    assert_ne!(inner.chain(), outer.session.chain());
 }
