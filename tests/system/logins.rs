@@ -150,9 +150,7 @@ fn change_of_a_user_ends_all_of_its_connections_and_no_others() {
         let ann = node.token("ann", Grants::ALL_KEYS).await;
         let bob = node.token("bob", Grants::NONE).await;
         let open = |token: &Token| node.open(Login::Token(token.clone())).unwrap();
-        let (mut of_bob, mut deaf) = (open(&bob), open(&ann));
-        // More than one turn reviews.
-        let mut idle: Vec<_> = (0..130).map(|_| open(&ann)).collect();
+        let [mut of_bob, mut deaf, mut idle] = [&bob, &ann, &ann].map(open);
         node.leave_answers_unread(&mut deaf).await;
         // The target admits bob, so only the gateway can end this tunnel.
         let (mut gateway, nonce) = (Layer::connect(&node), Offer::NEWEST.in_nonce([0; _]));
@@ -163,7 +161,7 @@ fn change_of_a_user_ends_all_of_its_connections_and_no_others() {
 
         node.change(revoke("ann", &ann)).await;
         let unknown = Err(Some(LoginRefusal::UnknownToken.into()));
-        idle.iter_mut().for_each(|connection| assert_eq!(connection.receive(), unknown));
+        assert_eq!(idle.receive(), unknown);
         assert_eq!(tunnel.receive(), None);
         wait_until(|| node.metric("client_queued_bytes", "") == 0.0).await;
         assert_eq!(user_of(&mut of_bob).unwrap(), "bob");
@@ -176,6 +174,21 @@ fn change_of_a_user_ends_all_of_its_connections_and_no_others() {
         assert!(matches!(of_bob.ask(get("a")), Outcome::Value { .. }));
         node.change(PolicyChange::RemoveUser { user: "bob".into() }).await;
         assert_eq!(of_bob.receive(), unknown);
+    });
+}
+
+#[test]
+#[ignore = "nightly"]
+fn revocation_ends_more_connections_than_one_turn_reviews() {
+    run(async {
+        let node = Node::start(|_| {}).await;
+        let ann = node.token("ann", Grants::NONE).await;
+        let idle: Vec<_> =
+            (0..130).map(|_| node.open(Login::Token(ann.clone())).unwrap()).collect();
+        node.change(revoke("ann", &ann)).await;
+        for mut connection in idle {
+            assert_eq!(connection.receive(), Err(Some(LoginRefusal::UnknownToken.into())));
+        }
     });
 }
 

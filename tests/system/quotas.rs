@@ -53,21 +53,25 @@ fn connections_are_limited_for_users_and_addresses_but_not_for_administrators() 
 }
 
 #[test]
-fn commit_passes_behind_requests_that_fill_the_quota_and_wait_for_its_lock() {
+fn transaction_passes_behind_requests_that_fill_the_quota_and_wait_for_its_lock() {
     run(async {
         let node = Node::start(|config| config.limits.in_flight_bytes_per_user = LEAST_BYTES).await;
         let mut ann = node.open(Login::Token(node.token("ann", Grants::ALL_KEYS).await)).unwrap();
         let txn = |sequence| TxnId { session: SessionId(1), sequence };
         let claim = |sequence| LockClaim { owner: txn(sequence), start_ts: None, token: None };
-        let lock = |sequence, exclusive| {
-            let kind =
-                ReadKind::Locking(Locking { claim: claim(sequence), exclusive, waits: true });
+        let lock = |claim, exclusive| {
+            let kind = ReadKind::Locking(Locking { claim, exclusive, waits: true });
             Operation::Get { range: RANGE, key: "key".into(), kind }
         };
-        let Outcome::Value { basis: Basis::Locked(grant), .. } = ann.ask(lock(0, true)) else {
+        let Outcome::Value { basis: Basis::Locked(grant), .. } = ann.ask(lock(claim(0), true))
+        else {
             panic!("the key is not locked");
         };
-        (1..=20).for_each(|sequence| ann.send(&Request::new(7, lock(sequence, false))));
+        let start_ts = Some(Timestamp::from_bits(grant.start_ts.to_bits() + 1));
+        for sequence in 1..=20 {
+            ann.send(&Request::new(7, lock(LockClaim { start_ts, ..claim(sequence) }, false)));
+        }
+        ann.send(&Request::new(8, lock(claim(0).granted(grant), true)));
         let request = CommitRequest {
             txn: txn(100),
             settled_below: 0,
@@ -76,7 +80,10 @@ fn commit_passes_behind_requests_that_fill_the_quota_and_wait_for_its_lock() {
         };
         let claim = Some(claim(0).granted(grant));
         ann.send(&Request::new(7, Operation::Commit { range: RANGE, request, claim }));
-        let outcomes = [(); 21].map(|()| ann.receive().unwrap().outcome);
+        let responses = [(); 22].map(|()| ann.receive().unwrap());
+        let step = responses.iter().find(|response| response.request_id == 8).unwrap();
+        assert!(matches!(step.outcome, Outcome::Value { .. }), "{step:?}");
+        let outcomes = responses.map(|response| response.outcome);
         assert!(outcomes.iter().any(|it| matches!(it, Outcome::Committed { .. })), "{outcomes:?}");
         assert_eq!(outcomes[0], Outcome::Rejected(Rejection::Overloaded));
         assert!(node.metric("limited_requests_total", "") >= 1.0);

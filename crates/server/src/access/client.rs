@@ -19,12 +19,9 @@ use super::{
     audit::{Action, AuditLog, Event, Origin},
     login::{Ending, Login},
     pending::{PendingRequest, PendingRequests},
-    quota::{Quota, Usage},
+    quota::{Charge, MIN_REQUEST_BYTES, Quota, Usage},
 };
 use crate::{net::outbound::Outbound, signal::Signal};
-
-/// A request counts as at least this many bytes, which also cover an answer of that size.
-pub(crate) const MIN_REQUEST_BYTES: usize = 8 * 1024;
 
 /// The number of concurrent backups of a client whose renewals are recognized.
 const REMEMBERED_BACKUPS: usize = 16;
@@ -94,7 +91,7 @@ impl Client {
     }
 
     /// Registers a permitted request for the shard, and replaces its id by a ticket.
-    pub(crate) fn begin(&self, request: &mut Request, usage: Usage, frame_bytes: usize) {
+    pub(crate) fn begin(&self, request: &mut Request, charge: Charge) {
         let Request { request_id, ref operation, .. } = *request;
         if let Some(view) = &self.view {
             view.borrow_mut().record(request);
@@ -102,7 +99,7 @@ impl Client {
         request.request_id = self.pending.borrow_mut().insert(PendingRequest {
             request_id,
             action: Action::of(operation).filter(|_| !self.renews_backup(operation)),
-            _charge: self.quota.charge(usage, frame_bytes.max(MIN_REQUEST_BYTES)),
+            _charge: charge,
         });
     }
 

@@ -4,12 +4,22 @@
 //! Beyond the limit, each [`Usage`] keeps an eighth of it. With a limit of 32 MiB that is full of
 //! reads which wait for a lock, 4 MiB of commits still pass, and release that lock.
 //!
+//! Waiting transactions can fill their eighths too. But each waits only for older ones, so a
+//! request without room still passes if its transaction is older than all that have passed so.
+//!
 //! Invariant: only a [`Charge`] changes an account, and it returns its bytes when it is dropped.
 
-use std::{cell::Cell, rc::Rc};
+use std::{
+    cell::{Cell, RefCell},
+    rc::Rc,
+};
 
-use palisade_wire::{Locking, Operation, ReadKind};
+use palisade_clock::Timestamp;
+use palisade_wire::{LockClaim, Locking, Operation, ReadKind};
 use tokio::sync::Notify;
+
+/// A request counts as at least this many bytes, which also cover an answer of that size.
+pub(crate) const MIN_REQUEST_BYTES: usize = 8 * 1024;
 
 /// The part of a limit that each usage may take although the account is full.
 const RESERVE_DIVISOR: usize = 8;
@@ -25,6 +35,10 @@ pub(crate) enum Usage {
     Step,
     /// The commit of such a transaction.
     Commit,
+    /// A step or a commit that has passed by the age of its transaction.
+    Oldest,
+    /// A chunk of a large transaction.
+    Chunk,
     /// A request that waits for no lock: a rollback, a renewal, or a probe.
     Prompt,
     /// An answer that the client has not read.
@@ -40,7 +54,7 @@ impl Usage {
                 ReadKind::Locking(Locking { claim, .. }) if claim.start_ts.is_some() => Self::Step,
                 _ => Self::Request,
             },
-            Operation::Stage { .. } => Self::Step,
+            Operation::Stage { .. } => Self::Chunk,
             Operation::Commit { claim: None, .. } => Self::Request,
             Operation::Commit { .. } | Operation::Prepare { .. } => Self::Commit,
             Operation::CommitDistributed { claim, participants, .. } => {
@@ -52,12 +66,26 @@ impl Usage {
     }
 }
 
+/// Returns the claim of a request that takes locks for a transaction.
+pub(crate) fn claim_of(operation: &Operation) -> Option<&LockClaim> {
+    match operation {
+        Operation::Get { kind: ReadKind::Locking(locking), .. }
+        | Operation::Scan { kind: ReadKind::Locking(locking), .. } => Some(&locking.claim),
+        Operation::Commit { claim, .. } => claim.as_ref(),
+        Operation::CommitDistributed { claim, .. } => Some(claim),
+        Operation::Prepare { part, .. } => Some(&part.claim),
+        _ => None,
+    }
+}
+
 /// The bytes in flight of one user or one address.
 #[derive(Debug, Default)]
 pub(crate) struct Account {
     limit_bytes: usize,
     total_bytes: Cell<usize>,
     bytes_by_usage: [Cell<usize>; Usage::COUNT],
+    /// The starts of the transactions in [`Usage::Oldest`], in descending order.
+    oldest: RefCell<Vec<Timestamp>>,
     /// True if a task may wait for `released`. It spares other releases the lock of `Notify`.
     is_awaited: Cell<bool>,
     released: Notify,
@@ -71,6 +99,12 @@ impl Account {
     fn has_room(&self, usage: Usage) -> bool {
         self.total_bytes.get() < self.limit_bytes
             || self.bytes_by_usage[usage as usize].get() < self.limit_bytes / RESERVE_DIVISOR
+    }
+
+    fn has_room_by_age(&self, start_ts: Timestamp) -> bool {
+        // A client may state any age, so these bytes need a limit too.
+        self.bytes_by_usage[Usage::Oldest as usize].get() < self.limit_bytes
+            && self.oldest.borrow().last().is_none_or(|oldest_ts| start_ts < *oldest_ts)
     }
 
     fn replace(&self, usage: Usage, old_bytes: usize, new_bytes: usize) {
@@ -105,9 +139,27 @@ impl Quota {
         }
     }
 
+    /// Counts a request, or returns `None` if it has no room.
+    pub(crate) fn admit(&self, operation: &Operation, bytes: usize) -> Option<Charge> {
+        let (usage, bytes) = (Usage::of(operation), bytes.max(MIN_REQUEST_BYTES));
+        if self.has_room(usage) {
+            return Some(self.charge(usage, bytes));
+        }
+        self.admit_by_age(claim_of(operation)?.start_ts?, bytes)
+    }
+
+    fn admit_by_age(&self, start_ts: Timestamp, bytes: usize) -> Option<Charge> {
+        self.accounts().all(|account| account.has_room_by_age(start_ts)).then(|| {
+            self.accounts().for_each(|account| account.oldest.borrow_mut().push(start_ts));
+            let mut charge = self.charge(Usage::Oldest, bytes);
+            charge.start_ts = Some(start_ts);
+            charge
+        })
+    }
+
     /// Counts bytes until the result is dropped, even without room.
     pub(crate) fn charge(&self, usage: Usage, bytes: usize) -> Charge {
-        let charge = Charge { quota: self.clone(), usage, bytes: Cell::new(0) };
+        let charge = Charge { quota: self.clone(), usage, bytes: Cell::new(0), start_ts: None };
         charge.set(bytes);
         charge
     }
@@ -123,6 +175,8 @@ pub(crate) struct Charge {
     quota: Quota,
     usage: Usage,
     bytes: Cell<usize>,
+    /// Set for [`Usage::Oldest`].
+    start_ts: Option<Timestamp>,
 }
 
 impl Charge {
@@ -135,6 +189,11 @@ impl Charge {
 impl Drop for Charge {
     fn drop(&mut self) {
         self.set(0);
+        if let Some(start_ts) = self.start_ts {
+            for account in self.quota.accounts() {
+                account.oldest.borrow_mut().retain(|ts| *ts != start_ts);
+            }
+        }
     }
 }
 
@@ -145,6 +204,18 @@ mod tests {
     use futures_lite::future::{block_on, poll_once};
 
     use super::*;
+
+    #[test]
+    fn only_ever_older_transactions_pass_by_age_and_within_the_limit() {
+        let quota = Quota { of_user: Some(Account::new(20)), of_address: None };
+        let admit = |us| quota.admit_by_age(Timestamp::from_physical_us(us), 10);
+        let _first = admit(5).unwrap();
+        assert!(admit(5).is_none() && admit(6).is_none());
+        let second = admit(2).unwrap();
+        assert!(admit(1).is_none());
+        drop(second);
+        assert!(admit(4).is_some());
+    }
 
     #[test]
     fn full_account_keeps_a_reserve_and_a_release_ends_the_wait() {

@@ -17,8 +17,8 @@ use palisade_wire::{
 use super::refusals::ConnectionError;
 use crate::{
     access::{
-        client::{Client, MIN_REQUEST_BYTES},
-        quota::Usage,
+        client::Client,
+        quota::{Charge, MIN_REQUEST_BYTES, Usage, claim_of},
     },
     executor::Executor,
     reactor::{Reader, sleep},
@@ -64,19 +64,24 @@ impl<'a> RequestReader<'a> {
             let frame_bytes = frame.payload.len();
             let mut request = decode_exact::<Request>(frame.payload)?;
             let usage = Usage::of(&request.operation);
-            if !quota.has_room(usage) {
+            // A pause would hold back the transactions that this one competes with.
+            if !quota.has_room(usage) && claim_of(&request.operation).is_none() {
                 self.pause(usage).await;
             }
             drop(charge);
-            if let Some(outcome) = self.own_answer(&request, usage) {
-                let response = Response { request_id: request.request_id, outcome };
-                self.executor.answer(self.client, &response);
-                drop(request);
-                // Nothing else here may wait. Turns and other connections must go on.
-                yield_now().await;
-            } else {
-                self.client.begin(&mut request, usage, frame_bytes);
-                self.executor.inbox.push(Input::Request { connection: self.connection, request });
+            match self.admit(&request, frame_bytes) {
+                Ok(charge) => {
+                    self.client.begin(&mut request, charge);
+                    let connection = self.connection;
+                    self.executor.inbox.push(Input::Request { connection, request });
+                }
+                Err(outcome) => {
+                    let response = Response { request_id: request.request_id, outcome };
+                    self.executor.answer(self.client, &response);
+                    drop(request);
+                    // Nothing else here may wait. Turns and other connections must go on.
+                    yield_now().await;
+                }
             }
             // This wait needs no limit: the client ends it by reading.
             let has_unread = || outbound.queued_bytes() > MIN_REQUEST_BYTES;
@@ -97,20 +102,19 @@ impl<'a> RequestReader<'a> {
         }
     }
 
-    /// Returns the answer to a request that the shard must not see.
-    fn own_answer(&self, request: &Request, usage: Usage) -> Option<Outcome> {
-        if let Err(rejection) = self.client.check(request) {
-            return Some(Outcome::Rejected(rejection));
-        }
-        if !self.client.quota.has_room(usage) {
-            self.executor.clients.borrow_mut().count_limited_request();
-            return Some(Outcome::Rejected(Rejection::Overloaded));
-        }
-        matches!(request.operation, Operation::Identity).then(|| {
-            match self.client.identity(self.executor.policy().as_deref(), read_wall_us()) {
+    /// Counts a request for the shard, or returns the answer to one that the shard must not see.
+    fn admit(&self, request: &Request, frame_bytes: usize) -> Result<Charge, Outcome> {
+        self.client.check(request).map_err(Outcome::Rejected)?;
+        if matches!(request.operation, Operation::Identity) {
+            let identity = self.client.identity(self.executor.policy().as_deref(), read_wall_us());
+            return Err(match identity {
                 Some(identity) => Outcome::Identity(identity.to_bytes()),
                 None => Outcome::Rejected(Rejection::NotServing { hint: None }),
-            }
+            });
+        }
+        self.client.quota.admit(&request.operation, frame_bytes).ok_or_else(|| {
+            self.executor.clients.borrow_mut().count_limited_request();
+            Outcome::Rejected(Rejection::Overloaded)
         })
     }
 }
