@@ -41,7 +41,7 @@ use crate::{
     },
     executor::Executor,
     health_log,
-    http::{Shards, serve},
+    http::{Guard, Routes, Shards, serve},
     log_progress::LogProgress,
     log_sync::sync_log,
     net::{
@@ -174,21 +174,19 @@ pub fn run(mut config: Config, started: impl FnOnce()) -> Result<(), StartError>
         (0..config.shards).map(|_| mailbox::<ShardCommand>(MAILBOX_CAPACITY)).unzip();
     let verdict = Arc::new(Watermark::default());
     if let Some(address) = &config.metrics_address {
-        let advertised = config.client_addresses().into_iter().map(|it| it.client[0].clone());
-        let overviews = OverviewCache::new(Access {
-            cluster_id,
-            node,
-            addresses: [network.own_client_address(ShardId(0))]
-                .into_iter()
-                .chain(advertised)
-                .collect(),
-            key: secrets.first().map(|secret| secret.key(AccessRole::Client)),
-        });
-        let shards = Shards { overviews, senders: senders.clone(), opened: verdict.clone() };
+        let key = secrets.first().map(|secret| secret.key(AccessRole::Client));
+        let access = Access::new(&config, network.own_client_address(ShardId(0)), key);
+        let identity = network.tls.as_ref().map(|tls| tls.identity.clone());
+        let routes = Routes {
+            guard: Guard::new(&config, identity, audit.log()),
+            shards: Shards { senders: senders.clone(), opened: verdict.clone() },
+            overviews: OverviewCache::new(access),
+        };
         net::TcpListener::bind(own_address(address)?)
-            .and_then(|listener| serve(listener, shards))
+            .and_then(|listener| serve(listener, routes))
             .map_err(|source| ListenError { address: address.clone(), source })?;
-        tracing::info!("the web page and the metrics are at http://{address}/");
+        let scheme = if config.http_tls().is_some() { "https" } else { "http" };
+        tracing::info!("the web page and the metrics are at {scheme}://{address}/");
     }
     let (shapes, versions) = (Arc::new(Shapes::default()), Arc::new(SharedVersions::default()));
     let (times, mut shards) = (Arc::new(Times::default()), Vec::new());

@@ -10,7 +10,7 @@ use std::{
 };
 
 use hyper::body::Bytes;
-use palisade_client::{Client, ClientBuilder, ClientError, ClientOptions};
+use palisade_client::{Client, ClientBuilder, ClientError, ClientOptions, TlsOptions};
 use palisade_control::{
     ClockVerdict, Endpoint, Health, RangeDescriptor, RangeMap, RangeUsage, Reason, ReplicaTargets,
     Topology,
@@ -22,6 +22,8 @@ use tokio::{
     task::JoinSet,
     time::{Instant, sleep, timeout},
 };
+
+use crate::Config;
 
 /// The page. It loads nothing from elsewhere.
 pub(crate) const PAGE: &str = include_str!("page.html");
@@ -42,12 +44,29 @@ const RECHECK_PAUSE: Duration = Duration::from_millis(100);
 /// How the client reaches the cluster.
 #[derive(Debug)]
 pub(crate) struct Access {
-    pub(crate) cluster_id: u64,
+    cluster_id: u64,
     /// The node that serves the page.
-    pub(crate) node: NodeId,
+    node: NodeId,
     /// Addresses for clients.
-    pub(crate) addresses: Vec<Endpoint>,
-    pub(crate) key: Option<AccessKey>,
+    addresses: Vec<Endpoint>,
+    builder: ClientBuilder,
+}
+
+impl Access {
+    /// `own` is where this process reaches the client port of its first shard.
+    pub(crate) fn new(config: &Config, own: Endpoint, key: Option<AccessKey>) -> Self {
+        let (cluster_id, mut addresses) = (config.cluster_id, vec![own]);
+        let options = ClientOptions { key, ..ClientOptions::default() };
+        let mut builder = ClientBuilder::from(options).cluster_id(cluster_id).timeout(TIMEOUT);
+        if let Some(tls) = &config.tls {
+            // The name applies to all first addresses, so those of other nodes would be refused.
+            let host = config.own().host.to_string();
+            builder = builder.tls(TlsOptions::ca_file(&tls.ca_file).server_name(host));
+        } else {
+            addresses.extend(config.client_addresses().into_iter().map(|it| it.client[0].clone()));
+        }
+        Self { cluster_id, node: config.node, addresses, builder }
+    }
 }
 
 /// Reads the state of the cluster for the page, and keeps the latest response.
@@ -141,14 +160,8 @@ impl OverviewCache {
         let client = match &open.client {
             Some(client) => client.clone(),
             None => {
-                let Access { cluster_id, key, ref addresses, .. } = self.access;
-                let options = ClientOptions {
-                    cluster_id: Some(cluster_id),
-                    timeout: TIMEOUT,
-                    key,
-                    ..ClientOptions::default()
-                };
-                let client = ClientBuilder::from(options).connect_to(addresses.clone()).await?;
+                let Access { builder, addresses, .. } = &self.access;
+                let client = builder.clone().connect_to(addresses.clone()).await?;
                 // A node that takes longer is shown as down.
                 let _ = timeout(TIMEOUT, client.internal().wait_until_dialed()).await;
                 open.client = Some(client.clone());
