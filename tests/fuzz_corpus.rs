@@ -2,16 +2,26 @@
 //! stay valid without a fuzzer.
 #![allow(clippy::disallowed_methods, reason = "reads the corpus")]
 
+#[path = "fuzz/src/certificates.rs"]
+pub mod certificates;
 #[path = "fuzz/src/client_messages.rs"]
 pub mod client_messages;
 #[path = "fuzz/src/frames.rs"]
 pub mod frames;
+#[path = "fuzz/src/handshake.rs"]
+pub mod handshake;
+#[path = "fuzz/src/http_requests.rs"]
+pub mod http_requests;
+#[path = "fuzz/src/identity.rs"]
+mod identity;
 #[path = "fuzz/src/log_payloads.rs"]
 pub mod log_payloads;
 #[path = "fuzz/src/peer_messages.rs"]
 pub mod peer_messages;
 #[path = "fuzz/src/round_trip.rs"]
 mod round_trip;
+#[path = "fuzz/src/tls_records.rs"]
+pub mod tls_records;
 #[path = "fuzz/src/wal_recovery.rs"]
 pub mod wal_recovery;
 
@@ -103,4 +113,24 @@ fn recovery_restores_or_refuses_damaged_log() {
         wal_recovery::check(input);
         true
     });
+}
+
+#[test]
+fn foreign_certificates_are_refused() {
+    replay("certificates", certificates::check);
+}
+
+#[test]
+fn handshake_messages_round_trip_and_prove_nothing() {
+    replay("handshake", handshake::check);
+}
+
+#[test]
+fn http_connection_has_at_most_one_request() {
+    replay("http_requests", http_requests::check);
+}
+
+#[test]
+fn recorded_tls_completes_no_handshake() {
+    replay("tls_records", tls_records::check);
 }

@@ -1,0 +1,8 @@
+//! Runs `palisade_fuzz::certificates::check`.
+#![no_main]
+
+use libfuzzer_sys::fuzz_target;
+
+fuzz_target!(|data: &[u8]| {
+    palisade_fuzz::certificates::check(data);
+});
