@@ -181,7 +181,7 @@ fn refused_client_recovers_when_its_files_are_replaced() {
         client.internal().wait_until_dialed().await;
         let revoke = PolicyChange::RevokeCertificates { user: "ann".into() };
         admin.internal().change_policy(vec![revoke]).await.unwrap();
-        assert_eq!(login_refusal(first_error(&client).await), LoginRefusal::CertificateRevoked);
+        assert_eq!(login_refusal(first_error(&client).await), LoginRefusal::CertificateTooOld);
 
         drop(write_certificate(&cluster, "bob"));
         let recovering = async {

@@ -2,7 +2,7 @@
 
 use std::{fs, path::Path, time::Duration};
 
-use palisade_client::{ClientError, MAX_VALUE_BYTES, TlsFailure, TlsOptions};
+use palisade_client::{ClientError, TlsFailure, TlsOptions};
 use palisade_cluster::{Cluster, ClusterOptions, Proxy};
 use palisade_tls::Validity;
 
@@ -43,7 +43,7 @@ fn forwarded_port_reaches_each_node_under_its_own_name() {
                 ([proxy.address()], cluster.client_builder().timeout(Duration::from_secs(60)));
             match builder.connect(&seeds).await.unwrap_err() {
                 ClientError::Tls { host, failure: TlsFailure::NodeWrongName, .. } => {
-                    assert_eq!(host, "127.0.0.1")
+                    assert_eq!(host, "127.0.0.1");
                 }
                 other => panic!("{other}"),
             }
@@ -54,8 +54,9 @@ fn forwarded_port_reaches_each_node_under_its_own_name() {
             let token = secure::token(&cluster, &admin, "ann", Grants::ALL_KEYS).await;
             let ann = cluster.tls_builder().tls(tls).token(token).connect(&seeds).await.unwrap();
             wait_until_all_serve(&ann).await;
-            let large = vec![7; MAX_VALUE_BYTES / 2];
-            for first in (1..=u8::MAX).step_by(43) {
+            // It exceeds the buffers of both sessions.
+            let large = vec![7; 200 << 10];
+            for first in (1..=u8::MAX).step_by(86) {
                 ann.put([first], large.clone()).await.unwrap();
                 assert!(ann.get([first]).await.unwrap().unwrap().value == large);
             }

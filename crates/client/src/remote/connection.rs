@@ -30,7 +30,7 @@ use tokio::{
 
 use super::{
     connect_error::ConnectError,
-    dialer::Dialer,
+    dialer::{Dialer, MAX_REFUSAL_PAUSE},
     handshake::{Opened, next_frame, read},
 };
 use crate::ClientError;
@@ -40,9 +40,6 @@ const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// Longest pause between two tries through a gateway. They cost a live node a handshake, and most
 /// are for a node that is down.
 const MAX_GATEWAY_PAUSE: Duration = Duration::from_secs(1);
-
-/// Longest pause after a refused login. Each costs the node a TLS handshake and an audit record.
-const MAX_REFUSAL_PAUSE: Duration = Duration::from_secs(1);
 
 /// An event of a connection.
 #[derive(Debug)]

@@ -54,6 +54,9 @@ const HEAD_START: Duration = Duration::from_millis(50);
 const FIRST_DIRECT_PAUSE: Duration = Duration::from_millis(100);
 const MAX_DIRECT_PAUSE: Duration = Duration::from_secs(60);
 
+/// Longest pause after a refused login. Each costs the node a TLS handshake and an audit record.
+pub(crate) const MAX_REFUSAL_PAUSE: Duration = Duration::from_secs(1);
+
 /// Opens the connections of a client.
 #[derive(Debug, Default)]
 pub(crate) struct Dialer {

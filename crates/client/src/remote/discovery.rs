@@ -9,7 +9,7 @@ use tokio::time::{sleep, timeout};
 
 use super::{
     connect_error::{ConnectError, DialError},
-    dialer::{Dialer, stagger},
+    dialer::{Dialer, MAX_REFUSAL_PAUSE, stagger},
     handshake::Opened,
 };
 use crate::ClientError;
@@ -77,27 +77,33 @@ async fn read_pages(mut opened: Opened, mut outcome: Outcome) -> Result<Topology
 pub(crate) async fn discover(dialer: &Dialer, limit: Duration) -> Result<Topology, ClientError> {
     let (addresses, mut refused) = (&dialer.seeds, None);
     let search = async {
+        let mut pause = RETRY_PAUSE;
         loop {
-            let mut all_refuse = !addresses.is_empty();
+            let (mut final_errors, mut is_lasting) = (Vec::new(), false);
             let mut answers = ask_all(dialer, addresses);
             while let Some(answer) = answers.next().await {
-                let error = match answer {
-                    Ok(topology) => return Some(topology),
-                    Err(failure) => failure.for_caller(),
+                let failure = match answer {
+                    Ok(topology) => return Ok(topology),
+                    Err(failure) => failure,
                 };
-                all_refuse &= error.as_ref().is_some_and(|error| !error.is_retryable());
+                is_lasting |= failure.cause.is_lasting();
+                let error = failure.for_caller();
+                final_errors.extend(error.clone().filter(|error| !error.is_retryable()));
                 // If one address may accept a later try, the error is retryable.
                 let causes = refused.take().into_iter().chain(error);
                 refused = causes.max_by_key(ClientError::is_retryable);
             }
-            if all_refuse {
-                return None;
+            if final_errors.len() == addresses.len()
+                && let Some(error) = final_errors.pop()
+            {
+                return Err(error);
             }
-            sleep(RETRY_PAUSE).await;
+            pause = if is_lasting { (2 * pause).min(MAX_REFUSAL_PAUSE) } else { RETRY_PAUSE };
+            sleep(pause).await;
         }
     };
-    if let Ok(Some(topology)) = timeout(limit, search).await {
-        return Ok(topology);
+    if let Ok(result) = timeout(limit, search).await {
+        return result;
     }
     if let Some(error) = refused {
         return Err(error);

@@ -45,14 +45,12 @@ impl Lockout {
 
     /// Records a try that has failed, with its error if something has answered.
     pub(crate) fn failed(&mut self, at: PeerAddress, error: Option<ClientError>, now_us: u64) {
-        use LoginRefusal::{CertificateRevoked, UnknownToken, UnknownUser};
         let logins = self.shards.entry(at).or_default();
         logins.has_failed = true;
         logins.refusal = error.filter(|error| match error {
-            ClientError::LoginRefused {
-                refusal: UnknownToken | UnknownUser | CertificateRevoked,
-                ..
-            } => logins.was_admitted || now_us >= SPREAD_US,
+            ClientError::LoginRefused { refusal, .. } if is_of_policy(*refusal) => {
+                logins.was_admitted || now_us >= SPREAD_US
+            }
             ClientError::LoginRefused { .. } | ClientError::Tls { .. } => !error.is_retryable(),
             _ => false,
         });
@@ -65,6 +63,18 @@ impl Lockout {
             && 2 * refusals.clone().count() > self.shards.len();
         refusals.next().filter(|_| is_locked_out)
     }
+}
+
+/// Returns true if a shard with a newer policy may admit the same credential.
+fn is_of_policy(refusal: LoginRefusal) -> bool {
+    matches!(
+        refusal,
+        LoginRefusal::UnknownToken
+            | LoginRefusal::UnknownUser
+            | LoginRefusal::CertificatesDisabled
+            | LoginRefusal::CertificateRevoked
+            | LoginRefusal::CertificateTooOld
+    )
 }
 
 #[cfg(test)]
