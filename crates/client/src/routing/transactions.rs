@@ -40,10 +40,6 @@ impl Router {
         commit: &mut Commit,
         locks: Option<&Locks>,
     ) -> Result<PendingCommit, ClientError> {
-        if self.topology().ranges.visible_keys().is_some_and(|keys| !keys.holds_all_of(commit)) {
-            // The rights may have grown. A participant with the wrong keys only causes an abort.
-            self.refresh();
-        }
         let (is_plain, fits_oldest) = (commit.is_plain(), commit.fits_oldest_version());
         let cut = Cut::new(commit, locks, &mut self.routes)?;
         let is_oldest_form = is_plain || fits_oldest && cut.participants.is_empty();

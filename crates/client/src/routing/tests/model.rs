@@ -123,20 +123,23 @@ impl Model {
 
     /// Decides a commit once. The first part is that of the coordinator.
     fn commit(&mut self, txn: TxnId, parts: &[(RangeId, &Commit)]) -> Outcome {
-        let decide = || {
-            let is_held = |(range, part): &(_, &Commit)| {
-                self.map.get(*range).is_some_and(|known| known.holds_all_of(part))
-            };
-            if !parts.iter().all(is_held) {
-                return Outcome::Rejected(Rejection::Aborted);
-            }
-            for &(range, part) in parts {
-                let chunks =
-                    (0..part.staged_chunks).map(|number| &self.chunks[&(txn, range, number)]);
-                self.applied.extend(chunks.chain([part]).flat_map(|it| it.writes.clone()));
-            }
-            committed()
+        let outcomes = self.outcomes.entry(parts[0].0).or_default();
+        if let Some(outcome) = outcomes.get(&txn) {
+            return outcome.clone();
+        }
+        let is_held = |(range, part): &(_, &Commit)| {
+            self.map.get(*range).is_some_and(|known| known.holds_all_of(part))
         };
-        self.outcomes.entry(parts[0].0).or_default().entry(txn).or_insert_with(decide).clone()
+        if !parts.iter().all(is_held) {
+            // Only the first answer has the vote of the participant.
+            outcomes.insert(txn, Outcome::Rejected(Rejection::Aborted));
+            return Outcome::Rejected(Rejection::WrongRange);
+        }
+        for &(range, part) in parts {
+            let chunks = (0..part.staged_chunks).map(|number| &self.chunks[&(txn, range, number)]);
+            self.applied.extend(chunks.chain([part]).flat_map(|it| it.writes.clone()));
+        }
+        outcomes.insert(txn, committed());
+        committed()
     }
 }
