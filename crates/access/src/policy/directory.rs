@@ -2,7 +2,6 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    mem,
     sync::Arc,
 };
 
@@ -146,7 +145,7 @@ impl Directory {
     }
 
     fn remove_user(&mut self, name: &str, now_us: u64) -> Result<(), PolicyError> {
-        self.disable_certificates(name, now_us)?;
+        self.revoke_certificates(name, now_us)?;
         for token in self.users.remove(name).iter().flat_map(|user| &user.tokens) {
             self.token_owners.remove(&token.hash);
         }
@@ -188,8 +187,8 @@ impl Directory {
     }
 
     fn disable_certificates(&mut self, user: &str, now_us: u64) -> Result<(), PolicyError> {
-        let were_allowed = mem::take(&mut self.user_mut(user)?.allows_certificates);
-        if were_allowed { self.revoke_certificates(user, now_us) } else { Ok(()) }
+        self.user_mut(user)?.allows_certificates = false;
+        self.revoke_certificates(user, now_us)
     }
 
     fn revoke_certificates(&mut self, user: &str, now_us: u64) -> Result<(), PolicyError> {

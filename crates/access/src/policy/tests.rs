@@ -102,6 +102,14 @@ fn name_that_is_added_again_revives_no_credential() {
 }
 
 #[test]
+fn removal_revokes_certificates_that_were_never_enabled() {
+    let mut policy = Policy::default();
+    apply(&mut policy, [AddUser { user: ada() }, RemoveUser { user: ada() }]).unwrap();
+    apply(&mut policy, tenant("ada", 1)).unwrap();
+    assert_eq!(refusal(&policy, &certificate(1, 0)), Some(LoginRefusal::CertificateTooOld));
+}
+
+#[test]
 fn failed_update_changes_nothing_and_names_its_cause() {
     let grant = Grant::Read("ada/x".into());
     let failures = [
