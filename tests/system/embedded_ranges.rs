@@ -307,3 +307,11 @@ fn wrong_number_of_shards_is_refused() {
     fs::remove_file(dir.path().join("shards")).unwrap();
     refuses(builder().shards(2), "it is missing");
 }
+
+#[test]
+fn range_0_of_an_embedded_database_has_no_users() {
+    let directory = tempfile::tempdir().unwrap();
+    let db = open(&builder(), directory.path());
+    let error = block_on(db.inner().internal().policy()).unwrap_err();
+    assert!(error.to_string().contains("an embedded database has no users"), "{error}");
+}

@@ -34,6 +34,14 @@ const MAX_ENTRIES: usize = 1 << 20;
 /// Limit on the outcomes remembered for one session.
 const MAX_OUTCOMES: usize = 64 * 1024;
 
+/// Leaders keep decisions from exceeding these limits by more than an eighth, so that the piece of
+/// a session still fits an entry.
+const MAX_DECIDED_ENTRIES: usize = MAX_ENTRIES + MAX_ENTRIES / 8;
+const MAX_DECIDED_OUTCOMES: usize = MAX_OUTCOMES + MAX_OUTCOMES / 8;
+
+/// No entry is being applied if a session is overdue by this long, in microseconds.
+const OVERDUE_US: u64 = 1_000_000;
+
 /// Limit on the sessions that one commit forgets or puts back into the queue.
 const FORGOTTEN_PER_COMMIT: usize = 32;
 
@@ -185,6 +193,21 @@ impl OutcomeTable {
         } else {
             self.record(attempt, settled);
         }
+    }
+
+    /// Returns true if a leader may begin work that ends in [`OutcomeTable::record_decided`], while
+    /// up to `pending` other outcomes are still to be recorded.
+    pub fn has_room_for_decision(
+        &self,
+        session: SessionId,
+        pending: usize,
+        now_ts: Timestamp,
+    ) -> bool {
+        let outcomes = self.sessions.get(session).map_or(0, |session| session.outcomes.len());
+        // Only an entry makes the table forget.
+        let needs_entry = || pending == 0 && self.expires(now_ts.saturating_sub_us(OVERDUE_US));
+        outcomes + pending < MAX_DECIDED_OUTCOMES
+            && (self.entries + 2 * pending < MAX_DECIDED_ENTRIES || needs_entry())
     }
 
     /// Keeps what is known of a session until a request has expired, so that a late copy of it is

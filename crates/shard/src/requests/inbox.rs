@@ -7,7 +7,8 @@
 //! A request that has waited for [`MAX_WAIT_US`], or for as long as its client waits for an answer,
 //! is rejected instead of served. Under overload the queue would otherwise grow until every answer
 //! comes too late, and the shard would work for callers that have given up. Requests that continue
-//! a transaction with locks are served however late: others wait for its locks.
+//! a transaction with locks are served however late: others wait for its locks. So are those about
+//! users, because a revocation may end the overload.
 
 use std::collections::VecDeque;
 
@@ -166,7 +167,9 @@ impl Inbox {
         while self.seen.pop_front_if(|(_, last)| *last < self.requests.taken).is_some() {}
         let since_us = self.seen.front().map_or(now_us, |(seen_us, _)| *seen_us);
         let is_late = now_us.saturating_sub(since_us) >= MAX_WAIT_US.min(request.limit_us.into());
-        let is_late = is_late && !continues_transaction(&request.operation);
+        let is_late = is_late
+            && !continues_transaction(&request.operation)
+            && !matches!(request.operation, Operation::Policy(_));
         Some((Taken { connection, request, since_us, is_late }, bytes))
     }
 }
@@ -299,6 +302,14 @@ mod tests {
         }
         inbox.begin_turn(0);
         assert_eq!(take(&mut inbox, MAX_WAIT_US), (vec![2], vec![1]));
+    }
+
+    #[test]
+    fn revocation_is_not_shed() {
+        let mut inbox = Inbox::default();
+        inbox.push(request(1, Operation::Policy("update".into())));
+        inbox.begin_turn(0);
+        assert_eq!(take(&mut inbox, MAX_WAIT_US), (vec![1], vec![]));
     }
 
     #[test]

@@ -20,6 +20,10 @@ const MAX_BACKLOG: usize = 4 * 1024;
 /// Limit on the inquiries of one turn.
 const INQUIRIES: usize = 64;
 
+/// An inquiry counts as work for at most this many replicas, so that requests keep their share of
+/// the turn. With more replicas, a turn lists them only once.
+const COUNTED_REPLICAS: usize = 512;
+
 impl Shard {
     /// Processes the inputs of a turn. Those that a turn has no time for stay in the inbox.
     pub(crate) fn take_inputs(&mut self, inbox: &mut Inbox, now: Now) {
@@ -47,10 +51,12 @@ impl Shard {
             && inquiries < INQUIRIES
             && let Some((connection, request)) = inbox.next_inquiry()
         {
-            inquiries += 1;
+            let lists_all = matches!(request.operation, Operation::Status | Operation::RangeMap);
+            inquiries +=
+                if lists_all && self.replicas.len() > COUNTED_REPLICAS { INQUIRIES } else { 1 };
             if !matches!(request.operation, Operation::MapPart(_)) {
                 // A status lists all replicas, and a range map all ranges.
-                self.work.keys(self.replicas.len(), 0);
+                self.work.keys(self.replicas.len().min(COUNTED_REPLICAS), 0);
             }
             self.step(Input::Request { connection, request }, now);
         }

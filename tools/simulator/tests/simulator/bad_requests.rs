@@ -224,3 +224,22 @@ fn id_of_a_coordinated_commit_prepares_no_other_part() {
 fn owner_of_a_prepared_part_commits_nothing_else() {
     prepare_at_coordinator(2, 1, "");
 }
+
+/// The outcomes of a session are one piece of a checkpoint, which must fit an entry.
+#[test]
+#[ignore = "nightly"]
+fn discards_without_chunks_record_a_limited_number_of_aborts() {
+    let mut world = World::new(Parameters::quiet(7, 1, 1, 1, Some(Mode::Raft)), Trace::Off);
+    world.take_costs();
+    world.verdict().unwrap();
+    world.run_for(SECOND_US);
+    let (range, expires_ts) = (RANGES[0], world.in_a_minute());
+    for sequence in 0..100_000 {
+        world.send(at(0), Operation::Discard { range, txn: claim(sequence).owner, expires_ts });
+        world.run_for(20);
+    }
+    let put = world.put_operation(range, 1);
+    assert!(matches!(world.ask(at(0), put, SECOND_US), Some(Outcome::Committed { .. })));
+    let entries = world.view(at(0), range).unwrap().last_index();
+    assert!((65_536..80_000).contains(&entries), "{entries} entries");
+}

@@ -124,6 +124,7 @@ impl Leading<'_> {
         let sequencer = &mut self.sequencer;
         let state = sequencer.applied.state.distributed().ok_or(Rejection::WrongRange)?;
         state.stages.check_room(request.txn)?;
+        sequencer.check_outcome_room(request.txn, 0, turn)?;
         sequencer.check_commit_restored(origin, turn)?;
         sequencer.check_not_retiring()?;
         sequencer.check_growth(true, turn)?;
@@ -135,7 +136,10 @@ impl Leading<'_> {
 
     /// Drops the chunks of a transaction and aborts it, unless it is prepared.
     pub(crate) fn discard(&mut self, txn: TxnId, expires_ts: Timestamp, turn: &mut Turn<'_>) {
-        self.participation.discard((txn, expires_ts), &mut self.sequencer, turn);
+        // Otherwise the chunks expire.
+        if self.sequencer.check_outcome_room(txn, 0, turn).is_ok() {
+            self.participation.discard((txn, expires_ts), &mut self.sequencer, turn);
+        }
     }
 
     /// Releases the locks of a transaction that commits nothing.

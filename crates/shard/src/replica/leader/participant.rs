@@ -264,6 +264,7 @@ impl Participation {
             return Err(Rejection::Overloaded);
         }
         sequencer.check_not_draining()?;
+        sequencer.check_outcome_room(request.txn, 0, turn)?;
         if request.commit.is_staged() {
             sequencer.check_not_retiring()?;
         }

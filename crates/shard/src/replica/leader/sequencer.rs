@@ -171,6 +171,21 @@ impl Sequencer<'_> {
             .transpose()
     }
 
+    /// Returns `TooManyOutcomes` if no room is left for the decision about a transaction, beside
+    /// those about `voting` others. Applying a decision can't refuse it.
+    pub(super) fn check_outcome_room(
+        &self,
+        txn: TxnId,
+        voting: usize,
+        turn: &Turn<'_>,
+    ) -> Result<(), Rejection> {
+        let data = self.applied.state.data().ok_or(Rejection::WrongRange)?;
+        let unapplied = self.group.last_index().saturating_sub(self.applied.index) as usize;
+        let pending = unapplied + data.distributed.prepared.len() + voting;
+        let has_room = data.outcomes.has_room_for_decision(txn.session, pending, turn.hlc.last());
+        if has_room { Ok(()) } else { Err(Rejection::TooManyOutcomes) }
+    }
+
     /// Returns `Overloaded` if too many reads wait.
     pub(super) fn check_read_room(&self) -> Result<(), Rejection> {
         self.reads.check_room(self.loads)

@@ -210,6 +210,7 @@ impl Coordinator {
             return Err(Rejection::Unknown);
         }
         sequencer.check_not_draining()?;
+        sequencer.check_outcome_room(txn, self.voting.len(), turn)?;
         let has_room = self.voting_bytes < MAX_VOTING_BYTES;
         if !has_room || self.voting.len() >= MAX_VOTING {
             return Err(Rejection::Overloaded);
@@ -474,7 +475,10 @@ impl Coordinator {
         // The client may have sent the part itself, and its commit may be under way.
         let is_against = vote.vote.is_err();
         let may_begin = self.early.keep(from, vote, turn.now.monotonic_us);
-        if may_begin || is_against {
+        // The abort of an expired transaction is not recorded.
+        let has_room = turn.now.wall.has_passed(expires_ts)
+            || sequencer.check_outcome_room(txn, self.voting.len(), turn).is_ok();
+        if may_begin || is_against || !has_room {
             return;
         }
         let request = CommitRequest { txn, settled_below: 0, expires_ts, commit: Commit::new() };
