@@ -114,7 +114,11 @@ fn rows() -> Vec<(&'static str, Operation)> {
         }
         Op::Rollback { .. } => { "norwbRWACK" Op::Rollback { range: RANGE, claim: CLAIM }, }
         Op::KeepLocks { .. } => { ".orwbRW.CK" Op::KeepLocks { range: RANGE, claim: CLAIM }, }
-        Op::KeepVersions { .. } => { ".or.bR..CK" Op::KeepVersions { at_ts: TS }, }
+        Op::KeepVersions { .. } => {
+            ".or.bR..CK" Op::KeepVersions { at_ts: Timestamp::from_bits(1) },
+            // The probe of a connection.
+            "norwbRWACK" Op::KeepVersions { at_ts: Timestamp::ZERO },
+        }
         Op::Protect(Protection::Snapshots { .. }) => {
             ".or.bR..CK" Op::Protect(Protection::Snapshots { first_ts: TS, last_ts: TS }),
         }
