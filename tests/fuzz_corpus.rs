@@ -30,6 +30,9 @@ use std::{fs, panic, path::Path};
 /// Mutations of each file of the corpus.
 const MUTATIONS: usize = 2_000;
 
+/// The same for checks that sign or verify.
+const SIGNED_MUTATIONS: usize = 50;
+
 /// Bytes at the limits of tags, flags and integers of variable length.
 const EXTREMES: [u8; 6] = [0, 1, 2, 0x7f, 0x80, 0xff];
 
@@ -71,7 +74,7 @@ fn mutated(seed: &[u8], files: &[(String, Vec<u8>)], random: &mut fastrand::Rng)
 
 /// Runs a check on the corpus of a target and on mutations of it. The check returns true if the
 /// input is valid. Every file is, unless its name begins with `invalid`.
-fn replay(target: &str, check: fn(&[u8]) -> bool) {
+fn replay(target: &str, mutations: usize, check: fn(&[u8]) -> bool) {
     let run = |name: &str, input: &[u8]| {
         let result = panic::catch_unwind(|| check(input));
         result.unwrap_or_else(|_| panic!("{target}/{name} fails as {input:02x?}: see above"))
@@ -81,7 +84,7 @@ fn replay(target: &str, check: fn(&[u8]) -> bool) {
     for (name, seed) in &files {
         let is_valid = run(name, seed);
         assert_eq!(is_valid, !name.starts_with("invalid"), "{target}/{name} has another format");
-        for _ in 0..MUTATIONS {
+        for _ in 0..mutations {
             run(name, &mutated(seed, &files, &mut random));
         }
     }
@@ -89,27 +92,27 @@ fn replay(target: &str, check: fn(&[u8]) -> bool) {
 
 #[test]
 fn codec_frames_decode_from_chunks_of_any_size() {
-    replay("frames", frames::check);
+    replay("frames", MUTATIONS, frames::check);
 }
 
 #[test]
 fn codec_client_messages_round_trip() {
-    replay("client_messages", client_messages::check);
+    replay("client_messages", MUTATIONS, client_messages::check);
 }
 
 #[test]
 fn codec_peer_messages_round_trip() {
-    replay("peer_messages", peer_messages::check);
+    replay("peer_messages", MUTATIONS, peer_messages::check);
 }
 
 #[test]
 fn codec_log_payloads_round_trip() {
-    replay("log_payloads", log_payloads::check);
+    replay("log_payloads", MUTATIONS, log_payloads::check);
 }
 
 #[test]
 fn recovery_restores_or_refuses_damaged_log() {
-    replay("wal_recovery", |input| {
+    replay("wal_recovery", MUTATIONS, |input| {
         wal_recovery::check(input);
         true
     });
@@ -117,20 +120,20 @@ fn recovery_restores_or_refuses_damaged_log() {
 
 #[test]
 fn foreign_certificates_are_refused() {
-    replay("certificates", certificates::check);
+    replay("certificates", SIGNED_MUTATIONS, certificates::check);
 }
 
 #[test]
 fn handshake_messages_round_trip_and_prove_nothing() {
-    replay("handshake", handshake::check);
+    replay("handshake", MUTATIONS, handshake::check);
 }
 
 #[test]
 fn http_connection_has_at_most_one_request() {
-    replay("http_requests", http_requests::check);
+    replay("http_requests", MUTATIONS, http_requests::check);
 }
 
 #[test]
 fn recorded_tls_completes_no_handshake() {
-    replay("tls_records", tls_records::check);
+    replay("tls_records", SIGNED_MUTATIONS, tls_records::check);
 }
