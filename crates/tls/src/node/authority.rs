@@ -81,7 +81,7 @@ impl Validity {
 /// A new certificate with its key.
 #[derive(Clone)]
 pub struct Issued {
-    /// The certificate.
+    /// The certificate, followed by any intermediates.
     pub certificate_pem: String,
     /// The private key, in PKCS#8.
     pub key_pem: String,
@@ -98,6 +98,8 @@ pub struct Authority {
     certificate: CertificateDer<'static>,
     facts: CertificateFacts,
     issuer: Issuer<'static, KeyPair>,
+    /// The intermediate authorities of its source, which follow each issued certificate.
+    chain_pem: String,
 }
 
 impl Authority {
@@ -115,7 +117,7 @@ impl Authority {
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         let certificate = params.self_signed(&key)?.der().clone();
         let facts = CertificateFacts::of_der(&certificate).expect("it was encoded just now");
-        Ok(Self { certificate, facts, issuer: Issuer::new(params, key) })
+        Ok(Self { certificate, facts, issuer: Issuer::new(params, key), chain_pem: String::new() })
     }
 
     /// Loads the authority among `certificates` to which a key in PKCS#8 belongs.
@@ -134,13 +136,16 @@ impl Authority {
             .ok_or_else(|| key_text.error(format!("belongs to no authority in {certificates}")))?;
         let issuer = Issuer::from_ca_cert_der(&certificate, key)
             .map_err(|error| certificates.error(format!("can't be used for signing: {error}")))?;
-        Ok(Self { certificate, facts, issuer })
+        let mut chain = certificates.certificates()?;
+        chain.retain(|der| {
+            CertificateFacts::of_der(der).is_ok_and(|it| it.is_authority && it.issuer != it.subject)
+        });
+        Ok(Self { certificate, facts, issuer, chain_pem: chain.iter().map(to_pem).collect() })
     }
 
     /// Returns the authority's own certificate.
     pub fn certificate_pem(&self) -> String {
-        let config = pem::EncodeConfig::new().set_line_ending(pem::LineEnding::LF);
-        pem::encode_config(&pem::Pem::new("CERTIFICATE", self.certificate.to_vec()), config)
+        to_pem(&self.certificate)
     }
 
     /// Returns the authority's private key, in PKCS#8.
@@ -215,7 +220,8 @@ impl Authority {
         // rcgen keeps one attribute of each type, so it changes a name such as "DC=a, DC=b".
         match [certificate.der(), &self.certificate].map(|der| parse_x509_certificate(der)) {
             [Ok((_, new)), Ok((_, own))] if new.issuer().as_raw() == own.subject().as_raw() => {
-                Ok(Issued { certificate_pem: certificate.pem(), key_pem: key.serialize_pem() })
+                let certificate_pem = certificate.pem() + &self.chain_pem;
+                Ok(Issued { certificate_pem, key_pem: key.serialize_pem() })
             }
             _ => Err(IssueError::Signing(
                 "the authority's name repeats an attribute: use its own tools".to_owned(),
@@ -228,6 +234,11 @@ impl fmt::Debug for Authority {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("Authority").field(&self.facts).finish()
     }
+}
+
+fn to_pem(certificate: &CertificateDer<'_>) -> String {
+    let config = pem::EncodeConfig::new().set_line_ending(pem::LineEnding::LF);
+    pem::encode_config(&pem::Pem::new("CERTIFICATE", certificate.to_vec()), config)
 }
 
 fn key_pair(text: &PemText) -> Result<KeyPair, LoadError> {

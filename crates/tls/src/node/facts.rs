@@ -56,6 +56,25 @@ impl CertificateFacts {
         all.iter().map(|der| Self::of_der(der).map_err(|fault| text.error(fault))).collect()
     }
 
+    /// Returns the facts of a source's first certificate, if one of the `authorities` has signed it
+    /// directly. Ignores all dates, so that an expired certificate can be renewed.
+    ///
+    /// # Errors
+    ///
+    /// As for [`CertificateFacts::load`].
+    pub fn load_if_signed(source: &Pem, authorities: &Pem) -> Result<Option<Self>, LoadError> {
+        let der = source.read("certificate")?.certificates()?.swap_remove(0);
+        let is_signed = authorities.read("CA")?.certificates()?.iter().any(|authority| {
+            match [&der, authority].map(|der| x509_parser::parse_x509_certificate(der)) {
+                [Ok((_, own)), Ok((_, issuer))] => {
+                    issuer.is_ca() && own.verify_signature(Some(issuer.public_key())).is_ok()
+                }
+                _ => false,
+            }
+        });
+        Ok(Self::parse(&der).filter(|_| is_signed))
+    }
+
     /// Returns the facts of a certificate in DER.
     ///
     /// # Errors
