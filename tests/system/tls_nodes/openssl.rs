@@ -100,6 +100,9 @@ fn openssl_keys_intermediates_and_wildcards_are_usable() {
     let by_root = "-CA ca -CAkey ca.key -days 2";
     let middle =
         openssl.run("middle", &format!("{new} -key middle.key -subj /CN=m {by_root} {as_ca}"));
+    let middle_key = Pem::file(openssl.0.path().join("middle.key"));
+    let issuer = Authority::load(&Pem::bytes(ca.clone() + &middle), &middle_key).unwrap();
+    identity(&ca, &issuer.issue_node(&[NAME], Validity::days(1)).unwrap()).unwrap();
     let earliest = CertificateFacts::load(&Pem::bytes(&*middle)).unwrap()[0].not_after;
     for (command, label) in [
         ("pkey -in ca.key", "BEGIN PRIVATE"),

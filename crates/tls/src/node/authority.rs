@@ -14,7 +14,10 @@ use rustls::pki_types::{CertificateDer, ServerName};
 use thiserror::Error;
 use x509_parser::parse_x509_certificate;
 
-use super::facts::{CertificateFacts, MAX_UNIX_SECONDS, sha256};
+use super::{
+    facts::{CertificateFacts, MAX_UNIX_SECONDS, sha256},
+    trust::Chain,
+};
 use crate::{
     pem::{LoadError, Pem, PemText},
     protocol::server_name,
@@ -98,7 +101,7 @@ pub struct Authority {
     certificate: CertificateDer<'static>,
     facts: CertificateFacts,
     issuer: Issuer<'static, KeyPair>,
-    /// The intermediate authorities of its source, which follow each issued certificate.
+    /// The intermediates from this authority up to its root, which follow each issued certificate.
     chain_pem: String,
 }
 
@@ -136,11 +139,8 @@ impl Authority {
             .ok_or_else(|| key_text.error(format!("belongs to no authority in {certificates}")))?;
         let issuer = Issuer::from_ca_cert_der(&certificate, key)
             .map_err(|error| certificates.error(format!("can't be used for signing: {error}")))?;
-        let mut chain = certificates.certificates()?;
-        chain.retain(|der| {
-            CertificateFacts::of_der(der).is_ok_and(|it| it.is_authority && it.issuer != it.subject)
-        });
-        Ok(Self { certificate, facts, issuer, chain_pem: chain.iter().map(to_pem).collect() })
+        let chain_pem = intermediates_pem(&certificate, certificates.certificates()?);
+        Ok(Self { certificate, facts, issuer, chain_pem })
     }
 
     /// Returns the authority's own certificate.
@@ -234,6 +234,21 @@ impl fmt::Debug for Authority {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("Authority").field(&self.facts).finish()
     }
+}
+
+/// Returns `first` and its issuers among `others`, without the root.
+fn intermediates_pem(first: &CertificateDer<'static>, mut others: Chain) -> String {
+    let facts = |der: &CertificateDer<'_>| CertificateFacts::of_der(der).ok();
+    let (mut text, mut next) = (String::new(), Some(first.clone()));
+    while let Some(der) = next
+        && let Some(own) = facts(&der).filter(|it| it.issuer != it.subject)
+    {
+        text += &to_pem(&der);
+        others.retain(|other| *other != der);
+        next =
+            others.iter().find(|it| facts(it).is_some_and(|it| it.subject == own.issuer)).cloned();
+    }
+    text
 }
 
 fn to_pem(certificate: &CertificateDer<'_>) -> String {
