@@ -29,8 +29,16 @@ use crate::{
 /// ```
 #[derive(Clone)]
 pub struct ClientTls {
-    /// The latest texts that were usable, and their configuration.
-    loaded: Arc<Mutex<(Texts, Arc<ClientConfig>)>>,
+    loaded: Arc<Mutex<Loaded>>,
+}
+
+/// The latest texts that were usable, and their configuration.
+#[derive(Clone)]
+struct Loaded {
+    texts: Texts,
+    config: Arc<ClientConfig>,
+    /// The errors of the last reload, which were logged.
+    errors: Vec<LoadError>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -51,27 +59,24 @@ impl ClientTls {
         let own = own.map(|(chain, key)| Credentials::read(chain, key)).transpose()?;
         let texts = Texts { authorities, own };
         let config = texts.parse()?;
-        Ok(Self { loaded: Arc::new(Mutex::new((texts, config))) })
+        Ok(Self { loaded: Arc::new(Mutex::new(Loaded { texts, config, errors: Vec::new() })) })
     }
 
     /// Returns the configuration for one new connection. Reads the files again, which blocks. While
-    /// they are unusable, as in the middle of a replacement, the last usable contents count.
+    /// the authorities or the credentials are unusable, their last usable contents count, and the
+    /// cause is logged once.
     pub fn config(&self) -> Arc<ClientConfig> {
-        let (old, config) = self.loaded.lock().clone();
-        if let Ok(texts) = old.read_again()
-            && texts != old
-            && let Ok(config) = texts.parse()
-        {
-            *self.loaded.lock() = (texts, config.clone());
-            return config;
-        }
+        let mut loaded = self.loaded.lock().clone();
+        loaded.reload();
+        let config = loaded.config.clone();
+        *self.loaded.lock() = loaded;
         config
     }
 }
 
 impl fmt::Debug for ClientTls {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("ClientTls").field(&self.loaded.lock().0).finish()
+        f.debug_tuple("ClientTls").field(&self.loaded.lock().texts).finish()
     }
 }
 
@@ -79,12 +84,32 @@ impl fmt::Debug for ClientTls {
 impl UnwindSafe for ClientTls {}
 impl RefUnwindSafe for ClientTls {}
 
-impl Texts {
-    fn read_again(&self) -> Result<Self, LoadError> {
-        let own = self.own.as_ref().map(Credentials::read_again).transpose()?;
-        Ok(Self { authorities: self.authorities.read_again()?, own })
+impl Loaded {
+    /// Reloads both parts separately, so that an unreadable key keeps no removed authority trusted.
+    fn reload(&mut self) {
+        let authorities = self.texts.authorities.read_again();
+        let own = self.texts.own.as_ref().map(Credentials::read_again).transpose();
+        let results = [
+            authorities
+                .and_then(|it| self.install(Texts { authorities: it, ..self.texts.clone() })),
+            own.and_then(|own| self.install(Texts { own, ..self.texts.clone() })),
+        ];
+        let errors: Vec<_> = results.into_iter().filter_map(Result::err).collect();
+        for error in errors.iter().filter(|error| !self.errors.contains(error)) {
+            tracing::warn!("{error}; the client keeps the last usable contents");
+        }
+        self.errors = errors;
     }
 
+    fn install(&mut self, texts: Texts) -> Result<(), LoadError> {
+        if texts != self.texts {
+            (self.config, self.texts) = (texts.parse()?, texts);
+        }
+        Ok(())
+    }
+}
+
+impl Texts {
     fn parse(&self) -> Result<Arc<ClientConfig>, LoadError> {
         let roots = root_store(&self.authorities, self.authorities.certificates()?)?;
         Ok(client_config(roots, self.own.as_ref().map(Credentials::parse).transpose()?))

@@ -103,7 +103,11 @@ fn tls_client_follows_its_files_and_keeps_the_last_usable_ones() {
     let (ca, file) = (authority(), tempfile::NamedTempFile::new().unwrap());
     let own = identity(&ca.certificate_pem(), &node(&ca)).unwrap();
     fs::write(&file, authority().certificate_pem()).unwrap();
-    let tls = ClientTls::load(&Pem::file(&file), None).unwrap();
+    let (ann, key_file) = (user(&ca), tempfile::NamedTempFile::new().unwrap());
+    fs::write(&key_file, ann.key_pem).unwrap();
+    let (chain, key) = (Pem::bytes(ann.certificate_pem), Pem::file(&key_file));
+    let tls = ClientTls::load(&Pem::file(&file), Some((&chain, &key))).unwrap();
+    drop(key_file);
     let connects = || handshake(tls.config(), HOST, own.client_port()).is_ok();
     assert!(!connects());
     for text in [&ca.certificate_pem(), ""] {
