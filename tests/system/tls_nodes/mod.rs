@@ -147,7 +147,7 @@ fn node_dials_without_tls_only_if_that_is_optional_and_the_peer_speaks_none() {
 }
 
 #[test]
-fn bad_replacement_changes_nothing_and_a_new_authority_ends_old_connections() {
+fn bad_replacement_changes_nothing_and_a_good_one_ends_links_quietly() {
     let mut cluster = start_first_node();
     let (files, next) =
         (cluster.certificates(), Authority::create("next", Validity::days(9)).unwrap());
@@ -158,8 +158,12 @@ fn bad_replacement_changes_nothing_and_a_new_authority_ends_old_connections() {
     files.trust(&[&next]).unwrap();
     assert_eq!(open.receive(), Err(End::Closed));
     assert!(open.session.has_ended(), "the node sends close_notify");
-    Peer::log_in(&cluster, &node_certificate(&next, HOST)).unwrap();
     wait_for_log(&cluster, "expires at");
+
+    let mut open = Peer::log_in(&cluster, &node_certificate(&next, HOST)).unwrap();
+    files.install(0, &node_certificate(&next, HOST)).unwrap();
+    assert_eq!(open.receive(), Err(End::Closed));
+    assert!(!fs::read_to_string(cluster.log_path(0)).unwrap().contains("closed the peer port"));
 
     fs::write(files.key_file(1), "").unwrap();
     cluster.start_node(1).unwrap();

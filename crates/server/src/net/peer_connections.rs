@@ -1,6 +1,10 @@
 //! Connections between shards of different nodes. Each shard dials a connection to send on.
 
-use std::{future::pending, rc::Rc, time::Duration};
+use std::{
+    future::pending,
+    rc::Rc,
+    time::{Duration, Instant},
+};
 
 use bytes::BytesMut;
 use futures_lite::FutureExt;
@@ -19,7 +23,7 @@ use super::{
     outbound::Outbound,
     refusals::{ConnectionError, Side},
     sockets::prepare_for_peer,
-    tls_handshake::watch,
+    tls_handshake::until_outdated,
 };
 use crate::{
     access::{
@@ -32,6 +36,9 @@ use crate::{
 };
 
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
+
+/// Limit of the pause after refusals with TLS, where each attempt costs both sides a signature.
+const MAX_RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// How long the clock keeps its connections to a node that was removed, at most.
 const REMOVAL_PAUSE: Duration = Duration::from_secs(1);
@@ -51,21 +58,25 @@ pub(crate) async fn dial_peer(
         spawn(dial_clock(executor.clone(), gate.clone(), (to, address.clone()), outbound.clone()));
     }
     // A peer that is down is reported once. A refusal needs an operator, and is repeated.
-    let mut is_reported = false;
+    let (mut is_reported, mut pause) = (false, RETRY_PAUSE);
     while !outbound.has_ended() {
         let oldest = executor.versions.oldest_peer();
-        let ended =
-            match Dialed::open(&executor.network, &gate, (to, &address), Offer::NEWEST, oldest)
-                .await
-            {
-                Ok(_) if outbound.has_ended() => return,
-                Ok(dialed) => {
-                    is_reported = false;
-                    send_messages(dialed, &outbound).await
+        let opened =
+            Dialed::open(&executor.network, &gate, (to, &address), Offer::NEWEST, oldest).await;
+        let backs_off = executor.network.tls.is_some()
+            && opened.as_ref().is_err_and(ConnectionError::is_refusal);
+        pause = if backs_off { (2 * pause).min(MAX_RETRY_PAUSE) } else { RETRY_PAUSE };
+        match opened {
+            Ok(_) if outbound.has_ended() => return,
+            Ok(dialed) => {
+                is_reported = false;
+                let (is_tls, began) = (dialed.connection.is_tls(), Instant::now());
+                send_messages(dialed, &outbound).await;
+                if is_tls && began.elapsed() > RETRY_PAUSE {
+                    // An outdated session is replaced before the peer misses a heartbeat.
+                    continue;
                 }
-                Err(error) => Err(error),
-            };
-        match ended {
+            }
             Err(ConnectionError::Refused(Refusal::Removed))
                 if !executor.is_removed(gate.at.node)
                     && proves_removal(&executor, &gate, (to, &address)).await =>
@@ -82,15 +93,14 @@ pub(crate) async fn dial_peer(
                 is_reported = true;
                 executor.report_connection(Side::Outgoing, format!("{to} at {address}"), &error);
             }
-            _ => {}
+            Err(_) => {}
         }
-        sleep(RETRY_PAUSE).await;
+        sleep(pause).await;
     }
 }
 
-/// Sends the frames of `outbound` until the connection ends. Fails if the peer's certificate is no
-/// longer valid.
-async fn send_messages(dialed: Dialed, outbound: &Outbound) -> Result<(), ConnectionError> {
+/// Sends the frames of `outbound` until the connection ends.
+async fn send_messages(dialed: Dialed, outbound: &Outbound) {
     let Dialed { mut connection, certificate, version, proof, .. } = dialed;
     outbound.reopen(version, |out| {
         if let Some(proof) = proof {
@@ -99,7 +109,7 @@ async fn send_messages(dialed: Dialed, outbound: &Outbound) -> Result<(), Connec
     });
     let is_tls = connection.is_tls();
     let Connection { reader, writer } = &mut connection;
-    // A peer closes a session whose certificate has expired. A write would notice that only after
+    // A peer closes a session that has become outdated. A write would notice that only after
     // it has lost messages.
     let closed_by_peer = async {
         if is_tls {
@@ -113,9 +123,8 @@ async fn send_messages(dialed: Dialed, outbound: &Outbound) -> Result<(), Connec
         outbound.drain_into(writer).or(outbound.wait_closed()).or(closed_by_peer).await;
         Ok(())
     };
-    let ended = sending.or(watch(certificate)).await;
+    drop(until_outdated(certificate, sending).await);
     outbound.close();
-    ended
 }
 
 /// Keeps the connection of the node's clock to a peer open, once all peers know its protocol.
@@ -132,7 +141,8 @@ async fn dial_clock(
             Dialed::open(&executor.network, &gate, (to, &address), offer, oldest).await?;
         dialed.send_proof().await?;
         let Dialed { connection, decoder, certificate, .. } = dialed;
-        hand_to_clock(&executor, to.node, true, connection, decoder).or(watch(certificate)).await
+        until_outdated(certificate, hand_to_clock(&executor, to.node, true, connection, decoder))
+            .await
     };
     while !outbound.has_ended() {
         let oldest = executor.versions.oldest_peer();
@@ -211,11 +221,14 @@ pub(crate) async fn serve_peer(
         return Ok(connection.writer.write_all(out).await.0?);
     }
     if asks_time {
-        return hand_to_clock(executor, from.node, false, connection, decoder)
-            .or(watch(certificate))
-            .await;
+        return until_outdated(
+            certificate,
+            hand_to_clock(executor, from.node, false, connection, decoder),
+        )
+        .await;
     }
-    receive_messages(executor, (from, version), connection, decoder).or(watch(certificate)).await
+    until_outdated(certificate, receive_messages(executor, (from, version), connection, decoder))
+        .await
 }
 
 /// Fails unless the hello comes from a peer of this shard, to which the certificate belongs.

@@ -1,9 +1,6 @@
 //! Begins TLS on a connection, and watches the certificate of a peer while it is open.
 
-use std::{
-    future::pending,
-    time::{Duration, SystemTime},
-};
+use std::time::{Duration, SystemTime};
 
 use bytes::BytesMut;
 use futures_lite::{FutureExt, future::yield_now};
@@ -17,7 +14,10 @@ use crate::reactor::{Connection, Reader, sleep};
 const LINGER: Duration = Duration::from_millis(500);
 
 /// Time between two checks of a peer's certificate.
-const RECHECK_INTERVAL: Duration = Duration::from_millis(400);
+const RECHECK_INTERVAL: Duration = Duration::from_millis(250);
+
+/// The time over which the connections with peers end after a reload, in milliseconds.
+const RENEWAL_SPREAD_MS: u64 = 500;
 
 /// Reads until the first bytes in `received` show their protocol.
 pub(super) async fn sniff(
@@ -73,13 +73,26 @@ pub(super) async fn connect(
     node_certificate(connection, identity)
 }
 
-/// Fails once a certificate has expired or has lost its authority. Never ends without one.
-pub(super) async fn watch<T>(certificate: Option<Verified>) -> Result<T, ConnectionError> {
-    let Some(mut certificate) = certificate else { return pending().await };
-    loop {
-        sleep(RECHECK_INTERVAL).await;
-        certificate.recheck(SystemTime::now()).map_err(TlsError::TheirCertificate)?;
-    }
+/// Runs the `work` of a connection with a peer until its session must be replaced: this node has
+/// reloaded its files, or the peer's certificate has expired or lost its authority. That is no
+/// error, because the peer may have a new certificate. The next handshake reports a true fault.
+pub(super) async fn until_outdated(
+    certificate: Option<Verified>,
+    work: impl Future<Output = Result<(), ConnectionError>>,
+) -> Result<(), ConnectionError> {
+    let Some(mut certificate) = certificate else { return work.await };
+    let outdated = async {
+        while certificate.recheck(SystemTime::now()).is_ok() {
+            if certificate.predates_reload() {
+                let pause_ms = getrandom::u64().unwrap_or(0) % RENEWAL_SPREAD_MS;
+                sleep(Duration::from_millis(pause_ms)).await;
+                break;
+            }
+            sleep(RECHECK_INTERVAL).await;
+        }
+        Ok(())
+    };
+    work.or(outdated).await
 }
 
 fn node_certificate(

@@ -143,9 +143,10 @@ impl Identity {
     }
 
     fn verify(&self, chain: Chain, purpose: Purpose) -> Result<Verified, CertificateFault> {
+        let generation = self.status().generation;
         let path = self.configs().trust.verify(&chain, purpose, UnixTime::now())?;
         let facts = CertificateFacts::of_der(&chain[0])?;
-        Ok(Verified { identity: self.clone(), chain, purpose, path, facts })
+        Ok(Verified { identity: self.clone(), generation, chain, purpose, path, facts })
     }
 
     fn configs(&self) -> Arc<Configs> {
@@ -163,6 +164,7 @@ impl fmt::Debug for Identity {
 #[derive(Clone, Debug)]
 pub struct Verified {
     identity: Identity,
+    generation: u64,
     /// Never empty.
     chain: Chain,
     purpose: Purpose,
@@ -184,6 +186,11 @@ impl Verified {
     /// Returns true if the certificate lists a host, or a wildcard that covers it.
     pub fn is_for_host(&self, host: &str) -> bool {
         check_host(&self.chain[0], host).is_ok()
+    }
+
+    /// Returns true if this node's own files were replaced since the session began.
+    pub fn predates_reload(&self) -> bool {
+        self.identity.status().generation > self.generation
     }
 
     /// Checks that the node's current authorities accept the certificate at `now`. Verifies no
