@@ -48,7 +48,7 @@ impl Shell {
         self.dir.path().join(name)
     }
 
-    /// Replaces the manual's ports, and listens only on the loopback address.
+    /// Replaces the manual's ports and its directory of logs, and listens only on the loopback address.
     pub(crate) fn adapt(&self, text: &str) -> String {
         let ports = [("7000", 0), ("17000", 3), ("7300", 300), ("7600", 600)];
         let words = text.split_inclusive(|it: char| !it.is_ascii_digit()).map(|word| {
@@ -59,7 +59,7 @@ impl Shell {
                 word.replace(old, &(self.port + at).to_string())
             })
         });
-        words.collect::<String>().replace("0.0.0.0", "127.0.0.1")
+        words.collect::<String>().replace("0.0.0.0", "127.0.0.1").replace("/var/log/palisade/", "")
     }
 
     pub(crate) fn command(&self, line: &str) -> Command {

@@ -39,6 +39,8 @@ fn init_uses_tls_beyond_loopback_and_keeps_keys_private() {
             );
             shell.run(&format!("mv authority safe; palisade init --if-missing {flags}"));
             assert!(!shell.file("authority").exists());
+        } else {
+            shell.expect("palisade init --if-missing --hosts db.invalid", 0, "has no TLS");
         }
     }
 }
@@ -55,10 +57,17 @@ fn renewal_keeps_key_and_names_and_replaces_all_files_or_none() {
     shell.expect("palisade cert node 0 --hosts other.invalid", 1, "nothing was changed");
     shell.expect("palisade cert user ../ada", 2, "not a valid name");
     shell.expect("palisade cert renew both.crt", 2, "also holds a private key");
-    shell.expect("palisade cert renew node-0.crt user-ada.crt", 2, "--change-authority");
+    shell.expect("palisade cert renew node-0.crt user-ada.crt", 2, "another authority");
+    // Damages the signature, and keeps the name of the issuer.
+    shell.run("tac node-0.crt | sed '3y/abcdefghijklmnop/bcdefghijklmnopa/' | tac > forged.crt");
+    shell.expect(
+        "cp node-0.key forged.key; palisade cert renew forged.crt",
+        2,
+        "another authority",
+    );
     assert_eq!(show(), old);
 
-    shell.run("palisade cert renew node-0.crt user-ada.crt --change-authority");
+    shell.run("palisade cert renew node-0.crt user-ada.crt --old-ca-file other/ca.crt");
     let (new, new_file) = (show(), shell.file("node-0.crt").metadata().unwrap());
     let length_us =
         |it: &Value| it["expires_us"].as_u64().unwrap() - it["begins_us"].as_u64().unwrap();
@@ -114,6 +123,7 @@ fn credential_of_the_wrong_kind_is_named_and_a_directory_ignores_the_variables()
     ] {
         shell.expect(&format!("palisade get k {flags}"), 2, cause);
     }
+    shell.expect("palisade user --key-file admin.key whoami --token-file token", 2, "only one of");
     let variables = "PALISADE_KEY_FILE=a PALISADE_TOKEN_FILE=b";
     shell.expect(&format!("{variables} palisade get k"), 2, "each name a credential");
     shell.run(&format!("{variables} PALISADE_CA_FILE=c palisade put k v --connect file:db"));

@@ -4,7 +4,7 @@ use std::{env, time::Duration};
 
 use clap::Args;
 use palisade::{DatabaseBuilder, Error};
-use palisade_client::{Client, ClientError, resolver::look_up_any};
+use palisade_client::{Client, ClientError, Refusal, resolver::look_up_any};
 use palisade_control::{Endpoint, Host};
 use palisade_server::DEFAULT_CLIENT_PORT;
 
@@ -76,6 +76,11 @@ impl Connection {
             }
             Err(error @ Error::Client(ClientError::InvalidCredentials(_))) => {
                 Err(Failure::Usage(error.to_string()))
+            }
+            Err(error @ Error::Client(ClientError::Refused(Refusal::KeyNeeded)))
+                if self.credentials.ca_file().is_some() =>
+            {
+                Err(failed(format!("{error}. Log in with --key-file, --token-file or --cert-file")))
             }
             opened => opened.map_err(failed),
         }

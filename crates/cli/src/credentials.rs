@@ -5,7 +5,7 @@ use std::{env, ffi::OsString, path::PathBuf};
 use clap::Args;
 use palisade_client::{ClientBuilder, TlsOptions};
 
-use crate::{Failure, credential_file::Kind};
+use crate::{Failure, credential_file::Kind, usage};
 
 const CA_VARIABLE: &str = "PALISADE_CA_FILE";
 const KEY_VARIABLE: &str = "PALISADE_KEY_FILE";
@@ -36,17 +36,14 @@ pub(crate) struct Credentials {
     #[arg(long, value_name = "FILE", display_order = 101, help = format!(
         "Log in with a token from `palisade user token` [default: ${TOKEN_VARIABLE}]"
     ))]
-    #[arg(conflicts_with = "key_file")]
     token_file: Option<PathBuf>,
     #[arg(long, value_name = "FILE", display_order = 101, help = format!(
         "Log in with the certificate of a user [default: ${CERT_VARIABLE}]"
     ))]
-    #[arg(conflicts_with_all = ["key_file", "token_file"])]
     cert_file: Option<PathBuf>,
     #[arg(long, value_name = "FILE", display_order = 101, help = format!(
         "The private key of that certificate [default: ${CERT_KEY_VARIABLE}]"
     ))]
-    #[arg(conflicts_with_all = ["key_file", "token_file"])]
     cert_key_file: Option<PathBuf>,
 }
 
@@ -115,11 +112,14 @@ impl Credentials {
 
     /// Chooses the credential. A flag hides the variables of the other kinds.
     fn login(&self) -> Result<Login, Failure> {
-        match self {
-            Self { key_file: Some(file), .. } => Ok(Login::Key(file.clone())),
-            Self { token_file: Some(file), .. } => Ok(Login::Token(file.clone())),
-            Self { cert_file: None, cert_key_file: None, .. } => self.login_from_variables(),
-            _ => self.certificate(),
+        let has_certificate = self.cert_file.is_some() || self.cert_key_file.is_some();
+        match (&self.key_file, &self.token_file, has_certificate) {
+            (None, None, false) => self.login_from_variables(),
+            (Some(file), None, false) => Ok(Login::Key(file.clone())),
+            (None, Some(file), false) => Ok(Login::Token(file.clone())),
+            (None, None, true) => self.certificate(),
+            // clap finds no conflict between flags before and after a subcommand.
+            _ => Err(usage("give only one of --key-file, --token-file and --cert-file")),
         }
     }
 

@@ -8,7 +8,7 @@ use std::{
 use clap::{Args, value_parser};
 use palisade_control::{Host, ReplicaCount};
 use palisade_server::{
-    DEFAULT_CLIENT_PORT, HttpConfig, MAX_SHARDS, TlsConfig, TlsMode, new_cluster_id,
+    ConfigFile, DEFAULT_CLIENT_PORT, HttpConfig, MAX_SHARDS, TlsConfig, TlsMode, new_cluster_id,
 };
 use palisade_wire::{AccessRole, NodeId};
 use serde_json::json;
@@ -92,7 +92,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<(), Failure> {
     let nodes = arguments.nodes()?;
     let mut files = files(&arguments.out, &nodes)?;
     let issuer = arguments.has_tls().then(|| arguments.issuer()).transpose()?;
-    if let Some(issuer) = &issuer {
+    if let Some(issuer) = issuer.as_ref().filter(|_| !arguments.keeps_plain_cluster(&files)) {
         files.extend(arguments.certificates(issuer, &nodes)?);
     }
     // The operator may have moved the authority to a safer place.
@@ -125,6 +125,19 @@ impl Arguments {
     fn has_tls(&self) -> bool {
         let is_requested = self.tls || self.authority.is_some() || !self.cert_hosts.is_empty();
         is_requested || (self.is_beyond_loopback() && !self.no_tls)
+    }
+
+    /// Returns true, and warns, if `--if-missing` finds the `files` of a cluster without TLS.
+    fn keeps_plain_cluster(&self, files: &[NewFile]) -> bool {
+        let is_kept = self.if_missing
+            && files.iter().all(NewFile::exists)
+            && ConfigFile::read(&files[0].path).is_ok_and(|file| file.config.tls.is_none());
+        if is_kept {
+            print_error(format_args!(
+                "warning: the existing cluster has no TLS: see docs/operating/tls.md"
+            ));
+        }
+        is_kept
     }
 
     fn issuer(&self) -> Result<Issuer, Failure> {

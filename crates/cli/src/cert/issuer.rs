@@ -103,25 +103,16 @@ impl Issuer {
         self.issue(lifetime, |validity| self.authority.renew(old, &Pem::file(key_file), validity))
     }
 
-    /// Returns true if a certificate names this authority as its issuer. Verifies no signature.
-    pub(super) fn is_named_in(&self, certificate: &CertificateFacts) -> bool {
-        certificate.issuer == self.authority.facts().subject
-    }
-
     fn issue(
         &self,
         lifetime: Duration,
         sign: impl FnOnce(Validity) -> Result<Issued, IssueError>,
     ) -> Result<Issued, Failure> {
         let (validity, own) = (Validity::from_now(lifetime), self.authority.facts());
-        let mut issued = sign(validity).map_err(usage)?;
+        let issued = sign(validity).map_err(usage)?;
         if own.not_after < validity.not_after {
             let end = self.end();
             print_error(format_args!("warning: the certificate ends with its authority, at {end}"));
-        }
-        // An intermediate authority is part of the chain.
-        if !self.is_named_in(own) {
-            issued.certificate_pem += &self.authority.certificate_pem();
         }
         Ok(issued)
     }

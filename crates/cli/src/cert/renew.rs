@@ -12,12 +12,12 @@ use std::{
 };
 
 use clap::Args;
-use palisade_tls::{CertificateFacts, Validity};
+use palisade_tls::{CertificateFacts, Pem, Validity};
 use serde_json::json;
 use tempfile::NamedTempFile;
 
 use super::{
-    issuer::{AUTHORITY_DIR, Issuer, key_file_of},
+    issuer::{AUTHORITY_DIR, CA_CERT, Issuer, key_file_of},
     show::{first_certificate, holder},
 };
 use crate::{
@@ -41,9 +41,9 @@ pub(super) struct Renew {
     /// How long they are valid, such as 90d [default: as long as the old ones]
     #[arg(long, value_name = "DURATION", value_parser = lifetime::parse)]
     lifetime: Option<Duration>,
-    /// Also renew certificates of another authority. Nodes and clients must trust this one first
-    #[arg(long)]
-    change_authority: bool,
+    /// Also renew the certificates that an authority in this file has signed
+    #[arg(long, value_name = "FILE")]
+    old_ca_file: Option<PathBuf>,
 }
 
 impl Renew {
@@ -70,18 +70,33 @@ impl Renew {
 
     /// Returns the new text of a certificate's file.
     fn renewed(&self, issuer: &Issuer, file: &Path) -> Result<String, Failure> {
-        let old = first_certificate(file)?;
+        let old = self.verified(file)?;
         let obstacle = if old.is_authority {
             "it is an authority. Create its successor with `palisade cert authority`"
         } else if Kind::all_in(file).contains(&Kind::PrivateKey) {
             "it also holds a private key, which would be lost. Move that to a file of its own"
-        } else if !issuer.is_named_in(&old) && !self.change_authority {
-            "another authority has issued it. Name that with --authority, or add --change-authority"
+        } else if old.is_for_nodes && old.is_for_users && !old.hosts.is_empty() {
+            "it is valid for both a node and a user. Use `palisade cert node` or `cert user`"
         } else {
             let lifetime = self.lifetime.unwrap_or_else(|| lifetime_of(&old));
             return Ok(issuer.renew(&old, &key_file_of(file), lifetime)?.certificate_pem);
         };
         Err(usage(format_args!("cannot renew {}: {obstacle}", file.display())))
+    }
+
+    /// Returns a certificate unless it is foreign: its names would become those of the new one.
+    fn verified(&self, file: &Path) -> Result<CertificateFacts, Failure> {
+        for ca_file in [self.authority.join(CA_CERT)].iter().chain(&self.old_ca_file) {
+            let signed = CertificateFacts::load_if_signed(&Pem::file(file), &Pem::file(ca_file));
+            if let Some(facts) = signed.map_err(usage)? {
+                return Ok(facts);
+            }
+        }
+        Err(usage(format_args!(
+            "cannot renew {}: another authority has signed it. Name that one with --authority, or \
+             with --old-ca-file to replace it",
+            file.display()
+        )))
     }
 }
 

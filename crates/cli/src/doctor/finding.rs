@@ -10,7 +10,7 @@ pub(super) enum Verdict {
     Assumed,
     /// A node works, but slowly.
     Slow,
-    /// A node works, but a certificate expires soon, or a key is exposed.
+    /// A certificate expires soon or is refused by this client, or a key is exposed.
     Warning,
     /// A node does not start or can lose acknowledged data, or the cluster is not healthy.
     Unsafe,

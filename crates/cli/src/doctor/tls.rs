@@ -9,7 +9,7 @@ use std::{
 
 use palisade_control::{Endpoint, Topology};
 use palisade_server::{Config, TlsConfig, TlsMode};
-use palisade_tls::{CertificateFacts, ClientTls, EXPIRY_WARNING, Pem, server_name};
+use palisade_tls::{CertificateFacts, ClientTls, EXPIRY_WARNING, Pem, TlsError, server_name};
 use rustls::ClientConnection;
 
 use super::finding::{Finding, Verdict};
@@ -108,15 +108,9 @@ pub(super) fn of_cluster(topology: &Topology, credentials: &Credentials) -> Vec<
         let is_local = nodes.all(|(_, endpoint)| endpoint.host.is_loopback());
         return vec![no_tls("the cluster accepts this connection without TLS", is_local)];
     };
-    let judge = |check, name: String, chain: Result<Vec<_>, Box<dyn Error>>| match chain
-        .and_then(|chain| ends(&chain, &ca_file))
-    {
-        Ok(ends) => lifetime(check, &name, ends),
-        Err(error) => {
-            let advice = "check its file with `palisade doctor --config` or `palisade cert show`";
-            let finding = Finding::new(check, format!("{name} is not checked: {error}"));
-            finding.unless(false, Verdict::Assumed, advice)
-        }
+    let judge = |check, name: String, chain: Result<Vec<_>, Box<dyn Error>>| {
+        let ends = chain.and_then(|chain| ends(&chain, &ca_file));
+        ends.map_or_else(|error| unverified(check, &name, &*error), |it| lifetime(check, &name, it))
     };
     let own = credentials.cert_file().map(|file| {
         let chain = CertificateFacts::load(&Pem::file(&file)).map_err(Box::from);
@@ -126,6 +120,15 @@ pub(super) fn of_cluster(topology: &Topology, credentials: &Credentials) -> Vec<
         judge("node certificate", node.to_string(), presented_chain(endpoint, &ca_file))
     });
     nodes.chain(own).collect()
+}
+
+fn unverified(check: &'static str, name: &str, error: &(dyn Error + 'static)) -> Finding {
+    let (verdict, found) = match error.downcast_ref().and_then(TlsError::of_io) {
+        Some(fault) => (Verdict::Warning, format!("{name}: {fault}")),
+        None => (Verdict::Assumed, format!("{name} is not checked: {error}")),
+    };
+    let advice = "check its file with `palisade doctor --config` or `palisade cert show`";
+    Finding::new(check, found).unless(false, verdict, advice)
 }
 
 /// Returns the end of a chain's first certificate, and the earliest end up to its authority.
