@@ -168,6 +168,8 @@ fn token_is_valid_only_if_it_was_delivered() {
     assert_eq!(&json(&shell, "palisade user whoami --json --token-file token")["id"], id);
     shell.run(&format!("palisade user revoke-token web {id}"));
     shell.expect("palisade user whoami --token-file token", 1, "revoked");
+    shell.run("palisade user token web second; palisade user revoke-token web --all");
+    shell.expect("palisade user whoami --token-file second", 1, "revoked");
 }
 
 #[test]

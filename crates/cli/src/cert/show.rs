@@ -16,13 +16,13 @@ use crate::{
 };
 
 /// Returns the certificates of a file or of standard input: at least one.
-fn certificates(file: &Path) -> Result<Vec<CertificateFacts>, Failure> {
+pub(crate) fn certificates(file: &Path) -> Result<Vec<CertificateFacts>, Failure> {
     let file = if is_stream(file) { Path::new("/dev/stdin") } else { file };
     CertificateFacts::load(&Pem::file(file)).map_err(usage)
 }
 
 /// Returns the certificate of a file, without the intermediates behind it.
-pub(crate) fn first_certificate(file: &Path) -> Result<CertificateFacts, Failure> {
+pub(super) fn first_certificate(file: &Path) -> Result<CertificateFacts, Failure> {
     Ok(certificates(file)?.swap_remove(0))
 }
 

@@ -39,8 +39,17 @@ impl Administrator {
 
     /// Applies all changes or none, and prints the result.
     pub(super) async fn change(&self, changes: Vec<PolicyChange>) -> Result<(), Failure> {
-        let described: Vec<_> = changes.iter().map(ToString::to_string).collect();
-        self.client.internal().change_policy(changes).await.map_err(failed)?;
+        self.apply(&changes).await?;
+        self.print(&changes)
+    }
+
+    /// Applies all changes or none, and returns the number of the new policy.
+    pub(super) async fn apply(&self, changes: &[PolicyChange]) -> Result<u64, Failure> {
+        self.client.internal().change_policy(changes.to_vec()).await.map_err(failed)
+    }
+
+    pub(super) fn print(&self, applied: &[PolicyChange]) -> Result<(), Failure> {
+        let described: Vec<_> = applied.iter().map(ToString::to_string).collect();
         self.output.result("OK", &json!({ "changes": described }))
     }
 }

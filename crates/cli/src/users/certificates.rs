@@ -6,7 +6,7 @@ use clap::{Args, Subcommand};
 use palisade_access::{PolicyChange, PublicKeyHash};
 
 use super::administrator::Administrator;
-use crate::{Failure, cert::show::first_certificate, lifetime::date, output::print_error};
+use crate::{Failure, cert::show::certificates, lifetime::date, output::print_error};
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Command {
@@ -36,7 +36,7 @@ pub(super) enum Command {
 pub(super) struct Certificates {
     /// A certificate. Its renewals have the same key, and are included
     file: Option<PathBuf>,
-    /// The hash of a key, from `palisade cert show` or the audit log
+    /// The hash of a key, from `palisade cert show` or the audit log; not a fingerprint
     #[arg(long, value_name = "HASH", value_parser = parse_key_hash)]
     key_hash: Option<PublicKeyHash>,
     /// All certificates of this user
@@ -48,7 +48,13 @@ impl Certificates {
     fn key(&self) -> Result<PublicKeyHash, Failure> {
         match &self.file {
             Some(file) => Ok(user_and_key(file)?.1),
-            None => Ok(self.key_hash.expect("one of the arguments is required")),
+            None => {
+                print_error(format_args!(
+                    "warning: the cluster can't check a hash. It must be that of the key, and not \
+                     the certificate's fingerprint"
+                ));
+                Ok(self.key_hash.expect("one of the arguments is required"))
+            }
         }
     }
 }
@@ -99,12 +105,12 @@ pub(super) fn parse_key_hash(text: &str) -> Result<PublicKeyHash, String> {
 }
 
 fn user_and_key(file: &Path) -> Result<(String, PublicKeyHash), Failure> {
-    let facts = first_certificate(file)?;
-    match facts.common_name {
-        Some(user) if facts.is_for_users => Ok((user, PublicKeyHash(facts.public_key_sha256))),
-        _ => Err(Failure::Usage(format!(
-            "{} is not the certificate of a user: see `palisade cert show`",
-            file.display()
-        ))),
-    }
+    let of_users = certificates(file)?.into_iter().filter(|it| it.is_for_users);
+    let named =
+        of_users.filter_map(|it| Some((it.common_name?, PublicKeyHash(it.public_key_sha256))));
+    let [only] = Vec::from_iter(named).try_into().map_err(|all: Vec<_>| {
+        let (file, count) = (file.display(), all.len());
+        Failure::Usage(format!("{file} must hold one certificate of a user, and has {count}"))
+    })?;
+    Ok(only)
 }

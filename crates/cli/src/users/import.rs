@@ -26,6 +26,11 @@ pub(super) async fn import(saved: &SavedPolicy, admin: &Administrator) -> Result
         let applied = admin.client.internal().change_policy(batch).await;
         applied.map_err(|error| failed(format!("{error}. Repeat the import to complete it")))?;
     }
+    for (name, user) in plan.result.users().filter(|(name, _)| policy.user(name).is_none()) {
+        admin
+            .output
+            .step(format_args!("added the user {name} with {} tokens", user.tokens.len()))?;
+    }
     let users = plan.result.users().len() - policy.users().len();
     let roles = plan.result.roles().len() - policy.roles().len();
     let json = json!({ "users": users, "roles": roles });
@@ -51,6 +56,11 @@ impl Plan {
             groups.extend(group.map_err(|cause| format!("the role {name:?}: {cause}"))?);
         }
         for user @ SavedUser { user: name, .. } in &saved.users {
+            if policy.user(name).is_none() && saved.is_outdated(name, policy) {
+                return Err(format!(
+                    "the user {name:?} was removed after the export: delete it from the file"
+                ));
+            }
             let existing = policy.user(name).map(|it| SavedUser::of(name, it).changes(policy));
             let group = unless_present(user.changes(policy), existing);
             groups.extend(group.map_err(|cause| format!("the user {name:?}: {cause}"))?);
@@ -134,6 +144,14 @@ mod tests {
             assert_eq!(to_value(SavedPolicy::of(&completed)).unwrap(), file);
         }
         assert!(plan(&file, policy).unwrap().batches.is_empty());
+    }
+
+    #[test]
+    fn import_does_not_exempt_a_certificate_from_a_later_cutoff() {
+        let mut later = file(0);
+        later["certificate_cutoffs_us"]["user-0000"] = json!(8);
+        let policy = plan(&later, Policy::default()).unwrap().result;
+        assert!(plan(&file(1), policy).unwrap_err().contains("removed after the export"));
     }
 
     #[test]

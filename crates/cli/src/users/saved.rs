@@ -76,6 +76,11 @@ impl SavedPolicy {
         Err(failed(format!("{name} is no file of `palisade user export`: {cause}")))
     }
 
+    /// Returns true if a policy has revoked the certificates of a user since this export.
+    pub(super) fn is_outdated(&self, user: &str, policy: &Policy) -> bool {
+        policy.certificate_cutoff_us(user) > self.certificate_cutoffs_us.get(user).copied()
+    }
+
     /// Returns the changes that add the revocations which a policy lacks.
     pub(super) fn revocations(&self, policy: &Policy) -> Result<Vec<PolicyChange>, String> {
         let keys = self.revoked_keys.iter().map(|text| parse_key_hash(text));

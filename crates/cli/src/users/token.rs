@@ -77,7 +77,7 @@ impl NewToken {
     }
 
     async fn print(&self, admin: &Administrator) -> Result<(), Failure> {
-        admin.client.internal().change_policy(self.addition()).await.map_err(failed)?;
+        admin.apply(&self.addition()).await?;
         let text = self.token.expose();
         let line = if admin.output.json { json_line(&self.json("token", &text)) } else { text };
         if let Ok(ControlFlow::Continue(())) = print_bytes(format!("{line}\n").as_bytes()) {
@@ -133,9 +133,19 @@ impl Revoke {
         if let Some(id) = self.id {
             return admin.change(vec![change(id)]).await;
         }
-        let (policy, now_us) = (admin.policy().await?, unix_us(SystemTime::now()));
+        let (mut applied, now_us) = (Vec::new(), unix_us(SystemTime::now()));
         let is_chosen = |it: &&TokenInfo| self.all || it.expires_us.is_some_and(|us| us <= now_us);
-        let tokens = find_user(&policy, &self.user)?.tokens.iter().filter(is_chosen);
-        admin.change(tokens.map(|token| change(token.hash.id())).collect()).await
+        loop {
+            let policy = admin.policy().await?;
+            let tokens = find_user(&policy, &self.user)?.tokens.iter().filter(is_chosen);
+            let changes: Vec<_> = tokens.map(|token| change(token.hash.id())).collect();
+            // An update between the read and this one may have added a token.
+            let is_complete =
+                changes.is_empty() || admin.apply(&changes).await? == policy.number() + 1;
+            applied.extend(changes);
+            if is_complete {
+                return admin.print(&applied);
+            }
+        }
     }
 }
