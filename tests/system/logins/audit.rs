@@ -49,7 +49,11 @@ fn audit_log_has_logins_refusals_changes_and_backups_but_no_secret_or_value() {
         ] {
             assert_eq!(node.count_events(&fields), 1, "{fields}");
         }
-        assert!(node.count_events(&json!({"event": "login", "credential": token.hash().id()})) > 1);
+        assert!(
+            node.count_events(
+                &json!({"tls": true, "event": "login", "credential": token.hash().id()})
+            ) > 1
+        );
         for name in ["audit.log", "audit.log.changes", "audit.log.backups"] {
             let path = node.data_dir.join(name);
             assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, 0o600);

@@ -101,14 +101,14 @@ impl Clients {
     pub(crate) fn connect(
         &mut self,
         login: Login,
-        address: SocketAddr,
+        (address, is_tls): (SocketAddr, bool),
         version: ClusterVersion,
     ) -> (ConnectionId, Rc<Client>) {
         *self.logins.entry(login.actor.method).or_default() += 1;
         let quota = self.accounts.quota(&login, address.ip().into());
         let outbound = Outbound::new(self.queued_bytes.clone(), quota.charge(Usage::Answer, 0));
         outbound.set_version(version);
-        let origin = Origin::at_shard(self.shard, Side::Client.name(), address);
+        let origin = Origin::at_shard(self.shard, Side::Client.name(), address).with_tls(is_tls);
         let client = Rc::new(Client::new(login, origin, quota, outbound, self.audit.clone()));
         client.record(Event::Login);
         let connection = ConnectionId(self.next_connection);

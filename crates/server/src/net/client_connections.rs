@@ -38,7 +38,8 @@ pub(crate) async fn serve_client(
     };
     let (login, _seat, version) = handshake.accept((gate, &gate.clients), steps).await?;
     decoder.end_handshake();
-    let (id, client) = executor.clients.borrow_mut().connect(login, place.address, version);
+    let from = (place.address, connection.is_tls());
+    let (id, client) = executor.clients.borrow_mut().connect(login, from, version);
     let result = match exchange(executor, (id, &client), &mut connection, &mut decoder).await {
         Ok(Some(to)) => {
             let stream = Handshake { connection: &mut connection, decoder: &mut decoder };

@@ -20,6 +20,8 @@ pub(crate) struct Origin {
     shard: Option<u16>,
     port: &'static str,
     address: SocketAddr,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    tls: Option<bool>,
 }
 
 impl Origin {
@@ -29,7 +31,11 @@ impl Origin {
 
     pub(crate) fn http(mut address: SocketAddr) -> Self {
         address.set_ip(address.ip().to_canonical());
-        Self { shard: None, port: "http", address }
+        Self { shard: None, port: "http", address, tls: None }
+    }
+
+    pub(crate) fn with_tls(self, is_tls: bool) -> Self {
+        Self { tls: Some(is_tls), ..self }
     }
 }
 
@@ -95,19 +101,23 @@ pub(crate) enum Event {
 #[serde(into = "&str")]
 pub(crate) enum Class {
     Logins,
+    /// Refused connections, which need no credential.
+    Handshakes,
     Refusals,
     Changes,
     Backups,
 }
 
 impl Class {
-    pub(super) const ALL: [Self; 4] = [Self::Logins, Self::Refusals, Self::Changes, Self::Backups];
+    pub(super) const ALL: [Self; 5] =
+        [Self::Logins, Self::Handshakes, Self::Refusals, Self::Changes, Self::Backups];
 }
 
 impl From<Class> for &str {
     fn from(class: Class) -> Self {
         match class {
             Class::Logins => "logins",
+            Class::Handshakes => "handshakes",
             Class::Refusals => "refusals",
             Class::Changes => "changes",
             Class::Backups => "backups",
@@ -133,7 +143,8 @@ impl Event {
     pub(super) fn class(&self) -> Class {
         match self {
             Self::Login | Self::Tunnel { .. } | Self::ConnectionEnded { .. } => Class::Logins,
-            Self::ConnectionRefused { .. } | Self::RequestRefused { .. } => Class::Refusals,
+            Self::ConnectionRefused { .. } => Class::Handshakes,
+            Self::RequestRefused { .. } => Class::Refusals,
             Self::Change { .. } => Class::Changes,
             Self::Backup { .. } => Class::Backups,
             Self::Lost { class, .. } => *class,

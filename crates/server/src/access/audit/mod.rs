@@ -15,6 +15,7 @@ mod event;
 mod file;
 mod queues;
 mod thread;
+mod writer;
 
 pub(crate) use action::Action;
 pub(crate) use event::{Actor, Event, Origin};

@@ -7,6 +7,8 @@ use palisade_clock::read_wall_us;
 
 use super::event::{Actor, Class, Event, Origin, Record};
 
+pub(super) type ByClass = [u64; Class::ALL.len()];
+
 /// Takes the events of all threads of a node.
 #[derive(Debug)]
 pub(crate) struct AuditLog {
@@ -19,6 +21,8 @@ struct Queue {
     records: ArrayQueue<Box<Record>>,
     events: AtomicU64,
     lost: AtomicU64,
+    /// The lost events that the thread has not seen yet.
+    dropped: AtomicU64,
 }
 
 /// The events of one class since the start.
@@ -34,7 +38,7 @@ pub(crate) struct AuditCounts {
 /// rate of its writes.
 pub(super) fn capacity(class: Class) -> usize {
     match class {
-        Class::Refusals | Class::Backups => 512,
+        Class::Handshakes | Class::Refusals | Class::Backups => 512,
         Class::Logins => 4096,
         // A restore marks each range.
         Class::Changes => palisade_control::MAX_RANGES,
@@ -47,6 +51,7 @@ impl AuditLog {
             records: ArrayQueue::new(capacity(class)),
             events: AtomicU64::new(0),
             lost: AtomicU64::new(0),
+            dropped: AtomicU64::new(0),
         };
         Self { is_enabled, queues: Class::ALL.map(queue) }
     }
@@ -60,7 +65,7 @@ impl AuditLog {
         let record = Record { time_us, origin: Some(origin), actor: actor.cloned(), event };
         self.queue(class).events.fetch_add(1, Relaxed);
         if self.queue(class).records.push(Box::new(record)).is_err() {
-            self.count_loss(class);
+            self.count_drop(class);
         }
     }
 
@@ -70,6 +75,17 @@ impl AuditLog {
             events: self.queue(class).events.load(Relaxed),
             lost: self.queue(class).lost.load(Relaxed),
         })
+    }
+
+    /// Counts an event that no file receives.
+    pub(super) fn count_drop(&self, class: Class) {
+        self.queue(class).dropped.fetch_add(1, Relaxed);
+        self.count_loss(class);
+    }
+
+    /// Returns how many events of each class were dropped since the last call.
+    pub(super) fn take_drops(&self) -> ByClass {
+        Class::ALL.map(|class| self.queue(class).dropped.swap(0, Relaxed))
     }
 
     pub(super) fn count_loss(&self, class: Class) {
