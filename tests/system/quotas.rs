@@ -12,7 +12,7 @@ use palisade_wire::{
 use crate::{
     logins::node::{Node, RANGE, get, wait_until},
     support::{
-        raw::Login,
+        raw::{Login, RawConnection},
         run,
         secure::{self, Grants},
     },
@@ -52,6 +52,12 @@ fn connections_are_limited_for_users_and_addresses_but_not_for_administrators() 
     });
 }
 
+/// Returns the next outcome with this id, and skips others.
+fn answer(connection: &mut RawConnection, request_id: u64) -> Outcome {
+    let mut responses = std::iter::repeat_with(|| connection.receive().unwrap());
+    responses.find(|response| response.request_id == request_id).unwrap().outcome
+}
+
 #[test]
 fn transaction_passes_behind_requests_that_fill_the_quota_and_wait_for_its_lock() {
     run(async {
@@ -72,6 +78,9 @@ fn transaction_passes_behind_requests_that_fill_the_quota_and_wait_for_its_lock(
             ann.send(&Request::new(7, lock(LockClaim { start_ts, ..claim(sequence) }, false)));
         }
         ann.send(&Request::new(8, lock(claim(0).granted(grant), true)));
+        assert_eq!(answer(&mut ann, 7), Outcome::Rejected(Rejection::Overloaded));
+        let step = answer(&mut ann, 8);
+        assert!(matches!(step, Outcome::Value { .. }), "{step:?}");
         let request = CommitRequest {
             txn: txn(100),
             settled_below: 0,
@@ -79,31 +88,28 @@ fn transaction_passes_behind_requests_that_fill_the_quota_and_wait_for_its_lock(
             commit: Commit::new().put("key", "value"),
         };
         let claim = Some(claim(0).granted(grant));
-        ann.send(&Request::new(7, Operation::Commit { range: RANGE, request, claim }));
-        let responses = [(); 22].map(|()| ann.receive().unwrap());
-        let step = responses.iter().find(|response| response.request_id == 8).unwrap();
-        assert!(matches!(step.outcome, Outcome::Value { .. }), "{step:?}");
-        let outcomes = responses.map(|response| response.outcome);
-        assert!(outcomes.iter().any(|it| matches!(it, Outcome::Committed { .. })), "{outcomes:?}");
-        assert_eq!(outcomes[0], Outcome::Rejected(Rejection::Overloaded));
+        ann.send(&Request::new(9, Operation::Commit { range: RANGE, request, claim }));
+        let commit = answer(&mut ann, 9);
+        assert!(matches!(commit, Outcome::Committed { .. }), "{commit:?}");
         assert!(node.metric("limited_requests_total", "") >= 1.0);
-        assert!(matches!(ann.ask(get("key")), Outcome::Value { value: Some(_), .. }));
     });
 }
 
 #[test]
 fn unread_answers_take_only_the_quota_of_their_user() {
     run(async {
-        let limit = Some(2 << 20);
+        let limit = Some(8 << 20);
         let node = Node::start(|config| config.limits.in_flight_bytes_per_user = limit).await;
         let ann = Login::Token(node.token("ann", Grants::ALL_KEYS).await);
         let bob = secure::user(&node.cluster, &node.admin, "bob", Grants::ALL_KEYS).await;
-        let mut deaf = [(); 3].map(|()| node.open(ann.clone()).unwrap());
+        let mut deaf = [(); 12].map(|()| node.open(ann.clone()).unwrap());
+        node.leave_answers_unread(&mut deaf[0]).await;
+        assert!(matches!(deaf[1].ask(get("big")), Outcome::Value { .. }), "one takes all room");
         for connection in &mut deaf {
             node.leave_answers_unread(connection).await;
         }
         assert!(bob.get("big").await.unwrap().is_some());
-        assert!(node.metric("client_queued_bytes", "") < f64::from(4 << 20));
+        assert!(node.metric("client_queued_bytes", "") < f64::from(10 << 20));
         drop(deaf);
         let mut ann = node.open(ann).unwrap();
         wait_until(|| matches!(ann.ask(get("big")), Outcome::Value { .. })).await;

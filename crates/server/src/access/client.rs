@@ -19,7 +19,7 @@ use super::{
     audit::{Action, AuditLog, Event, Origin},
     login::{Ending, Login},
     pending::{PendingRequest, PendingRequests},
-    quota::{Charge, MIN_REQUEST_BYTES, Quota, Usage},
+    quota::{Charge, MIN_REQUEST_BYTES, Quota},
 };
 use crate::{net::outbound::Outbound, signal::Signal};
 
@@ -135,7 +135,8 @@ impl Client {
 
     /// Returns true if an answer does not fit the quota, and its request can be repeated.
     pub(super) fn exceeds_quota(&self, outcome: &Outcome) -> bool {
-        !self.quota.has_room(Usage::Answer) && read_bytes(outcome) > MIN_REQUEST_BYTES
+        !self.quota.has_room_for_answer(self.outbound.unsent_bytes())
+            && read_bytes(outcome) > MIN_REQUEST_BYTES
     }
 
     /// Queues an answer. Closes the connection if the client does not read its answers.

@@ -24,6 +24,15 @@ pub(crate) const MIN_REQUEST_BYTES: usize = 8 * 1024;
 /// The part of a limit that each usage may take although the account is full.
 const RESERVE_DIVISOR: usize = 8;
 
+/// The part of a limit that the unread answers of one connection may take.
+const CONNECTION_DIVISOR: usize = 4;
+
+/// Limit on the pending inquiries of an account. A shard serves them first, and sheds none.
+const MAX_INQUIRIES: usize = 32;
+
+/// About the memory of a decoded write or condition, without its key and value.
+const PART_BYTES: usize = 64;
+
 /// The purpose of bytes in flight.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Usage {
@@ -41,6 +50,8 @@ pub(crate) enum Usage {
     Chunk,
     /// A request that waits for no lock: a rollback, a renewal, or a probe.
     Prompt,
+    /// A request for the status or the range map, whose cost grows with the number of ranges.
+    Inquiry,
     /// An answer that the client has not read.
     Answer,
 }
@@ -61,6 +72,7 @@ impl Usage {
                 let mut claims = participants.iter().map(|part| &part.claim).chain([claim]);
                 if claims.any(|claim| claim.token.is_some()) { Self::Commit } else { Self::Step }
             }
+            Operation::Status | Operation::RangeMap | Operation::MapPart(_) => Self::Inquiry,
             _ => Self::Prompt,
         }
     }
@@ -75,6 +87,20 @@ pub(crate) fn claim_of(operation: &Operation) -> Option<&LockClaim> {
         Operation::CommitDistributed { claim, .. } => Some(claim),
         Operation::Prepare { part, .. } => Some(&part.claim),
         _ => None,
+    }
+}
+
+/// Returns the number of a request's writes and conditions.
+fn parts_of(operation: &Operation) -> usize {
+    match operation {
+        Operation::Commit { request, .. } => request.commit.parts(),
+        Operation::CommitDistributed { request, participants, .. } => {
+            let others = participants.iter().map(|part| part.commit.parts());
+            request.commit.parts() + others.sum::<usize>()
+        }
+        Operation::Prepare { part, .. } => part.commit.parts(),
+        Operation::Stage { request, .. } => request.writes.parts(),
+        _ => 0,
     }
 }
 
@@ -97,8 +123,11 @@ impl Account {
     }
 
     fn has_room(&self, usage: Usage) -> bool {
-        self.total_bytes.get() < self.limit_bytes
-            || self.bytes_by_usage[usage as usize].get() < self.limit_bytes / RESERVE_DIVISOR
+        let bytes = self.bytes_by_usage[usage as usize].get();
+        if usage == Usage::Inquiry {
+            return bytes < MAX_INQUIRIES * MIN_REQUEST_BYTES;
+        }
+        self.total_bytes.get() < self.limit_bytes || bytes < self.limit_bytes / RESERVE_DIVISOR
     }
 
     fn has_room_by_age(&self, start_ts: Timestamp) -> bool {
@@ -129,6 +158,16 @@ impl Quota {
         self.accounts().all(|account| account.has_room(usage))
     }
 
+    /// Returns true if a connection with so many unread bytes may queue a long answer.
+    pub(crate) fn has_room_for_answer(&self, unread_bytes: usize) -> bool {
+        self.has_room(Usage::Answer)
+            && self.accounts().all(|it| unread_bytes < it.limit_bytes / CONNECTION_DIVISOR)
+    }
+
+    pub(crate) fn is_limited(&self) -> bool {
+        self.accounts().next().is_some()
+    }
+
     /// Waits until there is room, or until `is_needed` returns false after a release.
     pub(crate) async fn wait_for_room(&self, usage: Usage, is_needed: impl Fn() -> bool) {
         while is_needed()
@@ -140,8 +179,9 @@ impl Quota {
     }
 
     /// Counts a request, or returns `None` if it has no room.
-    pub(crate) fn admit(&self, operation: &Operation, bytes: usize) -> Option<Charge> {
-        let (usage, bytes) = (Usage::of(operation), bytes.max(MIN_REQUEST_BYTES));
+    pub(crate) fn admit(&self, operation: &Operation, frame_bytes: usize) -> Option<Charge> {
+        let usage = Usage::of(operation);
+        let bytes = (frame_bytes + parts_of(operation) * PART_BYTES).max(MIN_REQUEST_BYTES);
         if self.has_room(usage) {
             return Some(self.charge(usage, bytes));
         }
@@ -180,6 +220,10 @@ pub(crate) struct Charge {
 }
 
 impl Charge {
+    pub(crate) fn is_limited(&self) -> bool {
+        self.quota.is_limited()
+    }
+
     pub(crate) fn set(&self, bytes: usize) {
         let old_bytes = self.bytes.replace(bytes);
         self.quota.accounts().for_each(|account| account.replace(self.usage, old_bytes, bytes));
@@ -204,6 +248,13 @@ mod tests {
     use futures_lite::future::{block_on, poll_once};
 
     use super::*;
+
+    #[test]
+    fn inquiries_are_limited_by_their_number() {
+        let quota = Quota { of_user: Some(Account::new(32 << 20)), of_address: None };
+        let admitted = Vec::from_iter(std::iter::from_fn(|| quota.admit(&Operation::Status, 14)));
+        assert_eq!(admitted.len(), MAX_INQUIRIES);
+    }
 
     #[test]
     fn only_ever_older_transactions_pass_by_age_and_within_the_limit() {

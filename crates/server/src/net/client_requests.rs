@@ -64,8 +64,7 @@ impl<'a> RequestReader<'a> {
             let frame_bytes = frame.payload.len();
             let mut request = decode_exact::<Request>(frame.payload)?;
             let usage = Usage::of(&request.operation);
-            // A pause would hold back the transactions that this one competes with.
-            if !quota.has_room(usage) && claim_of(&request.operation).is_none() {
+            if !quota.has_room(usage) && may_pause(&request.operation) {
                 self.pause(usage).await;
             }
             drop(charge);
@@ -117,4 +116,10 @@ impl<'a> RequestReader<'a> {
             Outcome::Rejected(Rejection::Overloaded)
         })
     }
+}
+
+/// A request for locks would hold back the transactions that it competes with. One beyond the size
+/// limits would hold much memory that no quota counts.
+fn may_pause(operation: &Operation) -> bool {
+    claim_of(operation).is_none() && operation.check().is_ok()
 }

@@ -68,7 +68,12 @@ impl PartialFrames {
                     sleep(LONG_FRAME_TIMEOUT).await;
                     Err(ConnectionError::TimedOut)
                 };
-                return Ok((read_frame(reader, decoder).or(timeout).await?, Some(charge)));
+                let frame = read_frame(reader, decoder).or(timeout).await?;
+                if quota.is_limited() {
+                    // Otherwise the decoder would keep the frame's memory beyond its charge.
+                    *decoder.buffer() = decoder.buffer()[..].into();
+                }
+                return Ok((frame, Some(charge)));
             }
             read(reader, decoder).await?;
         }

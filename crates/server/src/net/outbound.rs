@@ -159,13 +159,18 @@ impl Outbound {
         self.queued_bytes.get()
     }
 
+    /// Returns the bytes that are queued or being sent.
+    pub(crate) fn unsent_bytes(&self) -> usize {
+        self.queued_bytes.get() + self.sending_bytes.get()
+    }
+
     /// Returns true if so much is queued that heartbeats may be late.
     pub(crate) fn is_busy(&self) -> bool {
         !self.closed.get() && self.queued_bytes.get() > WRITE_BYTES
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.queued_bytes.get() == 0 && self.sending_bytes.get() == 0
+        self.unsent_bytes() == 0
     }
 
     /// Waits until this side closes the connection.
@@ -190,7 +195,10 @@ impl Outbound {
                 self.sending_bytes.set(0);
                 self.count(self.queued_bytes.get());
                 frames.clear();
-                if frames.capacity() <= KEPT_BYTES {
+                // No quota counts the spare buffer.
+                let is_limited = self.charge.as_ref().is_some_and(Charge::is_limited);
+                let kept_bytes = if is_limited { FAIR_BYTES } else { KEPT_BYTES };
+                if frames.capacity() <= kept_bytes {
                     self.spare.replace(frames);
                 }
             }
@@ -242,7 +250,7 @@ impl Outbound {
         let before = self.queued_bytes.replace(queued_bytes);
         self.shared_bytes.set(self.shared_bytes.get() + queued_bytes - before);
         if let Some(charge) = &self.charge {
-            charge.set(queued_bytes + self.sending_bytes.get());
+            charge.set(self.unsent_bytes());
         }
     }
 }
