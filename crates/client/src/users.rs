@@ -55,37 +55,59 @@ impl InternalClient<'_> {
     /// Waits up to a second until all connected shards enforce the changes, so that a new token
     /// works at once.
     pub async fn change_policy(self, changes: Vec<PolicyChange>) -> Result<u64, UsersError> {
-        let (mut call, start) = (PolicyCall::new(fresh_session()?.0, changes)?, Instant::now());
-        while start.elapsed() < self.0.timeout {
-            if let Some(number) = call.receive(self.ask_policy(&call.request()).await?)? {
-                self.wait_for_policy(number, SPREAD_TIMEOUT).await;
+        let number = self.update(PolicyCall::new(fresh_session()?.0, changes)?).await?;
+        self.wait_for_policy(number, SPREAD_TIMEOUT).await;
+        Ok(number)
+    }
+
+    async fn update(self, mut call: PolicyCall) -> Result<u64, UsersError> {
+        let (start, mut may_have_run) = (Instant::now(), false);
+        let error = loop {
+            let reply = match self.ask_policy(&call.request()).await {
+                Ok(reply) => reply,
+                Err(error) => break error,
+            };
+            // A shard that lags knows nothing of earlier tries of the request.
+            may_have_run = matches!(reply, PolicyReply::Failed(PolicyError::NotFinalized));
+            if let Some(number) = call.receive(reply)? {
                 return Ok(number);
             }
-        }
-        let reason = "users or roles were changed at the same time";
-        Err(ClientError::Deadline { after: self.0.timeout, reason, outcome_unknown: false }.into())
+            if may_have_run {
+                Delay::new(SPREAD_PAUSE).await;
+            }
+            if start.elapsed() >= self.0.timeout {
+                let (after, reason) = (self.0.timeout, "users or roles were changed meanwhile");
+                break ClientError::Deadline { after, reason, outcome_unknown: false };
+            }
+        };
+        Err(if may_have_run { PolicyError::OutcomeUnknown.into() } else { error.into() })
     }
 
     /// Waits until each connected shard enforces the policy `number` or a later one, but at most
-    /// for `limit`.
-    pub async fn wait_for_policy(self, number: u64, limit: Duration) {
-        let Ok(topology) = self.topology().await else { return };
-        let shards = topology.nodes.iter().flat_map(|it| {
+    /// for `limit`. Returns true if all shards of the cluster have confirmed that.
+    pub async fn wait_for_policy(self, number: u64, limit: Duration) -> bool {
+        let Ok(topology) = self.topology().await else { return false };
+        let shards = topology.members().flat_map(|it| {
             (0..)
                 .take(it.client.len())
                 .map(|shard| PeerAddress { node: it.node, shard: ShardId(shard) })
         });
-        join_all(shards.map(|at| self.wait_for_policy_at(at, number, limit))).await;
+        !join_all(shards.map(|at| self.wait_for_policy_at(at, number, limit)))
+            .await
+            .contains(&false)
     }
 
-    async fn wait_for_policy_at(self, at: PeerAddress, number: u64, limit: Duration) {
+    async fn wait_for_policy_at(self, at: PeerAddress, number: u64, limit: Duration) -> bool {
         let start = Instant::now();
         while let Some(left) = limit.checked_sub(start.elapsed())
             && let Ok(identity) = self.0.with_timeout(left).internal().identity(Some(at)).await
-            && identity.policy_number < Some(number)
         {
+            if identity.policy_number >= Some(number) {
+                return true;
+            }
             Delay::new(SPREAD_PAUSE).await;
         }
+        false
     }
 
     /// Returns the user of this client, with its roles and grants.
