@@ -31,7 +31,7 @@ impl CheckedLoad {
     async fn begin(client: &Client) -> Self {
         let mixed = Workload::Mixed { read_percent: 50, by_key: false };
         let options =
-            LoadOptions { rate: Some(500), warm_up: Duration::ZERO, ..load(mixed, 10 * PATIENCE) };
+            LoadOptions { clients: 4, warm_up: Duration::ZERO, ..load(mixed, 10 * PATIENCE) };
         let (keys, start) =
             (Keys::new(&client.topology().await.unwrap(), None, KEYS).unwrap(), Instant::now());
         let history =

@@ -34,7 +34,7 @@ async fn refusal(builder: ClientBuilder, addresses: &[SocketAddr]) -> ClientErro
     error
 }
 
-fn tls_failure(error: ClientError) -> TlsFailure {
+pub(super) fn tls_failure(error: ClientError) -> TlsFailure {
     match error {
         ClientError::Tls { failure, .. } => failure,
         other => panic!("{other}"),
@@ -49,7 +49,7 @@ fn login_refusal(error: ClientError) -> LoginRefusal {
 }
 
 /// Reads until a call fails.
-async fn first_error(client: &Client) -> ClientError {
+pub(super) async fn first_error(client: &Client) -> ClientError {
     let reading = async {
         loop {
             match client.with_timeout(Duration::MAX).get("key").await {

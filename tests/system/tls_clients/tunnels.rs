@@ -6,6 +6,7 @@ use palisade_client::{ClientError, TlsFailure, TlsOptions};
 use palisade_cluster::{Cluster, ClusterOptions, Proxy};
 use palisade_tls::Validity;
 
+use super::refusals::{first_error, tls_failure};
 use crate::support::{
     preload::with_own_names,
     run,
@@ -26,9 +27,13 @@ fn start_named(cluster: &mut Cluster, hosts: &Path) {
         cluster.change_config(node, |config| {
             config.nodes.iter_mut().for_each(|it| it.host = name(it.node.0).parse().unwrap());
         });
-        let environment = vec![("PALISADE_TEST_HOSTS", hosts.display().to_string())];
-        cluster.start_node_with(node, environment).unwrap();
+        start_node(cluster, node, hosts);
     }
+}
+
+fn start_node(cluster: &mut Cluster, node: u16, hosts: &Path) {
+    let environment = vec![("PALISADE_TEST_HOSTS", hosts.display().to_string())];
+    cluster.start_node_with(node, environment).unwrap();
 }
 
 #[test]
@@ -60,6 +65,12 @@ fn forwarded_port_reaches_each_node_under_its_own_name() {
                 ann.put([first], large.clone()).await.unwrap();
                 assert!(ann.get([first]).await.unwrap().unwrap().value == large);
             }
+
+            // The cause at the only seed explains more than the names that don't resolve.
+            cluster.kill(0).unwrap();
+            cluster.set_tls(0, None);
+            start_node(&mut cluster, 0, &outside.join("inside"));
+            assert_eq!(tls_failure(first_error(&ann).await), TlsFailure::NoTls);
         });
     });
 }

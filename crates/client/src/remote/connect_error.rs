@@ -4,7 +4,7 @@ use std::{io, net::SocketAddr};
 
 use palisade_control::{Endpoint, Host};
 use palisade_tls::{CertificateFault, TlsError};
-use palisade_wire::{LoginRefusal, Refusal, WireError};
+use palisade_wire::{Refusal, WireError};
 
 use crate::{ClientError, TlsFailure};
 
@@ -42,7 +42,9 @@ impl DialError {
 
     /// Returns the failure that explains more, or this one if both explain as much.
     pub(crate) fn or(self, other: Self) -> Self {
-        let rank = |cause: &ConnectError| (!cause.is_of_address(), cause.reason().is_some());
+        let rank = |cause: &ConnectError| {
+            (!cause.is_of_address(), cause.is_of_tls(), cause.reason().is_some())
+        };
         if rank(&other.cause) > rank(&self.cause) { other } else { self }
     }
 
@@ -67,12 +69,8 @@ impl ConnectError {
         )
     }
 
-    /// Returns true if a node will probably refuse the next login too.
-    pub(crate) fn is_lasting(&self) -> bool {
-        match self {
-            Self::Refused(Refusal::Login(refusal)) => *refusal != LoginRefusal::UsersUnknown,
-            other => matches!(other, Self::Tls(_)),
-        }
+    pub(crate) fn is_of_tls(&self) -> bool {
+        matches!(self, Self::Tls(_))
     }
 
     /// Returns the cause for a [`ClientError::Deadline`], or `None` if no cause is known.

@@ -12,7 +12,6 @@ use std::{
     cell::{Cell, RefCell},
     convert::Infallible,
     mem,
-    time::Duration,
 };
 
 use bytes::BytesMut;
@@ -29,17 +28,12 @@ use tokio::{
 };
 
 use super::{
+    backoff::{Backoff, GatewayTurns},
     connect_error::ConnectError,
-    dialer::{Dialer, MAX_REFUSAL_PAUSE},
+    dialer::Dialer,
     handshake::{Opened, next_frame, read},
 };
 use crate::ClientError;
-
-const RETRY_PAUSE: Duration = Duration::from_millis(50);
-
-/// Longest pause between two tries through a gateway. They cost a live node a handshake, and most
-/// are for a node that is down.
-const MAX_GATEWAY_PAUSE: Duration = Duration::from_secs(1);
 
 /// An event of a connection.
 #[derive(Debug)]
@@ -123,33 +117,36 @@ impl Connection {
         at: PeerAddress,
         address: impl Fn() -> Option<Endpoint>,
         dialer: &Dialer,
+        gateways: &GatewayTurns,
         report: impl Fn(ConnectionEvent),
     ) {
-        let (mut logged, mut pause) = (None, RETRY_PAUSE);
-        let (mut gateway_due, mut gateway_pause) = (Instant::now(), RETRY_PAUSE);
+        let (mut logged, mut has_failed, backoff) = (None, false, Backoff::default());
+        // No turn is needed at first, after a tunnel, or after a refusal, which has its own pause.
+        let mut needs_turn = false;
         while let Some(endpoint) = address() {
-            let asks_gateways = Instant::now() >= gateway_due;
+            let asks_gateways = !needs_turn || gateways.take(Instant::now());
             let opened = if asks_gateways {
-                gateway_due = Instant::now() + gateway_pause;
-                gateway_pause = (2 * gateway_pause).min(MAX_GATEWAY_PAUSE);
-                dialer.open(at, &endpoint).await
+                dialer.open(at, &endpoint).await.inspect_err(|_| gateways.failed())
             } else {
                 dialer.open_direct(at, &endpoint).await
             };
-            let is_refused = opened.as_ref().is_err_and(|failure| failure.cause.is_lasting());
-            pause = if is_refused { (2 * pause).min(MAX_REFUSAL_PAUSE) } else { RETRY_PAUSE };
+            let is_refused = opened.as_ref().is_err_and(|failure| dialer.was_costly(failure));
+            needs_turn = !is_refused;
             match opened {
                 Ok(opened) => {
-                    (logged, gateway_pause) = (None, RETRY_PAUSE);
+                    (logged, has_failed) = (None, false);
                     let mut next = Some(opened);
                     while let Some(opened) = next {
+                        gateways.opened(opened.is_tunnel);
+                        needs_turn = !opened.is_tunnel;
                         let direct = dialer.wait_for_direct(at, &address);
                         next = self.serve(at, opened, direct, &report).await;
                     }
                 }
                 // The cause that a gateway has found stays.
-                Err(failure) if !asks_gateways && failure.cause.is_of_address() => {}
+                Err(failure) if has_failed && !asks_gateways && failure.cause.is_of_address() => {}
                 Err(failure) => {
+                    has_failed = true;
                     let (cause, error) = (failure.cause.reason(), failure.for_caller());
                     report(ConnectionEvent::NotOpened { cause, error: error.clone() });
                     if let Some(error) = error
@@ -160,7 +157,7 @@ impl Connection {
                     }
                 }
             }
-            sleep(pause).await;
+            sleep(backoff.pause_after(is_refused)).await;
         }
     }
 

@@ -25,7 +25,7 @@ use futures_util::{
     stream::FuturesUnordered,
 };
 use palisade_control::{Endpoint, Host, Topology};
-use palisade_wire::PeerAddress;
+use palisade_wire::{PeerAddress, Refusal};
 use tokio::time::{sleep, timeout};
 
 use super::{
@@ -53,9 +53,6 @@ const HEAD_START: Duration = Duration::from_millis(50);
 /// The first and the longest pause between two tries to replace a tunnel.
 const FIRST_DIRECT_PAUSE: Duration = Duration::from_millis(100);
 const MAX_DIRECT_PAUSE: Duration = Duration::from_secs(60);
-
-/// Longest pause after a refused login. Each costs the node a TLS handshake and an audit record.
-pub(crate) const MAX_REFUSAL_PAUSE: Duration = Duration::from_secs(1);
 
 /// Opens the connections of a client.
 #[derive(Debug, Default)]
@@ -119,6 +116,15 @@ impl Dialer {
         }
     }
 
+    /// Returns true if a failed try has cost a node a TLS handshake or the check of a login.
+    pub(crate) fn was_costly(&self, failure: &DialError) -> bool {
+        match failure.cause {
+            ConnectError::Tls(_) | ConnectError::Refused(Refusal::Login(_)) => true,
+            ConnectError::Refused(_) => self.access.tls.is_some(),
+            _ => false,
+        }
+    }
+
     /// Returns the host for which an endpoint is verified, which may be a seed.
     pub(crate) fn host_of<'a>(&'a self, endpoint: &'a Endpoint) -> &'a Host {
         let seed_host = self.access.tls.as_ref().and_then(|tls| tls.seed_host.as_ref());
@@ -152,7 +158,17 @@ impl Dialer {
             self.seeds.iter().map(|it| self.open_through(it, at, host, &asked)).collect();
         // That spreads the tunnels over the gateways.
         fastrand::shuffle(&mut tries);
-        first_success(tries).await
+        first_success(tries).await.map_err(|failure| {
+            // TLS with one seed explains nothing if another seed works.
+            let is_outdated = failure.cause.is_of_tls()
+                && failure.host != *host
+                && asked.load(Ordering::Relaxed) > 0;
+            if is_outdated {
+                DialError { cause: ConnectError::NoAnswer, ..failure }
+            } else {
+                failure
+            }
+        })
     }
 
     /// Opens a tunnel through a seed, unless enough gateways were `asked` for it.
@@ -169,7 +185,9 @@ impl Dialer {
         }
         let gateway = match self.open_at(seed, self.host_of(seed), ok).await {
             // An outdated seed says nothing about the shard.
-            Err(failure) if failure.cause.is_of_address() => return Err(no_answer),
+            Err(failure) if failure.cause.is_of_address() && !failure.cause.is_of_tls() => {
+                return Err(no_answer);
+            }
             opened => opened?,
         };
         asked.fetch_add(1, Ordering::Relaxed);

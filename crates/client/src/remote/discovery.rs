@@ -8,14 +8,12 @@ use palisade_wire::{ClusterVersion, MapQuery, Operation, Outcome, WireError};
 use tokio::time::{sleep, timeout};
 
 use super::{
+    backoff::Backoff,
     connect_error::{ConnectError, DialError},
-    dialer::{Dialer, MAX_REFUSAL_PAUSE, stagger},
+    dialer::{Dialer, stagger},
     handshake::Opened,
 };
 use crate::ClientError;
-
-/// Pause after no address has answered.
-const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 /// Time limit for each further page of the range map.
 const PAGE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -77,16 +75,16 @@ async fn read_pages(mut opened: Opened, mut outcome: Outcome) -> Result<Topology
 pub(crate) async fn discover(dialer: &Dialer, limit: Duration) -> Result<Topology, ClientError> {
     let (addresses, mut refused) = (&dialer.seeds, None);
     let search = async {
-        let mut pause = RETRY_PAUSE;
+        let backoff = Backoff::default();
         loop {
-            let (mut final_errors, mut is_lasting) = (Vec::new(), false);
+            let (mut final_errors, mut was_costly) = (Vec::new(), false);
             let mut answers = ask_all(dialer, addresses);
             while let Some(answer) = answers.next().await {
                 let failure = match answer {
                     Ok(topology) => return Ok(topology),
                     Err(failure) => failure,
                 };
-                is_lasting |= failure.cause.is_lasting();
+                was_costly |= dialer.was_costly(&failure);
                 let error = failure.for_caller();
                 final_errors.extend(error.clone().filter(|error| !error.is_retryable()));
                 // If one address may accept a later try, the error is retryable.
@@ -98,8 +96,7 @@ pub(crate) async fn discover(dialer: &Dialer, limit: Duration) -> Result<Topolog
             {
                 return Err(error);
             }
-            pause = if is_lasting { (2 * pause).min(MAX_REFUSAL_PAUSE) } else { RETRY_PAUSE };
-            sleep(pause).await;
+            sleep(backoff.pause_after(was_costly)).await;
         }
     };
     if let Ok(result) = timeout(limit, search).await {

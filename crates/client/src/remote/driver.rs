@@ -22,7 +22,7 @@ use std::{
 use futures_util::StreamExt;
 use palisade_clock::Timestamp;
 use palisade_control::Topology;
-use palisade_wire::{Outcome, PeerAddress, Request, Response, SessionId};
+use palisade_wire::{NodeId, Outcome, PeerAddress, Request, Response, SessionId};
 use tokio::{
     sync::{Notify, mpsc, oneshot, watch},
     task::{JoinSet, LocalSet},
@@ -30,6 +30,7 @@ use tokio::{
 };
 
 use super::{
+    backoff::GatewayTurns,
     connection::{Connection, ConnectionEvent},
     dialer::Dialer,
     discovery::{ask_all, discover},
@@ -157,6 +158,7 @@ struct Shared {
     connections: RefCell<BTreeMap<PeerAddress, Rc<Connection>>>,
     /// The shards to which no connection was opened yet.
     unconnected: RefCell<Vec<PeerAddress>>,
+    gateways: RefCell<BTreeMap<NodeId, Rc<GatewayTurns>>>,
     lockout: RefCell<Lockout>,
     state: Arc<ClientState>,
     /// The zero of the router's time.
@@ -197,6 +199,7 @@ impl Shared {
             dialer,
             connections: RefCell::new(connections.collect()),
             unconnected: RefCell::new(router.shards().to_vec()),
+            gateways: RefCell::default(),
             lockout: RefCell::default(),
             core: RefCell::new(Core { router, effects: Vec::new(), replies: Replies::default() }),
             state,
@@ -217,6 +220,7 @@ impl Shared {
             self.lockout.borrow_mut().add_shard(at);
             let connection = self.connections.borrow().get(&at).cloned();
             let connection = connection.expect("it was added with its shard");
+            let gateways = self.gateways.borrow_mut().entry(at.node).or_default().clone();
             let (shared, dialing) = (self.clone(), Cell::new(dialing.cloned()));
             connections.spawn_local(async move {
                 let address = || shared.core.borrow().router.topology().client_address(at);
@@ -224,7 +228,7 @@ impl Shared {
                     shared.handle(at, event);
                     dialing.set(None);
                 };
-                connection.keep_open(at, address, &shared.dialer, report).await;
+                connection.keep_open(at, address, &shared.dialer, &gateways, report).await;
                 shared.connections.borrow_mut().remove(&at);
                 shared.lockout.borrow_mut().remove_shard(at);
             });

@@ -11,6 +11,7 @@
 //! Left out: where a call goes, and when it is retried. [`routing`](crate::routing) decides that.
 
 mod access;
+mod backoff;
 mod connect;
 mod connect_error;
 mod connection;
