@@ -397,7 +397,7 @@ fn request_of_the_same_age_does_not_wound_an_owner_that_is_being_prepared() {
         Priority { start_ts: table.enter(claim, Timestamp::ZERO, 0).unwrap().start_ts, txn }
     });
     let request = |ticket, priority, keys: &[u8]| {
-        let wants = keys.iter().map(|key| (Span::key(&[*key]), Strength::Exclusive));
+        let wants = keys.iter().map(|key| (Span::key(&[*key]), Exclusive));
         LockRequest::new(ticket, priority, wants.collect(), u64::MAX)
     };
     assert_eq!(table.request(request(1, older, b"a")), Ok(true));
