@@ -72,7 +72,7 @@ impl Writer {
     fn filter(&mut self, event: &mut Event) -> bool {
         match event {
             Event::RequestRefused { key, end, .. } if self.hides_keys => {
-                (*key, *end) = (None, None)
+                (*key, *end) = (None, None);
             }
             Event::ConnectionRefused { .. } if self.allowed_handshakes == 0 => {
                 self.log.count_drop(Class::Handshakes);
