@@ -48,7 +48,7 @@ impl Shell {
         self.dir.path().join(name)
     }
 
-    /// Replaces the manual's ports and its directory of logs, and listens only on the loopback address.
+    /// Replaces the manual's ports and its directory of logs, and listens only on loopback.
     pub(crate) fn adapt(&self, text: &str) -> String {
         let ports = [("7000", 0), ("17000", 3), ("7300", 300), ("7600", 600)];
         let words = text.split_inclusive(|it: char| !it.is_ascii_digit()).map(|word| {

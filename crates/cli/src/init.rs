@@ -38,7 +38,7 @@ const MAX_DEFAULT_SHARDS: u16 = 32;
 
 /// A quarter of a shard's connections, and half of its room for long frames.
 const ADDRESS_LIMITS: AddressLimits =
-    AddressLimits { connections_per_address: 1024, in_flight_bytes_per_address: "64MiB" };
+    AddressLimits { connections_per_address: 1024, in_flight_bytes_per_address: 64 << 20 };
 
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {

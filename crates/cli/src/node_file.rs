@@ -36,7 +36,7 @@ pub(crate) struct NodeFile {
 #[derive(Debug, Serialize)]
 pub(crate) struct AddressLimits {
     pub(crate) connections_per_address: u64,
-    pub(crate) in_flight_bytes_per_address: &'static str,
+    pub(crate) in_flight_bytes_per_address: u64,
 }
 
 impl NodeFile {
