@@ -1,5 +1,7 @@
 //! The connection over which a command reads and changes users and roles.
 
+use std::time::Duration;
+
 use palisade_access::{LoginMethod, Policy, PolicyChange};
 use palisade_client::{Client, ClientOptions};
 use serde_json::json;
@@ -10,6 +12,8 @@ use crate::{
     failed,
     output::{Output, print_error},
 };
+
+const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(super) struct Administrator {
     pub(super) client: Client,
@@ -45,7 +49,15 @@ impl Administrator {
 
     /// Applies all changes or none, and returns the number of the new policy.
     pub(super) async fn apply(&self, changes: &[PolicyChange]) -> Result<u64, Failure> {
-        self.client.internal().change_policy(changes.to_vec()).await.map_err(failed)
+        let number =
+            self.client.internal().change_policy(changes.to_vec()).await.map_err(failed)?;
+        if !self.client.internal().wait_for_policy(number, CONFIRMATION_TIMEOUT).await {
+            print_error(format_args!(
+                "warning: not all nodes have confirmed the change. One that is cut off may apply \
+                 the old rights for up to 10 s"
+            ));
+        }
+        Ok(number)
     }
 
     pub(super) fn print(&self, applied: &[PolicyChange]) -> Result<(), Failure> {
