@@ -13,7 +13,7 @@ use toml::{
 use typed_arena::Arena;
 
 /// The ends of the keys whose values stay as they are typed.
-const TEXT_KEYS: [&str; 4] = ["_dir", "file", "_address", "host"];
+const TEXT_KEYS: [&str; 4] = ["_dir", "file", "metrics_address", "host"];
 
 /// The ends of the keys that are durations, with their units.
 const DURATION_KEYS: [(&str, Duration); 3] = [

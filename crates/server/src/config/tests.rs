@@ -255,6 +255,8 @@ fn limits_take_units_and_the_audit_file_keeps_its_case() {
     let config = machine.config("limits.in_flight_bytes_per_user = '2 MiB'\naudit.file = 'A.log'");
     assert_eq!(config.limits.in_flight_bytes_per_user, Some(2 << 20));
     assert_eq!(config.audit.file, Some(machine.path("etc/A.log")));
+    let limits = machine.config("limits.in_flight_bytes_per_address = '2 MiB'").limits;
+    assert_eq!(limits.in_flight_bytes_per_address, Some(2 << 20));
     let error = |text| machine.read(text).unwrap_err();
     assert!(error("limits.in_flight_bytes_per_address = 64").contains("with a unit"));
     assert!(error("audit.kept_files = 0").contains("between 1 and 1000"));
