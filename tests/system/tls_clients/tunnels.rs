@@ -74,3 +74,17 @@ fn forwarded_port_reaches_each_node_under_its_own_name() {
         });
     });
 }
+
+#[test]
+fn seed_with_a_foreign_certificate_leaves_an_outage_retryable() {
+    run(async {
+        let options = || ClusterOptions { nodes: 1, shards: 1, ..secure::options() };
+        let (foreign, _) = secure::start_with(options()).await;
+        let (mut cluster, _) = secure::start_with(options()).await;
+        let seeds = [cluster.addresses()[0], foreign.addresses()[0]];
+        let client = cluster.client_builder().connect(&seeds).await.unwrap();
+        cluster.kill(0).unwrap();
+        let error = client.with_timeout(Duration::from_secs(3)).get("key").await.unwrap_err();
+        assert!(error.is_retryable(), "{error}");
+    });
+}

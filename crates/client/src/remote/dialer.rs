@@ -62,6 +62,13 @@ pub(crate) struct Dialer {
     pub(crate) resolver: Resolver,
 }
 
+/// What the seeds have done in one try to open a tunnel.
+#[derive(Debug, Default)]
+struct SeedCounts {
+    asked: AtomicUsize,
+    failed_tls: AtomicUsize,
+}
+
 impl Dialer {
     /// Connects to the shard `at`, at its advertised `endpoint` or through a gateway.
     pub(crate) async fn open(
@@ -153,41 +160,34 @@ impl Dialer {
     }
 
     async fn open_tunnel(&self, at: PeerAddress, host: &Host) -> Result<Opened, DialError> {
-        let asked = AtomicUsize::new(0);
+        let counts = SeedCounts::default();
         let mut tries: Vec<_> =
-            self.seeds.iter().map(|it| self.open_through(it, at, host, &asked)).collect();
+            self.seeds.iter().map(|it| self.open_through(it, at, host, &counts)).collect();
         // That spreads the tunnels over the gateways.
         fastrand::shuffle(&mut tries);
-        first_success(tries).await.map_err(|failure| {
-            // TLS with one seed explains nothing if another seed works.
-            let is_outdated = failure.cause.is_of_tls()
-                && failure.host != *host
-                && asked.load(Ordering::Relaxed) > 0;
-            if is_outdated {
-                DialError { cause: ConnectError::NoAnswer, ..failure }
-            } else {
-                failure
-            }
-        })
+        first_success(tries).await
     }
 
-    /// Opens a tunnel through a seed, unless enough gateways were `asked` for it.
+    /// Opens a tunnel through a seed, unless enough gateways were asked for it.
     async fn open_through(
         &self,
         seed: &Endpoint,
         at: PeerAddress,
         host: &Host,
-        asked: &AtomicUsize,
+        SeedCounts { asked, failed_tls }: &SeedCounts,
     ) -> Result<Opened, DialError> {
         let no_answer = DialError::new(seed, ConnectError::NoAnswer);
         if asked.load(Ordering::Relaxed) >= MAX_GATEWAYS {
             return Err(no_answer);
         }
         let gateway = match self.open_at(seed, self.host_of(seed), ok).await {
-            // An outdated seed says nothing about the shard.
-            Err(failure) if failure.cause.is_of_address() && !failure.cause.is_of_tls() => {
-                return Err(no_answer);
+            // One seed may be misconfigured while the others restart.
+            Err(failure) if failure.cause.is_of_tls() => {
+                let is_last = failed_tls.fetch_add(1, Ordering::Relaxed) + 1 == self.seeds.len();
+                return Err(if is_last { failure } else { no_answer });
             }
+            // An outdated seed says nothing about the shard.
+            Err(failure) if failure.cause.is_of_address() => return Err(no_answer),
             opened => opened?,
         };
         asked.fetch_add(1, Ordering::Relaxed);
