@@ -31,6 +31,7 @@ mod record;
 mod seed;
 mod sst;
 mod staged;
+mod watched;
 
 pub use compaction::{Activity, Pace};
 pub use config::EngineConfig;
@@ -60,3 +61,4 @@ pub use record::{
 };
 pub use seed::{SeedError, SeedPart, SeedTarget};
 pub use sst::{Compression, Damaged, INLINE_BYTES, NoSlot, TABLE_BYTES, TableFormat};
+pub use watched::NextWrite;

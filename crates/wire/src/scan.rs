@@ -51,6 +51,14 @@ pub struct Page {
     pub resume: Option<Bytes>,
 }
 
+impl Page {
+    /// Returns the last page of writes of a span that has none up to a timestamp.
+    pub fn without_changes(as_of_ts: Timestamp) -> Self {
+        let (rows, deletes, deleted_spans) = Default::default();
+        Self { as_of_ts, rows, deletes, deleted_spans, resume: None }
+    }
+}
+
 /// A key with its value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Row {

@@ -15,6 +15,7 @@ mod scan;
 mod seeding;
 mod space;
 mod staging;
+mod watches;
 
 pub use damage::SlotUse;
 pub use flush::{FlushOptions, FlushPlan, FlushStep};
@@ -42,6 +43,7 @@ use crate::{
     seed::{Feed, SeedError, Seeding},
     sst::Scrub,
     staged::{ChunkLoad, Staged, flush::ChunkFlush},
+    watched::WatchedSpans,
 };
 
 /// Garbage-collection steps of one tick, at most. Each removes one version or tombstone.
@@ -84,6 +86,7 @@ pub struct Engine {
     history: Box<History>,
     staged: Box<Staged>,
     readers: Readers,
+    watched: WatchedSpans,
     /// Slots of SSTables that the next record does not list.
     obsolete: Vec<Arc<Slot>>,
     flushes: Flushes,
@@ -255,6 +258,7 @@ impl Engine {
             history,
             staged,
             readers: Readers::default(),
+            watched: WatchedSpans::default(),
             obsolete: Vec::new(),
             flushes: Flushes::default(),
             space: SpaceWork::default(),
@@ -308,6 +312,7 @@ impl Engine {
         (self.space.sample, self.space.relocation) = (None, None);
         self.space.compaction.reset();
         self.feed.fail(SeedError::Replaced);
+        self.watched.data_was_replaced(self.memtable.last_ts());
         self.discard_seeding();
         self.begin_history();
         *replaced
@@ -369,6 +374,9 @@ impl Engine {
         if self.is_feeding() {
             self.feed.add_write(AppliedWrite::Key(ts, Bytes::copy_from_slice(key), value.clone()));
         }
+        if ts == self.last_ts() || !self.config.planted.is(StorageFault::WatchNoLateWrites) {
+            self.watched.key_was_written(ts, key);
+        }
         self.memtable.write_at(ts, key, value);
     }
 
@@ -376,6 +384,9 @@ impl Engine {
     /// The range tombstones of one transaction must not overlap.
     pub fn delete_span(&mut self, ts: Timestamp, span: Span) {
         if !span.is_empty() {
+            if !self.config.planted.is(StorageFault::WatchNoDeletedSpans) {
+                self.watched.span_was_deleted(ts, &span);
+            }
             let bounds = (span.begin, span.end);
             self.record(WriteRef::span(ts, &bounds));
             if self.is_feeding() {
@@ -447,6 +458,7 @@ impl Engine {
             || self.merge_waits
             || self.feed.awaits_cut()
             || self.has_space_work()
+            || !self.watched.is_empty()
     }
 
     /// Returns true if [`Engine::drop_replaced`] has something to do.

@@ -1,16 +1,13 @@
-//! Reads of keys, of changes, and of all rows.
+//! Reads of keys, and of all rows.
 
 use bytes::Bytes;
 use palisade_base::Work;
 use palisade_clock::Timestamp;
-use palisade_wire::{Page, ScanRequest};
 
 use super::Engine;
 use crate::{
     memtable::{ReadError, Version},
-    read::{
-        ColdKey, ColdSpan, FoundValue, MAX_COPIED_BYTES, Miss, RowReader, Wanted, page_of_writes,
-    },
+    read::{ColdKey, ColdSpan, FoundValue, MAX_COPIED_BYTES, Miss, RowReader, Wanted},
 };
 
 impl Engine {
@@ -103,23 +100,6 @@ impl Engine {
     /// Like [`Engine::prefetch`], for reads.
     pub fn prefetch_values<'a>(&self, keys: impl Iterator<Item = &'a [u8]>) {
         self.memtable.prefetch_values(keys);
-    }
-
-    /// Returns a page of the writes above `after_ts` and up to `at_ts` in the span of a scan. See
-    /// [`ScanRequest::after_ts`] for where it ends.
-    ///
-    /// # Errors
-    ///
-    /// [`Miss::Collected`].
-    pub fn changes(
-        &self,
-        scan: &ScanRequest,
-        (after_ts, at_ts): (Timestamp, Timestamp),
-        work: &mut Work,
-    ) -> Result<Box<Page>, Miss> {
-        let writes =
-            self.memtable.writes_after(after_ts, &scan.begin).map_err(|_| Miss::Collected)?;
-        Ok(page_of_writes(writes, scan, (after_ts, at_ts), &self.bounds, work))
     }
 
     /// Passes the next rows of a reader to `take`, with `None` for a tombstone. A row for which it

@@ -3,7 +3,9 @@
 use std::iter;
 
 use bytes::Bytes;
+use palisade_base::Work;
 use palisade_clock::Timestamp;
+use palisade_wire::Span;
 
 use super::{
     Memtable, Version,
@@ -11,6 +13,9 @@ use super::{
     key::{Key, KeyBounds},
     read_error::Collected,
 };
+
+/// Keys and range tombstones that are examined for the last write of a span, at most.
+const MAX_EXAMINED: usize = 256;
 
 /// What was written in a period.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,6 +47,21 @@ impl<'a> From<&'a AppliedWrite> for RecentWrite<'a> {
 }
 
 impl Memtable {
+    /// Returns a timestamp above which a span has no write. For a span with few keys in memory,
+    /// that is its last write or the horizon, however many other keys were written.
+    pub(crate) fn unwritten_since(&self, span: &Span, work: &mut Work) -> Timestamp {
+        let keys = self.keys.range(&span.begin, span.end.as_deref(), &self.slots);
+        let of_keys = keys.map(|id| self.slots[id].newest.0);
+        let of_spans = self.recent.spans_from(self.horizon_ts).map(|(ts, (begin, end))| {
+            if span.within(begin, end.as_deref()).is_some() { ts } else { Timestamp::ZERO }
+        });
+        let (mut writes, mut examined) = (of_keys.chain(of_spans), 0);
+        let first = writes.by_ref().take(MAX_EXAMINED).inspect(|_| examined += 1);
+        let since_ts = first.fold(self.horizon_ts, Timestamp::max);
+        work.keys(examined, 0);
+        if writes.next().is_some() { self.last_ts } else { since_ts.min(self.last_ts) }
+    }
+
     /// Returns the writes after `after_ts`, in the order of their timestamps. Each transaction has
     /// its range tombstones first, and then each of its keys once, in ascending order. A delete may
     /// be of a key that had no value. The keys below `begin` are left out at the timestamp that
