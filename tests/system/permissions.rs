@@ -49,8 +49,9 @@ macro_rules! table {
 
 fn rows() -> Vec<(&'static str, Operation)> {
     use Operation as Op;
-    use ReadKind::{AsOf, Latest, LatestOfKey, Snapshot, Stale};
+    use ReadKind::{AsOf, Latest, LatestOfKey, NextChange, Snapshot, Stale};
     let (none, stale) = (Commit::new, Stale { max_us: 1, at_least: TS });
+    let next = NextChange { max_hold_us: 1 };
     table! {
         Op::Get { kind: Latest | LatestOfKey | Snapshot | AsOf(_) | Stale { .. }, .. } => {
             "..r.bR..CK" get("a/1", Latest),
@@ -61,6 +62,7 @@ fn rows() -> Vec<(&'static str, Operation)> {
             ".....R..CK" get("a", Latest),
             ".....R..CK" get("a0", Latest),
         }
+        Op::Get { kind: NextChange { .. }, .. } => { "..r.bR..CK" get("a/1", next), }
         Op::Get { kind: ReadKind::Locking(_), .. } => {
             "..r.bR..CK" get("a/1", lock(false)),
             "....b...CK" get("a/1", lock(true)),
@@ -77,8 +79,10 @@ fn rows() -> Vec<(&'static str, Operation)> {
             ".....R..CK" scan("a/1".."0", Latest),
         }
         Op::Scan { scan: ScanRequest { after_ts: Some(_), .. }, .. } => {
-            "..r.bR..CK" watch(Prefix("a/")),
-            ".....R..CK" watch(..),
+            "..r.bR..CK" watch(Prefix("a/"), Snapshot),
+            "..r.bR..CK" watch(Prefix("a/"), next),
+            ".....R..CK" watch(.., Snapshot),
+            ".....R..CK" watch(.., next),
         }
         Op::Commit { .. } => {
             "...wb.W.CK" commit(put("a/1")),
@@ -200,8 +204,8 @@ fn scan(span: impl KeySpan, kind: ReadKind) -> Operation {
     Operation::Scan { scan: page(span, None), kind }
 }
 
-fn watch(span: impl KeySpan) -> Operation {
-    Operation::Scan { scan: page(span, Some(TS)), kind: ReadKind::Snapshot }
+fn watch(span: impl KeySpan, kind: ReadKind) -> Operation {
+    Operation::Scan { scan: page(span, Some(TS)), kind }
 }
 
 fn put(key: &'static str) -> Commit {

@@ -54,6 +54,18 @@ pub enum Call {
         /// The consistency of the read.
         mode: ReadMode,
     },
+    /// Waits until a span has changes after its `after_ts`, or until some time has passed. For a
+    /// span in one range, the result is their page. Otherwise the page is empty and covers no time,
+    /// and its basis is a timestamp up to which the caller should read. `Outcome::Kept` means that
+    /// the call can't wait, so that the caller must poll.
+    ///
+    /// The deadline should allow for the wait. Once a try has failed, the timeout is what is left.
+    AwaitChanges {
+        /// The span, which is not empty.
+        span: ScanSpan,
+        /// See [`ReadKind::NextChange`].
+        max_hold_us: u64,
+    },
     /// Ends a transaction without a commit, and releases its locks.
     Rollback(Locks),
     /// Stages a chunk. The router makes these calls of a large commit.
@@ -132,7 +144,9 @@ impl Call {
             Self::Commit { commit, .. } => commit.bytes(),
             Self::Stage { request, .. } => request.writes.bytes(),
             Self::Get { key, .. } => key.len(),
-            Self::Scan { span, .. } | Self::WideScan { span, .. } => {
+            Self::Scan { span, .. }
+            | Self::WideScan { span, .. }
+            | Self::AwaitChanges { span, .. } => {
                 span.begin.len() + span.end.as_ref().map_or(0, Bytes::len)
             }
             Self::Control(request) | Self::Policy(request) => request.len(),
@@ -157,7 +171,7 @@ impl Call {
     pub(crate) fn is_urgent(&self) -> bool {
         match self {
             Self::Commit { locks, .. } => locks.is_some(),
-            Self::Stage { .. } => false,
+            Self::Stage { .. } | Self::AwaitChanges { .. } => false,
             Self::Get { mode, .. } | Self::Scan { mode, .. } | Self::WideScan { mode, .. } => {
                 matches!(mode, ReadMode::Locked(locks) if !locks.tokens.is_empty())
             }
@@ -187,6 +201,14 @@ impl Call {
             },
             _ => None,
         }
+    }
+
+    /// Returns true for a read that waits at its shard for the next change.
+    pub(crate) fn is_held(&self) -> bool {
+        let Self::Scan { mode: ReadMode::AtTimestamp { kind, .. }, .. } = self else {
+            return false;
+        };
+        matches!(kind, ReadKind::NextChange { .. })
     }
 
     /// Returns true for a commit that need not wait for locks.

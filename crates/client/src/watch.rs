@@ -2,10 +2,10 @@
 //!
 //! A watch reads what was written between two timestamps, again and again. Each read is a snapshot
 //! over all ranges, so a transaction is seen as a whole or not at all, and nothing is left out
-//! between two reads. The next read waits at the shards until its timestamp has passed, so an idle
-//! watch costs about twelve requests per second and range. [`WatchLoop`] chooses the reads.
+//! between two reads. The next read waits at the leaders until the span is written, so changes are
+//! pushed. [`WatchLoop`] chooses the reads.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use palisade_clock::Timestamp;
 use palisade_wire::{Basis, MAX_KEY_BYTES, Outcome};
@@ -146,8 +146,8 @@ impl Watch {
     ///
     /// - [`ClientError::WatchTooOld`]: the next changes are no longer kept. Not retryable: read the
     ///   present state, and begin a new watch after it.
-    /// - [`ClientError::Deadline`]: a range has not answered within the time limit of a call.
-    ///   Retryable.
+    /// - [`ClientError::Deadline`]: a range has not answered within the time limit of a call,
+    ///   after a wait for changes of up to ten seconds. Retryable.
     /// - [`ClientError::Closed`] and [`ClientError::Protocol`]. Not retryable.
     ///
     /// # Examples
@@ -166,7 +166,10 @@ impl Watch {
     /// ```
     pub async fn next_changes(&mut self) -> Result<Vec<WatchEvent>, ClientError> {
         while let Some(call) = self.state.next_call(self.now_us()) {
-            let result = self.client.call(call).await;
+            let hold_us =
+                if let Call::AwaitChanges { max_hold_us, .. } = call { max_hold_us } else { 0 };
+            let deadline = self.client.deadline() + Duration::from_micros(hold_us);
+            let result = self.client.call_until(call, deadline).await;
             let answered = self.state.answered(result, self.now_us());
             if let Err(ClientError::WatchTooOld { .. }) = answered {
                 self.protected = None;

@@ -48,7 +48,9 @@ impl<'a> FirstKey<'a> {
                 Some(Self::At(commit.keys().next().or(span.map(|span| &span.begin))?))
             }
             Call::Get { key, .. } => Some(Self::At(key)),
-            Call::Scan { span, .. } | Call::WideScan { span, .. } => Some(Self::of_scan(span)),
+            Call::Scan { span, .. }
+            | Call::WideScan { span, .. }
+            | Call::AwaitChanges { span, .. } => Some(Self::of_scan(span)),
             _ => None,
         }
     }

@@ -104,6 +104,8 @@ pub(crate) struct ReplicaConfig {
     pub(crate) history_us: u64,
     /// See [`ShardConfig::recent_us`].
     pub(crate) recent_us: u64,
+    /// See [`ShardConfig::max_snapshot_age_us`].
+    pub(crate) max_snapshot_age_us: u64,
     /// See [`ShardConfig::idle_us`].
     pub(crate) idle_us: u64,
     /// Target size of a snapshot part, in bytes.
@@ -170,6 +172,7 @@ impl ShardConfig {
             checkpoint_bytes: self.checkpoint_bytes,
             history_us: self.history_us,
             recent_us: self.recent_us(),
+            max_snapshot_age_us: self.max_snapshot_age_us,
             idle_us: self.idle_us,
             part_bytes: self.snapshot_part_bytes,
             tables: self.tables,

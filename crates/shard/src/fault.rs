@@ -104,6 +104,8 @@ pub enum TestFault {
     EndlessFlush,
     /// A page of writes that ends early says that it has all of them.
     WholeWatches,
+    /// A replica that loses its leadership advances its waiting watches to the present.
+    HandOverAtPresent,
     /// The replicas on node 1 hold other data than the others.
     OtherState,
     /// The cluster version is raised before the directories of the other nodes are.

@@ -7,7 +7,8 @@ use palisade_control::{Decision, MapUpdate};
 use palisade_replication::{Append, Context, InvalidMessage, Peers};
 use palisade_storage::{Disk, TableRead, TableWrite};
 use palisade_wire::{
-    ClusterVersion, Commit, Outcome, PeerAddress, RangeId, Rejection, Request, Response, ShardId,
+    ClusterVersion, Commit, Operation, Outcome, PeerAddress, RangeId, Rejection, Request, Response,
+    ShardId,
 };
 
 use crate::{
@@ -97,6 +98,8 @@ pub struct ShardEffects {
     pub damage: Vec<Damage>,
     /// Messages for ranges whose shards are not known yet.
     pub(crate) addressed: Vec<Addressed>,
+    /// The reads of watches that have waited long enough. The shard starts them in the same turn.
+    pub(crate) ended_holds: Vec<(RequestOrigin, Operation)>,
     /// Requests that took long, for the operator.
     pub slow: Vec<SlowRequest>,
     /// Many rejections in a short time, for the operator.

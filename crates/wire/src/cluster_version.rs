@@ -58,6 +58,7 @@ pub const VERSIONS: &[VersionInfo] = &[
             "ranges split, merge and change their shards",
             "a transaction may write a million keys or 256 MiB",
             "a value may have 16 MiB",
+            "watches wait at the nodes instead of polling",
             "conditions and arithmetic over several ranges commit in one round",
             "users and roles",
         ],

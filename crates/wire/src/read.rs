@@ -76,7 +76,19 @@ pub enum ReadKind {
         /// Lower bound of the timestamp: the newest one that the reader has read or written.
         at_least: Timestamp,
     },
+    /// A scan of changes that waits at the leader or head until its span has some. The replica
+    /// chooses the timestamp, and the response returns it. After some time without changes, the
+    /// page is empty. [`Outcome::Kept`](crate::Outcome::Kept) means that the read can't wait, as
+    /// if its span exceeds the range. From version 20 on.
+    NextChange {
+        /// The read waits at most until so many microseconds after its `after_ts`, and at most
+        /// [`MAX_HOLD_US`].
+        max_hold_us: u64,
+    },
 }
+
+/// The longest time for which a read waits for the next change, in microseconds.
+pub const MAX_HOLD_US: u64 = 10_000_000;
 
 /// The state that the response to a read describes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -181,6 +193,10 @@ impl Encode for ReadKind {
                 out.put_u64_le(*max_us);
                 out.put_u64_le(at_least.to_bits());
             }
+            Self::NextChange { max_hold_us } => {
+                out.put_u8(6);
+                out.put_u64_le(*max_hold_us);
+            }
         }
     }
 }
@@ -205,6 +221,7 @@ impl Decode for ReadKind {
                 let max_us = reader.u64()?;
                 Ok(Self::Stale { max_us, at_least: Timestamp::from_bits(reader.u64()?) })
             }
+            6 => Ok(Self::NextChange { max_hold_us: reader.u64()? }),
             tag => Err(WireError::UnknownTag { what: "kind of read", tag }),
         }
     }

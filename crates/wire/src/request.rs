@@ -274,6 +274,9 @@ impl Operation {
                 request.commit.is_plain() && participants.iter().all(|part| part.commit.is_plain())
             }
             Self::Prepare { part, .. } => part.commit.is_plain(),
+            Self::Get { kind, .. } | Self::Scan { kind, .. } => {
+                !matches!(kind, ReadKind::NextChange { .. })
+            }
             _ => true,
         };
         if !is_known {

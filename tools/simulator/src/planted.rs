@@ -413,6 +413,15 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         (p.history_us, p.tables.inline_bytes, p.snapshot_percent) = (200_000_000, 1_000, 50);
     }),
     fault("whole-watches", "watches return", 5, |p| plant(p, TestFault::WholeWatches)),
+    fault("watch-no-late-writes", "watches return", 0, |p| {
+        plant(p, TestFault::Storage(StorageFault::WatchNoLateWrites));
+    }),
+    fault("watch-no-deleted-spans", "watches return", 0, |p| {
+        plant(p, TestFault::Storage(StorageFault::WatchNoDeletedSpans));
+    }),
+    fault("hand-over-at-present", "watches return", 0, |p| {
+        focused(p, TestFault::HandOverAtPresent, None, &[FaultKind::Pause, FaultKind::Partition]);
+    }),
     fault("other-state", "replicas hold the same data", 1, |p| {
         plant(p, TestFault::OtherState);
         (p.nodes, p.compare_entries) = (3, 16);

@@ -156,6 +156,7 @@ fn locks_exclusively(kind: &ReadKind) -> bool {
         | ReadKind::LatestOfKey
         | ReadKind::Snapshot
         | ReadKind::AsOf(_)
-        | ReadKind::Stale { .. } => false,
+        | ReadKind::Stale { .. }
+        | ReadKind::NextChange { .. } => false,
     }
 }

@@ -14,4 +14,6 @@ pub enum RouterFault {
     TrustMaskedBounds,
     /// A large commit keeps its chunks although another view divides their keys differently.
     KeepMisplacedChunks,
+    /// A watch over several ranges does not wait for changes in the last one.
+    SkipLastWait,
 }

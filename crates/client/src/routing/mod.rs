@@ -24,6 +24,7 @@
 //! Left out: sockets, threads and the clock, which a driver owns, and the checks of sizes.
 #![warn(clippy::disallowed_methods, clippy::disallowed_types, reason = "time is an input here")]
 
+mod change_waits;
 mod cut;
 mod fault;
 mod known_version;
@@ -60,6 +61,7 @@ use palisade_wire::{
 };
 
 use crate::{ClientError, error::READ_FIRST, sessions::Sessions};
+use change_waits::ChangeWaits;
 use known_version::KnownVersion;
 use links::Due;
 use pending::{NewCall, Pending, PendingCommit, Requests};
@@ -242,6 +244,7 @@ pub struct Router {
     sessions: Sessions,
     requests: Requests,
     wide_scans: WideScans,
+    change_waits: ChangeWaits,
     staged: BTreeMap<CallId, StagedCommit>,
     /// Their requests that have ended in this step.
     staged_results: VecDeque<(CallId, u64, Result<Outcome, ClientError>)>,
@@ -278,6 +281,7 @@ impl Router {
             sessions: Sessions::new(session, now_ts, now_us),
             requests: Requests::default(),
             wide_scans: WideScans::default(),
+            change_waits: ChangeWaits::default(),
             staged: BTreeMap::new(),
             staged_results: VecDeque::new(),
             chunking: Chunking::default(),
@@ -401,6 +405,9 @@ impl Router {
         let named = match call {
             Call::Rollback(locks) => return self.roll_back(&locks, new),
             Call::WideScan { span, mode } => return self.scan_wide(span, mode, new),
+            Call::AwaitChanges { span, max_hold_us } => {
+                return self.await_changes(span, max_hold_us, new);
+            }
             Call::Commit { commit, locks, .. }
                 if self.chunking.is_large(&commit) && !self.expects_old_nodes =>
             {
@@ -482,7 +489,8 @@ impl Router {
             let reason = self.routes.links.why_closed(pending.at, &self.routes.shards);
             return self.try_elsewhere(request_id, reason);
         };
-        if let Some(range) = range {
+        // A read that waits for a change is no load, and would keep its place for seconds.
+        if let Some(range) = range.filter(|_| !pending.call.is_held()) {
             let window = self.windows.get((at, range));
             pending.window = Some((at, range));
             if !pending.call.is_urgent() && !window.has_room() {
@@ -526,6 +534,7 @@ impl Router {
         let Response { request_id, outcome } = response;
         let pending = self.requests.get_mut(request_id);
         let key = pending.as_ref().and_then(|pending| pending.window);
+        let pending = pending.filter(|pending| !pending.call.is_held());
         let latency_us = pending.map(|pending| self.now_us.saturating_sub(pending.sent_us));
         if let (Some(key), Some(latency_us)) = (key, latency_us) {
             let is_overloaded = outcome == Outcome::Rejected(Rejection::Overloaded);
@@ -564,6 +573,10 @@ impl Router {
         match rejection {
             _ if may_repeat && pending.has_tried_retired(&self.routes) => {
                 self.dispatch_again(request_id);
+            }
+            // The watch then reads within a window, and at any replica that has the versions.
+            Rejection::Overloaded | Rejection::Collected if pending.call.is_held() => {
+                self.finish(request_id, Ok(Outcome::Kept));
             }
             Rejection::NotHere | Rejection::WrongRange => {
                 self.refresh_at(from);
@@ -719,6 +732,9 @@ impl Router {
         let Some(pending) = self.remove(request_id) else { return };
         if result.as_ref().is_err_and(ClientError::is_outcome_unknown) {
             self.abandon_commit(&pending);
+        }
+        if pending.call.is_held() {
+            return self.end_wait(request_id, result);
         }
         let Some(id) = pending.id else { return };
         let result = match &pending.commit {

@@ -18,7 +18,7 @@ use palisade_clock::Timestamp;
 use palisade_control::Change;
 use palisade_wire::{
     CommitProtocol, CommitRequest, LockClaim, Mode, Operation, Participant, PeerAddress, RangeId,
-    Request, ScanRequest, TxnId,
+    ReadKind, Request, ScanRequest, TxnId,
 };
 
 use super::{
@@ -142,8 +142,12 @@ impl Pending {
         sessions: &Sessions,
         now_us: u64,
     ) -> Request {
-        let limit_us = self.deadline_us.saturating_sub(now_us).try_into().unwrap_or(u32::MAX);
-        let operation = self.operation(range, sessions);
+        let left_us = self.deadline_us.saturating_sub(now_us);
+        let limit_us = left_us.try_into().unwrap_or(u32::MAX);
+        let mut operation = self.operation(range, sessions);
+        if let Operation::Scan { kind: ReadKind::NextChange { max_hold_us }, .. } = &mut operation {
+            *max_hold_us = (left_us / 2).min(*max_hold_us);
+        }
         let (may_forward, is_restore) = (self.is_forwarded, self.is_restore);
         Request { request_id, limit_us, may_forward, is_restore, operation }
     }
@@ -197,7 +201,7 @@ impl Pending {
             Call::KeepLocks { claim, range } => {
                 Operation::KeepLocks { range: *range, claim: *claim }
             }
-            Call::Rollback(_) | Call::WideScan { .. } => {
+            Call::Rollback(_) | Call::WideScan { .. } | Call::AwaitChanges { .. } => {
                 unreachable!("it is sent as several calls")
             }
             Call::Topology | Call::FetchTopology => Operation::RangeMap,
@@ -282,6 +286,12 @@ impl Requests {
     /// Makes a request wait until `retry_us` for its next try.
     pub(super) fn retry_at(&mut self, request_id: u64, retry_us: u64) {
         if let Some(pending) = self.pending.get_mut(&request_id) {
+            if pending.call.is_held() {
+                // The rest of its time was for waiting at a leader.
+                pending.deadline_us =
+                    pending.deadline_us.min(retry_us.saturating_add(pending.timeout_us));
+                self.next_check_us = self.next_check_us.min(pending.deadline_us);
+            }
             if let Some(earlier_us) = pending.retry_us.replace(retry_us) {
                 self.retries.remove(&(earlier_us, request_id));
             }

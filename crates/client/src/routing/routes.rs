@@ -109,7 +109,9 @@ impl Routes {
     pub(super) fn range_for(&self, call: &Call) -> Option<RangeId> {
         match call {
             Call::Get { key, .. } => Some(self.range_of(key)),
-            Call::Scan { span, .. } | Call::WideScan { span, .. } => Some(self.range_of_page(span)),
+            Call::Scan { span, .. }
+            | Call::WideScan { span, .. }
+            | Call::AwaitChanges { span, .. } => Some(self.range_of_page(span)),
             Call::Release { range, .. }
             | Call::KeepLocks { range, .. }
             | Call::MarkRestore { range, .. }

@@ -9,6 +9,7 @@ mod reads;
 mod retirements;
 mod transactions;
 mod views;
+mod watches;
 
 use std::{
     collections::{BTreeMap, BTreeSet},

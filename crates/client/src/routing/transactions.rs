@@ -43,7 +43,7 @@ impl Router {
         let (is_plain, fits_oldest) = (commit.is_plain(), commit.fits_oldest_version());
         let cut = Cut::new(commit, locks, &mut self.routes)?;
         let is_oldest_form = is_plain || fits_oldest && cut.participants.is_empty();
-        if !is_oldest_form && !self.evaluates_parts() {
+        if !is_oldest_form && !self.has_version_20() {
             return Err(ClientError::Rejected(READ_FIRST));
         }
         cut.check(commit, self.request_version())?;
@@ -60,8 +60,8 @@ impl Router {
         Ok(PendingCommit { txn, cut, start_ts: None, expires_ts: None, staged_key: None })
     }
 
-    /// Returns true if the cluster is known to have version 20. Otherwise asks, for later commits.
-    fn evaluates_parts(&mut self) -> bool {
+    /// Returns true if the cluster is known to have version 20. Otherwise asks, for later calls.
+    pub(super) fn has_version_20(&mut self) -> bool {
         if self.expects_old_nodes {
             return false;
         }

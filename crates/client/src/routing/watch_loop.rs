@@ -1,11 +1,13 @@
 //! The loop of a watch: a state machine without I/O, which chooses reads and joins their pages.
 //!
 //! A round reads the writes of all ranges of the span, after the last timestamp that was seen and
-//! up to one new timestamp. That is the present, but at least an interval after the last round. A
-//! read waits at the shard until its timestamp has passed, so the loop needs no timer.
+//! up to one new timestamp. It begins with a call that waits at the leaders for the next change.
+//! In one range, the answer is the whole round. Over several, it names the round's timestamp.
 //!
-//! The present is estimated: a timestamp that had passed, plus the monotonic time since. If 100 ms
-//! had passed at the monotonic time 7 ms, the round that begins at 37 ms reads at 130 ms.
+//! If the call can't wait, the round polls: it reads at the present, but at least an interval after
+//! the last round. A read waits at the shard until its timestamp has passed, so the loop needs no
+//! timer. The present is estimated: if 100 ms had passed at the monotonic time 7 ms, the round that
+//! begins at 37 ms reads at 130 ms.
 //!
 //! A transaction that exceeds a page comes in parts, in a round that begins at the timestamp just
 //! before it. Each part resumes at a key, as the page of a range does.
@@ -16,7 +18,7 @@
 //!   slow answer, a suspend or by drift, is used for [`ESTIMATE_US`] at most.
 
 use palisade_clock::Timestamp;
-use palisade_wire::{Basis, Outcome, Page, ReadKind, Row, Span};
+use palisade_wire::{Basis, MAX_HOLD_US, Outcome, Page, ReadKind, Row, Span};
 
 use crate::{
     ClientError, DataChange, Rejection, WatchEvent,
@@ -24,7 +26,10 @@ use crate::{
     error::unexpected,
 };
 
-/// The least time between two rounds, in microseconds: while there are changes, and while idle.
+/// The least time between two rounds over several ranges, in microseconds.
+const WIDE_US: u64 = 2_000;
+
+/// The least time between two polls, in microseconds: while there are changes, and while idle.
 const ACTIVE_US: u64 = 5_000;
 const IDLE_US: u64 = 80_000;
 
@@ -38,23 +43,39 @@ const ESTIMATE_US: u64 = 10_000_000;
 pub struct WatchLoop {
     span: ScanSpan,
     seen_ts: Timestamp,
-    /// `None` before the first answer.
-    pace: Option<Pace>,
+    /// The timestamp of the last round, or of the next one if it is above `seen_ts`.
+    read_ts: Timestamp,
+    /// `None` until a shard has chosen a fresh timestamp.
+    present: Option<Present>,
     interval_us: u64,
-    /// True if the shard chooses the timestamp of the last call.
-    is_fresh: bool,
+    /// See [`WatchLoop::wake_by`].
+    wake_ts: Timestamp,
+    /// True if the last call could not wait, so that the next round polls.
+    must_poll: bool,
+    /// True once a call has waited. The leaders then follow the span, and answer at less cost.
+    is_followed: bool,
+    last_call: Begun,
     /// The round in progress, from its first page on.
     round: Option<Round>,
 }
 
+/// Who chooses the timestamp of a call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Begun {
+    /// The leader, once there are changes.
+    Waiting,
+    /// The shard, at the present.
+    Fresh,
+    /// This loop.
+    Timed,
+}
+
 /// What the answers have shown of the cluster's time.
 #[derive(Clone, Copy, Debug)]
-struct Pace {
-    /// The timestamp of the last round.
-    read_ts: Timestamp,
+struct Present {
     /// A timestamp, and a monotonic time at which it had passed.
     passed: (Timestamp, u64),
-    /// When a shard last chose the timestamp.
+    /// When a shard last chose a fresh timestamp.
     fresh_us: u64,
 }
 
@@ -71,12 +92,12 @@ struct Round {
     events: Vec<WatchEvent>,
 }
 
-impl Pace {
-    fn fresh(read_ts: Timestamp, now_us: u64) -> Self {
-        Self { read_ts, passed: (read_ts, now_us), fresh_us: now_us }
+impl Present {
+    fn fresh(now_ts: Timestamp, now_us: u64) -> Self {
+        Self { passed: (now_ts, now_us), fresh_us: now_us }
     }
 
-    fn present_ts(&self, now_us: u64) -> Timestamp {
+    fn ts(&self, now_us: u64) -> Timestamp {
         let (passed_ts, at_us) = self.passed;
         passed_ts.saturating_add_us(now_us.saturating_sub(at_us))
     }
@@ -85,12 +106,30 @@ impl Pace {
 impl WatchLoop {
     /// Begins a watch of the changes after `seen_ts`.
     pub fn after(span: ScanSpan, seen_ts: Timestamp) -> Self {
-        Self { span, seen_ts, pace: None, interval_us: ACTIVE_US, is_fresh: true, round: None }
+        Self {
+            span,
+            seen_ts,
+            read_ts: Timestamp::ZERO,
+            present: None,
+            interval_us: ACTIVE_US,
+            wake_ts: Timestamp::MAX,
+            must_poll: false,
+            is_followed: false,
+            last_call: Begun::Waiting,
+            round: None,
+        }
     }
 
     /// Begins a watch after the timestamp of a fresh snapshot, whose first answer came at `now_us`.
     pub(crate) fn from_present(span: ScanSpan, now_ts: Timestamp, now_us: u64) -> Self {
-        Self { pace: Some(Pace::fresh(now_ts, now_us)), ..Self::after(span, now_ts) }
+        let present = Some(Present::fresh(now_ts, now_us));
+        Self { read_ts: now_ts, present, ..Self::after(span, now_ts) }
+    }
+
+    /// Makes the next rounds end soon after a timestamp has passed, also without changes.
+    /// Otherwise an idle watch advances only within [`MAX_HOLD_US`].
+    pub fn wake_by(&mut self, wake_ts: Timestamp) {
+        self.wake_ts = wake_ts;
     }
 
     /// Returns the timestamp up to which all changes were returned.
@@ -102,11 +141,15 @@ impl WatchLoop {
     pub fn next_call(&mut self, now_us: u64) -> Option<Call> {
         let (span, kind) = match &self.round {
             Some(round) => (&round.left, ReadKind::AsOf(round.at_ts)),
-            None => (&self.span, self.next_ts(now_us).map_or(ReadKind::Snapshot, ReadKind::AsOf)),
+            // The last round has returned only the first of its changes, or none.
+            None if self.seen_ts < self.read_ts => (&self.span, ReadKind::AsOf(self.read_ts)),
+            None if !self.must_poll && self.seen_ts < self.wake_ts => return self.wait(),
+            None => (&self.span, self.poll_ts(now_us).map_or(ReadKind::Snapshot, ReadKind::AsOf)),
         };
-        self.is_fresh = kind == ReadKind::Snapshot;
+        self.last_call = if kind == ReadKind::Snapshot { Begun::Fresh } else { Begun::Timed };
         // For a while, followers do not know everything up to a fresh timestamp.
-        let mode = ReadMode::AtTimestamp { kind, anywhere: !self.is_fresh };
+        let anywhere = self.last_call == Begun::Timed && !self.is_followed;
+        let mode = ReadMode::AtTimestamp { kind, anywhere };
         let span = ScanSpan { after_ts: Some(self.seen_ts), ..span.clone() };
         if self.round.as_ref().is_some_and(Round::may_have_parts) {
             // A wide scan would read the following ranges, and drop their pages after each part.
@@ -115,19 +158,23 @@ impl WatchLoop {
         (!span.is_empty()).then_some(Call::WideScan { span, mode })
     }
 
-    /// Returns the timestamp of the next round, or `None` if a shard must choose it.
-    fn next_ts(&self, now_us: u64) -> Option<Timestamp> {
-        let pace = self.pace?;
-        // The last round has returned only the first of its changes.
-        if self.seen_ts < pace.read_ts {
-            return Some(pace.read_ts);
-        }
-        let earliest_ts = pace.read_ts.saturating_add_us(self.interval_us);
-        let present_ts = pace.present_ts(now_us);
+    fn wait(&mut self) -> Option<Call> {
+        self.last_call = Begun::Waiting;
+        let span = ScanSpan { after_ts: Some(self.seen_ts), ..self.span.clone() };
+        let until_wake_us = self.wake_ts.physical_us().saturating_sub(self.seen_ts.physical_us());
+        let max_hold_us = until_wake_us.min(MAX_HOLD_US);
+        (!span.is_empty()).then_some(Call::AwaitChanges { span, max_hold_us })
+    }
+
+    /// Returns the timestamp of the next poll, or `None` if a shard must choose it.
+    fn poll_ts(&self, now_us: u64) -> Option<Timestamp> {
+        let present = self.present?;
+        let earliest_ts = self.read_ts.saturating_add_us(self.interval_us);
+        let present_ts = present.ts(now_us);
         if present_ts <= earliest_ts {
             return Some(earliest_ts);
         }
-        (now_us < pace.fresh_us + ESTIMATE_US).then_some(present_ts)
+        (now_us < present.fresh_us + ESTIMATE_US).then_some(present_ts)
     }
 
     /// Takes in the result of the last call. Returns the changes if it ends a round, in the order
@@ -144,12 +191,24 @@ impl WatchLoop {
     ) -> Result<Option<Vec<WatchEvent>>, ClientError> {
         let (at_ts, page) = match result {
             Ok(Outcome::Page { basis: Basis::AsOf(at_ts), page }) => (at_ts, *page),
+            Ok(Outcome::Kept) if self.last_call == Begun::Waiting => {
+                self.must_poll = true;
+                return Ok(None);
+            }
             Ok(other) => return Err(unexpected(&other)),
             Err(ClientError::Rejected(Rejection::Collected)) => {
                 return Err(ClientError::WatchTooOld { after_ts: self.seen_ts });
             }
             Err(error) => return Err(error),
         };
+        if self.last_call == Begun::Waiting {
+            self.is_followed = true;
+            if page.as_of_ts == Timestamp::ZERO {
+                // One of several ranges has answered. Under load, each round reads all of them.
+                self.read_ts = at_ts.max(self.read_ts.saturating_add_us(WIDE_US));
+                return Ok(None);
+            }
+        }
         let mut round = self.round.take().unwrap_or_else(|| self.begin_round(at_ts, now_us));
         if round.add(page) {
             self.round = Some(round);
@@ -163,14 +222,13 @@ impl WatchLoop {
         Ok(Some(events))
     }
 
-    /// Begins a round, whose timestamp has passed.
+    /// Begins a round with its first answer.
     fn begin_round(&mut self, at_ts: Timestamp, now_us: u64) -> Round {
-        match &mut self.pace {
-            Some(pace) if !self.is_fresh => {
-                pace.read_ts = at_ts;
-                pace.passed = (pace.present_ts(now_us).max(at_ts), now_us);
-            }
-            pace => *pace = Some(Pace::fresh(at_ts, now_us)),
+        (self.read_ts, self.must_poll) = (at_ts, false);
+        if self.last_call == Begun::Fresh {
+            self.present = Some(Present::fresh(at_ts, now_us));
+        } else if let Some(present) = &mut self.present {
+            present.passed = (present.ts(now_us).max(at_ts), now_us);
         }
         Round {
             after_ts: self.seen_ts,

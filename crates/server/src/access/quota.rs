@@ -7,6 +7,8 @@
 //! Waiting transactions can fill their eighths too. But each waits only for older ones, so a
 //! request without room still passes if its transaction is older than all that have passed so.
 //!
+//! Watches that wait have the whole limit once more, so idle ones take no room from other requests.
+//!
 //! Invariant: only a [`Charge`] changes an account, and it returns its bytes when it is dropped.
 
 use std::{
@@ -20,6 +22,9 @@ use tokio::sync::Notify;
 
 /// A request counts as at least this many bytes, which also cover an answer of that size.
 pub(crate) const MIN_REQUEST_BYTES: usize = 8 * 1024;
+
+/// About the memory of a watch that waits, without the bounds of its span.
+const WATCH_BYTES: usize = 512;
 
 /// The part of a limit that each usage may take although the account is full.
 const RESERVE_DIVISOR: usize = 8;
@@ -52,6 +57,8 @@ pub(crate) enum Usage {
     Prompt,
     /// A request for the status or the range map, whose cost grows with the number of ranges.
     Inquiry,
+    /// A read that waits for the next change of a span.
+    Watch,
     /// An answer that the client has not read.
     Answer,
 }
@@ -63,6 +70,7 @@ impl Usage {
         match operation {
             Operation::Get { kind, .. } | Operation::Scan { kind, .. } => match kind {
                 ReadKind::Locking(Locking { claim, .. }) if claim.start_ts.is_some() => Self::Step,
+                ReadKind::NextChange { .. } => Self::Watch,
                 _ => Self::Request,
             },
             Operation::Stage { .. } => Self::Chunk,
@@ -108,6 +116,7 @@ fn parts_of(operation: &Operation) -> usize {
 #[derive(Debug, Default)]
 pub(crate) struct Account {
     limit_bytes: usize,
+    /// Without those of [`Usage::Watch`].
     total_bytes: Cell<usize>,
     bytes_by_usage: [Cell<usize>; Usage::COUNT],
     /// The starts of the transactions in [`Usage::Oldest`], in descending order.
@@ -124,10 +133,14 @@ impl Account {
 
     fn has_room(&self, usage: Usage) -> bool {
         let bytes = self.bytes_by_usage[usage as usize].get();
-        if usage == Usage::Inquiry {
-            return bytes < MAX_INQUIRIES * MIN_REQUEST_BYTES;
+        match usage {
+            Usage::Inquiry => bytes < MAX_INQUIRIES * MIN_REQUEST_BYTES,
+            Usage::Watch => bytes < self.limit_bytes,
+            _ => {
+                self.total_bytes.get() < self.limit_bytes
+                    || bytes < self.limit_bytes / RESERVE_DIVISOR
+            }
         }
-        self.total_bytes.get() < self.limit_bytes || bytes < self.limit_bytes / RESERVE_DIVISOR
     }
 
     fn has_room_by_age(&self, start_ts: Timestamp) -> bool {
@@ -137,7 +150,8 @@ impl Account {
     }
 
     fn replace(&self, usage: Usage, old_bytes: usize, new_bytes: usize) {
-        for bytes in [&self.total_bytes, &self.bytes_by_usage[usage as usize]] {
+        let total = (usage != Usage::Watch).then_some(&self.total_bytes);
+        for bytes in total.into_iter().chain([&self.bytes_by_usage[usage as usize]]) {
             bytes.set(bytes.get() + new_bytes - old_bytes);
         }
         if new_bytes < old_bytes && self.is_awaited.take() {
@@ -181,7 +195,10 @@ impl Quota {
     /// Counts a request, or returns `None` if it has no room.
     pub(crate) fn admit(&self, operation: &Operation, frame_bytes: usize) -> Option<Charge> {
         let usage = Usage::of(operation);
-        let bytes = (frame_bytes + parts_of(operation) * PART_BYTES).max(MIN_REQUEST_BYTES);
+        let bytes = match usage {
+            Usage::Watch => frame_bytes + WATCH_BYTES,
+            _ => (frame_bytes + parts_of(operation) * PART_BYTES).max(MIN_REQUEST_BYTES),
+        };
         if self.has_room(usage) {
             return Some(self.charge(usage, bytes));
         }

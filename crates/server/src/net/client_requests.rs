@@ -119,7 +119,9 @@ impl<'a> RequestReader<'a> {
 }
 
 /// A request for locks would hold back the transactions that it competes with. One beyond the size
-/// limits would hold much memory that no quota counts.
+/// limits would hold much memory that no quota counts. A watch without room polls instead.
 fn may_pause(operation: &Operation) -> bool {
-    claim_of(operation).is_none() && operation.check().is_ok()
+    claim_of(operation).is_none()
+        && Usage::of(operation) != Usage::Watch
+        && operation.check().is_ok()
 }

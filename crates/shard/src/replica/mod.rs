@@ -268,6 +268,7 @@ impl Replica {
         self.applied.engine.serve_readers((readers_ts, recent_ts), turn.disk, turn.work);
         self.applied.engine.tick(self.oldest_ts(oldest_ts), turn.work);
         self.applied.engine.reclaim_space(turn.now.monotonic_us, turn.disk);
+        self.applied.engine.forget_unused_spans(turn.now.monotonic_us, turn.work);
         self.fill_memory(turn);
         self.continue_repair(turn);
         self.tick_snapshots(turn);
@@ -289,6 +290,7 @@ impl Replica {
         }
         let (reads, mut cx) = self.reading();
         reads.tick_timestamp_reads(&mut cx, turn);
+        reads.end_holds(&mut cx, turn);
     }
 
     /// Returns true if the state holds staged or prepared transactions, or decisions that some
@@ -315,6 +317,7 @@ impl Replica {
             || self.group.has_surplus_entries()
             || self.leader.as_deref().is_some_and(Leader::wants_ticks)
             || self.reads.wants_ticks()
+            || self.reads.has_ended_holds(turn)
             || self.group.orders_writes() && self.has_undecided()
             || self.group.is_changing(&self.descriptor)
             || self.group.wants_ticks(turn.context())
@@ -378,6 +381,8 @@ impl Replica {
     pub(crate) fn retire(&mut self, turn: &mut Turn<'_>) {
         self.stop_leading(turn);
         self.proposals.lost(turn);
+        let (reads, mut cx) = self.reading();
+        reads.hand_over_change_waits(&mut cx, turn);
         let waiting =
             self.reads.origins().chain(self.loads.origins()).chain(self.checked_commits.origins());
         waiting.for_each(|origin| turn.reject(origin, Rejection::NotHere));
@@ -515,6 +520,7 @@ impl Replica {
         reads.all_confirmed(confirmed, may_prepare, &mut cx, turn);
         reads.answer_applied_reads(&mut cx, turn);
         reads.answer_safe_reads(&mut cx, turn);
+        reads.answer_change_waits(&mut cx, turn);
         for token in refused {
             reads.not_confirmed(*token, turn);
         }

@@ -199,6 +199,8 @@ impl Replica {
                 reads.read_latest_of_key(origin, key, read, &mut cx, turn)
             }
             ReadKind::Locking(locking) => self.lead(turn)?.locked_get(origin, read, locking, turn),
+            // Only a scan has changes.
+            ReadKind::NextChange { .. } => Ok(Served::Done(Outcome::Kept)),
             _ => {
                 let (reads, mut cx) = self.reading();
                 reads.read_at_timestamp(origin, read, kind, &mut cx, turn)
@@ -215,14 +217,21 @@ impl Replica {
         turn: &mut Turn<'_>,
     ) -> Result<Served, Rejection> {
         let scan = self.check_scan(scan)?;
-        // An estimate, so that a turn does not accept more scans than it answers.
-        turn.work.keys(scan.max_rows.min(MAX_PAGE_ROWS) as usize / 4, 0);
+        // An estimate, so that a turn does not accept more scans than it answers. A page of
+        // changes is counted when it is read, and most are empty.
+        if scan.after_ts.is_none() {
+            turn.work.keys(scan.max_rows.min(MAX_PAGE_ROWS) as usize / 4, 0);
+        }
         match kind {
             // A scan covers more than one key, so both kinds mean the same.
             ReadKind::Latest | ReadKind::LatestOfKey => {
                 self.lead(turn)?.read_latest(origin, Read::Span(Box::new(scan)))
             }
             ReadKind::Locking(locking) => self.locked_scan(origin, scan, locking, turn),
+            ReadKind::NextChange { max_hold_us } => {
+                let (reads, mut cx) = self.reading();
+                reads.read_next_change(origin, scan, max_hold_us, &mut cx, turn)
+            }
             _ => {
                 let (reads, mut cx) = self.reading();
                 reads.read_at_timestamp(origin, Read::Span(Box::new(scan)), kind, &mut cx, turn)

@@ -248,6 +248,7 @@ impl Shard {
         let oldest_ts = protections.oldest_ts(now);
         replicas.tick(has_changed || requests.drain().hands_over(), oldest_ts, &mut turn);
         maintenance.tick(replicas, throttle, protections, durable_appends, random, &mut turn);
+        self.serve_ended_holds(now);
         self.measure_load(now);
         self.tick_control_plane(disk_waits_since_us, now);
     }

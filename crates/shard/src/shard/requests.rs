@@ -80,6 +80,14 @@ impl Shard {
         }
     }
 
+    /// Starts the reads of watches that have waited long enough for a change.
+    pub(super) fn serve_ended_holds(&mut self, now: Now) {
+        for (origin, operation) in std::mem::take(&mut self.effects.ended_holds) {
+            self.work.input(0);
+            self.request(origin, operation, now);
+        }
+    }
+
     /// Serves or rejects a write that has passed the throttle.
     pub(super) fn carry_out(&mut self, verdict: Verdict, now: Now) {
         if let Verdict::Admitted(Paced::Request(origin, _)) = verdict

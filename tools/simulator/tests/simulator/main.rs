@@ -38,3 +38,4 @@ mod time_and_locks;
 mod turns;
 mod upgrades;
 mod users;
+mod watches;

@@ -22,6 +22,8 @@
 //! pending writes. In a chain, every member serves it: see `dirty_keys`.
 
 pub(super) mod answers;
+mod change_reads;
+mod change_waits;
 mod dirty_keys;
 pub(super) mod pending;
 mod safe_time;
@@ -49,6 +51,7 @@ use crate::{
     turn::{RequestOrigin, Served, Turn},
 };
 use answers::ReadContext;
+use change_waits::ChangeWaits;
 use dirty_keys::DirtyKeys;
 use pending::{Barrier, Confirmation, Level, PendingRead, PendingReads, Read};
 use safe_time::SafeTime;
@@ -62,6 +65,8 @@ pub(super) struct Reads {
     loading: BTreeMap<Ticket, PendingRead>,
     /// The requests that read the history, with the timestamps that they have asked for.
     of_history: BTreeMap<Ticket, (RequestOrigin, Option<Timestamp>)>,
+    /// They do not count as waiting requests: an idle watch must not delay a stop or a move.
+    changes: ChangeWaits,
     safe_time: SafeTime,
     dirty_keys: DirtyKeys,
     /// The lowest timestamp read at in this turn.
@@ -93,9 +98,10 @@ impl Reads {
         self.pending.wait_for_decision() || self.pending.wait_for_safe_time()
     }
 
-    /// Returns true if a read waits for an entry or a timestamp that the state has reached.
+    /// Returns true if a read waits for an entry, a timestamp or a write that the state has reached.
     pub(super) fn is_any_ready(&self, applied: &Applied) -> bool {
         self.pending.is_any_ready(applied.index, self.safe_ts(applied))
+            || applied.engine.has_woken()
     }
 
     /// Returns the lowest timestamp read at in this turn, or [`Timestamp::MAX`].

@@ -12,7 +12,8 @@ use palisade_control::{NodeAddress, Topology};
 use palisade_shard::ConnectionId;
 use palisade_simulator::World;
 use palisade_wire::{
-    Commit, CommitProtocol, NodeId, Operation, Outcome, PeerAddress, Response, SessionId,
+    Commit, CommitProtocol, NodeId, Operation, Outcome, PeerAddress, ReadKind, Request, Response,
+    SessionId,
 };
 
 use super::{SECOND_US, at};
@@ -32,6 +33,8 @@ pub(crate) struct Client {
     router: Router,
     in_flight: Vec<InFlight>,
     calls: u64,
+    /// The number of scans that were sent.
+    pub(crate) scans: u64,
     /// The result of each call that has ended, with its number of consecutive round trips.
     pub(crate) ended: BTreeMap<CallId, (Result<Outcome, ClientError>, u32)>,
 }
@@ -40,16 +43,18 @@ struct InFlight {
     to: PeerAddress,
     connection: ConnectionId,
     request_id: u64,
-    sent_us: u64,
+    /// When the connection breaks without an answer.
+    break_us: u64,
     /// One more than that of the request whose answer has caused this one.
     round_trip: u32,
 }
 
 impl Client {
-    /// Connects to three nodes of one shard, and learns the cluster version.
+    /// Connects to three nodes, which all run, and learns the cluster version.
     pub(crate) fn connect(world: &mut World, chunking: Chunking) -> Self {
-        let node =
-            |node| NodeAddress { node: NodeId(node), client: vec![([127, 0, 0, 1], 1).into()] };
+        let shards: Vec<_> = world.shards().map(|(at, _)| at).collect();
+        let client = vec![([127, 0, 0, 1], 1).into(); shards.len() / 3];
+        let node = |node| NodeAddress { node: NodeId(node), client: client.clone() };
         let (nodes, ranges) = ((0..3).map(node).collect(), world.latest_ranges().clone());
         let mut router = Router::new(RouterConfig {
             topology: Topology { cluster_id: 1, nodes, ranges, now_ts: None },
@@ -61,12 +66,18 @@ impl Client {
             fresh_session: Box::new(|| None),
         });
         router.set_chunking(chunking);
-        let mut client = Self { router, in_flight: Vec::new(), calls: 0, ended: BTreeMap::new() };
-        (0..3).for_each(|node| client.open(world, at(node)));
+        let mut client =
+            Self { router, in_flight: Vec::new(), calls: 0, scans: 0, ended: BTreeMap::new() };
+        shards.into_iter().for_each(|at| client.open(world, at));
         let outcome = world.ask(at(0), Operation::Versions, SECOND_US).expect("the node runs");
         let response = Response { request_id: u64::MAX, outcome };
         client.input(world, RouterInput::Answer { from: at(0), response }, 0);
         client
+    }
+
+    #[cfg(feature = "planted-faults")]
+    pub(crate) fn plant(&mut self, fault: palisade_client::routing::RouterFault) {
+        self.router.plant(palisade_replication::Planted::new(fault));
     }
 
     /// Starts a commit without locks.
@@ -110,7 +121,7 @@ impl Client {
                 self.in_flight.push(sent);
             }
         }
-        if let Some(late) = self.in_flight.iter().find(|it| it.sent_us + BREAK_US < until_us) {
+        if let Some(late) = self.in_flight.iter().find(|it| it.break_us < until_us) {
             self.reconnect(world, late.to);
         }
         if self.router.next_due_us().is_some_and(|due_us| due_us <= until_us) {
@@ -128,18 +139,25 @@ impl Client {
         self.open(world, to);
     }
 
+    fn send(&mut self, world: &mut World, to: PeerAddress, request: Request, round_trip: u32) {
+        self.scans += u64::from(matches!(request.operation, Operation::Scan { .. }));
+        let hold_us = match request.operation {
+            Operation::Scan { kind: ReadKind::NextChange { max_hold_us }, .. } => max_hold_us,
+            _ => 0,
+        };
+        let (request_id, break_us) = (request.request_id, world.now_us() + hold_us + BREAK_US);
+        let connection = world.send_request(to, request);
+        self.in_flight.push(InFlight { to, connection, request_id, break_us, round_trip });
+    }
+
     fn input(&mut self, world: &mut World, input: RouterInput, round_trips: u32) {
         let mut effects = Vec::new();
         self.router.step(input, world.now_us(), &mut effects);
         for effect in effects {
             match effect {
-                RouterEffect::Send { to, request } => self.in_flight.push(InFlight {
-                    to,
-                    request_id: request.request_id,
-                    connection: world.send_request(to, request),
-                    sent_us: world.now_us(),
-                    round_trip: round_trips + 1,
-                }),
+                RouterEffect::Send { to, request } => {
+                    self.send(world, to, request, round_trips + 1)
+                }
                 RouterEffect::Connect(_) => {}
                 RouterEffect::Reconnect(to) => self.reconnect(world, to),
                 RouterEffect::Complete { id, result } => {
