@@ -233,6 +233,9 @@ impl Replica {
                 reads.read_next_change(origin, scan, max_hold_us, &mut cx, turn)
             }
             _ => {
+                if scan.after_ts.is_some() {
+                    self.applied.engine.keep_following(&scan);
+                }
                 let (reads, mut cx) = self.reading();
                 reads.read_at_timestamp(origin, Read::Span(Box::new(scan)), kind, &mut cx, turn)
             }

@@ -14,7 +14,7 @@ use crate::{
 const LOOKUP_KEYS: usize = 4;
 
 impl Engine {
-    /// Follows the writes of a span within the bounds, for at least a second and for as long as it
+    /// Follows the writes of a span within the bounds, for some seconds and for as long as it
     /// has waiters. Returns its first write after `after_ts`, or `None` if the followed spans fill
     /// their 32 MiB. The span is kept, so it should share no larger buffer.
     pub fn follow(
@@ -26,6 +26,13 @@ impl Engine {
     ) -> Option<NextWrite> {
         work.keys(LOOKUP_KEYS, 0);
         self.watched.follow(span, after_ts, || self.memtable.unwritten_since(span, work), now_us)
+    }
+
+    /// Keeps following the span of a scan for some seconds, if it is followed.
+    pub fn keep_following(&mut self, scan: &ScanRequest) {
+        if let Some(span) = self.watched_part(scan) {
+            self.watched.renew(&span);
+        }
     }
 
     /// Makes [`Engine::next_woken`] return a number once the span is written.
@@ -93,15 +100,17 @@ impl Engine {
 
     /// Returns up to when a scan's keys in this range certainly have no write after `after_ts`.
     fn quiet_until(&self, scan: &ScanRequest, after_ts: Timestamp) -> Timestamp {
-        if self.watched.is_empty() {
-            return after_ts;
-        }
-        let span = span_of(scan).within(&self.bounds.begin, self.bounds.end.as_deref());
-        match span.and_then(|span| self.watched.next_write(&span, after_ts)) {
+        match self.watched_part(scan).and_then(|span| self.watched.next_write(&span, after_ts)) {
             Some(NextWrite::None) => Timestamp::MAX,
             Some(NextWrite::At(write_ts)) => write_ts.previous(),
             Some(NextWrite::UnknownUpTo(_)) | None => after_ts,
         }
+    }
+
+    /// Returns the part of a scan that lies in this range, unless no span is followed.
+    fn watched_part(&self, scan: &ScanRequest) -> Option<Span> {
+        let span = (!self.watched.is_empty()).then(|| span_of(scan))?;
+        span.within(&self.bounds.begin, self.bounds.end.as_deref())
     }
 
     fn examine_writes(

@@ -6,7 +6,7 @@
 //!
 //! Invariants:
 //! - A span lists the timestamps of all its writes above its `since_ts`, and no others.
-//! - A span with waiters is never forgotten. One without is in the queue `unused`.
+//! - A span is forgotten only after its waiters were woken. One without is in the queue `unused`.
 //!
 //! Left out: the changes themselves, which are read from the memtable or the history.
 
@@ -26,7 +26,11 @@ use span_tree::SpanTree;
 const MAX_LISTED_WRITES: usize = 16;
 
 /// How long a span without waiters is followed, at least, in microseconds.
-const LINGER_US: u64 = 1_000_000;
+const LINGER_US: u64 = 3_000_000;
+
+/// Spans that stay followed among those that hold a written key. Each further one costs a write
+/// only once for each request of its watch.
+const MAX_OVERLAP: usize = 256;
 
 /// Limit on the memory of an engine's spans, in bytes.
 const MAX_BYTES: usize = 32 * 1024 * 1024;
@@ -140,6 +144,13 @@ impl WatchedSpans {
         Some(self.spans.get(span)?.next_write(after_ts))
     }
 
+    /// Keeps following a span, if it is followed.
+    pub(crate) fn renew(&mut self, span: &Span) {
+        if let Some(watched) = self.spans.get_mut(span) {
+            watched.was_used = true;
+        }
+    }
+
     /// Adds a waiter to a span that is followed.
     pub(crate) fn add_waiter(&mut self, span: &Span, waiter: u64) {
         self.spans.get_mut(span).expect("the span is followed").waiters.insert(waiter);
@@ -164,21 +175,28 @@ impl WatchedSpans {
     /// Takes in the write of a key.
     #[inline]
     pub(crate) fn key_was_written(&mut self, ts: Timestamp, key: &[u8]) {
-        if !self.is_empty() {
-            let (spans, wake) = self.waking(move |watched| watched.add_write(ts));
-            spans.for_each_holding(key, wake);
+        if self.is_empty() {
+            return;
         }
+        let (mut holding, mut surplus) = (0, Vec::new());
+        let (spans, wake) = self.waking(|span, watched| {
+            watched.add_write(ts);
+            holding += 1;
+            surplus.extend((holding > MAX_OVERLAP).then(|| span.clone()));
+        });
+        spans.for_each_holding(key, wake);
+        surplus.iter().for_each(|span| self.forget(span));
     }
 
     /// Takes in a range tombstone.
     pub(crate) fn span_was_deleted(&mut self, ts: Timestamp, span: &Span) {
-        let (spans, wake) = self.waking(move |watched| watched.add_write(ts));
+        let (spans, wake) = self.waking(|_, watched| watched.add_write(ts));
         spans.for_each_overlapping(span, wake);
     }
 
     /// Takes in that any key may have been written, at timestamps up to `last_ts`.
     pub(crate) fn data_was_replaced(&mut self, last_ts: Timestamp) {
-        let (spans, wake) = self.waking(move |watched| {
+        let (spans, wake) = self.waking(|_, watched| {
             watched.since_ts = last_ts;
             watched.writes.clear();
         });
@@ -188,16 +206,21 @@ impl WatchedSpans {
     /// Returns the tree, and a visitor that changes a span and wakes its waiters.
     fn waking(
         &mut self,
-        change: impl Fn(&mut Watched),
+        mut change: impl FnMut(&Span, &mut Watched),
     ) -> (&mut SpanTree<Watched>, impl FnMut(&Span, &mut Watched)) {
         let Self { spans, unused, woken, now_us, .. } = self;
         (spans, move |span: &Span, watched: &mut Watched| {
-            change(watched);
+            change(span, watched);
             if !watched.waiters.is_empty() {
                 woken.extend(mem::take(&mut watched.waiters));
                 watched.release(span, unused, *now_us);
             }
         })
+    }
+
+    fn forget(&mut self, span: &Span) {
+        self.spans.remove(span);
+        self.bytes -= SPAN_BYTES + span.bytes();
     }
 
     /// Looks at the span that has been unused for longest, and forgets it unless it was used again.
@@ -207,13 +230,12 @@ impl WatchedSpans {
         let Some((_, span)) = self.unused.pop_front_if(|(due_us, _)| *due_us <= now_us) else {
             return false;
         };
-        let watched = self.spans.get_mut(&span).expect("only this call removes spans");
+        let Some(watched) = self.spans.get_mut(&span) else { return true };
         watched.is_queued = false;
         if watched.was_used || !watched.waiters.is_empty() {
             watched.release(&span, &mut self.unused, now_us);
         } else {
-            self.spans.remove(&span);
-            self.bytes -= SPAN_BYTES + span.bytes();
+            self.forget(&span);
         }
         true
     }
@@ -267,6 +289,30 @@ mod tests {
         (31..30 + MAX_LISTED_WRITES as u64).for_each(|us| watched.key_was_written(ts(us), b"a"));
         assert_eq!(watched.next_write(&span, ts(10)), Some(NextWrite::UnknownUpTo(ts(20))));
         assert_eq!(watched.next_write(&span, ts(20)), Some(NextWrite::At(ts(30))));
+    }
+
+    #[test]
+    fn write_wakes_all_overlapping_spans_and_keeps_few() {
+        let from = |first: u16| Span { begin: first.to_be_bytes().to_vec().into(), end: None };
+        let spans: Vec<_> = (0..1_000).map(from).collect();
+        let mut watched = following(&Vec::from_iter(&spans));
+        watched.key_was_written(ts(20), b"z");
+        assert_eq!(woken(&mut watched).len(), spans.len());
+        let followed = spans.iter().filter_map(|span| watched.next_write(span, ts(10)));
+        assert_eq!(followed.collect::<Vec<_>>(), [NextWrite::At(ts(20)); MAX_OVERLAP]);
+        while watched.forget_unused(LINGER_US) || watched.forget_unused(2 * LINGER_US) {}
+        assert!(watched.is_empty() && watched.bytes == 0);
+    }
+
+    #[test]
+    fn span_stays_while_its_watch_catches_up() {
+        let (span, mut watched) = (Span::key(b"a"), WatchedSpans::default());
+        watched.follow(&span, ts(1), || ts(10), 0);
+        for round in 1..5 {
+            watched.renew(&span);
+            while watched.forget_unused(round * LINGER_US) {}
+        }
+        assert_eq!(watched.next_write(&span, ts(10)), Some(NextWrite::None));
     }
 
     #[test]
