@@ -131,3 +131,24 @@ fn least_quota_passes_the_largest_value_and_many_calls_without_an_error() {
         assert_eq!(ann.get("large").await.unwrap().unwrap().value.len(), MAX_VALUE_BYTES);
     });
 }
+
+/// The quota holds about 100 waiting watches, and no answer with the value. The others poll.
+#[test]
+fn watches_beyond_the_quota_get_their_changes_and_leave_room_for_writes() {
+    run(async {
+        let node = Node::start(|config| config.limits.in_flight_bytes_per_user = LEAST_BYTES).await;
+        let ann = secure::user(&node.cluster, &node.admin, "ann", Grants::ALL_KEYS).await;
+        let ann = ann.with_timeout(Duration::from_secs(60));
+        let after_ts = ann.put("other", "value").await.unwrap().commit_ts;
+        let changes = try_join_all((0..150).map(async |number| {
+            let span = "key".to_owned()..format!("key{number}");
+            ann.watch_after(span, after_ts)?.next_changes().await
+        }));
+        let write = async {
+            wait_until(|| node.metric("limited_requests_total", "") >= 1.0).await;
+            ann.put("key", vec![7; 4_000]).await
+        };
+        let (changes, committed) = tokio::try_join!(changes, write).unwrap();
+        assert!(changes.iter().all(|it| it.len() == 1 && it[0].commit_ts == committed.commit_ts));
+    });
+}

@@ -99,7 +99,7 @@ impl Client {
         request.request_id = self.pending.borrow_mut().insert(PendingRequest {
             request_id,
             action: Action::of(operation).filter(|_| !self.renews_backup(operation)),
-            _charge: charge,
+            charge,
         });
     }
 
@@ -115,13 +115,15 @@ impl Client {
         is_known
     }
 
-    /// Ends the request of a ticket. Returns the client's id for it, if an answer is to be sent.
-    pub(super) fn finish(&self, ticket: u64, outcome: &Outcome) -> Option<u64> {
+    /// Ends the request of a ticket. If an answer is to be sent, returns the client's id for it,
+    /// and the size of an answer that the request has paid for.
+    pub(super) fn finish(&self, ticket: u64, outcome: &Outcome) -> Option<(u64, usize)> {
         let request = self.pending.borrow_mut().remove(ticket)?;
         if let Some(event) = request.action.and_then(|action| action.end(outcome)) {
             self.record(event);
         }
-        (self.state.get() == State::Connected).then_some(request.request_id)
+        let paid_bytes = request.charge.bytes().min(MIN_REQUEST_BYTES);
+        (self.state.get() == State::Connected).then_some((request.request_id, paid_bytes))
     }
 
     /// Removes the keys of other users from an answer.
@@ -134,9 +136,9 @@ impl Client {
     }
 
     /// Returns true if an answer does not fit the quota, and its request can be repeated.
-    pub(super) fn exceeds_quota(&self, outcome: &Outcome) -> bool {
+    pub(super) fn exceeds_quota(&self, outcome: &Outcome, paid_bytes: usize) -> bool {
         !self.quota.has_room_for_answer(self.outbound.unsent_bytes())
-            && read_bytes(outcome) > MIN_REQUEST_BYTES
+            && read_bytes(outcome) > paid_bytes
     }
 
     /// Queues an answer. Closes the connection if the client does not read its answers.
@@ -161,7 +163,7 @@ impl Client {
         let overdue = self.pending.borrow_mut().overdue();
         for ticket in overdue {
             let outcome = Outcome::Rejected(Rejection::Unknown);
-            if let Some(request_id) = self.finish(ticket, &outcome) {
+            if let Some((request_id, _)) = self.finish(ticket, &outcome) {
                 self.answer(&Response { request_id, outcome });
             }
         }

@@ -136,7 +136,10 @@ impl Clients {
     ) {
         for (connection, response) in replies {
             let Some(client) = self.table.get(connection) else { continue };
-            let Some(id) = client.finish(response.request_id, &response.outcome) else { continue };
+            let Some((id, paid_bytes)) = client.finish(response.request_id, &response.outcome)
+            else {
+                continue;
+            };
             response.request_id = id;
             client.conceal(response, map, &mut self.view_copies);
             let (outbound, outcome) = (&client.outbound, &mut response.outcome);
@@ -144,7 +147,7 @@ impl Clients {
                 outbound.close();
                 continue;
             }
-            let is_limited = client.exceeds_quota(outcome);
+            let is_limited = client.exceeds_quota(outcome, paid_bytes);
             self.limited_requests += u64::from(is_limited);
             let large_bytes = outcome.large_value_bytes();
             if is_limited || large_bytes.is_some_and(|bytes| !outbound.has_room_for(bytes)) {

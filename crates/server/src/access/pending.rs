@@ -14,7 +14,7 @@ pub(super) struct PendingRequest {
     pub(super) request_id: u64,
     /// The description for the audit log, if the request is administrative.
     pub(super) action: Option<Box<Action>>,
-    pub(super) _charge: Charge,
+    pub(super) charge: Charge,
 }
 
 /// Requests by ticket. A ticket has a serial number in its high half, and a slot in its low half.
@@ -76,7 +76,7 @@ mod tests {
         let request = || PendingRequest {
             request_id: 7,
             action: None,
-            _charge: quota.charge(Usage::Request, 80),
+            charge: quota.charge(Usage::Request, 80),
         };
         let mut pending = PendingRequests::default();
         let [answered, forgotten] = [(); 2].map(|()| pending.insert(request()));

@@ -241,6 +241,10 @@ impl Charge {
         self.quota.is_limited()
     }
 
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes.get()
+    }
+
     pub(crate) fn set(&self, bytes: usize) {
         let old_bytes = self.bytes.replace(bytes);
         self.quota.accounts().for_each(|account| account.replace(self.usage, old_bytes, bytes));
@@ -271,6 +275,16 @@ mod tests {
         let quota = Quota { of_user: Some(Account::new(32 << 20)), of_address: None };
         let admitted = Vec::from_iter(std::iter::from_fn(|| quota.admit(&Operation::Status, 14)));
         assert_eq!(admitted.len(), MAX_INQUIRIES);
+    }
+
+    #[test]
+    fn watches_fill_a_limit_of_their_own() {
+        let quota = Quota { of_user: Some(Account::new(8 * WATCH_BYTES)), of_address: None };
+        let (range, kind) = (palisade_wire::RangeId(1), ReadKind::NextChange { max_hold_us: 1 });
+        let watch = Operation::Get { range, key: "key".into(), kind };
+        let admitted = Vec::from_iter(std::iter::from_fn(|| quota.admit(&watch, 0)));
+        let _request = quota.charge(Usage::Request, 4 * WATCH_BYTES);
+        assert!(admitted.len() == 8 && quota.has_room(Usage::Request));
     }
 
     #[test]
