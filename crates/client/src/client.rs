@@ -21,7 +21,7 @@ use crate::{
     in_process::Command,
     open_snapshots::OpenSnapshot,
     results::{ClientStats, Committed, Versioned},
-    transport::{Target, Transport},
+    transport::{StartedCall, Target, Transport},
 };
 
 /// Longest time limit of a call, about 100 years. Later deadlines may be beyond the range of an
@@ -460,6 +460,12 @@ impl Client {
     ) -> impl Future<Output = Result<Outcome, ClientError>> {
         let started = self.transport.start(self.command(call, deadline));
         started.map_ok(|outcome| self.seen(outcome))
+    }
+
+    /// Starts a call that may wait for `hold` at its shard, before its time limit begins. Pass its
+    /// outcome to [`Client::seen`].
+    pub(crate) fn start_held(&self, call: Call, hold: Duration) -> StartedCall {
+        self.transport.start(self.command(call, self.deadline() + hold))
     }
 
     /// Starts a call and ignores its answer.

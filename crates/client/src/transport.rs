@@ -3,6 +3,7 @@
 
 use std::{
     cell::Cell,
+    fmt,
     future::{Ready, ready},
     pin::Pin,
     sync::Arc,
@@ -51,6 +52,24 @@ impl Future for StartedCall {
             Self::Submitted(call) => Pin::new(call).poll(cx),
             Self::Done(result) => Pin::new(result).poll(cx),
         }
+    }
+}
+
+impl StartedCall {
+    /// Returns true if the call waits for room in the driver's queue. It then holds up other calls
+    /// unless it is polled or dropped.
+    pub(crate) fn is_delayed(&self) -> bool {
+        match self {
+            #[cfg(feature = "remote")]
+            Self::Remote(call) => matches!(call, RemoteCall::Delayed(_)),
+            Self::Submitted(_) | Self::Done(_) => false,
+        }
+    }
+}
+
+impl fmt::Debug for StartedCall {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("StartedCall")
     }
 }
 

@@ -16,7 +16,7 @@ use crate::{
     error::unexpected,
     open_snapshots::OpenSnapshot,
     routing::WatchLoop,
-    transport::block_on,
+    transport::{StartedCall, block_on},
 };
 
 /// A watch of a span of keys; see [`Client::watch`].
@@ -26,6 +26,9 @@ pub struct Watch {
     state: WatchLoop,
     /// Makes the cluster keep the changes that were not returned. `None` once some are lost.
     protected: Option<OpenSnapshot>,
+    /// The call that waits for changes. It outlives a dropped future, so that a loop which drops
+    /// many does not leave a call behind for each.
+    waiting: Option<StartedCall>,
     /// The zero of the state's time.
     epoch: Instant,
 }
@@ -102,7 +105,7 @@ impl Client {
 
     fn watch_of(&self, state: WatchLoop) -> Watch {
         let protected = Some(self.open_snapshot(state.seen_ts()));
-        Watch { client: self.clone(), state, protected, epoch: Instant::now() }
+        Watch { client: self.clone(), state, protected, waiting: None, epoch: Instant::now() }
     }
 }
 
@@ -135,7 +138,7 @@ impl Watch {
     /// transactions, in the order of their timestamps, at least one. A transaction deletes spans
     /// before it writes keys. All of its changes in the span are held in memory, however many.
     ///
-    /// Nothing is read before the next call, so a slow caller needs no memory here. The cluster
+    /// Nothing is read before the next call, so a slow caller needs one page at most. The cluster
     /// keeps the changes between two calls for as long as a [`Snapshot`](crate::Snapshot) stays
     /// readable. With a retention of one second, they may be lost once all replicas of a range have
     /// restarted, or moved at cluster version 19. A future that is dropped loses no change.
@@ -165,11 +168,7 @@ impl Watch {
     /// # Ok(()) }
     /// ```
     pub async fn next_changes(&mut self) -> Result<Vec<WatchEvent>, ClientError> {
-        while let Some(call) = self.state.next_call(self.now_us()) {
-            let hold_us =
-                if let Call::AwaitChanges { max_hold_us, .. } = call { max_hold_us } else { 0 };
-            let deadline = self.client.deadline() + Duration::from_micros(hold_us);
-            let result = self.client.call_until(call, deadline).await;
+        while let Some(result) = self.next_result().await {
             let answered = self.state.answered(result, self.now_us());
             if let Err(ClientError::WatchTooOld { .. }) = answered {
                 self.protected = None;
@@ -182,6 +181,26 @@ impl Watch {
             }
         }
         std::future::pending().await
+    }
+
+    /// Makes the next call, or resumes the last one. Returns `None` if the span can hold no key.
+    async fn next_result(&mut self) -> Option<Result<Outcome, ClientError>> {
+        let result = match self.waiting.as_mut() {
+            Some(waiting) => waiting.await,
+            None => match self.state.next_call(self.now_us())? {
+                call @ Call::AwaitChanges { max_hold_us, .. } => {
+                    let started = self.client.start_held(call, Duration::from_micros(max_hold_us));
+                    if started.is_delayed() {
+                        started.await
+                    } else {
+                        self.waiting.insert(started).await
+                    }
+                }
+                call => return Some(self.client.call(call).await),
+            },
+        };
+        self.waiting = None;
+        Some(result.map(|outcome| self.client.seen(outcome)))
     }
 
     fn now_us(&self) -> u64 {

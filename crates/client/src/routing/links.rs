@@ -16,7 +16,7 @@
 //! follows the latency of the shard and its distance, and doubles after each connection that was
 //! closed for silence, as TCP's retransmission timeout does (RFC 6298 §2, §5).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use palisade_wire::PeerAddress;
 
@@ -44,6 +44,8 @@ struct Link {
     failure: Option<&'static str>,
     /// Number of requests without an answer.
     in_flight: u64,
+    /// The ids of those that wait for a change. They are no load.
+    held: BTreeSet<u64>,
     /// When the shard sent its last answer, or was sent a request while it owed none.
     heard_us: u64,
     stage: Stage,
@@ -81,6 +83,7 @@ impl Links {
         let link = self.links.entry(at).or_default();
         (link.is_open, link.in_flight, link.stage) = (true, 0, Stage::Answers);
         link.failure = None;
+        link.held.clear();
         link.round_trip_us = round_trip_us.min(MAX_ROUND_TRIP_US);
     }
 
@@ -112,9 +115,19 @@ impl Links {
         self.links.get(&at).is_some_and(|link| link.is_open)
     }
 
-    /// Returns the number of requests that a shard has not answered.
+    /// Returns the number of requests that a shard has not answered, except for held ones.
     pub(super) fn in_flight(&self, at: PeerAddress) -> u64 {
-        self.links.get(&at).map_or(0, |link| link.in_flight)
+        self.links.get(&at).map_or(0, |link| link.in_flight.saturating_sub(link.held.len() as u64))
+    }
+
+    /// Records that a request which was sent waits for a change.
+    pub(super) fn hold(&mut self, at: PeerAddress, request_id: u64) {
+        self.links.entry(at).or_default().held.insert(request_id);
+    }
+
+    /// Records that a request has left a shard. Returns true if it has waited for a change.
+    pub(super) fn end_hold(&mut self, at: PeerAddress, request_id: u64) -> bool {
+        self.links.get_mut(&at).is_some_and(|link| link.held.remove(&request_id))
     }
 
     /// Returns the shards with an open connection.

@@ -56,8 +56,8 @@ use palisade_base::Planted;
 use palisade_clock::Timestamp;
 use palisade_control::Topology;
 use palisade_wire::{
-    LockClaim, Operation, Outcome, PeerAddress, Protection, RangeId, Rejection, Request, Response,
-    SessionId,
+    LockClaim, Operation, Outcome, PeerAddress, Protection, RangeId, ReadKind, Rejection, Request,
+    Response, SessionId,
 };
 
 use crate::{ClientError, error::READ_FIRST, sessions::Sessions};
@@ -335,6 +335,7 @@ impl Router {
             RouterInput::Disconnected(at) => self.disconnected(at),
             RouterInput::NotSent { to, request_id } => {
                 self.routes.links.not_sent(to);
+                self.routes.links.end_hold(to, request_id);
                 self.abandon_fetch(|fetch| fetch.request_id == request_id);
                 self.try_elsewhere(request_id, "the shard accepts no request");
             }
@@ -534,7 +535,8 @@ impl Router {
         let Response { request_id, outcome } = response;
         let pending = self.requests.get_mut(request_id);
         let key = pending.as_ref().and_then(|pending| pending.window);
-        let pending = pending.filter(|pending| !pending.call.is_held());
+        let was_held = self.routes.links.end_hold(from, request_id);
+        let pending = pending.filter(|_| !was_held);
         let latency_us = pending.map(|pending| self.now_us.saturating_sub(pending.sent_us));
         if let (Some(key), Some(latency_us)) = (key, latency_us) {
             let is_overloaded = outcome == Outcome::Rejected(Rejection::Overloaded);
@@ -769,6 +771,9 @@ impl Router {
 
     fn send(&mut self, to: PeerAddress, request: Request) {
         self.routes.links.sent(to, self.now_us);
+        if let Operation::Scan { kind: ReadKind::NextChange { .. }, .. } = request.operation {
+            self.routes.links.hold(to, request.request_id);
+        }
         self.effects.push(RouterEffect::Send { to, request });
     }
 

@@ -33,6 +33,9 @@ const WIDE_US: u64 = 2_000;
 const ACTIVE_US: u64 = 5_000;
 const IDLE_US: u64 = 80_000;
 
+/// How long a watch only polls after two calls in a row could not wait, in microseconds.
+const POLLING_US: u64 = 1_000_000;
+
 /// How long the present is estimated before a shard chooses a timestamp again, in microseconds.
 /// Such a read waits for twice the error bound of the clock.
 const ESTIMATE_US: u64 = 10_000_000;
@@ -52,7 +55,11 @@ pub struct WatchLoop {
     wake_ts: Timestamp,
     /// True if the last call could not wait, so that the next round polls.
     must_poll: bool,
-    /// True once a call has waited. The leaders then follow the span, and answer at less cost.
+    /// Until when all rounds poll.
+    polls_until_us: u64,
+    /// True if the last call that tried to wait could not.
+    was_refused: bool,
+    /// True while calls wait. The leaders then follow the span, and answer at less cost.
     is_followed: bool,
     last_call: Begun,
     /// The round in progress, from its first page on.
@@ -114,6 +121,8 @@ impl WatchLoop {
             interval_us: ACTIVE_US,
             wake_ts: Timestamp::MAX,
             must_poll: false,
+            polls_until_us: 0,
+            was_refused: false,
             is_followed: false,
             last_call: Begun::Waiting,
             round: None,
@@ -143,7 +152,7 @@ impl WatchLoop {
             Some(round) => (&round.left, ReadKind::AsOf(round.at_ts)),
             // The last round has returned only the first of its changes, or none.
             None if self.seen_ts < self.read_ts => (&self.span, ReadKind::AsOf(self.read_ts)),
-            None if !self.must_poll && self.seen_ts < self.wake_ts => return self.wait(),
+            None if self.may_wait(now_us) => return self.wait(),
             None => (&self.span, self.poll_ts(now_us).map_or(ReadKind::Snapshot, ReadKind::AsOf)),
         };
         self.last_call = if kind == ReadKind::Snapshot { Begun::Fresh } else { Begun::Timed };
@@ -156,6 +165,10 @@ impl WatchLoop {
             return Some(Call::Scan { span, mode });
         }
         (!span.is_empty()).then_some(Call::WideScan { span, mode })
+    }
+
+    fn may_wait(&self, now_us: u64) -> bool {
+        !self.must_poll && self.polls_until_us <= now_us && self.seen_ts < self.wake_ts
     }
 
     fn wait(&mut self) -> Option<Call> {
@@ -193,6 +206,10 @@ impl WatchLoop {
             Ok(Outcome::Page { basis: Basis::AsOf(at_ts), page }) => (at_ts, *page),
             Ok(Outcome::Kept) if self.last_call == Begun::Waiting => {
                 self.must_poll = true;
+                // Once may be an old position. Otherwise, further tries would add to an overload.
+                if std::mem::replace(&mut self.was_refused, true) {
+                    (self.polls_until_us, self.is_followed) = (now_us + POLLING_US, false);
+                }
                 return Ok(None);
             }
             Ok(other) => return Err(unexpected(&other)),
@@ -202,7 +219,7 @@ impl WatchLoop {
             Err(error) => return Err(error),
         };
         if self.last_call == Begun::Waiting {
-            self.is_followed = true;
+            (self.is_followed, self.was_refused) = (true, false);
             if page.as_of_ts == Timestamp::ZERO {
                 // One of several ranges has answered. Under load, each round reads all of them.
                 self.read_ts = at_ts.max(self.read_ts.saturating_add_us(WIDE_US));
@@ -291,6 +308,24 @@ impl Round {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn watch_that_is_refused_twice_polls_for_a_while() {
+        let mut watch = WatchLoop::after(ScanSpan::over(..), Timestamp::ZERO);
+        let mut waits = Vec::new();
+        for now_us in (1..=12).map(|step| step * POLLING_US / 8) {
+            if let Some(Call::AwaitChanges { .. }) = watch.next_call(now_us) {
+                waits.push(now_us * 8 / POLLING_US);
+                assert_eq!(watch.answered(Ok(Outcome::Kept), now_us), Ok(None));
+                assert!(matches!(watch.next_call(now_us), Some(Call::WideScan { .. })));
+            }
+            let at_ts = Timestamp::from_physical_us(now_us);
+            let page = Box::new(Page::without_changes(at_ts));
+            let answer = Ok(Outcome::Page { basis: Basis::AsOf(at_ts), page });
+            assert_eq!(watch.answered(answer, now_us), Ok(Some(Vec::new())));
+        }
+        assert_eq!(waits, [1, 2, 10]);
+    }
 
     #[test]
     fn parts_of_a_transaction_are_returned_together() {

@@ -144,9 +144,9 @@ fn waiting_watch_follows_a_new_leader() {
         let old = watched.world.await_sequencer(range).node;
         // The client still reaches an isolated node.
         if is_crash {
-            watched.world.crash(old.0.into())
+            watched.world.crash(old.0.into());
         } else {
-            watched.world.isolate(&[old.0])
+            watched.world.isolate(&[old.0]);
         }
         assert!(watched.gets_write_within(0, 2 * SECOND_US), "{mode}, {is_crash}");
         assert!(watched.pushes_both_halves(), "{mode}, {is_crash}");

@@ -38,7 +38,8 @@ fn calls_for_the_same_changes_share_a_request_that_takes_no_place_in_a_window() 
     let (_, first) = sent(cluster.start(wait_for_key(10)));
     assert_eq!(cluster.start(wait_for_key(10)), []);
     sent(cluster.start(wait_for_key(11)));
-    sent(cluster.start(get()));
+    let (leader, _) = sent(cluster.start(get()));
+    assert_eq!(cluster.router.routes.links.in_flight(leader), 1);
     let done = |id| RouterEffect::Complete { id: CallId(id), result: Ok(changed(20)) };
     assert_eq!(cluster.answer(first.request_id, changed(20)), [done(1), done(2)]);
 }

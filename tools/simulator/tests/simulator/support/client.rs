@@ -156,7 +156,7 @@ impl Client {
         for effect in effects {
             match effect {
                 RouterEffect::Send { to, request } => {
-                    self.send(world, to, request, round_trips + 1)
+                    self.send(world, to, request, round_trips + 1);
                 }
                 RouterEffect::Connect(_) => {}
                 RouterEffect::Reconnect(to) => self.reconnect(world, to),
