@@ -45,6 +45,7 @@ mod limits;
 mod log_room;
 mod logins;
 mod manual;
+mod mergeable;
 mod metric_names;
 mod metrics;
 mod mixed_transactions;

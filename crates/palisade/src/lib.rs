@@ -109,6 +109,7 @@
 //! `embedded` builds databases in the process, without network code. `remote` builds clients of a
 //! cluster, without a log and replication. These are on by default. `serde` adds `SerdeValue`, for
 //! structs in tables. `backup` adds the module `backup`: backups of any database.
+//! `mergeable` adds the module `mergeable`: data that takes writes while it is cut off.
 #![warn(clippy::missing_errors_doc, clippy::missing_panics_doc)]
 
 #[cfg(not(any(feature = "embedded", feature = "remote")))]
@@ -120,6 +121,8 @@ mod deprecated;
 #[cfg(feature = "embedded")]
 mod embedded;
 mod error;
+#[cfg(feature = "mergeable")]
+pub mod mergeable;
 mod open;
 #[cfg(feature = "remote")]
 mod remote;
@@ -192,6 +195,10 @@ struct Readme;
 #[cfg(all(doctest, feature = "embedded", feature = "serde"))]
 #[doc = include_str!("../../../docs/programming/tables.md")]
 struct TablesPage;
+
+#[cfg(all(doctest, feature = "embedded", feature = "mergeable"))]
+#[doc = include_str!("../../../docs/programming/mergeable.md")]
+struct MergeablePage;
 
 #[cfg(all(doctest, feature = "embedded", feature = "remote"))]
 #[doc = include_str!("../../../docs/start.md")]
