@@ -6,7 +6,7 @@
 //! so the merge has them too.
 
 use futures_util::future::try_join;
-use palisade_client::Bytes;
+use palisade_client::{Bytes, MAX_VALUE_BYTES};
 
 use super::{
     comparison::{Comparison, WAVE_SPANS},
@@ -56,18 +56,24 @@ struct Target<'a> {
 }
 
 impl Target<'_> {
-    async fn add(&mut self, key: Bytes, encoded: Bytes) -> Result<(), Error> {
+    /// Adds the merge of the target's document with one of `source_bytes`.
+    async fn add(&mut self, key: Bytes, source_bytes: usize, merged: Bytes) -> Result<(), Error> {
+        if merged.len() > MAX_VALUE_BYTES {
+            return Err(Error::TooLarge { key, bytes: merged.len(), limit_bytes: MAX_VALUE_BYTES });
+        }
         self.transfer.keys += 1;
-        self.transfer.bytes += (key.len() + encoded.len()) as u64;
-        self.intake.add(key, encoded).await
+        self.transfer.bytes += (key.len() + source_bytes) as u64;
+        self.intake.add(key, merged).await
     }
 
-    /// Adds the source's document, unless the target's own one includes it.
+    /// Adds the source's document, unless the target's own one includes it. The intake gets their
+    /// merge, so that its limits count the bytes that the target must write.
     async fn offer(&mut self, key: &Bytes, own: &Document, source: &Document) -> Result<(), Error> {
-        if own.merged(source) == *own {
+        let merged = own.merged(source);
+        if merged == *own {
             return Ok(());
         }
-        self.add(key.clone(), encode(source)).await
+        self.add(key.clone(), encode(source).len(), encode(&merged)).await
     }
 }
 
@@ -145,7 +151,7 @@ async fn copy_all(source: &View<'_>, target: &mut Target<'_>) -> Result<(), Erro
     while let Some(rows) = scan.next_page().await? {
         for row in rows {
             decode(&row.key, Some(&row.value))?;
-            target.add(area.suffix(&row.key), row.value).await?;
+            target.add(area.suffix(&row.key), row.value.len(), row.value).await?;
         }
     }
     Ok(())

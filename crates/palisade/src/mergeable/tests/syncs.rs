@@ -1,13 +1,15 @@
 //! The cost of a sync, and what readers see of one that is staged or interrupted.
 
-use std::pin::pin;
+use std::{collections::BTreeSet, pin::pin};
 
 use futures_lite::future::poll_once;
-use palisade_client::block_on;
+use palisade_client::{BlockingClient, MAX_VALUE_BYTES, block_on};
 
-use super::{TestReplica, assert_converged, database, replica, replica_in, rows, split_database};
+use super::{
+    TestReplica, assert_converged, database, replica, replica_in, rows, split_database, updated,
+};
 use crate::mergeable::{
-    Error, SyncReport, Update,
+    Document, Error, SyncReport, Update,
     encoding::encode,
     intake::{Intake, drain},
     sync::sync,
@@ -132,4 +134,30 @@ fn documents_that_exceed_one_commit_are_staged() {
     assert!(block_on(filled(&target, &one).publish()).unwrap().is_some());
     assert_eq!(target.sync(&other).unwrap().received.keys, 0);
     assert_eq!(target.get("b").unwrap().elements().len(), 2);
+}
+
+#[test]
+fn small_changes_of_large_documents_are_merged_in_several_transactions() {
+    let (source, target) = (replica(), replica());
+    increment_all(&source, 0..4);
+    let insert = |number| (format!("user/{number}"), Update::insert(vec![0; 400_000]));
+    target.update_many((0..4).map(insert)).unwrap();
+    target.sync(&source).unwrap();
+    assert_converged(&source, &target);
+    let digests = BlockingClient::from(target.store.client).scan_prefix("app\0h").all().unwrap();
+    assert!(BTreeSet::from_iter(digests.iter().map(|row| row.version_ts)).len() > 1);
+}
+
+#[test]
+fn merge_that_is_too_large_does_not_stop_the_syncs_with_other_replicas() {
+    let (one, other) = (replica(), replica());
+    for (byte, replica) in [(1, &one), (2, &other)] {
+        let insert = Update::insert(vec![byte; MAX_VALUE_BYTES / 2]);
+        let large = updated(&Document::default(), byte.into(), 0, &insert);
+        block_on(replica.store.merge(&[("large".into(), large)])).unwrap();
+    }
+    increment_all(&other, 0..2);
+    let refused = block_on(sync(&one.store, &other.store, 1));
+    assert!(matches!(refused, Err(Error::TooLarge { limit_bytes: MAX_VALUE_BYTES, .. })));
+    assert_eq!(one.sync(&replica()).map(|report| report.sent.keys), Ok(1));
 }
