@@ -37,7 +37,7 @@ struct Locked {
     key: Bytes,
     stored: Option<Bytes>,
     document: Document,
-    /// The size of the rows from which the document was merged.
+    /// The size of the document's encoding before it is changed.
     read_bytes: usize,
 }
 
@@ -142,8 +142,10 @@ impl Store {
             let staged: Vec<_> = keys.iter().map(|key| area.key(key)).collect();
             let values = tx.get_many(staged.clone()).await?;
             for ((row, key), value) in rows.iter_mut().zip(staged).zip(values) {
-                row.document.merge(&decode(&key, value.as_ref())?);
-                row.read_bytes += value.map_or(0, |value| value.len());
+                if value.is_some() {
+                    row.document.merge(&decode(&key, value.as_ref())?);
+                    row.read_bytes = encode(&row.document).len();
+                }
             }
         }
         Ok(rows)

@@ -9,7 +9,7 @@ use super::{
     TestReplica, assert_converged, database, replica, replica_in, rows, split_database, updated,
 };
 use crate::mergeable::{
-    Document, Error, SyncReport, Update,
+    Document, Error, MAX_DOCUMENT_BYTES, SyncReport, Update,
     encoding::encode,
     intake::{Intake, drain},
     sync::sync,
@@ -160,4 +160,15 @@ fn merge_that_is_too_large_does_not_stop_the_syncs_with_other_replicas() {
     let refused = block_on(sync(&one.store, &other.store, 1));
     assert!(matches!(refused, Err(Error::TooLarge { limit_bytes: MAX_VALUE_BYTES, .. })));
     assert_eq!(one.sync(&replica()).map(|report| report.sent.keys), Ok(1));
+}
+
+#[test]
+fn published_stage_does_not_raise_the_limit_of_an_update() {
+    let (source, target) = (replica(), replica());
+    source.update("key", Update::insert(vec![1; MAX_DOCUMENT_BYTES * 3 / 4])).unwrap();
+    source.sync(&target).unwrap();
+    increment_all(&source, 0..1);
+    block_on(filled(&target, &source).publish()).unwrap().unwrap();
+    let refused = target.update("key", Update::insert(vec![2; MAX_DOCUMENT_BYTES / 2]));
+    assert!(matches!(refused, Err(Error::TooLarge { .. })), "{refused:?}");
 }
