@@ -247,12 +247,21 @@ async fn apply(
     known: &[(Bytes, Document)],
     updates: &BTreeMap<Bytes, Update>,
 ) -> Result<Answer, Error> {
-    let replica = store.id().await?;
-    let transaction = store.client.transact(async |tx| {
-        store.merge_in(tx, replica, known).await?;
-        store.update_in(tx, replica, updates).await
-    });
-    Ok(Answer { replica: Some(replica), document: transaction.await?.pop().unwrap_or_default() })
+    // A merge that renews the id commits alone, because the new id depends on its timestamp. That
+    // happens at most once: `known` has no write under the new id.
+    loop {
+        let replica = store.id().await?;
+        let transaction = store.client.transact(async |tx| {
+            if store.merge_in(tx, replica, known).await? {
+                return Ok(None);
+            }
+            store.update_in(tx, replica, updates).await.map(Some)
+        });
+        if let Some(mut updated) = transaction.await? {
+            let document = updated.pop().unwrap_or_default();
+            return Ok(Answer { replica: Some(replica), document });
+        }
+    }
 }
 
 #[cfg(test)]
@@ -261,6 +270,7 @@ mod tests {
     use futures_lite::future::block_on;
 
     use super::*;
+    use crate::mergeable::update::Writer;
 
     #[test]
     fn update_with_an_unknown_outcome_is_not_applied_at_another_replica() {
@@ -276,5 +286,19 @@ mod tests {
         let error = block_on(members.apply_once(&key, Update::increment(1), probes)).err();
         assert!(matches!(error, Some(Error::NoQuorum { outcome: WriteOutcome::Unknown, .. })));
         assert!(replicas[1 - first].get(key).unwrap().is_empty());
+    }
+
+    #[test]
+    fn copy_that_meets_a_write_of_the_original_applies_the_update_under_a_new_id() {
+        let copy = Replica::new(&crate::open_blocking("mem:").unwrap(), "app").unwrap();
+        let (key, replica) = (Bytes::from("key"), copy.id().unwrap());
+        let mut original = Document::default();
+        Update::increment(10).apply(&key, &mut original, Writer { replica, now_us: 1 }).unwrap();
+
+        let updates = BTreeMap::from([(key.clone(), Update::increment(1))]);
+        block_on(apply(&copy.store, &[(key.clone(), original.clone())], &updates)).unwrap();
+        let later = Writer { replica, now_us: 1 << 60 };
+        Update::increment(100).apply(&key, &mut original, later).unwrap();
+        assert_eq!(copy.get(key).unwrap().merged(&original).counter(), 111);
     }
 }

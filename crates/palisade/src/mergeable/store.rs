@@ -86,13 +86,14 @@ impl Store {
         Ok(rows.into_iter().map(|row| row.document).collect())
     }
 
-    /// Merges documents of other replicas. Their keys must be distinct.
+    /// Merges documents of other replicas. Their keys must be distinct. Returns true if that
+    /// renews the id: the transaction must then create no dot under `replica`.
     pub(super) async fn merge_in(
         &self,
         tx: &mut Transaction,
         replica: ReplicaId,
         documents: &[(Bytes, Document)],
-    ) -> Result<(), Error> {
+    ) -> Result<bool, Error> {
         let keys: Vec<_> = documents.iter().map(|(key, _)| key.clone()).collect();
         let values = tx.get_many_for_update(self.rows_of(&keys)).await?;
         let mut rows = self.decode_locked(&keys, values)?;
@@ -105,7 +106,8 @@ impl Store {
         if is_forked {
             tx.put(&self.layout.id, new_id_row()?)?;
         }
-        self.write(tx, &rows, MAX_VALUE_BYTES)
+        self.write(tx, &rows, MAX_VALUE_BYTES)?;
+        Ok(is_forked)
     }
 
     /// Merges documents in one transaction. Returns the id that the replica had before.
