@@ -155,8 +155,6 @@ impl Members {
         if !probes.wait_for(self.writes).await {
             return Err(probes.into_error(self.writes, WriteOutcome::NotApplied));
         }
-        // The remaining probes may hold locks.
-        probes.pending.clear();
         let (origin, applied) = self.apply_once(&key, update, probes).await?;
 
         let document = &applied.document;
@@ -170,8 +168,8 @@ impl Members {
         if is_reached { Ok(()) } else { Err(round.into_error(self.writes, WriteOutcome::Partial)) }
     }
 
-    /// Applies an update at one of the probed replicas, and returns its position and result. Tries
-    /// the next one only if the last has certainly not applied it.
+    /// Applies an update at a replica that has answered its probe, and returns its position and
+    /// result. Tries the next one only if the last has certainly not applied it.
     async fn apply_once(
         &self,
         key: &Bytes,
@@ -180,7 +178,12 @@ impl Members {
     ) -> Result<(usize, Answer), Error> {
         let known = [(key.clone(), probes.merged())];
         let updates = BTreeMap::from([(key.clone(), update)]);
-        for (position, _) in mem::take(&mut probes.answers) {
+        // The pending probes may hold locks. New ones start only once all answers are used up.
+        for (position, request) in &mut probes.pending {
+            *request = Box::pin(probe(self.stores[*position].clone(), key.clone()));
+        }
+        while probes.wait_for(1).await {
+            let (position, _) = probes.answers.remove(0);
             match apply(&self.stores[position], &known, &updates).await {
                 Ok(answer) => return Ok((position, answer)),
                 Err(Error::Client(error)) => {
@@ -270,7 +273,7 @@ mod tests {
     use futures_lite::future::block_on;
 
     use super::*;
-    use crate::mergeable::update::Writer;
+    use crate::mergeable::{tree::leaf_of, update::Writer};
 
     #[test]
     fn update_with_an_unknown_outcome_is_not_applied_at_another_replica() {
@@ -300,5 +303,22 @@ mod tests {
         let later = Writer { replica, now_us: 1 << 60 };
         Update::increment(100).apply(&key, &mut original, later).unwrap();
         assert_eq!(copy.get(key).unwrap().merged(&original).counter(), 111);
+    }
+
+    #[test]
+    fn update_that_all_probed_replicas_refuse_is_applied_at_another() {
+        let databases = [(); 2].map(|()| crate::open_blocking("mem:").unwrap());
+        let replicas = databases.each_ref().map(|it| Replica::new(it, "app").unwrap());
+        let members = Quorum::new(replicas.clone(), 2, 1).unwrap().members;
+        let key = Bytes::from("key");
+        let mut probes = members.ask_all(|store| Box::pin(probe(store, key.clone())));
+        assert!(block_on(probes.wait_for(1)));
+
+        // A probe leaves the top of the tree alone, and a write can't add to this value.
+        let (first, node) = (probes.answers[0].0, (leaf_of(&key) >> 8).to_be_bytes());
+        databases[first].put([&b"app\0t\0"[..], &node].concat(), "no integer").unwrap();
+        let applied = block_on(members.apply_once(&key, Update::increment(1), probes));
+        assert_eq!(applied.map(|(position, _)| position), Ok(1 - first));
+        assert_eq!(replicas[1 - first].get(key).unwrap().counter(), 1);
     }
 }
