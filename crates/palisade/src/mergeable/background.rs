@@ -11,9 +11,16 @@ use palisade_client::ClientError;
 /// hangs therefore takes no room from the others.
 const MAX_JOBS: usize = 1024;
 
+/// Work that waits for only one replica.
+pub(super) struct Job {
+    /// The position of that replica.
+    pub(super) position: usize,
+    /// Returns the jobs that follow from it.
+    pub(super) work: BoxFuture<'static, Vec<Job>>,
+}
+
 enum Message {
-    /// A job, and the position of the replica for which it waits.
-    Job(usize, BoxFuture<'static, ()>),
+    Job(Job),
     /// Asks to drop the sender once no job is running.
     Flush(Sender<()>),
 }
@@ -33,8 +40,8 @@ impl Background {
     }
 
     /// Runs a job, unless there are too many. A later read or sync then repairs the replica.
-    pub(super) fn run(&self, position: usize, job: BoxFuture<'static, ()>) {
-        drop(self.0.try_send(Message::Job(position, job)));
+    pub(super) fn run(&self, job: Job) {
+        drop(self.0.try_send(Message::Job(job)));
     }
 
     /// Waits until no job is running.
@@ -47,8 +54,8 @@ impl Background {
 
 enum Event {
     Received(Message),
-    /// A job of the replica at this position has ended.
-    Finished(usize),
+    /// A job of the replica at this position has ended, and these jobs follow from it.
+    Finished(usize, Vec<Job>),
     Closed,
 }
 
@@ -59,23 +66,28 @@ async fn serve(messages: Receiver<Message>, replicas: usize) {
     loop {
         let finished = async {
             match jobs.next().await {
-                Some(position) => Event::Finished(position),
+                Some((position, following)) => Event::Finished(position, following),
                 None => future::pending().await,
             }
         };
         let received = async { messages.recv().await.map_or(Event::Closed, Event::Received) };
-        match future::or(finished, received).await {
-            Event::Received(Message::Job(position, job)) if counts[position] < MAX_JOBS => {
-                counts[position] += 1;
-                jobs.push(async move {
-                    job.await;
-                    position
-                });
+        let new_jobs = match future::or(finished, received).await {
+            Event::Received(Message::Job(job)) => vec![job],
+            Event::Received(Message::Flush(sender)) => {
+                flushes.push(sender);
+                Vec::new()
             }
-            Event::Received(Message::Job(..)) => {}
-            Event::Received(Message::Flush(sender)) => flushes.push(sender),
-            Event::Finished(position) => counts[position] -= 1,
+            Event::Finished(position, following) => {
+                counts[position] -= 1;
+                following
+            }
             Event::Closed => return,
+        };
+        for Job { position, work } in new_jobs {
+            if counts[position] < MAX_JOBS {
+                counts[position] += 1;
+                jobs.push(async move { (position, work.await) });
+            }
         }
         if jobs.is_empty() {
             flushes.clear();

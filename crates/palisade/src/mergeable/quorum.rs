@@ -10,11 +10,10 @@
 
 use std::{collections::BTreeMap, marker::PhantomData, mem, sync::Arc};
 
-use futures_util::future::join_all;
 use palisade_client::{Bytes, BytesLike, Client};
 
 use super::{
-    background::Background,
+    background::{Background, Job},
     client::ReplicaClient,
     document::Document,
     error::{Error, WriteOutcome},
@@ -135,17 +134,17 @@ impl Members {
 
     /// Repairs the replicas that have answered a read, and the others once they answer.
     fn repair(&self, key: &Bytes, merged: &Document, round: Round) {
-        let mut answered = Vec::new();
         for (position, answer) in round.answers {
-            let store = &self.stores[position];
-            answered.push(store.clone());
             if answer.document != *merged {
-                self.detach(position, Box::pin(merge(store.clone(), key.clone(), merged.clone())));
+                let store = self.stores[position].clone();
+                let request = Box::pin(merge(store, key.clone(), merged.clone()));
+                self.background.run(detached(position, request));
             }
         }
         for (position, request) in round.pending {
-            let late = LateRead { store: self.stores[position].clone(), key: key.clone(), request };
-            self.background.run(position, Box::pin(late.repair(merged.clone(), answered.clone())));
+            let late = LateRead { stores: self.stores.clone(), position, key: key.clone() };
+            let work = Box::pin(late.repairs(request, merged.clone()));
+            self.background.run(Job { position, work });
         }
     }
 
@@ -163,7 +162,7 @@ impl Members {
         round.answers.push((origin, applied));
         let is_reached = round.wait_for(self.writes).await;
         for (position, request) in mem::take(&mut round.pending) {
-            self.detach(position, request);
+            self.background.run(detached(position, request));
         }
         if is_reached { Ok(()) } else { Err(round.into_error(self.writes, WriteOutcome::Partial)) }
     }
@@ -203,31 +202,38 @@ impl Members {
         let pending = self.stores.iter().cloned().map(request).enumerate().collect();
         Round { pending, ..Round::default() }
     }
+}
 
-    fn detach(&self, position: usize, request: Request) {
-        self.background.run(position, Box::pin(async { drop(request.await) }));
-    }
+/// Returns a job that finishes a request, and ignores its result.
+fn detached(position: usize, request: Request) -> Job {
+    let work = Box::pin(async {
+        drop(request.await);
+        Vec::new()
+    });
+    Job { position, work }
 }
 
 /// A read whose answer was not needed for the quorum.
 struct LateRead {
-    store: Store,
+    stores: Arc<[Store]>,
+    position: usize,
     key: Bytes,
-    request: Request,
 }
 
 impl LateRead {
-    /// Repairs this replica, and those that have `answered` with the `merged` document.
-    async fn repair(self, merged: Document, answered: Vec<Store>) {
-        let Ok(late) = self.request.await else { return };
-        let newest = merged.merged(&late.document);
-        let mut stale = if newest == merged { Vec::new() } else { answered };
-        stale.extend((newest != late.document).then_some(self.store));
-        let mut repairs = Vec::new();
-        for store in stale {
-            repairs.push(merge(store, self.key.clone(), newest.clone()));
+    /// Waits for the answer, and returns the repairs. This replica needs one if it lacks a part of
+    /// the `merged` document of the quorum. All others get one if it has more than that.
+    async fn repairs(self, request: Request, merged: Document) -> Vec<Job> {
+        let Ok(late) = request.await else { return Vec::new() };
+        let (newest, mut repairs) = (merged.merged(&late.document), Vec::new());
+        for (position, store) in self.stores.iter().enumerate() {
+            let known = if position == self.position { &late.document } else { &merged };
+            if *known != newest {
+                let request = Box::pin(merge(store.clone(), self.key.clone(), newest.clone()));
+                repairs.push(detached(position, request));
+            }
         }
-        join_all(repairs).await;
+        repairs
     }
 }
 

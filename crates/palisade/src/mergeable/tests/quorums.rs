@@ -120,11 +120,9 @@ fn read_repairs_the_replicas_that_answer_early_or_late() {
         trio.replicas[1].update("key", Update::increment(1)).unwrap();
         trio.replicas[2].update("key", Update::increment(10)).unwrap();
         let quorum = trio.quorum(reads, 1);
-        for _ in 0..if reads == 1 { 2 } else { 1 } {
-            let read = quorum.get("key").unwrap().counter();
-            assert!(reads < 3 || read == 11);
-            quorum.flush().unwrap();
-        }
+        let read = quorum.get("key").unwrap().counter();
+        assert!(reads < 3 || read == 11);
+        quorum.flush().unwrap();
         assert_eq!(trio.counters(), [11; 3], "R is {reads}");
     }
 }
