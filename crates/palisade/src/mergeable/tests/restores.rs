@@ -97,3 +97,18 @@ fn restored_backup_has_another_id_and_loses_no_update() {
     restored.sync(&original).unwrap();
     assert_eq!(original.get("sold").unwrap().counter(), 111);
 }
+
+#[test]
+fn replica_that_has_lost_rows_is_rebuilt_by_a_sync_into_an_empty_one() {
+    let database = super::database();
+    let (damaged, peer, rebuilt) = (replica_in(&database), replica(), replica());
+    damaged.update("lost", Update::increment(1)).unwrap();
+    damaged.sync(&peer).unwrap();
+    damaged.update("kept", Update::increment(1)).unwrap();
+    database.delete("app\0dlost").unwrap();
+
+    rebuilt.sync(&damaged).unwrap();
+    rebuilt.sync(&peer).unwrap();
+    assert_converged(&rebuilt, &peer);
+    assert_eq!(rebuilt.scan(.., 9).unwrap().len(), 2);
+}
