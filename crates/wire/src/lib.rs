@@ -40,6 +40,7 @@ mod span;
 mod stage;
 mod status;
 mod storage_status;
+mod system_keys;
 
 pub use arithmetic::Arithmetic;
 pub use bytes_like::BytesLike;
@@ -87,3 +88,4 @@ pub use status::{
     ShardStatus, Stage,
 };
 pub use storage_status::StorageStatus;
+pub use system_keys::{SYSTEM_PREFIX, is_system_key, system_span};

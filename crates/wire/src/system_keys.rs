@@ -1,0 +1,24 @@
+//! The span of keys in which the database keeps records of its own.
+//!
+//! They are ordinary rows for the shards. The client hides them from scans and watches. Keys of
+//! users may lie below the span, and above it.
+
+use bytes::Bytes;
+
+use crate::Span;
+
+/// The beginning of every system key.
+pub const SYSTEM_PREFIX: &[u8] = b"\xff\xffpalisade/";
+
+/// The first key above all system keys.
+const SYSTEM_END: &[u8] = b"\xff\xffpalisade0";
+
+/// Returns true if a key begins with [`SYSTEM_PREFIX`].
+pub fn is_system_key(key: &[u8]) -> bool {
+    key.starts_with(SYSTEM_PREFIX)
+}
+
+/// Returns the span of all system keys.
+pub fn system_span() -> Span {
+    Span { begin: Bytes::from_static(SYSTEM_PREFIX), end: Some(Bytes::from_static(SYSTEM_END)) }
+}
