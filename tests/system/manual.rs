@@ -150,6 +150,7 @@ fn reference_has_the_values_of_the_limits() {
     let limits = values!(
         MAX_COMMIT_BYTES,
         MAX_COMMIT_PARTS,
+        MAX_EXPIRING_KEY_BYTES,
         MAX_INDEXES,
         MAX_KEY_BYTES,
         MAX_PAGE_BYTES,

@@ -94,6 +94,7 @@ impl Client {
         &self,
         commit: crate::Commit,
     ) -> Result<CommitResults, ClientError> {
+        self.admit_expiries(&commit.expiries).await?;
         let mut commit = commit.internal();
         let last_writes: BTreeMap<_, _> = commit.writes.iter().map(|it| (&it.key, it)).collect();
         let computed = last_writes.into_values().filter(|write| write.is_computed());

@@ -24,7 +24,7 @@ use crate::{
 /// Sizes and limits are those of [`Client`].
 #[derive(Clone, Debug)]
 pub struct BlockingClient {
-    client: Client,
+    pub(crate) client: Client,
 }
 
 impl From<Client> for BlockingClient {

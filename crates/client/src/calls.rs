@@ -135,6 +135,8 @@ pub enum Call {
     Policy(Bytes),
     /// Fetches the user and the rights of the client, from one shard or from any.
     Identity(Option<PeerAddress>),
+    /// Fetches the versions of any shard.
+    Versions,
 }
 
 impl Call {
@@ -161,6 +163,7 @@ impl Call {
             | Self::Compact { .. }
             | Self::Discard { .. }
             | Self::Identity(_)
+            | Self::Versions
             | Self::Status(_) => 0,
         };
         bytes + OVERHEAD_BYTES
@@ -188,6 +191,7 @@ impl Call {
             | Self::Discard { .. }
             | Self::Policy(_)
             | Self::Identity(_)
+            | Self::Versions
             | Self::Control(_) => true,
         }
     }

@@ -18,6 +18,7 @@ use crate::{
     calls::{Call, ReadMode},
     entropy::fresh_session,
     error::READ_FIRST,
+    expiry::records::LeaseConditions,
     in_process::Command,
     open_snapshots::OpenSnapshot,
     results::{ClientStats, Committed, Versioned},
@@ -275,6 +276,7 @@ impl Client {
     /// - [`ClientError::Rejected`] with [`Rejection::IdReused`]: see there.
     /// - [`ClientError::Rejected`] with [`Rejection::StateTooLarge`]: its log could not hold
     ///   the data.
+    /// - Those of [`Client::put_expiring`], if the commit sets an expiry.
     /// - [`ClientError::TooManyCalls`]: retryable once some calls have ended.
     ///
     /// The outcome may be unknown:
@@ -302,6 +304,7 @@ impl Client {
     /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn commit(&self, commit: Commit) -> Result<Committed, ClientError> {
+        self.admit_expiries(&commit.expiries).await?;
         self.commit_internal(commit.internal()).await
     }
 
@@ -318,9 +321,10 @@ impl Client {
         &self,
         mut commit: wire::Commit,
     ) -> Result<(Committed, Option<Vec<(Bytes, i64)>>), ClientError> {
+        commit.spare_system_keys();
         commit.check_transaction().map_err(ClientError::rejected)?;
         let protocol = self.commit_protocol;
-        let conditions = commit.conditions.len();
+        let (conditions, leases) = (commit.conditions.len(), LeaseConditions::of(&commit));
         let conditional = commit.depends_on_state().then(|| commit.clone());
         if conditional.is_none() && commit.parts() > wire::MAX_COMMIT_PARTS {
             // Otherwise the router would, while other calls wait.
@@ -330,7 +334,8 @@ impl Client {
         let outcome = match (self.call_until(call, deadline).await, conditional) {
             // The commit is large, or the cluster may have version 19.
             (Err(ClientError::Rejected(READ_FIRST)), Some(commit)) => {
-                return Ok((self.commit_in_transaction(&commit, deadline).await?, None));
+                let committed = self.commit_in_transaction(&commit, deadline).await;
+                return Ok((committed.map_err(|error| leases.explain(error))?, None));
             }
             (outcome, _) => outcome?,
         };
@@ -339,7 +344,7 @@ impl Client {
             ClientError::ConditionFailed { condition } if condition >= conditions => {
                 ClientError::NotInteger { write: condition - conditions }
             }
-            other => other,
+            other => leases.explain(other),
         })?;
         let Outcome::Computed { results, .. } = outcome else { return Ok((committed, None)) };
         Ok((committed, Some(results)))
@@ -462,9 +467,9 @@ impl Client {
         started.map_ok(|outcome| self.seen(outcome))
     }
 
-    /// Starts a call that may wait for `hold` at its shard, before its time limit begins. Pass its
-    /// outcome to [`Client::seen`].
-    pub(crate) fn start_held(&self, call: Call, hold: Duration) -> StartedCall {
+    /// Starts a call at once, which may wait for `hold` at its shard before its time limit begins.
+    /// Its future does not borrow the client, or keep its database open.
+    pub(crate) fn start_call(&self, call: Call, hold: Duration) -> StartedCall {
         self.transport.start(self.command(call, self.deadline() + hold))
     }
 

@@ -3,7 +3,7 @@
 use std::{
     sync::{
         Arc,
-        atomic::{AtomicU64, Ordering},
+        atomic::{AtomicBool, AtomicU64, Ordering},
     },
     time::Instant,
 };
@@ -12,7 +12,8 @@ use palisade_clock::Timestamp;
 use palisade_wire::Protection;
 
 use crate::{
-    open_snapshots::OpenSnapshots, open_transactions::OpenTransactions, routing::RouterInput,
+    expiry::renewals::Renewals, open_snapshots::OpenSnapshots, open_transactions::OpenTransactions,
+    routing::RouterInput,
 };
 
 /// State shared by the clones of a client and the driver of their calls: counters, open snapshots
@@ -31,6 +32,9 @@ pub struct ClientState {
     /// The snapshots that running backups read. They are among `snapshots` too.
     pub(crate) backups: Arc<OpenSnapshots>,
     pub(crate) transactions: OpenTransactions,
+    /// True once the cluster is known to have the version that expiry needs.
+    pub(crate) has_expiry: AtomicBool,
+    pub(crate) renewals: Renewals,
 }
 
 impl ClientState {

@@ -210,7 +210,8 @@ pub enum ClientError {
         limit: u32,
     },
     /// The operating system denies this process a socket or a thread, usually at its limit of open
-    /// files. Only connecting fails with it. Nothing was changed. Retryable.
+    /// files. Connecting fails with it, and so does a call that starts the thread for expiry or for
+    /// leases. Nothing was changed. Retryable.
     #[error("this process gets no socket or thread for a client: {0}; check its limits (ulimit)")]
     NoResources(String),
     /// The shard whose status was requested is not connected. Nothing was changed. Retryable.
@@ -298,6 +299,25 @@ pub enum ClientError {
         /// The difference, and its remedy.
         reason: String,
     },
+    /// The lease has expired or was revoked, or was never granted by this database. Nothing was
+    /// changed. Not retryable: take a new lease.
+    #[error("the lease {lease} has expired or was revoked: nothing was changed")]
+    #[non_exhaustive]
+    LeaseEnded {
+        /// The lease.
+        lease: wire::LeaseId,
+    },
+    /// A key can't have an expiry, or the time to live of a lease is out of range. Nothing was
+    /// sent. Not retryable.
+    #[error("the expiry is invalid: {0}")]
+    InvalidExpiry(String),
+    /// The cluster has version 19, whose nodes delete no expired keys. Nothing was changed. Not
+    /// retryable before the upgrade is finalized.
+    #[error(
+        "expiry and leases need cluster version 20: upgrade all nodes, and run \
+         `palisade upgrade finalize`"
+    )]
+    ExpiryUnavailable,
 }
 
 impl ClientError {
@@ -336,6 +356,9 @@ impl ClientError {
             | Self::InvalidRow { .. }
             | Self::DuplicateKey { .. }
             | Self::SchemaMismatch { .. }
+            | Self::LeaseEnded { .. }
+            | Self::InvalidExpiry(_)
+            | Self::ExpiryUnavailable
             | Self::Stopped { .. }
             | Self::Forked
             | Self::InvalidSavepoint
@@ -376,6 +399,9 @@ impl ClientError {
             | Self::InvalidRow { .. }
             | Self::DuplicateKey { .. }
             | Self::SchemaMismatch { .. }
+            | Self::LeaseEnded { .. }
+            | Self::InvalidExpiry(_)
+            | Self::ExpiryUnavailable
             | Self::Unreachable { .. }
             | Self::Refused(_)
             | Self::NoEntropy(_)

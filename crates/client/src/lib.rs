@@ -54,6 +54,7 @@ mod cluster_status;
 mod compaction;
 mod entropy;
 mod error;
+mod expiry;
 mod fork;
 mod goals;
 mod in_process;
@@ -72,6 +73,7 @@ mod rows;
 mod scan;
 mod sessions;
 mod snapshot;
+mod system_rows;
 mod tls_failure;
 mod transaction;
 mod transaction_scan;
@@ -89,15 +91,17 @@ pub use client_state::ClientState;
 pub use cluster_status::ClusterStatus;
 pub use compaction::{Compaction, NodeCompaction};
 pub use error::{Cause, ClientError};
+pub use expiry::{blocking::BlockingLease, lease::Lease};
 pub use in_process::{Command, InProcess};
 #[doc(hidden)]
 pub use internal::InternalClient;
 pub use palisade_clock::Timestamp;
 pub use palisade_wire::{
-    AccessKey, BytesLike, Generation, KeySpan, LoginRefusal, MAX_COMMIT_BYTES, MAX_COMMIT_PARTS,
-    MAX_KEY_BYTES, MAX_PAGE_BYTES, MAX_PAGE_ROWS, MAX_SNAPSHOT_AGE_US, MAX_TRANSACTION_BYTES,
-    MAX_TRANSACTION_PARTS, MAX_VALUE_BYTES, Mode, NodeId, PeerAddress, Prefix, RangeId, Row,
-    ShardId, Span, Token,
+    AccessKey, BytesLike, Expiry, Generation, InvalidLeaseId, KeySpan, LeaseId, LoginRefusal,
+    MAX_COMMIT_BYTES, MAX_COMMIT_PARTS, MAX_EXPIRING_KEY_BYTES, MAX_KEY_BYTES, MAX_LEASE_TTL,
+    MAX_PAGE_BYTES, MAX_PAGE_ROWS, MAX_SNAPSHOT_AGE_US, MAX_TRANSACTION_BYTES,
+    MAX_TRANSACTION_PARTS, MAX_VALUE_BYTES, MIN_LEASE_TTL, Mode, NodeId, PeerAddress, Prefix,
+    RangeId, Row, ShardId, Span, Token,
 };
 pub use released::{
     Admission, Arithmetic, BoundSource, Change, ClientOptions, Commit, CommitProtocol, Condition,

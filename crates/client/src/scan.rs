@@ -9,6 +9,7 @@ use crate::{
     Client, ClientError, KeySpan, Prefix, Snapshot,
     calls::{Call, ScanSpan},
     error::unexpected,
+    system_rows::SystemRows,
 };
 
 impl Client {
@@ -88,6 +89,7 @@ pub struct Scan {
     has_begun: bool,
     /// True if a page may have the rows of several ranges.
     is_wide: bool,
+    system_rows: SystemRows,
     /// Whether the bounds have the size of a key.
     checked: Result<(), Rejection>,
 }
@@ -98,6 +100,7 @@ impl Scan {
         Self {
             snapshot,
             checked,
+            system_rows: SystemRows::of(&span),
             left: Some(span),
             max_rows: usize::MAX,
             has_begun: false,
@@ -168,6 +171,14 @@ impl Scan {
         self
     }
 
+    /// Makes the scan return system keys too. For backups and feeds; no part of the public API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_system_keys(mut self) -> Self {
+        self.system_rows = SystemRows::Shown;
+        self
+    }
+
     /// Returns true if the last page reached the end of the span. For typed tables; no part of the
     /// public API.
     #[doc(hidden)]
@@ -219,12 +230,13 @@ impl Scan {
             let call = |span, mode| {
                 if self.is_wide { Call::WideScan { span, mode } } else { Call::Scan { span, mode } }
             };
-            let Page { rows, resume, .. } = match self.snapshot.page(&span, call).await? {
+            let Page { mut rows, resume, .. } = match self.snapshot.page(&span, call).await? {
                 Outcome::Page { page, .. } => *page,
                 other => return Err(unexpected(&other)),
             };
+            rows.retain(|row| !self.system_rows.hides(&row.key));
             self.max_rows -= rows.len();
-            self.left = resume.map(|resume| span.split(resume).1);
+            self.left = resume.and_then(|resume| self.system_rows.skip(span.split(resume).1));
             if !rows.is_empty() {
                 return Ok(Some(rows));
             }

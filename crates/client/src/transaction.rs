@@ -2,6 +2,7 @@
 
 mod arithmetic;
 mod batches;
+mod expiries;
 mod many_reads;
 pub(crate) mod priority;
 pub(crate) mod savepoints;
@@ -18,7 +19,7 @@ use bytes::Bytes;
 use palisade_clock::Timestamp;
 use palisade_wire::{
     self as wire, Basis, BytesLike, KeySpan, LockGrant, Outcome, Span, check_bounds, check_key,
-    check_value,
+    check_value, without_system_keys,
 };
 
 use crate::{
@@ -58,6 +59,8 @@ pub struct Transaction {
     /// The stored values that `get_cached` has read. Their locks keep them current. The
     /// transaction's writes never change them, so they outlast a rollback to a savepoint.
     cached: BTreeMap<Bytes, Option<Bytes>>,
+    /// True once it has set an expiry, even if that was reverted.
+    has_expiries: bool,
     /// True once a call has found that the locks are lost.
     is_aborted: bool,
     /// The last error of a call other than `Aborted`. `commit` returns it, because the body may
@@ -78,6 +81,7 @@ impl Transaction {
             writes: WriteBuffer::default(),
             read_for_update: BTreeSet::new(),
             cached: BTreeMap::new(),
+            has_expiries: false,
             is_aborted: false,
             failed: None,
         }
@@ -400,11 +404,12 @@ impl Transaction {
 
     fn write(&mut self, key: Bytes, value: Option<Bytes>) -> Result<(), ClientError> {
         check_key(&key).map_err(ClientError::rejected)?;
+        self.take_expiry_back(&key)?;
         self.buffer(|writes| writes.set(key, value))
     }
 
     pub(crate) fn buffer_deleted_span(&mut self, span: Span) -> Result<(), ClientError> {
-        self.buffer(|writes| writes.delete_span(span))
+        self.buffer(|writes| without_system_keys(span).try_for_each(|it| writes.delete_span(it)))
     }
 
     /// Changes the buffer. A refusal also fails the commit: the write may be one of several that
@@ -550,6 +555,7 @@ impl Transaction {
             return Err(error);
         }
         self.writes.release(0);
+        self.admit_expiries().await?;
         let (deadline, computed) = (self.call_deadline(), self.writes.computed_keys());
         if !computed.is_empty() {
             match self.send_commit(self.writes.clone(), deadline).await {

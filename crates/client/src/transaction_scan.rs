@@ -7,6 +7,7 @@ use crate::{
     ClientError, KeySpan, Prefix, Rejection, Transaction,
     calls::{Call, ReadMode, ScanSpan},
     error::unexpected,
+    system_rows::SystemRows,
 };
 
 /// Rows that are read at a time to find some that others have not locked.
@@ -97,15 +98,16 @@ pub struct TransactionScan<'a> {
     max_rows: usize,
     exclusive: bool,
     skips_locked: bool,
+    system_rows: SystemRows,
     /// Whether the bounds have the size of a key.
     checked: Result<(), wire::Rejection>,
 }
 
 impl<'a> TransactionScan<'a> {
     fn new(transaction: &'a mut Transaction, span: ScanSpan) -> Self {
-        let (checked, left) = (span.check(), Some(span));
-        let max_rows = usize::MAX;
-        Self { transaction, checked, left, max_rows, exclusive: false, skips_locked: false }
+        let (checked, system_rows, left) = (span.check(), SystemRows::of(&span), Some(span));
+        let (max_rows, exclusive, skips_locked) = (usize::MAX, false, false);
+        Self { transaction, checked, left, max_rows, exclusive, skips_locked, system_rows }
     }
 
     /// Makes the scan return keys in descending order.
@@ -278,11 +280,17 @@ impl<'a> TransactionScan<'a> {
         &mut self,
         span: &ScanSpan,
     ) -> Result<(Vec<Row>, Option<Bytes>), ClientError> {
-        let (is_deleted, bound) = self.transaction.own().first_stretch(span);
-        if is_deleted {
+        let up_to = |bound: &Option<Bytes>| {
+            bound.clone().map_or_else(|| span.clone(), |bound| span.clone().split(bound).0)
+        };
+        // A lock on the system keys would keep all leases from being renewed.
+        let (is_hidden, outer) = self.system_rows.first_stretch(span);
+        let (is_deleted, bound) = self.transaction.own().first_stretch(&up_to(&outer));
+        let bound = bound.or(outer);
+        if is_hidden || is_deleted {
             return Ok((Vec::new(), bound));
         }
-        let span = bound.clone().map_or_else(|| span.clone(), |bound| span.clone().split(bound).0);
+        let span = up_to(&bound);
         let mode = if self.skips_locked {
             ReadMode::Latest
         } else {
@@ -304,7 +312,8 @@ impl<'a> TransactionScan<'a> {
     ) -> Result<(Vec<(Bytes, Bytes)>, bool), ClientError> {
         let mut rows = Vec::with_capacity(stored.len());
         let mut stored = stored.into_iter().peekable();
-        let mut own = self.transaction.own().rows_in(span).peekable();
+        let own = self.transaction.own().rows_in(span);
+        let mut own = own.filter(|(key, _)| !self.system_rows.hides(key)).peekable();
         let precedes =
             |one: &Bytes, other: &Bytes| if span.backward { one > other } else { one < other };
         while rows.len() < self.max_rows.min(max_rows as usize) {

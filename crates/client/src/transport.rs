@@ -91,6 +91,10 @@ impl Transport {
         matches!(self.target, Target::InProcess(_))
     }
 
+    pub(crate) fn is_forked(&self) -> bool {
+        self.creator.is_another()
+    }
+
     /// Returns the target, unless this is a forked child.
     fn target(&self) -> Option<&Target> {
         (!self.creator.is_another()).then_some(&self.target)

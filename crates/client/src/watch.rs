@@ -16,6 +16,7 @@ use crate::{
     error::unexpected,
     open_snapshots::OpenSnapshot,
     routing::WatchLoop,
+    system_rows::SystemRows,
     transport::{StartedCall, block_on},
 };
 
@@ -24,6 +25,7 @@ use crate::{
 pub struct Watch {
     client: Client,
     state: WatchLoop,
+    system_rows: SystemRows,
     /// Makes the cluster keep the changes that were not returned. `None` once some are lost.
     protected: Option<OpenSnapshot>,
     /// The call that waits for changes. It outlives a dropped future, so that a loop which drops
@@ -56,7 +58,7 @@ impl Client {
         span.check().map_err(ClientError::rejected)?;
         match snapshot.page(&first_row(&span), |span, mode| Call::Scan { span, mode }).await? {
             Outcome::Page { basis: Basis::AsOf(now_ts), .. } => {
-                Ok(self.watch_of(WatchLoop::from_present(span, now_ts, 0)))
+                Ok(self.watch_of(SystemRows::of(&span), WatchLoop::from_present(span, now_ts, 0)))
             }
             other => Err(unexpected(&other)),
         }
@@ -100,12 +102,13 @@ impl Client {
     ) -> Result<Watch, ClientError> {
         let span = ScanSpan::over(span);
         span.check().map_err(ClientError::rejected)?;
-        Ok(self.watch_of(WatchLoop::after(span, seen_ts)))
+        Ok(self.watch_of(SystemRows::of(&span), WatchLoop::after(span, seen_ts)))
     }
 
-    fn watch_of(&self, state: WatchLoop) -> Watch {
+    fn watch_of(&self, system_rows: SystemRows, state: WatchLoop) -> Watch {
         let protected = Some(self.open_snapshot(state.seen_ts()));
-        Watch { client: self.clone(), state, protected, waiting: None, epoch: Instant::now() }
+        let (client, epoch) = (self.clone(), Instant::now());
+        Watch { client, state, system_rows, protected, waiting: None, epoch }
     }
 }
 
@@ -173,7 +176,8 @@ impl Watch {
             if let Err(ClientError::WatchTooOld { .. }) = answered {
                 self.protected = None;
             }
-            if let Some(events) = answered? {
+            if let Some(mut events) = answered? {
+                self.system_rows.filter_events(&mut events);
                 self.protected = Some(self.client.open_snapshot(self.seen_ts()));
                 if !events.is_empty() {
                     return Ok(events);
@@ -189,7 +193,7 @@ impl Watch {
             Some(waiting) => waiting.await,
             None => match self.state.next_call(self.now_us())? {
                 call @ Call::AwaitChanges { max_hold_us, .. } => {
-                    let started = self.client.start_held(call, Duration::from_micros(max_hold_us));
+                    let started = self.client.start_call(call, Duration::from_micros(max_hold_us));
                     if started.is_delayed() {
                         started.await
                     } else {
@@ -201,6 +205,14 @@ impl Watch {
         };
         self.waiting = None;
         Some(result.map(|outcome| self.client.seen(outcome)))
+    }
+
+    /// Makes the watch return the changes of system keys too. For feeds; no part of the public API.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_system_keys(mut self) -> Self {
+        self.system_rows = SystemRows::Shown;
+        self
     }
 
     fn now_us(&self) -> u64 {

@@ -10,7 +10,7 @@ use std::{
 };
 
 use palisade_client::{
-    ClientError, ClientState, Command, InProcess,
+    Client, ClientError, ClientState, Command, InProcess,
     routing::{Call, ScanSpan},
 };
 use palisade_clock::Timestamp;
@@ -24,6 +24,7 @@ use crate::{
     machine::{EmbeddedMachine, Request},
     messages::Message,
     migration,
+    reaper::ReaperThread,
     recovery::recover,
     retention::RetentionOptions,
     routes::FirstKey,
@@ -39,6 +40,8 @@ const MAX_LOADS: usize = 32;
 pub struct Database {
     shards: Arc<Shards>,
     threads: Vec<JoinHandle<()>>,
+    /// `None` during a migration.
+    reaper: Option<ReaperThread>,
     /// The process that has opened it.
     process_id: u32,
 }
@@ -97,12 +100,22 @@ impl Database {
                 Self::serve(&recover(copy, storage, retention, ShardOptions::default(), client)?)
             })?;
         }
-        Self::serve(&recover(directory, storage, retention, shards, client)?)
+        let mut database = Self::serve(&recover(directory, storage, retention, shards, client)?)?;
+        let own = Client::in_process(database.shards.clone(), client.clone(), Default::default());
+        let reaper = database.reaper.insert(ReaperThread::new(own.map_err(OpenError::Client)?));
+        if directory.is_some() {
+            reaper.start_for_stored().map_err(OpenError::Thread)?;
+        }
+        Ok(database)
     }
 
     fn serve(shards: &Arc<Shards>) -> Result<Self, OpenError> {
-        let mut database =
-            Self { shards: shards.clone(), threads: Vec::new(), process_id: process::id() };
+        let mut database = Self {
+            shards: shards.clone(),
+            threads: Vec::new(),
+            reaper: None,
+            process_id: process::id(),
+        };
         for shard in 0..shards.all.len() {
             database.spawn("palisade-timer", shard, keep_time)?;
             database.spawn("palisade-sync", shard, GroupCommit::flush_until_closed)?;
@@ -154,9 +167,10 @@ fn keep_time(shared: &GroupCommit<EmbeddedMachine>) {
     }
 }
 
-impl InProcess for Database {
+/// The calls of the reaper, whose client must not keep the database open.
+impl InProcess for Shards {
     fn get(&self, key: &[u8], kind: ReadKind, may_block: bool) -> Option<Outcome> {
-        let shard = self.shards.of_key(FirstKey::At(key));
+        let shard = self.of_key(FirstKey::At(key));
         let read = match shard.machine.read(|machine| machine.shard()?.get(key, kind))? {
             ReadNow::Done(outcome) => return Some(outcome),
             ReadNow::Cold(read) => read,
@@ -169,7 +183,7 @@ impl InProcess for Database {
 
     fn page(&self, span: &ScanSpan, kind: ReadKind, may_block: bool) -> Option<Outcome> {
         let first = FirstKey::of_scan(span);
-        let (shard, mut rows) = (self.shards.of_key(first), LoadedRows::default());
+        let (shard, mut rows) = (self.of_key(first), LoadedRows::default());
         for _ in 0..MAX_LOADS {
             match shard.machine.read(|machine| machine.shard()?.page(span, kind, &rows))? {
                 ReadNow::Done(page) => {
@@ -189,13 +203,13 @@ impl InProcess for Database {
 
     fn keep_versions(&self, at_ts: Timestamp) {
         // A call protects the versions of its own shard.
-        if self.shards.all.len() > 1 && self.shards.may_lose_versions(at_ts) {
-            self.shards.post(ShardId(0), Message::KeepVersions(at_ts));
+        if self.all.len() > 1 && self.may_lose_versions(at_ts) {
+            self.post(ShardId(0), Message::KeepVersions(at_ts));
         }
     }
 
     fn call(&self, command: Command) -> Result<Outcome, ClientError> {
-        self.shards.of_call(&command.call).machine.call(Request::Call(command))
+        self.of_call(&command.call).machine.call(Request::Call(command))
     }
 
     fn submit(&self, command: Command) -> Submission<Result<Outcome, ClientError>> {
@@ -203,21 +217,52 @@ impl InProcess for Database {
             && !locks.unanswered.is_empty()
         {
             // Any router may have a read of the transaction that would take locks later.
-            self.shards.cancel_reads(locks, &command);
+            self.cancel_reads(locks, &command);
         }
-        self.shards.of_call(&command.call).machine.submit(Request::Call(command))
+        self.of_call(&command.call).machine.submit(Request::Call(command))
     }
 
     fn close(&self) -> Result<(), ClientError> {
         // All shards close, even if one returns an error.
-        let closed = self.shards.all.iter().map(|shard| shard.machine.call(Request::Close));
+        let closed = self.all.iter().map(|shard| shard.machine.call(Request::Close));
         let closed: Vec<_> = closed.collect();
         closed.into_iter().try_for_each(|closed| closed.map(drop))
     }
 }
 
+impl InProcess for Database {
+    fn get(&self, key: &[u8], kind: ReadKind, may_block: bool) -> Option<Outcome> {
+        self.shards.get(key, kind, may_block)
+    }
+
+    fn page(&self, span: &ScanSpan, kind: ReadKind, may_block: bool) -> Option<Outcome> {
+        self.shards.page(span, kind, may_block)
+    }
+
+    fn keep_versions(&self, at_ts: Timestamp) {
+        self.shards.keep_versions(at_ts);
+    }
+
+    fn call(&self, command: Command) -> Result<Outcome, ClientError> {
+        self.reaper.iter().try_for_each(|reaper| reaper.start_for(&command.call))?;
+        self.shards.call(command)
+    }
+
+    fn submit(&self, command: Command) -> Submission<Result<Outcome, ClientError>> {
+        match self.reaper.iter().try_for_each(|reaper| reaper.start_for(&command.call)) {
+            Ok(()) => self.shards.submit(command),
+            Err(error) => Submission::ready(Err(error)),
+        }
+    }
+
+    fn close(&self) -> Result<(), ClientError> {
+        self.shards.close()
+    }
+}
+
 impl Drop for Database {
     fn drop(&mut self) {
+        self.threads.extend(self.reaper.as_mut().and_then(ReaperThread::take_thread));
         if self.process_id != process::id() {
             // A forked child has none of the threads, and the files are its parent's.
             return mem::forget((self.shards.clone(), mem::take(&mut self.threads)));
@@ -237,6 +282,12 @@ impl Drop for Database {
 impl fmt::Debug for Database {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Database").finish_non_exhaustive()
+    }
+}
+
+impl fmt::Debug for Shards {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Shards").finish_non_exhaustive()
     }
 }
 

@@ -46,6 +46,7 @@ mod log;
 mod machine;
 mod messages;
 mod migration;
+mod reaper;
 mod recovery;
 mod retention;
 mod routes;

@@ -155,6 +155,12 @@ pub use palisade_client::{
     Write,
 };
 
+// Expiry.
+pub use palisade_client::{
+    BlockingLease, Expiry, InvalidLeaseId, Lease, LeaseId, MAX_EXPIRING_KEY_BYTES, MAX_LEASE_TTL,
+    MIN_LEASE_TTL,
+};
+
 // The state of a cluster.
 pub use palisade_client::{
     AccessKey, Admission, BoundSource, Change, ClusterStatus, CommitProtocol, Compaction, Mode,
@@ -215,6 +221,10 @@ struct KeysPage;
 #[cfg(all(doctest, feature = "embedded", feature = "remote"))]
 #[doc = include_str!("../../../docs/programming/watches.md")]
 struct WatchesPage;
+
+#[cfg(all(doctest, feature = "embedded"))]
+#[doc = include_str!("../../../docs/programming/expiry.md")]
+struct ExpiryPage;
 
 #[cfg(all(doctest, feature = "remote"))]
 #[doc = include_str!("../../../docs/operating/users.md")]

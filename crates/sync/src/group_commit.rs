@@ -554,6 +554,15 @@ pub struct Submission<R> {
     call: Arc<Call<R>>,
 }
 
+impl<R> Submission<R> {
+    /// Returns the reply to a request that is refused before it reaches a machine.
+    pub fn ready(reply: R) -> Self {
+        let call = Call::default();
+        call.complete(reply);
+        Self { call: Arc::new(call) }
+    }
+}
+
 impl<R> Future for Submission<R> {
     type Output = R;
 

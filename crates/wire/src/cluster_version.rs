@@ -61,6 +61,7 @@ pub const VERSIONS: &[VersionInfo] = &[
             "watches wait at the nodes instead of polling",
             "conditions and arithmetic over several ranges commit in one round",
             "users and roles",
+            "keys with a time to live, and leases",
         ],
     },
 ];

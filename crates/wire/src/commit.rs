@@ -8,7 +8,7 @@ use smallvec::SmallVec;
 use crate::{
     Arithmetic, BytesLike, Decode, Encode, KeySpan, MAX_CHUNKS, MAX_COMMIT_BYTES, MAX_COMMIT_PARTS,
     MAX_PIECE_BYTES, MAX_VALUE_BYTES, Reader, Rejection, Span, TxnId, WireError, check_bounds,
-    check_key, check_transaction_size, codec::put_bytes,
+    check_key, check_transaction_size, codec::put_bytes, without_system_keys,
 };
 
 /// A commit and the fields that make its retries idempotent.
@@ -178,6 +178,14 @@ impl Commit {
         });
         let at = self.deleted_spans.partition_point(|other| other.begin < span.begin);
         self.deleted_spans.insert(at, span);
+    }
+
+    /// Takes the system keys out of the deleted spans, as [`without_system_keys`] does.
+    pub fn spare_system_keys(&mut self) {
+        if !self.deleted_spans.is_empty() {
+            let spans = std::mem::take(&mut self.deleted_spans);
+            self.deleted_spans = spans.into_iter().flat_map(without_system_keys).collect();
+        }
     }
 
     /// Returns the spans whose keys are deleted, in order. No two of them overlap or touch.

@@ -18,6 +18,7 @@ mod commit;
 mod compaction;
 mod durations;
 mod evaluation;
+mod expiry;
 mod frame;
 mod generation;
 mod handshake;
@@ -52,6 +53,10 @@ pub use commit::{Commit, CommitRequest, Condition, Expected, NewValue, Write, Wr
 pub use compaction::{CompactionProgress, CompactionState};
 pub use durations::{DURATION_BUCKETS, Durations};
 pub use evaluation::Evaluation;
+pub use expiry::{
+    ATTACHED, Expiry, ExpiryRecord, InvalidLeaseId, LEASE_ENDED, LEASE_LIVE, LeaseId,
+    MAX_EXPIRING_KEY_BYTES, MAX_LEASE_TTL, MIN_LEASE_TTL, RecordKey,
+};
 pub use frame::{
     FRAME_HEADER_BYTES, Frame, FrameDecoder, FrameKind, PROTOCOL_VERSION, write_frame,
 };
@@ -88,4 +93,4 @@ pub use status::{
     ShardStatus, Stage,
 };
 pub use storage_status::StorageStatus;
-pub use system_keys::{SYSTEM_PREFIX, is_system_key, system_span};
+pub use system_keys::{SYSTEM_PREFIX, is_system_key, system_span, without_system_keys};

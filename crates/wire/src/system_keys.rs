@@ -22,3 +22,15 @@ pub fn is_system_key(key: &[u8]) -> bool {
 pub fn system_span() -> Span {
     Span { begin: Bytes::from_static(SYSTEM_PREFIX), end: Some(Bytes::from_static(SYSTEM_END)) }
 }
+
+/// Returns the parts of a span below and above the system keys. A span that begins among them asks
+/// for them, and stays whole.
+pub fn without_system_keys(span: Span) -> impl Iterator<Item = Span> {
+    let reaches_them = span.end.as_deref().is_none_or(|end| end > SYSTEM_PREFIX);
+    let parts = if reaches_them && span.begin[..] < *SYSTEM_PREFIX {
+        [span.within(b"", Some(SYSTEM_PREFIX)), span.within(SYSTEM_END, None)]
+    } else {
+        [Some(span), None]
+    };
+    parts.into_iter().flatten()
+}

@@ -1,10 +1,11 @@
 //! Writes of several keys, and the conditions under which they take effect.
 
 use bytes::Bytes;
-use palisade_wire::{self as wire, BytesLike, KeySpan, Span};
+use palisade_wire::{self as wire, BytesLike, Expiry, KeySpan, Span};
 use smallvec::SmallVec;
 
 use super::{
+    commit_expiries::Expiries,
     commit_parts::{Arithmetic, Condition, Expected, NewValue, Write},
     rejection::Rejection,
 };
@@ -18,6 +19,7 @@ pub struct Commit {
     pub writes: SmallVec<[Write; 1]>,
     /// The parts that have no public field: the deleted spans and the lower bounds.
     rest: wire::Commit,
+    pub(crate) expiries: Expiries,
 }
 
 impl Commit {
@@ -29,8 +31,40 @@ impl Commit {
     /// Adds a write of a key.
     #[must_use]
     pub fn put(mut self, key: impl BytesLike, value: impl BytesLike) -> Self {
-        let value = NewValue::Bytes(value.into_bytes_like());
-        self.writes.push(Write { key: key.into_bytes_like(), value });
+        let (key, value) = (key.into_bytes_like(), NewValue::Bytes(value.into_bytes_like()));
+        self.expiries.forget(&key);
+        self.writes.push(Write { key, value });
+        self
+    }
+
+    /// Adds a write of a key that the database deletes later: after a [`Duration`], or when a lease
+    /// ends. See [`Client::put_expiring`](crate::Client::put_expiring) for the errors.
+    ///
+    /// [`Duration`]: std::time::Duration
+    #[must_use]
+    pub fn put_expiring(
+        self,
+        key: impl BytesLike,
+        value: impl BytesLike,
+        expiry: impl Into<Expiry>,
+    ) -> Self {
+        let key = key.into_bytes_like();
+        self.put(key.clone(), value).expire(key, expiry)
+    }
+
+    /// Sets the expiry of the value that a key has after the commit: the stored one, or one that
+    /// the commit writes or computes. Has no effect on a key without a value. A later
+    /// [`Commit::put`] of the key takes it back.
+    #[must_use]
+    pub fn expire(mut self, key: impl BytesLike, expiry: impl Into<Expiry>) -> Self {
+        self.expiries.set(key.into_bytes_like(), Some(expiry.into()));
+        self
+    }
+
+    /// Removes the expiry of a key, and keeps its value.
+    #[must_use]
+    pub fn persist(mut self, key: impl BytesLike) -> Self {
+        self.expiries.set(key.into_bytes_like(), None);
         self
     }
 
@@ -130,9 +164,12 @@ impl Commit {
         self.parts() == 0
     }
 
-    /// Returns the number of conditions, deleted spans and writes.
+    /// Returns the number of conditions, deleted spans and writes. An expiry adds one to three.
     pub fn parts(&self) -> usize {
-        self.conditions.len() + self.writes.len() + self.rest.parts()
+        self.conditions.len()
+            + self.writes.len()
+            + self.rest.parts()
+            + self.expiries.parts().parts()
     }
 
     /// Returns all expected and all written values.
@@ -149,7 +186,9 @@ impl Commit {
 
     /// Returns the total size of all keys, spans and values, in bytes.
     pub fn bytes(&self) -> usize {
-        self.keys().chain(self.values()).map(Bytes::len).sum::<usize>() + self.rest.bytes()
+        self.keys().chain(self.values()).map(Bytes::len).sum::<usize>()
+            + self.rest.bytes()
+            + self.expiries.parts().bytes()
     }
 
     /// Returns a copy in newly allocated memory. A key or a value that is a part of a larger
@@ -175,6 +214,7 @@ impl Commit {
             conditions: conditions.collect(),
             writes: writes.collect(),
             rest: self.rest.detached(),
+            expiries: self.expiries.detached(),
         }
     }
 
@@ -191,7 +231,7 @@ impl Commit {
     /// Moves the keys and values into a commit of the protocol. The parts have the same sizes in
     /// both, so `collect` reuses their vectors.
     pub(crate) fn internal(self) -> wire::Commit {
-        let Self { conditions, writes, rest: mut commit } = self;
+        let Self { conditions, writes, rest: mut commit, expiries } = self;
         let conditions = conditions.into_iter().map(Condition::internal).collect();
         let lower_bounds = std::mem::replace(&mut commit.conditions, conditions);
         commit.conditions.extend(lower_bounds);
@@ -200,6 +240,7 @@ impl Commit {
         } else {
             writes.into_iter().map(Write::internal).collect()
         };
+        expiries.add_to(&mut commit);
         commit
     }
 }

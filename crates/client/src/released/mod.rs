@@ -21,6 +21,7 @@
 
 mod change;
 mod commit;
+pub(crate) mod commit_expiries;
 mod commit_parts;
 mod health;
 mod node;

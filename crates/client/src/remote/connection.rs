@@ -18,8 +18,8 @@ use bytes::BytesMut;
 use palisade_access::{PolicyError, PolicyReply};
 use palisade_control::Endpoint;
 use palisade_wire::{
-    ClusterVersion, Encode, FrameDecoder, FrameKind, Operation, Outcome, PeerAddress, Request,
-    Response, decode_exact, write_frame,
+    ClusterVersion, Encode, FrameDecoder, FrameKind, NodeVersions, Operation, Outcome, PeerAddress,
+    Request, Response, decode_exact, write_frame,
 };
 use tokio::{
     io::{AsyncRead, AsyncWrite, AsyncWriteExt, split},
@@ -68,14 +68,15 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
-    /// Returns the outcome of a request that an old node might not decode: one about users, or one
-    /// that exceeds its limits.
+    /// Returns the outcome of a request that an old node might not decode: one about users or
+    /// versions, or one that exceeds its limits.
     pub(crate) fn refuse(&self, request: &Request) -> Option<Outcome> {
         match &request.operation {
             _ if !self.is_node_old.get() => None,
             Operation::Policy(_) | Operation::Identity => {
                 Some(PolicyReply::Failed(PolicyError::NotFinalized).to_outcome())
             }
+            Operation::Versions => Some(Outcome::Versions(NodeVersions::OLDEST)),
             other => other.check_for(ClusterVersion::OLDEST).err().map(Outcome::Rejected),
         }
     }
@@ -84,7 +85,7 @@ impl Connection {
     /// does not know the request.
     pub(crate) fn push(&self, request: &Request) -> bool {
         let request = match (&request.operation, self.is_node_old.get()) {
-            (Operation::Protect(_) | Operation::Versions, true) => return false,
+            (Operation::Protect(_), true) => return false,
             (Operation::MapPart(_), true) => {
                 &Request { operation: Operation::RangeMap, ..*request }
             }

@@ -31,6 +31,7 @@ mod known_version;
 mod links;
 mod pending;
 mod popularity;
+mod reaper;
 mod redirects;
 mod refreshes;
 mod retirements;
@@ -73,6 +74,7 @@ use wide_scans::WideScans;
 use windows::{WindowKey, Windows};
 
 pub use fault::RouterFault;
+pub use reaper::{REAPER_TIMEOUT, Reaper, ReaperFault};
 pub use staged_commit::Chunking;
 pub use watch_loop::WatchLoop;
 pub use windows::FIRST_WINDOW;
@@ -546,7 +548,10 @@ impl Router {
         match outcome {
             Outcome::RangeMap(topology) => self.receive_topology(request_id, &topology),
             Outcome::MapPart(part) => self.receive_map_part(from, request_id, &part),
-            Outcome::Versions(versions) => self.version.report(versions.cluster),
+            Outcome::Versions(versions) => {
+                self.version.report(versions.cluster);
+                self.finish(request_id, Ok(outcome));
+            }
             Outcome::Rejected(rejection) => {
                 self.abandon_fetch(|fetch| fetch.request_id == request_id);
                 self.rejected(from, request_id, rejection);

@@ -213,6 +213,7 @@ impl Pending {
             Call::Control(change) => Operation::Control(change.clone()),
             Call::Policy(request) => Operation::Policy(request.clone()),
             Call::Identity(_) => Operation::Identity,
+            Call::Versions => Operation::Versions,
         }
     }
 }

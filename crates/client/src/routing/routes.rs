@@ -121,7 +121,7 @@ impl Routes {
             Call::Control(_) | Call::Policy(_) | Call::ConfirmTopology => Some(RangeId::CONTROL),
             // The router names a commit with its range, and makes several calls of a rollback.
             Call::Commit { .. } | Call::Rollback(_) => None,
-            Call::Topology | Call::FetchTopology => None,
+            Call::Topology | Call::FetchTopology | Call::Versions => None,
             Call::Identity(_) | Call::Status(_) | Call::Compact { .. } => None,
         }
     }
@@ -236,7 +236,7 @@ impl Routes {
         if let Some(at) = call.only_shard() {
             return Some(at);
         }
-        if let Call::FetchTopology | Call::Identity(None) = call {
+        if let Call::FetchTopology | Call::Identity(None) | Call::Versions = call {
             return self.random_open_shard();
         }
         let range = range?;

@@ -1,6 +1,7 @@
 //! Tests of transactions, on databases in memory with several ranges.
 
 mod calls;
+mod expiry;
 mod large_values;
 mod model;
 

@@ -1,0 +1,152 @@
+//! Sets, removes and reads the expiry of a key.
+
+use std::{sync::atomic::Ordering, time::Duration};
+
+use palisade_wire::{
+    BytesLike, ClusterVersion, Expiry, ExpiryRecord, Outcome, RecordKey, check_key,
+};
+
+use super::records::check_expiring_key;
+use crate::{
+    Client, ClientError, Commit, Committed, calls::Call, error::unexpected,
+    released::commit_expiries::Expiries,
+};
+
+impl Client {
+    /// Writes a key that the database deletes later: after a [`Duration`], or when a
+    /// [`Lease`](crate::Lease) ends.
+    ///
+    /// The delete is an ordinary commit, which comes shortly after the deadline and never before.
+    /// The key can be read until then. Any later write of the key replaces or removes its expiry.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Client::put`]. With these, nothing was changed, and the call is not retryable:
+    ///
+    /// - [`ClientError::LeaseEnded`]: the lease has expired, or was revoked.
+    /// - [`ClientError::InvalidExpiry`]: the key is longer than
+    ///   [`MAX_EXPIRING_KEY_BYTES`](crate::MAX_EXPIRING_KEY_BYTES), or a system key.
+    /// - [`ClientError::ExpiryUnavailable`]: the cluster has version 19.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
+    /// client.put_expiring("session/42", "ann", std::time::Duration::from_secs(1_800)).await?;
+    /// # Ok::<(), Error>(()) }).unwrap();
+    /// ```
+    pub async fn put_expiring(
+        &self,
+        key: impl BytesLike,
+        value: impl BytesLike,
+        expiry: impl Into<Expiry>,
+    ) -> Result<Committed, ClientError> {
+        self.commit(Commit::new().put_expiring(key, value, expiry)).await
+    }
+
+    /// Sets or replaces the expiry of a key, and keeps its value and its version. Has no effect on
+    /// a key without a value.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Client::put_expiring`].
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
+    /// client.put("session/42", "ann").await?;
+    /// client.expire("session/42", std::time::Duration::from_secs(1_800)).await?;
+    /// # Ok::<(), Error>(()) }).unwrap();
+    /// ```
+    pub async fn expire(
+        &self,
+        key: impl BytesLike,
+        expiry: impl Into<Expiry>,
+    ) -> Result<Committed, ClientError> {
+        self.commit(Commit::new().expire(key, expiry)).await
+    }
+
+    /// Removes the expiry of a key, if it has one. Keeps its value and its version.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Client::put_expiring`], except for a lease that has ended.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
+    /// client.put_expiring("draft/7", "text", std::time::Duration::from_secs(60)).await?;
+    /// client.persist("draft/7").await?;
+    /// assert_eq!(client.expiry("draft/7").await?, None);
+    /// # Ok::<(), Error>(()) }).unwrap();
+    /// ```
+    pub async fn persist(&self, key: impl BytesLike) -> Result<Committed, ClientError> {
+        self.commit(Commit::new().persist(key)).await
+    }
+
+    /// Returns the time that a key has left, or its lease. Returns `None` if it has no value or no
+    /// expiry. The time is zero between the deadline and the delete.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Client::get`]. The user needs the rights to read and to write the key, because a
+    /// lease id permits ending the lease.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
+    /// if let Some(Expiry::After(left)) = client.expiry("session/42").await? {
+    ///     println!("the session ends in {left:?}");
+    /// }
+    /// # Ok::<(), Error>(()) }).unwrap();
+    /// ```
+    pub async fn expiry(&self, key: impl AsRef<[u8]>) -> Result<Option<Expiry>, ClientError> {
+        let (key, snapshot) = (key.as_ref(), self.snapshot());
+        check_key(key).map_err(ClientError::rejected)?;
+        if !RecordKey::may_expire(key) {
+            return Ok(None);
+        }
+        let Some(record) = snapshot.get(RecordKey::Expiry(key).to_bytes()).await? else {
+            return Ok(None);
+        };
+        let key_ts = snapshot.get(key).await?.map(|value| value.version_ts);
+        if !ExpiryRecord::is_current(record.version_ts, key_ts) {
+            return Ok(None);
+        }
+        let now_us = snapshot.at_ts().unwrap_or(record.version_ts).physical_us();
+        let age_us = now_us.saturating_sub(record.version_ts.physical_us());
+        Ok(ExpiryRecord::from_bytes(&record.value).map(|record| match record {
+            ExpiryRecord::After { ttl_us } => {
+                Expiry::After(Duration::from_micros(ttl_us.saturating_sub(age_us)))
+            }
+            ExpiryRecord::Lease(lease) => Expiry::Lease(lease),
+        }))
+    }
+
+    /// Checks the expiries of a commit before it is sent.
+    pub(crate) async fn admit_expiries(&self, expiries: &Expiries) -> Result<(), ClientError> {
+        expiries.keys().try_for_each(|key| check_expiring_key(key))?;
+        if expiries.keys().next().is_some() { self.require_expiry().await } else { Ok(()) }
+    }
+
+    /// Checks that the database runs a reaper. Asks a cluster until it has once confirmed that.
+    pub(crate) async fn require_expiry(&self) -> Result<(), ClientError> {
+        if self.transport.is_in_process() || self.state.has_expiry.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        // Boxed, so that the futures of all other commits stay small.
+        match Box::pin(self.call(Call::Versions)).await? {
+            Outcome::Versions(versions) if versions.cluster < ClusterVersion::RECORDED_VERSIONS => {
+                Err(ClientError::ExpiryUnavailable)
+            }
+            Outcome::Versions(_) => {
+                self.state.has_expiry.store(true, Ordering::Relaxed);
+                Ok(())
+            }
+            other => Err(unexpected(&other)),
+        }
+    }
+}

@@ -1,0 +1,78 @@
+//! The conditions and writes that set an expiry, and that renew or end a lease.
+
+use bytes::Bytes;
+use palisade_wire::{
+    ATTACHED, Commit, Condition, Expected, Expiry, ExpiryRecord, LEASE_ENDED, LEASE_LIVE, LeaseId,
+    MAX_EXPIRING_KEY_BYTES, NewValue, RecordKey, Write, check_key,
+};
+
+use crate::ClientError;
+
+/// Checks that a key may have an expiry.
+pub(crate) fn check_expiring_key(key: &[u8]) -> Result<(), ClientError> {
+    check_key(key).map_err(ClientError::rejected)?;
+    let reason = match key.len() {
+        _ if RecordKey::may_expire(key) => return Ok(()),
+        ..=MAX_EXPIRING_KEY_BYTES => "the key is one of the database's own".to_owned(),
+        bytes => format!(
+            "the key has {bytes} bytes, and one that expires may have {MAX_EXPIRING_KEY_BYTES}"
+        ),
+    };
+    Err(ClientError::InvalidExpiry(reason))
+}
+
+/// Returns the writes that set the expiry of a key, or remove it.
+pub(crate) fn record_writes(key: &[u8], expiry: Option<Expiry>) -> impl Iterator<Item = Write> {
+    let record = expiry.map(ExpiryRecord::from);
+    let attachment = match record {
+        Some(ExpiryRecord::Lease(lease)) => Some(Write {
+            key: RecordKey::Attachment(lease, key).to_bytes(),
+            value: NewValue::Bytes(Bytes::from_static(ATTACHED)),
+        }),
+        Some(ExpiryRecord::After { .. }) | None => None,
+    };
+    let value = record.map_or(NewValue::Deleted, |record| NewValue::Bytes(record.to_bytes()));
+    [Write { key: RecordKey::Expiry(key).to_bytes(), value }].into_iter().chain(attachment)
+}
+
+/// Returns the condition that a lease is live.
+pub(crate) fn expect_live(lease: LeaseId) -> Condition {
+    let expected = Expected::Value(Bytes::from_static(LEASE_LIVE));
+    Condition { key: RecordKey::Lease(lease).to_bytes(), expected }
+}
+
+/// Returns the commit that restarts the time of a live lease.
+pub(crate) fn renewal(lease: LeaseId) -> Commit {
+    replace_live(lease, LEASE_LIVE)
+}
+
+/// Returns the commit that ends a live lease.
+pub(crate) fn revocation(lease: LeaseId) -> Commit {
+    replace_live(lease, LEASE_ENDED)
+}
+
+fn replace_live(lease: LeaseId, value: &'static [u8]) -> Commit {
+    let Condition { key, expected } = expect_live(lease);
+    Commit::new().expect(key.clone(), expected).put(key, Bytes::from_static(value))
+}
+
+/// The last conditions of a commit, as far as they are about leases: each with its position.
+pub(crate) struct LeaseConditions(Vec<(usize, LeaseId)>);
+
+impl LeaseConditions {
+    pub(crate) fn of(commit: &Commit) -> Self {
+        let lease_of = |(at, condition): (usize, &Condition)| match RecordKey::parse(&condition.key)
+        {
+            Some(RecordKey::Lease(lease)) if *condition == expect_live(lease) => Some((at, lease)),
+            _ => None,
+        };
+        Self(commit.conditions.iter().enumerate().rev().map_while(lease_of).collect())
+    }
+
+    /// Replaces the failure of one of these conditions by [`ClientError::LeaseEnded`].
+    pub(crate) fn explain(&self, error: ClientError) -> ClientError {
+        let ClientError::ConditionFailed { condition } = error else { return error };
+        let failed = self.0.iter().find(|(at, _)| *at == condition);
+        failed.map_or(error, |&(_, lease)| ClientError::LeaseEnded { lease })
+    }
+}

@@ -1,0 +1,225 @@
+//! The reaper's view of the records: it follows their changes, and knows which are due.
+
+use bytes::Bytes;
+use palisade_base::Planted;
+use palisade_clock::Timestamp;
+use palisade_wire::{
+    Basis, ExpiryRecord, KeySpan, LEASE_ENDED, LeaseId, Outcome, Prefix, ReadKind, RecordKey,
+};
+
+use super::{
+    calls::{self, Answer, BATCH_BYTES, BATCH_KEYS, Failed, page_of},
+    fault::ReaperFault,
+    outages::Outages,
+    schedule::{Entry, Schedule},
+    sweeps::Sweeps,
+};
+use crate::{
+    ClientError, DataChange, WatchEvent,
+    calls::{Call, ReadMode, ScanSpan},
+    routing::watch_loop::WatchLoop,
+};
+
+/// The first and the longest pause before a record is tried again, in microseconds.
+const RETRY_US: [u64; 2] = [20_000, 5_000_000];
+
+/// How early the planted fault expires keys and leases, in microseconds.
+const PLANTED_LEAD_US: u64 = 200_000;
+
+/// The two kinds of records with deadlines.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Kind {
+    Lease,
+    Expiry,
+}
+
+#[derive(Debug)]
+pub(super) struct Records {
+    /// `None` until a read has chosen the timestamp at which it begins.
+    watch: Option<WatchLoop>,
+    leases: Schedule,
+    expiries: Schedule,
+    /// How often the schedules were reset.
+    pub(super) scans: u64,
+    outages: Outages,
+    pub(super) sweeps: Sweeps,
+    pub(super) planted: Planted<ReaperFault>,
+}
+
+impl Records {
+    pub(super) fn new(schedule_bytes: usize) -> Self {
+        Self {
+            watch: None,
+            leases: Schedule::new(RecordKey::LEASES, schedule_bytes),
+            expiries: Schedule::new(RecordKey::EXPIRIES, schedule_bytes),
+            scans: 0,
+            outages: Outages::default(),
+            sweeps: Sweeps::default(),
+            planted: Planted::default(),
+        }
+    }
+
+    /// Returns the reaper's time: all changes of records up to it are known, and it has passed.
+    pub(super) fn now_ts(&self) -> Option<Timestamp> {
+        self.watch.as_ref().map(WatchLoop::seen_ts)
+    }
+
+    pub(super) fn of(&self, kind: Kind) -> &Schedule {
+        match kind {
+            Kind::Lease => &self.leases,
+            Kind::Expiry => &self.expiries,
+        }
+    }
+
+    fn of_mut(&mut self, kind: Kind) -> &mut Schedule {
+        match kind {
+            Kind::Lease => &mut self.leases,
+            Kind::Expiry => &mut self.expiries,
+        }
+    }
+
+    /// Returns the next read of the watch.
+    pub(super) fn watch_call(&mut self, now_us: u64) -> Option<Call> {
+        let Some(watch) = &mut self.watch else {
+            let mode = ReadMode::AtTimestamp { kind: ReadKind::Snapshot, anywhere: false };
+            return Some(Call::Get { key: Bytes::from_static(RecordKey::LEASES), mode });
+        };
+        watch.next_call(now_us)
+    }
+
+    /// Takes in the answer to [`Records::watch_call`].
+    pub(super) fn watched(&mut self, answer: Answer, now_us: u64) -> Result<(), Failed> {
+        match self.watch.as_mut() {
+            None => self.begin_watch(&answer)?,
+            Some(watch) => match watch.answered(answer, now_us) {
+                Ok(events) => events.into_iter().flatten().for_each(|event| self.apply(event)),
+                Err(ClientError::WatchTooOld { .. }) => self.watch = None,
+                Err(_) => return Err(Failed),
+            },
+        }
+        self.now_ts().into_iter().for_each(|now_ts| self.outages.progress(now_ts, now_us));
+        Ok(())
+    }
+
+    fn begin_watch(&mut self, answer: &Answer) -> Result<(), Failed> {
+        let Ok(Outcome::Value { basis: Basis::AsOf(now_ts), .. }) = *answer else {
+            return Err(Failed);
+        };
+        let (_, end) = Prefix(RecordKey::LEASES).into_bounds();
+        let span = ScanSpan::new(Bytes::from_static(RecordKey::EXPIRIES), end);
+        self.watch = Some(WatchLoop::after(span, now_ts));
+        self.rescan();
+        Ok(())
+    }
+
+    fn rescan(&mut self) {
+        self.scans += 1;
+        self.leases.reset();
+        self.expiries.reset();
+    }
+
+    fn apply(&mut self, WatchEvent { change, commit_ts }: WatchEvent) {
+        match change {
+            DataChange::Put { key, value } => {
+                self.forget(&key);
+                self.learn(&key, &value, commit_ts);
+            }
+            DataChange::Delete { key } => self.forget(&key),
+            DataChange::DeleteSpan(_) => self.rescan(),
+        }
+    }
+
+    fn forget(&mut self, key: &[u8]) {
+        self.leases.remove(key);
+        self.expiries.remove(key);
+    }
+
+    /// Schedules a record. A malformed expiry is ignored, and a malformed lease counts as live.
+    fn learn(&mut self, key: &[u8], value: &[u8], version_ts: Timestamp) {
+        let lead_us = if self.planted.is(ReaperFault::EarlyDeadline) { PLANTED_LEAD_US } else { 0 };
+        let after = |ttl_us: u64, has_ended| {
+            let due_ts = version_ts.saturating_add_us(ttl_us.saturating_sub(lead_us));
+            Entry { version_ts, due_ts, has_ended, failures: 0 }
+        };
+        match (RecordKey::parse(key), ExpiryRecord::from_bytes(value)) {
+            (Some(RecordKey::Lease(_)), _) if value == LEASE_ENDED => {
+                self.leases.insert(key, after(0, true));
+            }
+            (Some(RecordKey::Lease(lease)), _) => {
+                self.leases.insert(key, after(ttl_us(lease), false))
+            }
+            (Some(RecordKey::Expiry(_)), Some(ExpiryRecord::After { ttl_us })) => {
+                self.expiries.insert(key, after(ttl_us, false));
+            }
+            (Some(RecordKey::Expiry(_)), Some(ExpiryRecord::Lease(_))) => {
+                self.sweeps.count_attachment();
+            }
+            _ => {}
+        }
+    }
+
+    /// Returns the read of the next page of a scan, if one is due.
+    pub(super) fn scan_call(&mut self, kind: Kind) -> Option<Call> {
+        let now_ts = self.now_ts()?;
+        self.of_mut(kind).next_page(now_ts).map(calls::scan)
+    }
+
+    /// Takes in the answer to [`Records::scan_call`], unless the scan has begun again since.
+    pub(super) fn scanned(&mut self, kind: Kind, scan: u64, answer: Answer) -> Result<(), Failed> {
+        if scan != self.scans {
+            return Ok(());
+        }
+        let page = page_of(answer).inspect_err(|_| self.of_mut(kind).page_failed())?;
+        if !self.planted.is(ReaperFault::NoScan) {
+            page.rows.iter().for_each(|row| self.learn(&row.key, &row.value, row.version_ts));
+        }
+        self.of_mut(kind).page_read(page.resume);
+        Ok(())
+    }
+
+    /// Removes and returns a lease that has ended, or whose time is over.
+    pub(super) fn take_due_lease(&mut self) -> Option<(LeaseId, Entry)> {
+        let now_ts = self.now_ts()?;
+        loop {
+            let (key, entry) = self.leases.take_due(now_ts)?;
+            let Some(RecordKey::Lease(lease)) = RecordKey::parse(&key) else { continue };
+            let due_ts = self.outages.earliest_expiry(ttl_us(lease));
+            if entry.has_ended || due_ts <= now_ts || self.planted.is(ReaperFault::NoGrace) {
+                return Some((lease, entry));
+            }
+            self.leases.insert(&key, Entry { due_ts, ..entry });
+        }
+    }
+
+    /// Removes and returns a batch of expiries that are due.
+    pub(super) fn take_due_expiries(&mut self) -> Option<Vec<(Bytes, Entry)>> {
+        let (now_ts, mut batch, mut bytes) = (self.now_ts()?, Vec::new(), 0);
+        while batch.len() < BATCH_KEYS
+            && bytes < BATCH_BYTES
+            && let Some((key, entry)) = self.expiries.take_due(now_ts)
+        {
+            bytes += key.len();
+            batch.push((key, entry));
+        }
+        Some(batch).filter(|batch| !batch.is_empty())
+    }
+
+    /// Schedules a record again, after a pause that doubles with each failure.
+    pub(super) fn retry(&mut self, kind: Kind, key: &[u8], entry: Entry) {
+        let [first_us, longest_us] = RETRY_US;
+        let pause_us = longest_us.min(first_us << entry.failures.min(16));
+        self.postpone(kind, key, entry, pause_us);
+    }
+
+    /// Schedules a record again. Without a watch, the next scan does.
+    pub(super) fn postpone(&mut self, kind: Kind, key: &[u8], entry: Entry, pause_us: u64) {
+        let Some(now_ts) = self.now_ts() else { return };
+        let (due_ts, failures) =
+            (now_ts.saturating_add_us(pause_us), entry.failures.saturating_add(1));
+        self.of_mut(kind).insert(key, Entry { due_ts, failures, ..entry });
+    }
+}
+
+pub(super) fn ttl_us(lease: LeaseId) -> u64 {
+    u64::try_from(lease.ttl().as_micros()).unwrap_or(u64::MAX)
+}

@@ -1,0 +1,144 @@
+//! The earliest deadlines of one kind of record, in bounded memory.
+//!
+//! Invariant: once its scan has ended, each record that is due before `horizon_ts` is in the
+//! schedule or in a job. The watch adds those that are written during the scan.
+//!
+//! A full schedule drops its latest entry, and lowers the horizon to that deadline. When the time
+//! reaches the horizon, the records are scanned again.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use palisade_clock::Timestamp;
+use palisade_wire::Prefix;
+
+use crate::calls::ScanSpan;
+
+/// The memory of a schedule, in bytes: about 100,000 short keys.
+pub(super) const SCHEDULE_BYTES: usize = 16 << 20;
+
+/// The memory of an entry beside its key, about.
+const ENTRY_BYTES: usize = 144;
+
+/// What the reaper knows of a record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Entry {
+    /// The version of the record.
+    pub(super) version_ts: Timestamp,
+    /// When the reaper next acts on it.
+    pub(super) due_ts: Timestamp,
+    /// True for a lease that has ended.
+    pub(super) has_ended: bool,
+    /// The number of jobs that have failed on this version.
+    pub(super) failures: u32,
+}
+
+#[derive(Debug)]
+pub(super) struct Schedule {
+    prefix: &'static [u8],
+    /// By the key of the record.
+    entries: BTreeMap<Bytes, Entry>,
+    by_time: BTreeSet<(Timestamp, Bytes)>,
+    bytes: usize,
+    limit_bytes: usize,
+    horizon_ts: Timestamp,
+    /// The records that the present scan has not returned yet.
+    unscanned: Option<ScanSpan>,
+    /// True while a page of the scan is requested.
+    is_reading: bool,
+}
+
+impl Schedule {
+    /// Returns an empty schedule of the records with a prefix. Its scan is due.
+    pub(super) fn new(prefix: &'static [u8], limit_bytes: usize) -> Self {
+        Self {
+            prefix,
+            entries: BTreeMap::new(),
+            by_time: BTreeSet::new(),
+            bytes: 0,
+            limit_bytes,
+            horizon_ts: Timestamp::ZERO,
+            unscanned: None,
+            is_reading: false,
+        }
+    }
+
+    /// Forgets all records, and makes a scan due.
+    pub(super) fn reset(&mut self) {
+        *self = Self::new(self.prefix, self.limit_bytes);
+    }
+
+    /// Returns true if there may be records.
+    pub(super) fn has_records(&self) -> bool {
+        !self.entries.is_empty() || self.horizon_ts < Timestamp::MAX || self.unscanned.is_some()
+    }
+
+    pub(super) fn is_scanning(&self) -> bool {
+        self.unscanned.is_some()
+    }
+
+    /// Returns when an entry or a scan is due.
+    pub(super) fn next_due_ts(&self) -> Timestamp {
+        self.by_time.first().map_or(self.horizon_ts, |(due_ts, _)| self.horizon_ts.min(*due_ts))
+    }
+
+    /// Adds a record, unless a later version of it is known.
+    pub(super) fn insert(&mut self, key: &[u8], entry: Entry) {
+        if self.entries.get(key).is_some_and(|known| known.version_ts > entry.version_ts) {
+            return;
+        }
+        self.remove(key);
+        if entry.due_ts >= self.horizon_ts {
+            return;
+        }
+        // A copy does not keep the page in memory.
+        let key = Bytes::copy_from_slice(key);
+        self.bytes += ENTRY_BYTES + key.len();
+        self.by_time.insert((entry.due_ts, key.clone()));
+        self.entries.insert(key, entry);
+        while self.bytes > self.limit_bytes
+            && let Some((due_ts, latest)) = self.by_time.last().cloned()
+        {
+            self.horizon_ts = self.horizon_ts.min(due_ts);
+            self.remove(&latest);
+        }
+    }
+
+    pub(super) fn remove(&mut self, key: &[u8]) -> Option<Entry> {
+        let (key, entry) = self.entries.remove_entry(key)?;
+        self.bytes -= ENTRY_BYTES + key.len();
+        self.by_time.remove(&(entry.due_ts, key));
+        Some(entry)
+    }
+
+    /// Removes and returns the earliest record, if it is due.
+    pub(super) fn take_due(&mut self, now_ts: Timestamp) -> Option<(Bytes, Entry)> {
+        let (_, key) = self.by_time.first().filter(|(due_ts, _)| *due_ts <= now_ts)?.clone();
+        self.remove(&key).map(|entry| (key, entry))
+    }
+
+    /// Returns the span of the next page to read. The scan waits while entries are due, so that a
+    /// backlog is read once, at the pace at which it is deleted.
+    pub(super) fn next_page(&mut self, now_ts: Timestamp) -> Option<ScanSpan> {
+        if self.is_reading || self.by_time.first().is_some_and(|(due_ts, _)| *due_ts <= now_ts) {
+            return None;
+        }
+        if self.unscanned.is_none() && self.horizon_ts <= now_ts {
+            self.unscanned = Some(ScanSpan::over(Prefix(self.prefix)));
+            self.horizon_ts = Timestamp::MAX;
+        }
+        self.is_reading = self.unscanned.is_some();
+        self.unscanned.clone()
+    }
+
+    /// Records that a page was read, after which the scan resumes at a key or ends.
+    pub(super) fn page_read(&mut self, resume: Option<Bytes>) {
+        let rest = self.unscanned.take().zip(resume).map(|(span, resume)| span.split(resume).1);
+        (self.unscanned, self.is_reading) = (rest.filter(|span| !span.is_empty()), false);
+    }
+
+    /// Records that a page could not be read.
+    pub(super) fn page_failed(&mut self) {
+        self.is_reading = false;
+    }
+}

@@ -1,0 +1,126 @@
+//! Expiries in a transaction. Their records are buffered like other writes.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use palisade_wire::{BytesLike, Expiry, LEASE_LIVE, Prefix, RecordKey, Write};
+
+use super::Transaction;
+use crate::{
+    ClientError,
+    calls::ScanSpan,
+    expiry::records::{check_expiring_key, record_writes},
+};
+
+impl Transaction {
+    /// Writes a key that the database deletes later, like
+    /// [`Client::put_expiring`](crate::Client::put_expiring). A time to live counts from the
+    /// commit. The write is buffered, and waits for nothing.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Transaction::put`], and [`ClientError::InvalidExpiry`]. The commit fails with
+    /// [`ClientError::LeaseEnded`] or [`ClientError::ExpiryUnavailable`]. None is retryable.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
+    /// # let mut tx = client.begin();
+    /// tx.put_expiring("reservation/7", "ann", std::time::Duration::from_secs(600))?;
+    /// # Ok::<(), Error>(()) }).unwrap();
+    /// ```
+    pub fn put_expiring(
+        &mut self,
+        key: impl BytesLike,
+        value: impl BytesLike,
+        expiry: impl Into<Expiry>,
+    ) -> Result<(), ClientError> {
+        let key = key.into_bytes_like();
+        check_expiring_key(&key)?;
+        self.put(key.clone(), value)?;
+        self.expire(key, expiry)
+    }
+
+    /// Sets the expiry of the value that a key has after the commit. Has no effect on a key without
+    /// a value. A later [`Transaction::put`] of the key takes it back; arithmetic does not.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Transaction::put_expiring`].
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
+    /// # let mut tx = client.begin();
+    /// tx.add("requests/ann", 1)?;
+    /// tx.expire("requests/ann", std::time::Duration::from_secs(60))?;
+    /// # Ok::<(), Error>(()) }).unwrap();
+    /// ```
+    pub fn expire(
+        &mut self,
+        key: impl BytesLike,
+        expiry: impl Into<Expiry>,
+    ) -> Result<(), ClientError> {
+        self.set_expiry(&key.into_bytes_like(), Some(expiry.into()))
+    }
+
+    /// Removes the expiry of a key, and keeps its value.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Transaction::put_expiring`].
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
+    /// # let mut tx = client.begin();
+    /// if tx.get_for_update("reservation/7").await?.is_some() {
+    ///     tx.persist("reservation/7")?;
+    /// }
+    /// # Ok::<(), Error>(()) }).unwrap();
+    /// ```
+    pub fn persist(&mut self, key: impl BytesLike) -> Result<(), ClientError> {
+        self.set_expiry(&key.into_bytes_like(), None)
+    }
+
+    fn set_expiry(&mut self, key: &[u8], expiry: Option<Expiry>) -> Result<(), ClientError> {
+        check_expiring_key(key)?;
+        self.has_expiries = true;
+        record_writes(key, expiry).try_for_each(|Write { key, value }| {
+            self.buffer(|writes| writes.set(key, value.stored()))
+        })
+    }
+
+    /// Removes the expiry that this transaction has set for a key, which it writes again.
+    pub(super) fn take_expiry_back(&mut self, key: &Bytes) -> Result<(), ClientError> {
+        if self.has_expiries && self.writes.get(&RecordKey::Expiry(key).to_bytes()).is_some() {
+            return self.set_expiry(key, None);
+        }
+        Ok(())
+    }
+
+    /// Checks that the buffered expiries may commit, and locks their leases. An earlier lock would
+    /// delay the renewals for as long as the transaction runs.
+    pub(super) async fn admit_expiries(&mut self) -> Result<(), ClientError> {
+        if !self.has_expiries {
+            return Ok(());
+        }
+        self.client.require_expiry().await?;
+        let mut leases = BTreeSet::new();
+        for (key, _) in self.writes.rows_in(&ScanSpan::over(Prefix(RecordKey::ATTACHMENTS))) {
+            if let Some(RecordKey::Attachment(lease, _)) = RecordKey::parse(key) {
+                leases.insert(lease);
+            }
+        }
+        for lease in leases {
+            let stored = Box::pin(self.get(RecordKey::Lease(lease).to_bytes())).await?;
+            if stored.as_deref() != Some(LEASE_LIVE) {
+                return Err(ClientError::LeaseEnded { lease });
+            }
+        }
+        Ok(())
+    }
+}

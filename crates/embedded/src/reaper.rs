@@ -1,0 +1,73 @@
+//! The thread that deletes expired keys. It starts with the first record of an expiry or a lease.
+
+use std::{
+    io,
+    thread::{self, JoinHandle},
+    time::Duration,
+};
+
+use futures_lite::future::block_on;
+use palisade_client::{Client, ClientError, routing::Call};
+use palisade_wire::RecordKey;
+use parking_lot::Mutex;
+
+/// How long an open waits for overdue keys to be deleted.
+const OVERDUE_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Runs the reaper of a database, until the database closes or stops.
+pub(crate) struct ReaperThread {
+    client: Client,
+    thread: Mutex<Option<JoinHandle<()>>>,
+}
+
+impl ReaperThread {
+    /// Starts nothing yet. The client must not keep the database open.
+    pub(crate) fn new(client: Client) -> Self {
+        Self { client, thread: Mutex::new(None) }
+    }
+
+    /// Starts the thread if the database has records, or if that can't be read now. Deletes the
+    /// overdue keys first: a short-lived program would otherwise read them each time.
+    pub(crate) fn start_for_stored(&self) -> io::Result<()> {
+        let client = self.client.internal();
+        match palisade_client::block_on(client.has_expiries()) {
+            Ok(false) => return Ok(()),
+            // If the database stops meanwhile, its first call reports that.
+            Ok(true) => drop(block_on(client.reap_overdue(OVERDUE_TIMEOUT))),
+            Err(_) => {}
+        }
+        self.start()
+    }
+
+    /// Starts the thread if a call writes a record.
+    ///
+    /// # Errors
+    ///
+    /// [`ClientError::NoResources`]. The call must not run then: its key would not expire.
+    pub(crate) fn start_for(&self, call: &Call) -> Result<(), ClientError> {
+        match call {
+            Call::Commit { commit, .. }
+                if commit.writes.iter().any(|write| RecordKey::parse(&write.key).is_some()) =>
+            {
+                self.start().map_err(|error| ClientError::NoResources(error.to_string()))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn start(&self) -> io::Result<()> {
+        let mut thread = self.thread.lock();
+        if thread.is_none() {
+            let client = self.client.clone();
+            // The client's own `block_on` would run the calls one after the other.
+            let reap = move || drop(block_on(client.internal().reap()));
+            *thread = Some(thread::Builder::new().name("palisade-reaper".to_owned()).spawn(reap)?);
+        }
+        Ok(())
+    }
+
+    /// Returns the thread if it has started. It ends once the database is closed.
+    pub(crate) fn take_thread(&mut self) -> Option<JoinHandle<()>> {
+        self.thread.get_mut().take()
+    }
+}
