@@ -29,7 +29,7 @@ impl KeySet {
         Self::of_spans(bounds.map(|(begin, end)| Span { begin, end }.without_zero_bounds()))
     }
 
-    fn of_spans(spans: impl Iterator<Item = Span>) -> Self {
+    pub(super) fn of_spans(spans: impl Iterator<Item = Span>) -> Self {
         let mut spans: Vec<_> = spans.collect();
         spans.sort_unstable_by(|one, other| one.begin.cmp(&other.begin));
         spans.dedup_by(|next, kept| {

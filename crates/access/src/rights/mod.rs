@@ -9,12 +9,16 @@
 
 mod denial;
 mod key_set;
+mod system_keys;
 
 use bytes::Bytes;
-use palisade_wire::{Commit, Locking, Operation, Protection, ReadKind, Request, ScanRequest, Span};
+use palisade_wire::{
+    Commit, Locking, Operation, Protection, ReadKind, Request, ScanRequest, Span, is_system_key,
+};
 
 pub use denial::{Denial, request_kind};
 pub use key_set::KeySet;
+use system_keys::{covers, owns_record, records_of};
 
 /// All that the roles of a user grant. None of the three rights implies another.
 ///
@@ -105,7 +109,7 @@ impl Rights {
     }
 
     fn check_scan(&self, scan: &ScanRequest, kind: &ReadKind) -> Result<(), Denial> {
-        let is_in = |keys: &KeySet| keys.covers(&scan.begin, scan.end.as_deref());
+        let is_in = |keys: &KeySet| covers(keys, &scan.begin, scan.end.as_deref());
         let span = || Span { begin: scan.begin.clone(), end: scan.end.clone() };
         require(is_in(&self.read), || Denial::ReadSpan(span()))?;
         require(!locks_exclusively(kind) || is_in(&self.write), || Denial::WriteSpan(span()))
@@ -115,7 +119,7 @@ impl Rights {
         commit.writes.iter().try_for_each(|write| self.check_write(&write.key))?;
         commit.keys_read().try_for_each(|key| self.check_read(key))?;
         for span in commit.deleted_spans() {
-            let is_granted = self.write.covers(&span.begin, span.end.as_deref());
+            let is_granted = covers(&self.write, &span.begin, span.end.as_deref());
             require(is_granted, || Denial::WriteSpan(span.clone()))?;
         }
         // The keys of staged chunks were checked on their arrival.
@@ -123,11 +127,23 @@ impl Rights {
     }
 
     fn check_read(&self, key: &Bytes) -> Result<(), Denial> {
-        require(self.read.holds(key), || Denial::Read(key.clone()))
+        require(self.holds(&self.read, key), || Denial::Read(key.clone()))
     }
 
     fn check_write(&self, key: &Bytes) -> Result<(), Denial> {
-        require(self.write.holds(key), || Denial::Write(key.clone()))
+        require(self.holds(&self.write, key), || Denial::Write(key.clone()))
+    }
+
+    fn holds(&self, granted: &KeySet, key: &[u8]) -> bool {
+        if is_system_key(key) {
+            return granted.is_all() || owns_record(&self.write, key);
+        }
+        granted.holds(key)
+    }
+
+    /// Returns the keys whose ranges the user must know: those of its grants, and their records.
+    pub fn routed_keys(&self) -> KeySet {
+        self.read.union(&self.write).union(&records_of(&self.write))
     }
 
     fn check_writes_any(&self) -> Result<(), Denial> {

@@ -1,7 +1,7 @@
 //! Decides what the report of one shard calls for.
 
 use palisade_base::Planted;
-use palisade_wire::{MAX_KEY_BYTES, Mode, PeerAddress, RangeId};
+use palisade_wire::{MAX_KEY_BYTES, Mode, PeerAddress, RangeId, RecordKey};
 
 use super::{
     affinity::{Affinity, Step},
@@ -219,6 +219,7 @@ impl<'a> Rules<'a> {
         key: &[u8],
         reason: Reason,
     ) -> Option<Action> {
+        let key = RecordKey::public_bound(key);
         let divides = known.holds(key) && known.start != key && key.len() <= MAX_KEY_BYTES;
         if !divides || self.range_count >= MAX_RANGES {
             return None;

@@ -47,7 +47,7 @@ impl UserView {
     /// Returns the filter for some rights, or `None` if they need none.
     pub fn of(rights: &Rights) -> Option<Self> {
         (!rights.sees_all_keys()).then(|| Self {
-            keys: VisibleKeys::new(&rights.read.union(&rights.write)),
+            keys: VisibleKeys::new(&rights.routed_keys()),
             readable: rights.read.clone(),
             page_query: None,
         })
