@@ -39,7 +39,7 @@ use crate::{
         refusals::{ConnectionError, Refusals, Side},
     },
     reactor::{kernel_entries, sleep, yield_now},
-    shard_command::ShardCommand,
+    shard_command::{ReaperDuty, ShardCommand},
     signal::Signal,
     tables::NodeTables,
     time::ShardClock,
@@ -580,6 +580,10 @@ impl Executor {
             failed_connections: self.refusals.counts(),
             peer_queued_bytes: peers.map(|(at, peer)| (*at, peer.queued_bytes())).collect(),
         }
+    }
+
+    pub(crate) fn reaper_duty(&self) -> ReaperDuty {
+        ReaperDuty::of(self.runtime.borrow().shard())
     }
 
     /// Returns true if no replica needs ticks.

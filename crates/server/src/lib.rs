@@ -26,6 +26,7 @@ mod node;
 mod planted;
 mod process_metrics;
 mod reactor;
+mod reaper;
 mod secrets;
 mod shard_command;
 mod signal;

@@ -55,6 +55,7 @@ use crate::{
         refusals::Side,
     },
     reactor::{ExecutorChoice, ExecutorThread, IdleThread, TcpListener, sleep, spawn},
+    reaper,
     secrets::{SecretError, read_secrets},
     shard_command::ShardCommand,
     stop_signals::stop_signals,
@@ -109,6 +110,9 @@ pub enum StartError {
     /// The thread of the clock cannot start.
     #[error("the thread of the clock cannot start: {0}")]
     Clock(io::Error),
+    /// The thread that deletes expired keys cannot start.
+    #[error("the thread that deletes expired keys cannot start: {0}")]
+    Reaper(io::Error),
     /// The secret of the cluster or the encryption key cannot be read.
     #[error(transparent)]
     Secret(#[from] SecretError),
@@ -241,6 +245,9 @@ pub fn run(mut config: Config, started: impl FnOnce()) -> Result<(), StartError>
             let clock = times.start_clock(&config, shape, &data_dir, &senders)?;
             data_dir.begin_monitoring(&[])?;
             versions.follow(data_dir.clone(), recorded.is_none().then_some(shape.first_version))?;
+            let key = secrets.first().map(|secret| secret.key(AccessRole::Admin));
+            let access = Access::new(&config, network.own_client_address(ShardId(0)), key);
+            reaper::spawn(access, senders.clone()).map_err(StartError::Reaper)?;
             Ok(Some(clock))
         });
     }
@@ -605,6 +612,7 @@ async fn run_shard(start: ShardThread) -> Result<(), StartError> {
                     ShardCommand::Drain => obeying.inbox.push(Input::Drain),
                     // Fails if the asker has given up.
                     ShardCommand::Report(reply) => drop(reply.send(obeying.report())),
+                    ShardCommand::ReaperDuty(reply) => drop(reply.send(obeying.reaper_duty())),
                     ShardCommand::Ping(reply) => drop(reply.send(())),
                     ShardCommand::CheckToken(hash, reply) => {
                         drop(reply.send(obeying.log_in(Claim::Token(hash))));

@@ -67,6 +67,11 @@ impl Access {
         }
         Self { cluster_id, node: config.node, addresses, builder }
     }
+
+    /// Connects a client whose connections are tasks of this thread.
+    pub(crate) async fn connect_local(&self) -> Result<Client, ClientError> {
+        self.builder.connect_local_to(self.addresses.clone()).await
+    }
 }
 
 /// Reads the state of the cluster for the page, and keeps the latest response.

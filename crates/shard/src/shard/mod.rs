@@ -4,6 +4,7 @@
 //! the shard.
 
 mod driver;
+mod expiry;
 mod immediate_reads;
 mod inputs;
 mod load;

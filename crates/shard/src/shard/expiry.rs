@@ -1,0 +1,31 @@
+//! What a node needs to know to run the reaper only in a cluster that uses expiry.
+
+use bytes::Bytes;
+use palisade_base::Work;
+use palisade_storage::LoadedRows;
+use palisade_wire::{KeySpan, Prefix, RangeId, RecordKey, ScanRequest};
+
+use super::Shard;
+
+impl Shard {
+    /// Returns true if this shard leads range 0, so that its node is to run the reaper.
+    pub fn leads_control_plane(&self) -> bool {
+        self.replicas.sequences(RangeId::CONTROL)
+    }
+
+    /// Returns true if a replica here covers all expiries and leases, and has none. A follower may
+    /// lag, so the caller must ask again from time to time.
+    pub fn has_no_expiries(&self) -> bool {
+        let (_, end) = Prefix(RecordKey::LEASES).into_bounds();
+        let known = self.range_map().find(RecordKey::EXPIRIES);
+        let is_member = known.members.contains(&self.config.at);
+        let Some(replica) = self.replicas.get(known.range).filter(|_| is_member) else {
+            return false;
+        };
+        let (range, begin) = (known.range, Bytes::from_static(RecordKey::EXPIRIES));
+        let scan = ScanRequest { range, begin, end, backward: false, max_rows: 1, after_ts: None };
+        let (loaded, work) = (LoadedRows::default(), &mut Work::new(u32::MAX));
+        let page = replica.engine().scan(&scan, None, &loaded, work);
+        page.is_ok_and(|page| page.rows.is_empty() && page.resume.is_none())
+    }
+}
