@@ -2,11 +2,14 @@
 
 use bytes::Bytes;
 
-use crate::{BackupError, change::Change, database::DatabaseRows, state::State};
+use crate::{
+    BackupError, change::Change, database::DatabaseRows, expiries::CurrentRows, state::State,
+};
 
 /// Where rows are read.
 pub(crate) enum Source<'a> {
     Database(Box<DatabaseRows>),
+    Snapshot(Box<CurrentRows>),
     Backup(&'a mut State),
 }
 
@@ -14,6 +17,7 @@ impl Source<'_> {
     async fn next(&mut self) -> Result<Option<(Bytes, Bytes)>, BackupError> {
         match self {
             Self::Database(rows) => Ok(rows.next().await?),
+            Self::Snapshot(rows) => Ok(rows.next().await?),
             Self::Backup(state) => state.next().await,
         }
     }

@@ -13,7 +13,7 @@ use crate::{
     BackupError, Summary,
     change::Change,
     changes::{Changes, Source},
-    database::DatabaseRows,
+    expiries::CurrentRows,
     file::{Header, Reader, Stream, Writer},
     state::State,
 };
@@ -109,8 +109,8 @@ impl<'a> Content<'a> {
         mut write: impl FnMut(&Change) -> Result<(), BackupError>,
     ) -> Result<u64, BackupError> {
         let _protected = self.client.internal().protect_backup(self.header.at_ts);
-        let rows = DatabaseRows::at(self.client, self.snapshot);
-        let (from, to) = (Source::Backup(&mut self.earlier), Source::Database(Box::new(rows)));
+        let rows = CurrentRows::at(self.client, self.snapshot);
+        let (from, to) = (Source::Backup(&mut self.earlier), Source::Snapshot(Box::new(rows)));
         let mut changes = Changes::new(from, to).await?;
         while let Some(change) = changes.next().await? {
             write(&change)?;

@@ -3,14 +3,14 @@
 use std::ops::Bound;
 
 use bytes::Bytes;
-use palisade_client::{Client, ClientError, Commit, Rejection, Rows, Snapshot};
+use palisade_client::{Client, ClientError, Commit, Rejection, Row, Rows, Snapshot};
 
 use crate::change::Change;
 
 /// How often a call is tried, each time for as long as the client's time limit.
 const TRIES: u32 = 20;
 
-/// Reads all rows in the order of their keys.
+/// Reads all rows in the order of their keys, including those of system keys.
 pub(crate) struct DatabaseRows {
     client: Client,
     snapshot: Snapshot,
@@ -25,7 +25,7 @@ pub(crate) struct DatabaseRows {
 impl DatabaseRows {
     /// Reads the rows of a snapshot.
     pub(crate) fn at(client: &Client, snapshot: Snapshot) -> Self {
-        let rows = snapshot.scan(..).rows();
+        let rows = snapshot.scan(..).with_system_keys().rows();
         let client = client.clone();
         Self { client, snapshot, renews: false, rows, last_key: None, failures: 0 }
     }
@@ -36,15 +36,27 @@ impl DatabaseRows {
         Self { renews: true, ..Self::at(client, client.snapshot()) }
     }
 
-    /// Returns the next row, or `None` after the last one.
+    /// Skips the rows up to a key.
+    pub(crate) fn after(mut self, key: Bytes) -> Self {
+        self.last_key = Some(key);
+        self.resume();
+        self
+    }
+
+    /// Returns the next key and value, or `None` after the last one.
     pub(crate) async fn next(&mut self) -> Result<Option<(Bytes, Bytes)>, ClientError> {
+        Ok(self.next_row().await?.map(|row| (row.key, row.value)))
+    }
+
+    /// Returns the next row, or `None` after the last one.
+    pub(crate) async fn next_row(&mut self) -> Result<Option<Row>, ClientError> {
         loop {
             match self.rows.next().await.transpose() {
                 Ok(row) => {
                     self.failures = 0;
                     let Some(row) = row else { return Ok(None) };
                     self.last_key = Some(row.key.clone());
-                    return Ok(Some((row.key, row.value)));
+                    return Ok(Some(row));
                 }
                 Err(ClientError::SnapshotTooOld { .. }) if self.renews => {
                     self.snapshot = self.client.snapshot();
@@ -52,16 +64,20 @@ impl DatabaseRows {
                 Err(error) if error.is_retryable() && self.failures < TRIES => self.failures += 1,
                 Err(error) => return Err(error),
             }
-            let begin = self.last_key.as_ref().map_or(Bound::Unbounded, Bound::Excluded);
-            self.rows = self.snapshot.scan((begin, Bound::Unbounded)).rows();
+            self.resume();
         }
+    }
+
+    fn resume(&mut self) {
+        let begin = self.last_key.as_ref().map_or(Bound::Unbounded, Bound::Excluded);
+        self.rows = self.snapshot.scan((begin, Bound::Unbounded)).with_system_keys().rows();
     }
 }
 
 /// Repeats a call that has the same effect each time, while its error is retryable.
-pub(crate) async fn repeat<F: Future<Output = Result<(), ClientError>>>(
+pub(crate) async fn repeat<T, F: Future<Output = Result<T, ClientError>>>(
     call: impl Fn() -> F,
-) -> Result<(), ClientError> {
+) -> Result<T, ClientError> {
     for _ in 1..TRIES {
         match call().await {
             Err(error) if error.is_retryable() => {}

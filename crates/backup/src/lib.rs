@@ -49,6 +49,7 @@ mod changes;
 mod create;
 mod database;
 mod encrypted;
+mod expiries;
 mod file;
 mod restore;
 mod state;

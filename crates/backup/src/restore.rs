@@ -10,6 +10,7 @@ use crate::{
     BackupError, Summary,
     changes::{Changes, Source},
     database::{DatabaseRows, repeat, write},
+    expiries::rewrite_expiries,
     state::State,
 };
 
@@ -51,7 +52,7 @@ pub async fn verify(paths: &[PathBuf], keys: &[EncryptionKey]) -> Result<Summary
 /// In between, the database refuses all other reads and commits with
 /// [`Rejection::Restoring`](palisade_client::Rejection::Restoring). It goes on refusing them after
 /// an error or a crash: repeat the call with `replaces`. Rows that are there already are not
-/// written again.
+/// written again. Keys keep their expiries, and each time to live starts again.
 ///
 /// # Errors
 ///
@@ -84,6 +85,7 @@ pub async fn restore(
         return Err(BackupError::NotEmpty);
     }
     let changes = write_changes(client, &mut State::open(paths, keys)?).await?;
+    rewrite_expiries(client).await?;
     let mut state = State::open(paths, keys)?;
     let rows = Source::Database(Box::new(DatabaseRows::present(client)));
     let mut left = Changes::new(rows, Source::Backup(&mut state)).await?;

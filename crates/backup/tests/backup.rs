@@ -14,6 +14,7 @@ use std::{
         atomic::{AtomicU64, Ordering::Relaxed},
     },
     thread,
+    time::Duration,
 };
 
 use futures_lite::future::{block_on, poll_once};
@@ -342,5 +343,51 @@ fn large_values_are_restored() {
         create(&source, &[], &path, &[]).await.unwrap();
         restore(&target, &[path], &[], false).await.unwrap();
         assert!(content(&target).await.into_iter().eq(content(&source).await));
+    });
+}
+
+/// Returns the keys that expire.
+async fn expiring(client: &Client) -> Vec<Vec<u8>> {
+    let mut keys = Vec::new();
+    for key in content(client).await.into_keys() {
+        keys.extend(client.expiry(&key).await.unwrap().map(|_| key));
+    }
+    keys
+}
+
+#[test]
+fn restore_keeps_current_expiries_and_revives_no_stale_ones() {
+    block_on(async {
+        let (client, hour) = (open(), Duration::from_secs(3_600));
+        let dir = tempfile::tempdir().unwrap();
+        let paths = ["full", "changes"].map(|name| dir.path().join(name));
+        // The last key is restored after its record.
+        let many = (0..300).map(|number| format!("key {number}").into_bytes());
+        let lease = client.grant_lease(hour).await.unwrap();
+        for key in many.chain([b"\xff\xffz".to_vec()]) {
+            client.put_expiring(key, "1", hour).await.unwrap();
+        }
+        client.put_expiring("leased", "1", lease).await.unwrap();
+        client.put("key 1", "1").await.unwrap();
+        create(&client, &[], &paths[0], &[]).await.unwrap();
+        let at_first = expiring(&client).await;
+        // Only versions change, and no value.
+        client.put("key 2", "1").await.unwrap();
+        client.put_expiring("key 1", "1", hour).await.unwrap();
+        create(&client, &paths[..1], &paths[1], &[]).await.unwrap();
+        let at_last = expiring(&client).await;
+        assert!(at_first.len() == 301 && at_last.len() == 301 && at_first != at_last);
+
+        let other = open();
+        restore(&other, &paths, &[], false).await.unwrap();
+        assert_eq!(expiring(&other).await, at_last);
+        client.put("key 3", "other value").await.unwrap();
+        restore(&client, &paths[..1], &[], true).await.unwrap();
+        assert_eq!(expiring(&client).await, at_first);
+
+        for restored in [client, other] {
+            restored.with_timeout(hour).revoke_lease(lease).await.unwrap();
+            assert_eq!(restored.get("leased").await.unwrap(), None);
+        }
     });
 }

@@ -7,6 +7,7 @@ use palisade_clock::Timestamp;
 use palisade_control::{RangeDescriptor, RangeMap};
 use palisade_encryption::EncryptionKey;
 use palisade_shard::{Loss, StoppedRange, decide_transactions};
+use palisade_wire::{ExpiryRecord, RecordKey};
 
 use crate::{choice::complete_replicas, directory::Directory, error::SalvageError, single_copy};
 
@@ -115,10 +116,21 @@ impl Contents {
         self.ranges.iter().map(StoppedRange::last_ts).max().unwrap_or_default()
     }
 
-    /// Returns the keys and values in order, and the losses. Each call reads all tables.
+    /// Returns the keys and values in order, and the losses. Each call reads all tables, and twice
+    /// if there are expiries. Stale ones are left out: without versions, they would apply again.
     pub fn rows(&self) -> impl Iterator<Item = Result<(Bytes, Bytes), Loss>> {
-        let rows = self.ranges.iter().flat_map(StoppedRange::rows);
-        rows.map(|row| row.map(|(key, _, value)| (key, value)))
+        let rows = || self.ranges.iter().flat_map(StoppedRange::rows);
+        // Expiries have the order of their keys, so a second pass finds all of those.
+        let mut keys = rows().flatten().peekable();
+        let mut is_stale = move |record: &[u8], record_ts| {
+            let Some(RecordKey::Expiry(key)) = RecordKey::parse(record) else { return false };
+            while keys.next_if(|(other, ..)| other[..] < *key).is_some() {}
+            let key_ts = keys.peek().filter(|(other, ..)| other == key).map(|(_, ts, _)| *ts);
+            !ExpiryRecord::is_current(record_ts, key_ts)
+        };
+        let current =
+            rows().filter(move |row| !row.as_ref().is_ok_and(|(key, ts, _)| is_stale(key, *ts)));
+        current.map(|row| row.map(|(key, _, value)| (key, value)))
     }
 }
 

@@ -1,0 +1,89 @@
+//! Keeps the meaning of expiries, which depends on versions that a backup does not have.
+//!
+//! An expiry applies only if its record is not older than its key. So a backup leaves out the
+//! records that are older, and a restore writes all others once more, after their keys.
+
+use std::{collections::VecDeque, mem};
+
+use bytes::Bytes;
+use palisade_client::{Client, ClientError, Row, Snapshot};
+use palisade_wire::{ExpiryRecord, RecordKey};
+
+use crate::{
+    change::Change,
+    database::{DatabaseRows, repeat, write},
+};
+
+/// Records whose keys are read at once. Each key may have a large value.
+const READ_ROWS: usize = 32;
+
+/// Records that are written in one commit.
+const COMMIT_ROWS: usize = 200;
+
+/// Reads the rows of a snapshot, without its stale expiries.
+pub(crate) struct CurrentRows {
+    rows: DatabaseRows,
+    snapshot: Snapshot,
+    checked: VecDeque<Row>,
+}
+
+impl CurrentRows {
+    pub(crate) fn at(client: &Client, snapshot: Snapshot) -> Self {
+        let rows = DatabaseRows::at(client, snapshot.clone());
+        Self { rows, snapshot, checked: VecDeque::new() }
+    }
+
+    /// Returns the next row, or `None` after the last one.
+    pub(crate) async fn next(&mut self) -> Result<Option<(Bytes, Bytes)>, ClientError> {
+        while self.checked.is_empty() {
+            let mut records = Vec::new();
+            let after = loop {
+                match self.rows.next_row().await? {
+                    Some(row) if key_of(&row).is_some() => records.push(row),
+                    other if records.is_empty() => return Ok(other.map(|it| (it.key, it.value))),
+                    other => break other,
+                }
+                if records.len() == READ_ROWS {
+                    break None;
+                }
+            };
+            self.keep_current(records).await?;
+            self.checked.extend(after);
+        }
+        Ok(self.checked.pop_front().map(|row| (row.key, row.value)))
+    }
+
+    async fn keep_current(&mut self, records: Vec<Row>) -> Result<(), ClientError> {
+        let keys: Vec<_> = records.iter().filter_map(key_of).collect();
+        let values = repeat(|| self.snapshot.get_many(keys.clone())).await?;
+        for (record, value) in records.into_iter().zip(values) {
+            if ExpiryRecord::is_current(record.version_ts, value.map(|it| it.version_ts)) {
+                self.checked.push_back(record);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns the key whose expiry a row is, if it is one.
+fn key_of(row: &Row) -> Option<Bytes> {
+    match RecordKey::parse(&row.key)? {
+        RecordKey::Expiry(key) => Some(row.key.slice_ref(key)),
+        RecordKey::Attachment(..) | RecordKey::Lease(_) => None,
+    }
+}
+
+/// Writes all expiries again, so that none is older than its key. Their times to live restart.
+pub(crate) async fn rewrite_expiries(client: &Client) -> Result<(), ClientError> {
+    let mut rows = DatabaseRows::present(client).after(Bytes::from_static(RecordKey::EXPIRIES));
+    let mut batch = Vec::new();
+    while let Some((key, value)) = rows.next().await?
+        && key.starts_with(RecordKey::EXPIRIES)
+    {
+        batch.push(Change::Put { key, value });
+        if batch.len() == COMMIT_ROWS {
+            write(client, mem::take(&mut batch)).await?;
+        }
+    }
+    if batch.is_empty() { Ok(()) } else { write(client, batch).await }
+}
