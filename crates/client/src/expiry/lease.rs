@@ -17,7 +17,7 @@ use parking_lot::Mutex;
 use super::records::{renewal, revocation};
 use crate::{Client, ClientError, Committed, Rejection, calls::Call};
 
-/// The time limit of a renewal in the background. The client's own limit may be too short.
+/// The time limit of a renewal in the background, unless the time to live is shorter.
 const RENEWAL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The least time between two tries of a renewal.
@@ -51,12 +51,12 @@ impl Client {
     pub async fn lease(&self, ttl: Duration) -> Result<Lease, ClientError> {
         let sent = Instant::now();
         let id = self.grant_lease(ttl).await?;
-        let renewing = Some(self.with_timeout(RENEWAL_TIMEOUT));
+        let renewing = Some(self.with_timeout(RENEWAL_TIMEOUT.min(id.ttl())));
         let state = Mutex::new(State { renewing, valid_until: valid_until(id, sent) });
         let holder = Arc::new(Holder { id, state, ended: Event::new() });
         let lease = Lease { client: self.clone(), holder: holder.clone() };
         let renew = Arc::new(move || holder.clone().renew());
-        self.state.renewals.add(id, renew, sent + id.ttl() / 3)?;
+        self.state.renewals.add(id, renew, sent)?;
         Ok(lease)
     }
 
@@ -231,7 +231,7 @@ impl Drop for Lease {
 }
 
 impl Holder {
-    /// Sends a renewal. The future returns when the next one is due, if ever.
+    /// Sends a renewal. If that fails, the future returns when to try again.
     fn renew(self: Arc<Self>) -> BoxFuture<'static, Option<Instant>> {
         let sent = Instant::now();
         let start = |client: &Client| {
@@ -246,8 +246,8 @@ impl Holder {
             Ok(_) => {
                 let mut state = self.state.lock();
                 state.renewing.as_ref()?;
-                state.valid_until = valid_until(self.id, sent);
-                Some(sent + self.id.ttl() / 3)
+                state.valid_until = state.valid_until.max(valid_until(self.id, sent));
+                None
             }
             Err(error) if is_final(&error) => {
                 self.end();

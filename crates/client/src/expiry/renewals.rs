@@ -1,9 +1,10 @@
 //! Renews the leases of a client, on one thread that runs while there are any.
 //!
-//! The thread depends on no executor of the program, so a task that blocks delays no renewal.
+//! The thread depends on no executor of the program, so a task that blocks delays no renewal. A
+//! renewal does not wait for the one before, which may be stuck at a former leader.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fmt,
     sync::Arc,
     task::{Context, Poll, Waker},
@@ -21,7 +22,7 @@ use crate::ClientError;
 /// How long the thread waits for a new lease before it ends.
 const LINGER: Duration = Duration::from_secs(1);
 
-/// Starts one renewal of a lease. Its future returns when the next one is due, if ever.
+/// Starts one renewal of a lease. If that fails, its future returns when to try again.
 pub(super) type Renew = Arc<dyn Fn() -> BoxFuture<'static, Option<Instant>> + Send + Sync>;
 
 /// The leases that a client and its clones renew.
@@ -30,21 +31,21 @@ pub(crate) struct Renewals(Arc<Mutex<Timetable>>);
 
 #[derive(Default)]
 struct Timetable {
-    /// Each lease, with the time of its next renewal unless one is pending.
-    leases: BTreeMap<LeaseId, (Renew, Option<Instant>)>,
+    /// Each lease, with the time of its next renewal.
+    leases: BTreeMap<LeaseId, (Renew, Instant)>,
     /// The same times in their order.
-    due: BTreeMap<(Instant, LeaseId), Renew>,
+    due: BTreeSet<(Instant, LeaseId)>,
     /// `None` while no thread runs.
     thread: Option<Unparker>,
 }
 
 impl Renewals {
-    /// Begins to renew a lease at `due`.
+    /// Begins to renew a lease whose grant was `sent` then.
     ///
     /// # Errors
     ///
     /// [`ClientError::NoResources`] if the thread can't start.
-    pub(super) fn add(&self, id: LeaseId, renew: Renew, due: Instant) -> Result<(), ClientError> {
+    pub(super) fn add(&self, id: LeaseId, renew: Renew, sent: Instant) -> Result<(), ClientError> {
         let mut timetable = self.0.lock();
         match &timetable.thread {
             Some(thread) => drop(thread.unpark()),
@@ -57,17 +58,14 @@ impl Renewals {
                 timetable.thread = Some(unparker);
             }
         }
-        timetable.leases.insert(id, (renew, None));
-        timetable.plan(id, due);
+        timetable.insert(id, renew, next_after(id, sent));
         Ok(())
     }
 
     /// Starts no further renewal of a lease.
     pub(super) fn remove(&self, id: LeaseId) {
         let mut timetable = self.0.lock();
-        if let Some((_, Some(due))) = timetable.leases.remove(&id) {
-            timetable.due.remove(&(due, id));
-        }
+        timetable.remove(id);
         if let Some(thread) = timetable.thread.as_ref().filter(|_| timetable.leases.is_empty()) {
             thread.unpark();
         }
@@ -75,41 +73,57 @@ impl Renewals {
 }
 
 impl Timetable {
-    /// Sets the time of the next renewal, unless the lease was removed.
-    fn plan(&mut self, id: LeaseId, due: Instant) {
-        if let Some((renew, planned)) = self.leases.get_mut(&id) {
-            *planned = Some(due);
-            self.due.insert((due, id), renew.clone());
+    fn insert(&mut self, id: LeaseId, renew: Renew, due: Instant) {
+        self.leases.insert(id, (renew, due));
+        self.due.insert((due, id));
+    }
+
+    fn remove(&mut self, id: LeaseId) -> Option<(Renew, Instant)> {
+        let (renew, due) = self.leases.remove(&id)?;
+        self.due.remove(&(due, id));
+        Some((renew, due))
+    }
+
+    /// Makes the next renewal of a lease due at `latest`, unless it is earlier.
+    fn advance(&mut self, id: LeaseId, latest: Instant) {
+        if let Some((renew, due)) = self.remove(id) {
+            self.insert(id, renew, due.min(latest));
         }
     }
 
-    fn take_due(&mut self) -> Option<(LeaseId, Renew)> {
-        let first = self.due.first_entry().filter(|first| first.key().0 <= Instant::now())?;
-        let ((_, id), renew) = first.remove_entry();
-        self.leases.get_mut(&id)?.1 = None;
+    /// Returns a lease whose renewal is due, and plans the next one.
+    fn take_due(&mut self, now: Instant) -> Option<(LeaseId, Renew)> {
+        let (_, id) = *self.due.first().filter(|(due, _)| *due <= now)?;
+        let (renew, _) = self.remove(id)?;
+        self.insert(id, renew.clone(), next_after(id, now));
         Some((id, renew))
     }
 }
 
+fn next_after(lease: LeaseId, sent: Instant) -> Instant {
+    sent + lease.ttl() / 3
+}
+
 fn renew_until_idle(timetable: &Mutex<Timetable>, parker: &Parker) {
     let (waker, mut pending) = (Waker::from(parker.unparker()), FuturesUnordered::new());
-    let take_due = || timetable.lock().take_due();
+    let take_due = |now| timetable.lock().take_due(now);
     let mut was_woken = true;
     loop {
-        while let Some((id, renew)) = take_due() {
+        let now = Instant::now();
+        while let Some((id, renew)) = take_due(now) {
             let renewal = renew();
             pending.push(async move { (id, renewal.await) });
         }
         let mut context = Context::from_waker(&waker);
-        while let Poll::Ready(Some((id, next))) = pending.poll_next_unpin(&mut context) {
-            next.into_iter().for_each(|due| timetable.lock().plan(id, due));
+        while let Poll::Ready(Some((id, retry))) = pending.poll_next_unpin(&mut context) {
+            retry.into_iter().for_each(|latest| timetable.lock().advance(id, latest));
         }
         let mut locked = timetable.lock();
         if locked.leases.is_empty() && !was_woken {
             locked.thread = None;
             return;
         }
-        let next = locked.due.first_key_value().map(|((due, _), _)| *due);
+        let next = locked.due.first().map(|(due, _)| *due);
         drop(locked);
         was_woken = parker.park_deadline(next.unwrap_or_else(|| Instant::now() + LINGER));
     }

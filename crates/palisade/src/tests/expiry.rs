@@ -1,4 +1,5 @@
 //! Keys with a time to live, and leases. No test depends on how soon something happens.
+#![allow(clippy::disallowed_methods, reason = "waits for the reaper")]
 
 use std::time::{Duration, Instant};
 

@@ -118,7 +118,7 @@ impl AttachmentJob {
                 item.expiry_ts = expiry.map(|(expiry_ts, _)| expiry_ts);
             }
             Step::ReadKeys => {
-                self.items[number].key_ts = value_of(answer)?.map(|(key_ts, _)| key_ts)
+                self.items[number].key_ts = value_of(answer)?.map(|(key_ts, _)| key_ts);
             }
             Step::Commit | Step::Done => match (answer, self.purpose) {
                 (Ok(Outcome::Committed { .. }), _) => {}

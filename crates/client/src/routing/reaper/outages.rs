@@ -8,8 +8,6 @@
 //! ttl 60 s   renewed at 10 s    the same outage               expires at 70 s
 //! ```
 
-use std::collections::VecDeque;
-
 use palisade_clock::Timestamp;
 use palisade_wire::MIN_LEASE_TTL;
 
@@ -19,45 +17,86 @@ const MAX_OUTAGES: usize = 64;
 /// The gaps in the progress of the reaper's watch.
 #[derive(Debug, Default)]
 pub(super) struct Outages {
-    /// The length of each outage in microseconds, and its end. Later ones are shorter.
-    outages: VecDeque<(u64, Timestamp)>,
+    /// Later ones are shorter.
+    outages: Vec<Outage>,
     /// The timestamp and the monotonic time of the last progress.
     last: Option<(Timestamp, u64)>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Outage {
+    length_us: u64,
+    /// In monotonic time: the timestamps of a watch that catches up pass faster than a holder's
+    /// time.
+    end_us: u64,
 }
 
 impl Outages {
     /// Records that the watch has reached a timestamp. All time before the first call is an outage.
     pub(super) fn progress(&mut self, seen_ts: Timestamp, now_us: u64) {
-        let (gap_us, end_ts) = match self.last {
-            None => (u64::MAX, seen_ts),
+        let length_us = match self.last {
+            None => u64::MAX,
             Some((last_ts, _)) if seen_ts <= last_ts => return,
             // A watch that catches up in small steps shows the gap only in monotonic time. A clock
             // that jumps, or a suspend, shows it only in timestamps.
             Some((last_ts, last_us)) => {
-                let in_timestamps_us = seen_ts.physical_us() - last_ts.physical_us();
-                let gap_us = in_timestamps_us.max(now_us.saturating_sub(last_us));
-                (gap_us, last_ts.saturating_add_us(gap_us))
+                (seen_ts.physical_us() - last_ts.physical_us()).max(now_us.saturating_sub(last_us))
             }
         };
         self.last = Some((seen_ts, now_us));
-        if u128::from(gap_us) > MIN_LEASE_TTL.as_micros() / 3 {
-            self.add(gap_us, end_ts);
+        if u128::from(length_us) > MIN_LEASE_TTL.as_micros() / 3 {
+            self.add(Outage { length_us, end_us: now_us });
         }
     }
 
-    fn add(&mut self, mut gap_us: u64, mut end_ts: Timestamp) {
-        while let Some(&(last_us, last_ts)) = self.outages.back()
-            && (last_us <= gap_us || self.outages.len() >= MAX_OUTAGES)
+    fn add(&mut self, mut outage: Outage) {
+        while let Some(last) = self.outages.last()
+            && (last.length_us <= outage.length_us || self.outages.len() >= MAX_OUTAGES)
         {
-            (gap_us, end_ts) = (gap_us.max(last_us), end_ts.max(last_ts));
-            self.outages.pop_back();
+            outage.length_us = outage.length_us.max(last.length_us);
+            self.outages.pop();
         }
-        self.outages.push_back((gap_us, end_ts));
+        self.outages.push(outage);
     }
 
-    /// Returns the earliest time at which a lease with this time to live may expire.
-    pub(super) fn earliest_expiry(&self, ttl_us: u64) -> Timestamp {
-        let long = self.outages.iter().take_while(|(gap_us, _)| *gap_us > ttl_us / 3);
-        long.map(|(_, end_ts)| end_ts.saturating_add_us(ttl_us)).max().unwrap_or(Timestamp::MAX)
+    /// Returns for how long after the last progress a lease with this time to live must not expire,
+    /// in microseconds.
+    pub(super) fn grace_us(&self, ttl_us: u64) -> u64 {
+        let latest = self.outages.iter().rfind(|outage| outage.length_us > ttl_us / 3);
+        let Some((outage, (_, now_us))) = latest.zip(self.last) else { return ttl_us };
+        ttl_us.saturating_sub(now_us.saturating_sub(outage.end_us))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MS: u64 = 1_000;
+
+    /// Makes progress each 100 ms, with equal timestamps and monotonic times.
+    fn follow(outages: &mut Outages, times_ms: std::ops::RangeInclusive<u64>) {
+        for now_us in times_ms.step_by(100).map(|ms| ms * MS) {
+            outages.progress(Timestamp::from_physical_us(now_us), now_us);
+        }
+    }
+
+    #[test]
+    fn outage_restarts_only_the_leases_that_it_endangers() {
+        let mut outages = Outages::default();
+        follow(&mut outages, 0..=10_500);
+        assert_eq!([3_000, 60_000].map(|ms| outages.grace_us(ms * MS) / MS), [0, 49_500]);
+        follow(&mut outages, 15_000..=16_000);
+        assert_eq!([3_000, 60_000].map(|ms| outages.grace_us(ms * MS) / MS), [2_000, 44_000]);
+    }
+
+    #[test]
+    fn catching_up_uses_none_of_the_grace() {
+        let mut outages = Outages::default();
+        follow(&mut outages, 0..=10_000);
+        for step in 1..=50 {
+            outages.progress(Timestamp::from_physical_us((10_000 + 100 * step) * MS), 15_000 * MS);
+        }
+        assert_eq!(outages.grace_us(1_000 * MS), 1_000 * MS);
     }
 }

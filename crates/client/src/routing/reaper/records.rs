@@ -146,7 +146,7 @@ impl Records {
                 self.leases.insert(key, after(0, true));
             }
             (Some(RecordKey::Lease(lease)), _) => {
-                self.leases.insert(key, after(ttl_us(lease), false))
+                self.leases.insert(key, after(ttl_us(lease), false));
             }
             (Some(RecordKey::Expiry(_)), Some(ExpiryRecord::After { ttl_us })) => {
                 self.expiries.insert(key, after(ttl_us, false));
@@ -183,11 +183,11 @@ impl Records {
         loop {
             let (key, entry) = self.leases.take_due(now_ts)?;
             let Some(RecordKey::Lease(lease)) = RecordKey::parse(&key) else { continue };
-            let due_ts = self.outages.earliest_expiry(ttl_us(lease));
-            if entry.has_ended || due_ts <= now_ts || self.planted.is(ReaperFault::NoGrace) {
+            let grace_us = self.outages.grace_us(ttl_us(lease));
+            if entry.has_ended || grace_us == 0 || self.planted.is(ReaperFault::NoGrace) {
                 return Some((lease, entry));
             }
-            self.leases.insert(&key, Entry { due_ts, ..entry });
+            self.leases.insert(&key, Entry { due_ts: now_ts.saturating_add_us(grace_us), ..entry });
         }
     }
 
