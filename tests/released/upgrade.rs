@@ -257,6 +257,8 @@ fn large_commits_need_the_finalization_and_bounded_transfers_do_not() {
         let assert_commits = async |version| {
             assert_large_commits(&client, version).await;
             assert_bounded_transfers(&client).await;
+            let expiring = client.put_expiring("expiring", "", Duration::from_secs(60)).await;
+            assert_eq!(expiring.err(), (version == OLD).then_some(ClientError::ExpiryUnavailable));
         };
         assert_commits(OLD).await;
         for node in 0..3 {

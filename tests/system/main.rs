@@ -29,6 +29,7 @@ mod embedded;
 mod embedded_ranges;
 mod encryption;
 mod executors;
+mod expiry;
 mod extract;
 mod failover;
 mod file_systems;

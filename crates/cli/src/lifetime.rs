@@ -1,4 +1,4 @@
-//! The lifetimes and dates of tokens and certificates.
+//! The lifetimes and dates of tokens, certificates and keys.
 
 use std::time::{Duration, SystemTime};
 

@@ -85,6 +85,8 @@ enum Command {
     Put(data::put::Arguments),
     /// Print the value of a key; exit status 1 if it is absent
     Get(data::get::Arguments),
+    /// Print the time that a key has left, or its lease; exit status 1 if it is absent
+    Ttl(data::ttl::Arguments),
     /// Delete a key, or all keys with a prefix or within bounds
     #[command(alias = "del")]
     Delete(data::delete::Arguments),
@@ -158,6 +160,7 @@ fn main() -> ExitCode {
     let result = match arguments.unwrap_or_else(|error| error.exit()).command {
         Command::Put(arguments) => data::put::run(arguments),
         Command::Get(arguments) => interruptible(data::get::run(arguments)),
+        Command::Ttl(arguments) => interruptible(data::ttl::run(arguments)),
         Command::Delete(arguments) => interruptible(data::delete::run(arguments)),
         Command::Scan(arguments) => interruptible(data::scan::run(arguments)),
         Command::Watch(arguments) => interruptible(data::watch::run(arguments)),

@@ -7,7 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use palisade::{Client, ClientOptions, Mode, NodeId};
+use palisade::{Client, ClientError, ClientOptions, Mode, NodeId};
 use palisade_wal::NEWEST_FORMAT;
 
 use super::{
@@ -111,6 +111,10 @@ fn cluster_keeps_its_format_until_all_nodes_finalize() {
     run(async {
         let (mut processes, client) = start(&fixture, 3).await;
         learn_outcome(&client, &mut fixture.acknowledged).await;
+        let refused = Err(ClientError::ExpiryUnavailable);
+        assert_eq!(client.put_expiring("key", "", TIMEOUT).await.map(drop), refused);
+        assert_eq!(client.grant_lease(TIMEOUT).await.map(drop), refused);
+        assert_eq!(client.run(async |tx| tx.expire("key", TIMEOUT)).await, refused);
         let (_, status) = command(&client, &["status"]).await;
         assert_eq!(status.matches("version 19; the older program can be put back").count(), 3);
         assert!(status.contains("waits for `palisade upgrade finalize`"), "{status}");

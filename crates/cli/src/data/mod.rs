@@ -10,4 +10,5 @@ mod progress;
 pub(crate) mod put;
 mod read_ahead;
 pub(crate) mod scan;
+pub(crate) mod ttl;
 pub(crate) mod watch;

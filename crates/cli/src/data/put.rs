@@ -4,6 +4,7 @@ use std::{
     ffi::{OsStr, OsString},
     io::{self, IsTerminal, Read},
     os::unix::ffi::OsStrExt,
+    time::Duration,
 };
 
 use clap::Args;
@@ -16,7 +17,7 @@ use crate::{
     database::{Access, Database},
     failed,
     file_argument::is_stream,
-    interruptible,
+    interruptible, lifetime,
     output::{Output, print_error},
 };
 
@@ -30,6 +31,9 @@ pub(crate) struct Arguments {
     key: OsString,
     /// The value, or `-` for all bytes of standard input. A dash is `-e '\x2d'` [default: -]
     value: Option<OsString>,
+    /// Delete the key after this time, such as 10s or 12h. A later write replaces or removes it
+    #[arg(long, value_name = "DURATION", value_parser = lifetime::parse)]
+    ttl: Option<Duration>,
     #[command(flatten)]
     spelling: Spelling,
     #[command(flatten)]
@@ -39,7 +43,7 @@ pub(crate) struct Arguments {
 }
 
 pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
-    let Arguments { key, value, spelling, database, output } = arguments;
+    let Arguments { key, value, ttl, spelling, database, output } = arguments;
     let key = spelling.key(&key)?;
     let value = match value.filter(|value| !is_stream(value.as_ref())) {
         Some(value) => spelling.bytes("the value", &value)?,
@@ -47,7 +51,11 @@ pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
     };
     check_value(&value).map_err(Failure::Usage)?;
     interruptible(database.with(Access::Write, async |client| {
-        let committed = client.put(key, value).await.map_err(failed)?;
+        let committed = match ttl {
+            Some(ttl) => client.put_expiring(key, value, ttl).await,
+            None => client.put(key, value).await,
+        };
+        let committed = committed.map_err(failed)?;
         output.result("OK", &json!({ "commit_ts": committed.commit_ts.to_string() }))
     }))
 }
