@@ -155,7 +155,7 @@ impl Reaper {
     ///
     /// While there are leases, a longer silence would count as an outage. A job or a scan may
     /// schedule a record that is due at once.
-    pub fn wake_ts(&self) -> Option<Timestamp> {
+    fn wake_ts(&self) -> Option<Timestamp> {
         let is_busy = !self.jobs.is_empty() || self.records.of(Kind::Expiry).is_scanning();
         let heartbeat_ts = self.records.now_ts()?.saturating_add_us(HEARTBEAT_US);
         if is_busy || self.records.of(Kind::Lease).has_records() {
@@ -200,7 +200,8 @@ impl Reaper {
             self.unsent.extend(self.records.scan_call(kind).map(|call| (caller, call)));
         }
         if !self.is_watching {
-            self.unsent.extend(self.records.watch_call(now_us).map(|call| (Caller::Watch, call)));
+            let call = self.records.watch_call(self.wake_ts(), now_us);
+            self.unsent.extend(call.map(|call| (Caller::Watch, call)));
             self.is_watching = true;
         }
     }

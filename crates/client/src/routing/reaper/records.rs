@@ -78,12 +78,13 @@ impl Records {
         }
     }
 
-    /// Returns the next read of the watch.
-    pub(super) fn watch_call(&mut self, now_us: u64) -> Option<Call> {
+    /// Returns the next read of the watch, which ends by `wake_ts` even without a change.
+    pub(super) fn watch_call(&mut self, wake_ts: Option<Timestamp>, now_us: u64) -> Option<Call> {
         let Some(watch) = &mut self.watch else {
             let mode = ReadMode::AtTimestamp { kind: ReadKind::Snapshot, anywhere: false };
             return Some(Call::Get { key: Bytes::from_static(RecordKey::LEASES), mode });
         };
+        watch.wake_by(wake_ts.unwrap_or(Timestamp::MAX));
         watch.next_call(now_us)
     }
 
