@@ -18,7 +18,7 @@ use palisade_wire::{
 
 pub use denial::{Denial, request_kind};
 pub use key_set::KeySet;
-use system_keys::{covers, owns_record, records_of};
+use system_keys::{covers, ends_lease, owns_record, records_of};
 
 /// All that the roles of a user grant. None of the three rights implies another.
 ///
@@ -116,7 +116,12 @@ impl Rights {
     }
 
     fn check_commit(&self, commit: &Commit) -> Result<(), Denial> {
-        commit.writes.iter().try_for_each(|write| self.check_write(&write.key))?;
+        // A user who reads all keys knows the ids of all leases, and so must not end any.
+        let may_end_leases = self.write.is_all() || !self.read.is_all();
+        for write in &commit.writes {
+            self.check_write(&write.key)?;
+            require(may_end_leases || !ends_lease(write), || Denial::Write(write.key.clone()))?;
+        }
         commit.keys_read().try_for_each(|key| self.check_read(key))?;
         for span in commit.deleted_spans() {
             let is_granted = covers(&self.write, &span.begin, span.end.as_deref());

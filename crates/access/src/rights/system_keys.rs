@@ -4,7 +4,7 @@
 //! record may hold a lease id. A lease belongs to the writers who know its id.
 
 use bytes::Bytes;
-use palisade_wire::{KeySpan, Prefix, RecordKey, Span, system_span};
+use palisade_wire::{KeySpan, LEASE_LIVE, NewValue, Prefix, RecordKey, Span, Write, system_span};
 
 use super::key_set::KeySet;
 
@@ -15,6 +15,12 @@ pub(super) fn owns_record(writable: &KeySet, key: &[u8]) -> bool {
         Some(RecordKey::Lease(_)) => !writable.is_empty(),
         None => false,
     }
+}
+
+/// Returns true for a write of a lease that neither grants nor renews it.
+pub(super) fn ends_lease(Write { key, value }: &Write) -> bool {
+    matches!(RecordKey::parse(key), Some(RecordKey::Lease(_)))
+        && !matches!(value, NewValue::Bytes(value) if value == LEASE_LIVE)
 }
 
 /// Returns spans that hold all such records. They hold no expiry of another key.
@@ -39,10 +45,25 @@ pub(super) fn covers(granted: &KeySet, begin: &[u8], end: Option<&[u8]>) -> bool
 mod tests {
     use std::time::Duration;
 
-    use palisade_wire::LeaseId;
+    use palisade_wire::{Commit, LEASE_ENDED, LeaseId};
 
     use super::*;
     use crate::Rights;
+
+    #[test]
+    fn user_who_sees_all_leases_ends_them_only_with_all_keys() {
+        let lease = LeaseId::new([7; 12], Duration::from_secs(1)).unwrap();
+        let key = RecordKey::Lease(lease).to_bytes();
+        let put = |value| Commit::new().put(&key, Bytes::from_static(value));
+        let commits = [put(LEASE_LIVE), put(LEASE_ENDED), Commit::new().delete(&key)];
+        let permits = |read: &str, write: &str| {
+            let [read, write] = [read, write].map(|prefix| KeySet::of_prefixes([prefix]));
+            let rights = Rights { read, write, administers: false };
+            commits.each_ref().map(|commit| rights.check_commit(commit).is_ok())
+        };
+        assert_eq!(permits("", "reports/"), [true, false, false]);
+        assert_eq!([permits("", ""), permits("reports/", "reports/")], [[true; 3]; 2]);
+    }
 
     #[test]
     fn records_need_the_right_to_write_their_key() {
