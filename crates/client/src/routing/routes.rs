@@ -11,7 +11,9 @@ use std::{
 use bytes::Bytes;
 use palisade_base::Planted;
 use palisade_control::{NodeAddress, RangeDescriptor, Topology};
-use palisade_wire::{Commit, LockToken, Mode, PeerAddress, RangeId, ShardId, Span, Write};
+use palisade_wire::{
+    Commit, LockToken, Mode, PeerAddress, RangeId, ShardId, Span, Write, is_system_key,
+};
 
 use super::{fault::RouterFault, links::Links, popularity::Popularity};
 use crate::calls::{Call, ScanSpan};
@@ -212,10 +214,23 @@ impl Routes {
         let spans = commit.deleted_spans().iter().flat_map(|span| self.parts_of(span));
         let writes = commit.writes.iter().map(|write| self.range_of(&write.key));
         let written: BTreeSet<_> = writes.chain(spans.map(|(range, _)| range)).collect();
+        // The records of expiries must not be prepared while a key of the commit waits for a lock,
+        // because that would hold up the reaper's watch.
+        let has_keys = |range: &RangeId| {
+            let mut keys = commit.writes.iter().map(|write| &write.key);
+            keys.any(|key| !is_system_key(key) && self.range_of(key) == *range)
+        };
+        let has_records = commit.writes.iter().any(|write| is_system_key(&write.key));
         let of = |range: &RangeId| {
             let is_raft = descriptor(&self.topology, *range).mode == Mode::Raft;
             let locked_at = locked.iter().position(|locked| locked == range);
-            (popular != Some(*range), !written.contains(range), !is_raft, Reverse(locked_at))
+            (
+                popular != Some(*range),
+                !written.contains(range),
+                has_records && !has_keys(range),
+                !is_raft,
+                Reverse(locked_at),
+            )
         };
         let best =
             ranges.iter().map(of).min().expect("a commit without parts and locks was refused");

@@ -150,3 +150,13 @@ fn rows_wait_for_a_silent_range_only_briefly_and_longer_at_a_distance() {
         assert_eq!(cluster.router.next_due_us(), None);
     }
 }
+
+#[test]
+fn range_of_the_key_coordinates_the_commit_of_an_expiry() {
+    let mut cluster = of_ranges(21);
+    for own in (0..20).map(|range| key(10 * range)) {
+        let record = palisade_wire::RecordKey::Expiry(&own).to_bytes();
+        let (_, request) = sent(cluster.start(commit(Commit::new().delete(&own).delete(record))));
+        assert_eq!(request.operation.range(), Some(cluster.router.routes.range_of(&own)));
+    }
+}
