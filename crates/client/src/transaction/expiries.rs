@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use palisade_wire::{BytesLike, Expiry, LEASE_LIVE, Prefix, RecordKey, Write};
+use palisade_wire::{BytesLike, Expiry, ExpiryRecord, LEASE_LIVE, Prefix, RecordKey, Write};
 
-use super::Transaction;
+use super::{Transaction, write_buffer::Buffered};
 use crate::{
     ClientError,
     calls::ScanSpan,
@@ -89,6 +89,12 @@ impl Transaction {
     fn set_expiry(&mut self, key: &[u8], expiry: Option<Expiry>) -> Result<(), ClientError> {
         check_expiring_key(key)?;
         self.has_expiries = true;
+        if let Some(Buffered::Known(Some(earlier))) =
+            self.writes.get(&RecordKey::Expiry(key).to_bytes())
+            && let Some(ExpiryRecord::Lease(lease)) = ExpiryRecord::from_bytes(earlier)
+        {
+            self.buffer(|writes| writes.set(RecordKey::Attachment(lease, key).to_bytes(), None))?;
+        }
         record_writes(key, expiry).try_for_each(|Write { key, value }| {
             self.buffer(|writes| writes.set(key, value.stored()))
         })
@@ -110,8 +116,11 @@ impl Transaction {
         }
         self.client.require_expiry().await?;
         let mut leases = BTreeSet::new();
-        for (key, _) in self.writes.rows_in(&ScanSpan::over(Prefix(RecordKey::ATTACHMENTS))) {
-            if let Some(RecordKey::Attachment(lease, _)) = RecordKey::parse(key) {
+        for (key, buffered) in self.writes.rows_in(&ScanSpan::over(Prefix(RecordKey::ATTACHMENTS)))
+        {
+            if let Some(RecordKey::Attachment(lease, _)) = RecordKey::parse(key)
+                && matches!(buffered, Buffered::Known(Some(_)))
+            {
                 leases.insert(lease);
             }
         }

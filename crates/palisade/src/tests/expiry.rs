@@ -120,6 +120,7 @@ fn transaction_sets_and_reverts_expiries() {
     db.run(|tx| {
         tx.expire("counter", lease)?;
         tx.add("counter", 1)?;
+        tx.put_expiring("rewritten", "0", ended)?;
         tx.put_expiring("rewritten", "1", lease)?;
         tx.put("rewritten", "2")?;
         tx.persist("kept")?;
