@@ -3,6 +3,7 @@
 use std::fmt;
 
 use palisade::Bytes;
+use palisade_wire::is_system_key;
 
 use crate::{
     data::keys::{check_key, check_value},
@@ -35,6 +36,13 @@ impl Record {
         };
         let (key, value) = (bytes("key", key)?, bytes("value", value)?);
         check_key(&key).and(check_value(&value)).map_err(|cause| InputError::new(line, cause))?;
+        if is_system_key(&key) {
+            // The record of an expiry would apply to the imported value of its key.
+            return Err(InputError::new(
+                line,
+                "the key is one of the database's own: remove the row",
+            ));
+        }
         Ok(Self { line, key: key.into(), value: value.into() })
     }
 
@@ -67,4 +75,15 @@ pub(super) fn excerpt(text: &str) -> String {
     const MAX_BYTES: usize = 60;
     let (shown, rest) = text.split_at(text.floor_char_boundary(MAX_BYTES));
     format!("{shown:?}{}", if rest.is_empty() { "" } else { "..." })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn system_key_is_refused() {
+        let error = Record::new(3, r"\xff\xffpalisade/e/user/42", "", true).unwrap_err();
+        assert!(error.to_string().starts_with("line 3: the key is one of the database's own"));
+    }
 }
