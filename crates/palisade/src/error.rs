@@ -3,6 +3,9 @@
 use palisade_client::ClientError;
 use thiserror::Error;
 
+#[cfg(feature = "recipes")]
+use crate::recipes::RecipeError;
+
 /// Why a database cannot be opened, or why a call has failed: the errors of calls convert to it.
 ///
 /// # Examples
@@ -52,6 +55,20 @@ pub enum Error {
     /// The cluster cannot be reached, the client cannot start, or a call has failed.
     #[error(transparent)]
     Client(#[from] ClientError),
+    /// A recipe has failed. A failed call of its client converts to [`Error::Client`] instead.
+    #[cfg(feature = "recipes")]
+    #[error(transparent)]
+    Recipe(RecipeError),
+}
+
+#[cfg(feature = "recipes")]
+impl From<RecipeError> for Error {
+    fn from(error: RecipeError) -> Self {
+        match error {
+            RecipeError::Client(error) => Self::Client(error),
+            other => Self::Recipe(other),
+        }
+    }
 }
 
 impl Error {
@@ -71,6 +88,8 @@ impl Error {
             #[cfg(feature = "embedded")]
             Self::Embedded(error) => error.is_retryable(),
             Self::Client(error) => error.is_retryable(),
+            #[cfg(feature = "recipes")]
+            Self::Recipe(error) => error.is_retryable(),
         }
     }
 

@@ -110,6 +110,7 @@
 //! cluster, without a log and replication. These are on by default. `serde` adds `SerdeValue`, for
 //! structs in tables. `backup` adds the module `backup`: backups of any database.
 //! `mergeable` adds the module `mergeable`: data that takes writes while it is cut off.
+//! `recipes` adds the module `recipes`: coordination between programs.
 #![warn(clippy::missing_errors_doc, clippy::missing_panics_doc)]
 
 #[cfg(not(any(feature = "embedded", feature = "remote")))]
@@ -124,6 +125,8 @@ mod error;
 #[cfg(feature = "mergeable")]
 pub mod mergeable;
 mod open;
+#[cfg(feature = "recipes")]
+pub mod recipes;
 #[cfg(feature = "remote")]
 mod remote;
 mod table;

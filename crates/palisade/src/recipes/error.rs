@@ -1,0 +1,54 @@
+//! The errors of all recipes.
+
+use palisade_client::{Bytes, ClientError};
+use thiserror::Error;
+
+/// Why a call of a recipe has failed. It converts to [`Error`](crate::Error).
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+#[non_exhaustive]
+pub enum RecipeError {
+    /// A call of the client has failed. That error states whether it is retryable, and whether the
+    /// outcome is unknown.
+    #[error(transparent)]
+    Client(#[from] ClientError),
+    /// An argument is outside of its limits. Nothing was changed. Not retryable.
+    #[error("{argument} is invalid: {reason}")]
+    #[non_exhaustive]
+    InvalidArgument {
+        /// The argument, such as "the name".
+        argument: &'static str,
+        /// The limit that it breaks.
+        reason: String,
+    },
+    /// A row of the recipe is missing or can't be decoded. Nothing was changed. Not retryable.
+    #[error(
+        "the row {key:?} of a recipe is missing or has an unknown format: a later release or \
+         another program has written there"
+    )]
+    #[non_exhaustive]
+    InvalidRow {
+        /// The key of the row.
+        key: Bytes,
+    },
+}
+
+impl RecipeError {
+    /// Returns true if the same call may succeed later. For a change, check
+    /// [`RecipeError::is_outcome_unknown`] first.
+    pub fn is_retryable(&self) -> bool {
+        matches!(self, Self::Client(error) if error.is_retryable())
+    }
+
+    /// Returns true if a change may have taken effect despite the error.
+    pub fn is_outcome_unknown(&self) -> bool {
+        matches!(self, Self::Client(error) if error.is_outcome_unknown())
+    }
+
+    pub(super) fn invalid_argument(argument: &'static str, reason: impl Into<String>) -> Self {
+        Self::InvalidArgument { argument, reason: reason.into() }
+    }
+
+    pub(super) fn invalid_row(key: &[u8]) -> Self {
+        Self::InvalidRow { key: Bytes::copy_from_slice(key) }
+    }
+}
