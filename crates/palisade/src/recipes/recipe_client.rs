@@ -2,7 +2,8 @@
 
 use std::pin::Pin;
 
-use palisade_client::{BlockingClient, Client, block_on};
+use futures_lite::future::block_on;
+use palisade_client::{BlockingClient, Client};
 
 use super::error::RecipeError;
 use crate::TableClient;
@@ -37,6 +38,8 @@ impl RecipeClient for BlockingClient {
     fn reply<'a, T>(
         call: impl Future<Output = Result<T, RecipeError>> + Send + 'a,
     ) -> Self::Reply<'a, T> {
+        // The client's own `block_on` runs the calls of an embedded database on this thread. An
+        // idle watch would then never yield to the timer that limits a wait.
         block_on(call)
     }
 }
