@@ -42,6 +42,8 @@ impl OpenError {
             crate::Error::Name { name, source } => Self::Name { name, source },
             crate::Error::Embedded(error) => Self::Embedded(error),
             crate::Error::Client(error) => Self::Client(error),
+            #[cfg(feature = "recipes")]
+            crate::Error::Recipe(error) => unreachable!("opening runs no recipe: {error}"),
         }
     }
 }
