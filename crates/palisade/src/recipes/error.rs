@@ -30,6 +30,38 @@ pub enum RecipeError {
         /// The key of the row.
         key: Bytes,
     },
+    /// The receipt of a message has ended. Nothing was changed. Not retryable.
+    #[error(
+        "the receipt has ended: its message was acknowledged, released, delivered again or moved \
+         to the dead letters"
+    )]
+    StaleReceipt,
+    /// No saga has this id. Nothing was changed. Not retryable.
+    #[error("the saga {id:?} was not started, or was removed")]
+    #[non_exhaustive]
+    SagaNotFound {
+        /// The id.
+        id: String,
+    },
+    /// Only a finished saga can be removed. Nothing was changed. Not retryable until it has run.
+    #[error("the saga {id:?} has not finished: run it before you remove it")]
+    #[non_exhaustive]
+    SagaUnfinished {
+        /// The id of the saga.
+        id: String,
+    },
+    /// The saga was started with other steps. Nothing was changed. Not retryable.
+    #[error(
+        "the saga {id:?} was started with another definition ({difference}): finish it with that \
+         one, and give the new definition a new name"
+    )]
+    #[non_exhaustive]
+    SagaChanged {
+        /// The id of the saga.
+        id: String,
+        /// The first step that differs.
+        difference: String,
+    },
 }
 
 impl RecipeError {

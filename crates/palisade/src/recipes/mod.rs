@@ -10,9 +10,16 @@
 //! - Deadlines are timestamps of the database. The wall clock of the caller decides nothing.
 
 mod error;
+mod message_id;
 mod namespace;
+pub mod outbox;
+pub mod queue;
 mod recipe_client;
 mod record;
+mod retries;
+pub mod saga;
+mod schedule;
+mod seen_keys;
 mod time;
 
 pub use error::RecipeError;

@@ -1,8 +1,9 @@
 //! The values of the recipes' rows: a version byte, then fields in a fixed order.
 //!
-//! A number has 8 bytes, big-endian. A string of bytes follows its length, which is a number.
+//! A number has 8 bytes, big-endian. A string of bytes follows its length, which is a number. A
+//! flag has one byte.
 
-use palisade_client::{Bytes, ClientError, Timestamp};
+use palisade_client::{Bytes, ClientError, MAX_VALUE_BYTES, Timestamp};
 
 use super::error::RecipeError;
 
@@ -19,6 +20,11 @@ impl RecordWriter {
 
     pub(super) fn number(mut self, number: u64) -> Self {
         self.0.extend_from_slice(&number.to_be_bytes());
+        self
+    }
+
+    pub(super) fn flag(mut self, flag: bool) -> Self {
+        self.0.push(flag.into());
         self
     }
 
@@ -58,6 +64,10 @@ impl RecordReader {
         Some(u64::from_be_bytes(*self.take(8)?.first_chunk()?))
     }
 
+    pub(super) fn flag(&mut self) -> Option<bool> {
+        Some(self.take(1)?[0]).filter(|byte| *byte <= 1).map(|byte| byte == 1)
+    }
+
     pub(super) fn timestamp(&mut self) -> Option<Timestamp> {
         self.number().map(Timestamp::from_bits)
     }
@@ -74,6 +84,15 @@ impl RecordReader {
     fn take(&mut self, length: usize) -> Option<Bytes> {
         (length <= self.0.len()).then(|| self.0.split_to(length))
     }
+}
+
+/// Checks that a payload fits in a row of its own.
+pub(super) fn check_payload(payload: &[u8]) -> Result<(), RecipeError> {
+    if payload.len() > MAX_VALUE_BYTES {
+        let reason = format!("it has {} bytes, and may have {MAX_VALUE_BYTES}", payload.len());
+        return Err(RecipeError::invalid_argument("the payload", reason));
+    }
+    Ok(())
 }
 
 /// Returns a random number from the operating system, for ids that no other process has.

@@ -4,6 +4,8 @@ mod calls;
 mod expiry;
 mod large_values;
 mod model;
+#[cfg(feature = "recipes")]
+mod workflows;
 
 use crate::{BlockingClient, Bytes, Client, StorageOptions};
 
