@@ -85,3 +85,4 @@ mod true_health;
 mod wal_inspect;
 mod web_page;
 mod web_service;
+mod workflows;
