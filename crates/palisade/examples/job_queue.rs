@@ -1,6 +1,7 @@
 //! A queue of jobs that several workers share. A worker takes a job that no other has locked, and
 //! deletes it in the same transaction as it records the result. So each job is done once, and one
-//! whose worker fails is free again.
+//! whose worker fails is free again. For work that outlasts a transaction, use
+//! `palisade::recipes::queue`.
 //!
 //! `cargo run -p palisade --example job_queue`
 #![allow(clippy::print_stdout, reason = "it shows what it does")]

@@ -201,6 +201,10 @@ pub use palisade_client::InProcess;
 #[doc = include_str!(concat!("../", env!("CARGO_PKG_README")))]
 struct Readme;
 
+#[cfg(all(doctest, feature = "embedded", feature = "recipes"))]
+#[doc = include_str!("../../../docs/programming/workflows.md")]
+struct WorkflowsPage;
+
 #[cfg(all(doctest, feature = "embedded", feature = "serde"))]
 #[doc = include_str!("../../../docs/programming/tables.md")]
 struct TablesPage;

@@ -11,6 +11,12 @@ mod job_queue;
 #[path = "../examples/on_disk.rs"]
 #[expect(dead_code, reason = "its main function is not called here")]
 mod on_disk;
+#[cfg(feature = "recipes")]
+#[path = "../examples/outbox.rs"]
+mod outbox;
+#[cfg(feature = "recipes")]
+#[path = "../examples/saga.rs"]
+mod saga;
 #[path = "../examples/time_series.rs"]
 mod time_series;
 #[path = "../examples/watch.rs"]
@@ -24,6 +30,13 @@ fn examples_end_without_error() {
     job_queue::main().unwrap();
     time_series::main().unwrap();
     watch::main().unwrap();
+}
+
+#[cfg(feature = "recipes")]
+#[test]
+fn examples_of_workflows_end_without_error() {
+    outbox::main().unwrap();
+    saga::main().unwrap();
 }
 
 #[test]
