@@ -71,6 +71,11 @@ impl Turn {
         self.failure.as_ref().filter(|failure| failure.event == event).map_or(0, |it| it.count)
     }
 
+    /// Returns the time at which the next turn may begin, for the row with this version.
+    fn free_ts(&self, version_ts: Option<Timestamp>) -> Timestamp {
+        time::after(version_ts.unwrap_or(Timestamp::ZERO), self.pause)
+    }
+
     fn encode(&self) -> Bytes {
         let pause_us = u64::try_from(self.pause.as_micros()).unwrap_or(u64::MAX);
         let mut record = RecordWriter::new().number(pause_us).flag(self.failure.is_some());
@@ -177,7 +182,7 @@ impl Relay {
         let snapshot = self.store.client.snapshot();
         let (last, version_ts) = self.last_turn(&snapshot).await?;
         let now_ts = time::snapshot_ts(&snapshot, &self.store.turn_key()).await?;
-        let free_ts = time::after(version_ts.unwrap_or(Timestamp::ZERO), last.pause);
+        let free_ts = last.free_ts(version_ts);
         if free_ts > now_ts {
             return Ok((now_ts, Work::Paused(free_ts)));
         }
@@ -213,15 +218,40 @@ impl Relay {
         let deletion = self.store.deletion(&events[..delivered]);
         let end = deletion.clone().expect(key.clone(), Expected::Version(lease_ts));
         match client.commit(end.put(key, next.encode())).await {
-            // The turn has passed to another relay. Without this deletion, two relays with a sink
-            // that is slower than the lease would repeat one event forever.
-            Err(ClientError::ConditionFailed { .. }) if delivered > 0 => {
-                client.commit(deletion).await?;
+            // The turn has passed to another relay. Without these commits, two relays with a sink
+            // that is slower than the lease would repeat one event forever, and count no failure.
+            Err(ClientError::ConditionFailed { .. }) => {
+                if delivered > 0 {
+                    client.commit(deletion).await?;
+                }
+                if let Some(failure) = next.failure {
+                    self.count_late_failure(failure).await?;
+                }
             }
-            Ok(_) | Err(ClientError::ConditionFailed { .. }) => {}
+            Ok(_) => {}
             Err(error) => return Err(error.into()),
         }
         Ok(delivered)
+    }
+
+    /// Adds a failure to the row of another relay's turn, and keeps the rest of its lease or pause.
+    /// The failure stays uncounted if that row changes meanwhile.
+    async fn count_late_failure(&self, failure: Failure) -> Result<(), RecipeError> {
+        let (client, key) = (&self.store.client, self.store.turn_key());
+        let snapshot = client.snapshot();
+        if !self.store.is_pending(&snapshot, failure.event).await? {
+            return Ok(());
+        }
+        let (last, version_ts) = self.last_turn(&snapshot).await?;
+        let rest = time::until(time::snapshot_ts(&snapshot, &key).await?, last.free_ts(version_ts));
+        let count = last.failures_of(failure.event).saturating_add(1);
+        let pause = rest.max(self.backoff.pause(count));
+        let next = Turn { pause, failure: Some(Failure { count, ..failure }) };
+        let unchanged = version_ts.map_or(Expected::Absent, Expected::Version);
+        match client.compare_and_set(key, unchanged, next.encode()).await {
+            Ok(_) | Err(ClientError::ConditionFailed { .. }) => Ok(()),
+            Err(error) => Err(error.into()),
+        }
     }
 
     /// Passes events on until one fails, or half of the lease is used. Returns the number of

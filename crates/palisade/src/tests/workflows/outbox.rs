@@ -179,6 +179,24 @@ fn relay_that_outlasts_its_lease_still_removes_its_event() {
 }
 
 #[test]
+fn relay_that_outlasts_its_lease_still_counts_its_failure() {
+    let (db, outbox) = outbox();
+    add(&db, &outbox, "one");
+    let slow = outbox.clone().with_lease(SHORT).unwrap().with_backoff(SHORT, SHORT).unwrap();
+    let other = outbox.clone().with_backoff(LONG, LONG).unwrap();
+    let delivered = slow.deliver(Duration::ZERO, |_| {
+        while other.status().unwrap().failures == 0 {
+            other.deliver(Duration::ZERO, |_| Err("down")).unwrap();
+        }
+        Err("timeout")
+    });
+    let status = outbox.status().unwrap();
+    assert_eq!((delivered, status.failures, status.last_error), (Ok(0), 2, Some("timeout".into())));
+    // The pause of the other relay still holds.
+    assert_eq!(outbox.deliver(50 * SHORT, |_| Ok::<_, String>(())), Ok(0));
+}
+
+#[test]
 fn relay_ends_with_an_error_that_is_not_retryable() {
     let (db, outbox) = outbox();
     add(&db, &outbox, "one");
