@@ -111,6 +111,7 @@ impl From<ClientError> for StepError {
             | ClientError::DuplicateKey { .. }
             | ClientError::NotInteger { .. }
             | ClientError::InvalidRow { .. }
+            | ClientError::InvalidExpiry(_)
             | ClientError::Rejected(
                 Rejection::KeySize { .. }
                 | Rejection::ValueSize { .. }

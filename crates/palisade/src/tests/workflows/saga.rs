@@ -8,7 +8,7 @@ use std::{
 
 use super::{LONG, SHORT, assert_invalid, database, number};
 use crate::{
-    BlockingClient, BlockingTransaction, Bytes,
+    BlockingClient, BlockingTransaction, Bytes, MAX_KEY_BYTES,
     recipes::{
         RecipeError,
         saga::{MAX_DATA_BYTES, Saga, SagaBuilder, SagaState, StepContext, StepError},
@@ -118,6 +118,18 @@ fn failed_transaction_is_rolled_back_and_not_compensated() {
     saga.start("id", "").unwrap();
     assert_eq!(saga.run("id").unwrap().state, SagaState::Compensated);
     assert_eq!(log(&db), "one -one ");
+}
+
+#[test]
+fn invalid_expiry_fails_a_step_for_good() {
+    let db = database();
+    let saga = builder(&db).transaction_step("one", |tx, _| {
+        tx.put_expiring(vec![b'k'; MAX_KEY_BYTES], "", LONG)?;
+        Ok("")
+    });
+    let saga = saga.build().unwrap();
+    saga.start("id", "").unwrap();
+    assert_eq!(saga.run_next(LONG).unwrap().unwrap().state, SagaState::Compensated);
 }
 
 #[test]
