@@ -83,6 +83,8 @@ pub(super) struct Search<'a> {
     client: &'a Client,
     schedule: &'a Schedule,
     page: Page,
+    /// The timestamp of the first page of this pass. A later commit may lie behind the pass.
+    pass_ts: Timestamp,
     deadline_ts: Timestamp,
     /// The number of entries that this pass has offered, and that may still be due.
     misses: u32,
@@ -99,7 +101,7 @@ impl<'a> Search<'a> {
         let page = schedule.page(client, schedule.prefix.clone()).await?;
         let deadline_ts = time::after(page.now_ts, wait);
         let random = fastrand::Rng::with_seed(random_id()?);
-        Ok(Self { client, schedule, page, deadline_ts, misses: 0, random })
+        Ok(Self { client, schedule, pass_ts: page.now_ts, page, deadline_ts, misses: 0, random })
     }
 
     /// Returns the snapshot in which the last offered entry is due.
@@ -142,9 +144,10 @@ impl<'a> Search<'a> {
         // An open snapshot would make the database keep old versions during the wait.
         self.page.snapshot = self.client.snapshot();
         let earlier = prefix.clone()..self.schedule.key(wake_ts, &[]);
-        time::wait_for_change(self.client, earlier, now_ts, time::until(now_ts, wake_ts)).await?;
+        let limit = time::until(now_ts, wake_ts);
+        time::wait_for_change(self.client, earlier, self.pass_ts, limit).await?;
         self.page = self.schedule.page(self.client, prefix.clone()).await?;
-        self.misses = 0;
+        (self.pass_ts, self.misses) = (self.page.now_ts, 0);
         Ok(true)
     }
 }
@@ -165,5 +168,33 @@ pub(super) async fn try_commit(tx: Transaction) -> Result<bool, ClientError> {
     match tx.commit().await {
         Err(ClientError::Aborted) => Ok(false),
         result => result.map(|_| true),
+    }
+}
+
+#[cfg(all(test, feature = "embedded"))]
+mod tests {
+    use futures_lite::future::block_on;
+
+    use super::*;
+
+    #[test]
+    fn entry_that_commits_behind_a_pass_ends_the_wait() -> Result<(), RecipeError> {
+        let client = crate::open_memory(Default::default(), Default::default()).unwrap();
+        let schedule = Schedule::new("due/".into());
+        let key = |id: &[u8]| schedule.key(Timestamp::ZERO, id);
+        block_on(async {
+            for id in 1..=PAGE_ENTRIES as u8 {
+                client.put(key(&[id]), "").await?;
+            }
+            let mut search = Search::begin(&client, &schedule, Duration::from_secs(600)).await?;
+            client.put(key(&[0]), "").await?;
+            while let Some(id) = search.next_due().await? {
+                client.delete(key(&id)).await?;
+                search.entry_removed();
+            }
+            assert!(search.wait().await? && search.now_ts() < search.deadline_ts);
+            assert_eq!(search.next_due().await?.unwrap(), [0][..]);
+            Ok(())
+        })
     }
 }
