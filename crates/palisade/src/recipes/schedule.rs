@@ -126,8 +126,8 @@ impl<'a> Search<'a> {
         Ok(Some(self.page.due.remove(self.random.usize(..choices))))
     }
 
-    /// Records that the caller has removed the last offered entry, so that it is no miss.
-    pub(super) fn entry_removed(&mut self) {
+    /// Records that the last offered entry is no miss: the caller has removed it, or it is invalid.
+    pub(super) fn discount_miss(&mut self) {
         self.misses = self.misses.saturating_sub(1);
     }
 
@@ -190,7 +190,7 @@ mod tests {
             client.put(key(&[0]), "").await?;
             while let Some(id) = search.next_due().await? {
                 client.delete(key(&id)).await?;
-                search.entry_removed();
+                search.discount_miss();
             }
             assert!(search.wait().await? && search.now_ts() < search.deadline_ts);
             assert_eq!(search.next_due().await?.unwrap(), [0][..]);

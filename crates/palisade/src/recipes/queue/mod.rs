@@ -20,8 +20,9 @@ use store::Store;
 ///
 /// Visible messages are offered by the time of their send call, or of the end of their delay or
 /// timeout. Without delays, a send that begins after another has committed comes after it, and the
-/// sends of one transaction keep their order. A consumer passes over the messages that others are
-/// taking, so only a single consumer sees exactly that order.
+/// sends of one transaction keep their order. A consumer passes over the messages that other
+/// transactions have locked, so several consumers do not see exactly that order. In a queue over
+/// several ranges, the locks of a send may briefly outlast its commit.
 ///
 /// The settings belong to this handle and its clones, and are not stored. Each call that uses the
 /// database may fail with [`RecipeError::Client`] and [`RecipeError::InvalidRow`].
@@ -107,12 +108,13 @@ impl<C: RecipeClient> Queue<C> {
     }
 
     /// Takes a visible message and hides it for `visibility_timeout`. Returns `None` if all
-    /// messages are hidden, or locked by other consumers.
+    /// messages are hidden, or locked by other transactions.
     ///
     /// # Errors
     ///
-    /// After an unknown outcome or a dropped future, a message may be hidden without a consumer.
-    /// That counts as a delivery, and the message returns after the timeout.
+    /// - [`RecipeError::InvalidRow`]: a message can't be read, and no other one could be taken.
+    /// - After an unknown outcome or a dropped future, a message may be hidden without a consumer.
+    ///   That counts as a delivery, and the message returns after the timeout.
     pub fn receive(&self, visibility_timeout: Duration) -> C::Reply<'_, Option<Message>> {
         self.receive_waiting(visibility_timeout, Duration::ZERO)
     }

@@ -22,7 +22,7 @@ use crate::recipes::{
     message_id::MessageId,
     namespace::{Kind, Namespace},
     record::{RecordReader, RecordWriter, check_payload, random_id},
-    schedule::{Schedule, Search, try_commit, try_lock},
+    schedule::{Schedule, Search, try_lock},
     seen_keys::SeenKeys,
     time,
 };
@@ -61,6 +61,15 @@ impl State {
             Some(Self { visible_ts, deliveries: fields.number()?, token: fields.number()? })
         })
     }
+}
+
+/// The result of a transaction that tries to take a message.
+enum Taken {
+    Delivered(Message),
+    /// The message had no delivery left, and has become a dead letter.
+    Dead,
+    /// Another transaction has locked or taken the message.
+    Missed,
 }
 
 /// A queue on an asynchronous client. [`Queue`](super::Queue) documents the calls.
@@ -109,12 +118,26 @@ impl Store {
     ) -> Result<Option<Message>, RecipeError> {
         let mut search = Search::begin(&self.client, &self.schedule, wait).await?;
         loop {
+            // A message that can't be read must not hold back the others.
+            let mut invalid = None;
             while let Some(id) = search.next_due().await? {
-                let invalid = || RecipeError::invalid_row(&self.namespace.key(&[STATES, &id]));
-                let id = MessageId::from_bytes(&id).ok_or_else(invalid)?;
-                if let Some(message) = self.try_deliver(&mut search, id, timeout).await? {
-                    return Ok(Some(message));
+                // A transaction that loses its locks runs again, so a failover keeps the order.
+                let (offer, id) = (&search, &id);
+                let body =
+                    async move |tx: &mut Transaction| self.take(tx, offer, id, timeout).await;
+                match self.client.transact(body).await {
+                    Ok(Taken::Delivered(message)) => return Ok(Some(message)),
+                    Ok(Taken::Dead) => search.discount_miss(),
+                    Ok(Taken::Missed) => {}
+                    Err(error @ RecipeError::InvalidRow { .. }) => {
+                        invalid.get_or_insert(error);
+                        search.discount_miss();
+                    }
+                    Err(error) => return Err(error),
                 }
+            }
+            if let Some(error) = invalid {
+                return Err(error);
             }
             if !search.wait().await? {
                 return Ok(None);
@@ -122,33 +145,31 @@ impl Store {
         }
     }
 
-    /// Returns `None` if another consumer has the message, or if it has no delivery left.
-    async fn try_deliver(
+    /// Takes the message that `search` has offered, if and when `tx` commits.
+    async fn take(
         &self,
-        search: &mut Search<'_>,
-        id: MessageId,
+        tx: &mut Transaction,
+        search: &Search<'_>,
+        id: &[u8],
         timeout: Duration,
-    ) -> Result<Option<Message>, RecipeError> {
-        let (mut tx, key) = (self.client.begin(), self.key(STATES, id));
-        let Some(value) = try_lock(&mut tx, &key).await? else { return Ok(None) };
+    ) -> Result<Taken, RecipeError> {
+        let key = self.namespace.key(&[STATES, id]);
+        let id = MessageId::from_bytes(id).ok_or_else(|| RecipeError::invalid_row(&key))?;
+        let Some(value) = try_lock(tx, &key).await? else { return Ok(Taken::Missed) };
         let old = State::decode(&key, &value)?;
         if old.visible_ts > search.now_ts() {
-            return Ok(None);
+            return Ok(Taken::Missed);
         }
         if old.deliveries >= self.max_deliveries {
-            self.move_to_dead_letters(&mut tx, id, old)?;
-            if try_commit(tx).await? {
-                search.entry_removed();
-            }
-            return Ok(None);
+            self.move_to_dead_letters(tx, id, old)?;
+            return Ok(Taken::Dead);
         }
         let payload = self.payload(search.snapshot(), id).await?;
         let (deliveries, token) = (old.deliveries + 1, random_id()?.max(NO_RECEIPT + 1));
         let visible_ts = time::after(search.now_ts(), timeout);
-        self.delete_state(&mut tx, id, old)?;
-        self.put_state(&mut tx, id, State { visible_ts, deliveries, token })?;
-        let message = Message { id, payload, deliveries, receipt: Receipt { id, token } };
-        Ok(try_commit(tx).await?.then_some(message))
+        self.delete_state(tx, id, old)?;
+        self.put_state(tx, id, State { visible_ts, deliveries, token })?;
+        Ok(Taken::Delivered(Message { id, payload, deliveries, receipt: Receipt { id, token } }))
     }
 
     pub(super) async fn acknowledge(

@@ -29,6 +29,9 @@ enum Fault {
     Drop,
     /// The call fails with an unknown outcome, and the future continues.
     Error,
+    /// A transaction loses its locks before its commit, as in a failover. Only the commits with
+    /// locks are boundaries.
+    LostLocks,
 }
 
 /// The payload of that unwinding.
@@ -49,6 +52,15 @@ pub(super) struct Faults {
 /// Runs `test` for each boundary and fault, with a healthy client and a name that is new in the
 /// database. Returns the number of runs that had a fault.
 pub(super) fn at_each_boundary(test: impl Fn(&Arc<Faults>, &Client, &str)) -> i64 {
+    with_each(&[Fault::Drop, Fault::Error], test)
+}
+
+/// Runs `test` as [`at_each_boundary`] does, with one transaction that loses its locks.
+pub(super) fn with_lost_locks(test: impl Fn(&Arc<Faults>, &Client, &str)) -> i64 {
+    with_each(&[Fault::LostLocks], test)
+}
+
+fn with_each(faults: &[Fault], test: impl Fn(&Arc<Faults>, &Client, &str)) -> i64 {
     let (state, options) = (Arc::default(), StorageOptions::default());
     let database = Arc::new(Database::in_memory(&options, &state).unwrap());
     let closed = Arc::new(Database::in_memory(&options, &Arc::default()).unwrap());
@@ -62,7 +74,7 @@ pub(super) fn at_each_boundary(test: impl Fn(&Arc<Faults>, &Client, &str)) -> i6
         faults.countdown.load(Relaxed) < 0
     };
     let runs = |fault| (0..).find(|boundary| !has_fault(fault, *boundary)).unwrap();
-    runs(Fault::Drop) + runs(Fault::Error)
+    faults.iter().copied().map(runs).sum()
 }
 
 fn client(database: Arc<dyn InProcess>, state: &Arc<ClientState>) -> Client {
@@ -95,7 +107,7 @@ impl Faults {
     fn inject(&self) -> &'static str {
         match self.fault {
             Fault::Drop => resume_unwind(Box::new(Dropped)),
-            Fault::Error => "the connection broke",
+            Fault::Error | Fault::LostLocks => "the connection broke",
         }
     }
 }
@@ -118,6 +130,15 @@ impl InProcess for Faults {
     }
 
     fn submit(&self, command: Command) -> Submission<Result<Outcome, ClientError>> {
+        if self.fault == Fault::LostLocks {
+            if let Call::Commit { locks: Some(locks), .. } = &command.call
+                && self.is_due()
+            {
+                let call = Call::Rollback(locks.clone());
+                self.database.call(Command { call, ..command }).unwrap();
+            }
+            return self.database.submit(command);
+        }
         let is_commit = matches!(command.call, Call::Commit { .. });
         let is_read =
             matches!(command.call, Call::Get { .. } | Call::Scan { .. } | Call::WideScan { .. });

@@ -4,7 +4,11 @@ use std::{iter, thread, time::Duration};
 
 use futures_lite::future::{block_on, poll_once};
 
-use super::{LONG, SHORT, assert_invalid, database, faults::at_each_boundary, number};
+use super::{
+    LONG, SHORT, assert_invalid, database,
+    faults::{at_each_boundary, with_lost_locks},
+    number,
+};
 use crate::{
     BlockingClient, Bytes, ClientError, MAX_VALUE_BYTES,
     recipes::{
@@ -146,6 +150,32 @@ fn dead_letters_at_the_head_keep_the_order_of_one_consumer() {
     let sent: Vec<Bytes> = (0..50).map(|number| number.to_string().into()).collect();
     sent.iter().for_each(|payload| assert!(queue.send(payload.clone()).unwrap()));
     assert_eq!(drain(&queue), sent);
+}
+
+#[test]
+fn lost_locks_keep_the_order_of_one_consumer() {
+    const SENT: [&str; 3] = ["1", "2", "3"];
+    let runs = with_lost_locks(|faults, healthy, name| {
+        let producer = Queue::new(healthy, name).unwrap();
+        SENT.iter().for_each(|payload| assert!(block_on(producer.send(*payload)).unwrap()));
+        let consumer = Queue::new(&faults.client(), name).unwrap();
+        let received = iter::from_fn(|| block_on(consumer.receive(LONG)).unwrap());
+        assert_eq!(Vec::from_iter(received.map(|message| message.payload)), SENT, "{name}");
+    });
+    assert_eq!(runs, 3);
+}
+
+#[test]
+fn invalid_message_holds_back_no_other() {
+    let (db, queue) = queue();
+    let sent: Vec<Bytes> = (0..20).map(|number| number.to_string().into()).collect();
+    sent.iter().for_each(|payload| assert!(queue.send(payload.clone()).unwrap()));
+    let key = |prefix: &str, index: usize| db.scan_prefix(prefix).all().unwrap()[index].key.clone();
+    let state = key("a\0qs", 0);
+    db.put(state.clone(), "\x02 of a later release").unwrap();
+    db.delete(key("a\0qp", 1)).unwrap();
+    sent[2..].iter().for_each(|payload| assert_eq!(next(&queue, LONG).payload, payload));
+    assert_eq!(queue.receive(LONG), Err(RecipeError::InvalidRow { key: state }));
 }
 
 #[test]
