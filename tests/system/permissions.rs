@@ -4,9 +4,10 @@ use bytes::Bytes;
 use palisade_clock::Timestamp;
 use palisade_cluster::{Cluster, ClusterOptions};
 use palisade_wire::{
-    AccessRole, Arithmetic, Commit, CommitProtocol, CommitRequest, Expected, KeySpan, LockClaim,
+    AccessRole, Arithmetic, ChangeFeedPhase, ChangeFeedRecord, ChangeFeedRequest,
+    ChangeFeedStep as Step, Commit, CommitProtocol, CommitRequest, Expected, KeySpan, LockClaim,
     Locking, MapQuery, NodeId, Operation, Outcome, Participant, PeerAddress, Prefix, Protection,
-    RangeId, ReadKind, Rejection, Request, RestoreMark, ScanRequest, SessionId, ShardId,
+    RangeId, ReadKind, Rejection, Request, RestoreMark, ScanRequest, SessionId, ShardId, Span,
     StageRequest, TxnId,
 };
 
@@ -132,6 +133,17 @@ fn rows() -> Vec<(&'static str, Operation)> {
         Op::MarkRestore { .. } => {
             ".........K" Op::MarkRestore { range: RANGE, mark: RestoreMark::NONE },
         }
+        Op::ChangeFeed { .. } => {
+            "..r.bR..CK" list_change_feeds("a/"),
+            ".....R..CK" list_change_feeds(""),
+            "..r.bR..CK" change_feed(Step::Acknowledge),
+            "..r.bR..CK" change_feed(Step::Advance),
+            "........CK" change_feed(Step::Create),
+            "........CK" change_feed(Step::Hold),
+            "........CK" change_feed(Step::Activate),
+            "........CK" change_feed(Step::Deactivate),
+            "........CK" change_feed(Step::Remove),
+        }
         Op::RangeMap => { "norwbRWACK" Op::RangeMap, }
         Op::MapPart(_) => { "norwbRWACK" Op::MapPart(MapQuery::Whole), }
         Op::Status => { "norwbRWACK" Op::Status, }
@@ -169,6 +181,24 @@ fn each_request_is_permitted_to_exactly_its_users() {
             assert_eq!(permitted(&restoring), expected, "{restoring:?}");
         }
     });
+}
+
+fn list_change_feeds(prefix: &'static str) -> Operation {
+    let (begin, end) = Prefix(prefix).into_bounds();
+    let request = Box::new(ChangeFeedRequest::List(Span { begin, end }));
+    Operation::ChangeFeed { range: RANGE, request }
+}
+
+fn change_feed(step: Step) -> Operation {
+    let feed = ChangeFeedRecord {
+        name: "feed".to_owned(),
+        span: Span::key(b"a/1"),
+        created_ts: TS,
+        max_age_us: 1,
+        position_ts: TS,
+        phase: ChangeFeedPhase::Active,
+    };
+    Operation::ChangeFeed { range: RANGE, request: Box::new(ChangeFeedRequest::Change(step, feed)) }
 }
 
 /// Starts a node, and opens a connection for each column of the table.

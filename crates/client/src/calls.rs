@@ -4,8 +4,9 @@ use bytes::Bytes;
 use palisade_access::PolicyRequest;
 use palisade_clock::Timestamp;
 use palisade_wire::{
-    Commit, CommitProtocol, KeySpan, LockClaim, LockToken, Locking, MAX_PAGE_ROWS, Mode,
-    PeerAddress, RangeId, ReadKind, Rejection, RestoreMark, StageRequest, TxnId, check_bounds,
+    ChangeFeedRequest, Commit, CommitProtocol, KeySpan, LockClaim, LockToken, Locking,
+    MAX_PAGE_ROWS, Mode, PeerAddress, RangeId, ReadKind, Rejection, RestoreMark, StageRequest,
+    TxnId, check_bounds,
 };
 
 /// Bytes of a request beside its keys and values, about.
@@ -129,6 +130,13 @@ pub enum Call {
         /// 0, or the ticket of the shard's last reply.
         ticket: u64,
     },
+    /// Reads or changes the change feeds of a range.
+    ChangeFeed {
+        /// The range.
+        range: RangeId,
+        /// The request.
+        request: Box<ChangeFeedRequest>,
+    },
     /// Changes the range map. The control plane defines the encoding.
     Control(Bytes),
     /// Reads or changes users and roles. The crate `palisade-access` defines the encoding.
@@ -160,6 +168,7 @@ impl Call {
             | Self::ConfirmTopology
             | Self::Transfer { .. }
             | Self::MarkRestore { .. }
+            | Self::ChangeFeed { .. }
             | Self::Compact { .. }
             | Self::Discard { .. }
             | Self::Identity(_)
@@ -186,6 +195,7 @@ impl Call {
             | Self::ConfirmTopology
             | Self::Transfer { .. }
             | Self::MarkRestore { .. }
+            | Self::ChangeFeed { .. }
             | Self::Status(_)
             | Self::Compact { .. }
             | Self::Discard { .. }
@@ -224,6 +234,7 @@ impl Call {
     pub(crate) fn is_change(&self) -> bool {
         match self {
             Self::Policy(request) => *request != PolicyRequest::Read.to_bytes(),
+            Self::ChangeFeed { request, .. } => !matches!(**request, ChangeFeedRequest::List(_)),
             _ => matches!(self, Self::Commit { .. } | Self::Control(_) | Self::MarkRestore { .. }),
         }
     }

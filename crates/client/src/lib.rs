@@ -48,6 +48,7 @@ mod blocking;
 mod blocking_transaction;
 mod builder;
 mod calls;
+mod change_feed;
 mod client;
 mod client_state;
 mod cluster_status;
@@ -86,6 +87,10 @@ pub use blocking::{BlockingClient, BlockingSnapshot};
 pub use blocking_transaction::{BlockingTransaction, BlockingTransactionScan};
 pub use builder::ClientBuilder;
 pub use bytes::Bytes;
+pub use change_feed::{
+    BlockingChangeFeed, ChangeFeed, ChangeFeedError, ChangeFeedInfo, ChangeFeedOptions,
+    ChangeFeedState, CommittedTransaction,
+};
 pub use client::Client;
 pub use client_state::ClientState;
 pub use cluster_status::ClusterStatus;
@@ -98,8 +103,8 @@ pub use internal::InternalClient;
 pub use palisade_clock::Timestamp;
 pub use palisade_wire::{
     AccessKey, BytesLike, Expiry, Generation, InvalidLeaseId, KeySpan, LeaseId, LoginRefusal,
-    MAX_COMMIT_BYTES, MAX_COMMIT_PARTS, MAX_EXPIRING_KEY_BYTES, MAX_KEY_BYTES, MAX_LEASE_TTL,
-    MAX_PAGE_BYTES, MAX_PAGE_ROWS, MAX_SNAPSHOT_AGE_US, MAX_TRANSACTION_BYTES,
+    MAX_CHANGE_FEEDS, MAX_COMMIT_BYTES, MAX_COMMIT_PARTS, MAX_EXPIRING_KEY_BYTES, MAX_KEY_BYTES,
+    MAX_LEASE_TTL, MAX_PAGE_BYTES, MAX_PAGE_ROWS, MAX_SNAPSHOT_AGE_US, MAX_TRANSACTION_BYTES,
     MAX_TRANSACTION_PARTS, MAX_VALUE_BYTES, MIN_LEASE_TTL, Mode, NodeId, PeerAddress, Prefix,
     RangeId, Row, ShardId, Span, Token,
 };

@@ -51,7 +51,7 @@ impl Client {
     }
 
     /// Returns a timestamp that has passed, and is not below that of any acknowledged commit.
-    async fn present_ts(&self) -> Result<Timestamp, ClientError> {
+    pub(crate) async fn present_ts(&self) -> Result<Timestamp, ClientError> {
         let snapshot = self.snapshot();
         snapshot.get([0]).await?;
         Ok(snapshot.at_ts().expect("a read has set it"))

@@ -179,7 +179,7 @@ impl RangeMap {
     }
 
     /// Returns the [listed](Self::ranges) ranges, and then the hidden ones.
-    pub(crate) fn all_ranges(&self) -> impl Iterator<Item = &RangeDescriptor> {
+    pub fn all_ranges(&self) -> impl Iterator<Item = &RangeDescriptor> {
         self.ranges.iter().chain(self.hidden())
     }
 

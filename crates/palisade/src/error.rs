@@ -1,6 +1,6 @@
 //! The errors of a program that uses a database.
 
-use palisade_client::ClientError;
+use palisade_client::{ChangeFeedError, ClientError};
 use thiserror::Error;
 
 #[cfg(feature = "recipes")]
@@ -55,10 +55,23 @@ pub enum Error {
     /// The cluster cannot be reached, the client cannot start, or a call has failed.
     #[error(transparent)]
     Client(#[from] ClientError),
+    /// A change feed can't be created or read. Not retryable: its errors of the client convert to
+    /// [`Error::Client`].
+    #[error(transparent)]
+    ChangeFeed(ChangeFeedError),
     /// A recipe has failed. A failed call of its client converts to [`Error::Client`] instead.
     #[cfg(feature = "recipes")]
     #[error(transparent)]
     Recipe(RecipeError),
+}
+
+impl From<ChangeFeedError> for Error {
+    fn from(error: ChangeFeedError) -> Self {
+        match error {
+            ChangeFeedError::Client(error) => Self::Client(error),
+            other => Self::ChangeFeed(other),
+        }
+    }
 }
 
 #[cfg(feature = "recipes")]
@@ -83,7 +96,7 @@ impl Error {
     /// ```
     pub fn is_retryable(&self) -> bool {
         match self {
-            Self::Address { .. } | Self::Feature { .. } => false,
+            Self::Address { .. } | Self::Feature { .. } | Self::ChangeFeed(_) => false,
             Self::Name { .. } => true,
             #[cfg(feature = "embedded")]
             Self::Embedded(error) => error.is_retryable(),

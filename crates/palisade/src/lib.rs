@@ -164,6 +164,12 @@ pub use palisade_client::{
     MIN_LEASE_TTL,
 };
 
+// Change feeds.
+pub use palisade_client::{
+    BlockingChangeFeed, ChangeFeed, ChangeFeedError, ChangeFeedInfo, ChangeFeedOptions,
+    ChangeFeedState, CommittedTransaction, MAX_CHANGE_FEEDS,
+};
+
 // The state of a cluster.
 pub use palisade_client::{
     AccessKey, Admission, BoundSource, Change, ClusterStatus, CommitProtocol, Compaction, Mode,

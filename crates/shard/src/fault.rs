@@ -172,6 +172,12 @@ pub enum TestFault {
     EndlessPolicyTrust,
     /// A shard trusts its policy on evidence from before its start.
     InheritedPolicyTrust,
+    /// Snapshots and checkpoints leave out the change feeds.
+    ForgetChangeFeeds,
+    /// A shadow does not hold its history before it has the records of the change feeds.
+    ShadowWithoutHold,
+    /// The record of a received snapshot leaves out the history that change feeds hold.
+    ReceiveWithoutHold,
     /// A replication protocol breaks one of its rules.
     Protocol(ProtocolFault),
     /// The planner breaks one of its rules.

@@ -52,4 +52,8 @@ pub enum StorageFault {
     WatchNoLateWrites,
     /// The spans of watches miss range tombstones.
     WatchNoDeletedSpans,
+    /// A flush begins before the history of a new hold is complete.
+    FlushBeforeHold,
+    /// The history expires in spite of a hold.
+    ExpireHeldVersions,
 }

@@ -24,12 +24,12 @@
 use bytes::{BufMut, Bytes, BytesMut};
 use palisade_clock::Timestamp;
 use palisade_wire::{
-    Commit, CommitRequest, Decode, Encode, ParticipantCount, RangeId, Reader, RestoreMark, Span,
-    StageRequest, TxnId, WireError,
+    ChangeFeedRecord, Commit, CommitRequest, Decode, Encode, ParticipantCount, RangeId, Reader,
+    RestoreMark, Span, StageRequest, TxnId, WireError,
 };
 
 use crate::{
-    CommitCommand, InheritedPiece,
+    ChangeFeedCommand, CommitCommand, InheritedPiece,
     command::{encoded_bytes, is_commit},
 };
 
@@ -89,6 +89,11 @@ pub enum Command {
     InheritOutcomes(Vec<Bytes>),
     /// The same for a piece of a large value, with the timestamp of the write.
     InheritPiece(Timestamp, InheritedPiece),
+    /// Makes a range that has not begun hold all versions, and replaces the records of its change
+    /// feeds by these, if there are any. From cluster version 20 on.
+    InheritChangeFeeds(Vec<ChangeFeedRecord>),
+    /// Reads or changes the records of change feeds. From cluster version 20 on.
+    ChangeFeed(Box<ChangeFeedCommand>),
 }
 
 /// The part of a transaction in one of its ranges.
@@ -151,6 +156,8 @@ const STAGE: u8 = 18;
 const PREPARE_ALONE: u8 = 19;
 const INSTALL: u8 = 20;
 const INHERIT_PIECE: u8 = 24;
+const CHANGE_FEED: u8 = 60;
+const INHERIT_CHANGE_FEEDS: u8 = 61;
 
 fn put_ranges(out: &mut BytesMut, ranges: &[RangeId]) {
     ParticipantCount(ranges.len()).encode(out);
@@ -253,6 +260,14 @@ impl Command {
                 begin(&mut out, INHERIT_OUTCOMES, Timestamp::ZERO);
                 out.put_u16_le(count(pieces.len()));
                 pieces.iter().for_each(|piece| piece.encode(&mut out));
+            }
+            Self::ChangeFeed(command) => {
+                begin(&mut out, CHANGE_FEED, Timestamp::ZERO);
+                command.encode(&mut out);
+            }
+            Self::InheritChangeFeeds(records) => {
+                begin(&mut out, INHERIT_CHANGE_FEEDS, Timestamp::ZERO);
+                records.encode(&mut out);
             }
             Self::MarkRestore(mark) => {
                 begin(&mut out, MARK_RESTORE, Timestamp::ZERO);
@@ -372,6 +387,14 @@ impl Command {
                 Self::InheritOutcomes(
                     (0..count).map(|_| reader.payload()).collect::<Result<_, _>>()?,
                 )
+            }
+            CHANGE_FEED => {
+                has_no_ts = true;
+                Self::ChangeFeed(Box::new(ChangeFeedCommand::decode(&mut reader)?))
+            }
+            INHERIT_CHANGE_FEEDS => {
+                has_no_ts = true;
+                Self::InheritChangeFeeds(Vec::decode(&mut reader)?)
             }
             MARK_RESTORE => {
                 has_no_ts = true;

@@ -12,6 +12,7 @@
 //! The last two are decided when committed entries are applied. So all replicas decide the same,
 //! and a new leader knows all outcomes. It does not know the locks, which end with a leadership.
 
+mod change_feed_command;
 mod command;
 mod distributed_command;
 mod escalation;
@@ -26,6 +27,7 @@ mod prepared;
 mod shared_sessions;
 mod stages;
 
+pub use change_feed_command::ChangeFeedCommand;
 pub use command::CommitCommand;
 pub use distributed_command::{Command, Decide, Prepare};
 pub use fingerprint::Fingerprint;

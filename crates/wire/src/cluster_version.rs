@@ -60,6 +60,7 @@ pub const VERSIONS: &[VersionInfo] = &[
             "a value may have 16 MiB",
             "watches wait at the nodes instead of polling",
             "conditions and arithmetic over several ranges commit in one round",
+            "change feeds",
             "users and roles",
             "keys with a time to live, and leases",
         ],

@@ -10,6 +10,7 @@
 
 mod arithmetic;
 mod bytes_like;
+mod change_feed;
 mod checks;
 mod clock_status;
 mod cluster_version;
@@ -45,6 +46,10 @@ mod system_keys;
 
 pub use arithmetic::Arithmetic;
 pub use bytes_like::BytesLike;
+pub use change_feed::{
+    ChangeFeedPhase, ChangeFeedRecord, ChangeFeedRefusal, ChangeFeedReply, ChangeFeedRequest,
+    ChangeFeedStep, MAX_CHANGE_FEEDS,
+};
 pub use checks::{check_bounds, check_key, check_transaction_size, check_value};
 pub use clock_status::{ClockProblem, ClockState, ClockStatus, ControlLease};
 pub use cluster_version::{ClusterVersion, NodeVersions, VERSIONS, VersionInfo};

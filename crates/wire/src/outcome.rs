@@ -4,8 +4,9 @@ use bytes::{BufMut, Bytes, BytesMut};
 use palisade_clock::Timestamp;
 
 use crate::{
-    Basis, ClusterVersion, CompactionProgress, Decode, Encode, MAX_PIECE_BYTES, NodeVersions, Page,
-    RangeId, Reader, Rejection, ShardStatus, WireError, codec::put_bytes,
+    Basis, ChangeFeedRefusal, ChangeFeedReply, ClusterVersion, CompactionProgress, Decode, Encode,
+    MAX_PIECE_BYTES, NodeVersions, Page, RangeId, Reader, Rejection, ShardStatus, WireError,
+    codec::put_bytes,
 };
 
 /// The response to a [`Request`](crate::Request).
@@ -89,6 +90,8 @@ pub enum Outcome {
     /// A chunk of the shard's state for a recovery, encoded by the control plane. From version 20
     /// on.
     Survey(Bytes),
+    /// Only answers [`Operation::ChangeFeed`](crate::Operation::ChangeFeed).
+    ChangeFeed(Box<ChangeFeedReply>),
     /// Only answers [`Operation::Compact`](crate::Operation::Compact).
     Compaction(CompactionProgress),
     /// Only answers [`Operation::Policy`](crate::Operation::Policy), in the encoding of the crate
@@ -124,8 +127,18 @@ impl Outcome {
                 Some(*ts)
             }
             Self::Page { page, .. } => Some(page.as_of_ts),
+            Self::ChangeFeed(reply) => match **reply {
+                ChangeFeedReply::Position(position_ts) => Some(position_ts),
+                _ => None,
+            },
             _ => None,
         }
+    }
+}
+
+impl From<ChangeFeedRefusal> for Outcome {
+    fn from(refusal: ChangeFeedRefusal) -> Self {
+        Self::ChangeFeed(Box::new(ChangeFeedReply::Refused(refusal)))
     }
 }
 
@@ -213,6 +226,10 @@ impl Encode for Response {
                 out.put_u8(24);
                 put_bytes(out, survey);
             }
+            Outcome::ChangeFeed(reply) => {
+                out.put_u8(60);
+                reply.encode(out);
+            }
             Outcome::Compaction(progress) => {
                 out.put_u8(25);
                 progress.encode(out);
@@ -280,6 +297,7 @@ impl Decode for Response {
             6 => Outcome::ControlDone,
             24 => Outcome::Survey(reader.bytes()?),
             25 => Outcome::Compaction(CompactionProgress::decode(reader)?),
+            60 => Outcome::ChangeFeed(Box::new(ChangeFeedReply::decode(reader)?)),
             34 => Outcome::Policy(reader.bytes()?),
             35 => Outcome::Identity(reader.bytes()?),
             11 => Outcome::Versions(NodeVersions::decode(reader)?),

@@ -4,9 +4,9 @@ use bytes::{BufMut, Bytes, BytesMut};
 use palisade_clock::Timestamp;
 
 use crate::{
-    ClusterVersion, Commit, CommitProtocol, CommitRequest, Decode, Encode, LockClaim,
-    MAX_KEY_BYTES, MapQuery, Participant, ParticipantCount, PeerAddress, Protection, RangeId,
-    ReadKind, Reader, Rejection, RestoreMark, ScanRequest, StageRequest, TxnId, WireError,
+    ChangeFeedRequest, ClusterVersion, Commit, CommitProtocol, CommitRequest, Decode, Encode,
+    LockClaim, MAX_KEY_BYTES, MapQuery, Participant, ParticipantCount, PeerAddress, Protection,
+    RangeId, ReadKind, Reader, Rejection, RestoreMark, ScanRequest, StageRequest, TxnId, WireError,
     check_key, check_parts, codec::put_bytes,
 };
 
@@ -151,6 +151,13 @@ pub enum Operation {
         /// Refused with [`Rejection::Restoring`] if a later restore has begun.
         mark: RestoreMark,
     },
+    /// Reads or changes the change feeds of a range. Only for programs from version 20 on.
+    ChangeFeed {
+        /// The range.
+        range: RangeId,
+        /// The request.
+        request: Box<ChangeFeedRequest>,
+    },
     /// Asks a range for the outcome of a commit that was sent to a retired range with some of its
     /// keys. [`Rejection::Aborted`] means that the commit never takes effect. From version 20 on.
     FindOutcome {
@@ -198,6 +205,7 @@ impl Operation {
             | Self::Rollback { range, .. }
             | Self::KeepLocks { range, .. }
             | Self::MarkRestore { range, .. }
+            | Self::ChangeFeed { range, .. }
             | Self::FindOutcome { range, .. }
             | Self::Transfer { range, .. } => Some(*range),
             Self::Scan { scan, .. } => Some(scan.range),
@@ -409,6 +417,11 @@ impl Encode for Request {
                 out.put_u32_le(range.0);
                 mark.encode(out);
             }
+            Operation::ChangeFeed { range, request } => {
+                out.put_u8(60);
+                out.put_u32_le(range.0);
+                request.encode(out);
+            }
             Operation::FindOutcome { range, txn, expires_ts } => {
                 out.put_u8(27);
                 out.put_u32_le(range.0);
@@ -505,6 +518,10 @@ impl Decode for Request {
             13 => Operation::MarkRestore {
                 range: RangeId(reader.u32()?),
                 mark: RestoreMark::decode(reader)?,
+            },
+            60 => Operation::ChangeFeed {
+                range: RangeId(reader.u32()?),
+                request: Box::new(ChangeFeedRequest::decode(reader)?),
             },
             14 => Operation::Versions,
             15 => Operation::Finalize,

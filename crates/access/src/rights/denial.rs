@@ -41,6 +41,7 @@ pub fn request_kind(operation: &Operation) -> &'static str {
         Operation::RangeMap | Operation::MapPart(_) => "range_map",
         Operation::Status | Operation::Versions => "status",
         Operation::Control(_) => "change_cluster",
+        Operation::ChangeFeed { .. } => "change_feed",
         Operation::Transfer { .. } => "transfer",
         Operation::MarkRestore { .. } => "restore",
         Operation::Policy(_) => "users",

@@ -13,7 +13,8 @@ mod system_keys;
 
 use bytes::Bytes;
 use palisade_wire::{
-    Commit, Locking, Operation, Protection, ReadKind, Request, ScanRequest, Span, is_system_key,
+    ChangeFeedRequest, ChangeFeedStep, Commit, Locking, Operation, Protection, ReadKind, Request,
+    ScanRequest, Span, is_system_key,
 };
 
 pub use denial::{Denial, request_kind};
@@ -95,6 +96,7 @@ impl Rights {
             // The node removes the keys from the answers that the user may not see.
             Operation::RangeMap | Operation::MapPart(_) | Operation::Status => Ok(()),
             Operation::Versions | Operation::Identity => Ok(()),
+            Operation::ChangeFeed { request, .. } => self.check_change_feed(request),
             Operation::MarkRestore { .. } => {
                 self.check_administers()?;
                 require(self.write.is_all(), || Denial::WriteSpan(ALL_KEYS))
@@ -113,6 +115,21 @@ impl Rights {
         let span = || Span { begin: scan.begin.clone(), end: scan.end.clone() };
         require(is_in(&self.read), || Denial::ReadSpan(span()))?;
         require(!locks_exclusively(kind) || is_in(&self.write), || Denial::WriteSpan(span()))
+    }
+
+    /// A feed holds the history of all ranges, so only the users of all keys create or delete one.
+    fn check_change_feed(&self, request: &ChangeFeedRequest) -> Result<(), Denial> {
+        use ChangeFeedStep::{Acknowledge, Activate, Advance, Create, Deactivate, Hold, Remove};
+        let span = match request {
+            ChangeFeedRequest::List(span) => span,
+            ChangeFeedRequest::Change(Acknowledge | Advance, record) => &record.span,
+            ChangeFeedRequest::Change(Create | Hold | Activate | Deactivate | Remove, _) => {
+                require(self.write.is_all(), || Denial::WriteSpan(ALL_KEYS))?;
+                &ALL_KEYS
+            }
+        };
+        let is_granted = self.read.covers(&span.begin, span.end.as_deref());
+        require(is_granted, || Denial::ReadSpan(span.clone()))
     }
 
     fn check_commit(&self, commit: &Commit) -> Result<(), Denial> {

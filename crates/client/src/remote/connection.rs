@@ -18,8 +18,8 @@ use bytes::BytesMut;
 use palisade_access::{PolicyError, PolicyReply};
 use palisade_control::Endpoint;
 use palisade_wire::{
-    ClusterVersion, Encode, FrameDecoder, FrameKind, NodeVersions, Operation, Outcome, PeerAddress,
-    Request, Response, decode_exact, write_frame,
+    ChangeFeedRefusal, ClusterVersion, Encode, FrameDecoder, FrameKind, NodeVersions, Operation,
+    Outcome, PeerAddress, Request, Response, decode_exact, write_frame,
 };
 use tokio::{
     io::{AsyncRead, AsyncWrite, AsyncWriteExt, split},
@@ -68,8 +68,8 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
-    /// Returns the outcome of a request that an old node might not decode: one about users or
-    /// versions, or one that exceeds its limits.
+    /// Returns the outcome of a request that an old node might not decode: one about users,
+    /// versions or change feeds, or one that exceeds its limits.
     pub(crate) fn refuse(&self, request: &Request) -> Option<Outcome> {
         match &request.operation {
             _ if !self.is_node_old.get() => None,
@@ -77,6 +77,7 @@ impl Connection {
                 Some(PolicyReply::Failed(PolicyError::NotFinalized).to_outcome())
             }
             Operation::Versions => Some(Outcome::Versions(NodeVersions::OLDEST)),
+            Operation::ChangeFeed { .. } => Some(ChangeFeedRefusal::NotFinalized.into()),
             other => other.check_for(ClusterVersion::OLDEST).err().map(Outcome::Rejected),
         }
     }

@@ -206,6 +206,9 @@ impl Pending {
             }
             Call::Topology | Call::FetchTopology => Operation::RangeMap,
             Call::Transfer { range, to } => Operation::Transfer { range: *range, to: *to },
+            Call::ChangeFeed { range, request } => {
+                Operation::ChangeFeed { range: *range, request: request.clone() }
+            }
             &Call::MarkRestore { range, mark } => Operation::MarkRestore { range, mark },
             Call::Status(_) => Operation::Status,
             &Call::Compact { ticket, .. } => Operation::Compact { ticket },

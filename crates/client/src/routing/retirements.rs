@@ -8,7 +8,7 @@
 //! | a commit that has not run | is renamed and cut again, or aborts if it has locks |
 //! | a release or a renewal of locks | succeeds |
 //! | a chunk of a large commit | ends, and its keys are staged again in the successors |
-//! | a restore mark, a transfer | fails, and its caller chooses a range again |
+//! | a restore mark, a step of a change feed, a transfer | fails, and its caller chooses again |
 //!
 //! Invariants:
 //! - A commit keeps its id and its parts while it may have run. Other parts would have another

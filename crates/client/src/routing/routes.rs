@@ -117,6 +117,7 @@ impl Routes {
             Call::Release { range, .. }
             | Call::KeepLocks { range, .. }
             | Call::MarkRestore { range, .. }
+            | Call::ChangeFeed { range, .. }
             | Call::Stage { range, .. }
             | Call::Discard { range, .. }
             | Call::Transfer { range, .. } => Some(*range),

@@ -79,7 +79,9 @@ impl UserView {
             // The prefixes of the user's own roles.
             Outcome::Identity(_) => return None,
             // Their keys lie within those of the request.
-            Outcome::Page { .. } | Outcome::Computed { .. } => return None,
+            Outcome::Page { .. } | Outcome::Computed { .. } | Outcome::ChangeFeed(_) => {
+                return None;
+            }
             Outcome::Committed { .. }
             | Outcome::PartsFailed { .. }
             | Outcome::ConditionFailed { .. }

@@ -30,6 +30,8 @@ pub enum FeedMessage {
 pub enum FeedItem {
     /// A part of the data as of a flush.
     Seed(Bytes),
+    /// The predecessor has change feeds, so the shadow must hold the history of that data.
+    Hold,
     /// That data is complete, and includes this many entries of the present generation.
     SeedEnd(u64),
     /// The payload of the shadow's next entry.
@@ -43,7 +45,7 @@ impl FeedItem {
     pub(crate) fn bytes(&self) -> u64 {
         let payload_bytes = match self {
             Self::Seed(payload) | Self::Entry(payload) => payload.len(),
-            Self::SeedEnd(_) | Self::End(_) => 0,
+            Self::Hold | Self::SeedEnd(_) | Self::End(_) => 0,
         };
         payload_bytes as u64 + palisade_replication::RECORD_OVERHEAD_BYTES
     }

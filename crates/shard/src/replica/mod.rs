@@ -14,6 +14,7 @@
 //! borrows the parts that it needs for a call, and never sees the replica.
 
 mod backlog;
+mod change_feeds;
 mod checkpoint;
 mod checkpoint_schedule;
 mod comparison;
@@ -263,6 +264,7 @@ impl Replica {
         self.seal_if_due(turn);
         self.tick_requests(turn);
         self.tick_comparison(turn);
+        self.move_hold(turn.now);
         let readers_ts = oldest_ts.min(self.reads.protected_ts());
         let recent_ts = recent_ts(self.config.recent_us, turn.now);
         self.applied.engine.serve_readers((readers_ts, recent_ts), turn.disk, turn.work);

@@ -46,14 +46,15 @@ impl Replica {
         self.checkpoints.request_for_kept_changes(&mut self.applied.engine, turn.disk);
     }
 
-    /// Requests a checkpoint if that lets versions expire. Returns true if it has. While writes
-    /// come, checkpoints are due anyway.
+    /// Requests a checkpoint if that lets versions expire. Returns true if it has, or if the end
+    /// of a hold needs ticks. While writes come, checkpoints are due anyway.
     pub(crate) fn request_expiry(&mut self, protected_ts: Timestamp, now: Now) -> bool {
+        self.move_hold(now);
         let requests = self.engine().can_expire(protected_ts, now) && !self.is_taking_checkpoint();
         if requests {
             self.applied.engine.request_flush();
         }
-        requests
+        requests || self.engine().is_hold_changing()
     }
 
     /// Requests a checkpoint, unless one is being taken, or was just taken and is not among the

@@ -375,8 +375,9 @@ impl Transfers {
         }
         let to: Vec<_> = to.into_iter().filter(|to| self.can_send_to(*to)).collect();
         let engine = &member.applied.engine;
-        let has_versions =
-            engine.keeps_history() || engine.has_old_versions() && self.sends_old_versions(turn);
+        let has_versions = engine.keeps_history()
+            || engine.is_held()
+            || engine.has_old_versions() && self.sends_old_versions(turn);
         // A damaged replica may still have all rows: in memory, or outside the damaged blocks.
         let sends_tables = (engine.has_tables() || has_versions) && !repair.is_damaged();
         for to in to {

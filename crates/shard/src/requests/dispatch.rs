@@ -81,6 +81,9 @@ pub(crate) fn dispatch(
         Operation::FindOutcome { range, txn, expires_ts } => {
             serving(replicas, range)?.find_outcome(txn, expires_ts, turn)
         }
+        Operation::ChangeFeed { range, request } => {
+            serving(replicas, range)?.serve_change_feed(origin, *request, ranges, turn)
+        }
         Operation::MarkRestore { range, mark } => {
             serving(replicas, range)?.mark_restore(origin, mark, turn)
         }

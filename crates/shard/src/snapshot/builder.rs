@@ -104,6 +104,11 @@ impl StateBuilder {
         self.last_ts
     }
 
+    /// Returns true if the state has change feeds, once their item was added.
+    pub(super) fn has_change_feeds(&self) -> bool {
+        !self.data.change_feeds.is_empty()
+    }
+
     /// Refuses an item of the engine in range 0.
     pub(super) fn check_has_rows(&self) -> Result<(), WireError> {
         if self.range == RangeId::CONTROL { Err(OTHER_KIND) } else { Ok(()) }
@@ -126,6 +131,7 @@ impl StateBuilder {
             (StateItem::Decided(piece), false) => self.data.distributed.restore_decided(piece)?,
             (StateItem::Shadow, false) => self.data.is_shadow = true,
             (StateItem::Restore(mark), false) => self.data.restore = mark,
+            (StateItem::ChangeFeeds(feeds), false) => self.data.change_feeds = feeds,
             (StateItem::MapPage(page), true) => self.map_pages.extend_from_slice(&page),
             (StateItem::RangeMap(last), true) => {
                 self.map_pages.extend_from_slice(&last);

@@ -16,6 +16,7 @@
 //! | 40 | the range has not applied all that it inherits, from version 20 on | |
 //! | 7 | decided transaction | bytes |
 //! | 20 | the last restore: when it began, and when it ended | `u64`, 0 or 1 and `u64` |
+//! | 60 | the change feeds, from version 20 on | 0 or 1, a count `u8`, the records |
 //! | 21 | cluster version, from version 20 on | bytes |
 //! | 54 | the policy of users and roles, from version 20 on | bytes |
 //! | 52, 53 | a [fragment](super::fragments), the last one; from version 20 on | the rest |
@@ -30,6 +31,8 @@ use palisade_wire::{
     ClusterVersion, Decode, Encode, MAX_ENTRY_BYTES, Reader, RestoreMark, WireError,
 };
 
+use crate::state::ChangeFeeds;
+
 const DIGEST: u8 = 1;
 pub(crate) const OUTCOMES: u8 = 2;
 pub(crate) const RANGE_MAP: u8 = 4;
@@ -40,6 +43,7 @@ pub(crate) const STAGED: u8 = 49;
 pub(crate) const PREPARED: u8 = 6;
 pub(crate) const DECIDED: u8 = 7;
 const RESTORE: u8 = 20;
+const CHANGE_FEEDS: u8 = 60;
 const CLUSTER_VERSION: u8 = 21;
 pub(crate) const POLICY: u8 = 54;
 pub(crate) const SHADOW: u8 = 40;
@@ -66,6 +70,7 @@ pub(crate) enum StateItem {
     Recovered(Chunk),
     Policy(Bytes),
     Restore(RestoreMark),
+    ChangeFeeds(ChangeFeeds),
     Shadow,
     ClusterVersion(ClusterVersion),
 }
@@ -92,6 +97,7 @@ fn take_item(part: &mut Bytes) -> Result<Item, WireError> {
         POLICY => StateItem::Policy(reader.payload()?),
         SHADOW => StateItem::Shadow,
         RESTORE => StateItem::Restore(RestoreMark::decode(reader)?),
+        CHANGE_FEEDS => StateItem::ChangeFeeds(ChangeFeeds::decode(reader)?),
         CLUSTER_VERSION => {
             StateItem::ClusterVersion(ClusterVersion::decode_last(&reader.bytes()?)?)
         }
@@ -129,6 +135,15 @@ pub(crate) fn restore_item(mark: RestoreMark) -> Bytes {
     let mut out = BytesMut::from(&[RESTORE][..]);
     mark.encode(&mut out);
     out.freeze()
+}
+
+/// Encodes the change feeds. A range without any has no item.
+pub(crate) fn change_feeds_item(feeds: &ChangeFeeds) -> Option<Bytes> {
+    (!feeds.is_empty()).then(|| {
+        let mut out = BytesMut::from(&[CHANGE_FEEDS][..]);
+        feeds.encode(&mut out);
+        out.freeze()
+    })
 }
 
 /// Encodes the cluster version. The oldest one has no item.

@@ -19,8 +19,8 @@ use palisade_wire::{Encode, RestoreMark};
 use super::{
     fragments::Fragmenter,
     items::{
-        DECIDED, OUTCOMES, POLICY, PREPARED, RECOVERED, SHADOW, STAGED, first_items, map_items,
-        restore_item, version_item,
+        DECIDED, OUTCOMES, POLICY, PREPARED, RECOVERED, SHADOW, STAGED, change_feeds_item,
+        first_items, map_items, restore_item, version_item,
     },
 };
 use crate::{
@@ -51,9 +51,12 @@ impl StateReader {
         let mut pieces = OutcomePieces::default();
         match &applied.state {
             RangeState::Data(data) => {
-                let DataState { outcomes, distributed, restore, is_shadow } = &**data;
+                let DataState { outcomes, distributed, restore, change_feeds, is_shadow } = &**data;
                 items.extend(is_shadow.then(|| Bytes::from_static(&[SHADOW])));
                 items.extend((*restore != RestoreMark::NONE).then(|| restore_item(*restore)));
+                if !planted.is(TestFault::ForgetChangeFeeds) {
+                    items.extend(change_feeds_item(change_feeds));
+                }
                 items.extend(distributed.chunks_to_pieces().map(|piece| item(STAGED, &piece)));
                 if !planted.is(TestFault::ForgetPrepared) {
                     items.extend(distributed.prepared.to_pieces().map(|it| item(PREPARED, &it)));

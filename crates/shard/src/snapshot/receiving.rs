@@ -14,7 +14,7 @@ use super::{
     reader::StateReader,
     sending::WINDOW_PARTS,
 };
-use crate::config::ReplicaConfig;
+use crate::{TestFault, config::ReplicaConfig};
 
 /// The state of a transfer at its receiver.
 #[derive(Debug)]
@@ -126,7 +126,10 @@ impl Receiving {
         disk: &mut Disk,
     ) -> Result<Box<Checkpoint>, ImportError> {
         self.fragments.check_complete()?;
-        let Self { transfer, head, next_part: parts, builder, mut items, import, .. } = self;
+        let Self { transfer, head, next_part: parts, builder, mut items, mut import, .. } = self;
+        if builder.has_change_feeds() && !config.planted.is(TestFault::ReceiveWithoutHold) {
+            import.hold_history();
+        }
         let (data, of_engine) = import.finish(builder.last_ts(), disk)?;
         items.extend(of_engine);
         let built = builder.finish(data, head.index)?;

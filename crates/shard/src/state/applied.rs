@@ -103,6 +103,16 @@ impl RangeState {
         self.data().map_or(Some(Timestamp::ZERO), |data| data.restore.ended_ts)
     }
 
+    /// Returns true if the range has change feeds, or inherits some.
+    pub(crate) fn has_change_feeds(&self) -> bool {
+        self.data().is_some_and(|data| !data.change_feeds.is_empty())
+    }
+
+    /// Returns the hold of the change feeds, as if none had reached its limit.
+    fn held_ts(&self) -> Option<Timestamp> {
+        self.data()?.change_feeds.held_ts(Timestamp::ZERO)
+    }
+
     /// Returns the state of the distributed transactions, or `None` for range 0.
     pub(crate) fn distributed(&self) -> Option<&Distributed> {
         Some(&self.data()?.distributed)
@@ -126,15 +136,24 @@ impl Applied {
         let (begin, end) =
             (descriptor.start.clone().into(), descriptor.end.clone().map(Bytes::from));
         let first_ticket = Ticket::first(descriptor.range.0, random);
-        let engine = Engine::open(data, Span { begin, end }, config, first_ticket);
+        let mut engine = Engine::open(data, Span { begin, end }, config, first_ticket);
+        engine.resume_hold(state.held_ts());
         Self { engine, state, index, digest, doubts: Doubts::default() }
     }
 
     /// Replaces the state by a received one, which is in the log.
     pub(crate) fn replace(&mut self, built: Built, disk: &mut Disk) {
         self.engine.replace(built.data, disk);
+        self.engine.resume_hold(built.state.held_ts());
         (self.state, self.index, self.digest) = (built.state, built.index, built.digest);
         self.doubts = Doubts::default();
+    }
+
+    /// Makes a shadow hold all versions until its seal.
+    pub(crate) fn inherit_hold(&mut self) {
+        if let RangeState::Data(data) = &mut self.state {
+            data.change_feeds.inherit(Vec::new(), &mut self.engine);
+        }
     }
 
     /// Prefetches the first key of each of the next entries. Returns how many entries this covers.
@@ -192,6 +211,7 @@ impl Applied {
                 if mem::take(&mut data.is_shadow) {
                     // The entries so far differ from node to node.
                     self.digest = 0;
+                    data.change_feeds.end_inheritance(&mut self.engine);
                 }
                 self.engine.raise(Command::proposed_ts_of(payload));
                 Ok(None)

@@ -8,6 +8,7 @@ use palisade_txn::{Attempt, Command, CommitCommand, OutcomeTable, Settled, Verdi
 use palisade_wire::{Commit, Evaluation, Outcome, Rejection, RestoreMark};
 
 use super::{
+    change_feeds::ChangeFeeds,
     distributed::{Distributed, Parts},
     effect::{Effect, NotApplied},
     large_values,
@@ -21,6 +22,7 @@ pub(crate) struct DataState {
     pub(crate) outcomes: OutcomeTable,
     pub(crate) distributed: Distributed,
     pub(crate) restore: RestoreMark,
+    pub(crate) change_feeds: ChangeFeeds,
     /// True in a successor until it has applied all that it inherits. It serves nothing until then.
     pub(crate) is_shadow: bool,
 }
@@ -31,6 +33,7 @@ impl Default for DataState {
             outcomes: OutcomeTable::new(),
             distributed: Distributed::default(),
             restore: RestoreMark::NONE,
+            change_feeds: ChangeFeeds::default(),
             is_shadow: false,
         }
     }
@@ -51,7 +54,7 @@ impl DataState {
         planted: Planted<TestFault>,
         work: &mut Work,
     ) -> Result<Effect, NotApplied> {
-        let Self { outcomes, distributed, restore, is_shadow } = self;
+        let Self { outcomes, distributed, restore, change_feeds, is_shadow } = self;
         let payload_bytes = payload.len();
         let parts = Parts { engine, outcomes, distributed, oldest_ts, planted };
         let mut command = match Command::from_payload(payload.clone())? {
@@ -80,7 +83,13 @@ impl DataState {
                 }
                 return Ok(Effect::done());
             }
+            Command::ChangeFeed(command) => {
+                work.keys(change_feeds.records().len(), 0);
+                let outcome = Outcome::ChangeFeed(Box::new(change_feeds.apply(*command, engine)));
+                return Ok(Effect { outcome, ..Effect::done() });
+            }
             Command::InheritWrites { .. }
+            | Command::InheritChangeFeeds(_)
             | Command::InheritOutcomes(_)
             | Command::InheritPiece(..)
                 if !*is_shadow =>
@@ -95,6 +104,10 @@ impl DataState {
             }
             Command::InheritPiece(commit_ts, piece) => {
                 return Ok(large_values::inherit(engine, commit_ts, piece, oldest_ts, work));
+            }
+            Command::InheritChangeFeeds(records) => {
+                change_feeds.inherit(records, engine);
+                return Ok(Effect::done());
             }
             Command::InheritOutcomes(pieces) => {
                 work.keys(WRITE_KEYS * pieces.len(), 0);
@@ -182,7 +195,7 @@ impl DataState {
 
     /// Returns about how many bytes the state takes in a snapshot.
     pub(super) fn bytes(&self) -> u64 {
-        self.outcomes.pieces_bytes() + self.distributed.bytes()
+        self.outcomes.pieces_bytes() + self.distributed.bytes() + self.change_feeds.bytes()
     }
 
     /// Drops what a planted fault drops when the range changes its replication mode.

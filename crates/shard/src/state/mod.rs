@@ -1,6 +1,7 @@
 //! The state of a range, to which committed entries are applied.
 
 mod applied;
+mod change_feeds;
 mod control;
 mod data;
 mod distributed;
@@ -13,6 +14,7 @@ mod stored_policy;
 mod writes;
 
 pub(crate) use applied::{Applied, Built, RangeState};
+pub(crate) use change_feeds::ChangeFeeds;
 pub(crate) use control::ControlState;
 pub(crate) use data::{DataState, settled};
 pub(crate) use distributed::{Decided, Distributed};

@@ -307,6 +307,8 @@ impl LogRoom {
             Operation::Prepare { part, .. } if !part.commit.writes_values() => {
                 self.accepts_part(&part.commit, reserve)
             }
+            // Feeds release disk space. The replica checks the room for those that need an entry.
+            Operation::ChangeFeed { .. } => true,
             Operation::Discard { .. } => self.accepts_peers(reserve),
             // A user that has filled the log must still be revocable.
             Operation::Policy(_) => self.accepts_peers(reserve),

@@ -3,7 +3,10 @@
 
 use palisade_clock::Timestamp;
 use palisade_shard::ShardConfig;
-use palisade_wire::{Commit, Operation, Protection, RangeId, ReadKind, Rejection};
+use palisade_wire::{
+    ChangeFeedPhase, ChangeFeedRecord, ChangeFeedRequest, ChangeFeedStep, Commit, Operation,
+    Protection, RangeId, ReadKind, Rejection, Span,
+};
 
 use crate::support::{
     alone::{Alone, TABLE_BYTES, VALUE_BYTES, full_size, retry, retry_for_timestamp, scaled},
@@ -222,4 +225,73 @@ fn one_cut_frees_its_slots_before_the_next_one_begins() {
     alone.tables().stall(false);
     alone.run_for(5 * SECOND_US);
     assert_eq!(alone.storage().shortened_histories, 1);
+}
+
+/// Creates a change feed, and returns its position.
+fn hold(alone: &mut Alone, created_ts: Timestamp) -> Timestamp {
+    let feed = ChangeFeedRecord {
+        name: "feed".to_owned(),
+        span: Span::key(b"key"),
+        created_ts,
+        max_age_us: DAY_US,
+        position_ts: created_ts,
+        phase: ChangeFeedPhase::Creating,
+    };
+    let request = Box::new(ChangeFeedRequest::Change(ChangeFeedStep::Create, feed));
+    let outcome = alone.request(Operation::ChangeFeed { range: RangeId(1), request });
+    outcome.visible_ts().unwrap_or_else(|| panic!("{outcome:?}"))
+}
+
+#[test]
+fn change_feed_exceeds_the_limit_of_the_histories() {
+    let config = ShardConfig { history_us: DAY_US, history_limit_bytes: 4 << 20, ..scaled(1) };
+    let mut alone = Alone::create(config, Some(MemoryTables::new(10_000)), 1 << 30);
+    let written_ts = overwrite(&mut alone, 2)[1];
+    let position_ts = hold(&mut alone, written_ts);
+    overwrite(&mut alone, 30);
+    alone.run_for(8 * SECOND_US);
+    assert_eq!(round_at(&mut alone, position_ts), Ok(1));
+}
+
+#[test]
+fn present_rows_come_before_a_change_feed() {
+    let mut alone = Alone::with_tables(MemoryTables::new(600), 32 << 20);
+    let written_ts = overwrite(&mut alone, 2)[1];
+    let position_ts = hold(&mut alone, written_ts);
+    let last_ts = overwrite(&mut alone, 60)[59];
+    alone.run_for(8 * SECOND_US);
+    assert_eq!(round_at(&mut alone, position_ts), Err(Rejection::Collected));
+    assert_eq!(round_at(&mut alone, last_ts), Ok(59));
+}
+
+/// Restarts at several moments of the spill that begins a hold, while checkpoints become due.
+/// Returns how often the state at the position was lost.
+fn restarts_that_lose_a_new_hold(config: &ShardConfig) -> usize {
+    let config = ShardConfig { checkpoint_bytes: 16 << 10, turn_work: 1_000, ..config.clone() };
+    let is_lost = |commits: &u64| {
+        let mut alone = Alone::create(config.clone(), Some(MemoryTables::new(10_000)), 1 << 30);
+        let written_ts = overwrite(&mut alone, 2)[1];
+        let position_ts = hold(&mut alone, written_ts);
+        for _ in 0..*commits {
+            let commit = Commit::new().put("key 00000077", vec![9; 2 * VALUE_BYTES]);
+            retry(|| alone.commit(commit.clone()));
+        }
+        let mut alone = alone.restart();
+        alone.run_for(8 * SECOND_US);
+        round_at(&mut alone, position_ts) != Ok(1)
+    };
+    [0, 4, 8, 12, 16, 24, 60].into_iter().filter(is_lost).count()
+}
+
+#[test]
+fn new_hold_survives_a_restart_at_any_moment() {
+    assert_eq!(restarts_that_lose_a_new_hold(&scaled(1)), 0);
+}
+
+#[cfg(feature = "planted-faults")]
+#[test]
+fn check_detects_a_checkpoint_before_the_history_of_a_hold() {
+    use palisade_shard::{StorageFault, TestFault};
+    let planted = palisade_base::Planted::new(TestFault::Storage(StorageFault::FlushBeforeHold));
+    assert!(restarts_that_lose_a_new_hold(&ShardConfig { planted, ..scaled(1) }) > 0);
 }

@@ -123,7 +123,7 @@ impl Engine {
     }
 
     /// Decides the next flush. Returns `None` if it must wait until the file grows, until deletes
-    /// have made its record small enough, or for a seed.
+    /// have made its record small enough, for a seed, or for the history of a hold.
     ///
     /// # Panics
     ///
@@ -135,7 +135,8 @@ impl Engine {
         disk: &mut Disk,
     ) -> Option<FlushPlan> {
         assert!(self.flushes.current.is_none(), "a flush begins during another");
-        if self.seeding.is_some() {
+        self.follow_hold(disk);
+        if self.seeding.is_some() || self.awaits_hold(disk) {
             return None;
         }
         let chunks = self.plan_chunks(disk)?;
@@ -287,7 +288,7 @@ impl Engine {
     fn overlap(&self) -> Overlap {
         // The SSTables of a merge may join the last run too.
         let may_append = self.merge.is_none()
-            && (self.config.history_us == 0
+            && (self.config.history_us == 0 && !self.hold.is_durable()
                 || self
                     .manifest
                     .runs()

@@ -4,6 +4,7 @@ mod damage;
 mod export;
 mod feed;
 mod flush;
+mod hold;
 mod loads;
 mod maintenance;
 mod memory;
@@ -87,6 +88,7 @@ pub struct Engine {
     staged: Box<Staged>,
     readers: Readers,
     watched: WatchedSpans,
+    hold: hold::Hold,
     /// Slots of SSTables that the next record does not list.
     obsolete: Vec<Arc<Slot>>,
     flushes: Flushes,
@@ -259,6 +261,7 @@ impl Engine {
             staged,
             readers: Readers::default(),
             watched: WatchedSpans::default(),
+            hold: hold::Hold::default(),
             obsolete: Vec::new(),
             flushes: Flushes::default(),
             space: SpaceWork::default(),
@@ -313,6 +316,7 @@ impl Engine {
         self.space.compaction.reset();
         self.feed.fail(SeedError::Replaced);
         self.watched.data_was_replaced(self.memtable.last_ts());
+        self.hold.restart();
         self.discard_seeding();
         self.begin_history();
         *replaced
@@ -418,6 +422,8 @@ impl Engine {
     #[inline]
     pub fn collect(&mut self, oldest_ts: Timestamp, max_steps: usize) {
         let oldest_ts = if self.history.is_spilling() { Timestamp::ZERO } else { oldest_ts };
+        let oldest_ts =
+            if self.hold.is_starting() { self.hold.limit(oldest_ts) } else { oldest_ts };
         let flush = self.flushes.current.as_ref();
         let horizon_ts = flush.map_or(oldest_ts, |flush| flush.protected_ts.min(oldest_ts));
         self.has_due_garbage =
@@ -454,6 +460,7 @@ impl Engine {
         self.memtable.has_garbage()
             || self.readable.has_later()
             || self.history.is_volatile()
+            || self.is_hold_changing()
             || !self.history.pinned_tables().is_empty()
             || self.merge_waits
             || self.feed.awaits_cut()

@@ -33,13 +33,15 @@ impl Engine {
     ) {
         let budget_bytes = (self.memory_share_bytes / HELD_PART).max(self.least_released_bytes());
         self.readers.update(readers_ts, &self.memtable, budget_bytes);
+        self.follow_hold(disk);
         self.history.release_pin(readers_ts);
         let are_known = self.readers.are_known(recent_ts);
         if !are_known && self.history.is_volatile() {
             // The horizon does not wait for unknown readers.
             self.readers.release(self.horizon_ts());
         }
-        let is_needed = !are_known || self.readers.are_passed() || self.flushes.awaits_export;
+        let is_needed =
+            !are_known || self.readers.are_passed() || self.flushes.awaits_export || self.is_held();
         let hold_much = disk.max_slots() > 0 && self.readers.held_bytes(recent_ts) > budget_bytes;
         if self.history.is_spilling() {
             let bytes = (work.left_bytes() / SPILL_PART) as usize;
@@ -49,9 +51,7 @@ impl Engine {
             self.readers.release(recent_ts.min(self.last_ts()));
         } else if (hold_much || !self.can_export()) && self.feed.flushing().is_none() {
             // A seed could not inherit a history that begins during its flush.
-            self.obsolete.extend(self.history.clear());
-            *self.history =
-                History::for_readers(&self.memtable, self.readable.current(), &self.config);
+            self.begin_spill();
         } else if self.history.is_volatile() && !is_needed {
             self.end_volatile_history();
         }

@@ -18,7 +18,7 @@ impl Engine {
     /// Returns true if versions are kept beyond those in memory.
     #[inline]
     pub fn keeps_history(&self) -> bool {
-        self.config.history_us > 0 || self.history.is_volatile()
+        self.config.history_us > 0 || self.history.is_volatile() || self.hold.is_durable()
     }
 
     /// Returns the timestamp from which on the history has all versions, or `None` if there is
@@ -134,7 +134,8 @@ impl Engine {
 
     /// Returns true if a base is due by age. Beside a reader below the last one, it frees nothing.
     fn has_old_base(&self, readers_ts: Timestamp, now: Now) -> bool {
-        self.history.has_old_base(self.last_ts().min(readers_ts), earliest_ts(now), &self.config)
+        let last_ts = self.hold.limit(self.last_ts().min(readers_ts));
+        self.history.has_old_base(last_ts, earliest_ts(now), &self.config)
     }
 
     fn give_up_history(&mut self, disk: &mut Disk) {
@@ -186,6 +187,7 @@ impl Engine {
         if self.awaits_readers() {
             return false;
         }
+        let protected_ts = self.hold.limit(protected_ts);
         let can_add_base = !self.has_kept_changes() && self.health != Health::CanNotCompact;
         self.history.can_expire(self.oldest_kept_ts(protected_ts, now))
             || self.history.can_enforce_limit(protected_ts)
@@ -215,6 +217,10 @@ impl Engine {
         if self.awaits_readers() {
             return;
         }
+        let protected_ts = match self.config.planted.is(StorageFault::ExpireHeldVersions) {
+            true => protected_ts,
+            false => self.hold.limit(protected_ts),
+        };
         let expired = self.history.expire(self.oldest_kept_ts(protected_ts, now));
         self.obsolete.extend(expired);
         self.obsolete.extend(self.history.enforce_limit(protected_ts, &self.manifest));

@@ -108,8 +108,13 @@ impl History {
         history
     }
 
-    /// Keeps an inherited history, if there is one, only for old readers.
+    /// Keeps the history, if there is one, only for old readers.
     pub(crate) fn make_volatile(&mut self) {
         self.is_volatile = !self.bases.is_empty();
+    }
+
+    /// Makes the next records list the history. Its spill must have ended.
+    pub(crate) fn make_durable(&mut self) {
+        self.is_volatile = false;
     }
 }

@@ -480,7 +480,8 @@ impl History {
         slots
     }
 
-    fn slots(&self) -> Vec<Arc<Slot>> {
+    /// Returns the slots of all SSTables.
+    pub(crate) fn slots(&self) -> Vec<Arc<Slot>> {
         self.tables.iter().map(|table| table.slot.clone()).collect()
     }
 

@@ -72,6 +72,12 @@ impl Import {
         }
     }
 
+    /// Makes the record list the imported history also without a retention, because the engine is
+    /// going to have a [hold](crate::Engine::resume_hold).
+    pub fn hold_history(&mut self) {
+        self.has_retention = true;
+    }
+
     /// Returns true if the disk can take the encoded items of `part` now. Makes the file grow.
     ///
     /// # Errors

@@ -2,7 +2,10 @@
 
 use palisade_access::{PolicyError, PolicyReply, PolicyRequest, request_kind};
 use palisade_control::Change;
-use palisade_wire::{CompactionState, Mode, Operation, Outcome, Protection, RangeId, Rejection};
+use palisade_wire::{
+    ChangeFeedReply, ChangeFeedRequest, ChangeFeedStep, CompactionState, Mode, Operation, Outcome,
+    Protection, RangeId, Rejection,
+};
 
 use super::event::Event;
 
@@ -31,6 +34,7 @@ impl Action {
         let kind = match operation {
             Operation::Protect(Protection::Backup { .. }) => Kind::Backup,
             Operation::Compact { ticket: 1.. } => Kind::Poll,
+            Operation::ChangeFeed { .. } => Kind::Change,
             _ if operation.is_administrative() => Kind::Change,
             _ => return None,
         };
@@ -50,6 +54,9 @@ impl Action {
                 CompactionState::Complete => "done",
                 CompactionState::Incomplete => "incomplete",
             },
+            Outcome::ChangeFeed(reply) if matches!(**reply, ChangeFeedReply::Refused(_)) => {
+                "failed"
+            }
             Outcome::Policy(reply) => match PolicyReply::from_bytes(reply) {
                 PolicyReply::Failed(PolicyError::Conflict { .. }) => return None,
                 PolicyReply::Failed(PolicyError::OutcomeUnknown) => Rejection::Unknown.name(),
@@ -84,6 +91,16 @@ fn describe(operation: &Operation) -> Option<String> {
                 update.changes.iter().map(ToString::to_string).collect::<Vec<_>>().join("; ")
             }
             Err(_) => MALFORMED.to_owned(),
+        },
+        // The other steps of a creation or a deletion follow from these.
+        Operation::ChangeFeed { request, .. } => match &**request {
+            ChangeFeedRequest::Change(ChangeFeedStep::Create, feed) => {
+                format!("create the change feed {}", feed.name)
+            }
+            ChangeFeedRequest::Change(ChangeFeedStep::Deactivate, feed) => {
+                format!("delete the change feed {}", feed.name)
+            }
+            _ => return None,
         },
         Operation::Transfer { range, to } => format!("{range}: {to} becomes the leader"),
         Operation::MarkRestore { range, mark } => {

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! predecessor   … 41 ─ flush ─ 42 ─ 43 ────────────────────────── seal
-//! each shadow         seed ─ ∅ ─ 42'─ 43'─ outcomes ─ restore mark ─ end
+//! each shadow         seed ─ ∅ ─ 42'─ 43'─ outcomes ─ change feeds ─ restore mark ─ end
 //! ```
 //!
 //! Invariant: each entry after the seed gives each shadow one entry, even if that is empty. So the
@@ -176,10 +176,15 @@ impl Feed {
         if member.config.planted.is(TestFault::ShadowMissesWrite) {
             writes.pop();
         }
+        let passes_hold = passes_hold(member);
         for target in &mut self.targets {
-            for entry in
+            for mut entry in
                 entries_of(&writes, &target.bounds, member.descriptor.range, positions.clone())
             {
+                // The entry that begins a hold writes no key.
+                if passes_hold && entry.is_empty() {
+                    entry = Command::InheritChangeFeeds(Vec::new()).to_payload();
+                }
                 target.waiting.push(FeedItem::Entry(entry));
             }
         }
@@ -260,15 +265,21 @@ impl Feed {
             return Err(PlanFailure::Overloaded);
         }
         if self.indexes.is_some() && self.ending.is_none() {
-            self.ending = Ending::if_sealed(member, self.is_merge)?;
+            self.ending = Ending::if_sealed(member, self.is_merge, &self.targets)?;
         }
         self.queue_ending(member, turn);
         // A merge adds up these counts. Whole indexes would double with each split and merge.
         let origin_index = member.descriptor.origin.as_ref().map_or(0, |origin| origin.index);
         let count = |index: u64| index.checked_sub(origin_index).ok_or(PlanFailure::Interrupted);
         let seed_entries = self.indexes.map(|(seed_index, _)| count(seed_index)).transpose()?;
+        let passes_hold = passes_hold(member);
         for (number, target) in self.targets.iter_mut().enumerate() {
-            target.fill_window(number, seed_entries, &mut member.applied.engine, turn)?;
+            target.fill_window(
+                number,
+                (seed_entries, passes_hold),
+                &mut member.applied.engine,
+                turn,
+            )?;
             if let Some(message) = target.window.next_message(now_us) {
                 turn.send_feed((member.descriptor.range, member.config.me), target.at, message);
             }
@@ -369,7 +380,7 @@ impl Target {
     fn fill_window(
         &mut self,
         number: usize,
-        seed_entries: Option<u64>,
+        (seed_entries, passes_hold): (Option<u64>, bool),
         engine: &mut Engine,
         turn: &mut Turn<'_>,
     ) -> Result<(), PlanFailure> {
@@ -384,6 +395,9 @@ impl Target {
                     self.window.push(FeedItem::Seed(part));
                 }
                 SeedPart::End => {
+                    if passes_hold {
+                        self.window.push(FeedItem::Hold);
+                    }
                     self.window
                         .push(FeedItem::SeedEnd(seed_entries.expect("the seed was flushed")));
                     self.seed_items = Some(self.window.queue().pushed());
@@ -402,7 +416,11 @@ impl Target {
 
 impl Ending {
     /// Returns the end of the feed once all entries before a seal are applied.
-    fn if_sealed(member: &Member<'_>, is_merge: bool) -> Result<Option<Self>, PlanFailure> {
+    fn if_sealed(
+        member: &Member<'_>,
+        is_merge: bool,
+        targets: &[Target],
+    ) -> Result<Option<Self>, PlanFailure> {
         let Member { applied, group, config, .. } = member;
         let seal = group.held_seal().filter(|seal| seal.index == applied.index + 1);
         let Some((seal, data)) = seal.zip(applied.state.data()) else { return Ok(None) };
@@ -415,7 +433,18 @@ impl Ending {
             return Err(PlanFailure::ManyOutcomes);
         }
         let mark = FeedItem::Entry(Command::MarkRestore(data.restore).to_payload());
-        let (outcomes, last) = (data.outcomes.to_pieces(), vec![mark, FeedItem::End(end_ts)]);
+        // A merge takes the records of its lower predecessor, which may be the first range.
+        let is_lowest = targets.iter().all(|it| it.bounds.begin[..] >= member.descriptor.start[..]);
+        let records = Some(data.change_feeds.records()).filter(|it| is_lowest && !it.is_empty());
+        let feeds = records.map(|it| Command::InheritChangeFeeds(it.to_vec()).to_payload());
+        let last = feeds.map(FeedItem::Entry).into_iter().chain([mark, FeedItem::End(end_ts)]);
+        let (outcomes, last) = (data.outcomes.to_pieces(), last.collect());
         Ok(Some(Self { seal: (seal.index, seal.term), outcomes, end_ts, last }))
     }
+}
+
+/// Returns true if the shadows must hold all versions for change feeds.
+fn passes_hold(member: &Member<'_>) -> bool {
+    member.applied.state.has_change_feeds()
+        && !member.config.planted.is(TestFault::ShadowWithoutHold)
 }

@@ -150,17 +150,18 @@ impl Intake {
         member: &mut Member<'_>,
         turn: &mut Turn<'_>,
     ) -> Result<(), SeedError> {
-        let engine = &mut member.applied.engine;
+        let applied = &mut *member.applied;
         for (number, source) in self.sources.iter_mut().enumerate() {
             while turn.work.is_left() {
                 match source.items.front() {
                     Some(FeedItem::Seed(part))
-                        if engine.add_seed_part(number, part.clone(), turn.disk)? =>
+                        if applied.engine.add_seed_part(number, part.clone(), turn.disk)? =>
                     {
                         turn.work.keys(1, part.len());
                     }
+                    Some(FeedItem::Hold) => applied.inherit_hold(),
                     Some(&FeedItem::SeedEnd(entries)) => {
-                        engine.end_seed(number);
+                        applied.engine.end_seed(number);
                         source.seed_entries = Some(entries);
                     }
                     _ => break,
@@ -168,8 +169,8 @@ impl Intake {
                 source.items.pop();
             }
         }
-        if engine.advance_seeding(turn.disk, turn.work)? {
-            engine.request_flush();
+        if applied.engine.advance_seeding(turn.disk, turn.work)? {
+            applied.engine.request_flush();
             // Index 0 stands for a replica without data.
             let entries =
                 self.sources.iter().map(|it| it.seed_entries.expect("its seed has ended"));

@@ -50,12 +50,13 @@ struct InFlight {
 }
 
 impl Client {
-    /// Connects to three nodes, which all run, and learns the cluster version.
+    /// Connects to all nodes, which must run, and learns the cluster version.
     pub(crate) fn connect(world: &mut World, chunking: Chunking) -> Self {
         let shards: Vec<_> = world.shards().map(|(at, _)| at).collect();
-        let client = vec![([127, 0, 0, 1], 1).into(); shards.len() / 3];
+        let count = shards.iter().map(|at| at.node.0 + 1).max().expect("a node runs");
+        let client = vec![([127, 0, 0, 1], 1).into(); shards.len() / usize::from(count)];
         let node = |node| NodeAddress { node: NodeId(node), client: client.clone() };
-        let (nodes, ranges) = ((0..3).map(node).collect(), world.latest_ranges().clone());
+        let (nodes, ranges) = ((0..count).map(node).collect(), world.latest_ranges().clone());
         let mut router = Router::new(RouterConfig {
             topology: Topology { cluster_id: 1, nodes, ranges, now_ts: None },
             session: SessionId(!world.now_us()),

@@ -1,6 +1,7 @@
 //! Helpers for scripts.
 
 pub(crate) mod client;
+pub(crate) mod database;
 pub(crate) mod faulty_client;
 pub(crate) mod plans;
 pub(crate) mod transactions;

@@ -1,0 +1,60 @@
+//! Serves the requests for change feeds, and moves their hold with the time.
+
+use palisade_clock::{Now, Timestamp};
+use palisade_control::RangeMap;
+use palisade_txn::{ChangeFeedCommand, Command};
+use palisade_wire::{
+    ChangeFeedRefusal, ChangeFeedReply, ChangeFeedRequest, ClusterVersion, Outcome, Rejection,
+};
+
+use super::Replica;
+use crate::turn::{RequestOrigin, Served, Turn};
+
+impl Replica {
+    /// Starts an [`Operation::ChangeFeed`](palisade_wire::Operation::ChangeFeed).
+    pub(crate) fn serve_change_feed(
+        &mut self,
+        origin: RequestOrigin,
+        request: ChangeFeedRequest,
+        ranges: &RangeMap,
+        turn: &mut Turn<'_>,
+    ) -> Result<Served, Rejection> {
+        if turn.version < ClusterVersion::RECORDED_VERSIONS {
+            return Ok(Served::Done(ChangeFeedRefusal::NotFinalized.into()));
+        }
+        if request.is_for_first_range() && !self.descriptor.start.is_empty() {
+            let reply = ChangeFeedReply::FirstRange(ranges.find(&[]).range);
+            return Ok(Served::Done(Outcome::ChangeFeed(Box::new(reply))));
+        }
+        self.lead(turn)?;
+        let now_ts = Timestamp::from_physical_us(turn.now.wall.latest_us);
+        // A backup lists the feeds, and must work on a full log, to which nothing is added.
+        if let (ChangeFeedRequest::List(span), Some(data)) = (&request, self.applied.state.data())
+            && self.group.is_leased(turn.context())
+            && self.applied.index >= self.group.last_index()
+        {
+            let reply = data.change_feeds.list(span, now_ts);
+            return Ok(Served::Done(Outcome::ChangeFeed(Box::new(reply))));
+        }
+        if !turn.log_room.accepts_peers(turn.log_reserve) {
+            return Err(Rejection::LogFull);
+        }
+        let retained_ts = match self.config.history_us {
+            // A database without files has one replica, and no replay.
+            _ if turn.disk.max_slots() == 0 => Timestamp::ZERO,
+            0 => Timestamp::MAX,
+            history_us => now_ts.saturating_sub_us(history_us),
+        };
+        let command = ChangeFeedCommand { now_ts, retained_ts, request };
+        self.propose(origin, Command::ChangeFeed(Box::new(command)).to_payload(), turn)
+    }
+
+    /// Releases the versions that are older than the limits of the feeds.
+    #[inline]
+    pub(super) fn move_hold(&mut self, now: Now) {
+        if let Some(data) = self.applied.state.data().filter(|it| !it.change_feeds.is_empty()) {
+            let now_ts = Timestamp::from_physical_us(now.wall.earliest_us);
+            self.applied.engine.hold_versions(data.change_feeds.held_ts(now_ts));
+        }
+    }
+}

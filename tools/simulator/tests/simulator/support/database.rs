@@ -1,0 +1,68 @@
+//! A simulated cluster behind the [`BlockingClient`] of production. Its calls run the cluster.
+
+use std::{cell::RefCell, sync::Arc};
+
+use palisade_client::{
+    BlockingClient, ClientError, ClientOptions, Command, InProcess,
+    routing::{Chunking, ScanSpan},
+};
+use palisade_clock::Timestamp;
+use palisade_simulator::World;
+use palisade_sync::Submission;
+use palisade_wire::{Outcome, ReadKind};
+
+use super::client::Client;
+
+thread_local! {
+    /// A world can't move between threads, which a database of a client must.
+    static CLUSTER: RefCell<Option<(World, Client)>> = const { RefCell::new(None) };
+}
+
+#[derive(Debug)]
+struct Simulated;
+
+/// Makes a world the cluster of this thread, and returns a client of it.
+pub(crate) fn connect(mut world: World) -> BlockingClient {
+    let router = Client::connect(&mut world, Chunking::default());
+    CLUSTER.set(Some((world, router)));
+    let (database, options) = (Arc::new(Simulated), ClientOptions::default());
+    palisade_client::Client::in_process(database, Arc::default(), options).unwrap().into()
+}
+
+/// Acts on the cluster of this thread.
+pub(crate) fn with_world<T>(act: impl FnOnce(&mut World) -> T) -> T {
+    CLUSTER.with_borrow_mut(|cluster| act(&mut cluster.as_mut().expect("it is connected").0))
+}
+
+impl InProcess for Simulated {
+    fn get(&self, _: &[u8], _: ReadKind, _: bool) -> Option<Outcome> {
+        None
+    }
+
+    fn page(&self, _: &ScanSpan, _: ReadKind, _: bool) -> Option<Outcome> {
+        None
+    }
+
+    fn keep_versions(&self, _: Timestamp) {}
+
+    fn call(&self, command: Command) -> Result<Outcome, ClientError> {
+        CLUSTER.with_borrow_mut(|cluster| {
+            let (world, router) = cluster.as_mut().expect("it is connected");
+            let id = router.start_call(world, command.call);
+            loop {
+                match router.ended.remove(&id) {
+                    Some((result, _)) => return result,
+                    None => router.step(world),
+                }
+            }
+        })
+    }
+
+    fn submit(&self, command: Command) -> Submission<Result<Outcome, ClientError>> {
+        panic!("a script waits for each call, and not for {command:?}")
+    }
+
+    fn close(&self) -> Result<(), ClientError> {
+        Ok(())
+    }
+}
