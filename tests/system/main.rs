@@ -11,6 +11,7 @@ mod backup;
 mod bad_input;
 mod bench;
 mod bench_steps;
+mod change_feeds;
 mod chaos;
 #[cfg(feature = "planted-faults")]
 mod checks_say_no;

@@ -14,6 +14,7 @@ use crate::{
     change::Change,
     changes::{Changes, Source},
     expiries::CurrentRows,
+    feed::continuing_feeds,
     file::{Header, Reader, Stream, Writer},
     state::State,
 };
@@ -53,6 +54,7 @@ pub async fn create(
     let content = Content::open(client, before, keys).await?;
     let at_ts = content.header.at_ts;
     let mut file = Writer::create(path, content.header, keys.first())?;
+    file.write_feeds(&content.feeds)?;
     let rows = content.write(|change| file.write(change)).await?;
     Ok(Summary { at_ts, rows, changes: file.finish(rows)? })
 }
@@ -75,6 +77,7 @@ pub async fn create_stream(
     let content = Content::open(client, before, keys).await?;
     let at_ts = content.header.at_ts;
     let mut stream = Stream::begin(out, Path::new("the output"), content.header, keys.first())?;
+    stream.write_feeds(&content.feeds)?;
     let rows = content.write(|change| stream.write(change)).await?;
     Ok(Summary { at_ts, rows, changes: stream.finish(rows)? })
 }
@@ -83,6 +86,8 @@ pub async fn create_stream(
 struct Content<'a> {
     client: &'a Client,
     header: Header,
+    /// The change feeds that can continue it.
+    feeds: Vec<Timestamp>,
     earlier: State,
     snapshot: Snapshot,
 }
@@ -94,13 +99,15 @@ impl<'a> Content<'a> {
         keys: &[EncryptionKey],
     ) -> Result<Self, BackupError> {
         let earlier = State::open(before, keys)?;
+        let feeds = continuing_feeds(client).await?;
         let snapshot = client.snapshot();
         // The first read sets the timestamp.
         snapshot.get([0]).await?;
         let at_ts = snapshot.at_ts().expect("a read has set it");
         let id = random_number()?;
-        let header = Header { id, before: earlier.header().map_or(0, |last| last.id), at_ts };
-        Ok(Self { client, header, earlier, snapshot })
+        let before = earlier.header().map_or(0, |last| last.id);
+        let header = Header { id, before, at_ts, names_feeds: !feeds.is_empty() };
+        Ok(Self { client, header, feeds, earlier, snapshot })
     }
 
     /// Passes each change to `write`. Returns the number of rows of the snapshot.
@@ -141,7 +148,7 @@ pub fn create_from_rows<R: Iterator<Item = Result<(Bytes, Bytes), BackupError>>>
     if path.exists() {
         return Err(BackupError::io("create", path)(ErrorKind::AlreadyExists.into()));
     }
-    let header = Header { id: random_number()?, before: 0, at_ts };
+    let header = Header { id: random_number()?, before: 0, at_ts, names_feeds: false };
     let mut file = Writer::create(path, header, keys.first())?;
     let changes = || rows().map(|row| row.map(|(key, value)| Change::Put { key, value }));
     let rows = changes().try_fold(0, |rows, change| file.write(&change?).map(|()| rows + 1))?;

@@ -18,6 +18,10 @@
 //! | 1, a row | `u32` and key, `u32` and value |
 //! | 2, a key without a row since this backup | `u32` and key |
 //! | 3, the end | `u64` number of rows of the data, `u64` number of records before |
+//! | 4, a change feed of all keys | `u64` timestamp of its creation |
+//!
+//! The change feeds come first, and are not counted. A file that has one has the version 3, or 4 if
+//! it is encrypted. A restore to a point in time accepts only the files of these feeds.
 
 use std::{
     fs::{self, File},
@@ -27,7 +31,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use palisade_client::{MAX_KEY_BYTES, MAX_VALUE_BYTES, Timestamp};
+use palisade_client::{MAX_CHANGE_FEEDS, MAX_KEY_BYTES, MAX_VALUE_BYTES, Timestamp};
 use palisade_encryption::EncryptionKey;
 use zstd::stream::{read::Decoder, write::Encoder};
 
@@ -40,10 +44,13 @@ use crate::{
 const MAGIC: [u8; 8] = *b"PALISBAK";
 const PLAIN_VERSION: u32 = 1;
 const ENCRYPTED_VERSION: u32 = 2;
+/// Added to the version of a file that names change feeds.
+const WITH_FEEDS: u32 = 2;
 const HEADER_BYTES: usize = 40;
 const ROW: u8 = 1;
 const DELETED: u8 = 2;
 const END: u8 = 3;
+const FEED: u8 = 4;
 
 /// The level of compression: most of the gain for little time.
 const LEVEL: i32 = 1;
@@ -55,12 +62,15 @@ pub(crate) struct Header {
     /// The backup before it; 0 if there is none.
     pub(crate) before: u64,
     pub(crate) at_ts: Timestamp,
+    /// True if the content begins with change feeds.
+    pub(crate) names_feeds: bool,
 }
 
 impl Header {
     fn encode(&self, version: u32) -> [u8; HEADER_BYTES] {
         let mut bytes = [0; HEADER_BYTES];
         bytes[..8].copy_from_slice(&MAGIC);
+        let version = version + if self.names_feeds { WITH_FEEDS } else { 0 };
         bytes[8..12].copy_from_slice(&version.to_le_bytes());
         for (number, at) in [self.id, self.before, self.at_ts.to_bits()].iter().zip([12, 20, 28]) {
             bytes[at..at + 8].copy_from_slice(&number.to_le_bytes());
@@ -77,14 +87,17 @@ impl Header {
         if bytes[..8] != MAGIC {
             return Err("it is another file");
         }
-        if ![PLAIN_VERSION, ENCRYPTED_VERSION].contains(&u32_at(8)) {
+        let names_feeds = u32_at(8) > ENCRYPTED_VERSION;
+        let version = u32_at(8) - if names_feeds { WITH_FEEDS } else { 0 };
+        if ![PLAIN_VERSION, ENCRYPTED_VERSION].contains(&version) {
             return Err("another version of Palisade has written it");
         }
         if u32_at(36) != crc32fast::hash(&bytes[..36]) {
             return Err("its header is damaged");
         }
         let at_ts = Timestamp::from_bits(u64_at(28));
-        Ok((Self { id: u64_at(12), before: u64_at(20), at_ts }, u32_at(8) == ENCRYPTED_VERSION))
+        let header = Self { id: u64_at(12), before: u64_at(20), at_ts, names_feeds };
+        Ok((header, version == ENCRYPTED_VERSION))
     }
 }
 
@@ -112,6 +125,15 @@ impl Stream {
         };
         let out = begin().map_err(BackupError::io("write", name))?;
         Ok(Self { name: name.to_owned(), out, records: 0 })
+    }
+
+    /// Names change feeds by the timestamps of their creation, before the first change.
+    pub(crate) fn write_feeds(&mut self, feeds: &[Timestamp]) -> Result<(), BackupError> {
+        let write = |created_ts: &Timestamp| {
+            self.out.write_all(&[FEED])?;
+            self.out.write_all(&created_ts.to_bits().to_le_bytes())
+        };
+        feeds.iter().try_for_each(write).map_err(BackupError::io("write", &self.name))
     }
 
     pub(crate) fn write(&mut self, change: &Change) -> Result<(), BackupError> {
@@ -176,6 +198,10 @@ impl Writer {
         Ok(Self { path, partial, stream })
     }
 
+    pub(crate) fn write_feeds(&mut self, feeds: &[Timestamp]) -> Result<(), BackupError> {
+        self.stream.write_feeds(feeds)
+    }
+
     pub(crate) fn write(&mut self, change: &Change) -> Result<(), BackupError> {
         self.stream.write(change)
     }
@@ -220,6 +246,8 @@ fn put(out: &mut impl Write, bytes: &[u8]) -> io::Result<()> {
 pub(crate) struct Reader {
     pub(crate) path: PathBuf,
     pub(crate) header: Header,
+    /// The change feeds that it names, once its first change was read.
+    pub(crate) feeds: Vec<Timestamp>,
     from: Decoder<'static, PartReader<File>>,
     records: u64,
     last_key: Bytes,
@@ -246,7 +274,7 @@ impl Reader {
         let content = content.ok_or_else(|| BackupError::WrongKey { path: path.to_owned() })?;
         let from = Decoder::with_buffer(content).map_err(&failed)?;
         let (path, last_key) = (path.to_owned(), Bytes::new());
-        Ok(Self { path, header, from, records: 0, last_key, rows: None })
+        Ok(Self { path, header, feeds: Vec::new(), from, records: 0, last_key, rows: None })
     }
 
     /// Returns the next change, or `None` after the last one.
@@ -278,6 +306,12 @@ impl Reader {
                 Ok(Some(Change::Put { key, value: take(&mut self.from, MAX_VALUE_BYTES)? }))
             }
             DELETED => Ok(Some(Change::Delete { key: take(&mut self.from, MAX_KEY_BYTES)? })),
+            FEED if self.header.names_feeds && self.feeds.len() < MAX_CHANGE_FEEDS => {
+                let mut bits = [0; 8];
+                self.from.read_exact(&mut bits)?;
+                self.feeds.push(Timestamp::from_bits(u64::from_le_bytes(bits)));
+                self.read()
+            }
             END => {
                 let mut numbers = [[0; 8]; 2];
                 self.from.read_exact(numbers.as_flattened_mut())?;

@@ -3,6 +3,7 @@
 //! A backup is read from a snapshot, while others write. It can be restored into any database: one
 //! with other nodes, ranges or replication modes, or one in a process. A backup after another one
 //! holds only what has changed since.
+//! With the [`FeedFile`] of a change feed, [`restore_at`] reaches any later point in time.
 //!
 //! ```text
 //! monday ◀── tuesday ◀── wednesday        restore(&[monday, tuesday, wednesday])
@@ -50,6 +51,7 @@ mod create;
 mod database;
 mod encrypted;
 mod expiries;
+mod feed;
 mod file;
 mod restore;
 mod state;
@@ -60,6 +62,9 @@ use palisade_client::{Bytes, ClientError, Timestamp};
 use thiserror::Error;
 
 pub use create::{create, create_from_rows, create_stream};
+#[doc(hidden)]
+pub use feed::FeedLines;
+pub use feed::{FeedFile, FeedFileError, PointInTime, restore_at};
 pub use palisade_encryption::EncryptionKey;
 pub use restore::{restore, verify};
 

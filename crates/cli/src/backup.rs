@@ -8,7 +8,8 @@ use std::{
 
 use clap::{Args, Subcommand};
 use palisade_backup::{
-    BackupError, EncryptionKey, Summary, create, create_from_rows, create_stream, restore, verify,
+    BackupError, EncryptionKey, FeedFileError, PointInTime, Summary, create, create_from_rows,
+    create_stream, restore, restore_at, verify,
 };
 use palisade_client::{Client, ClientError, Rejection, Timestamp};
 use palisade_legacy::LegacyError;
@@ -21,7 +22,7 @@ use crate::{
     database::{Access, Database},
     failed,
     file_argument::{duplicate, is_stream, no_stream},
-    interruptible,
+    ids, interruptible,
     key::EncryptionKeys,
     output::Output,
 };
@@ -60,6 +61,14 @@ enum Command {
         /// The backup and those before it, the first one first; - is standard input
         #[arg(required = true)]
         files: Vec<PathBuf>,
+        /// Also replay these files of `palisade feed read --output`, of a feed of all keys that was
+        /// created before the backup
+        #[arg(long, value_name = "FILE", num_args = 1.., value_parser = no_stream())]
+        feed: Vec<PathBuf>,
+        /// Replay up to this timestamp, or a date such as 2031-05-17T09:30:00Z [default: the end of
+        /// the feed files]
+        #[arg(long, value_name = "TIME", requires = "feed", value_parser = ids::time)]
+        at: Option<Timestamp>,
         /// Replace or delete what the cluster has and the backup has not
         #[arg(long)]
         replace: bool,
@@ -104,11 +113,18 @@ pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
         Command::Extract { file, directories } => {
             print_created(&file, extract(&directories, &file, &keys)?, start, output)
         }
-        Command::Restore { files, replace, database } => {
+        Command::Restore { files, feed, at, replace, database } => {
             let files = BackupFiles::open(&files)?;
             interruptible(database.with(Access::Write, async |client| {
-                let restored = restore(client, files.paths(), &keys, replace).await;
-                let summary = restored.map_err(|error| explain(error, &files, RESTORE_RIGHTS))?;
+                let point = PointInTime { backups: files.paths(), feed_files: &feed, at_ts: at };
+                let restored = match feed[..] {
+                    [] => restore(client, files.paths(), &keys, replace).await.map_err(Into::into),
+                    _ => restore_at(client, point, &keys, replace).await,
+                };
+                let summary = restored.map_err(|error| match error {
+                    FeedFileError::Backup(error) => explain(error, &files, RESTORE_RIGHTS),
+                    other => failed(other),
+                })?;
                 let Summary { at_ts, rows, changes } = summary;
                 let took_s = start.elapsed().as_secs_f64();
                 output.result(

@@ -24,6 +24,7 @@ const UNLIMITED_BYTES: u64 = 1 << 48;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Access {
     Read,
+    /// Changes the database without adding rows.
     Delete,
     /// Adds rows. Only this creates a database.
     Write,

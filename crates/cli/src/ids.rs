@@ -4,6 +4,8 @@ use std::str::FromStr;
 
 use palisade_client::Timestamp;
 
+use crate::lifetime;
+
 /// Parses `2`, `n2`, or `node 2`.
 pub(crate) fn node(text: &str) -> Result<u16, String> {
     number(text, "node", 'n').ok_or_else(|| "a node is written as 2 or n2, up to 65535".to_owned())
@@ -29,15 +31,17 @@ fn number<N: FromStr>(text: &str, word: &str, letter: char) -> Option<N> {
 
 /// Parses microseconds since the Unix epoch, a dot, and the logical counter.
 pub(crate) fn timestamp(text: &str) -> Result<Timestamp, String> {
-    let parse = || {
-        let (physical_us, logical) = text.split_once('.')?;
-        let (physical_us, logical) = (physical_us.parse().ok()?, logical.parse::<u64>().ok()?);
-        let is_valid = physical_us < Timestamp::MAX_COMMIT.physical_us()
-            && logical <= Timestamp::MAX.logical();
-        is_valid.then(|| Timestamp::from_physical_us(physical_us).to_bits() + logical)
-    };
     let expected = || "a timestamp is written as 1790000000000000.0000".to_owned();
-    parse().map(Timestamp::from_bits).ok_or_else(expected)
+    Timestamp::from_text(text).ok_or_else(expected)
+}
+
+/// Parses a timestamp, or a date in UTC such as `2031-05-17T09:30:00Z`.
+pub(crate) fn time(text: &str) -> Result<Timestamp, String> {
+    let date_us = humantime::parse_rfc3339(text).ok().map(lifetime::unix_us);
+    let date_us = date_us.filter(|us| *us < Timestamp::MAX_COMMIT.physical_us());
+    let expected =
+        || "a time is written as 2031-05-17T09:30:00Z, or as 1790000000000000.0000".to_owned();
+    date_us.map(Timestamp::from_physical_us).or(Timestamp::from_text(text)).ok_or_else(expected)
 }
 
 #[cfg(test)]

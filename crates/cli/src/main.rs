@@ -23,7 +23,6 @@ mod database;
 mod decoding;
 mod dev;
 mod doctor;
-mod escape;
 mod file_argument;
 mod ids;
 mod init;
@@ -61,6 +60,7 @@ mod wal;
 use std::process::ExitCode;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use palisade_wire::escape;
 
 const FIRST_STEPS: &str = "\
 First steps:
@@ -94,6 +94,8 @@ enum Command {
     Scan(data::scan::Arguments),
     /// Print the changes of keys in a cluster as they happen
     Watch(data::watch::Arguments),
+    /// Create, read, list and delete change feeds: durable positions in the changes of keys
+    Feed(data::feed::Arguments),
     /// Store the rows of a file of JSON lines or CSV
     Import(data::import::Arguments),
     /// Write the rows of one snapshot as JSON lines or CSV
@@ -164,6 +166,7 @@ fn main() -> ExitCode {
         Command::Delete(arguments) => interruptible(data::delete::run(arguments)),
         Command::Scan(arguments) => interruptible(data::scan::run(arguments)),
         Command::Watch(arguments) => interruptible(data::watch::run(arguments)),
+        Command::Feed(arguments) => interruptible(data::feed::run(arguments)),
         Command::Import(arguments) => data::import::run(arguments),
         Command::Export(arguments) => interruptible(data::export::run(arguments)),
         Command::Dev(arguments) => dev::run(&arguments),

@@ -10,7 +10,7 @@ use std::{
 use clap::Args;
 use serde::Serialize;
 
-use crate::{Failure, escape::is_control};
+use crate::{Failure, escape::escape_json_controls};
 
 /// The choice between text and JSON. With JSON, standard output holds nothing else.
 #[derive(Clone, Copy, Debug, Args)]
@@ -49,16 +49,7 @@ impl Output {
 
 /// Returns JSON on one line. It also escapes the control characters that JSON permits in strings.
 pub(crate) fn json_line(value: &impl Serialize) -> String {
-    let json = serde_json::to_string(value).expect("results have only strings as keys");
-    let mut line = String::with_capacity(json.len());
-    for character in json.chars() {
-        if is_control(character) {
-            line += &format!("\\u{:04x}", u32::from(character));
-        } else {
-            line.push(character);
-        }
-    }
-    line
+    escape_json_controls(serde_json::to_string(value).expect("results have only strings as keys"))
 }
 
 /// Aligns the values of named fields. A value may have several lines.

@@ -85,6 +85,16 @@ impl Timestamp {
     pub fn saturating_sub_us(self, duration_us: u64) -> Self {
         Self(self.0.saturating_sub(duration_bits(duration_us)))
     }
+
+    /// Parses the displayed form: microseconds since the Unix epoch, a dot, and the logical
+    /// counter. Returns `None` for other text, and for a timestamp that no commit can have.
+    pub fn from_text(text: &str) -> Option<Self> {
+        let (physical_us, logical) = text.split_once('.')?;
+        let (physical_us, logical) = (physical_us.parse().ok()?, logical.parse::<u64>().ok()?);
+        let is_valid =
+            physical_us < Self::MAX_COMMIT.physical_us() && logical <= Self::MAX.logical();
+        is_valid.then(|| Self(Self::from_physical_us(physical_us).0 + logical))
+    }
 }
 
 /// Returns a duration as the difference of two bit patterns, at most the largest one.

@@ -18,6 +18,7 @@ mod codec;
 mod commit;
 mod compaction;
 mod durations;
+pub mod escape;
 mod evaluation;
 mod expiry;
 mod frame;

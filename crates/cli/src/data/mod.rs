@@ -2,6 +2,7 @@
 
 pub(crate) mod delete;
 pub(crate) mod export;
+pub(crate) mod feed;
 mod formats;
 pub(crate) mod get;
 pub(crate) mod import;

@@ -5,7 +5,7 @@ use std::{borrow::Cow, ops::Not};
 use palisade::Timestamp;
 use serde::Serialize;
 
-use crate::escape::escape;
+pub(crate) use crate::escape::strings;
 
 #[derive(Debug, Serialize)]
 pub(crate) struct JsonRow<'a> {
@@ -27,13 +27,5 @@ impl<'a> JsonRow<'a> {
 
     pub(crate) fn of_key(key: &'a [u8]) -> Self {
         Self { value: None, ..Self::new(key, b"", None) }
-    }
-}
-
-/// Returns a pair as text, and whether it is escaped. Both parts are, unless both are UTF-8.
-pub(crate) fn strings(pair: [&[u8]; 2]) -> ([Cow<'_, str>; 2], bool) {
-    match pair.map(str::from_utf8) {
-        [Ok(first), Ok(second)] => ([first.into(), second.into()], false),
-        _ => (pair.map(|bytes| escape(bytes).into()), true),
     }
 }

@@ -2,13 +2,16 @@
 //!
 //! UTF-8 stays as it is. `\\`, `\t`, `\n` and `\r` have their usual meaning, and `\xff` is a byte.
 
+use std::borrow::Cow;
+
 /// Returns true for a character that commands a terminal, ends a line, or reorders or hides text.
-pub(crate) fn is_control(character: char) -> bool {
+pub fn is_control(character: char) -> bool {
     character.is_control()
         || matches!(character, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}' | '\u{feff}')
 }
 
-pub(crate) fn escape(bytes: &[u8]) -> String {
+/// Returns the escaped form of any bytes.
+pub fn escape(bytes: &[u8]) -> String {
     let mut text = String::with_capacity(bytes.len());
     for chunk in bytes.utf8_chunks() {
         for character in chunk.valid().chars() {
@@ -26,7 +29,11 @@ pub(crate) fn escape(bytes: &[u8]) -> String {
 }
 
 /// Reverses [`escape`]. Also reads `\"` and `\'`, which the bounds of ranges are printed with.
-pub(crate) fn unescape(text: &[u8]) -> Result<Vec<u8>, String> {
+///
+/// # Errors
+///
+/// The position of a backslash that begins no escape.
+pub fn unescape(text: &[u8]) -> Result<Vec<u8>, String> {
     let (mut bytes, mut rest) = (Vec::with_capacity(text.len()), text);
     loop {
         let at = text.len() - rest.len() + 1;
@@ -45,6 +52,30 @@ pub(crate) fn unescape(text: &[u8]) -> Result<Vec<u8>, String> {
         bytes.push(byte);
         rest = &rest[length..];
     }
+}
+
+/// Returns a pair as text, and whether it is escaped. Both parts are, unless both are UTF-8.
+pub fn strings(pair: [&[u8]; 2]) -> ([Cow<'_, str>; 2], bool) {
+    match pair.map(str::from_utf8) {
+        [Ok(first), Ok(second)] => ([first.into(), second.into()], false),
+        _ => (pair.map(|bytes| escape(bytes).into()), true),
+    }
+}
+
+/// Escapes the control characters that JSON permits in strings.
+pub fn escape_json_controls(json: String) -> String {
+    if !json.contains(is_control) {
+        return json;
+    }
+    let mut line = String::with_capacity(json.len());
+    for character in json.chars() {
+        if is_control(character) {
+            line += &format!("\\u{:04x}", u32::from(character));
+        } else {
+            line.push(character);
+        }
+    }
+    line
 }
 
 #[cfg(test)]
