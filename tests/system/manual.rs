@@ -148,6 +148,7 @@ fn reference_has_the_values_of_the_limits() {
         };
     }
     let limits = values!(
+        MAX_CHANGE_FEEDS,
         MAX_COMMIT_BYTES,
         MAX_COMMIT_PARTS,
         MAX_EXPIRING_KEY_BYTES,

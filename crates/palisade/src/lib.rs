@@ -239,6 +239,10 @@ struct WatchesPage;
 #[doc = include_str!("../../../docs/programming/expiry.md")]
 struct ExpiryPage;
 
+#[cfg(all(doctest, feature = "embedded"))]
+#[doc = include_str!("../../../docs/programming/feeds.md")]
+struct FeedsPage;
+
 #[cfg(all(doctest, feature = "remote"))]
 #[doc = include_str!("../../../docs/operating/users.md")]
 struct UsersPage;
