@@ -42,6 +42,9 @@ pub(crate) struct Arguments {
     /// Run a short history with many splits and merges for each of the seeds instead
     #[arg(long, conflicts_with_all = ["storage", "time"])]
     splits: bool,
+    /// Run a cluster in which keys and leases expire for each of the seeds instead
+    #[arg(long, conflicts_with_all = ["storage", "time", "splits"])]
+    expiry: bool,
     /// First of the seeds that `--seeds` runs
     #[arg(long, value_name = "S", default_value_t = 0, requires = "seeds")]
     first: u64,
@@ -58,7 +61,11 @@ pub(crate) struct Arguments {
 
 impl Arguments {
     fn parameters(&self, seed: u64) -> Parameters {
-        if self.splits { Parameters::draw_splits(seed) } else { Parameters::draw(seed) }
+        match self {
+            Self { splits: true, .. } => Parameters::draw_splits(seed),
+            Self { expiry: true, .. } => Parameters::draw_expiry(seed),
+            _ => Parameters::draw(seed),
+        }
     }
 }
 
@@ -249,7 +256,11 @@ fn explain_failure(failure: &Failure, arguments: &Arguments) -> CommandFailure {
         }
     }
     let Failure { parameters, violation, .. } = failure;
-    let flag = if arguments.splits { " --splits" } else { "" };
+    let flag = match arguments {
+        Arguments { splits: true, .. } => " --splits",
+        Arguments { expiry: true, .. } => " --expiry",
+        _ => "",
+    };
     CommandFailure::Failed(format!(
         "seed {}, commit {}: {violation}; replay with `palisade sim --seed {}{flag}`",
         parameters.seed,

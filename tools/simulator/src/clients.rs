@@ -8,6 +8,7 @@ mod after_recovery;
 mod client;
 mod conditions;
 mod connections;
+mod direct;
 mod draw;
 mod immediate_reads;
 mod one_shot;
@@ -19,8 +20,9 @@ mod watching;
 use std::{collections::BTreeMap, slice};
 
 use bytes::Bytes;
-use palisade_client::routing::{
-    Call, CallId, Locks, ReadMode, RouterEffect, RouterInput, ScanSpan,
+use palisade_client::{
+    ClientError,
+    routing::{Call, CallId, Locks, ReadMode, RouterEffect, RouterInput, ScanSpan},
 };
 use palisade_clock::Timestamp;
 use palisade_control::RangeMap;
@@ -54,6 +56,9 @@ const CALLS_COMPLETE: &str = "each call completes once, by its deadline";
 
 /// How late a client may notice a deadline: its events are not handled in between.
 const MAX_LATE_US: u64 = 1_000_000;
+
+/// The first id of the calls that no caller makes.
+const FIRST_DIRECT: u64 = 1 << 61;
 
 /// The first id of the calls whose result is ignored.
 const FIRST_RELEASE: u64 = 1 << 62;
@@ -92,6 +97,8 @@ pub(crate) struct Clients {
     /// The calls in flight: the caller, and the deadline on its client's clock.
     calls: BTreeMap<CallId, (usize, u64)>,
     calls_started: u64,
+    /// The results of the calls that no caller makes, until they are taken.
+    direct_results: BTreeMap<CallId, Result<Outcome, ClientError>>,
     /// Connections that a client closes now.
     closing: Vec<ConnectionId>,
     /// The first known members of each range, to which old commits are sent again.
@@ -213,6 +220,7 @@ impl Clients {
             connections_opened: REPEATS.0,
             calls: BTreeMap::new(),
             calls_started: 0,
+            direct_results: BTreeMap::new(),
             closing: Vec::new(),
             random,
             members: keyed.iter().map(|it| (it.range, it.members.clone())).collect(),
@@ -519,6 +527,9 @@ impl Clients {
                     self.closing.extend(self.clients[client].connections.get(&at));
                 }
                 RouterEffect::Complete { id, .. } if id.0 >= FIRST_RELEASE => {}
+                RouterEffect::Complete { id, result } if id.0 >= FIRST_DIRECT => {
+                    self.direct_results.insert(id, result);
+                }
                 RouterEffect::Complete { id, result } => {
                     let Some((at, _)) = self.calls.remove(&id) else {
                         let detail = format!("{id:?} completes again: {result:?}");

@@ -24,6 +24,7 @@ mod commit_counts;
 mod compactor;
 mod copies;
 mod costs;
+mod expiry;
 mod faults;
 mod installation;
 mod interactive;

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use palisade_client::routing::RouterFault;
+use palisade_client::routing::{ReaperFault, RouterFault};
 use palisade_control::{Bootstrap, ReplicaCount, Shape};
 use palisade_replication::Planted;
 use palisade_shard::{
@@ -142,6 +142,8 @@ pub struct Parameters {
     pub restores_copy: bool,
     /// An operator splits and merges ranges, and changes their shards and heads.
     pub splits: bool,
+    /// Keys and leases expire. Needs one client more than nodes, and no callers.
+    pub expires: bool,
     /// An operator sets the number of replicas, for the cluster and for spans.
     pub resizes: bool,
     /// True if an administrator changes users and roles. Otherwise only shard 0 of a node follows
@@ -247,6 +249,8 @@ pub struct Parameters {
     pub planted: Planted<TestFault>,
     /// A rule that the clients' routers break on purpose.
     pub router_fault: Planted<RouterFault>,
+    /// A rule that the reapers break on purpose.
+    pub reaper_fault: Planted<ReaperFault>,
     /// Fault: recovery truncates a log at the first damage instead of refusing it.
     pub trust_damage: bool,
     /// Fault: the oldest segments of a long log are released even if they are needed.
@@ -454,6 +458,8 @@ impl Parameters {
             suspends: false,
             planted: Planted::default(),
             router_fault: Planted::default(),
+            expires: false,
+            reaper_fault: Planted::default(),
             trust_damage: false,
             cut_early: false,
             monotonic_first: false,
@@ -730,6 +736,9 @@ impl fmt::Display for Parameters {
         )?;
         if let Some(fault) = self.router_fault.get() {
             write!(f, "\nplanted in the clients: {fault:?}")?;
+        }
+        if let Some(fault) = self.reaper_fault.get() {
+            write!(f, "\nplanted in the reapers: {fault:?}")?;
         }
         let Self { planted, trust_damage, cut_early, clock_lie_us, monotonic_first, .. } = self;
         let planted = planted.get();

@@ -10,7 +10,7 @@ use std::{
     thread,
 };
 
-use palisade_client::routing::RouterFault;
+use palisade_client::routing::{ReaperFault, RouterFault};
 use palisade_control::PlannerFault;
 use palisade_replication::{Planted, ProtocolFault};
 use palisade_shard::{Compression, StorageFault, TableFormat, TestFault};
@@ -86,6 +86,11 @@ const TRANSACTIONS: &str = "transactions are strictly";
 
 fn protocol(parameters: &mut Parameters, fault: ProtocolFault) {
     plant(parameters, TestFault::Protocol(fault));
+}
+
+fn reaper(parameters: &mut Parameters, fault: ReaperFault) {
+    *parameters = Parameters::draw_expiry(parameters.seed);
+    parameters.reaper_fault = Planted::new(fault);
 }
 
 fn plant(parameters: &mut Parameters, fault: TestFault) {
@@ -434,6 +439,11 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         plant(p, TestFault::FinalizeEarly);
         (p.nodes, p.first_version) = (3, ClusterVersion::OLDEST);
     }),
+    fault("leases-without-grace", "renewed survives", 1, |p| reaper(p, ReaperFault::NoGrace)),
+    fault("expire-any-version", "a later write", 0, |p| reaper(p, ReaperFault::NoVersionCondition)),
+    fault("expire-early", "before its deadline", 0, |p| reaper(p, ReaperFault::EarlyDeadline)),
+    fault("reap-without-scan", "expires in the end", 0, |p| reaper(p, ReaperFault::NoScan)),
+    fault("lease-key-by-key", "deleted together", 0, |p| reaper(p, ReaperFault::KeyByKey)),
     fault("run-expired", "", 2, |p| plant(p, TestFault::RunExpired)),
     fault("forget-forwarded", "", 53, |p| plant(p, TestFault::ForgetForwarded)),
     // Stale responses reach a restarted shard while the commits that it has passed on wait long.

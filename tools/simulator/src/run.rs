@@ -21,6 +21,7 @@ use palisade_wire::{
 use crate::{
     CommitCounts, Parameters, PlanCounts, Trace, Violation, World,
     clients::{ClientSend, put},
+    expiry::ending::await_expiry,
     faults::Faults,
     interactive::is_among_cells,
     invariants::{Policies, RETENTION, named},
@@ -65,6 +66,8 @@ pub struct Summary {
     pub plans: PlanCounts,
     /// Its staged and one-shot commits.
     pub commits: CommitCounts,
+    /// Number of keys that have expired.
+    pub expired_keys: u64,
 }
 
 /// A run with a violation, or with a panic.
@@ -100,6 +103,7 @@ pub fn simulate(parameters: &Parameters, trace: Trace) -> Result<Summary, Box<Fa
                 elections: world.invariants.elections(),
                 plans: world.plan_counts(),
                 commits: world.commit_counts(),
+                expired_keys: world.expiry.as_ref().map_or(0, |load| load.expired()),
             });
         }
         Err(violation) => violation,
@@ -122,6 +126,7 @@ fn run(world: &mut World) -> Result<(), Violation> {
     let mut faults = Faults::new(&parameters);
     faults.inject(world);
     heal(world, &mut faults)?;
+    await_expiry(world)?;
     await_policy(world)?;
     faults.user_admins.check(world)?;
     await_replicas(world)?;

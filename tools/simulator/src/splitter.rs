@@ -70,6 +70,9 @@ impl Splitter {
 
     /// Draws a key among the cold rows, a key of the callers, or one between two of theirs.
     fn draw_key(&mut self, world: &World) -> Option<Vec<u8>> {
+        if let Some(load) = &world.expiry {
+            return Some(load.draw_split_key(&mut self.random));
+        }
         let used = self.random.choice(world.clients.all_keys())?;
         Some(match self.random.u8(0..4) {
             0 => draw_cold_key(world, &mut self.random).into(),

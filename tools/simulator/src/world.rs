@@ -30,6 +30,7 @@ use crate::{
     Trace, Violation,
     clients::Clients,
     costs::Costs,
+    expiry::ExpiryLoad,
     invariants::{Invariants, LOG_ROOM},
     lies::Lies,
     network::{ClientLink, Network},
@@ -60,6 +61,8 @@ pub struct World {
     pub(crate) network: Network,
     pub(crate) clients: Clients,
     pub(crate) invariants: Invariants,
+    /// `None` in a run without expiry.
+    pub(crate) expiry: Option<Box<ExpiryLoad>>,
     pub(crate) record: Record,
     pub(crate) violation: Option<Violation>,
     /// The range map with which the cluster was created.
@@ -122,6 +125,7 @@ enum Event {
     Request { to: PeerAddress, connection: ConnectionId, request: Box<Request> },
     Reply { connection: ConnectionId, response: Box<Response> },
     WakeClients,
+    Expiry,
     Connect { client: usize, to: PeerAddress },
     Broken { connection: ConnectionId },
     Crash { node: usize, life: u32 },
@@ -147,6 +151,7 @@ impl World {
             network: Network::new(&parameters),
             clients: Clients::new(&parameters, &ranges),
             invariants: Invariants::new(&parameters),
+            expiry: parameters.expires.then(|| Box::new(ExpiryLoad::new(&parameters))),
             record: Record::new(trace),
             violation: None,
             ranges,
@@ -173,6 +178,9 @@ impl World {
             world.start(node);
         }
         world.connect_clients();
+        if world.expiry.is_some() {
+            world.schedule(0, Event::Expiry);
+        }
         world
     }
 
@@ -240,6 +248,7 @@ impl World {
                 self.client_wake_us = u64::MAX;
                 self.with_clients(Clients::act);
             }
+            Event::Expiry => self.step_expiry(),
             Event::Connect { client, to } => self.connect(client, to),
             Event::Broken { connection } => {
                 if self.is_awake(connection, || Event::Broken { connection }) {

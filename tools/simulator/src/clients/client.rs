@@ -39,6 +39,8 @@ pub(super) struct Client {
     /// Sends most requests to one fixed replica of a range, even if another leads. Such a client is
     /// the first to see a stale replica.
     stubborn_at: Option<usize>,
+    /// False if all requests go where the router sends them.
+    pub(super) strays: bool,
     /// When the client was suspended with its clock, in true time, and until when.
     suspended_us: (u64, u64),
     /// By how much earlier suspensions have put its clock back.
@@ -75,6 +77,7 @@ impl Client {
             sent: BTreeMap::new(),
             strayed: BTreeMap::new(),
             stubborn_at: random.bool().then(|| random.usize(..)),
+            strays: true,
             suspended_us: (0, 0),
             lost_us: 0,
         }
@@ -132,7 +135,7 @@ impl Client {
             _ if random.u8(0..8) == 0 => random.choice(members),
             _ => None,
         };
-        let other = other.copied();
+        let other = other.copied().filter(|_| self.strays);
         let open = |at: PeerAddress| self.connections.get(&at).map(|connection| (at, *connection));
         let other = other.and_then(open);
         let found = other.or_else(|| open(to)).expect("the router knows the open connections");

@@ -7,6 +7,7 @@ use super::{Event, World, through_codec};
 use crate::{
     Violation,
     clients::{ClientSend, Clients},
+    expiry::{STEP_US, stage::Stage},
     invariants::{CommitForms, named},
     network::ClientLink,
 };
@@ -40,6 +41,23 @@ impl World {
         }
         self.wake_clients();
         acted.map_err(|violation| self.violation.get_or_insert(violation)).ok()
+    }
+
+    /// Lets the writer, the holders of leases and the reapers act.
+    pub(super) fn step_expiry(&mut self) {
+        let Self { parameters, now_us, nodes, clients, violation, expiry: Some(load), .. } = self
+        else {
+            return;
+        };
+        let mut sends = Vec::new();
+        let mut stage =
+            Stage { parameters, now_us: *now_us, nodes, clients, sends: &mut sends, violation };
+        let acted = load.act(&mut stage);
+        self.with_clients(|_, _, out| {
+            *out = sends;
+            acted
+        });
+        self.schedule(self.now_us + STEP_US, Event::Expiry);
     }
 
     /// Makes a read that needs no turn at a shard that has ended one.

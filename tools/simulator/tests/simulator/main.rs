@@ -7,6 +7,7 @@ mod cluster_time;
 mod commit_kinds;
 mod damage;
 mod distributed;
+mod expiry;
 mod failed_plans;
 mod faults;
 mod full_disks;

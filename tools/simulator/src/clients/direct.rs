@@ -1,0 +1,33 @@
+//! Calls that other parts of the simulator make through a client. Their requests never stray.
+
+use palisade_client::{
+    ClientError,
+    routing::{Call, CallId, Chunking, RouterInput},
+};
+use palisade_wire::Outcome;
+
+use super::{ClientSend, Clients, FIRST_DIRECT};
+use crate::Violation;
+
+impl Clients {
+    /// Starts a call of a client that has no callers.
+    pub(crate) fn start_direct(
+        &mut self,
+        (client, call, timeout_us): (usize, Call, u64),
+        now_us: u64,
+        out: &mut Vec<ClientSend>,
+    ) -> Result<CallId, Violation> {
+        self.calls_started += 1;
+        let id = CallId(FIRST_DIRECT + self.calls_started);
+        let deadline_us = self.clients[client].now_us(now_us) + timeout_us;
+        self.clients[client].strays = false;
+        self.clients[client].set_chunking(Chunking::default());
+        let start = RouterInput::Start { id, call, deadline_us, timeout_us, is_restore: false };
+        self.step(client, start, now_us, out).map(|()| id)
+    }
+
+    /// Returns the result of such a call, once it has ended.
+    pub(crate) fn take_direct(&mut self, id: CallId) -> Option<Result<Outcome, ClientError>> {
+        self.direct_results.remove(&id)
+    }
+}

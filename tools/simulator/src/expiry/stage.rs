@@ -1,0 +1,27 @@
+//! The parts of a world that the load uses in one step.
+
+use palisade_client::routing::{Call, CallId};
+
+use crate::{
+    Parameters, Violation,
+    clients::{ClientSend, Clients},
+    node::Node,
+};
+
+pub(crate) struct Stage<'a> {
+    pub(crate) parameters: &'a Parameters,
+    pub(crate) now_us: u64,
+    pub(crate) nodes: &'a [Node],
+    pub(crate) clients: &'a mut Clients,
+    pub(crate) sends: &'a mut Vec<ClientSend>,
+    pub(crate) violation: &'a mut Option<Violation>,
+}
+
+impl Stage<'_> {
+    /// Starts a call of a client. Returns `None` after a violation.
+    pub(super) fn start(&mut self, client: usize, call: Call, timeout_us: u64) -> Option<CallId> {
+        let started =
+            self.clients.start_direct((client, call, timeout_us), self.now_us, self.sends);
+        started.map_err(|violation| self.violation.get_or_insert(violation)).ok()
+    }
+}
