@@ -243,6 +243,10 @@ struct ExpiryPage;
 #[doc = include_str!("../../../docs/programming/feeds.md")]
 struct FeedsPage;
 
+#[cfg(all(doctest, feature = "embedded", feature = "recipes"))]
+#[doc = include_str!("../../../docs/programming/coordination.md")]
+struct CoordinationPage;
+
 #[cfg(all(doctest, feature = "remote"))]
 #[doc = include_str!("../../../docs/operating/users.md")]
 struct UsersPage;

@@ -152,6 +152,12 @@ impl BlockingLease {
     }
 }
 
+impl From<BlockingLease> for Lease {
+    fn from(lease: BlockingLease) -> Self {
+        lease.0
+    }
+}
+
 impl From<&BlockingLease> for Expiry {
     fn from(lease: &BlockingLease) -> Self {
         Self::from(&lease.0)

@@ -11,6 +11,13 @@ pub enum RecipeError {
     /// outcome is unknown.
     #[error(transparent)]
     Client(#[from] ClientError),
+    /// A lock, a leadership, a membership or a place in a queue is lost. Nothing was changed. Not
+    /// retryable: acquire it again, with a new lease if the old one has ended.
+    #[error(
+        "the lock, leadership or membership is lost: its lease has ended, or its row was deleted \
+         or replaced"
+    )]
+    Lost,
     /// An argument is outside of its limits. Nothing was changed. Not retryable.
     #[error("{argument} is invalid: {reason}")]
     #[non_exhaustive]

@@ -9,8 +9,16 @@
 //!   [`Table`](crate::Table).
 //! - Deadlines are timestamps of the database. The wall clock of the caller decides nothing.
 
+mod background;
+mod claim;
+pub mod election;
 mod error;
+mod fence;
+mod holding;
+pub mod lock;
+pub mod membership;
 mod message_id;
+mod mirror;
 mod namespace;
 pub mod outbox;
 pub mod queue;
@@ -20,8 +28,14 @@ mod retries;
 pub mod saga;
 mod schedule;
 mod seen_keys;
+mod shared_lease;
 mod time;
+mod wait_queue;
+mod waiting;
 
+pub use claim::MAX_ANNOUNCED_BYTES;
 pub use error::RecipeError;
+pub use fence::Fence;
 pub use namespace::MAX_NAME_BYTES;
 pub use recipe_client::RecipeClient;
+pub use shared_lease::SharedLease;

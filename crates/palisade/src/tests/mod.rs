@@ -2,7 +2,11 @@
 
 mod calls;
 mod expiry;
+#[cfg(feature = "recipes")]
+mod groups;
 mod large_values;
+#[cfg(feature = "recipes")]
+pub(crate) mod locks;
 mod model;
 #[cfg(feature = "recipes")]
 mod workflows;

@@ -1,0 +1,311 @@
+//! The queue of a lock or an election. Each contender has an *entry*, and the oldest entry holds.
+//!
+//! | key | value | use |
+//! | --- | --- | --- |
+//! | `q` | the slot of the newest entry | the *tail*: finds the predecessor in a long queue |
+//! | `qe` SLOT | a claim | an entry. Its version is its place, and its fencing token |
+//!
+//! A contender writes its entry and the tail at timestamp 20, and reads the queue at 19. The newest
+//! entry there, say that of 12, is its predecessor, which it watches after 19. Only a holder
+//! replaces its entry by a *receipt*. After that, no entry below 20 is left, and none can appear:
+//! the contender holds, without a read. If the entry is deleted, it reads the whole queue again.
+//!
+//! - An entry is never rewritten, so the entries before a contender only become fewer.
+//! - The tail and the receipt only save reads. Without them, the result is the same.
+
+use std::time::Duration;
+
+use futures_lite::future;
+use palisade_client::{
+    Bytes, Client, ClientError, Commit, DataChange, Prefix, Row, Snapshot, Timestamp,
+};
+
+use super::{
+    claim::{Claim, FreeKeys, is_receipt},
+    error::RecipeError,
+    holding::Holding,
+    namespace::{Kind, Namespace},
+    recipe_client::RecipeClient,
+    record::{RecordReader, RecordWriter, random_id},
+    shared_lease::SharedLease,
+    time::{sleep, snapshot_ts},
+    waiting::{next_changes, pause_before_retry},
+};
+
+const TAIL: &[u8] = b"q";
+const ENTRY: &[u8] = b"qe";
+
+/// The first read of a contender has at most this many rows. That is all of a short queue.
+const FIRST_ROWS: usize = 8;
+
+#[derive(Clone, Debug)]
+pub(super) struct WaitQueue {
+    client: Client,
+    namespace: Namespace,
+    free_keys: FreeKeys,
+}
+
+/// The newest entry before that of a contender.
+#[derive(Debug)]
+struct Predecessor {
+    key: Bytes,
+    /// The timestamp of the read that has found it.
+    seen_ts: Timestamp,
+}
+
+/// A contender whose entry is written.
+struct Waiter<'a> {
+    queue: &'a WaitQueue,
+    claim: Claim,
+    version_ts: Timestamp,
+}
+
+impl WaitQueue {
+    pub(super) fn new(client: &Client, kind: Kind, name: &str) -> Result<Self, RecipeError> {
+        let namespace = Namespace::new(kind, name)?;
+        Ok(Self { client: client.clone(), namespace, free_keys: FreeKeys::default() })
+    }
+
+    pub(super) fn client(&self) -> &Client {
+        &self.client
+    }
+
+    pub(super) fn entries(&self) -> Prefix<Bytes> {
+        self.namespace.span(&[ENTRY])
+    }
+
+    /// Joins the queue, and waits until the entry is the oldest.
+    pub(super) async fn hold<C: RecipeClient>(
+        &self,
+        announced: &[u8],
+        lease: SharedLease,
+    ) -> Result<Holding<C>, RecipeError> {
+        let waiter = self.join(announced, lease).await?;
+        waiter.wait(waiter.first_predecessor().await?).await?;
+        Ok(waiter.into_holding())
+    }
+
+    /// Like [`WaitQueue::hold`], but leaves the queue after a wait of `limit`.
+    pub(super) async fn hold_within<C: RecipeClient>(
+        &self,
+        lease: SharedLease,
+        limit: Duration,
+    ) -> Result<Option<Holding<C>>, RecipeError> {
+        let waiter = self.join(&[], lease).await?;
+        let predecessor = waiter.first_predecessor().await?;
+        let is_first = async { waiter.wait(predecessor).await.map(|()| true) };
+        let timed_out = async {
+            sleep(limit).await;
+            Ok(false)
+        };
+        if future::or(is_first, timed_out).await? {
+            return Ok(Some(waiter.into_holding()));
+        }
+        waiter.claim.remove().await?;
+        Ok(None)
+    }
+
+    async fn join(&self, announced: &[u8], lease: SharedLease) -> Result<Waiter<'_>, RecipeError> {
+        let key = match self.free_keys.take() {
+            Some(key) => key,
+            None => self.namespace.key(&[ENTRY, &random_id()?.to_be_bytes()]),
+        };
+        let slot = RecordWriter::new().bytes(&self.namespace.rest(&key)[ENTRY.len()..]).finish();
+        let tail = Commit::new().put_expiring(self.namespace.key(&[TAIL]), slot, lease.id());
+        let mut claim = Claim::new(&self.client, &self.namespace, key, announced, lease)?;
+        claim.recycle_into(self.free_keys.clone());
+        let version_ts = claim.write(tail).await?;
+        Ok(Waiter { queue: self, claim, version_ts })
+    }
+
+    /// Returns the newest entry of a snapshot, unless that has left or the tail is gone. `first` is
+    /// the first row of the queue.
+    async fn entry_of_tail(
+        &self,
+        snapshot: &Snapshot,
+        first: &Row,
+    ) -> Result<Option<Bytes>, RecipeError> {
+        if !self.is_tail(first) {
+            return Ok(None);
+        }
+        let slot = RecordReader::decode(&first.key, &first.value, RecordReader::bytes)?;
+        let key = self.namespace.key(&[ENTRY, &slot]);
+        let entry = snapshot.get(&key).await?;
+        Ok(entry.is_some_and(|entry| entry.version_ts == first.version_ts).then_some(key))
+    }
+
+    fn is_tail(&self, row: &Row) -> bool {
+        self.namespace.rest(&row.key) == TAIL
+    }
+}
+
+impl Waiter<'_> {
+    /// Finds the predecessor with one or two small reads, unless the last contender has left.
+    async fn first_predecessor(&self) -> Result<Option<Predecessor>, RecipeError> {
+        match self.predecessor_before_entry().await {
+            Err(RecipeError::Client(ClientError::SnapshotTooOld { .. })) => {
+                self.current_predecessor().await
+            }
+            found => found,
+        }
+    }
+
+    async fn predecessor_before_entry(&self) -> Result<Option<Predecessor>, RecipeError> {
+        let (queue, seen_ts) = (self.queue, self.version_ts.previous());
+        let snapshot = queue.client.snapshot_at(seen_ts);
+        let mut rows = snapshot.scan(queue.namespace.span(&[TAIL])).limit(FIRST_ROWS).all().await?;
+        if rows.len() == FIRST_ROWS {
+            if let Some(key) = queue.entry_of_tail(&snapshot, &rows[0]).await? {
+                return Ok(Some(Predecessor { key, seen_ts }));
+            }
+            rows = snapshot.scan(queue.entries()).all().await?;
+        }
+        Ok(self.predecessor_among(rows, seen_ts))
+    }
+
+    /// Reads the whole queue. Fails if the waiter's own entry is gone, or has lost its place.
+    async fn current_predecessor(&self) -> Result<Option<Predecessor>, RecipeError> {
+        let snapshot = self.queue.client.snapshot();
+        let rows = snapshot.scan(self.queue.entries()).all().await?;
+        if !rows.iter().any(|row| row.key == self.claim.key() && row.version_ts == self.version_ts)
+        {
+            return Err(RecipeError::Lost);
+        }
+        Ok(self.predecessor_among(rows, snapshot_ts(&snapshot, self.claim.key()).await?))
+    }
+
+    fn predecessor_among(&self, rows: Vec<Row>, seen_ts: Timestamp) -> Option<Predecessor> {
+        let is_ahead = |row: &Row| {
+            row.version_ts < self.version_ts && !self.queue.is_tail(row) && !is_receipt(&row.value)
+        };
+        let newest = rows.into_iter().filter(is_ahead).max_by_key(|row| row.version_ts)?;
+        Some(Predecessor { key: newest.key, seen_ts })
+    }
+
+    /// Waits until no older entry is left, and the lease is known to hold.
+    async fn wait(&self, mut predecessor: Option<Predecessor>) -> Result<(), RecipeError> {
+        let lease = self.claim.lease();
+        let lease_ended = async {
+            lease.ended().await;
+            Err(RecipeError::Lost)
+        };
+        let is_first = async {
+            while let Some(ahead) = &predecessor {
+                match self.next_predecessor(ahead).await {
+                    Err(error) if error.is_retryable() => pause_before_retry().await,
+                    next => predecessor = next?,
+                }
+            }
+            // The entry may have expired. If a renewal succeeds after all, it has not.
+            while lease.time_left().is_none() {
+                pause_before_retry().await;
+            }
+            Ok(())
+        };
+        future::or(lease_ended, is_first).await
+    }
+
+    /// Waits until the entry `ahead` ends, and returns the next one to wait for.
+    async fn next_predecessor(
+        &self,
+        ahead: &Predecessor,
+    ) -> Result<Option<Predecessor>, RecipeError> {
+        if ahead.is_released(&self.queue.client).await? {
+            return Ok(None);
+        }
+        self.current_predecessor().await
+    }
+
+    fn into_holding<C: RecipeClient>(mut self) -> Holding<C> {
+        self.claim.leave_receipt();
+        Holding::new(self.claim, self.version_ts)
+    }
+}
+
+impl Predecessor {
+    /// Waits until the entry ends. Returns true if it is known to have ended as the holder.
+    async fn is_released(&self, client: &Client) -> Result<bool, ClientError> {
+        let mut watch = client.watch_after(&self.key..=&self.key, self.seen_ts)?;
+        let events = match next_changes(&mut watch).await {
+            Err(ClientError::WatchTooOld { .. }) => return Ok(false),
+            events => events?,
+        };
+        // Later changes belong to a later entry with the same key.
+        let ending = events.first().map(|event| &event.change);
+        Ok(matches!(ending, Some(DataChange::Put { value, .. }) if is_receipt(value)))
+    }
+}
+
+#[cfg(feature = "embedded")]
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tests::locks::{lease, run};
+
+    async fn join<'a>(queue: &'a WaitQueue, lease: &SharedLease) -> Waiter<'a> {
+        queue.join(&[], lease.clone()).await.unwrap()
+    }
+
+    async fn release(holder: Waiter<'_>) {
+        holder.into_holding::<Client>().release().await.unwrap();
+    }
+
+    #[test]
+    fn each_waiter_watches_only_the_entry_before_its_own() {
+        run(async |db| {
+            let (queue, lease) = (WaitQueue::new(&db, Kind::Lock, "a").unwrap(), lease(&db).await);
+            let mut waiters: Vec<Waiter<'_>> = Vec::new();
+            for turn in 0..6 * FIRST_ROWS {
+                let waiter = join(&queue, &lease).await;
+                let watched = waiter.first_predecessor().await.unwrap().map(|it| it.key);
+                assert_eq!(watched.as_ref(), waiters.last().map(|last| last.claim.key()));
+                match turn % 4 {
+                    // The tail names an entry that has left, or is gone.
+                    1 => assert!(waiter.claim.remove().await.unwrap()),
+                    3 => {
+                        db.delete(queue.namespace.key(&[TAIL])).await.unwrap();
+                        waiters.push(waiter);
+                    }
+                    _ => waiters.push(waiter),
+                }
+            }
+        });
+    }
+
+    #[test]
+    fn only_the_release_of_a_holder_saves_the_read() {
+        run(async |db| {
+            let (queue, lease) = (WaitQueue::new(&db, Kind::Lock, "a").unwrap(), lease(&db).await);
+            let (holder, quitter) = (join(&queue, &lease).await, join(&queue, &lease).await);
+            let last = join(&queue, &lease).await;
+            let _keeps_changes = db.watch_after(.., holder.version_ts).unwrap();
+            let of_quitter = quitter.first_predecessor().await.unwrap().unwrap();
+            let of_last = last.first_predecessor().await.unwrap().unwrap();
+            quitter.claim.remove().await.unwrap();
+            // A later entry with the key of the quitter ends as a holder.
+            let later = join(&queue, &lease).await;
+            assert_eq!(later.claim.key(), &of_last.key);
+            release(holder).await;
+            release(later).await;
+            assert_eq!(of_quitter.is_released(&db).await, Ok(true));
+            assert_eq!(of_last.is_released(&db).await, Ok(false));
+        });
+    }
+
+    #[test]
+    fn rows_keep_their_bytes() {
+        run(async |db| {
+            let (queue, lease) = (WaitQueue::new(&db, Kind::Lock, "a").unwrap(), lease(&db).await);
+            let waiter = queue.join(b"v", lease.clone()).await.unwrap();
+            let [tail, entry] = &db.scan(..).all().await.unwrap()[..] else { panic!("two rows") };
+            let slot = entry.key.strip_prefix(b"a\0lqe").unwrap();
+            assert_eq!(tail.key, "a\0lq");
+            assert_eq!(tail.value, [b"\x01\0\0\0\0\0\0\0\x08", slot].concat());
+            assert_eq!((entry.value[0], &entry.value[9..]), (1, &b"\0\0\0\0\0\0\0\x01v"[..]));
+            let mut watch = db.watch(..).await.unwrap();
+            release(waiter).await;
+            let receipt = DataChange::Put { key: entry.key.clone(), value: "\x01".into() };
+            assert_eq!(watch.next_changes().await.unwrap()[0].change, receipt);
+        });
+    }
+}
