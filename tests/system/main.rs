@@ -44,6 +44,7 @@ mod https;
 mod interleavings;
 mod large_transactions;
 mod limits;
+mod locks;
 mod log_room;
 mod logins;
 mod manual;

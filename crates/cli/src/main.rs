@@ -1,7 +1,7 @@
 //! The program `palisade`.
 //!
 //! Exit status: 0 success, 1 a check failed, a key is absent or the command could not finish, 2
-//! wrong usage, 130 Ctrl-C.
+//! wrong usage, 130 Ctrl-C. `palisade lock` also returns the status of its command.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "drives the real machine")]
 
 mod address;
@@ -28,6 +28,7 @@ mod ids;
 mod init;
 mod key;
 mod lifetime;
+mod lock;
 mod mode_switch;
 mod moves;
 mod new_files;
@@ -96,6 +97,11 @@ enum Command {
     Watch(data::watch::Arguments),
     /// Create, read, list and delete change feeds: durable positions in the changes of keys
     Feed(data::feed::Arguments),
+    /// Run a command while holding a lock, and return its exit status
+    Lock(lock::Arguments),
+    /// Run the command of `palisade lock`, which starts this
+    #[command(hide = true)]
+    Supervise(lock::supervisor::Arguments),
     /// Store the rows of a file of JSON lines or CSV
     Import(data::import::Arguments),
     /// Write the rows of one snapshot as JSON lines or CSV
@@ -155,6 +161,14 @@ enum Failure {
     Failed(String),
     /// Ctrl-C: exit status 130, the shells' convention.
     Interrupted,
+    /// Another exit status of `palisade lock`, whose cause is already printed.
+    Status(u8),
+}
+
+impl Failure {
+    fn of_status(status: u8) -> Result<(), Self> {
+        if status == 0 { Ok(()) } else { Err(Self::Status(status)) }
+    }
 }
 
 fn main() -> ExitCode {
@@ -167,6 +181,8 @@ fn main() -> ExitCode {
         Command::Scan(arguments) => interruptible(data::scan::run(arguments)),
         Command::Watch(arguments) => interruptible(data::watch::run(arguments)),
         Command::Feed(arguments) => interruptible(data::feed::run(arguments)),
+        Command::Lock(arguments) => block_on(lock::run(arguments)),
+        Command::Supervise(arguments) => block_on(lock::supervisor::run(arguments)),
         Command::Import(arguments) => data::import::run(arguments),
         Command::Export(arguments) => interruptible(data::export::run(arguments)),
         Command::Dev(arguments) => dev::run(&arguments),
@@ -208,6 +224,7 @@ fn main() -> ExitCode {
             output::print_error(format_args!("interrupted"));
             ExitCode::from(130)
         }
+        Err(Failure::Status(status)) => ExitCode::from(status),
     }
 }
 

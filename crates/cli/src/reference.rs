@@ -14,7 +14,7 @@ const INTRODUCTION: &str = "\
 <!-- Generated: PALISADE_BLESS=1 cargo test --bin palisade reference -->
 
 - The exit status is 0 for success, 1 if a check fails, a key is absent or the command cannot finish, 2 for wrong
-  usage, and 130 after Ctrl-C.
+  usage, and 130 after Ctrl-C. `palisade lock` has [more](../programming/coordination.md#from-the-shell).
 - With `--json`, standard output holds only JSON. Errors and progress are text on standard error.
 - A node is `2` or `n2`, and a range `5` or `r5`. Values from a list of choices may have any letter case.
 - `palisade --version` prints the release, its commit, and its formats.
