@@ -47,6 +47,9 @@ enum What {
     /// A cluster beside etcd, Redis and PostgreSQL, whose programs must be installed
     #[cfg(feature = "clusters")]
     Clusters(clusters::Arguments),
+    /// Watches and locks beside those of etcd, whose program must be installed
+    #[cfg(feature = "clusters")]
+    Coordination(clusters::coordination::Arguments),
 }
 
 fn main() -> anyhow::Result<()> {
@@ -64,6 +67,10 @@ fn main() -> anyhow::Result<()> {
         What::Endurance(arguments) => storage::endurance::run(dir.path(), &arguments),
         #[cfg(feature = "clusters")]
         What::Clusters(arguments) => block_on(clusters::compare(dir.path(), &arguments)),
+        #[cfg(feature = "clusters")]
+        What::Coordination(arguments) => {
+            block_on(clusters::coordination::compare(dir.path(), &arguments))
+        }
     }
 }
 

@@ -15,7 +15,7 @@ use etcd_client::{
     Client, Compare, CompareOp, GetOptions, GetResponse, KvClient, Txn, TxnOp, TxnOpResponse,
 };
 use palisade_bench::{Peer, Trial, results::Run};
-use palisade_cluster::free_ports;
+use palisade_cluster::{CpuMeter, free_ports};
 use palisade_load::{Cause, Database, Store};
 use rustix::process::Signal;
 
@@ -31,7 +31,7 @@ const QUOTA_BYTES: u64 = 8 << 30;
 pub(super) struct Etcd {
     leader: Arc<Leader>,
     peer: Peer,
-    _processes: Processes,
+    processes: Processes,
 }
 
 impl Etcd {
@@ -57,7 +57,19 @@ impl Etcd {
         let leader = processes.wait_for(async || Leader::among([0, 1, 2].map(url)).await).await?;
         let peer = processes.peer("etcd");
         peer.load(&leader, trial).await?;
-        Ok(Self { leader: Arc::new(leader), peer, _processes: processes })
+        Ok(Self { leader: Arc::new(leader), peer, processes })
+    }
+
+    pub(super) fn leader_url(&self) -> &str {
+        &self.leader.url
+    }
+
+    pub(super) fn version(&self) -> &str {
+        &self.leader.version
+    }
+
+    pub(super) fn cpu_meter(&self) -> CpuMeter {
+        self.processes.cpu_meter()
     }
 }
 

@@ -1,5 +1,6 @@
 //! Three replicas of each system on this machine. A write is synced on two when it returns.
 
+pub(crate) mod coordination;
 mod etcd;
 mod palisade;
 mod postgres;

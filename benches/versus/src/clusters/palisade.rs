@@ -4,7 +4,7 @@ use std::path::Path;
 
 use anyhow::Context;
 use palisade_bench::{KeyLayout, Servers, Testbed, Trial, results::Run};
-use palisade_cluster::{ClusterOptions, LogBackend, LogConfig, ModeConfig};
+use palisade_cluster::{Cluster, ClusterOptions, LogBackend, LogConfig, ModeConfig};
 use palisade_load::Keys;
 
 use crate::contest::Running;
@@ -32,6 +32,10 @@ impl Palisade {
         let testbed =
             Testbed::open(servers.with_context(|| program.display().to_string())?).await?;
         Ok(Self { keys: testbed.prepare(trial).await?, layout: trial.layout, testbed })
+    }
+
+    pub(super) fn cluster(&mut self) -> Option<&mut Cluster> {
+        self.testbed.cluster()
     }
 }
 

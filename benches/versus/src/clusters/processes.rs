@@ -63,8 +63,11 @@ impl Processes {
 
     /// Returns a peer whose processor time is that of the servers and their children.
     pub(super) fn peer(&self, name: &str) -> Peer {
-        let pids = self.children.iter().map(Child::id).collect();
-        Peer::new(name, Some(CpuMeter::with_children(pids)))
+        Peer::new(name, Some(self.cpu_meter()))
+    }
+
+    pub(super) fn cpu_meter(&self) -> CpuMeter {
+        CpuMeter::with_children(self.children.iter().map(Child::id).collect())
     }
 }
 

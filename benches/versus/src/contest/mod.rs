@@ -116,7 +116,7 @@ impl<S: System> Contest<'_, S> {
 
 /// Returns the systems in the order of a round. Odd rounds are reversed, so that the background
 /// work of one system does not always fall on the same other.
-fn order(systems: usize, round: u32) -> impl Iterator<Item = usize> {
+pub(crate) fn order(systems: usize, round: u32) -> impl Iterator<Item = usize> {
     (0..systems).map(move |at| if round.is_multiple_of(2) { at } else { systems - 1 - at })
 }
 
@@ -128,7 +128,7 @@ fn commit() -> Option<String> {
 }
 
 /// Fails on Ctrl-C or SIGTERM.
-async fn interruption() -> anyhow::Result<()> {
+pub(crate) async fn interruption() -> anyhow::Result<()> {
     let has_arrived = Arc::new(AtomicBool::new(false));
     for signal in [SIGINT, SIGTERM] {
         signal_hook::flag::register(signal, has_arrived.clone())?;
