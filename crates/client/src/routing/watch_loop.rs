@@ -181,13 +181,8 @@ impl WatchLoop {
 
     /// Returns the timestamp of the next poll, or `None` if a shard must choose it.
     fn poll_ts(&self, now_us: u64) -> Option<Timestamp> {
-        let present = self.present?;
-        let earliest_ts = self.read_ts.saturating_add_us(self.interval_us);
-        let present_ts = present.ts(now_us);
-        if present_ts <= earliest_ts {
-            return Some(earliest_ts);
-        }
-        (now_us < present.fresh_us + ESTIMATE_US).then_some(present_ts)
+        let present = self.present.filter(|present| now_us < present.fresh_us + ESTIMATE_US)?;
+        Some(present.ts(now_us).max(self.read_ts.saturating_add_us(self.interval_us)))
     }
 
     /// Takes in the result of the last call. Returns the changes if it ends a round, in the order
@@ -209,6 +204,9 @@ impl WatchLoop {
                 // Once may be an old position. Otherwise, further tries would add to an overload.
                 if std::mem::replace(&mut self.was_refused, true) {
                     (self.polls_until_us, self.is_followed) = (now_us + POLLING_US, false);
+                } else if self.is_followed {
+                    // The cluster's time may have leapt, as after a power loss.
+                    self.present = None;
                 }
                 return Ok(None);
             }
@@ -325,6 +323,24 @@ mod tests {
             assert_eq!(watch.answered(answer, now_us), Ok(Some(Vec::new())));
         }
         assert_eq!(waits, [1, 2, 10]);
+    }
+
+    #[test]
+    fn polls_ask_for_the_present_although_their_answers_run_ahead_of_the_estimate() {
+        let mut watch = WatchLoop::from_present(ScanSpan::over(..), Timestamp::ZERO, 0);
+        watch.wake_by(Timestamp::ZERO);
+        let is_fresh = |now_us| {
+            let Some(Call::WideScan { mode: ReadMode::AtTimestamp { kind, .. }, .. }) =
+                watch.next_call(now_us)
+            else {
+                panic!("the watch polls")
+            };
+            let ReadKind::AsOf(at_ts) = kind else { return true };
+            let page = Box::new(Page::without_changes(at_ts));
+            watch.answered(Ok(Outcome::Page { basis: Basis::AsOf(at_ts), page }), now_us).unwrap();
+            false
+        };
+        assert!((0..=ESTIMATE_US).step_by(1_000).any(is_fresh));
     }
 
     #[test]

@@ -103,10 +103,6 @@ impl ExpiryLoad {
                     let mut commits = events.chunk_by(|one, next| one.commit_ts == next.commit_ts);
                     let applied = commits.try_for_each(|commit| self.model.apply(commit));
                     applied.map_err(|(invariant, detail)| Violation { invariant, detail })?;
-                    // The cluster's own time may leap by hours, which the watch's pace would miss.
-                    if self.random.u8(0..32) == 0 {
-                        *watch = watch_all_after(watch.seen_ts());
-                    }
                 }
             }
         }
