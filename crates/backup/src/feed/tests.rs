@@ -186,6 +186,26 @@ fn restore_refuses_files_that_do_not_lead_to_the_time() {
 }
 
 #[test]
+fn restore_ends_the_feeds_before_a_file_has_its_writes() {
+    block_on(async {
+        let (client, dir) = (open(), tempfile::tempdir().unwrap());
+        let (backup, path) = (dir.path().join("backup"), dir.path().join("feed"));
+        client.put("user/42", "Ann").await.unwrap();
+        create(&client, &[], &backup, &[]).await.unwrap();
+        client.delete("user/42").await.unwrap();
+        client.create_change_feed("all", .., Default::default()).await.unwrap();
+        let mut file = FeedFile::open(&client, "all", &path).await.unwrap();
+        let before = fs::read(&path).unwrap();
+
+        restore(&client, &[backup], &[], true).await.unwrap();
+        let error = file.append_next().await.unwrap_err();
+        assert!(error.to_string().contains("there is no change feed"), "{error}");
+        assert_eq!(fs::read(&path).unwrap(), before);
+        assert_eq!(client.change_feeds().await.unwrap(), []);
+    });
+}
+
+#[test]
 fn changed_or_missing_line_is_refused() {
     block_on(async {
         let source = Source::new().await;

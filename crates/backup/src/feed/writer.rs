@@ -130,6 +130,8 @@ impl FeedFile {
             self.unwritten = self.lines.batch(&transactions, self.feed.seen_ts());
             count = transactions.len();
         }
+        // This fails if the batch may hold writes of a restore, whose beginning deletes the feed.
+        self.feed.acknowledge(self.end_ts).await?;
         self.write().map_err(BackupError::io("write", &self.path))?;
         self.feed.acknowledge(self.end_ts).await?;
         Ok(count)

@@ -83,6 +83,12 @@ impl ChangeFeeds {
         engine.hold_versions(self.held_ts(Timestamp::ZERO));
     }
 
+    /// Ends all feeds, because a restore replaces the rows by writes that are no transactions.
+    pub(super) fn clear(&mut self, engine: &mut Engine) {
+        self.records.clear();
+        engine.hold_versions(self.held_ts(Timestamp::ZERO));
+    }
+
     /// Applies a command, and returns the reply.
     pub(super) fn apply(
         &mut self,

@@ -76,6 +76,9 @@ impl DataState {
                 return parts.install(txn, commit_ts, step, work);
             }
             Command::MarkRestore(mark) => {
+                if restore.begun_ts < mark.begun_ts {
+                    change_feeds.clear(engine);
+                }
                 *restore = mark.max(*restore);
                 if mark.begun_ts < restore.begun_ts {
                     let outcome = Outcome::Rejected(Rejection::Restoring);
