@@ -56,8 +56,9 @@ impl Client {
         }
         match records.change_first(Step::Activate, &feed).await {
             Ok(_) => feed.phase = ChangeFeedPhase::Active,
-            // A later creation has taken the name.
+            // A later creation has taken the name, or a deletion has overtaken some holds.
             Err(ChangeFeedError::NotFound { name }) => {
+                let _ = self.delete_record(&feed).await;
                 return Err(ChangeFeedError::Exists { name });
             }
             Err(error) => return Err(error),

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, time::Instant};
 
 use bytes::Bytes;
-use futures_util::future::try_join_all;
+use futures_util::future::join_all;
 use palisade_access::Rights;
 use palisade_clock::Timestamp;
 use palisade_control::RangeMap;
@@ -125,13 +125,16 @@ impl Records<'_> {
             if !is_complete {
                 ranges.retain(|range| *range != map.find(&[]).range);
             }
+            // A range that is unavailable must not keep the step from those after it.
+            let mut replies = Vec::new();
             for batch in ranges.chunks(MAX_CONCURRENT_STEPS) {
-                let replies = try_join_all(batch.iter().map(|it| self.ask(*it, &request))).await?;
-                for (range, reply) in batch.iter().zip(replies) {
-                    is_complete &= reply.is_some();
-                    done.extend(reply.is_some().then_some(*range));
-                    results.extend(reply.map(|reply| position_of(reply, feed)));
-                }
+                replies.extend(join_all(batch.iter().map(|it| self.ask(*it, &request))).await);
+            }
+            for (range, reply) in ranges.into_iter().zip(replies) {
+                let reply = reply?;
+                is_complete &= reply.is_some();
+                done.extend(reply.is_some().then_some(range));
+                results.extend(reply.map(|reply| position_of(reply, feed)));
             }
             if is_complete {
                 return Ok(results);

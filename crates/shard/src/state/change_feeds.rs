@@ -12,7 +12,8 @@
 //!
 //! Invariants:
 //! - The records are a function of the applied entries.
-//! - A step changes only a record with the same definition, or replaces that of an earlier feed.
+//! - A step changes only a record with the same definition, or replaces or removes that of an
+//!   earlier feed.
 
 use bytes::{BufMut, BytesMut};
 use palisade_clock::Timestamp;
@@ -157,7 +158,13 @@ impl ChangeFeeds {
         wanted: &ChangeFeedRecord,
         now_ts: Timestamp,
     ) -> Result<Timestamp, Refusal> {
-        let at = self.records.iter().position(|known| known.is_same_feed(wanted));
+        // An interrupted deletion may have left the record of an earlier feed.
+        let is_left = |known: &ChangeFeedRecord| {
+            step == Step::Remove
+                && known.name == wanted.name
+                && known.created_ts < wanted.created_ts
+        };
+        let at = self.records.iter().position(|known| known.is_same_feed(wanted) || is_left(known));
         let at = at.ok_or(Refusal::NotFound)?;
         let record = &mut self.records[at];
         let position_ts = record.position_ts.max(wanted.position_ts);
@@ -282,6 +289,14 @@ mod tests {
         assert_eq!(range.0, active);
         assert_eq!(range.step(Step::Deactivate, feed("a", 10), 11), Ok(10));
         assert_eq!(range.step(Step::Activate, feed("a", 10), 11), Err(Refusal::NotFound));
+    }
+
+    #[test]
+    fn removal_also_takes_the_record_of_an_earlier_feed() {
+        let mut range = Range::with_active_feed();
+        let later = ChangeFeedRecord { created_ts: ts(11), ..feed("a", 11) };
+        assert_eq!(range.step(Step::Remove, later, 11), Ok(10));
+        assert!(range.0.is_empty() && !range.1.is_held());
     }
 
     #[test]
