@@ -91,7 +91,10 @@ impl Database {
             None => storage.retention_s,
         };
         storage.retention_s = self.retention_s.unwrap_or(last_retention_s);
-        if history_us_for(last_retention_s) > 0 || access != Access::Write {
+        // A change feed keeps a history without a retention.
+        let may_have_history =
+            || history_us_for(last_retention_s) > 0 || has_history(path, &storage.encryption_keys);
+        if access != Access::Write || may_have_history() {
             // The program may have raised the limit, and a shard near its limit drops history.
             storage.data_limit_bytes = UNLIMITED_BYTES;
         }

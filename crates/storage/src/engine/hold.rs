@@ -94,6 +94,8 @@ impl Engine {
         } else if !self.history.is_spilling() {
             self.history.make_durable();
             self.hold.is_durable = true;
+            // A replay under a shorter retention could not begin the hold as early.
+            self.request_flush();
         }
     }
 
