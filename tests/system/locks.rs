@@ -151,7 +151,7 @@ fn hold_until_input_ends(db: &BlockingClient) {
     };
     // On a busy machine, so short a lease may end too early.
     let guard = (0..20).find_map(|_| write_first().ok()).unwrap();
-    writeln!(io::stdout(), "token {}", guard.fence().token()).unwrap();
+    writeln!(io::stdout().lock(), "token {}", guard.fence().token()).unwrap();
     assert!(io::stdin().lines().next().is_none());
 
     let late = db.commit(guard.fence().commit().put("page", "late"));

@@ -48,7 +48,7 @@ pub enum StorageFault {
     MergeForeignWrites,
     /// After a restart, a slot that several records list is free once one engine drops it.
     CountOneOwner,
-    /// The spans of watches miss the writes of prepared transactions that later ones have overtaken.
+    /// The spans of watches miss the writes of prepared transactions that were overtaken.
     WatchNoLateWrites,
     /// The spans of watches miss range tombstones.
     WatchNoDeletedSpans,

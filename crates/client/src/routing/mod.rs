@@ -24,6 +24,7 @@
 //! Left out: sockets, threads and the clock, which a driver owns, and the checks of sizes.
 #![warn(clippy::disallowed_methods, clippy::disallowed_types, reason = "time is an input here")]
 
+mod awaiting;
 mod change_waits;
 mod cut;
 mod fault;

@@ -37,6 +37,7 @@ fn config() -> ReplicaConfig {
         checkpoint_bytes: 8 << 20,
         history_us: 0,
         recent_us: 0,
+        max_snapshot_age_us: 0,
         idle_us: 0,
         part_bytes: SNAPSHOT_PART_BYTES,
         tables: TableFormat::default(),

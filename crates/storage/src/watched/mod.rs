@@ -112,8 +112,8 @@ impl WatchedSpans {
         self.spans.is_empty()
     }
 
-    /// Follows a span for some time, and returns its first write after `after_ts`. A new span has no
-    /// applied write above `since_ts`. Returns `None` if there is no room for it.
+    /// Follows a span for some time, and returns its first write after `after_ts`. A new span has
+    /// no applied write above `since_ts`. Returns `None` if there is no room for it.
     pub(crate) fn follow(
         &mut self,
         span: &Span,

@@ -1,8 +1,8 @@
 //! An interval tree: a map from spans to values that finds the spans which hold a key.
 //!
-//! It is an AVL tree, ordered by the bounds of the spans. Each node knows how far the spans below it
-//! reach, so a search skips the subtrees that end before the key (CLRS §14.3). With `n` spans, of
-//! which `k` hold the key, it visits at most about `(k + 1) log n` nodes.
+//! It is an AVL tree, ordered by the bounds of the spans. Each node knows how far the spans below
+//! it reach, so a search skips the subtrees that end before the key (CLRS §14.3). With `n` spans,
+//! of which `k` hold the key, it visits at most about `(k + 1) log n` nodes.
 //!
 //! ```text
 //!              [d, f) reach z            key "b": the root begins after it, so its right

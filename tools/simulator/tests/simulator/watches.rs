@@ -120,7 +120,7 @@ fn check_fails_if_a_range_has_no_wait() {
 }
 
 #[test]
-fn idle_watch_advances_with_two_requests_a_second_whatever_else_is_written() {
+fn idle_watch_advances_with_two_requests_a_second_beside_other_writes() {
     let mut watched = Watched::new(Mode::Raft, Span::key(&key(1)));
     watched.run_for(SECOND_US);
     let (scans, start_us) = (watched.client.scans, watched.world.now_us());

@@ -98,7 +98,7 @@ impl Reads {
         self.pending.wait_for_decision() || self.pending.wait_for_safe_time()
     }
 
-    /// Returns true if a read waits for an entry, a timestamp or a write that the state has reached.
+    /// Returns true if the state has the entry, timestamp or write for which a read waits.
     pub(super) fn is_any_ready(&self, applied: &Applied) -> bool {
         self.pending.is_any_ready(applied.index, self.safe_ts(applied))
             || applied.engine.has_woken()
