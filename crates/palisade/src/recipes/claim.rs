@@ -14,7 +14,7 @@ use std::{
     time::Duration,
 };
 
-use palisade_client::{Bytes, Client, ClientError, Commit, Expected, Lease, Timestamp};
+use palisade_client::{Bytes, Client, ClientError, Commit, Expected, Lease, Rejection, Timestamp};
 use parking_lot::Mutex;
 
 use super::{
@@ -209,9 +209,14 @@ impl ClaimedRow {
     }
 }
 
-/// A removal can be repeated, so a forgotten outcome is a reason to retry too.
+/// A removal can be repeated, so a forgotten outcome is a reason to retry too. So are a full
+/// database and a restore, which end while the lease may live on.
 fn may_succeed_later(error: &ClientError) -> bool {
-    error.is_retryable() || matches!(error, ClientError::Rejected(it) if it.is_outcome_unknown())
+    match error {
+        ClientError::Rejected(Rejection::StateTooLarge | Rejection::Restoring) => true,
+        ClientError::Rejected(rejection) if rejection.is_outcome_unknown() => true,
+        other => other.is_retryable(),
+    }
 }
 
 fn encode(id: u64, announced: &[u8]) -> Bytes {

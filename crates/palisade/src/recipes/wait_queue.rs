@@ -81,7 +81,7 @@ impl WaitQueue {
         lease: SharedLease,
     ) -> Result<Holding<C>, RecipeError> {
         let waiter = self.join(announced, lease).await?;
-        waiter.wait(waiter.first_predecessor().await?).await?;
+        waiter.wait(waiter.first_predecessor().await).await?;
         Ok(waiter.into_holding())
     }
 
@@ -92,7 +92,7 @@ impl WaitQueue {
         limit: Duration,
     ) -> Result<Option<Holding<C>>, RecipeError> {
         let waiter = self.join(&[], lease).await?;
-        let predecessor = waiter.first_predecessor().await?;
+        let predecessor = waiter.first_predecessor().await;
         let is_first = async { waiter.wait(predecessor).await.map(|()| true) };
         let timed_out = async {
             sleep(limit).await;
@@ -182,19 +182,28 @@ impl Waiter<'_> {
         Some(Predecessor { key: newest.key, seen_ts })
     }
 
-    /// Waits until no older entry is left, and the lease is known to hold.
-    async fn wait(&self, mut predecessor: Option<Predecessor>) -> Result<(), RecipeError> {
+    /// Waits until no older entry is left, and the lease is known to hold. `found` is the result of
+    /// the first search for the predecessor.
+    async fn wait(
+        &self,
+        mut found: Result<Option<Predecessor>, RecipeError>,
+    ) -> Result<(), RecipeError> {
         let lease = self.claim.lease();
         let lease_ended = async {
             lease.ended().await;
             Err(RecipeError::Lost)
         };
         let is_first = async {
-            while let Some(ahead) = &predecessor {
-                match self.next_predecessor(ahead).await {
-                    Err(error) if error.is_retryable() => pause_before_retry().await,
-                    next => predecessor = next?,
-                }
+            loop {
+                found = match found {
+                    Ok(None) => break,
+                    Ok(Some(ahead)) => self.next_predecessor(&ahead).await,
+                    Err(error) if may_search_again(&error) => {
+                        pause_before_retry().await;
+                        self.current_predecessor().await
+                    }
+                    Err(error) => return Err(error),
+                };
             }
             // The entry may have expired. If a renewal succeeds after all, it has not.
             while lease.time_left().is_none() {
@@ -220,6 +229,11 @@ impl Waiter<'_> {
         self.claim.leave_receipt();
         Holding::new(self.claim, self.version_ts)
     }
+}
+
+/// Returns true if a new snapshot may find the predecessor.
+fn may_search_again(error: &RecipeError) -> bool {
+    error.is_retryable() || matches!(error, RecipeError::Client(ClientError::SnapshotTooOld { .. }))
 }
 
 impl Predecessor {
