@@ -19,14 +19,14 @@ use std::{ffi::OsString, future::pending, time::Duration};
 
 use clap::Args;
 use palisade::{
-    Client, ClientError,
+    Client, ClientError, Rejection,
     recipes::{
         RecipeError, SharedLease,
         lock::{Lock, LockGuard},
     },
 };
 use serde_json::json;
-use tokio::time::{interval, sleep};
+use tokio::time::{interval, sleep, timeout};
 
 use self::{
     forwarding::Forwarding,
@@ -85,8 +85,12 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
         };
         let status = arguments.run_with_lock(&lock, &lease).await;
         // The process ends before any work in the background would.
-        if let Err(error) = client.with_timeout(REVOKE_TIMEOUT).revoke_lease(lease.id()).await {
-            print_error(format_args!("warning: the lease stays until it expires: {error}"));
+        match client.with_timeout(REVOKE_TIMEOUT).revoke_lease(lease.id()).await {
+            // Some users may not revoke leases.
+            Ok(()) | Err(ClientError::Rejected(Rejection::NotPermitted)) => {}
+            Err(error) => {
+                print_error(format_args!("warning: the lease stays until it expires: {error}"))
+            }
         }
         status
     };
@@ -107,12 +111,15 @@ impl Arguments {
         };
         let status = self.run_command(&guard, &mut signals).await?;
         if status == LOST {
-            // The cluster may be out of reach. If it is not, the revocation frees the lock.
+            // The cluster may be out of reach, and the lock may be another's.
+            let _ = timeout(REVOKE_TIMEOUT, guard.release()).await;
             return Ok(LOST);
         }
         match guard.release().await {
             Err(RecipeError::Lost) => {
-                print_error(format_args!("error: the lock was lost before the command had ended"));
+                print_error(format_args!(
+                    "error: the lock was lost, perhaps before the command had ended"
+                ));
                 return Ok(LOST);
             }
             Err(error) => print_error(format_args!("warning: the release has failed: {error}")),
@@ -157,6 +164,7 @@ impl Arguments {
         let variables = [("PALISADE_LOCK_NAME", &*self.name), ("PALISADE_LOCK_TOKEN", &*token)];
         let mut command = Supervised::start(&self.command, variables, self.ttl / GRACES_PER_TTL)?;
         let (mut lost, mut is_lost) = (guard.lost(), false);
+        let mut sent_until = None;
         let mut ticks = interval(self.ttl / ORDERS_PER_TTL);
         loop {
             tokio::select! {
@@ -169,12 +177,17 @@ impl Arguments {
                     is_lost = true;
                     command.send(Order::Terminate);
                 }
-                _ = ticks.tick() => command.send(Order::run_until(guard.valid_until())),
-                signal = signals.next() => {
-                    if !signal.is_from_keyboard {
-                        command.send(Order::Signal(signal.number));
+                _ = ticks.tick() => {
+                    // An instant omits a suspend of the machine, so a second conversion would add it.
+                    let until = guard.valid_until();
+                    if sent_until.replace(until) != Some(until) {
+                        command.send(Order::run_until(until));
                     }
                 }
+                signal = signals.next() => command.send(match signal.is_from_keyboard {
+                    true => Order::GroupSignal(signal.number),
+                    false => Order::Signal(signal.number),
+                }),
             }
         }
     }

@@ -14,6 +14,8 @@ pub(super) enum Order {
     RunUntil(Duration),
     /// The command receives this signal.
     Signal(c_int),
+    /// The terminal has sent this signal to the process group, which the command may have left.
+    GroupSignal(c_int),
     /// The lock is lost.
     Terminate,
 }
@@ -29,6 +31,7 @@ impl Order {
         match line.split_once(' ') {
             Some(("until", us)) => Some(Self::RunUntil(Duration::from_micros(us.parse().ok()?))),
             Some(("signal", number)) => Some(Self::Signal(number.parse().ok()?)),
+            Some(("group-signal", number)) => Some(Self::GroupSignal(number.parse().ok()?)),
             _ => (line == "terminate").then_some(Self::Terminate),
         }
     }
@@ -39,6 +42,7 @@ impl fmt::Display for Order {
         match self {
             Self::RunUntil(end) => write!(f, "until {}", end.as_micros()),
             Self::Signal(number) => write!(f, "signal {number}"),
+            Self::GroupSignal(number) => write!(f, "group-signal {number}"),
             Self::Terminate => f.write_str("terminate"),
         }
     }

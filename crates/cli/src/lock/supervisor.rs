@@ -18,7 +18,9 @@ use std::{
 };
 
 use clap::Args;
-use rustix::process::{Pid, Signal, WaitStatus, kill_process, set_parent_process_death_signal};
+use rustix::process::{
+    Pid, Signal, WaitStatus, getpgid, getpgrp, kill_process, set_parent_process_death_signal,
+};
 use signal_hook::consts::{SIGTSTP, SIGTTIN, SIGTTOU};
 use tokio::{
     io::{AsyncBufReadExt, BufReader, Lines},
@@ -171,7 +173,8 @@ impl Supervisor {
             // The command may have ended, and another process may have its id.
             _ if self.termination.is_some() => {}
             Order::RunUntil(end) => self.end = self.end.max(end),
-            Order::Signal(number) => {
+            Order::GroupSignal(_) if getpgid(Some(self.command)) == Ok(getpgrp()) => {}
+            Order::Signal(number) | Order::GroupSignal(number) => {
                 if let Some(signal) = Signal::from_named_raw(number) {
                     let _ = kill_process(self.command, signal);
                 }
