@@ -2,6 +2,9 @@
 //!
 //! Only events that reach a watcher count. The writers do not wait for the watchers, so the lag at
 //! the end shows whether the watchers have kept up.
+//!
+//! Equal watches of one Palisade client share their requests. With distinct prefixes that all hold
+//! the keys, the servers send each event to each watcher.
 
 use std::{
     cell::{Cell, RefCell},
@@ -38,10 +41,16 @@ struct Position {
     received: [usize; WRITERS],
 }
 
-pub(super) async fn measure(service: &impl Service, timing: Timing) -> anyhow::Result<Vec<Figure>> {
+pub(super) async fn measure(
+    service: &impl Service,
+    timing: Timing,
+    are_distinct: bool,
+) -> anyhow::Result<Vec<Figure>> {
     let writers = Writers::connect(service).await?;
     let connections = try_join_all((0..CONNECTIONS).map(|_| service.connect())).await?;
-    let prefixes = vec![PREFIX.to_owned(); WATCHERS_PER_CONNECTION];
+    let prefix = |watcher| PREFIX.to_owned() + &"/".repeat(if are_distinct { watcher } else { 0 });
+    let prefixes: Vec<_> = (0..WATCHERS_PER_CONNECTION).map(prefix).collect();
+    let longest = prefix(WATCHERS_PER_CONNECTION - 1);
     let watches = try_join_all(connections.iter().map(|it| it.watch(prefixes.clone()))).await?;
     let ledger = Rc::new(Ledger::new());
     let followers = watches.into_iter().enumerate().map(|(connection, watches)| {
@@ -50,7 +59,7 @@ pub(super) async fn measure(service: &impl Service, timing: Timing) -> anyhow::R
         watches.follow(receiver)
     });
     let follow = async { Ok(try_join_all(followers).await?[0]) };
-    let key = |stamp: Stamp| format!("{PREFIX}{}/{}", stamp.writer, stamp.sequence);
+    let key = |stamp: Stamp| format!("{longest}{}/{}", stamp.writer, stamp.sequence);
     let write = writers.run(key, |stamp| ledger.acknowledge(stamp));
     let rates =
         async { Ok(tokio::join!(timing.rate(&ledger.deliveries), timing.rate(&ledger.puts))) };

@@ -33,11 +33,12 @@ use self::{
 use super::{PROGRAM, etcd::Etcd, palisade::Palisade};
 use crate::contest::{check_patterns, interruption, is_chosen, order};
 
-const CASES: [(&str, Case); 6] = [
+const CASES: [(&str, Case); 7] = [
     ("puts beside 10,000 idle watches", Case::PutsBesideWatches),
     ("CPU of 10,000 idle watches", Case::CpuOfWatches),
     ("latency of a watch", Case::Latency),
-    ("fan-out to 1,000 watchers", Case::FanOut),
+    ("fan-out to 1,000 equal watchers", Case::FanOut { are_distinct: false }),
+    ("fan-out to 1,000 distinct watchers", Case::FanOut { are_distinct: true }),
     ("lock, 8 clients", Case::Lock { clients: 8 }),
     ("lock, 64 clients", Case::Lock { clients: 64 }),
 ];
@@ -66,7 +67,7 @@ enum Case {
     PutsBesideWatches,
     CpuOfWatches,
     Latency,
-    FanOut,
+    FanOut { are_distinct: bool },
     Lock { clients: usize },
 }
 
@@ -138,7 +139,9 @@ impl Case {
                 Self::PutsBesideWatches => idle_watches::puts(service, timing, round).await,
                 Self::CpuOfWatches => idle_watches::cpu(service, timing).await,
                 Self::Latency => latency::measure(service, timing).await,
-                Self::FanOut => fan_out::measure(service, timing).await,
+                Self::FanOut { are_distinct } => {
+                    fan_out::measure(service, timing, are_distinct).await
+                }
                 Self::Lock { clients } => hand_overs::measure(service, timing, clients).await,
             }
         };
