@@ -178,7 +178,7 @@ impl Arguments {
                     command.send(Order::Terminate);
                 }
                 _ = ticks.tick() => {
-                    // An instant omits a suspend of the machine, so a second conversion would add it.
+                    // An instant omits a suspend, so a second conversion would add that time.
                     let until = guard.valid_until();
                     if sent_until.replace(until) != Some(until) {
                         command.send(Order::run_until(until));
