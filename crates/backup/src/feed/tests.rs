@@ -206,6 +206,17 @@ fn restore_ends_the_feeds_before_a_file_has_its_writes() {
 }
 
 #[test]
+fn feed_of_a_restored_database_outlasts_a_split() {
+    block_on(async {
+        let (backup, client) = (Source::new().await, open());
+        restore(&client, &[backup.back_up("backup").await], &[], false).await.unwrap();
+        client.create_change_feed("all", .., ChangeFeedOptions::new()).await.unwrap();
+        client.split_range("c").await.unwrap();
+        client.open_change_feed("all").await.unwrap();
+    });
+}
+
+#[test]
 fn changed_or_missing_line_is_refused() {
     block_on(async {
         let source = Source::new().await;

@@ -76,7 +76,8 @@ impl DataState {
                 return parts.install(txn, commit_ts, step, work);
             }
             Command::MarkRestore(mark) => {
-                if restore.begun_ts < mark.begun_ts {
+                // A shadow inherits the mark of an earlier restore.
+                if restore.begun_ts < mark.begun_ts && !*is_shadow {
                     change_feeds.clear(engine);
                 }
                 *restore = mark.max(*restore);
