@@ -13,8 +13,8 @@ use std::{
 };
 
 use palisade_client::{
-    Admission, Arithmetic, Change, Client, ClientError, Commit, MAX_COMMIT_PARTS, MAX_VALUE_BYTES,
-    Mode, NodeLocation, NodeStatus, PeerAddress, Rejection, ShardId,
+    Admission, Arithmetic, Change, ChangeFeedError, Client, ClientError, Commit, MAX_COMMIT_PARTS,
+    MAX_VALUE_BYTES, Mode, NodeLocation, NodeStatus, PeerAddress, Rejection, ShardId,
 };
 use palisade_cluster::{ClockConfig, ClockSourceConfig, Cluster, ClusterOptions};
 use palisade_history::{Operation, check};
@@ -247,6 +247,17 @@ async fn assert_large_commits(client: &Client, version: u8) {
     }
 }
 
+/// A watch polls until the finalization, and a change feed needs that.
+async fn assert_watch_and_feed(client: &Client, version: u8) {
+    let feed = client.create_change_feed("all", .., Default::default()).await;
+    assert_eq!(feed.err(), (version == OLD).then_some(ChangeFeedError::NotFinalized));
+    let mut watch = client.watch("watched"..="watched").await.unwrap();
+    for _ in 0..3 {
+        let (changes, put) = tokio::join!(watch.next_changes(), client.put("watched", ""));
+        assert_eq!(changes.unwrap()[0].commit_ts, put.unwrap().commit_ts);
+    }
+}
+
 /// One client lives through the whole upgrade, so it has to learn the new version by itself.
 #[test]
 #[ignore = "needs the released program"]
@@ -259,6 +270,7 @@ fn large_commits_need_the_finalization_and_bounded_transfers_do_not() {
             assert_bounded_transfers(&client).await;
             let expiring = client.put_expiring("expiring", "", Duration::from_secs(60)).await;
             assert_eq!(expiring.err(), (version == OLD).then_some(ClientError::ExpiryUnavailable));
+            assert_watch_and_feed(&client, version).await;
         };
         assert_commits(OLD).await;
         for node in 0..3 {
