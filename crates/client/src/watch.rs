@@ -153,7 +153,7 @@ impl Watch {
     /// - [`ClientError::WatchTooOld`]: the next changes are no longer kept. Not retryable: read the
     ///   present state, and begin a new watch after it.
     /// - [`ClientError::Deadline`]: a range has not answered within the time limit of a call,
-    ///   after a wait for changes of up to ten seconds. Retryable.
+    ///   after a wait for changes of up to 20 seconds. Retryable.
     /// - [`ClientError::Closed`] and [`ClientError::Protocol`]. Not retryable.
     ///
     /// # Examples

@@ -88,7 +88,7 @@ pub enum ReadKind {
 }
 
 /// The longest time for which a read waits for the next change, in microseconds.
-pub const MAX_HOLD_US: u64 = 10_000_000;
+pub const MAX_HOLD_US: u64 = 20_000_000;
 
 /// The state that the response to a read describes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -146,7 +146,7 @@ impl Pending {
         let limit_us = left_us.try_into().unwrap_or(u32::MAX);
         let mut operation = self.operation(range, sessions);
         if let Operation::Scan { kind: ReadKind::NextChange { max_hold_us }, .. } = &mut operation {
-            *max_hold_us = (left_us / 2).min(*max_hold_us);
+            *max_hold_us = (left_us - left_us / 4).min(*max_hold_us);
         }
         let (may_forward, is_restore) = (self.is_forwarded, self.is_restore);
         Request { request_id, limit_us, may_forward, is_restore, operation }

@@ -10,8 +10,8 @@
 //!
 //! Each of them ends as an ordinary read at a timestamp, so waiting changes only when a watch
 //! reads, and never what it may see. The read at the end of a hold advances an idle watch, which
-//! releases old versions. Holds grow with the number of waits, so a range answers about a thousand
-//! such reads a second at most.
+//! releases old versions. Holds grow with the number of waits, so 10,000 cost a range about 600
+//! such reads a second.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,11 +22,12 @@ use palisade_wire::{MAX_HOLD_US, ScanRequest};
 use crate::turn::{RequestOrigin, Turn};
 
 /// The hold of a read is this long for each one that waits, and at least [`MIN_HOLD_US`].
-const HOLD_US_PER_WAIT: u64 = 1_000;
+const HOLD_US_PER_WAIT: u64 = 2_000;
 const MIN_HOLD_US: u64 = 500_000;
 
-/// Holds end early by up to this fraction, so that many end together and share their messages.
-const HOLD_STEPS: u64 = 16;
+/// Holds end early by up to this fraction, so that many end together. They share their messages,
+/// and one rise of the ceiling.
+const HOLD_STEPS: u64 = 4;
 
 /// Limit on the memory of a replica's waits, in bytes.
 const MAX_BYTES: usize = 32 * 1024 * 1024;
