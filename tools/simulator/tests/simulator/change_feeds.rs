@@ -17,7 +17,7 @@ use palisade_wire::{
 use crate::support::{
     SECOND_US,
     database::{connect, with_world},
-    move_range,
+    move_range, place,
     plans::{self, Kind, MIDDLE, ROWS, carry_out, key, settle},
 };
 
@@ -118,8 +118,21 @@ impl Script {
         });
     }
 
-    /// Replaces all replicas of the range of the middle row, twice.
+    /// Replaces all replicas of the range of the middle row, twice. The first new one restarts from
+    /// the snapshot that it has received, before it writes a checkpoint of its own.
     fn move_away_and_back(&mut self) {
+        with_world(|world| {
+            let range = world.range_of(&key(MIDDLE));
+            place(world, range, &[3], &[]);
+            let has_installed = |world: &World| {
+                let shards = world.shards().filter(|(at, _)| at.node.0 == 3);
+                let mut views = shards.flat_map(|(_, shard)| shard.views());
+                views.any(|it| it.range() == range && it.history_ts().is_some())
+            };
+            assert!(world.wait_for(20 * SECOND_US, has_installed));
+            world.crash(3);
+            world.start(3);
+        });
         for nodes in [&[3][..], &[0, 1, 2]] {
             with_world(|world| move_range(world, world.range_of(&key(MIDDLE)), nodes, &[]));
             self.crash_all();
