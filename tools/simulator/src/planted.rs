@@ -418,14 +418,8 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         (p.history_us, p.tables.inline_bytes, p.snapshot_percent) = (200_000_000, 1_000, 50);
     }),
     fault("whole-watches", "watches return", 5, |p| plant(p, TestFault::WholeWatches)),
-    fault("watch-no-late-writes", "watches return", 0, |p| {
+    fault("watch-no-late-writes", "watches return", 12, |p| {
         plant(p, TestFault::Storage(StorageFault::WatchNoLateWrites));
-    }),
-    fault("watch-no-deleted-spans", "watches return", 0, |p| {
-        plant(p, TestFault::Storage(StorageFault::WatchNoDeletedSpans));
-    }),
-    fault("hand-over-at-present", "watches return", 0, |p| {
-        focused(p, TestFault::HandOverAtPresent, None, &[FaultKind::Pause, FaultKind::Partition]);
     }),
     fault("other-state", "replicas hold the same data", 1, |p| {
         plant(p, TestFault::OtherState);
@@ -439,7 +433,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         plant(p, TestFault::FinalizeEarly);
         (p.nodes, p.first_version) = (3, ClusterVersion::OLDEST);
     }),
-    fault("leases-without-grace", "renewed survives", 1, |p| reaper(p, ReaperFault::NoGrace)),
+    fault("leases-without-grace", "renewed survives", 17, |p| reaper(p, ReaperFault::NoGrace)),
     fault("expire-any-version", "a later write", 0, |p| reaper(p, ReaperFault::NoVersionCondition)),
     fault("expire-early", "before its deadline", 0, |p| reaper(p, ReaperFault::EarlyDeadline)),
     fault("reap-without-scan", "expires in the end", 0, |p| reaper(p, ReaperFault::NoScan)),

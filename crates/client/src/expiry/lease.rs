@@ -1,4 +1,4 @@
-//! Leases: granting, renewing and revoking them, by hand or in the background.
+//! Leases: granting, renewing and revoking them, by a call or in the background.
 
 use std::{
     sync::Arc,

@@ -31,7 +31,11 @@ struct Watched {
 
 impl Watched {
     fn new(mode: Mode, span: Span) -> Self {
-        let mut world = filled(Parameters { delay_tail_us: 0, ..parameters(mode) });
+        Self::with(parameters(mode), span)
+    }
+
+    fn with(parameters: Parameters, span: Span) -> Self {
+        let mut world = filled(Parameters { delay_tail_us: 0, ..parameters });
         let mut client = Client::connect(&mut world, Chunking::default());
         let first = client.commit(&mut world, Commit::new().put(key(0), "first"));
         let seen_ts = first.visible_ts().expect("it is committed");
@@ -66,7 +70,11 @@ impl Watched {
 
     /// Writes a row while the watch goes on, and returns the timestamp.
     fn put(&mut self, row: u8) -> Timestamp {
-        let id = self.client.start(&mut self.world, Commit::new().put(key(row), "new"));
+        self.commit(Commit::new().put(key(row), "new"))
+    }
+
+    fn commit(&mut self, commit: Commit) -> Timestamp {
+        let id = self.client.start(&mut self.world, commit);
         while !self.client.ended.contains_key(&id) {
             self.step();
         }
@@ -119,6 +127,31 @@ fn check_fails_if_a_range_has_no_wait() {
     assert!(!watched.pushes_both_halves());
 }
 
+/// Returns true if a waiting watch of one key gets the deletion of a span around that key.
+fn gets_deleted_span(parameters: Parameters) -> bool {
+    let mut watched = Watched::with(parameters, Span::key(&key(1)));
+    watched.run_for(SECOND_US / 10);
+    let commit_ts = watched.commit(Commit::new().delete_span(key(0)..key(3)));
+    watched.run_for(2 * SECOND_US);
+    assert!(watched.state.seen_ts() > commit_ts);
+    watched.events.iter().map(|event| event.commit_ts).eq([commit_ts])
+}
+
+#[test]
+fn waiting_watch_gets_a_deleted_span() {
+    assert!(MODES.into_iter().all(|mode| gets_deleted_span(parameters(mode))));
+}
+
+#[test]
+#[cfg(feature = "planted-faults")]
+fn check_fails_if_waits_miss_deleted_spans() {
+    use palisade_shard::{StorageFault, TestFault};
+
+    let fault = TestFault::Storage(StorageFault::WatchNoDeletedSpans);
+    let planted = palisade_replication::Planted::new(fault);
+    assert!(!gets_deleted_span(Parameters { planted, ..parameters(Mode::Raft) }));
+}
+
 #[test]
 fn idle_watch_advances_with_two_requests_a_second_beside_other_writes() {
     let mut watched = Watched::new(Mode::Raft, Span::key(&key(1)));
@@ -152,4 +185,32 @@ fn waiting_watch_follows_a_new_leader() {
         assert!(watched.pushes_both_halves(), "{mode}, {is_crash}");
         holds(watched.world);
     }
+}
+
+/// Returns true if a waiting watch gets a write that its leader replicates but never sees committed,
+/// wherever in a hold the leader stops hearing its followers.
+fn gets_write_that_the_next_leader_commits(parameters: &Parameters) -> bool {
+    (1..=5).all(|tenths| {
+        let mut watched = Watched::with(parameters.clone(), Span::key(&key(0)));
+        watched.run_for(tenths * SECOND_US / 10);
+        let range = watched.world.range_of(&key(0));
+        let old = watched.world.await_sequencer(range).node.0;
+        for follower in (0..3).filter(|node| *node != old) {
+            watched.world.cut(follower, old);
+        }
+        watched.gets_write_within(0, 2 * SECOND_US)
+    })
+}
+
+#[test]
+fn waiting_watch_gets_a_write_that_the_next_leader_commits() {
+    assert!(gets_write_that_the_next_leader_commits(&parameters(Mode::Raft)));
+}
+
+#[test]
+#[cfg(feature = "planted-faults")]
+fn check_fails_if_a_former_leader_advances_its_waits_to_the_present() {
+    let planted = palisade_replication::Planted::new(palisade_shard::TestFault::HandOverAtPresent);
+    let parameters = Parameters { planted, ..parameters(Mode::Raft) };
+    assert!(!gets_write_that_the_next_leader_commits(&parameters));
 }
