@@ -89,7 +89,7 @@ pub(crate) async fn run(arguments: Arguments) -> Result<(), Failure> {
             // Some users may not revoke leases.
             Ok(()) | Err(ClientError::Rejected(Rejection::NotPermitted)) => {}
             Err(error) => {
-                print_error(format_args!("warning: the lease stays until it expires: {error}"))
+                print_error(format_args!("warning: the lease stays until it expires: {error}"));
             }
         }
         status
