@@ -218,7 +218,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("break-promises", "", 2, |p| protocol(p, ProtocolFault::BreakPromises)),
     fault("early-reads", "", 48, |p| protocol(p, ProtocolFault::EarlyReads)),
     // Only groups that grow or shrink replace several voters at once.
-    fault("no-joint-consensus", "", 1, |p| {
+    fault("no-joint-consensus", "", 25, |p| {
         protocol(p, ProtocolFault::NoJointConsensus);
         p.nodes = 5;
         p.only = Some(Mode::Raft);
@@ -230,8 +230,8 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("hasty-epoch", "", 3, |p| removals(p, ProtocolFault::HastyEpoch)),
     fault("any-epoch", "", 3, |p| removals(p, ProtocolFault::AnyEpoch)),
     fault("endless-lease-of-chain", "", 2, |p| removals(p, ProtocolFault::EndlessLease)),
-    fault("unfed-tail", "", 78, |p| removals(p, ProtocolFault::UnfedTail)),
-    fault("hasty-tail", "", 37, |p| removals(p, ProtocolFault::HastyTail)),
+    fault("unfed-tail", "", 15, |p| removals(p, ProtocolFault::UnfedTail)),
+    fault("hasty-tail", "", 2, |p| removals(p, ProtocolFault::HastyTail)),
     // A leader with a longer timing outlasts a silence in which its followers begin pre-votes. Lost
     // heartbeats let one of them renew its promise before the other.
     fault("stand-unlooked", LEASES, 1, |p| {
@@ -270,7 +270,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         plant(p, TestFault::IgnoreConditions);
     }),
     fault("ignore-locks", TRANSACTIONS, 1, |p| plant(p, TestFault::IgnoreLocks)),
-    fault("unlocked-spans", TRANSACTIONS, 5, |p| plant(p, TestFault::UnlockedSpans)),
+    fault("unlocked-spans", TRANSACTIONS, 7, |p| plant(p, TestFault::UnlockedSpans)),
     fault("trust-lost-locks", TRANSACTIONS, 1, |p| plant(p, TestFault::TrustLostLocks)),
     fault("early-locked-reads", TRANSACTIONS, 2, |p| plant(p, TestFault::EarlyLockedReads)),
     fault("hasty-snapshots", TRANSACTIONS, 5, |p| plant(p, TestFault::HastySnapshots)),
@@ -279,12 +279,12 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("ignore-prepared", TRANSACTIONS, 5, |p| plant(p, TestFault::IgnorePrepared)),
     fault("guess-aborts", TRANSACTIONS, 2, |p| plant(p, TestFault::GuessAborts)),
     // A coordinator crashes after it has acknowledged a commit, before its decision is durable.
-    fault("abort-prepared", TRANSACTIONS, 0, |p| {
+    fault("abort-prepared", TRANSACTIONS, 3, |p| {
         focused(p, TestFault::AbortPrepared, Some(Mode::Raft), &[FaultKind::Crash]);
         (p.ranges_per_mode, p.sync_us) = (2, 5_000);
         (p.transaction_percent, p.callers, p.think_us) = (90, 8, 2_000);
     }),
-    fault("eager-votes", TRANSACTIONS, 27, |p| plant(p, TestFault::EagerVotes)),
+    fault("eager-votes", TRANSACTIONS, 63, |p| plant(p, TestFault::EagerVotes)),
     fault("skip-participant", "", 2, |p| plant(p, TestFault::SkipParticipant)),
     fault("forget-decisions", "", 28, |p| plant(p, TestFault::ForgetDecisions)),
     // A chain with a prepared part changes its epoch while another part is delayed.
@@ -306,7 +306,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("decide-alone", "", 0, |p| commits(p, TestFault::DecideAlone, 0)),
     fault("unlocked-last-part", "", 0, |p| commits(p, TestFault::UnlockedLastPart, 0)),
     fault("unchecked-last-part", "", 0, |p| commits(p, TestFault::UncheckedLastPart, 0)),
-    fault("forget-condition-locks", TRANSACTIONS, 59, |p| {
+    fault("forget-condition-locks", TRANSACTIONS, 36, |p| {
         commits(p, TestFault::ForgetConditionLocks, 0);
     }),
     fault("unlocked-stages", "", 0, |p| commits(p, TestFault::UnlockedStages, 70)),
@@ -322,7 +322,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         plant(p, TestFault::IgnorePendingWrites);
         p.only = Some(Mode::Raft);
     }),
-    fault("ignore-pending-writes-chain", "", 2, |p| {
+    fault("ignore-pending-writes-chain", "", 5, |p| {
         plant(p, TestFault::IgnorePendingWrites);
         p.only = Some(Mode::Chain);
     }),
@@ -338,7 +338,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         (p.fault_us, p.fault_interval_us, p.operator_interval_us) = (40_000_000, 400_000, 100_000);
         (p.max_message_bytes, p.delay_us, p.think_us) = (1, 5_000, 200_000);
     }),
-    fault("forget-departures", "", 17, |p| {
+    fault("forget-departures", "", 12, |p| {
         plant(p, TestFault::ForgetDepartures);
         p.only = Some(Mode::Raft);
         p.faults = vec![FaultKind::Pause, FaultKind::Partition, FaultKind::Operator];
@@ -351,13 +351,13 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("eager-founders", "", 0, |p| {
         switches(p, TestFault::Protocol(ProtocolFault::EagerFounders));
     }),
-    fault("switch-without-prepared", "", 11, |p| switches(p, TestFault::SwitchWithoutPrepared)),
+    fault("switch-without-prepared", "", 12, |p| switches(p, TestFault::SwitchWithoutPrepared)),
     fault("switch-without-outcomes", "", 2, |p| switches(p, TestFault::SwitchWithoutOutcomes)),
     fault("shadow-misses-write", "", 0, |p| plans(p, TestFault::ShadowMissesWrite, &[])),
     fault("succeed-without-outcomes", "", 4, |p| {
         plans(p, TestFault::SucceedWithoutOutcomes, &[FaultKind::CutClients]);
     }),
-    fault("retire-prepared", "", 2, |p| plans(p, TestFault::RetirePrepared, &[])),
+    fault("retire-prepared", "", 3, |p| plans(p, TestFault::RetirePrepared, &[])),
     fault("unsynced-shadow", "shadows are durable", 0, |p| {
         plans(p, TestFault::UnsyncedShadow, &[FaultKind::SlowDisk]);
     }),
@@ -372,7 +372,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("lower-seal", "successors continue", 0, |p| plans(p, TestFault::LowerSeal, &[])),
     fault("cut-retries-again", "", 0, |p| retries(p, RouterFault::CutRetriesAgain)),
     fault("settle-inherited", "", 0, |p| retries(p, RouterFault::SettleInherited)),
-    fault("drop-retired-tokens", TRANSACTIONS, 9, |p| {
+    fault("drop-retired-tokens", TRANSACTIONS, 1, |p| {
         retries(p, RouterFault::DropRetiredTokens);
         p.transaction_percent = 90;
     }),
@@ -391,11 +391,11 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("ignore-deleted-rows", "", 2, |p| {
         tables(p, TestFault::Storage(StorageFault::IgnoreDeletedRows));
     }),
-    fault("ignore-deleted-spans", "", 61, |p| {
+    fault("ignore-deleted-spans", "", 2, |p| {
         tables(p, TestFault::Storage(StorageFault::IgnoreDeletedSpans));
     }),
     fault("forget-changes", "", 2, |p| tables(p, TestFault::Storage(StorageFault::ForgetChanges))),
-    fault("read-tables-early", "", 1, |p| {
+    fault("read-tables-early", "", 0, |p| {
         cold_tables(p, TestFault::Storage(StorageFault::ReadTablesEarly));
     }),
     fault("use-replaced-tables", "", 5, |p| {
@@ -411,7 +411,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         (p.callers, p.keys, p.value_bytes, p.read_percent) = (4, 300, 300, 90);
         (p.transaction_percent, p.snapshot_percent, p.pair_percent) = (0, 0, 0);
     }),
-    fault("install-older-state", "", 18, |p| damaged_tables(p, TestFault::InstallOlderState)),
+    fault("install-older-state", "", 13, |p| damaged_tables(p, TestFault::InstallOlderState)),
     // Reads go far back, at replicas that restart and receive snapshots.
     fault("forget-open-segment", "", 2, |p| {
         tables(p, TestFault::Storage(StorageFault::ForgetOpenSegment));
@@ -429,7 +429,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         plant(p, TestFault::OtherState);
         (p.nodes, p.compare_entries, p.first_version) = (3, 16, ClusterVersion::OLDEST);
     }),
-    fault("finalize-early", "older programs never", 2, |p| {
+    fault("finalize-early", "older programs never", 0, |p| {
         plant(p, TestFault::FinalizeEarly);
         (p.nodes, p.first_version) = (3, ClusterVersion::OLDEST);
     }),
@@ -439,7 +439,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("reap-without-scan", "expires in the end", 0, |p| reaper(p, ReaperFault::NoScan)),
     fault("lease-key-by-key", "deleted together", 0, |p| reaper(p, ReaperFault::KeyByKey)),
     fault("run-expired", "", 2, |p| plant(p, TestFault::RunExpired)),
-    fault("forget-forwarded", "", 53, |p| plant(p, TestFault::ForgetForwarded)),
+    fault("forget-forwarded", "", 40, |p| plant(p, TestFault::ForgetForwarded)),
     // Stale responses reach a restarted shard while the commits that it has passed on wait long.
     fault("reuse-forward-ids", "", 3, |p| {
         focused(p, TestFault::ReuseForwardIds, Some(Mode::Raft), &[FaultKind::Crash]);
@@ -450,7 +450,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         (p.transaction_percent, p.read_percent) = (0, 20);
     }),
     // Nodes pause often, and clients retry at another replica soon.
-    fault("unconfirmed-aborts", "", 70, |p| {
+    fault("unconfirmed-aborts", "", 34, |p| {
         plant(p, TestFault::UnconfirmedAborts);
         p.nodes = 3;
         p.only = Some(Mode::Raft);
@@ -476,7 +476,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         p.stopped_turns = 256;
         p.snapshot_percent = 30;
     }),
-    fault("trust-damage", "", 6, |p| p.trust_damage = true),
+    fault("trust-damage", "", 8, |p| p.trust_damage = true),
     fault("cut-early", "", 2, |p| p.cut_early = true),
     // `docs/operating/assumptions.md` excludes this case. The run shows which invariant breaks.
     fault("suspended-clocks", "", 1, |p| {
