@@ -187,7 +187,7 @@ fn waiting_watch_follows_a_new_leader() {
     }
 }
 
-/// Returns true if a waiting watch gets a write that its leader replicates but never sees committed,
+/// Returns true if a waiting watch gets a write that its leader replicates but does not commit,
 /// wherever in a hold the leader stops hearing its followers.
 fn gets_write_that_the_next_leader_commits(parameters: &Parameters) -> bool {
     (1..=5).all(|tenths| {
