@@ -31,8 +31,7 @@ use crate::{
 /// # Errors
 ///
 /// - [`BackupError::Client`] with [`ClientError::SnapshotTooOld`] if those versions were lost, for
-///   example to a full disk. Also after `max_snapshot_age_s`, if the nodes run the release
-///   `0dc50e9`.
+///   example to a full disk. Also after `max_snapshot_age_s`, if the nodes run release 2.
 /// - [`BackupError::Client`] with [`NotPermitted`](palisade_client::Rejection::NotPermitted) unless
 ///   the user may read all keys.
 /// - [`BackupError::Io`] of the kind `AlreadyExists` if there is a file at `path`.

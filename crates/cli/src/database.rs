@@ -86,7 +86,7 @@ impl Database {
         let recorded = RecordedRetention::read(path).map_err(failed)?;
         let last_retention_s = match recorded {
             Some(recorded) => recorded.retention_s,
-            // The release `0dc50e9` records none, and the default would drop its history.
+            // Release 2 records none, and the default would drop its history.
             None if !is_new && has_history(path, &storage.encryption_keys) => UNLIMITED_S,
             None => storage.retention_s,
         };

@@ -19,7 +19,7 @@ struct Shard<'a> {
     status: &'a ShardStatus,
     clock: Option<&'a ClockStatus>,
     loads: &'a [LoadStatus],
-    /// Deprecated: `clock_bound_source` in the words of the release `0650e8c`.
+    /// Deprecated: `clock_bound_source` in the words of release 1.
     #[serde(rename = "clock_voucher")] // a released name
     deprecated_source: &'static str,
 }

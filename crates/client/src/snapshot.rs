@@ -131,7 +131,7 @@ impl Client {
 /// Beyond `max_snapshot_age_s` of the database, reads may fail with
 /// [`ClientError::SnapshotTooOld`]. That age is an hour by default. It is 60 seconds
 /// ([`MAX_SNAPSHOT_AGE_US`](crate::MAX_SNAPSHOT_AGE_US)) in memory, in `StorageOptions::default`,
-/// and in a database that the release `0dc50e9` or an earlier one created.
+/// and in a database that release 1 or 2 created.
 #[derive(Clone, Debug)]
 pub struct Snapshot {
     client: Client,

@@ -1,4 +1,4 @@
-//! Reads the rows in data directories of format 2, which the release `0650e8c` wrote.
+//! Reads the rows in data directories of format 2, which release 1 wrote.
 //!
 //! In that format, the log of a shard holds all of its data: for each range a checkpoint, and the
 //! entries after it. This crate has its own copy of that release's decoders and rules of applying.

@@ -138,8 +138,7 @@ impl DatabaseBuilder {
 
     /// Sets how long an open snapshot of a database in this process stays readable, in seconds.
     /// It replaces [`StorageOptions::max_snapshot_age_s`]. Without either, the age is an hour in a
-    /// directory. It is 60 seconds in memory, and if the release `0dc50e9` or an earlier one
-    /// created the directory.
+    /// directory. It is 60 seconds in memory, and if release 1 or 2 created the directory.
     ///
     /// # Examples
     ///

@@ -194,7 +194,7 @@ pub use palisade_embedded::{
     OpenError as EmbeddedError, ReplayError, ShardError, SplitKeysError, StorageOptions, WalError,
 };
 
-// The names of release `0650e8c`.
+// The names of release 1.
 #[cfg(all(feature = "embedded", feature = "remote"))]
 #[expect(deprecated, reason = "exports the deprecated types")]
 pub use deprecated::{

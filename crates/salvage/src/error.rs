@@ -48,7 +48,7 @@ pub enum SalvageError {
     #[error(
         "no log in {path} records the node's cluster any more. For a single node, run `palisade \
          storage repair` with `--config`. The file must state the `mode` with which the node was \
-         created: its default is \"raft\", and was \"mixed\" in the release 0dc50e9",
+         created: its default is \"raft\", and was \"mixed\" in release 2",
         path = .0.display()
     )]
     NoShape(PathBuf),

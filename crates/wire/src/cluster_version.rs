@@ -68,7 +68,7 @@ pub const VERSIONS: &[VersionInfo] = &[
 ];
 
 impl ClusterVersion {
-    /// The version of the release `0dc50e9`, whose programs state none.
+    /// The version of release 2, whose programs state none.
     pub const OLDEST: Self = Self(19);
 
     /// Nodes state and record versions, and compare replicas by their content.

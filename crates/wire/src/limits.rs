@@ -6,7 +6,7 @@ pub const MAX_KEY_BYTES: usize = 4 * 1024;
 /// Maximum length of a value, in bytes. A value may be empty.
 ///
 /// A value above 1 MiB needs cluster version 20, and a log limit of 23 MiB plus five times its size
-/// for each shard. A client of the release `0dc50e9` can't read it.
+/// for each shard. A client of release 2 can't read it.
 pub const MAX_VALUE_BYTES: usize = 16 * 1024 * 1024;
 
 /// Maximum length of a value in a request or an entry, in bytes, and of any value at cluster
@@ -63,7 +63,7 @@ pub(crate) const MAX_RESPONSE_BYTES: usize = MAX_FRAME_BYTES + MAX_VALUE_BYTES;
 /// How long a snapshot stays readable while its client renews it, in microseconds (one minute).
 ///
 /// This is the default of `max_snapshot_age_s` in memory, in `StorageOptions`, and for databases
-/// that the release `0dc50e9` or an earlier one created. All other databases default to an hour.
+/// that release 1 or 2 created. All other databases default to an hour.
 pub const MAX_SNAPSHOT_AGE_US: u64 = 60 * 1_000_000;
 
 /// The default of `max_snapshot_age_s` in a new cluster or directory, in seconds (one hour).

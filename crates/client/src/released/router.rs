@@ -3,7 +3,7 @@
 //! It sends each call to the replica that serves it, and retries it under the same transaction id
 //! until it is answered or its deadline passes. Each started call completes once.
 //!
-//! This is the interface of the release `0dc50e9`, and gains no calls. Its requests and responses
+//! This is the interface of release 2, and gains no calls. Its requests and responses
 //! are those of the internal crates, which a driver needs to encode them.
 
 use std::sync::OnceLock;

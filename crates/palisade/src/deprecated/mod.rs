@@ -1,4 +1,4 @@
-//! The types of release `0650e8c` that [`open`](crate::open) and its clients have replaced.
+//! The types of release 1 that [`open`](crate::open) and its clients have replaced.
 //!
 //! Each type dereferences to the client or the snapshot that it holds, and so has all their calls.
 //! Its own methods take precedence, and have the signatures of that release:
@@ -10,8 +10,8 @@
 //! | blocking scans | return all rows | return an iterator |
 //! | `delete_span` | counts the keys, deletes by pages | deletes at one timestamp |
 //!
-//! Left out: the types that both releases name, such as `Client` and `Transaction`. They have the
-//! signatures of the later release.
+//! Left out: the types that releases 1 and 2 both name, such as `Client` and `Transaction`. They
+//! have the signatures of release 2.
 #![expect(deprecated, reason = "defines the deprecated types")]
 
 mod blocking;

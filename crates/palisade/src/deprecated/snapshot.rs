@@ -91,7 +91,7 @@ fn span(begin: Bytes, end: Option<Bytes>) -> impl KeySpan {
     (Bound::Included(begin), end.map_or(Bound::Unbounded, Bound::Excluded))
 }
 
-/// Returns the error by which a program of `0650e8c` recognizes a snapshot that is too old.
+/// Returns the error by which a program of release 1 recognizes a snapshot that is too old.
 fn too_old_as_rejection(error: ClientError) -> ClientError {
     match error {
         ClientError::SnapshotTooOld { .. } => ClientError::Rejected(Rejection::Collected),

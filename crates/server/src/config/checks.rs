@@ -189,7 +189,7 @@ fn too_low(key: &str, value: u64, least: u64, example: &str) -> Problem {
     Problem::new(key, format!("{key} is {value}, and must be at least {least}: {advice}"))
 }
 
-/// Returns the values that pass [`check`] and can't be meant. The release `0dc50e9` started with
+/// Returns the values that pass [`check`] and can't be meant. Release 2 started with
 /// them, so a node that has data still does.
 pub(super) fn nonsense(config: &Config) -> Vec<Problem> {
     let floors = [

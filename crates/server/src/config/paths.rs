@@ -1,6 +1,6 @@
 //! The meaning of the paths in a configuration file.
 //!
-//! A relative path starts at the file, and `~` is the home directory. In the release `0dc50e9`,
+//! A relative path starts at the file, and `~` is the home directory. In release 2,
 //! both started at the working directory. A node whose files are there keeps using them.
 
 use std::{
@@ -44,7 +44,7 @@ impl Bases {
         }
     }
 
-    /// Returns the meaning of a path in the release `0dc50e9`, if that is another file and exists.
+    /// Returns the meaning of a path in release 2, if that is another file and exists.
     pub(super) fn old_meaning(&self, key: &str, typed: &Path) -> Option<PathBuf> {
         let old = self.working.join(typed);
         let new = self.resolve(key, typed).ok().and_then(|new| fs::canonicalize(new).ok());

@@ -73,7 +73,7 @@ fn row_of_untyped_transaction_scan_is_decoded() -> Outcome {
     Ok(())
 }
 
-/// With a generic parameter, this program of the release `0dc50e9` would not compile.
+/// With a generic parameter, this program of release 2 would not compile.
 #[test]
 fn argument_of_row_is_inferred() -> Outcome {
     struct Cached(Row);
