@@ -7,11 +7,11 @@
 
 mod fixture;
 mod format_2;
-mod format_9;
 mod golden;
 mod names;
 mod node_process;
 mod programs;
+mod stored;
 #[path = "../support/mod.rs"]
 mod support;
 mod upgrade;

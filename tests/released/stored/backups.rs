@@ -47,11 +47,11 @@ async fn is_restored_and_continued(fixture: &Fixture, format: u32, keys: &[Encry
 
 #[test]
 fn backups_are_restored_and_continued() {
-    run(is_restored_and_continued(&Fixture::unpack("backups"), 1, &[]));
+    run(is_restored_and_continued(&Fixture::unpack("0dc50e9/backups"), 1, &[]));
 }
 
 #[test]
 fn encrypted_backups_are_restored_and_continued() {
-    let fixture = Fixture::unpack("backups");
+    let fixture = Fixture::unpack("0dc50e9/backups");
     run(is_restored_and_continued(&fixture, 2, &fixture.keys));
 }

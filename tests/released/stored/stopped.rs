@@ -8,7 +8,7 @@ use crate::support::{run, stopped::extract};
 #[test]
 fn backup_from_stopped_directories_has_every_acknowledged_row() {
     for name in ["embedded", "embedded-shards", "embedded-encrypted", "node-encrypted", "cluster"] {
-        let mut fixture = Fixture::unpack(name);
+        let mut fixture = Fixture::unpack(&format!("0dc50e9/{name}"));
         let entries = fixture.dir.path().read_dir().unwrap().map(|entry| entry.unwrap().path());
         let directories = entries.filter(|path| path.join("identity.toml").exists());
         let mut arguments: Vec<_> = directories.map(|path| path.display().to_string()).collect();

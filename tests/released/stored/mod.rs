@@ -1,6 +1,6 @@
-//! Data of release `0dc50e9` opens whole: data format 9, and backup formats 1 and 2.
+//! Data of the releases from `0dc50e9` on opens whole, and goes on working.
 //!
-//! That release wrote the fixtures: see `fixtures/0dc50e9/README.md`. If one of these tests fails,
+//! Each release wrote its fixtures: see `fixtures/RELEASE/README.md`. If one of these tests fails,
 //! the present code can't read what users have stored. Change the code, never the fixture.
 
 mod acknowledged;
@@ -11,12 +11,15 @@ mod embedded;
 mod nodes;
 mod stopped;
 
-use std::{collections::BTreeSet, fs, path::PathBuf};
+use std::{collections::BTreeSet, fs, path::PathBuf, time::Duration};
 
 use acknowledged::Acknowledged;
 use contents::Feature;
 use palisade::EncryptionKey;
 use tempfile::TempDir;
+
+/// Time limit of a start, and of each call.
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// An unpacked fixture.
 struct Fixture {
@@ -27,8 +30,9 @@ struct Fixture {
 }
 
 impl Fixture {
+    /// Unpacks a fixture, such as `0dc50e9/embedded`.
     fn unpack(name: &str) -> Self {
-        let dir = crate::fixture::unpack(&format!("0dc50e9/{name}.tar.zst"));
+        let dir = crate::fixture::unpack(&format!("{name}.tar.zst"));
         let key = fs::read_to_string(dir.path().join("encryption-key")).ok();
         let keys = key.iter().map(|key| key.parse().unwrap()).collect();
         Self { acknowledged: Acknowledged::read(dir.path()), keys, dir }

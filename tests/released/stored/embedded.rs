@@ -36,23 +36,23 @@ fn keeps_all_versions(name: &str, features: &[Feature]) {
 
 #[test]
 fn killed_database_keeps_all_versions() {
-    keeps_all_versions("embedded", &[PlainTable, HistoryTable, RangeTombstone]);
+    keeps_all_versions("0dc50e9/embedded", &[PlainTable, HistoryTable, RangeTombstone]);
 }
 
 #[test]
 fn killed_shards_commit_the_transaction_that_they_acknowledged_without_a_decision() {
     let features = [SeveralShards, Lz4Table, HistoryTable, RangeTombstone, UndecidedTransaction];
-    keeps_all_versions("embedded-shards", &features);
+    keeps_all_versions("0dc50e9/embedded-shards", &features);
 }
 
 #[test]
 fn encrypted_database_keeps_all_versions() {
-    keeps_all_versions("embedded-encrypted", &[Encryption]);
+    keeps_all_versions("0dc50e9/embedded-encrypted", &[Encryption]);
 }
 
 #[test]
 fn database_keeps_its_rows_when_it_drops_the_history() {
-    let mut fixture = Fixture::unpack("embedded");
+    let mut fixture = Fixture::unpack("0dc50e9/embedded");
     fixture.acknowledged.readable.clear();
     let retention_s = StorageOptions::default().retention_s;
     run(compare(&open(&fixture, retention_s), &fixture.acknowledged));
@@ -60,7 +60,7 @@ fn database_keeps_its_rows_when_it_drops_the_history() {
 
 #[test]
 fn directory_is_raised_only_by_an_open_that_succeeds() {
-    let fixture = Fixture::unpack("embedded");
+    let fixture = Fixture::unpack("0dc50e9/embedded");
     let has_format = |format: u32| {
         let identity = fs::read_to_string(fixture.path("data/identity.toml")).unwrap();
         identity.contains(&format!("format_version = {format}\n"))

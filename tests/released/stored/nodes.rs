@@ -11,7 +11,7 @@ use palisade::{Client, ClientError, ClientOptions, Mode, NodeId};
 use palisade_wal::NEWEST_FORMAT;
 
 use super::{
-    Fixture,
+    Fixture, TIMEOUT,
     comparison::{compare, learn_outcome, write_more},
     contents::Feature::*,
 };
@@ -19,9 +19,6 @@ use crate::{
     node_process::{NodeProcess, Ports},
     support::{pause, run, text},
 };
-
-/// Time limit of a start, and of each call.
-const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Starts the nodes of a fixture on fresh ports, and waits until all of their replicas serve.
 async fn start(fixture: &Fixture, nodes: u16) -> (Vec<NodeProcess>, Client) {
@@ -75,7 +72,7 @@ async fn keeps_all_versions(mut fixture: Fixture, nodes: u16, modes: [Mode; 4], 
 
 #[test]
 fn killed_cluster_keeps_all_versions_and_decides_its_prepared_transaction() {
-    let fixture = Fixture::unpack("cluster");
+    let fixture = Fixture::unpack("0dc50e9/cluster");
     fixture.assert_features(
         &["node-0", "node-1", "node-2"],
         &[
@@ -102,7 +99,7 @@ async fn command(client: &Client, arguments: &[&str]) -> (bool, String) {
 
 #[test]
 fn cluster_keeps_its_format_until_all_nodes_finalize() {
-    let mut fixture = Fixture::unpack("cluster");
+    let mut fixture = Fixture::unpack("0dc50e9/cluster");
     let identities = [0, 1, 2].map(|node| fixture.path(&format!("node-{node}/identity.toml")));
     let have_format = |format: u32| {
         let line = format!("format_version = {format}\n");
@@ -139,7 +136,7 @@ fn cluster_keeps_its_format_until_all_nodes_finalize() {
 
 #[test]
 fn encrypted_node_keeps_all_versions_and_accepts_its_access_key() {
-    let fixture = Fixture::unpack("node-encrypted");
+    let fixture = Fixture::unpack("0dc50e9/node-encrypted");
     fixture.assert_features(&["node-0"], &[SeveralShards, Encryption, Lz4Table]);
     let modes = [Mode::Raft, Mode::Chain, Mode::Raft, Mode::Chain];
     run(keeps_all_versions(fixture, 1, modes, &[""]));
