@@ -1,15 +1,15 @@
-//! Backups: format 1, and format 2, which is encrypted.
+//! Backups: formats 1 and 3, and formats 2 and 4, which are encrypted.
 
 use std::{fs, path::PathBuf};
 
-use palisade::{Bytes, Client, EncryptionKey};
+use palisade::{Bytes, Client, EncryptionKey, Timestamp};
 use palisade_backup::{create, restore};
 
 use super::{Fixture, comparison::compare_typed_tables};
 use crate::support::run;
 
 /// Returns all keys and values. A restore gives the rows new versions.
-async fn rows(client: &Client) -> Vec<(Bytes, Bytes)> {
+pub(super) async fn rows(client: &Client) -> Vec<(Bytes, Bytes)> {
     let rows = client.scan(..).all().await.unwrap();
     rows.into_iter().map(|row| (row.key, row.value)).collect()
 }
@@ -18,14 +18,19 @@ async fn rows(client: &Client) -> Vec<(Bytes, Bytes)> {
 async fn restored(fixture: &Fixture, files: &[PathBuf], keys: &[EncryptionKey]) -> Client {
     let client = palisade::open("mem:").await.unwrap();
     let at_ts = restore(&client, files, keys, false).await.unwrap().at_ts;
+    compare_restored(&client, fixture, at_ts).await;
+    client
+}
+
+/// Compares a database that was restored with the rows at a timestamp.
+pub(super) async fn compare_restored(client: &Client, fixture: &Fixture, at_ts: Timestamp) {
     assert!(fixture.acknowledged.readable.contains(&at_ts), "no backup was taken at {at_ts}");
-    let (found, expected) = (rows(&client).await, fixture.acknowledged.rows_at(at_ts));
+    let (found, expected) = (rows(client).await, fixture.acknowledged.rows_at(at_ts));
     for (found, (key, row)) in found.iter().zip(&expected) {
         assert!(found.0 == key && found.1 == row.value, "{key:?} differs from the backup");
     }
     assert_eq!(found.len(), expected.len());
-    compare_typed_tables(&client).await;
-    client
+    compare_typed_tables(client).await;
 }
 
 /// Restores the full backup of a format, then the incremental one, then a new one after both.
@@ -54,4 +59,11 @@ fn backups_are_restored_and_continued() {
 fn encrypted_backups_are_restored_and_continued() {
     let fixture = Fixture::unpack("0dc50e9/backups");
     run(is_restored_and_continued(&fixture, 2, &fixture.keys));
+}
+
+#[test]
+fn backups_that_name_a_feed_are_restored_and_continued() {
+    let fixture = Fixture::unpack("9781076/embedded");
+    run(is_restored_and_continued(&fixture, 3, &[]));
+    run(is_restored_and_continued(&fixture, 4, &[fixture.read("backup-key").parse().unwrap()]));
 }

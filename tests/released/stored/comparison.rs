@@ -2,9 +2,15 @@
 
 use std::{collections::BTreeSet, mem};
 
-use palisade::{Bytes, Client, Commit, Row, Snapshot, Table, Timestamp, Versioned};
+use palisade::{Bytes, Client, Commit, DataChange, Row, Snapshot, Table, Timestamp, Versioned};
 
-use super::acknowledged::{Acknowledged, Rows, Write};
+use super::{
+    TIMEOUT,
+    acknowledged::{Acknowledged, Rows, Write},
+};
+
+/// A key of `9781076` whose deadline has passed after the kill.
+pub(super) const OVERDUE: Bytes = Bytes::from_static(b"shop/overdue");
 
 /// At earlier timestamps, one of so many keys is also read by itself.
 const SAMPLE_STEP: usize = 16;
@@ -98,6 +104,28 @@ pub(super) async fn learn_outcome(client: &Client, acknowledged: &mut Acknowledg
         assert!(acknowledged.readable.iter().all(|earlier| *earlier < found.version_ts));
         acknowledged.commits.push((found.version_ts, writes));
     }
+}
+
+/// Waits for the delete of [`OVERDUE`], if that key is among the rows, and records it.
+pub(super) async fn learn_expiry(client: &Client, acknowledged: &mut Acknowledged) {
+    if !acknowledged.rows_at(Timestamp::MAX).contains_key(&OVERDUE) {
+        return;
+    }
+    let mut watch = client.watch_after(OVERDUE..=OVERDUE, acknowledged.last_ts()).unwrap();
+    let events = tokio::time::timeout(TIMEOUT, watch.next_changes()).await;
+    let event = events.expect("the overdue key expires").unwrap().remove(0);
+    assert_eq!(event.change, DataChange::Delete { key: OVERDUE });
+    acknowledged.commits.push((event.commit_ts, vec![Write::Delete(OVERDUE)]));
+}
+
+/// Compares the first keys of the ranges. Then merges two ranges that the release has split, and
+/// splits one that it has merged.
+pub(super) async fn compare_and_change_ranges(client: &Client, expected: &[&str]) {
+    let map = client.fetch_topology().await.unwrap().ranges;
+    let starts = map.ranges()[1..].iter().map(|range| str::from_utf8(&range.start).unwrap());
+    assert_eq!(Vec::from_iter(starts), expected);
+    client.merge_ranges("large/1").await.unwrap();
+    client.split_range("merged").await.unwrap();
 }
 
 /// Changes the rows of the release, and writes until a checkpoint has added to its SSTables.

@@ -27,13 +27,17 @@ pub(super) enum Feature {
     HistoryTable,
     /// A checkpoint whose range tombstone hides a row of its SSTables.
     RangeTombstone,
-    /// The entry with which a range has changed its replication mode.
+    /// The entry with which a range has changed its replication mode, or has retired.
     ModeSwitch,
     /// A transaction that several ranges have prepared, and whose decision is in no log. Only a
     /// kill leaves one.
     UndecidedTransaction,
     /// A checkpoint that holds a part of such a transaction.
     UndecidedInCheckpoint,
+    /// The chunks of a large transaction that no range has finished installing.
+    UninstalledChunks,
+    /// A checkpoint that holds chunks of a large transaction.
+    StagedTable,
 }
 
 /// Returns the features of the data directories of one database. Verifies their logs and tables.
@@ -57,7 +61,8 @@ pub(super) fn features(
             }
         }
     }
-    let Found { mut features, prepared, decided, checkpointed } = found;
+    found.add(Feature::UninstalledChunks, !found.staged.is_subset(&found.decided));
+    let Found { mut features, prepared, decided, checkpointed, .. } = found;
     for (txn, _) in
         prepared.iter().filter(|(txn, ranges)| ranges.len() > 1 && !decided.contains(txn))
     {
@@ -74,6 +79,7 @@ struct Found {
     prepared: BTreeMap<TxnId, BTreeMap<RangeId, u64>>,
     /// Transactions that were prepared before a checkpoint.
     checkpointed: BTreeSet<TxnId>,
+    staged: BTreeSet<TxnId>,
     decided: BTreeSet<TxnId>,
 }
 
@@ -106,6 +112,9 @@ impl Found {
                     .or_default()
                     .insert(RangeId(record.group), record.index);
             }
+            Some(Command::Stage(chunk)) => {
+                self.staged.insert(chunk.txn);
+            }
             Some(Command::Resolve { txn, .. }) => {
                 self.decided.insert(txn);
             }
@@ -127,6 +136,10 @@ impl Found {
         file: &TableReader,
         acknowledged: &Acknowledged,
     ) {
+        for table in &range.staged_tables {
+            table.verify(|slot, part| file.read(slot, part).ok()).unwrap();
+            self.add(Feature::StagedTable, true);
+        }
         for table in &range.history_tables {
             table.verify(|slot, part| file.read(slot, part).ok()).unwrap();
             self.add(Feature::HistoryTable, true);

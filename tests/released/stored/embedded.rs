@@ -6,9 +6,10 @@ use palisade::{ClientOptions, StorageOptions};
 use palisade_wal::NEWEST_FORMAT;
 
 use super::{
-    Fixture,
-    comparison::{compare, write_more},
+    Fixture, TIMEOUT,
+    comparison::{compare, compare_and_change_ranges, learn_expiry, write_more},
     contents::Feature::{self, *},
+    feeds, shop,
 };
 use crate::support::run;
 
@@ -18,7 +19,8 @@ const RETENTION_S: u64 = 4_000_000_000;
 fn open(fixture: &Fixture, retention_s: u64) -> palisade::Client {
     let encryption_keys = fixture.keys.clone();
     let storage = StorageOptions { retention_s, encryption_keys, ..StorageOptions::default() };
-    palisade::open_directory(fixture.path("data"), storage, ClientOptions::default()).unwrap()
+    let options = ClientOptions { timeout: TIMEOUT, ..ClientOptions::default() };
+    palisade::open_directory(fixture.path("data"), storage, options).unwrap()
 }
 
 /// Opens a fixture, compares it, writes to it, and opens it again.
@@ -27,6 +29,7 @@ fn keeps_all_versions(name: &str, features: &[Feature]) {
     fixture.assert_features(&["data"], features);
     run(async {
         let client = open(&fixture, RETENTION_S);
+        learn_expiry(&client, &mut fixture.acknowledged).await;
         compare(&client, &fixture.acknowledged).await;
         write_more(&client, &mut fixture.acknowledged).await;
         client.close().unwrap();
@@ -48,6 +51,31 @@ fn killed_shards_commit_the_transaction_that_they_acknowledged_without_a_decisio
 #[test]
 fn encrypted_database_keeps_all_versions() {
     keeps_all_versions("0dc50e9/embedded-encrypted", &[Encryption]);
+}
+
+#[test]
+fn killed_database_with_splits_installs_its_large_commit() {
+    let features = [
+        SeveralShards,
+        PlainTable,
+        HistoryTable,
+        ModeSwitch,
+        UndecidedTransaction,
+        UninstalledChunks,
+    ];
+    keeps_all_versions("9781076/embedded", &features);
+}
+
+#[test]
+fn database_continues_its_ranges_feeds_and_recipes() {
+    let mut fixture = Fixture::unpack("9781076/embedded");
+    let client = open(&fixture, RETENTION_S);
+    run(async {
+        learn_expiry(&client, &mut fixture.acknowledged).await;
+        compare_and_change_ranges(&client, &["", "large/1", "shop/p"]).await;
+        feeds::resume(&client, &fixture).await;
+    });
+    shop::continues(&client.into());
 }
 
 #[test]

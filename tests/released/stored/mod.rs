@@ -8,8 +8,11 @@ mod backups;
 mod comparison;
 mod contents;
 mod embedded;
+mod feeds;
 mod nodes;
+mod shop;
 mod stopped;
+mod users;
 
 use std::{collections::BTreeSet, fs, path::PathBuf, time::Duration};
 
@@ -40,6 +43,10 @@ impl Fixture {
 
     fn path(&self, name: &str) -> PathBuf {
         self.dir.path().join(name)
+    }
+
+    fn read(&self, name: &str) -> String {
+        fs::read_to_string(self.path(name)).unwrap()
     }
 
     /// Checks that the data directories hold exactly the features that their test covers.

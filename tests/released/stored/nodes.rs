@@ -7,13 +7,15 @@ use std::{
     time::{Duration, Instant},
 };
 
-use palisade::{Client, ClientError, ClientOptions, Mode, NodeId};
+use palisade::{Client, ClientError, Mode, NodeId, TlsOptions};
+use palisade_client::ClientBuilder;
 use palisade_wal::NEWEST_FORMAT;
 
 use super::{
     Fixture, TIMEOUT,
-    comparison::{compare, learn_outcome, write_more},
+    comparison::{compare, compare_and_change_ranges, learn_expiry, learn_outcome, write_more},
     contents::Feature::*,
+    feeds, shop, users,
 };
 use crate::{
     node_process::{NodeProcess, Ports},
@@ -27,13 +29,18 @@ async fn start(fixture: &Fixture, nodes: u16) -> (Vec<NodeProcess>, Client) {
         |node| NodeProcess::start(program, &fixture.path(&format!("node-{node}.toml")), ports);
     let mut processes: Vec<_> = (0..nodes).map(start).collect();
     let addresses: Vec<_> = (0..nodes).map(|node| ports.client_address(node)).collect();
-    let key = fs::read_to_string(fixture.path("admin-key")).ok().map(|key| key.parse().unwrap());
-    let options = ClientOptions { key, timeout: Duration::from_secs(1), ..Default::default() };
+    let mut builder = ClientBuilder::new().timeout(Duration::from_secs(1));
+    if fixture.path("admin-key").exists() {
+        builder = builder.key(fixture.read("admin-key").parse().unwrap());
+    }
+    if fixture.path("ca.crt").exists() {
+        builder = builder.tls(TlsOptions::ca_file(fixture.path("ca.crt")));
+    }
     let (deadline, mut client) = (Instant::now() + TIMEOUT, None);
     loop {
         processes.iter_mut().for_each(NodeProcess::assert_running);
         match &client {
-            None => client = Client::connect(&addresses, options).await.ok(),
+            None => client = builder.connect(&addresses).await.ok(),
             Some(client) if all_serve(client, nodes).await => {
                 return (processes, client.with_timeout(TIMEOUT));
             }
@@ -51,10 +58,11 @@ async fn all_serve(client: &Client, nodes: u16) -> bool {
 }
 
 /// Compares the rows and writes more. Then kills the nodes, starts them, and compares again.
-async fn keeps_all_versions(mut fixture: Fixture, nodes: u16, modes: [Mode; 4], zones: &[&str]) {
+async fn keeps_all_versions(mut fixture: Fixture, nodes: u16, modes: &[Mode], zones: &[&str]) {
     for is_first_start in [true, false] {
         let (_processes, client) = start(&fixture, nodes).await;
         learn_outcome(&client, &mut fixture.acknowledged).await;
+        learn_expiry(&client, &mut fixture.acknowledged).await;
         compare(&client, &fixture.acknowledged).await;
 
         let map = client.fetch_topology().await.unwrap().ranges;
@@ -86,7 +94,40 @@ fn killed_cluster_keeps_all_versions_and_decides_its_prepared_transaction() {
     );
     // The last two ranges have changed their modes.
     let modes = [Mode::Raft, Mode::Chain, Mode::Chain, Mode::Raft];
-    run(keeps_all_versions(fixture, 3, modes, &["", "east", ""]));
+    run(keeps_all_versions(fixture, 3, &modes, &["", "east", ""]));
+}
+
+/// This cluster has no retention: its change feeds keep the versions.
+#[test]
+fn killed_cluster_with_splits_installs_its_large_commit() {
+    let fixture = Fixture::unpack("9781076/cluster");
+    fixture.assert_features(
+        &["node-0", "node-1", "node-2"],
+        &[
+            PlainTable,
+            HistoryTable,
+            RangeTombstone,
+            ModeSwitch,
+            UndecidedTransaction,
+            UninstalledChunks,
+            StagedTable,
+        ],
+    );
+    let modes = [Mode::Raft, Mode::Raft, Mode::Chain, Mode::Chain, Mode::Raft];
+    run(keeps_all_versions(fixture, 3, &modes, &[""; 3]));
+}
+
+#[test]
+fn cluster_continues_its_users_ranges_feeds_and_recipes() {
+    let mut fixture = Fixture::unpack("9781076/cluster");
+    let (_processes, client) = run(start(&fixture, 3));
+    run(async {
+        learn_expiry(&client, &mut fixture.acknowledged).await;
+        users::have_their_rights(&client, &fixture).await;
+        compare_and_change_ranges(&client, &["", "large/1", "shop/", "shop/p", "shop0"]).await;
+        feeds::resume(&client, &fixture).await;
+    });
+    shop::continues(&client.into());
 }
 
 /// Runs a command of the program against the cluster of a client. Returns its success and output.
@@ -139,5 +180,5 @@ fn encrypted_node_keeps_all_versions_and_accepts_its_access_key() {
     let fixture = Fixture::unpack("0dc50e9/node-encrypted");
     fixture.assert_features(&["node-0"], &[SeveralShards, Encryption, Lz4Table]);
     let modes = [Mode::Raft, Mode::Chain, Mode::Raft, Mode::Chain];
-    run(keeps_all_versions(fixture, 1, modes, &[""]));
+    run(keeps_all_versions(fixture, 1, &modes, &[""]));
 }
