@@ -12,8 +12,8 @@ use palisade_wire::{Generation, Mode, NodeId, Origin, RangeId};
 
 use super::{CHANGED, PROBLEMS, assert_frozen, at};
 
-const RANGE: RangeId = RangeId(70_000);
-const NODE: NodeId = NodeId(300);
+pub(super) const RANGE: RangeId = RangeId(70_000);
+pub(super) const NODE: NodeId = NodeId(300);
 
 fn shapes() -> [Bootstrap; 3] {
     [None, Some(Mode::Raft), Some(Mode::Chain)].map(|only| Bootstrap {

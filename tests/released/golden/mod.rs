@@ -1,19 +1,22 @@
-//! The bytes of every type that release `0dc50e9` stores or sends with postcard.
+//! The bytes of the types that the releases store or send with postcard.
 //!
 //! Postcard writes neither names nor lengths of structures. So a field that is added, moved or
 //! removed changes the format, and so does a variant that is inserted. The values here have every
 //! variant, and different values in fields of the same type.
 //!
-//! That release encoded them to `fixtures/0dc50e9/golden.txt`: one line for each value, with its
-//! kind and its bytes. `shard/src/tables/golden.rs` has the layout of SSTables.
+//! Each release encoded its new ones to `fixtures/RELEASE/golden.txt`: one line for each value,
+//! with its kind and its bytes. `storage/src/sst/golden.rs` has the layout of SSTables.
 
 mod control;
 mod status;
+mod version_20;
 
 use std::{fmt::Debug, fs};
 
 use bytes::Bytes;
 use palisade_wire::{NodeId, NodeProblem, PeerAddress, ShardId, WireError};
+
+use crate::fixture;
 
 const CHANGED: &str = "a released format has changed. Stored data and running nodes depend on it: \
                        restore it, and add the new encoding with a new cluster version";
@@ -43,7 +46,9 @@ fn assert_frozen<T: Debug + PartialEq>(
     encode: impl Fn(&T) -> Bytes,
     decode: impl Fn(&[u8]) -> Result<T, WireError>,
 ) {
-    let lines = fs::read_to_string(crate::fixture::path("0dc50e9/golden.txt")).unwrap();
+    let read =
+        |release| fs::read_to_string(fixture::path(&format!("{release}/golden.txt"))).unwrap();
+    let lines = ["0dc50e9", "9781076"].map(read).concat();
     let of_kind = lines.lines().filter_map(|line| line.strip_prefix(kind)?.strip_prefix(' '));
     let released: Vec<_> = of_kind.collect();
     assert_eq!(values.len(), released.len(), "each released {kind} has its value here");

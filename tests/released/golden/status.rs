@@ -37,7 +37,7 @@ const ROLES: [Role; 9] = [
     Role::Removed,
 ];
 
-fn durations(sum_us: u64) -> Durations {
+pub(super) fn durations(sum_us: u64) -> Durations {
     Durations { counts: array::from_fn(|bucket| bucket as u64), sum_us }
 }
 
@@ -72,7 +72,7 @@ fn storage() -> StorageStatus {
 }
 
 /// Returns a status with one of each of its parts.
-fn status() -> ShardStatus {
+pub(super) fn status() -> ShardStatus {
     let (change, reason) = ("change".to_owned(), "reason".to_owned());
     ShardStatus {
         at: at(300),
@@ -138,7 +138,7 @@ fn status_keeps_its_bytes() {
 }
 
 #[track_caller]
-fn assert_json_names(values: &[impl Serialize], released: &str) {
+pub(super) fn assert_json_names(values: &[impl Serialize], released: &str) {
     let (found, released) = (serde_json::to_value(values).unwrap(), released.split(' '));
     assert_eq!(found, released.collect::<serde_json::Value>(), "a released name has changed");
 }
