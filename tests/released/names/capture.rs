@@ -11,11 +11,12 @@ mod cluster;
 #[path = "../node_process.rs"]
 mod node_process;
 mod program;
+mod script;
 
 use std::{env, fs, path::PathBuf, thread, time::Duration};
 
 use cluster::Cluster;
-use program::{Names, Program, fields};
+use program::{Names, Program};
 
 /// A cluster shows all of its names within so many seconds.
 const LOOKS: usize = 5;
@@ -32,11 +33,7 @@ fn main() {
     save("commands.txt", program.commands());
     save("configuration.txt", program.configuration_keys());
     save("doctor.txt", program.doctor_fields());
-
-    let compared = program.run("compare --seconds 1 --clients 2 --keys 50 --out compared");
-    assert!(compared.status.success(), "{compared:?}");
-    let of_compare = fs::read(program.dir.path().join("compared/results.json")).unwrap();
-    save("results.txt", &fields("results", &of_compare) | &program.bench_fields(""));
+    save("results.txt", program.result_fields());
 
     let mut cluster = Cluster::start(&program, &fs::read_to_string(dir.join("node.toml")).unwrap());
     let look = |_| {

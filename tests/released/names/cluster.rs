@@ -6,7 +6,10 @@ use std::{
     net::{SocketAddr, TcpStream},
 };
 
-use super::program::{Names, Program, fields};
+use super::{
+    program::{Names, Program, fields},
+    script::{self, CREDENTIALS},
+};
 use crate::node_process::{NodeProcess, Ports};
 
 const NODES: u16 = 3;
@@ -15,19 +18,26 @@ const NODES: u16 = 3;
 const ROUTES: [&str; 5] = ["/", "/cluster.json", "/healthz", "/metrics", "/readyz"];
 
 /// Labels whose values are data.
-const DATA_LABELS: [&str; 3] = ["peer", "reason", "shard"];
+const DATA_LABELS: [&str; 7] = ["executor", "node", "peer", "port", "reason", "shard", "version"];
 
 /// Three nodes.
 pub(crate) struct Cluster<'a> {
     program: &'a Program,
     ports: Ports,
     processes: Vec<NodeProcess>,
+    /// True from `9781076` on. Such a program also has the commands of the script.
+    has_tls: bool,
+    looks: u32,
 }
 
 impl<'a> Cluster<'a> {
     /// Starts the nodes from the configuration file of node 0, which must list all three.
     pub(crate) fn start(program: &'a Program, config: &str) -> Self {
         let ports = Ports::reserve(NODES);
+        let has_tls = config.contains("\n[tls]\n");
+        if has_tls {
+            script::create_credentials(program);
+        }
         let start = |node| {
             let dir = program.dir.path().join(format!("node-{node}"));
             fs::create_dir(&dir).unwrap();
@@ -37,19 +47,25 @@ impl<'a> Cluster<'a> {
             fs::write(dir.join("node.toml"), config).unwrap();
             NodeProcess::start(&program.path, &dir.join("node.toml"), ports)
         };
-        Self { program, ports, processes: (0..NODES).map(start).collect() }
+        Self { program, ports, processes: (0..NODES).map(start).collect(), has_tls, looks: 0 }
     }
 
     /// Returns the names that the cluster shows at present. Some show only once it serves.
     pub(crate) fn names(&mut self) -> Names {
         self.processes.iter_mut().for_each(NodeProcess::assert_running);
-        let connect = format!("--connect {}", self.ports.client_address(0));
+        let address = self.ports.client_address(0);
+        let connect =
+            format!("--connect {address} {}", if self.has_tls { CREDENTIALS } else { "" });
         let run = |command: &str| self.program.run(&format!("{command} {connect}")).stdout;
         // These add a decision, the origin of a generation, and a rejection.
         run("range set-mode 1 chain");
         run(&format!("node zone 0 {}", "too-long".repeat(10)));
         let mut names = fields("status", &run("status --json"));
         names.extend(fields("range-list", &run("range list --json")));
+        if self.has_tls {
+            self.looks += 1;
+            names.extend(script::output_fields(self.program, address, self.looks));
+        }
         for node in 0..NODES {
             names.extend(ROUTES.iter().flat_map(|route| self.route_names(node, route)));
         }

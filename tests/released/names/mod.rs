@@ -6,6 +6,7 @@
 
 mod cluster;
 mod program;
+mod script;
 
 use std::{
     fs,
@@ -17,7 +18,7 @@ use program::{Names, Program};
 
 use crate::fixture;
 
-const RELEASES: [&str; 2] = ["0650e8c", "0dc50e9"];
+const RELEASES: [&str; 3] = ["0650e8c", "0dc50e9", "9781076"];
 const LISTS: [&str; 5] = ["cluster", "commands", "configuration", "doctor", "results"];
 
 /// How long a name may take to show, if it depends on what a cluster has done.
@@ -81,11 +82,9 @@ fn fields_and_checks_of_the_doctor_exist() {
     assert_exist(promised(&RELEASES, "doctor"), Duration::ZERO, || present().doctor_fields());
 }
 
-/// `compare` writes the same documents as `bench`. A load with gets and a kill fills all fields.
 #[test]
 fn fields_of_results_and_histories_exist() {
-    let fields = || present().bench_fields("--workload register --ranges 1 --kill 2");
-    assert_exist(promised(&RELEASES, "results"), TIMEOUT, fields);
+    assert_exist(promised(&RELEASES, "results"), TIMEOUT, || present().result_fields());
 }
 
 fn cluster_shows_the_names_of(release: &str) {
@@ -102,6 +101,11 @@ fn nodes_configured_for_0650e8c_show_its_status_fields() {
 #[test]
 fn nodes_configured_for_0dc50e9_show_its_status_fields_routes_and_metrics() {
     cluster_shows_the_names_of("0dc50e9");
+}
+
+#[test]
+fn nodes_configured_for_9781076_show_its_fields_routes_and_metrics() {
+    cluster_shows_the_names_of("9781076");
 }
 
 /// The list of exceptions can't excuse a later removal.

@@ -13,8 +13,8 @@ use tempfile::TempDir;
 /// The lines of a list of names.
 pub(crate) type Names = BTreeSet<String>;
 
-/// The object whose keys depend on what has happened.
-const DATA_KEYS: &str = ".rejections";
+/// The objects whose keys depend on what has happened.
+const DATA_KEYS: [&str; 2] = [".certificate_cutoffs_us", ".rejections"];
 
 /// The field whose values are names.
 const NAMED_VALUES: &str = "doctor [].check";
@@ -116,14 +116,18 @@ impl Program {
         fields("doctor", &self.run("doctor --json").stdout)
     }
 
-    /// Runs a benchmark, and returns the fields of its results and of its history.
-    pub(crate) fn bench_fields(&self, more_arguments: &str) -> Names {
-        let files = "--json results.json --history history.jsonl";
-        self.run(&format!("bench --seconds 1 --clients 2 --keys 50 {files} {more_arguments}"));
+    /// Runs a benchmark and a comparison, and returns the fields of their results and of a history.
+    pub(crate) fn result_fields(&self) -> Names {
+        let size = "--seconds 1 --clients 2 --keys 50";
+        // A load with gets and a kill fills all fields of a run.
+        let load = "--workload register --ranges 1 --kill 2";
+        self.run(&format!("bench {size} {load} --json results.json --history history.jsonl"));
+        self.run(&format!("compare {size} --only closed-loop --repeats 1 --json compared.json"));
         let read = |name| fs::read(self.dir.path().join(name)).unwrap_or_default();
         let history = read("history.jsonl");
         let first_line = history.split(|byte| *byte == b'\n').next().unwrap();
-        &fields("results", &read("results.json")) | &fields("history", first_line)
+        let results = ["results.json", "compared.json"].map(|name| fields("results", &read(name)));
+        results.into_iter().flatten().chain(fields("history", first_line)).collect()
     }
 }
 
@@ -135,18 +139,19 @@ fn expected_names(error: &str, kind: &str) -> Vec<String> {
     expected.lines().next().unwrap().split('`').skip(1).step_by(2).map(str::to_owned).collect()
 }
 
-/// Returns the path of each field in a JSON document, such as `status [].shards[].at.node`. Returns
-/// none if the text is no JSON.
+/// Returns the path of each field in a JSON document or in JSON lines, such as
+/// `status [].shards[].at.node`. Returns none if the text is no JSON.
 pub(crate) fn fields(document: &str, json: &[u8]) -> Names {
     let mut names = Names::new();
-    let value = serde_json::from_slice(json).unwrap_or(Value::Null);
-    add_fields(&format!("{document} "), &value, &mut names);
+    for value in serde_json::Deserializer::from_slice(json).into_iter().map_while(Result::ok) {
+        add_fields(&format!("{document} "), &value, &mut names);
+    }
     names
 }
 
 fn add_fields(path: &str, value: &Value, names: &mut Names) {
     match value {
-        Value::Object(fields) if !path.ends_with(DATA_KEYS) => {
+        Value::Object(fields) if !DATA_KEYS.iter().any(|end| path.ends_with(end)) => {
             for (name, value) in fields {
                 let path = format!("{path}.{name}");
                 add_fields(&path, value, names);
