@@ -27,6 +27,21 @@ pub(super) mod of_0dc50e9 {
     mod web_service;
 }
 
+#[expect(dead_code, reason = "the main functions that read their arguments are only built")]
+#[path = "release_9781076/examples"]
+#[rustfmt::skip]
+pub(super) mod of_9781076 {
+    pub(super) mod bank;
+    pub(crate) mod cluster;
+    pub(super) mod counter;
+    pub(super) mod job_queue;
+    pub(super) mod on_disk;
+    pub(super) mod outbox;
+    pub(super) mod saga;
+    pub(super) mod time_series;
+    mod web_service;
+}
+
 #[test]
 fn examples_in_memory_end_without_error() {
     of_0650e8c::in_memory::main().unwrap();
@@ -36,11 +51,20 @@ fn examples_in_memory_end_without_error() {
     of_0dc50e9::job_queue::main().unwrap();
     of_0dc50e9::time_series::main().unwrap();
     of_0dc50e9::watch::main().unwrap();
+    of_9781076::bank::main().unwrap();
+    of_9781076::counter::main().unwrap();
+    of_9781076::job_queue::main().unwrap();
+    of_9781076::outbox::main().unwrap();
+    of_9781076::saga::main().unwrap();
+    of_9781076::time_series::main().unwrap();
 }
 
 #[test]
 fn example_on_disk_counts_over_restarts() {
     let dir = tempfile::tempdir().unwrap();
     let visit = || of_0dc50e9::on_disk::visit(dir.path().to_str().unwrap()).unwrap();
+    assert_eq!([visit(), visit()], [1, 2]);
+    let dir = tempfile::tempdir().unwrap();
+    let visit = || of_9781076::on_disk::visit(dir.path().to_str().unwrap()).unwrap();
     assert_eq!([visit(), visit()], [1, 2]);
 }

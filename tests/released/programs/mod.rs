@@ -1,13 +1,14 @@
 //! Programs that were written against the releases build and run with the present crates.
 //!
 //! Each folder `release_*` holds the examples of a release, and a program that uses its whole API.
-//! They never change. A new release adds a folder.
+//! They never change. A new release adds a folder, with the examples and the API that differ.
 
 mod builders;
 mod examples;
 #[expect(deprecated, reason = "the release has no other names")]
 mod release_0650e8c;
 mod release_0dc50e9;
+mod release_9781076;
 
 use palisade_cluster::Cluster;
 
@@ -97,6 +98,7 @@ fn programs_of_all_releases_run_on_a_cluster() {
         let node = cluster.addresses()[0].to_string();
         release_0650e8c::calls(&format!("palisade://{node}")).await.unwrap();
         examples::of_0dc50e9::cluster::visit(&node).await.unwrap();
+        examples::of_9781076::cluster::visit(&node).await.unwrap();
         release_0dc50e9::calls::calls(&client).await.unwrap();
     });
 }
