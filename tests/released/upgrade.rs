@@ -1,6 +1,7 @@
 //! A cluster of the released program is upgraded while it serves.
 //!
-//! `PALISADE_RELEASE` names the program of `0dc50e9`, which `.ci/nightly` builds from the history.
+//! `PALISADE_RELEASE` names the program of a release from `0dc50e9` on, which `.ci/nightly` builds
+//! from the history. Its cluster version may be that of the present program.
 //! Each cluster version adds the use of its new messages and records to this test.
 #![allow(clippy::print_stdout, reason = "reports its progress")]
 
@@ -20,6 +21,7 @@ use palisade_cluster::{ClockConfig, ClockSourceConfig, Cluster, ClusterOptions};
 use palisade_history::{Operation, check};
 use palisade_load::{Keys, LoadOptions, Workload};
 use palisade_server::NodeConfig;
+use palisade_wal::NEWEST_FORMAT;
 use palisade_wire::ClusterVersion;
 use serde_json::Value;
 
@@ -28,11 +30,19 @@ use crate::support::{KEYS, add, last_words, load, options, palisade, pause, run,
 /// The longest time for which a range may take no write.
 const MAX_PAUSE: Duration = Duration::from_secs(1);
 
-const OLD: u8 = ClusterVersion::OLDEST.0;
+/// The version of `0dc50e9`. It has no users, large commits, expiries, feeds or splits.
+const OLDEST: u8 = ClusterVersion::OLDEST.0;
 const NEW: u8 = ClusterVersion::NEWEST.0;
 
 fn released_program() -> PathBuf {
     env::var_os("PALISADE_RELEASE").expect("PALISADE_RELEASE names the released program").into()
+}
+
+/// Returns the newest cluster version of the released program. `0dc50e9` prints none.
+fn released_version() -> u8 {
+    let printed = text(&Command::new(released_program()).arg("--version").output().unwrap());
+    let versions = printed.lines().find_map(|line| line.strip_prefix("cluster versions: "));
+    versions.map_or(OLDEST, |it| it.rsplit(' ').next().unwrap().parse().unwrap())
 }
 
 fn present_program() -> PathBuf {
@@ -150,48 +160,57 @@ fn start_released() -> Cluster {
     Cluster::start(released_options()).unwrap()
 }
 
-/// The released program's default source takes half a second for each commit.
 fn released_options() -> ClusterOptions {
-    ClusterOptions { program: released_program(), clock: ClockConfig::fixed(50), ..options() }
+    // The default source of `0dc50e9` takes half a second for each commit.
+    let clock = if released_version() == OLDEST { ClockConfig::fixed(50) } else { options().clock };
+    ClusterOptions { program: released_program(), clock, ..options() }
 }
 
 #[test]
 #[ignore = "needs the released program"]
 fn nodes_are_replaced_put_back_replaced_and_finalized_under_load() {
-    let (released, present) = (released_program(), present_program());
+    let (released, present, old) = (released_program(), present_program(), released_version());
     let mut cluster = start_released();
     let mut load = Load::new(&mut cluster);
-    let mut expected = [(OLD, OLD); 3];
-    for (program, version) in [(&present, NEW), (&released, OLD), (&present, NEW)] {
+    let mut expected = [(old, old); 3];
+    for (program, version) in [(&present, NEW), (&released, old), (&present, NEW)] {
         for node in 0..3 {
             let name = format!("node {node} gets version {version}");
             load.during(&name, async || replace(&mut cluster, node, program).await);
             expected[usize::from(node)].0 = version;
             assert_eq!(run(versions(&cluster)), expected, "{name}");
-            if let Some(old) = expected.iter().position(|(program, _)| *program == OLD) {
+            if let Some(node) = expected.iter().position(|(program, _)| *program < NEW) {
                 let refused = run(palisade(&cluster, &["upgrade", "finalize"]));
-                let reason = format!("node {old} runs a program of version {OLD}");
+                let reason = format!("node {node} runs a program of version {old}");
                 assert!(!refused.status.success() && text(&refused).contains(&reason), "{name}");
             }
         }
     }
     load.during("finalization", async || {
-        let early = palisade(&cluster, &["user", "add", "ada"]).await;
-        assert!(text(&early).contains("upgrade finalize"), "{}", text(&early));
+        let early = palisade(&cluster, &["user", "add", "early"]).await;
+        let is_refused = text(&early).contains("upgrade finalize");
+        assert!(
+            if old == OLDEST { is_refused } else { early.status.success() },
+            "{}",
+            text(&early)
+        );
         let finalized = palisade(&cluster, &["upgrade", "finalize"]).await;
         assert!(finalized.status.success(), "{}", text(&finalized));
         let added = palisade(&cluster, &["user", "add", "ada"]).await;
         assert!(added.status.success(), "{}", text(&added));
     });
     assert_eq!(run(versions(&cluster)), [(NEW, NEW); 3]);
-    load.during("the released program is refused", async || {
-        assert!(cluster.stop(0).unwrap());
-        cluster.set_program(released.clone());
-        cluster.start_node(0).unwrap();
-        assert!(!cluster.wait_until_ended(0).unwrap());
-        assert!(cluster.last_words(0).contains("(format 10)"), "{}", cluster.last_words(0));
-        replace(&mut cluster, 0, &present).await;
-    });
+    if old < NEW {
+        load.during("the released program is refused", async || {
+            assert!(cluster.stop(0).unwrap());
+            cluster.set_program(released.clone());
+            cluster.start_node(0).unwrap();
+            assert!(!cluster.wait_until_ended(0).unwrap());
+            let refusal = cluster.last_words(0);
+            assert!(refusal.contains(&format!("format {NEWEST_FORMAT}")), "{refusal}");
+            replace(&mut cluster, 0, &present).await;
+        });
+    }
     for node in 0..3 {
         load.during(&format!("node {node} gets the source \"cluster\""), async || {
             cluster.change_config(node, |it| it.clock.source = Some(ClockSourceConfig::Cluster));
@@ -225,7 +244,7 @@ async fn assert_bounded_transfers(client: &Client) {
     }
 }
 
-/// Checks that commits of many rows or bytes are refused at the old version, and work at the new.
+/// Checks that commits of many rows or bytes are refused at the oldest version, and work later.
 async fn assert_large_commits(client: &Client, version: u8) {
     for firsts in FIRST_BYTES {
         for (rows, value_bytes) in [(3 * MAX_COMMIT_PARTS, 8), (4, 1 << 20), (1, MAX_VALUE_BYTES)] {
@@ -236,9 +255,9 @@ async fn assert_large_commits(client: &Client, version: u8) {
                 .iter()
                 .fold(Commit::new(), |all, key| all.put(key.clone(), vec![7; value_bytes]));
             let expected = match (version, client.commit(commit).await) {
-                (OLD, Err(ClientError::Rejected(Rejection::CommitSize { .. }))) if rows > 1 => 0,
-                (OLD, Err(ClientError::Rejected(Rejection::ValueSize { .. }))) if rows == 1 => 0,
-                (NEW, Ok(_)) => rows,
+                (OLDEST, Err(ClientError::Rejected(Rejection::CommitSize { .. }))) if rows > 1 => 0,
+                (OLDEST, Err(ClientError::Rejected(Rejection::ValueSize { .. }))) if rows == 1 => 0,
+                (_, Ok(_)) if version > OLDEST => rows,
                 (_, result) => panic!("{rows} rows in {firsts:?} at version {version}: {result:?}"),
             };
             let found = client.snapshot().get_many(keys).await.unwrap();
@@ -247,10 +266,11 @@ async fn assert_large_commits(client: &Client, version: u8) {
     }
 }
 
-/// A watch polls until the finalization, and a change feed needs that.
+/// At the oldest version, a watch polls and a change feed is refused.
 async fn assert_watch_and_feed(client: &Client, version: u8) {
-    let feed = client.create_change_feed("all", .., Default::default()).await;
-    assert_eq!(feed.err(), (version == OLD).then_some(ChangeFeedError::NotFinalized));
+    let feed =
+        client.create_change_feed(&fastrand::u64(..).to_string(), .., Default::default()).await;
+    assert_eq!(feed.err(), (version == OLDEST).then_some(ChangeFeedError::NotFinalized));
     let mut watch = client.watch("watched"..="watched").await.unwrap();
     for _ in 0..3 {
         let (changes, put) = tokio::join!(watch.next_changes(), client.put("watched", ""));
@@ -261,7 +281,7 @@ async fn assert_watch_and_feed(client: &Client, version: u8) {
 /// One client lives through the whole upgrade, so it has to learn the new version by itself.
 #[test]
 #[ignore = "needs the released program"]
-fn large_commits_need_the_finalization_and_bounded_transfers_do_not() {
+fn large_commits_need_version_20_and_bounded_transfers_do_not() {
     run(async {
         let mut cluster = start_released();
         let client = cluster.wait_until_serving().await.unwrap();
@@ -269,13 +289,16 @@ fn large_commits_need_the_finalization_and_bounded_transfers_do_not() {
             assert_large_commits(&client, version).await;
             assert_bounded_transfers(&client).await;
             let expiring = client.put_expiring("expiring", "", Duration::from_secs(60)).await;
-            assert_eq!(expiring.err(), (version == OLD).then_some(ClientError::ExpiryUnavailable));
+            assert_eq!(
+                expiring.err(),
+                (version == OLDEST).then_some(ClientError::ExpiryUnavailable)
+            );
             assert_watch_and_feed(&client, version).await;
         };
-        assert_commits(OLD).await;
+        assert_commits(released_version()).await;
         for node in 0..3 {
             replace(&mut cluster, node, &present_program()).await;
-            assert_commits(OLD).await;
+            assert_commits(released_version()).await;
         }
         let finalized = palisade(&cluster, &["upgrade", "finalize"]).await;
         assert!(finalized.status.success(), "{}", text(&finalized));
@@ -284,7 +307,7 @@ fn large_commits_need_the_finalization_and_bounded_transfers_do_not() {
     });
 }
 
-/// The released program closes a connection at an unknown request, so a put would be sent again.
+/// Release `0dc50e9` closes a connection at an unknown request, so a put would be sent again.
 #[test]
 #[ignore = "needs the released program"]
 fn protection_of_a_backup_does_not_disturb_a_released_node() {
@@ -336,7 +359,8 @@ fn present_node_joins_released_ones_and_can_be_put_back() {
         let new = cluster.start_new_node().unwrap();
         let added = add(&cluster, &new).await;
         assert!(added.status.success(), "{}{}", text(&added), cluster.last_words(3));
-        assert_eq!(versions(&cluster).await, [(OLD, OLD), (OLD, OLD), (OLD, OLD), (NEW, OLD)]);
+        let old = released_version();
+        assert_eq!(versions(&cluster).await, [(old, old), (old, old), (old, old), (NEW, old)]);
         replace(&mut cluster, 3, &released_program()).await;
     });
 }
@@ -345,6 +369,10 @@ fn present_node_joins_released_ones_and_can_be_put_back() {
 #[test]
 #[ignore = "needs the released program"]
 fn released_spare_node_neither_delays_a_finalization_nor_joins_after_it() {
+    let old = released_version();
+    if old == NEW {
+        return println!("skipped: both programs have version {NEW}");
+    }
     run(async {
         let mut cluster = start_released();
         let client = cluster.wait_until_serving().await.unwrap();
@@ -359,7 +387,8 @@ fn released_spare_node_neither_delays_a_finalization_nor_joins_after_it() {
         let location = NodeLocation { host: host.ip().unwrap(), client_port, peer_port };
         client.change_ranges(&Change::AddNode { node, location }).await.unwrap();
         let deadline = Instant::now() + Duration::from_secs(60);
-        while !cluster.last_words(3).contains("protocol version 20, and this is version 19") {
+        let refusal = format!("protocol version {NEW}, and this is version {old}");
+        while !cluster.last_words(3).contains(&refusal) {
             assert!(Instant::now() < deadline, "it is not refused: {}", cluster.last_words(3));
             pause(Duration::from_millis(100)).await;
         }
@@ -378,7 +407,7 @@ fn released_spare_node_neither_delays_a_finalization_nor_joins_after_it() {
 
 #[test]
 #[ignore = "needs the released program"]
-fn released_client_follows_settings_of_replicas_until_a_split() {
+fn released_client_follows_settings_of_replicas_and_from_version_20_on_a_split() {
     run(async {
         let six = ClusterOptions { nodes: 6, shards: 1, ranges_per_mode: 1, ..options() };
         let mut cluster = Cluster::start(six).unwrap();
@@ -392,6 +421,10 @@ fn released_client_follows_settings_of_replicas_until_a_split() {
             }
         }
         assert!(load.join().unwrap() > 0);
+        if released_version() > OLDEST {
+            client.set_span_replicas("a".."b", 5).await.unwrap();
+            return assert!(released_transactions(&address, 2, Duration::from_secs(1)) > 0);
+        }
         let expect = |arguments: &str, expected: &str| {
             let mut command = Command::new(released_program());
             command.args(arguments.split(' ')).args(["--connect", &address]);
