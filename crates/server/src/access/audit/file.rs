@@ -41,10 +41,11 @@ impl RotatedFile {
         if lines.is_empty() {
             return Ok(());
         }
-        if fs::metadata(&self.path).is_ok_and(|found| found.len() >= self.file_bytes) {
-            self.rotate()?;
-        }
         let mut file = self.open()?;
+        if file.metadata()?.len() >= self.file_bytes {
+            self.rotate()?;
+            file = self.open()?;
+        }
         let (old_bytes, mut last) = (file.metadata()?.len(), *b"\n");
         file.read_at(&mut last, old_bytes.saturating_sub(1))?;
         if last != *b"\n" {
@@ -56,7 +57,7 @@ impl RotatedFile {
     }
 
     fn open(&self) -> io::Result<File> {
-        // A rotation must not rename a device.
+        // A rotation must not rename a device or a directory.
         if fs::metadata(&self.path).is_ok_and(|found| !found.is_file()) {
             return Err(io::Error::other("it is neither a regular file nor /dev/stdout"));
         }
@@ -94,5 +95,15 @@ mod tests {
         (2..=8).for_each(|line| file.append(&format!("{line}\n")).unwrap());
         assert_eq!(["a.log.2", "a.log.1", "a.log"].map(read), ["4\n5\n", "6\n7\n", "8\n"]);
         assert_eq!(dir.path().read_dir().unwrap().count(), 3);
+    }
+
+    #[test]
+    fn directory_in_the_place_of_the_file_is_not_rotated() {
+        let dir = tempfile::tempdir().unwrap();
+        // The size of a directory depends on the file system, and reaches this limit on all.
+        let file = RotatedFile { path: dir.path().join("a.log"), file_bytes: 0, kept_files: 2 };
+        fs::create_dir(&file.path).unwrap();
+        assert!(file.append("1\n").unwrap_err().to_string().contains("regular file"));
+        assert!(file.path.is_dir());
     }
 }
