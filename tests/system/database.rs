@@ -433,7 +433,11 @@ async fn watches(db: &Client) {
     // The changes are kept while nothing reads them.
     db.put(keys[2], "late").await.unwrap();
     tokio::time::sleep(Duration::from_millis(1_500)).await;
-    assert!(is_put_of(watch.next_changes().await.unwrap().last().unwrap(), keys[2]));
+    let mut kept = Vec::new();
+    while kept.len() < 3 {
+        kept.extend(watch.next_changes().await.unwrap());
+    }
+    assert!(kept.len() == 3 && kept.iter().zip(keys).all(|(event, key)| is_put_of(event, key)));
     let after_ts = begun_ts.saturating_sub_us(100_000_000);
     let mut too_late = db.watch_after(.., after_ts).unwrap();
     assert_eq!(too_late.next_changes().await, Err(ClientError::WatchTooOld { after_ts }));
