@@ -6,7 +6,7 @@ use std::{
     os::unix::process::CommandExt,
     process::{Child, ChildStdout, Command, Stdio},
     thread,
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use palisade::{
@@ -255,7 +255,9 @@ fn locks_command_does_not_outlive_its_lock_or_its_holder() {
 
     let (holder, grandchild) = database.hold("2s", STUBBORN);
     holder.signal(Signal::STOP);
+    let deadline = Instant::now() + Duration::from_secs(50);
     while test_kill_process(Pid::from_raw(grandchild.parse().unwrap()).unwrap()).is_ok() {
+        assert!(Instant::now() < deadline, "the grandchild runs, or is left as a zombie");
         thread::sleep(POLL);
     }
     holder.signal(Signal::CONT);

@@ -35,8 +35,9 @@ pub(super) fn signal_all(signal: Signal) -> bool {
 pub(super) fn kill_all() {
     while signal_all(Signal::KILL) {
         thread::sleep(KILL_PAUSE);
-        reap(|_, _| {});
     }
+    // A zombie that is left would pass to the parent of this process, which may be suspended.
+    reap(|_, _| {});
 }
 
 /// Collects the children that have ended. Returns false if no child is left.
