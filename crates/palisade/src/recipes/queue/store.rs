@@ -234,10 +234,9 @@ impl Store {
         tx: &mut Transaction,
         id: MessageId,
     ) -> Result<bool, RecipeError> {
-        let is_dead = tx.get_for_update(self.key(DEAD, id)).await?.is_some();
+        let is_dead = self.take_dead_letter(tx, id).await?;
         if is_dead {
             let state = State::undelivered(self.now_ts().await?);
-            tx.delete(self.key(DEAD, id))?;
             self.put_state(tx, id, state)?;
         }
         Ok(is_dead)
@@ -248,10 +247,22 @@ impl Store {
         tx: &mut Transaction,
         id: MessageId,
     ) -> Result<bool, RecipeError> {
+        let is_dead = self.take_dead_letter(tx, id).await?;
+        if is_dead {
+            tx.delete(self.key(PAYLOADS, id))?;
+        }
+        Ok(is_dead)
+    }
+
+    /// Removes a message from the dead letters. Returns false if it is not among them.
+    async fn take_dead_letter(
+        &self,
+        tx: &mut Transaction,
+        id: MessageId,
+    ) -> Result<bool, RecipeError> {
         let is_dead = tx.get_for_update(self.key(DEAD, id)).await?.is_some();
         if is_dead {
             tx.delete(self.key(DEAD, id))?;
-            tx.delete(self.key(PAYLOADS, id))?;
         }
         Ok(is_dead)
     }
