@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use palisade_client::{BlockingClient, Client, Mode, NodeId, Role};
-use palisade_cluster::Cluster;
+use palisade_cluster::{Cluster, ClusterOptions};
 use palisade_load::Workload;
 
 use crate::support::{KEYS, keys, load, load_while, options, pause, read_all, run};
@@ -106,6 +106,19 @@ fn blocking_client_works_without_async_executor() {
     assert!(!error.is_retryable() && !error.is_outcome_unknown(), "{error}");
     client.put("a key", vec![1; palisade_client::MAX_VALUE_BYTES]).unwrap();
     assert_eq!(client.get("a key").unwrap().unwrap().value.len(), palisade_client::MAX_VALUE_BYTES);
+}
+
+#[test]
+fn blocking_calls_return_in_a_task_that_has_used_its_budget() {
+    let mut cluster = Cluster::start(ClusterOptions { nodes: 1, ..options() }).unwrap();
+    run(async {
+        drop(cluster.wait_until_serving().await.unwrap());
+        while tokio::task::coop::has_budget_remaining() {
+            tokio::task::coop::consume_budget().await;
+        }
+        let client = BlockingClient::connect(&cluster.addresses(), cluster.client_options());
+        assert_eq!(client.unwrap().get("a key"), Ok(None));
+    });
 }
 
 #[test]

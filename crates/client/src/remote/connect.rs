@@ -3,7 +3,10 @@
 use std::{net::SocketAddr, sync::Arc};
 
 use palisade_control::Endpoint;
-use tokio::sync::{Notify, mpsc, oneshot, watch};
+use tokio::{
+    sync::{Notify, mpsc, oneshot, watch},
+    task::coop::unconstrained,
+};
 
 use super::{access::Access, dialer::Dialer, driver::Driver, handle::Remote, resolver::Resolver};
 use crate::{
@@ -107,7 +110,8 @@ impl Client {
             ready,
             dialing,
         })?;
-        let dialer = is_ready.await.map_err(|_| ClientError::Closed)??;
+        // The caller may block in a task of tokio: see `RemoteCall`.
+        let dialer = unconstrained(is_ready).await.map_err(|_| ClientError::Closed)??;
         let remote = Remote { calls, snapshot_opened, dialer, dialed };
         Self::new(Target::Remote(remote), state, builder)
     }

@@ -7,7 +7,10 @@ use std::{
 };
 
 use palisade_wire::Outcome;
-use tokio::sync::{Notify, mpsc, oneshot, watch};
+use tokio::{
+    sync::{Notify, mpsc, oneshot, watch},
+    task::coop::unconstrained,
+};
 
 use super::{dialer::Dialer, driver::Queued};
 use crate::{ClientError, in_process::Command};
@@ -36,11 +39,13 @@ impl Future for RemoteCall {
     type Output = CallResult;
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<CallResult> {
+        // Once a task of tokio has used its budget, a channel is pending until the task yields. A
+        // caller that blocks in such a task would wait for ever.
         match self.get_mut() {
-            Self::Queued(answer) => {
-                Pin::new(answer).poll(cx).map(|answer| answer.map_err(|_| ClientError::Closed)?)
-            }
-            Self::Delayed(call) => call.as_mut().poll(cx),
+            Self::Queued(answer) => Pin::new(&mut unconstrained(answer))
+                .poll(cx)
+                .map(|answer| answer.map_err(|_| ClientError::Closed)?),
+            Self::Delayed(call) => Pin::new(&mut unconstrained(call)).poll(cx),
         }
     }
 }
