@@ -47,10 +47,16 @@ fn doctor() -> String {
     doctor_after("true")
 }
 
+/// Returns the program, to be run after a command of the shell that starts it.
+fn program_after(command: &str) -> Command {
+    let mut shell = Command::new("sh");
+    shell.args(["-c", &format!("{command} && exec \"$@\""), "sh", env!("CARGO_BIN_EXE_palisade")]);
+    shell
+}
+
 /// As [`doctor`], after a command of the shell that starts it.
 fn doctor_after(command: &str) -> String {
-    let mut doctor = Command::new("sh");
-    doctor.args(["-c", &format!("{command} && exec \"$@\""), "sh", env!("CARGO_BIN_EXE_palisade")]);
+    let mut doctor = program_after(command);
     doctor.args(["doctor", "--json", "--data-dir", env!("CARGO_TARGET_TMPDIR")]);
     let output = doctor.output().unwrap();
     let findings: Vec<serde_json::Value> =
@@ -64,13 +70,11 @@ fn start(executor: ExecutorConfig) -> Cluster {
 }
 
 #[test]
-fn executor_falls_back_to_glommio_on_old_kernel() {
-    const CHOICE: &str = "glommio, because the ring does not start";
+fn executor_falls_back_to_epoll_on_old_kernel() {
+    const CHOICE: &str = "epoll, because the ring does not start";
     let test = async || {
         imitate_old_kernel();
         assert!(doctor().contains(CHOICE), "{}", doctor());
-        let found = doctor_after("ulimit -l 64");
-        assert!(found.contains("epoll") && found.contains("64 KiB of locked memory"), "{found}");
         let mut cluster = start(ExecutorConfig::Auto);
         cluster.wait_until_serving().await.unwrap().put("key", "value").await.unwrap();
         for command in [&["status"][..], &["bench", "--seconds", "1", "--keys", "10"]] {
@@ -79,9 +83,22 @@ fn executor_falls_back_to_glommio_on_old_kernel() {
         }
         let forced = start(ExecutorConfig::Ring).wait_until_serving().await.unwrap_err();
         assert!(forced.to_string().contains("executor"), "{forced}");
+        let mut cluster = start(ExecutorConfig::Glommio);
+        cluster.wait_until_serving().await.unwrap().put("key", "value").await.unwrap();
     };
     // The filter lasts as long as the thread.
     thread::spawn(move || run(test())).join().unwrap();
+}
+
+#[test]
+fn glommio_names_a_lack_of_locked_memory() {
+    let options = ClusterOptions { executor: ExecutorConfig::Glommio, nodes: 1, ..options() };
+    let mut cluster = Cluster::start(options).unwrap();
+    cluster.kill(0).unwrap();
+    let mut start = program_after("ulimit -l 64");
+    let printed =
+        text(&start.args(["start", "--config"]).arg(cluster.config_path(0)).output().unwrap());
+    assert!(printed.contains("64 KiB of locked memory"), "{printed}");
 }
 
 #[test]

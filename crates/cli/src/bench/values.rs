@@ -41,7 +41,7 @@ impl BackendArgument {
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
 pub(crate) enum ExecutorArgument {
-    /// The ring if it starts, glommio on an older kernel, epoll without io_uring
+    /// The ring if it starts, else epoll
     Auto,
     /// One io_uring per shard
     Ring,

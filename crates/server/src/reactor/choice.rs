@@ -11,12 +11,12 @@ use super::{kind::ExecutorKind, restrictions::Restrictions, thread::IdleThread};
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ExecutorConfig {
-    /// The ring if it starts, glommio if the kernel is too old for the ring, else epoll.
+    /// The ring if it starts, else epoll.
     #[default]
     Auto,
     /// One io_uring per shard. Needs Linux 6.1.
     Ring,
-    /// The executor glommio, with three rings per shard.
+    /// The executor glommio, with three rings per shard. Needs the feature `glommio`.
     Glommio,
     /// Tokio on epoll. Needs no io_uring.
     Epoll,
@@ -103,18 +103,18 @@ impl ExecutorConfig {
         };
         match self {
             Self::Ring => named(ExecutorKind::Ring),
+            #[cfg(feature = "glommio")]
             Self::Glommio => named(ExecutorKind::Glommio),
+            #[cfg(not(feature = "glommio"))]
+            Self::Glommio => Err(io::Error::new(
+                io::ErrorKind::Unsupported,
+                "this program was built without the feature `glommio`. Set `executor` to \"auto\" \
+                 instead of \"glommio\"",
+            )),
             Self::Epoll => named(ExecutorKind::Epoll),
             Self::Auto => {
                 take(ExecutorKind::Ring, "the kernel has what it needs").or_else(|error| {
-                    let reason = format!("the ring does not start: {error}");
-                    // Glommio helps only on an old kernel.
-                    if error.kind() != io::ErrorKind::InvalidInput {
-                        return take(ExecutorKind::Epoll, &reason);
-                    }
-                    take(ExecutorKind::Glommio, &reason).or_else(|error| {
-                        take(ExecutorKind::Epoll, &format!("{reason}; nor does glommio: {error}"))
-                    })
+                    take(ExecutorKind::Epoll, &format!("the ring does not start: {error}"))
                 })
             }
         }
@@ -139,21 +139,31 @@ mod tests {
     }
 
     #[test]
-    fn auto_falls_back_by_the_cause() {
+    fn auto_falls_back_to_epoll() {
         let auto = |failures| choose(ExecutorConfig::Auto, failures);
         assert_eq!(auto(&[]), Some(Ring));
-        assert_eq!(auto(&[(Ring, InvalidInput)]), Some(Glommio));
+        assert_eq!(auto(&[(Ring, InvalidInput)]), Some(Epoll));
         assert_eq!(auto(&[(Ring, OutOfMemory)]), Some(Epoll));
-        assert_eq!(auto(&[(Ring, InvalidInput), (Glommio, OutOfMemory)]), Some(Epoll));
         assert_eq!(auto(&[(Ring, OutOfMemory), (Epoll, OutOfMemory)]), None);
     }
 
     #[test]
     fn named_executor_has_no_fallback() {
-        let configs = [ExecutorConfig::Ring, ExecutorConfig::Glommio, ExecutorConfig::Epoll];
-        for (config, kind) in configs.into_iter().zip([Ring, Glommio, Epoll]) {
+        for (config, kind) in [
+            (ExecutorConfig::Ring, Ring),
+            #[cfg(feature = "glommio")]
+            (ExecutorConfig::Glommio, Glommio),
+            (ExecutorConfig::Epoll, Epoll),
+        ] {
             assert_eq!(choose(config, &[]), Some(kind));
             assert_eq!(choose(config, &[(kind, InvalidInput)]), None);
         }
+    }
+
+    #[test]
+    #[cfg(not(feature = "glommio"))]
+    fn build_without_glommio_names_the_feature() {
+        let error = ExecutorConfig::Glommio.probe(1).unwrap_err().to_string();
+        assert!(error.contains("without the feature `glommio`"), "{error}");
     }
 }

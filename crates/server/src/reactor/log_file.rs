@@ -2,7 +2,6 @@
 
 use std::{io, path::Path, sync::Arc};
 
-use glommio::io::{BufferedFile, DmaFile, OpenOptions};
 use palisade_ring::{File, Pages};
 use palisade_wal::{Backend, SyncPlan};
 
@@ -26,8 +25,8 @@ pub struct LogFile {
 enum Opened {
     /// With the memory for direct writes.
     Ring(File, Pages),
-    GlommioMapped(BufferedFile),
-    GlommioDirect(DmaFile),
+    #[cfg(feature = "glommio")]
+    Glommio(super::glommio::File),
     /// With the memory for direct writes.
     Epoll(epoll::File, Pages),
 }
@@ -85,22 +84,18 @@ impl Opened {
             // Not the flags of rustix 1.1: its `DSYNC` is `O_SYNC`, which also syncs times.
             Backend::Direct => (libc::O_DSYNC, libc::O_DIRECT),
         };
-        match (ExecutorKind::current(), backend) {
-            (ExecutorKind::Ring, _) => {
+        match ExecutorKind::current() {
+            ExecutorKind::Ring => {
                 let flags = libc::O_RDWR | dsync | direct;
                 Ok(Self::Ring(open_with_fallback(File::open, path, flags).await?, Pages::default()))
             }
-            (ExecutorKind::Epoll, _) => {
+            ExecutorKind::Epoll => {
                 let file = open_with_fallback(epoll::File::open, path, dsync | direct).await?;
                 Ok(Self::Epoll(file, Pages::default()))
             }
-            (ExecutorKind::Glommio, Backend::Mapped) => {
-                Ok(Self::GlommioMapped(BufferedFile::open(path).await?))
-            }
-            (ExecutorKind::Glommio, Backend::Direct) => {
-                let mut options = OpenOptions::new();
-                options.read(true).write(true).custom_flags(dsync);
-                Ok(Self::GlommioDirect(options.dma_open(path).await?))
+            #[cfg(feature = "glommio")]
+            ExecutorKind::Glommio => {
+                Ok(Self::Glommio(super::glommio::File::open(path, backend).await?))
             }
         }
     }
@@ -109,8 +104,8 @@ impl Opened {
         match self {
             Self::Ring(file, _) => file.sync_data().await,
             Self::Epoll(file, _) => file.sync_data().await,
-            Self::GlommioMapped(file) => Ok(file.fdatasync().await?),
-            Self::GlommioDirect(_) => unreachable!("direct writes need no sync"),
+            #[cfg(feature = "glommio")]
+            Self::Glommio(file) => file.sync_data().await,
         }
     }
 
@@ -133,16 +128,8 @@ impl Opened {
                 *pages = file.write_at(std::mem::take(pages), position).await?;
                 Ok(())
             }
-            Self::GlommioDirect(file) => {
-                let mut bytes = file.alloc_dma_buffer(len);
-                fill(bytes.as_bytes_mut());
-                if file.write_at(bytes, position).await? == len {
-                    Ok(())
-                } else {
-                    Err(io::ErrorKind::WriteZero.into())
-                }
-            }
-            Self::GlommioMapped(_) => unreachable!("a mapped log is synced"),
+            #[cfg(feature = "glommio")]
+            Self::Glommio(file) => file.write(len, fill, position).await,
         }
     }
 
@@ -150,8 +137,8 @@ impl Opened {
         match self {
             Self::Ring(file, _) => file.close().await,
             Self::Epoll(file, _) => file.close().await,
-            Self::GlommioMapped(file) => Ok(file.close().await?),
-            Self::GlommioDirect(file) => Ok(file.close().await?),
+            #[cfg(feature = "glommio")]
+            Self::Glommio(file) => file.close().await,
         }
     }
 }

@@ -1,13 +1,15 @@
 //! What a shard needs of its thread's executor: tasks, timers, sockets and files.
 //!
 //! The rest of this crate calls no executor directly. There are three: `palisade-ring`, with one
-//! io_uring per thread; glommio, for kernels before Linux 6.1; and tokio on epoll, for machines
-//! without io_uring. Each function uses the one that runs on the current thread.
+//! io_uring per thread; tokio on epoll, where the ring does not start; and glommio, on request and
+//! with its feature. Each function uses the one that runs on the current thread.
 
 mod choice;
 mod connection;
 mod direct_file;
 mod epoll;
+#[cfg(feature = "glommio")]
+mod glommio;
 mod kind;
 mod log_file;
 mod restrictions;

@@ -3,7 +3,9 @@
 use std::io;
 
 use bytes::BytesMut;
+#[cfg(feature = "glommio")]
 use futures_lite::{AsyncReadExt, AsyncWriteExt, io as halves};
+#[cfg(feature = "glommio")]
 use glommio::net::TcpStream;
 use tokio::{io::AsyncWriteExt as _, net::TcpStream as EpollStream};
 
@@ -11,7 +13,9 @@ use super::epoll;
 
 /// Bytes that the first read of a connection takes at most, and a later one. A connection takes
 /// little memory until it is accepted.
+#[cfg(feature = "glommio")]
 const FIRST_READ_BYTES: usize = 512;
+#[cfg(feature = "glommio")]
 const READ_BYTES: usize = 64 * 1024;
 
 /// The receiving side of a socket.
@@ -19,6 +23,7 @@ const READ_BYTES: usize = 64 * 1024;
 pub(super) enum SocketReader {
     Ring(palisade_ring::ReadHalf),
     /// With the memory for a read, which doubles with each read up to [`READ_BYTES`].
+    #[cfg(feature = "glommio")]
     Glommio(halves::ReadHalf<TcpStream>, Vec<u8>),
     Epoll(tokio::io::ReadHalf<EpollStream>),
 }
@@ -27,6 +32,7 @@ pub(super) enum SocketReader {
 #[derive(Debug)]
 pub(super) enum SocketWriter {
     Ring(palisade_ring::WriteHalf),
+    #[cfg(feature = "glommio")]
     Glommio(halves::WriteHalf<TcpStream>),
     Epoll(tokio::io::WriteHalf<EpollStream>),
 }
@@ -37,6 +43,7 @@ impl SocketReader {
     pub(super) async fn read(&mut self, into: &mut BytesMut) -> io::Result<usize> {
         match self {
             Self::Ring(half) => half.read(into).await,
+            #[cfg(feature = "glommio")]
             Self::Glommio(half, scratch) => {
                 let len = (2 * scratch.len()).clamp(FIRST_READ_BYTES, READ_BYTES);
                 scratch.resize(len, 0);
@@ -52,7 +59,9 @@ impl SocketReader {
     pub(super) async fn into_unread(self) -> BytesMut {
         match self {
             Self::Ring(half) => half.into_unread().await,
-            Self::Glommio(..) | Self::Epoll(_) => BytesMut::new(),
+            #[cfg(feature = "glommio")]
+            Self::Glommio(..) => BytesMut::new(),
+            Self::Epoll(_) => BytesMut::new(),
         }
     }
 }
@@ -62,6 +71,7 @@ impl SocketWriter {
     pub(super) async fn write_all(&mut self, bytes: BytesMut) -> (io::Result<()>, BytesMut) {
         match self {
             Self::Ring(half) => half.write_all(bytes).await,
+            #[cfg(feature = "glommio")]
             Self::Glommio(half) => (half.write_all(&bytes).await, bytes),
             Self::Epoll(half) => (half.write_all(&bytes).await, bytes),
         }

@@ -9,6 +9,7 @@ pub(crate) fn spawn(task: impl Future<Output = ()> + 'static) {
     match ExecutorKind::current() {
         ExecutorKind::Ring => palisade_ring::spawn(task),
         // In the task queue of the current task.
+        #[cfg(feature = "glommio")]
         ExecutorKind::Glommio => drop(glommio::spawn_local(task).detach()),
         ExecutorKind::Epoll => drop(tokio::task::spawn_local(task)),
     }
@@ -24,6 +25,7 @@ pub(crate) fn kernel_entries() -> u64 {
 pub(crate) async fn sleep(time: Duration) {
     match ExecutorKind::current() {
         ExecutorKind::Ring => palisade_ring::sleep(time).await,
+        #[cfg(feature = "glommio")]
         ExecutorKind::Glommio => glommio::timer::sleep(time).await,
         ExecutorKind::Epoll => epoll::sleep(time).await,
     }
@@ -34,6 +36,7 @@ pub(crate) async fn sleep(time: Duration) {
 pub(crate) async fn yield_now() {
     match ExecutorKind::current() {
         ExecutorKind::Ring => palisade_ring::yield_now().await,
+        #[cfg(feature = "glommio")]
         ExecutorKind::Glommio => glommio::executor().yield_task_queue_now().await,
         ExecutorKind::Epoll => tokio::task::yield_now().await,
     }

@@ -2,7 +2,8 @@
 
 use std::{io, net::SocketAddr, os::fd::AsRawFd, time::Duration};
 
-use futures_lite::{FutureExt, io as halves};
+use futures_lite::FutureExt;
+#[cfg(feature = "glommio")]
 use glommio::net::{TcpListener as GlommioListener, TcpStream};
 use tokio::net::TcpStream as EpollStream;
 
@@ -18,6 +19,7 @@ use super::{
 #[derive(Debug)]
 pub(crate) enum TcpListener {
     Ring(palisade_ring::TcpListener),
+    #[cfg(feature = "glommio")]
     Glommio(GlommioListener),
     Epoll(tokio::net::TcpListener),
 }
@@ -26,6 +28,7 @@ impl TcpListener {
     pub(crate) fn bind(address: SocketAddr) -> io::Result<Self> {
         match ExecutorKind::current() {
             ExecutorKind::Ring => palisade_ring::TcpListener::bind(address).map(Self::Ring),
+            #[cfg(feature = "glommio")]
             ExecutorKind::Glommio => Ok(Self::Glommio(GlommioListener::bind(address)?)),
             ExecutorKind::Epoll => epoll::listen(address).map(Self::Epoll),
         }
@@ -34,6 +37,7 @@ impl TcpListener {
     pub(crate) async fn accept(&self) -> io::Result<Connection> {
         match self {
             Self::Ring(listener) => listener.accept().await.map(of_ring),
+            #[cfg(feature = "glommio")]
             Self::Glommio(listener) => Ok(of_glommio(listener.accept().await?)),
             Self::Epoll(listener) => Ok(of_epoll(listener.accept().await?.0)),
         }
@@ -50,6 +54,7 @@ pub(crate) async fn connect(address: SocketAddr, limit: Duration) -> io::Result<
         ExecutorKind::Ring => {
             async { palisade_ring::connect(address).await.map(of_ring) }.or(timeout).await
         }
+        #[cfg(feature = "glommio")]
         ExecutorKind::Glommio => Ok(of_glommio(TcpStream::connect_timeout(address, limit).await?)),
         ExecutorKind::Epoll => {
             async { EpollStream::connect(address).await.map(of_epoll) }.or(timeout).await
@@ -62,9 +67,10 @@ fn of_ring((reader, writer): (palisade_ring::ReadHalf, palisade_ring::WriteHalf)
     Connection::new(SocketReader::Ring(reader), SocketWriter::Ring(writer), descriptor)
 }
 
+#[cfg(feature = "glommio")]
 fn of_glommio(stream: TcpStream) -> Connection {
     let descriptor = stream.as_raw_fd();
-    let (reader, writer) = halves::split(stream);
+    let (reader, writer) = futures_lite::io::split(stream);
     let reader = SocketReader::Glommio(reader, Vec::new());
     Connection::new(reader, SocketWriter::Glommio(writer), descriptor)
 }

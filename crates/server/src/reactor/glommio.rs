@@ -1,0 +1,91 @@
+//! Starts the executor glommio, and syncs the files of a log with it.
+
+use std::{io, path::Path, time::Duration};
+
+use glommio::{
+    Latency, LocalExecutorBuilder, Shares,
+    io::{BufferedFile, DmaFile, OpenOptions},
+};
+use palisade_wal::Backend;
+use rustix::process::{Resource, getrlimit};
+
+/// Preempt timer of glommio. It is set so high that it never fires.
+///
+/// HAZARD: glommio can sleep with runnable tasks. If an executor loses its core for longer
+/// than its preempt timer just before it runs its tasks, it runs none, concludes that none is
+/// runnable, and sleeps until an event wakes it. If no further event comes, it sleeps for ever.
+/// This was seen at a start, and under load on a machine with fewer cores than threads.
+///
+/// The timer is not needed here: completions of tasks of a latency class arrive in a ring that
+/// interrupts long runs, and no task here runs long.
+const PREEMPT_TIMER: Duration = Duration::from_secs(3600);
+
+/// Memory that glommio registers for its rings, in bytes. The log does not use it.
+const RING_MEMORY_BYTES: usize = 1 << 20;
+
+/// The lowest limit of locked memory that glommio accepts, in bytes.
+const MIN_LOCKED_BYTES: u64 = 512 * 1024;
+
+/// Runs a task and all that it spawns on the current thread, until the task ends.
+pub(super) fn run<T: 'static>(main: impl Future<Output = T> + 'static) -> io::Result<T> {
+    // Glommio checks this too, but its error has neither a number nor a readable text.
+    if getrlimit(Resource::Memlock).current.is_some_and(|bytes| bytes < MIN_LOCKED_BYTES) {
+        return Err(io::Error::from_raw_os_error(libc::ENOMEM));
+    }
+    let builder = LocalExecutorBuilder::default().preempt_timer(PREEMPT_TIMER);
+    Ok(builder.io_memory(RING_MEMORY_BYTES).make()?.run(async {
+        // In the default latency class, tasks run late when the executor is busy.
+        let latency = Latency::Matters(PREEMPT_TIMER);
+        let tasks = glommio::executor().create_task_queue(Shares::Static(1000), latency, "shard");
+        glommio::spawn_local_into(main, tasks).expect("the task queue was made just now").await
+    }))
+}
+
+/// A segment of a log.
+#[derive(Debug)]
+pub(super) enum File {
+    Mapped(BufferedFile),
+    Direct(DmaFile),
+}
+
+impl File {
+    pub(super) async fn open(path: &Path, backend: Backend) -> io::Result<Self> {
+        Ok(match backend {
+            Backend::Mapped => Self::Mapped(BufferedFile::open(path).await?),
+            Backend::Direct => {
+                let mut options = OpenOptions::new();
+                options.read(true).write(true).custom_flags(libc::O_DSYNC);
+                Self::Direct(options.dma_open(path).await?)
+            }
+        })
+    }
+
+    pub(super) async fn sync_data(&self) -> io::Result<()> {
+        let Self::Mapped(file) = self else { unreachable!("direct writes need no sync") };
+        Ok(file.fdatasync().await?)
+    }
+
+    /// Writes `len` bytes, which `fill` copies, at a position.
+    pub(super) async fn write(
+        &self,
+        len: usize,
+        fill: impl FnOnce(&mut [u8]),
+        position: u64,
+    ) -> io::Result<()> {
+        let Self::Direct(file) = self else { unreachable!("a mapped log is synced") };
+        let mut bytes = file.alloc_dma_buffer(len);
+        fill(bytes.as_bytes_mut());
+        if file.write_at(bytes, position).await? == len {
+            Ok(())
+        } else {
+            Err(io::ErrorKind::WriteZero.into())
+        }
+    }
+
+    pub(super) async fn close(self) -> io::Result<()> {
+        match self {
+            Self::Mapped(file) => Ok(file.close().await?),
+            Self::Direct(file) => Ok(file.close().await?),
+        }
+    }
+}
