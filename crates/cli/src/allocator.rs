@@ -8,11 +8,9 @@ use tikv_jemallocator::Jemalloc;
 #[global_allocator]
 static ALLOCATOR: Jemalloc = Jemalloc;
 
-/// Gives values slabs of 16 pages. Random overwrites free one value in each of many slabs, and
-/// jemalloc keeps those slabs in a heap. With small slabs, nearly every put searches that heap.
-/// The variable `_RJEM_MALLOC_CONF` overrides this.
+/// The variable `_RJEM_MALLOC_CONF` overrides these settings.
 // SAFETY: jemalloc defines this symbol weakly, as a pointer to a string that ends with a zero byte.
-// A reference to an array has that layout, and no other crate of the program defines the symbol.
+// A reference to its first byte has that layout, and no other crate defines the symbol.
 #[allow(unsafe_code, reason = "jemalloc reads its settings before `main`")]
 #[unsafe(export_name = "_rjem_malloc_conf")]
-static SETTINGS: &[u8; 22] = b"slab_sizes:64-4096:16\0";
+static SETTINGS: &u8 = &palisade_server::JEMALLOC_SETTINGS.to_bytes_with_nul()[0];

@@ -29,6 +29,7 @@ mod reactor;
 mod reaper;
 mod secrets;
 mod shard_command;
+mod shard_config;
 mod signal;
 mod stop_signals;
 mod tables;
@@ -46,6 +47,7 @@ pub use config::{
     HttpConfig, ListenConfig, LogBackend, LogConfig, MAX_SHARDS, ModeConfig, NodeConfig,
     PORT_DISTANCE, TlsConfig, TlsMode, new_cluster_id,
 };
+pub use memory::JEMALLOC_SETTINGS;
 pub use net::network::ListenError;
 pub use node::{StartError, run};
 pub use palisade_shard::Compression;

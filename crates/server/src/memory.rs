@@ -1,8 +1,12 @@
-//! How much memory a node may use.
+//! How much memory a node may use, and how it is allocated.
 
-use std::{fs, path::Path};
+use std::{ffi::CStr, fs, path::Path};
 
 use rustix::system::sysinfo;
+
+/// Gives values slabs of 16 pages. Random overwrites free one value in each of many slabs, and
+/// jemalloc keeps those slabs in a heap. With small slabs, nearly every put searches that heap.
+pub const JEMALLOC_SETTINGS: &CStr = c"slab_sizes:64-4096:16";
 
 /// Where control groups are.
 const CGROUP_ROOT: &str = "/sys/fs/cgroup";

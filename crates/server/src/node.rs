@@ -15,11 +15,7 @@ use std::{
 use palisade_clock::{Interval, MAX_COMMIT_LEAD_US, Timestamp};
 use palisade_control::{Shape, ShapeChanged};
 use palisade_replication::Planted;
-use palisade_shard::{
-    COMPARE_ENTRIES, IDLE_US, Input, LOG_RESERVE_BYTES, MEMORY_RETENTION_US, RecoveryError,
-    Replayed, Runtime, SNAPSHOT_PART_BYTES, ShardConfig, ShardError, TICK_US, TURN_WORK,
-    TableFormat,
-};
+use palisade_shard::{Input, RecoveryError, Replayed, Runtime, ShardError, TICK_US};
 use palisade_sync::{Receiver, Sender, Watermark, mailbox};
 use palisade_timekeeping::TimeConfig;
 use palisade_wal::{DataDir, DataDirError, Log, Owner, WalError};
@@ -515,34 +511,9 @@ async fn run_shard(start: ShardThread) -> Result<(), StartError> {
         }
     };
 
-    let now = clock.now();
-    let shard_config = ShardConfig {
-        at,
-        cluster_id: config.cluster_id,
-        nodes: config.client_addresses_with(shape.bootstrap.shards),
-        shape: Some(shape.clone()),
-        max_offset_us: config.clock.max_offset_us,
-        round_trip_us: u64::from(config.peer_round_trip_ms) * 1_000,
-        max_snapshot_age_us: config.max_snapshot_age_us(shape),
-        memory_retention_us: MEMORY_RETENTION_US,
-        history_us: config.history_us(shape),
-        history_limit_bytes: config.history_limit_bytes(),
-        rebuild_after_us: config.rebuild_after_us(),
-        thresholds: config.thresholds(),
-        random_seed: now.wall.latest_us ^ (u64::from(at.node.0) << 32) ^ (u64::from(shard.0) << 48),
-        checkpoint_bytes: config.log.checkpoint_bytes,
-        log_reserve_bytes: LOG_RESERVE_BYTES,
-        snapshot_part_bytes: SNAPSHOT_PART_BYTES,
-        tables: TableFormat::new(config.log.compression, data_dir.cipher().is_some()),
-        is_encrypted: data_dir.cipher().is_some(),
-        max_message_bytes: palisade_replication::raft::DEFAULT_MESSAGE_BYTES,
-        memory_bytes: config.shard_memory_bytes(),
-        compare_entries: COMPARE_ENTRIES,
-        scrub_us: config.scrub_us(),
-        idle_us: IDLE_US,
-        turn_work: TURN_WORK,
-        planted: config.planted(),
-    };
+    let seed =
+        clock.now().wall.latest_us ^ (u64::from(at.node.0) << 32) ^ (u64::from(shard.0) << 48);
+    let shard_config = config.shard_config(shard, shape, data_dir.cipher().is_some(), seed);
     let peers: BTreeMap<PeerAddress, Rc<Outbound>> = config
         .nodes
         .iter()

@@ -271,6 +271,11 @@ impl<I: Send + 'static> TableFile<I> {
         }
     }
 
+    /// Returns true while the file grows, shrinks or is synced.
+    pub fn is_busy(&self) -> bool {
+        self.is_growing() || self.size().is_shrinking || self.done.durable_writes() < self.syncing
+    }
+
     fn is_growing(&self) -> bool {
         self.done.ended_growths() < self.growths
     }

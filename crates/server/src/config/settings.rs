@@ -490,7 +490,8 @@ impl Config {
         limit_bytes / u64::from(self.shards)
     }
 
-    pub(crate) fn log_options(&self, shard: ShardId) -> LogOptions {
+    /// Returns the options of a shard's log.
+    pub fn log_options(&self, shard: ShardId) -> LogOptions {
         LogOptions {
             cluster_id: self.cluster_id,
             node: self.node.0,

@@ -1,0 +1,129 @@
+//! Counts the costs of one workload at one batch size, in this process.
+
+use std::{fmt, time::Duration};
+
+use clap::ValueEnum;
+use palisade::Client;
+use palisade_wire::ShardStatus;
+
+use crate::{
+    callers::Callers,
+    cluster::Cluster,
+    costs::{Costs, Count},
+    counters::{Counters, PROFILES},
+    failure::Failure,
+    workload::{Load, MAX_BATCH, Workload},
+};
+
+/// Operations between two looks at the flushes.
+const STRETCH_OPERATIONS: usize = 4 * MAX_BATCH;
+
+/// The length of a run that does not wait for a flush, and the limit of one that does.
+const FIXED_OPERATIONS: usize = 16 * STRETCH_OPERATIONS;
+const MAX_OPERATIONS: usize = 1 << 20;
+
+/// Virtual time in which the leaders spread over the nodes.
+const SETTLING: Duration = Duration::from_secs(30);
+
+/// A workload with a batch size, written as `put/64`.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Case {
+    pub(crate) workload: Workload,
+    batch: usize,
+}
+
+impl fmt::Display for Case {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let workload = self.workload.to_possible_value().expect("none is hidden");
+        write!(f, "{}/{}", workload.get_name(), self.batch)
+    }
+}
+
+impl Case {
+    pub(crate) fn all() -> impl Iterator<Item = Self> {
+        let of = |&workload| [1, MAX_BATCH].map(|batch| Self { workload, batch });
+        Workload::value_variants().iter().flat_map(of)
+    }
+
+    /// Returns the costs of one operation. The working directory takes the data.
+    pub(crate) fn count(self) -> Result<Costs, Failure> {
+        if self.workload == Workload::EmbeddedPut {
+            return palisade_client::block_on(async {
+                self.count_on(palisade::open("file:data").await?).await
+            });
+        }
+        let mut cluster = Cluster::start(self.workload.ranges())?;
+        let addresses = cluster.addresses.clone();
+        cluster.run(async {
+            let db = Client::connect_local(&addresses, Default::default()).await?;
+            tokio::time::sleep(SETTLING).await;
+            self.count_on(db).await
+        })
+    }
+
+    async fn count_on(self, db: Client) -> Result<Costs, Failure> {
+        let load = Load::prepare(self.workload, self.batch, db.clone()).await?;
+        db.compact().await?;
+        let first = shards(&db).await?;
+        let before = Counters::read(PROFILES[0])?;
+        let operations = self.run(&db, &load, &first).await?;
+        let after = Counters::read(PROFILES[1])?;
+        let last = shards(&db).await?;
+        let rise = |of: fn(&ShardStatus) -> u64| {
+            last.iter().map(of).sum::<u64>() - first.iter().map(of).sum::<u64>()
+        };
+        let totals = [
+            (Count::Instructions, after.instructions()? - before.instructions()?),
+            (Count::Allocations, after.allocations - before.allocations),
+            (Count::CopiedBytes, after.copied_bytes - before.copied_bytes),
+            (Count::LogEntries, rise(|shard| shard.log_entries)),
+            (Count::LogBytes, rise(|shard| shard.log_bytes)),
+            (Count::Messages, rise(|shard| shard.messages_sent)),
+            (Count::Requests, rise(|shard| shard.requests)),
+        ];
+        Ok(Costs::per_operation(totals, operations))
+    }
+
+    /// Runs batches, and returns the number of operations.
+    ///
+    /// Writes to one range run from one flush to the next, so their share of it does not depend on
+    /// the length of the run. Several ranges would take minutes for that, so they are compacted.
+    async fn run(self, db: &Client, load: &Load, first: &[ShardStatus]) -> Result<usize, Failure> {
+        let (workload, mut callers) = (self.workload, Callers::new(load, self.batch));
+        let mut run_stretch = async || {
+            for _ in 0..STRETCH_OPERATIONS / self.batch {
+                if workload == Workload::EmbeddedPut && self.batch > 1 {
+                    load.put_together().await?;
+                } else {
+                    callers.run_batch().await?;
+                }
+            }
+            Ok::<_, Failure>(())
+        };
+        if workload.writes() && workload.ranges() == 1 {
+            for operations in (STRETCH_OPERATIONS..MAX_OPERATIONS).step_by(STRETCH_OPERATIONS) {
+                run_stretch().await?;
+                if first.iter().zip(&shards(db).await?).all(has_flushed) {
+                    return Ok(operations);
+                }
+            }
+            return Err(format!("{MAX_OPERATIONS} operations have caused no flush").into());
+        }
+        for _ in 0..FIXED_OPERATIONS / STRETCH_OPERATIONS {
+            run_stretch().await?;
+        }
+        if workload.writes() {
+            db.compact().await?;
+        }
+        Ok(FIXED_OPERATIONS)
+    }
+}
+
+/// A flush also writes the history.
+fn has_flushed((before, after): (&ShardStatus, &ShardStatus)) -> bool {
+    after.storage.flushed_bytes > before.storage.flushed_bytes
+}
+
+async fn shards(db: &Client) -> Result<Vec<ShardStatus>, Failure> {
+    Ok(db.internal().status().await?.into_iter().flat_map(|node| node.shards).collect())
+}

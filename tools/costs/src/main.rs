@@ -1,0 +1,94 @@
+//! Counts what operations cost, and compares that with their budgets: `cargo costs`.
+//!
+//! Timed runs differ by a third, so they never show a loss of 3%. These counts repeat within 1% on
+//! any load. Each case runs in a process of its own, under valgrind's cachegrind, with production's
+//! client, frames, shards and log. `docs/testing/costs.md` has the method.
+//!
+//! Left out: the kernel, cache misses, and a node's executor, quotas and clock protocol.
+#![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "drives the real machine")]
+#![allow(clippy::print_stdout, clippy::print_stderr, reason = "a program")]
+
+mod budgets;
+mod callers;
+mod case;
+mod clock;
+mod cluster;
+mod costs;
+mod counters;
+mod failure;
+mod node;
+mod report;
+mod valgrind;
+mod workload;
+
+use std::{
+    path::{Path, PathBuf},
+    process::ExitCode,
+};
+
+use clap::Parser;
+
+use crate::{
+    budgets::{Budgets, Toolchain},
+    case::Case,
+    failure::Failure,
+    workload::Workload,
+};
+
+/// Counts the costs of operations, and fails if one exceeds its budget by more than 2%
+#[derive(Debug, Parser)]
+#[command(name = "cargo costs")]
+struct Arguments {
+    /// The workloads to count [default: all]
+    workloads: Vec<Workload>,
+    /// Write the counts as the new budgets
+    #[arg(long, conflicts_with = "baseline")]
+    record: bool,
+    /// Compare with the counts of release 3 instead
+    #[arg(long)]
+    baseline: bool,
+    /// Keep the profiles of cachegrind, from before and after each run, in this directory
+    #[arg(long, value_name = "DIRECTORY")]
+    profiles: Option<PathBuf>,
+    /// Count this case in this process, which runs under cachegrind
+    #[arg(long, hide = true)]
+    case: Option<String>,
+}
+
+fn main() -> ExitCode {
+    let arguments = Arguments::parse();
+    let passed = match &arguments.case {
+        Some(name) => valgrind::count_here(name).map(|()| true),
+        None => count_and_compare(&arguments),
+    };
+    match passed.inspect_err(|error| eprintln!("error: {error}")) {
+        Ok(true) => ExitCode::SUCCESS,
+        Ok(false) | Err(_) => ExitCode::FAILURE,
+    }
+}
+
+/// Returns false if a budget is exceeded, and was not recorded again.
+fn count_and_compare(arguments: &Arguments) -> Result<bool, Failure> {
+    let Arguments { workloads, record, baseline, profiles, .. } = arguments;
+    if cfg!(debug_assertions) {
+        return Err("the budgets are for an optimized build: run `cargo costs`".into());
+    }
+    let name = if *baseline { "release-3.toml" } else { "budgets.toml" };
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(name);
+    let mut budgets = Budgets::read(&path)?;
+    if *record && !workloads.is_empty() && budgets.toolchain != Toolchain::of_this_build() {
+        return Err("the budgets are for another toolchain, so record all workloads".into());
+    }
+    let is_chosen = |case: &Case| workloads.is_empty() || workloads.contains(&case.workload);
+    let cases: Vec<_> = Case::all().filter(is_chosen).collect();
+    let counted = valgrind::count_all(&cases, profiles.as_deref())?;
+    report::print_table(&counted, &budgets);
+    if *record {
+        budgets.toolchain = Toolchain::of_this_build();
+        budgets.cases.extend(counted);
+        budgets.write(&path)?;
+        println!("\nRecorded in {}. The commit must give the reason of any rise.", path.display());
+        return Ok(true);
+    }
+    Ok(*baseline || report::print_verdicts(&counted, &budgets))
+}
