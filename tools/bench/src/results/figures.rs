@@ -37,7 +37,7 @@ pub struct Kill {
     pub suspended: bool,
 }
 
-/// A split under load. Its pause is part of [`Run::unavailable_ms`].
+/// A split under load. Its pause is part of the run's `unavailable_ms`.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Split {
     /// When it was requested, in seconds since measuring began.
