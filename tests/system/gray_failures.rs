@@ -46,7 +46,8 @@ fn node_with_slow_disk_is_left_out() {
     });
 }
 
-/// The messages of one node take 20 ms from some time on.
+/// The messages of one node take 20 ms from some time on, or more on a busy machine: a link is slow
+/// at ten times the round trip of the others.
 #[test]
 fn node_with_slow_network_leaves_its_chains_and_leads_nothing() {
     run(async {
@@ -55,9 +56,19 @@ fn node_with_slow_network_leaves_its_chains_and_leads_nothing() {
         let client = cluster.wait_until_serving().await.unwrap();
         wait_until_all_serve(&client).await;
         pause(Duration::from_secs(1)).await;
-        let (network, delay) = (cluster.network().unwrap(), Duration::from_millis(20));
-        (0..2).for_each(|peer| network.change_link(2, peer, |link| link.delay = delay));
-        wait_until_left_out(&client, NodeId(2), NodeProblem::SlowNetwork).await;
+        let (network, mut delay) = (cluster.network().unwrap(), Duration::from_millis(20));
+        let slow_down = async {
+            loop {
+                (0..2).for_each(|peer| network.change_link(2, peer, |link| link.delay = delay));
+                pause(Duration::from_secs(2)).await;
+                let usual_us = client.status().await.unwrap()[0].shards[0].fastest_round_trip_us;
+                delay = delay.max(Duration::from_micros(15 * usual_us));
+            }
+        };
+        tokio::select! {
+            () = wait_until_left_out(&client, NodeId(2), NodeProblem::SlowNetwork) => {}
+            never = slow_down => never,
+        }
         let others_are_normal =
             |shard: &ShardStatus| shard.at.node.0 == 2 || shard.slowness.is_none();
         let status = client.status().await.unwrap();
