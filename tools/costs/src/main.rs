@@ -1,7 +1,7 @@
 //! Counts what operations cost, and compares that with their budgets: `cargo costs`.
 //!
-//! Timed runs differ by a third, so they never show a loss of 3%. These counts repeat within 1% on
-//! any load. Each case runs in a process of its own, under valgrind's cachegrind, with production's
+//! Timed runs differ by a third, so they never show a loss of 3%. These counts repeat within 1%.
+//! Each case runs in a process of its own, under valgrind's cachegrind, with production's
 //! client, frames, shards and log. `docs/testing/costs.md` has the method.
 //!
 //! Left out: the kernel, cache misses, and a node's executor, quotas and clock protocol.
