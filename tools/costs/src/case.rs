@@ -1,6 +1,6 @@
 //! Counts the costs of one workload at one batch size, in this process.
 
-use std::{fmt, time::Duration};
+use std::{fmt, iter, time::Duration};
 
 use clap::ValueEnum;
 use palisade::Client;
@@ -11,6 +11,7 @@ use crate::{
     cluster::Cluster,
     costs::{Costs, Count},
     counters::{Counters, PROFILES},
+    embedded,
     failure::Failure,
     workload::{Load, MAX_BATCH, Workload},
 };
@@ -18,8 +19,7 @@ use crate::{
 /// Operations between two looks at the flushes.
 const STRETCH_OPERATIONS: usize = 4 * MAX_BATCH;
 
-/// The length of a run that does not wait for a flush, and the limit of one that does.
-const FIXED_OPERATIONS: usize = 16 * STRETCH_OPERATIONS;
+/// The limit of a run that waits for a flush.
 const MAX_OPERATIONS: usize = 1 << 20;
 
 /// Virtual time in which the leaders spread over the nodes.
@@ -49,7 +49,10 @@ impl Case {
     pub(crate) fn count(self) -> Result<Costs, Failure> {
         if self.workload == Workload::EmbeddedPut {
             return palisade_client::block_on(async {
-                self.count_on(palisade::open("file:data").await?).await
+                let db = palisade::open("file:data").await?;
+                let load = Load::prepare(self.workload, self.batch, db.clone()).await?;
+                embedded::enter_virtual_time(db.clone());
+                self.count_on(&db, &load).await
             });
         }
         let mut cluster = Cluster::start(self.workload.ranges())?;
@@ -57,18 +60,20 @@ impl Case {
         cluster.run(async {
             let db = Client::connect_local(&addresses, Default::default()).await?;
             tokio::time::sleep(SETTLING).await;
-            self.count_on(db).await
+            let load = Load::prepare(self.workload, self.batch, db.clone()).await?;
+            self.count_on(&db, &load).await
         })
     }
 
-    async fn count_on(self, db: Client) -> Result<Costs, Failure> {
-        let load = Load::prepare(self.workload, self.batch, db.clone()).await?;
-        db.compact().await?;
-        let first = shards(&db).await?;
+    async fn count_on(self, db: &Client, load: &Load) -> Result<Costs, Failure> {
+        let first = shards(db).await?;
         let before = Counters::read(PROFILES[0])?;
-        let operations = self.run(&db, &load, &first).await?;
+        let operations = self.run(db, load, &first).await?;
         let after = Counters::read(PROFILES[1])?;
-        let last = shards(&db).await?;
+        let last = shards(db).await?;
+        if self.workload.writes() && !have_flushed(&first, &last) {
+            return Err("the run has ended before a flush".into());
+        }
         let rise = |of: fn(&ShardStatus) -> u64| {
             last.iter().map(of).sum::<u64>() - first.iter().map(of).sum::<u64>()
         };
@@ -85,9 +90,6 @@ impl Case {
     }
 
     /// Runs batches, and returns the number of operations.
-    ///
-    /// Writes to one range run from one flush to the next, so their share of it does not depend on
-    /// the length of the run. Several ranges would take minutes for that, so they are compacted.
     async fn run(self, db: &Client, load: &Load, first: &[ShardStatus]) -> Result<usize, Failure> {
         let (workload, mut callers) = (self.workload, Callers::new(load, self.batch));
         let mut run_stretch = async || {
@@ -100,28 +102,29 @@ impl Case {
             }
             Ok::<_, Failure>(())
         };
-        if workload.writes() && workload.ranges() == 1 {
-            for operations in (STRETCH_OPERATIONS..MAX_OPERATIONS).step_by(STRETCH_OPERATIONS) {
+        let Some(operations) = workload.fixed_operations() else {
+            let mut operations = 0;
+            loop {
                 run_stretch().await?;
-                if first.iter().zip(&shards(db).await?).all(has_flushed) {
+                operations += STRETCH_OPERATIONS;
+                if operations >= MAX_OPERATIONS || have_flushed(first, &shards(db).await?) {
                     return Ok(operations);
                 }
             }
-            return Err(format!("{MAX_OPERATIONS} operations have caused no flush").into());
-        }
-        for _ in 0..FIXED_OPERATIONS / STRETCH_OPERATIONS {
+        };
+        for _ in 0..operations / STRETCH_OPERATIONS {
             run_stretch().await?;
         }
         if workload.writes() {
             db.compact().await?;
         }
-        Ok(FIXED_OPERATIONS)
+        Ok(operations)
     }
 }
 
-/// A flush also writes the history.
-fn has_flushed((before, after): (&ShardStatus, &ShardStatus)) -> bool {
-    after.storage.flushed_bytes > before.storage.flushed_bytes
+/// Returns true if each shard has written changed rows to SSTables. A flush also writes the history.
+fn have_flushed(before: &[ShardStatus], after: &[ShardStatus]) -> bool {
+    iter::zip(before, after).all(|(old, new)| new.storage.flushed_bytes > old.storage.flushed_bytes)
 }
 
 async fn shards(db: &Client) -> Result<Vec<ShardStatus>, Failure> {

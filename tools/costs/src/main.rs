@@ -15,6 +15,7 @@ mod clock;
 mod cluster;
 mod costs;
 mod counters;
+mod embedded;
 mod failure;
 mod node;
 mod report;

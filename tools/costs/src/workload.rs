@@ -63,6 +63,17 @@ impl Workload {
         }
     }
 
+    /// Returns the length of a run, or `None` if it lasts from one flush to the next. Several ranges
+    /// would take minutes for that. They run until each has more changes than a checkpoint's record
+    /// holds.
+    pub(crate) fn fixed_operations(self) -> Option<usize> {
+        match self {
+            Self::Get | Self::Scan | Self::TransferOverTwo => Some(4_096),
+            Self::Tpcb => Some(24_576),
+            Self::Put | Self::Transfer | Self::TypedPut | Self::EmbeddedPut => None,
+        }
+    }
+
     /// A run over several ranges ends with a compaction, which should write little more than a
     /// flush. With fewer rows, the ranges of TPC-B would be too small for SSTables.
     fn rows(self) -> usize {
@@ -98,7 +109,7 @@ pub(crate) struct Load {
 }
 
 impl Load {
-    /// Writes the rows of a workload.
+    /// Writes the rows of a workload, and compacts them.
     pub(crate) async fn prepare(
         workload: Workload,
         batch: usize,
@@ -124,6 +135,7 @@ impl Load {
             }
             _ => load.users = load.fill("user", workload.rows(), &VALUE).await?,
         }
+        load.db.compact().await?;
         Ok(load)
     }
 
