@@ -1,12 +1,7 @@
 //! Proves that the simulator's checks can fail: each fault that is planted on purpose violates an
 //! invariant, at the seed that is recorded with it.
 
-use std::{
-    iter,
-    num::NonZero,
-    sync::atomic::{AtomicUsize, Ordering},
-    thread,
-};
+use std::{num::NonZero, thread};
 
 use palisade_replication::Planted;
 use palisade_shard::{StorageFault, TestFault};
@@ -23,23 +18,17 @@ fn missed(fault: &PlantedFault) -> Option<String> {
     }
 }
 
-/// Returns the results that `missed` has for the faults. Runs it on all cores.
-fn missed_of<F: Sync, M: Send>(faults: &[F], missed: impl Fn(&F) -> Option<M> + Sync) -> Vec<M> {
-    let next = AtomicUsize::new(0);
-    let work = || {
-        let taken = iter::from_fn(|| faults.get(next.fetch_add(1, Ordering::Relaxed)));
-        taken.filter_map(&missed).collect::<Vec<_>>()
-    };
-    thread::scope(|scope| {
-        let threads = thread::available_parallelism().map_or(1, NonZero::get);
-        let parts: Vec<_> = (0..threads).map(|_| scope.spawn(work)).collect();
-        parts.into_iter().flat_map(|part| part.join().expect("runs catch panics")).collect()
-    })
-}
-
 #[test]
 fn planted_faults_are_detected_at_recorded_seeds() {
-    let all_missed = missed_of(PLANTED_FAULTS, missed);
+    let threads = thread::available_parallelism().map_or(1, NonZero::get);
+    let part = |first: usize| {
+        let faults = PLANTED_FAULTS.iter().skip(first).step_by(threads);
+        faults.filter_map(missed).collect::<Vec<_>>()
+    };
+    let all_missed: Vec<_> = thread::scope(|scope| {
+        let parts: Vec<_> = (0..threads).map(|first| scope.spawn(move || part(first))).collect();
+        parts.into_iter().flat_map(|part| part.join().expect("runs catch panics")).collect()
+    });
     assert!(
         all_missed.is_empty(),
         "run `palisade sim --planted all` for new seeds: {all_missed:#?}"
@@ -74,7 +63,7 @@ fn planted_faults_of_the_storage_are_detected() {
             (0..1_000).filter_map(|seed| simulate_storage(seed, Planted::new(*fault)).err());
         !found.any(|violation| violation.invariant.contains(invariant))
     };
-    let missed = missed_of(&faults, |fault| is_missed(fault).then_some(*fault));
+    let missed: Vec<_> = faults.into_iter().filter(is_missed).collect();
     assert!(missed.is_empty(), "missed: {missed:?}");
 }
 
