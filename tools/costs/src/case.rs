@@ -122,7 +122,7 @@ impl Case {
     }
 }
 
-/// Returns true if each shard has written changed rows to SSTables. A flush also writes the history.
+/// Returns true if each shard has written rows to SSTables. A flush also writes the history.
 fn have_flushed(before: &[ShardStatus], after: &[ShardStatus]) -> bool {
     iter::zip(before, after).all(|(old, new)| new.storage.flushed_bytes > old.storage.flushed_bytes)
 }

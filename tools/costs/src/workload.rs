@@ -63,9 +63,9 @@ impl Workload {
         }
     }
 
-    /// Returns the length of a run, or `None` if it lasts from one flush to the next. Several ranges
-    /// would take minutes for that. They run until each has more changes than a checkpoint's record
-    /// holds.
+    /// Returns the length of a run, or `None` if it lasts from one flush to the next. Several
+    /// ranges would take minutes for that. They run until each has more changes than the record of
+    /// a checkpoint holds.
     pub(crate) fn fixed_operations(self) -> Option<usize> {
         match self {
             Self::Get | Self::Scan | Self::TransferOverTwo => Some(4_096),
