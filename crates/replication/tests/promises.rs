@@ -321,7 +321,6 @@ fn promise_renewal_prevents_candidacy_after_pre_vote() {
     assert!(!stands_after_its_promise_was_renewed(Planted::default()));
 }
 
-#[cfg(feature = "planted-faults")]
 #[test]
 fn promise_renewal_is_ignored_by_planted_fault() {
     let planted = Planted::new(ProtocolFault::StandUnlooked);

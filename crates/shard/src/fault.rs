@@ -5,7 +5,7 @@ use palisade_replication::ProtocolFault;
 use palisade_storage::StorageFault;
 
 /// A guarantee that the shard breaks on purpose. Planted only in builds with the feature
-/// `planted-faults`.
+/// `planted-faults` of `palisade-base`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TestFault {
     /// A read of the newest value returns the version before it, if there is one.

@@ -288,7 +288,6 @@ fn new_hold_survives_a_restart_at_any_moment() {
     assert_eq!(restarts_that_lose_a_new_hold(&scaled(1)), 0);
 }
 
-#[cfg(feature = "planted-faults")]
 #[test]
 fn check_detects_a_checkpoint_before_the_history_of_a_hold() {
     use palisade_shard::{StorageFault, TestFault};
