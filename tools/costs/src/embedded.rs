@@ -10,7 +10,7 @@ use palisade_shard::TICK_US;
 
 use crate::clock;
 
-/// A commit reads the clock about ten times, so it takes about as long as a sync.
+/// Each commit reads the clock several times, which paces the ticks and the history.
 const READING_US: u64 = 10;
 
 /// More than a run takes in real time.
