@@ -17,12 +17,17 @@ impl Memtable {
     /// Like [`Memtable::change_at_horizon`], with a tombstone for a value that a range tombstone
     /// hides. A tombstone is dated just before its timestamp: it may stem from a range tombstone,
     /// whose transaction can still write the key. That write must be the later version.
+    ///
+    /// A tombstone without a timestamp stays so. It may be later than the range tombstone, and the
+    /// SSTables may have a row of that tombstone's transaction.
     pub(crate) fn visible_change_at_horizon(&self, number: u64) -> Option<(&[u8], Version<'_>)> {
         let (key, version) = self.change_at_horizon(number)?;
+        if version.value.is_none() && version.ts == Timestamp::ZERO {
+            return Some((key, version));
+        }
         let deleted_ts = self.range_tombstones.last_delete(key, self.horizon_ts);
         let tombstone = deleted_ts.filter(|ts| *ts > version.ts);
-        let is_dated_tombstone = version.value.is_none() && version.ts > Timestamp::ZERO;
-        let tombstone = tombstone.or(is_dated_tombstone.then_some(version.ts));
+        let tombstone = tombstone.or(version.value.is_none().then_some(version.ts));
         Some((key, tombstone.map_or(version, |ts| Version { ts: ts.previous(), value: None })))
     }
 
@@ -61,5 +66,24 @@ impl Memtable {
         if let Some(tables) = &mut self.tables {
             (tables.live, tables.stale_rows) = (live.without(self.live), 0);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A flush can write a row of a large transaction before it writes that transaction's range
+    /// tombstone. Only a tombstone without a timestamp hides this row.
+    #[test]
+    fn inherited_tombstone_is_not_dated_by_an_earlier_range_tombstone() {
+        let [span_ts, deleted_ts, horizon_ts] = [1, 2, 3].map(Timestamp::from_physical_us);
+        let mut memtable = Memtable::in_tables(LiveData::default());
+        memtable.inherit(RecentWrite::DeletedSpan(span_ts, &("a".into(), None)), horizon_ts);
+        let tombstone = Version { ts: deleted_ts, value: None };
+        memtable.inherit(RecentWrite::Key(b"b", tombstone), horizon_ts);
+        memtable.end_inheritance(horizon_ts, horizon_ts, LiveData::default());
+        let undated = Version { ts: Timestamp::ZERO, value: None };
+        assert_eq!(memtable.visible_change_at_horizon(0), Some((&b"b"[..], undated)));
     }
 }
