@@ -28,6 +28,7 @@ mod dropped_futures;
 mod durability;
 mod embedded;
 mod embedded_ranges;
+mod embedded_time;
 mod encryption;
 mod executors;
 mod expiry;

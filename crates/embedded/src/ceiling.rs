@@ -4,10 +4,15 @@
 //! clock is set back over a restart, a commit could otherwise land below one of them. A thread
 //! keeps the ceiling up to a second ahead while timestamps are handed out. A close lowers it to
 //! the present. After a crash, the next open pauses until the wall clock has reached it.
+//!
+//! The same thread records the [offset](crate::clock_offset) of the clock whenever that changes.
 
 use std::{
     io,
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicI64, Ordering::Relaxed},
+    },
     thread::{self, JoinHandle},
     time::Duration,
 };
@@ -19,6 +24,7 @@ use palisade_wal::{ClockMark, DataDir};
 
 use crate::{
     clock::Clock,
+    clock_offset::ClockOffset,
     messages::{Message, Neighbours},
 };
 
@@ -28,7 +34,6 @@ const FIRST_LEAD_US: u64 = 50_000;
 /// The ceiling of all shards. Dropping it records the last one.
 pub(crate) struct Ceiling {
     shared: Arc<Shared>,
-    clock: Clock,
     opened_us: u64,
     /// `None` only during drop.
     thread: Option<JoinHandle<()>>,
@@ -37,6 +42,9 @@ pub(crate) struct Ceiling {
 struct Shared {
     directory: Arc<DataDir>,
     limit_us: DurableLimit,
+    clock: Clock,
+    /// [`ClockOffset::ahead_us`] of the directory.
+    recorded_ahead_us: AtomicI64,
 }
 
 impl Ceiling {
@@ -45,6 +53,7 @@ impl Ceiling {
     pub(crate) fn start(
         directory: Arc<DataDir>,
         clock: &mut Clock,
+        recorded: ClockOffset,
         shards: Neighbours,
     ) -> io::Result<Self> {
         let ceiling_us = directory.clock().ceiling_us;
@@ -54,11 +63,14 @@ impl Ceiling {
             thread::sleep(Duration::from_micros(ahead_us));
         }
         clock.move_beyond(Timestamp::from_physical_us(ceiling_us));
-        let shared = Arc::new(Shared { directory, limit_us: DurableLimit::new(ceiling_us) });
+        let (limit_us, recorded_ahead_us) =
+            (DurableLimit::new(ceiling_us), recorded.ahead_us().into());
+        let shared = Arc::new(Shared { directory, limit_us, clock: *clock, recorded_ahead_us });
+        shared.record_offset();
         let raising = shared.clone();
         let thread = thread::Builder::new().name("palisade-clock".to_owned());
         let thread = Some(thread.spawn(move || raising.raise_until_closed(&shards))?);
-        Ok(Self { shared, clock: *clock, opened_us: clock.now().wall.latest_us, thread })
+        Ok(Self { shared, opened_us: clock.now().wall.latest_us, thread })
     }
 
     /// Returns the highest timestamp that may be handed out.
@@ -73,7 +85,14 @@ impl Ceiling {
         let lead_us = us.saturating_sub(self.opened_us).clamp(FIRST_LEAD_US, CEILING_LEAD_US);
         if ts > Timestamp::ZERO && us + lead_us / 2 > limit_us.wanted() {
             // One write then covers all reads of the past.
-            limit_us.want(us.max(self.clock.now().wall.latest_us) + lead_us);
+            limit_us.want(us.max(self.shared.now_us()) + lead_us);
+        }
+    }
+
+    /// Has the thread record a step of the wall clock, although no timestamp is handed out.
+    pub(crate) fn check_wall_clock(&self) {
+        if self.shared.unrecorded_offset().is_some() {
+            self.shared.limit_us.want(self.shared.limit_us.wanted() + 1);
         }
     }
 }
@@ -81,7 +100,29 @@ impl Ceiling {
 impl Shared {
     fn raise_until_closed(&self, shards: &Neighbours) {
         let wake = || shards.all().for_each(|shard| shards.send(shard, Message::CeilingRaised));
-        self.limit_us.raise_until_closed(|ceiling_us| self.record(ceiling_us), wake);
+        let record = |ceiling_us| {
+            self.record_offset();
+            self.record(ceiling_us);
+        };
+        self.limit_us.raise_until_closed(record, wake);
+    }
+
+    fn now_us(&self) -> u64 {
+        self.clock.now().wall.latest_us
+    }
+
+    fn unrecorded_offset(&self) -> Option<ClockOffset> {
+        let offset = ClockOffset::measure(self.clock);
+        offset.differs_from(self.recorded_ahead_us.load(Relaxed)).then_some(offset)
+    }
+
+    /// A full disk must still serve, so a failed write is left to the next check.
+    fn record_offset(&self) {
+        if let Some(offset) = self.unrecorded_offset()
+            && offset.write(&self.directory).is_ok()
+        {
+            self.recorded_ahead_us.store(offset.ahead_us(), Relaxed);
+        }
     }
 
     fn record(&self, ceiling_us: u64) {
@@ -99,7 +140,8 @@ impl Drop for Ceiling {
             // Fails only after a panic of the thread, which has reported itself.
             let _ = thread.join();
         }
-        let now_us = self.clock.now().wall.latest_us;
+        self.shared.record_offset();
+        let now_us = self.shared.now_us();
         if now_us < self.shared.limit_us.durable() {
             self.shared.record(now_us);
         }

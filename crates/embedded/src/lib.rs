@@ -25,8 +25,8 @@
 //! - A database with one shard has one range. With more, shard 0 sends each change of the range map
 //!   to the others, in order.
 //!
-//! All shards have the same clock. It reads the machine's wall clock once, when the database opens,
-//! and then follows the monotonic clock. It starts above every timestamp that was handed out. No
+//! All shards have the same clock. It follows the boot clock while the database is open, and the
+//! wall clock's advance while it is closed. It starts above every timestamp that was handed out. No
 //! other clock can differ from it, so commits do not wait for uncertainty.
 //!
 //! Left out: replicas, and another number of shards for an existing database.
@@ -37,6 +37,7 @@
 
 mod ceiling;
 mod clock;
+mod clock_offset;
 mod database;
 mod drawn_reads;
 mod error;

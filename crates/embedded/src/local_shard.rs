@@ -20,7 +20,7 @@ use palisade_wire::{
 
 use crate::{
     ceiling::Ceiling,
-    clock::Clock,
+    clock::{Clock, deadline_us},
     drawn_reads::DrawnReads,
     first_reads::FirstReads,
     log::{EmbeddedLog, PendingSync},
@@ -296,8 +296,8 @@ impl LocalShard {
     /// Passes a call to the shard.
     pub(crate) fn start(&mut self, id: u64, command: Command, replies: &mut Replies) {
         let Command { call, deadline, timeout_us, is_restore } = command;
-        let (id, deadline_us) = (CallId(id), self.clock.monotonic_us(deadline));
         let now = self.clock.now();
+        let (id, deadline_us) = (CallId(id), deadline_us(deadline, now));
         if self.only_range.is_none() {
             self.first_reads.start(id, &call, now);
         }
@@ -341,6 +341,7 @@ impl LocalShard {
             // The router of the first shard sends them to all shards.
             if self.at.shard == ShardId(0) {
                 client.renewals().for_each(|renewal| self.step(renewal, now_us, replies));
+                self.ceiling.iter().for_each(|ceiling| ceiling.check_wall_clock());
             }
             if let Some(renewal) = self.first_reads.renewal() {
                 self.step(renewal, now_us, replies);

@@ -6,7 +6,7 @@ use palisade_client::{
     ClientState,
     routing::{FIRST_WINDOW, Router, RouterConfig, fresh_session},
 };
-use palisade_clock::Timestamp;
+use palisade_clock::{Timestamp, read_wall_us};
 use palisade_control::{NodeAddress, RangeMap, Topology};
 use palisade_replication::{Planted, raft};
 use palisade_shard::{
@@ -19,6 +19,7 @@ use palisade_wire::{ClusterVersion, NodeId, PeerAddress, ShardId};
 use crate::{
     ceiling::Ceiling,
     clock::Clock,
+    clock_offset::ClockOffset,
     error::OpenError,
     local_shard::{LocalRuntime, LocalShard},
     log::{EmbeddedLog, StorageOptions},
@@ -88,7 +89,8 @@ pub(crate) fn recover_machines(
     let (node, newest) = (NodeId(owner.node), ClusterVersion::NEWEST);
     let ranges = sharding.first_map(node);
     let addresses = (0..shards).map(|shard| PeerAddress { node, shard: ShardId(shard) });
-    let mut clock = Clock::new();
+    let offset = directory.map(ClockOffset::read).transpose()?.unwrap_or_default();
+    let mut clock = Clock::starting_at(offset.time_at(read_wall_us()));
     let mut runtimes = Vec::new();
     for at in addresses.clone() {
         let directory = lock.clone().map(|lock| (lock, owner));
@@ -109,8 +111,8 @@ pub(crate) fn recover_machines(
     // All shards use the same clock, so a snapshot includes what was acknowledged before, in each.
     runtimes.iter().for_each(|runtime| clock.move_beyond(runtime.shard().logged_ts()));
     let (neighbours, mut machines) = (Neighbours::new(shards), Vec::new());
-    let ceiling = lock.clone().map(|lock| Ceiling::start(lock, &mut clock, neighbours.clone()));
-    let ceiling = ceiling.transpose().map_err(OpenError::Thread)?.map(Arc::new);
+    let start = |lock| Ceiling::start(lock, &mut clock, offset, neighbours.clone());
+    let ceiling = lock.clone().map(start).transpose().map_err(OpenError::Thread)?.map(Arc::new);
     // An idle shard must still report its load.
     let quiet_tick_us = options.thresholds.report_us / 2;
     // Shard 0 replays range 0 first, so the others begin with the latest map.

@@ -21,7 +21,8 @@
 // The fields are in the order of `Field` in machine.rs. Other libraries may call this one before
 // its constructor has run, and then find a healthy machine.
 static struct {
-    _Atomic int64_t has_faulty_disk, clock_offset_us, drift_ppm, sync_delay_us, is_disk_full;
+    _Atomic int64_t has_faulty_disk, clock_offset_us, suspended_us, drift_ppm;
+    _Atomic int64_t sync_delay_us, is_disk_full;
     _Atomic int64_t offset_readings, delayed_syncs, refused_writes;
 } healthy, *machine = &healthy;
 
@@ -63,6 +64,7 @@ __attribute__((constructor)) static void attach(void) {
 int clock_gettime(clockid_t clock, struct timespec *time) {
     int result = read_clock ? read_clock(clock, time) : syscall(SYS_clock_gettime, clock, time);
     int64_t offset_us = clock == CLOCK_REALTIME ? machine->clock_offset_us : 0;
+    if (clock == CLOCK_REALTIME || clock == CLOCK_BOOTTIME) offset_us += machine->suspended_us;
     int64_t drift_ppm = clock == CLOCK_MONOTONIC_RAW ? machine->drift_ppm : 0;
     if (result != 0 || (offset_us == 0 && drift_ppm == 0)) return result;
     if (offset_us != 0) machine->offset_readings++;

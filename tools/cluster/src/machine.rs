@@ -8,6 +8,7 @@
 //! fault has reached the process.
 
 use std::{
+    env,
     fs::File,
     io::{self, Write},
     os::{fd::AsRawFd, unix::fs::FileExt},
@@ -24,6 +25,7 @@ const LIBRARY: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/machine.so"));
 enum Field {
     HasFaultyDisk,
     ClockOffsetUs,
+    SuspendedUs,
     DriftPpm,
     SyncDelayUs,
     IsDiskFull,
@@ -76,6 +78,19 @@ impl FaultyMachine {
         Ok(Self { library: file_with(LIBRARY)?, fields: file_with(&[0; FIELDS * FIELD_BYTES])? })
     }
 
+    /// Returns the machine on which this process runs, or `None` if that is the real one.
+    ///
+    /// # Errors
+    ///
+    /// Returns the kernel's error if the process that has created the machine has ended.
+    pub fn of_this_process() -> io::Result<Option<Self>> {
+        let Some(path) = env::var_os("PALISADE_MACHINE") else { return Ok(None) };
+        Ok(Some(Self {
+            fields: File::options().read(true).write(true).open(path)?,
+            ..Self::new()?
+        }))
+    }
+
     pub(crate) fn with_faulty_disk() -> io::Result<Self> {
         Self::new().inspect(|machine| machine.set(Field::HasFaultyDisk, 1))
     }
@@ -89,6 +104,13 @@ impl FaultyMachine {
     /// Steps the wall clock, so that it is this far ahead of the true one.
     pub fn set_clock_offset_us(&self, offset_us: i64) {
         self.set(Field::ClockOffsetUs, offset_us);
+    }
+
+    /// Advances the wall clock and the boot clock at once, as a suspension of the machine does.
+    pub fn suspend(&self, duration: Duration) {
+        let duration_us = duration.as_micros().try_into().unwrap_or(i64::MAX);
+        let total_us = self.get(Field::SuspendedUs).cast_signed().saturating_add(duration_us);
+        self.set(Field::SuspendedUs, total_us);
     }
 
     /// Makes the oscillator (`CLOCK_MONOTONIC_RAW`) fast, as if it had been since the boot. That
@@ -131,10 +153,7 @@ impl FaultyMachine {
 
 #[cfg(test)]
 mod tests {
-    use std::{
-        env,
-        time::{Instant, SystemTime},
-    };
+    use std::time::{Instant, SystemTime};
 
     use rustix::fs::{FallocateFlags, fallocate};
 
@@ -143,15 +162,14 @@ mod tests {
     /// Runs itself again on the machine, and changes the faults from there.
     #[test]
     fn faults_begin_and_end_in_a_running_process() {
-        let mut machine = FaultyMachine::with_faulty_disk().unwrap();
-        let Some(fields) = env::var_os("PALISADE_MACHINE") else {
+        let Some(machine) = FaultyMachine::of_this_process().unwrap() else {
+            let machine = FaultyMachine::with_faulty_disk().unwrap();
             let mut this = process::Command::new(env::current_exe().unwrap());
             let output = this.arg("machine::tests").envs(machine.environment()).output().unwrap();
             assert!(output.status.success(), "{output:?}");
             let once = FaultHits { offset_readings: 1, delayed_syncs: 1, refused_writes: 1 };
             return assert_eq!(machine.hits(), once);
         };
-        machine.fields = File::options().write(true).open(fields).unwrap();
 
         machine.set_clock_offset_us(-3_600_000_000);
         let stepped = SystemTime::now();
