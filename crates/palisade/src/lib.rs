@@ -124,6 +124,7 @@ mod embedded;
 mod error;
 #[cfg(feature = "mergeable")]
 pub mod mergeable;
+mod names;
 mod open;
 #[cfg(feature = "recipes")]
 pub mod recipes;

@@ -102,16 +102,19 @@ impl<'a> Intake<'a> {
 /// Begins a new stage, and deletes an earlier one that is not published.
 async fn claim(store: &Store) -> Result<Stage, Error> {
     let layout = &store.layout;
-    let mut found = store.client.get(&layout.stage).await?.map(|row| row.value);
-    if let Some(earlier) = Stage::published(layout, found.as_deref())? {
-        drain(store, earlier).await?;
-        found = None;
+    let found = store.client.get(&layout.stage).await?;
+    let mut earlier = found.map(|row| Stage::decode(layout, &row.value)).transpose()?;
+    if let Some(published) = earlier.take_if(|earlier| earlier.is_published) {
+        drain(store, published).await?;
     }
-    let stage = Stage { id: random_bytes()?, is_published: false };
-    let commit = Commit::new()
-        .expect(&layout.stage, found.map_or(Expected::Absent, Expected::Value))
-        .put(&layout.stage, stage.encode())
-        .delete_span(layout.staged.all());
+    let stage = Stage::new(random_bytes()?);
+    let commit = Commit::new().put(&layout.stage, stage.encode());
+    let commit = match earlier {
+        Some(earlier) => commit
+            .expect(&layout.stage, Expected::Value(earlier.encode()))
+            .delete_span(earlier.area(layout).all()),
+        None => commit.expect(&layout.stage, Expected::Absent),
+    };
     commit_unless_displaced(store, commit).await?;
     Ok(stage)
 }

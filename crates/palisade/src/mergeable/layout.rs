@@ -1,10 +1,11 @@
-//! The keys of a replica's rows. Each begins with the prefix, a zero byte and a letter.
+//! The keys of a replica's rows. Each begins with the prefix and a [tag](crate::names).
 
 use std::ops::Range;
 
 use palisade_client::{Bytes, KeySpan, Prefix};
 
 use super::error::Error;
+use crate::names::Tag;
 
 /// The limit on the length of a replica's prefix.
 pub const MAX_PREFIX_BYTES: usize = 512;
@@ -52,8 +53,8 @@ pub(super) struct Layout {
     pub(super) id: Bytes,
     /// The row that describes the stage, if there is one.
     pub(super) stage: Bytes,
-    /// The documents of a large sync, by stage and key.
-    pub(super) staged: Area,
+    /// The documents of a large sync, by stage and key. The other keys here are those of sagas.
+    staged: Area,
     /// The nodes of the Merkle tree, by level and number.
     pub(super) nodes: Area,
 }
@@ -66,15 +67,21 @@ impl Layout {
             let reason = "the prefix of a replica must not contain a zero byte";
             return Err(Error::InvalidArgument(reason.into()));
         }
-        let key = |letter| Bytes::from([prefix, &[0, letter]].concat());
+        let key = |tag: Tag| Bytes::from(tag.prefix(prefix));
+        let staged = key(Tag::ReplicaStaged);
         Ok(Self {
-            documents: Area(key(b'd')),
-            digests: Area(key(b'h')),
-            id: key(b'i'),
-            stage: key(b'p'),
-            staged: Area(key(b's')),
-            nodes: Area(key(b't')),
+            documents: Area(key(Tag::ReplicaDocuments)),
+            digests: Area(key(Tag::ReplicaDigests)),
+            id: key(Tag::ReplicaId),
+            stage: key(Tag::ReplicaStage),
+            staged: Area(staged.slice(..staged.len() - 1)),
+            nodes: Area(key(Tag::ReplicaNodes)),
         })
+    }
+
+    /// Returns the area of the stage with this id.
+    pub(super) fn staged(&self, id: [u8; 8]) -> Area {
+        self.staged.within(&id)
     }
 }
 

@@ -7,6 +7,7 @@ use super::{
     error::Error,
     layout::{Area, Layout},
 };
+use crate::names::Tag;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Stage {
@@ -17,21 +18,30 @@ pub(super) struct Stage {
 }
 
 impl Stage {
+    /// Returns a stage that is not published. The first byte of its id completes its tag.
+    pub(super) fn new(mut random: [u8; 8]) -> Self {
+        random[0] = Tag::ReplicaStaged.bytes()[1];
+        Self { id: random, is_published: false }
+    }
+
     pub(super) fn encode(self) -> Bytes {
         [&[FORMAT, u8::from(self.is_published)][..], &self.id].concat().into()
     }
 
-    /// Decodes the value of the stage's row. Returns the stage if it is published.
-    pub(super) fn published(layout: &Layout, value: Option<&[u8]>) -> Result<Option<Self>, Error> {
-        let Some(value) = value else { return Ok(None) };
+    pub(super) fn decode(layout: &Layout, value: &[u8]) -> Result<Self, Error> {
         match value.split_last_chunk() {
-            Some(([FORMAT, 0], _)) => Ok(None),
-            Some(([FORMAT, 1], &id)) => Ok(Some(Self { id, is_published: true })),
+            Some((&[FORMAT, flag @ (0 | 1)], &id)) => Ok(Self { id, is_published: flag == 1 }),
             _ => Err(Error::InvalidRow { row: layout.stage.clone() }),
         }
     }
 
+    /// Decodes the value of the stage's row. Returns the stage if it is published.
+    pub(super) fn published(layout: &Layout, value: Option<&[u8]>) -> Result<Option<Self>, Error> {
+        let stage = value.map(|value| Self::decode(layout, value)).transpose()?;
+        Ok(stage.filter(|stage| stage.is_published))
+    }
+
     pub(super) fn area(self, layout: &Layout) -> Area {
-        layout.staged.within(&self.id)
+        layout.staged(self.id)
     }
 }

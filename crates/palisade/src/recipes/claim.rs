@@ -237,14 +237,14 @@ pub(super) fn announced(key: &[u8], value: &Bytes) -> Result<Bytes, RecipeError>
 mod tests {
     use super::*;
     use crate::{
-        recipes::namespace::Kind,
+        names::Tag,
         tests::locks::{lease, run},
     };
 
     #[test]
     fn write_with_unknown_outcome_is_removed_or_refused() {
         run(async |db| {
-            let (namespace, lease) = (Namespace::new(Kind::Lock, "a").unwrap(), lease(&db).await);
+            let (namespace, lease) = (Namespace::new(Tag::Lock, "a").unwrap(), lease(&db).await);
             for arrives_first in [true, false] {
                 let claim = Claim::new(&db, &namespace, "key".into(), b"", lease.clone());
                 let mut claim = claim.unwrap();

@@ -9,11 +9,11 @@ use super::{
     fence::Fence,
     holding::Holding,
     mirror::{Claims, Mirror, read_claims},
-    namespace::Kind,
     recipe_client::RecipeClient,
     shared_lease::SharedLease,
     wait_queue::WaitQueue,
 };
+use crate::names::Tag;
 
 /// An election that programs share by its name.
 ///
@@ -63,7 +63,7 @@ impl<C: RecipeClient> Election<C> {
     ///
     /// [`RecipeError::InvalidArgument`] for a name outside of its [limits](super).
     pub fn new(db: &C, name: &str) -> Result<Self, RecipeError> {
-        let queue = WaitQueue::new(db.async_client(), Kind::Election, name)?;
+        let queue = WaitQueue::new(db.async_client(), Tag::Election, name)?;
         Ok(Self { queue, client: PhantomData })
     }
 

@@ -8,9 +8,10 @@ use std::{
 use palisade_client::Client;
 
 use super::{
-    error::RecipeError, fence::Fence, holding::Holding, namespace::Kind,
-    recipe_client::RecipeClient, shared_lease::SharedLease, wait_queue::WaitQueue,
+    error::RecipeError, fence::Fence, holding::Holding, recipe_client::RecipeClient,
+    shared_lease::SharedLease, wait_queue::WaitQueue,
 };
+use crate::names::Tag;
 
 /// A lock that programs share by its name.
 ///
@@ -47,7 +48,7 @@ impl<C: RecipeClient> Lock<C> {
     ///
     /// [`RecipeError::InvalidArgument`] for a name outside of its [limits](super).
     pub fn new(db: &C, name: &str) -> Result<Self, RecipeError> {
-        let queue = WaitQueue::new(db.async_client(), Kind::Lock, name)?;
+        let queue = WaitQueue::new(db.async_client(), Tag::Lock, name)?;
         Ok(Self { queue, client: PhantomData })
     }
 

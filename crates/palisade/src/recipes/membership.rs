@@ -9,10 +9,11 @@ use super::{
     error::RecipeError,
     holding::Holding,
     mirror::{Announcement, Claims, Mirror, read_claims},
-    namespace::{Kind, Namespace, check_length},
+    namespace::{Namespace, check_length},
     recipe_client::RecipeClient,
     shared_lease::SharedLease,
 };
+use crate::names::Tag;
 
 /// Precedes the id of a member in its key.
 const MEMBER: &[u8] = b"m";
@@ -70,7 +71,7 @@ impl<C: RecipeClient> Membership<C> {
     ///
     /// [`RecipeError::InvalidArgument`] for a name outside of its [limits](super).
     pub fn new(db: &C, name: &str) -> Result<Self, RecipeError> {
-        Ok(Self { db: db.clone(), namespace: Namespace::new(Kind::Membership, name)? })
+        Ok(Self { db: db.clone(), namespace: Namespace::new(Tag::Membership, name)? })
     }
 
     /// Adds a member. It replaces any member with the same id, whose [`Registration`] is then lost.

@@ -5,8 +5,8 @@
 //!   [`BlockingClient`](crate::BlockingClient), and then blocks: see [`RecipeClient`].
 //! - Each instance has a name of 1 to [`MAX_NAME_BYTES`] bytes without a zero byte. All of its keys
 //!   begin with that name, so the right to read and write `shop/` covers the queue `shop/mail`.
-//!   Instances with different names or of different kinds share no key, with each other or with a
-//!   [`Table`](crate::Table).
+//!   Instances with different names or of different kinds share no key, with each other, with a
+//!   [`Table`](crate::Table) or with a mergeable replica.
 //! - Deadlines are timestamps of the database. The wall clock of the caller decides nothing.
 
 mod background;

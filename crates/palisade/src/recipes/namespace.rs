@@ -1,27 +1,12 @@
-//! The place of a recipe in the key space: `NAME 00 KIND REST`.
-//!
-//! A name has no zero byte, so the keys of `jobs` and `jobs/urgent` differ at the end of the
-//! shorter name. The kind is a letter. A table continues with `01`, `02`, `03` or `ff` there.
+//! The place of a recipe in the key space: its name and a [tag](crate::names).
 
 use palisade_client::{Bytes, Prefix};
 
 use super::error::RecipeError;
+use crate::names::Tag;
 
 /// Longest name of a recipe, and longest id or key within one, in bytes.
 pub const MAX_NAME_BYTES: usize = 1024;
-
-/// The kinds of recipe. The values are stored.
-#[derive(Clone, Copy, Debug)]
-#[repr(u8)]
-pub(super) enum Kind {
-    Election = b'e',
-    Inbox = b'i',
-    Lock = b'l',
-    Membership = b'm',
-    Outbox = b'o',
-    Queue = b'q',
-    Saga = b's',
-}
 
 /// The keys of one instance of a recipe.
 #[derive(Clone, Debug)]
@@ -30,12 +15,12 @@ pub(super) struct Namespace {
 }
 
 impl Namespace {
-    pub(super) fn new(kind: Kind, name: &str) -> Result<Self, RecipeError> {
+    pub(super) fn new(tag: Tag, name: &str) -> Result<Self, RecipeError> {
         check_length("the name", name.as_bytes())?;
         if name.contains('\0') {
             return Err(RecipeError::invalid_argument("the name", "it has a zero byte"));
         }
-        Ok(Self { prefix: [name.as_bytes(), &[0, kind as u8]].concat().into() })
+        Ok(Self { prefix: tag.prefix(name.as_bytes()).into() })
     }
 
     /// Returns the key that consists of the prefix and `parts`.
@@ -71,12 +56,12 @@ mod tests {
 
     #[test]
     fn names_that_extend_each_other_share_no_key() {
-        let prefix = |kind, name| Namespace::new(kind, name).unwrap().key(&[]);
-        assert_eq!(prefix(Kind::Queue, "jobs"), "jobs\0q");
+        let prefix = |tag, name| Namespace::new(tag, name).unwrap().key(&[]);
+        assert_eq!(prefix(Tag::Queue, "jobs"), "jobs\0q");
         let mut prefixes = crate::table_prefixes("jobs");
         prefixes.extend(crate::table_prefixes("jobs\0q"));
-        prefixes.extend(["job", "jobs", "jobsq", "jobs/a"].map(|name| prefix(Kind::Queue, name)));
-        prefixes.push(prefix(Kind::Saga, "jobs"));
+        prefixes.extend(["job", "jobs", "jobsq", "jobs/a"].map(|name| prefix(Tag::Queue, name)));
+        prefixes.push(prefix(Tag::Sagas, "jobs"));
         for prefix in &prefixes {
             assert_eq!(prefixes.iter().filter(|other| other.starts_with(prefix)).count(), 1);
         }
@@ -84,7 +69,7 @@ mod tests {
 
     #[test]
     fn invalid_names_are_refused_with_their_cause() {
-        let error = |name: &str| Namespace::new(Kind::Queue, name).unwrap_err().to_string();
+        let error = |name: &str| Namespace::new(Tag::Queue, name).unwrap_err().to_string();
         assert_eq!(error(""), "the name is invalid: it has 0 bytes, and needs 1 to 1024");
         assert!(error(&"x".repeat(MAX_NAME_BYTES + 1)).contains("1025 bytes"));
         assert_eq!(error("a\0q"), "the name is invalid: it has a zero byte");

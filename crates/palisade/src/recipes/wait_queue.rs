@@ -24,13 +24,14 @@ use super::{
     claim::{Claim, FreeKeys, is_receipt},
     error::RecipeError,
     holding::Holding,
-    namespace::{Kind, Namespace},
+    namespace::Namespace,
     recipe_client::RecipeClient,
     record::{RecordReader, RecordWriter, random_id},
     shared_lease::SharedLease,
     time::{sleep, snapshot_ts},
     waiting::{next_changes, pause_before_retry},
 };
+use crate::names::Tag;
 
 const TAIL: &[u8] = b"q";
 const ENTRY: &[u8] = b"qe";
@@ -61,8 +62,8 @@ struct Waiter<'a> {
 }
 
 impl WaitQueue {
-    pub(super) fn new(client: &Client, kind: Kind, name: &str) -> Result<Self, RecipeError> {
-        let namespace = Namespace::new(kind, name)?;
+    pub(super) fn new(client: &Client, tag: Tag, name: &str) -> Result<Self, RecipeError> {
+        let namespace = Namespace::new(tag, name)?;
         Ok(Self { client: client.clone(), namespace, free_keys: FreeKeys::default() })
     }
 
@@ -267,7 +268,7 @@ mod tests {
     #[test]
     fn each_waiter_watches_only_the_entry_before_its_own() {
         run(async |db| {
-            let (queue, lease) = (WaitQueue::new(&db, Kind::Lock, "a").unwrap(), lease(&db).await);
+            let (queue, lease) = (WaitQueue::new(&db, Tag::Lock, "a").unwrap(), lease(&db).await);
             let mut waiters: Vec<Waiter<'_>> = Vec::new();
             for turn in 0..6 * FIRST_ROWS {
                 let waiter = join(&queue, &lease).await;
@@ -289,8 +290,8 @@ mod tests {
     #[test]
     fn only_the_release_of_a_holder_saves_the_read() {
         run(async |db| {
-            let (queue, lease) = (WaitQueue::new(&db, Kind::Lock, "a").unwrap(), lease(&db).await);
-            let (holder, quitter) = (join(&queue, &lease).await, join(&queue, &lease).await);
+            let (queue, lease) = (WaitQueue::new(&db, Tag::Lock, "a").unwrap(), lease(&db).await);
+            let (holder, mut quitter) = (join(&queue, &lease).await, join(&queue, &lease).await);
             let last = join(&queue, &lease).await;
             let _keeps_changes = db.watch_after(.., holder.version_ts).unwrap();
             let of_quitter = quitter.first_predecessor().await.unwrap().unwrap();
@@ -307,9 +308,26 @@ mod tests {
     }
 
     #[test]
+    fn oldest_entry_holds_although_all_give_up() {
+        run(async |db| {
+            let (queue, lease) = (WaitQueue::new(&db, Tag::Lock, "a").unwrap(), lease(&db).await);
+            let holder = join(&queue, &lease).await;
+            let (mut second, mut third) = (join(&queue, &lease).await, join(&queue, &lease).await);
+            let ahead = second.first_predecessor().await.unwrap().unwrap();
+            release(holder).await;
+            let expected = Expected::Version(ahead.version_ts);
+            let is_ahead = Condition { key: ahead.key, expected };
+            assert_eq!(second.claim.remove_if(is_ahead).await, Ok(false));
+            assert_eq!(third.hold_or_leave().await, Ok(false));
+            assert_eq!(db.get(third.claim.key()).await, Ok(None));
+            assert_eq!(second.hold_or_leave().await, Ok(true));
+        });
+    }
+
+    #[test]
     fn rows_keep_their_bytes() {
         run(async |db| {
-            let (queue, lease) = (WaitQueue::new(&db, Kind::Lock, "a").unwrap(), lease(&db).await);
+            let (queue, lease) = (WaitQueue::new(&db, Tag::Lock, "a").unwrap(), lease(&db).await);
             let waiter = queue.join(b"v", lease.clone()).await.unwrap();
             let [tail, entry] = &db.scan(..).all().await.unwrap()[..] else { panic!("two rows") };
             let slot = entry.key.strip_prefix(b"a\0lqe").unwrap();

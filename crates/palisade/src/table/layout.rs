@@ -18,10 +18,9 @@ use super::{
     key_like::KeyLike,
     value::Value,
 };
+use crate::names::Tag;
 
-const ROWS: u8 = 1;
-const SCHEMA: u8 = 2;
-const INDEXES: u8 = 3;
+const PARTS: [Tag; 3] = [Tag::TableRows, Tag::TableSchema, Tag::TableIndexes];
 
 /// A key of up to this size is encoded without a reallocation.
 const USUAL_KEY_BYTES: usize = 24;
@@ -35,12 +34,12 @@ pub(super) struct Layout {
 }
 
 /// Returns the beginning of the keys of one part of a table.
-fn part_prefix(name: &str, part: u8) -> Vec<u8> {
+fn part_prefix(name: &str, part: Tag) -> Vec<u8> {
     let mut prefix = Vec::new();
     KeyFor::<String>::encode(name, &mut prefix);
     // An encoded string ends with `00 01`.
     prefix.pop();
-    prefix.push(part);
+    prefix.extend(part.bytes());
     prefix
 }
 
@@ -55,12 +54,13 @@ fn part_prefix(name: &str, part: u8) -> Vec<u8> {
 /// assert_eq!(palisade::table_prefixes("stock"), ["stock\0\x01", "stock\0\x02", "stock\0\x03"]);
 /// ```
 pub fn table_prefixes(name: &str) -> Vec<Bytes> {
-    [ROWS, SCHEMA, INDEXES].map(|part| part_prefix(name, part).into()).into()
+    PARTS.map(|part| part_prefix(name, part).into()).into()
 }
 
 impl Layout {
     pub(super) fn new(name: &str) -> Self {
-        let (row_prefix, schema_key) = (part_prefix(name, ROWS), part_prefix(name, SCHEMA).into());
+        let row_prefix = part_prefix(name, Tag::TableRows);
+        let schema_key = part_prefix(name, Tag::TableSchema).into();
         Self { name: name.to_owned(), row_prefix, schema_key }
     }
 
@@ -78,7 +78,7 @@ impl Layout {
 
     /// Returns the beginning of the entries of all indexes.
     pub(super) fn indexes_prefix(&self) -> Vec<u8> {
-        part_prefix(&self.name, INDEXES)
+        part_prefix(&self.name, Tag::TableIndexes)
     }
 
     /// Returns the beginning of the entries of one index.
@@ -156,15 +156,15 @@ impl Layout {
 
 #[cfg(test)]
 mod tests {
-    use proptest::prelude::*;
+    use proptest::{prelude::*, sample::select};
 
     use super::*;
 
     proptest! {
         #[test]
         fn parts_of_tables_never_overlap(
-            one in ("[\0-\u{3}]{0,3}", ROWS..=INDEXES),
-            other in ("[\0-\u{3}]{0,3}", ROWS..=INDEXES),
+            one in ("[\0-\u{3}]{0,3}", select(&PARTS)),
+            other in ("[\0-\u{3}]{0,3}", select(&PARTS)),
         ) {
             let overlaps = part_prefix(&one.0, one.1).starts_with(&part_prefix(&other.0, other.1));
             prop_assert_eq!(overlaps, one == other);

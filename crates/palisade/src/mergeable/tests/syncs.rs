@@ -113,6 +113,20 @@ fn displaced_sync_fails_and_leaves_nothing() {
     assert_converged(&fast, &target);
 }
 
+#[cfg(feature = "recipes")]
+#[test]
+fn large_syncs_keep_the_sagas_with_the_name_of_the_replica() {
+    let (db, source) = (database(), replica());
+    let saga = crate::recipes::saga::Saga::builder(&db, "app").external_step("one", |_| Ok(""));
+    let (saga, target) = (saga.build().unwrap(), replica_in(&db));
+    saga.start("id", "").unwrap();
+    increment_all(&source, 0..40);
+    let _displaced = filled(&target, &source);
+    block_on(sync(&source.store, &target.store, 30)).unwrap();
+    assert_eq!((saga.list(None, 9).unwrap().len(), saga.unfinished(9).unwrap().len()), (1, 1));
+    assert_eq!(db.scan_prefix("app\0s").all().unwrap().len(), 2);
+}
+
 #[test]
 fn large_sync_finishes_a_stage_that_was_published_meanwhile() {
     let (earlier, later, target) = (replica(), replica(), replica());

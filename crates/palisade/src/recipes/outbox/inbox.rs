@@ -4,11 +4,11 @@ use std::{marker::PhantomData, time::Duration};
 
 use palisade_client::{BytesLike, Client};
 
-use crate::recipes::{
-    error::RecipeError,
-    namespace::{Kind, Namespace},
-    recipe_client::RecipeClient,
-    seen_keys::SeenKeys,
+use crate::{
+    names::Tag,
+    recipes::{
+        error::RecipeError, namespace::Namespace, recipe_client::RecipeClient, seen_keys::SeenKeys,
+    },
 };
 
 /// The idempotency keys that a receiver has applied. With it, an event that is delivered several
@@ -45,7 +45,7 @@ impl<C: RecipeClient> Inbox<C> {
     ///
     /// [`RecipeError::InvalidArgument`]: the [name](crate::recipes) is invalid.
     pub fn new(_db: &C, name: &str) -> Result<Self, RecipeError> {
-        let keys = SeenKeys::new(Namespace::new(Kind::Inbox, name)?.key(&[]));
+        let keys = SeenKeys::new(Namespace::new(Tag::Inbox, name)?.key(&[]));
         Ok(Self { keys, client: PhantomData })
     }
 

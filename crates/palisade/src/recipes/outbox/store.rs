@@ -23,12 +23,15 @@ use std::collections::BTreeMap;
 
 use palisade_client::{Bytes, Client, Commit, Prefix, Snapshot, Timestamp, Transaction};
 
-use crate::recipes::{
-    error::RecipeError,
-    message_id::MessageId,
-    namespace::{Kind, Namespace},
-    record::{RecordReader, RecordWriter, check_payload},
-    seen_keys::SeenKeys,
+use crate::{
+    names::Tag,
+    recipes::{
+        error::RecipeError,
+        message_id::MessageId,
+        namespace::Namespace,
+        record::{RecordReader, RecordWriter, check_payload},
+        seen_keys::SeenKeys,
+    },
 };
 
 const EVENTS: &[u8] = b"e";
@@ -57,7 +60,7 @@ pub(super) struct Store {
 
 impl Store {
     pub(super) fn new(client: &Client, name: &str) -> Result<Self, RecipeError> {
-        let namespace = Namespace::new(Kind::Outbox, name)?;
+        let namespace = Namespace::new(Tag::Outbox, name)?;
         let keys = SeenKeys::new(namespace.key(&[KEYS]));
         Ok(Self { client: client.clone(), keys, namespace })
     }

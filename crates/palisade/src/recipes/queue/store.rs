@@ -17,14 +17,17 @@ use std::{ops::Bound, time::Duration};
 use palisade_client::{Bytes, Client, KeySpan, Snapshot, Timestamp, Transaction};
 
 use super::message::{DeadLetter, Message, NewMessage, QueueCounts, Receipt};
-use crate::recipes::{
-    error::RecipeError,
-    message_id::MessageId,
-    namespace::{Kind, Namespace},
-    record::{RecordReader, RecordWriter, check_payload, random_id},
-    schedule::{Schedule, Search, try_lock},
-    seen_keys::SeenKeys,
-    time,
+use crate::{
+    names::Tag,
+    recipes::{
+        error::RecipeError,
+        message_id::MessageId,
+        namespace::Namespace,
+        record::{RecordReader, RecordWriter, check_payload, random_id},
+        schedule::{Schedule, Search, try_lock},
+        seen_keys::SeenKeys,
+        time,
+    },
 };
 
 const DEAD: &[u8] = b"d";
@@ -84,7 +87,7 @@ pub(super) struct Store {
 
 impl Store {
     pub(super) fn new(client: &Client, name: &str) -> Result<Self, RecipeError> {
-        let namespace = Namespace::new(Kind::Queue, name)?;
+        let namespace = Namespace::new(Tag::Queue, name)?;
         Ok(Self {
             client: client.clone(),
             keys: SeenKeys::new(namespace.key(&[KEYS])),

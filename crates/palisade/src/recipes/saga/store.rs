@@ -2,8 +2,8 @@
 //!
 //! ```text
 //! key            value
-//! s ID           the progress
-//! u DUE_TS ID    nothing: the entry of an unfinished saga in the schedule
+//! ss ID          the progress
+//! su DUE_TS ID   nothing: the entry of an unfinished saga in the schedule
 //! ```
 
 use std::ops::Bound;
@@ -30,23 +30,23 @@ pub(super) struct Store {
 
 impl Store {
     pub(super) fn new(client: &Client, name: &str) -> Result<Self, RecipeError> {
-        let namespace = Namespace::new(Kind::Saga, name)?;
-        let schedule = Schedule::new(namespace.key(&[SCHEDULE]));
+        let namespace = Namespace::new(Tag::Sagas, name)?;
+        let schedule = Schedule::new(Namespace::new(Tag::SagaSchedule, name)?.key(&[]));
         Ok(Self { client: client.clone(), schedule, namespace })
     }
 
     pub(super) fn key(&self, id: &str) -> Result<Bytes, RecipeError> {
         check_length("the id of the saga", id.as_bytes())?;
-        Ok(self.namespace.key(&[SAGAS, id.as_bytes()]))
+        Ok(self.namespace.key(&[id.as_bytes()]))
     }
 
     /// Converts an id that was read from a key.
     pub(super) fn stored_id<'a>(&self, id: &'a [u8]) -> Result<&'a str, RecipeError> {
-        str::from_utf8(id).map_err(|_| RecipeError::invalid_row(&self.namespace.key(&[SAGAS, id])))
+        str::from_utf8(id).map_err(|_| RecipeError::invalid_row(&self.namespace.key(&[id])))
     }
 
     pub(super) async fn now_ts(&self) -> Result<Timestamp, RecipeError> {
-        Ok(time::snapshot_ts(&self.client.snapshot(), &self.namespace.key(&[SAGAS])).await?)
+        Ok(time::snapshot_ts(&self.client.snapshot(), &self.namespace.key(&[])).await?)
     }
 
     pub(super) async fn read(
@@ -99,7 +99,7 @@ impl Store {
         after: Option<&str>,
         limit: usize,
     ) -> Result<Vec<SagaStatus>, RecipeError> {
-        let (prefix, end) = self.namespace.span(&[SAGAS]).into_bounds();
+        let (prefix, end) = self.namespace.span(&[]).into_bounds();
         let begin = Bound::Excluded(after.map_or_else(|| Ok(prefix.clone()), |id| self.key(id))?);
         let scan = self.client.scan((begin, end.map_or(Bound::Unbounded, Bound::Excluded)));
         let mut sagas = Vec::new();
