@@ -396,6 +396,14 @@ impl Transaction {
         self.writes.resolve(key, stored)
     }
 
+    /// Reads a key under a shared lock, and returns the version of its stored value. For the fences
+    /// of `palisade`, and not a part of the API.
+    #[doc(hidden)]
+    pub async fn version_of(&mut self, key: Bytes) -> Result<Option<Timestamp>, ClientError> {
+        let (version_ts, stored) = self.read_locked(key, false).await?;
+        Ok(stored.map(|_| version_ts))
+    }
+
     /// Returns the cached value of a key, if its lock is strong enough.
     fn cached_value(&self, key: &Bytes, exclusive: bool) -> Option<&Option<Bytes>> {
         let is_locked = !self.is_aborted && (!exclusive || self.read_for_update.contains(key));

@@ -14,7 +14,9 @@ use std::{
     time::Duration,
 };
 
-use palisade_client::{Bytes, Client, ClientError, Commit, Expected, Lease, Rejection, Timestamp};
+use palisade_client::{
+    Bytes, Client, ClientError, Commit, Condition, Expected, Lease, Rejection, Timestamp,
+};
 use parking_lot::Mutex;
 
 use super::{
@@ -117,10 +119,6 @@ impl Claim {
         &self.row.key
     }
 
-    pub(super) fn value(&self) -> &Bytes {
-        &self.row.value
-    }
-
     pub(super) fn lease(&self) -> &SharedLease {
         &self.lease
     }
@@ -155,9 +153,21 @@ impl Claim {
         commit.put_expiring(key.clone(), value.clone(), self.lease.id())
     }
 
-    /// Removes the row. Returns false if it was gone before. After an error, the removal continues
-    /// in the background.
-    pub(super) async fn remove(mut self) -> Result<bool, ClientError> {
+    /// Removes a written row if a condition on another key holds. Returns false if that fails.
+    pub(super) async fn remove_if(&mut self, other: Condition) -> Result<bool, ClientError> {
+        let row = &mut self.row;
+        let commit = row.expect_own().expect(other.key, other.expected).delete(row.key.clone());
+        match row.client.commit(commit).await {
+            Ok(_) | Err(ClientError::ConditionFailed { condition: 0 }) => row.end(),
+            Err(ClientError::ConditionFailed { .. }) => return Ok(false),
+            Err(error) => return Err(error),
+        }
+        Ok(true)
+    }
+
+    /// Removes the row. Returns false if it was gone before. After an error, dropping the claim
+    /// continues the removal in the background.
+    pub(super) async fn remove(&mut self) -> Result<bool, ClientError> {
         self.row.remove().await
     }
 }
@@ -179,7 +189,7 @@ impl ClaimedRow {
             }
             State::Written => {}
         }
-        let commit = Commit::new().expect(self.key.clone(), Expected::Value(self.value.clone()));
+        let commit = self.expect_own();
         // A retry deletes: a full database refuses only puts.
         let commit = if mem::take(&mut self.leaves_receipt) {
             commit.put_expiring(self.key.clone(), MARKER, RECEIPT_TTL)
@@ -191,11 +201,20 @@ impl ClaimedRow {
             Err(ClientError::ConditionFailed { .. }) => false,
             Err(error) => return Err(error),
         };
+        self.end();
+        Ok(was_present)
+    }
+
+    fn expect_own(&self) -> Commit {
+        Commit::new().expect(self.key.clone(), Expected::Value(self.value.clone()))
+    }
+
+    /// Takes in that the row is gone.
+    fn end(&mut self) {
         self.state = State::Absent;
         if let Some(free_keys) = &self.free_keys {
             free_keys.add(self.key.clone());
         }
-        Ok(was_present)
     }
 
     /// Tries until the row is removed, or the lease is dropped, which removes it too.

@@ -4,7 +4,7 @@ use std::marker::PhantomData;
 
 use palisade_client::{Bytes, Client, Commit, Condition, Expected, Timestamp};
 
-use super::{claim::Claim, error::RecipeError, recipe_client::RecipeClient};
+use super::{error::RecipeError, recipe_client::RecipeClient};
 
 /// Refuses the writes of a holder that has lost its lock or leadership, even if it does not know.
 ///
@@ -28,15 +28,13 @@ use super::{claim::Claim, error::RecipeError, recipe_client::RecipeClient};
 #[derive(Clone, Debug)]
 pub struct Fence<C = Client> {
     key: Bytes,
-    value: Bytes,
     version_ts: Timestamp,
     client: PhantomData<C>,
 }
 
 impl<C: RecipeClient> Fence<C> {
-    pub(super) fn new(claim: &Claim, version_ts: Timestamp) -> Self {
-        let (key, value) = (claim.key().clone(), claim.value().clone());
-        Self { key, value, version_ts, client: PhantomData }
+    pub(super) fn new(key: Bytes, version_ts: Timestamp) -> Self {
+        Self { key, version_ts, client: PhantomData }
     }
 
     /// Returns a number that is higher for each later holder. Another system keeps the highest
@@ -57,16 +55,16 @@ impl<C: RecipeClient> Fence<C> {
         Commit::new().expect(key, expected)
     }
 
-    /// Reads and locks the holder's row in a transaction, which can then commit only before the
-    /// next holder begins.
+    /// Tests [`Fence::condition`] in a transaction, and locks the holder's row. The transaction can
+    /// then commit only before the next holder begins.
     ///
     /// # Errors
     ///
     /// [`RecipeError::Lost`], or the error of the read.
     pub fn check<'a>(&'a self, tx: &'a mut C::Transaction) -> C::Reply<'a, ()> {
         C::reply(async move {
-            let found = C::async_transaction(tx).get(self.key.clone()).await?;
-            if found.as_ref() == Some(&self.value) { Ok(()) } else { Err(RecipeError::Lost) }
+            let version_ts = C::async_transaction(tx).version_of(self.key.clone()).await?;
+            if version_ts == Some(self.version_ts) { Ok(()) } else { Err(RecipeError::Lost) }
         })
     }
 }

@@ -30,7 +30,7 @@ impl<C: RecipeClient> Holding<C> {
         Self {
             client: claim.client().clone(),
             lease: claim.lease().clone(),
-            fence: Fence::new(&claim, version_ts),
+            fence: Fence::new(claim.key().clone(), version_ts),
             claim: Some(claim),
         }
     }
@@ -88,7 +88,7 @@ impl<C: RecipeClient> Holding<C> {
     fn begin_removal(&mut self) -> C::Reply<'static, ()> {
         let claim = self.claim.take();
         C::reply(async move {
-            let Some(claim) = claim else { return Ok(()) };
+            let Some(mut claim) = claim else { return Ok(()) };
             if claim.remove().await? { Ok(()) } else { Err(RecipeError::Lost) }
         })
     }

@@ -11,13 +11,16 @@
 //! the contender holds, without a read. If the entry is deleted, it reads the whole queue again.
 //!
 //! - An entry is never rewritten, so the entries before a contender only become fewer.
+//! - A contender gives up only while an older entry exists. So the oldest one holds, even if all
+//!   have short limits.
 //! - The tail and the receipt only save reads. Without them, the result is the same.
 
 use std::time::Duration;
 
 use futures_lite::future;
 use palisade_client::{
-    Bytes, Client, ClientError, Commit, DataChange, Prefix, Row, Snapshot, Timestamp,
+    Bytes, Client, ClientError, Commit, Condition, DataChange, Expected, Prefix, Row, Snapshot,
+    Timestamp,
 };
 
 use super::{
@@ -50,6 +53,7 @@ pub(super) struct WaitQueue {
 #[derive(Debug)]
 struct Predecessor {
     key: Bytes,
+    version_ts: Timestamp,
     /// The timestamp of the read that has found it.
     seen_ts: Timestamp,
 }
@@ -92,18 +96,15 @@ impl WaitQueue {
         lease: SharedLease,
         limit: Duration,
     ) -> Result<Option<Holding<C>>, RecipeError> {
-        let waiter = self.join(&[], lease).await?;
+        let mut waiter = self.join(&[], lease).await?;
         let predecessor = waiter.first_predecessor().await;
         let is_first = async { waiter.wait(predecessor).await.map(|()| true) };
         let timed_out = async {
             sleep(limit).await;
             Ok(false)
         };
-        if future::or(is_first, timed_out).await? {
-            return Ok(Some(waiter.into_holding()));
-        }
-        waiter.claim.remove().await?;
-        Ok(None)
+        let holds = future::or(is_first, timed_out).await? || waiter.hold_or_leave().await?;
+        Ok(holds.then(|| waiter.into_holding()))
     }
 
     async fn join(&self, announced: &[u8], lease: SharedLease) -> Result<Waiter<'_>, RecipeError> {
@@ -157,7 +158,7 @@ impl Waiter<'_> {
         let mut rows = snapshot.scan(queue.namespace.span(&[TAIL])).limit(FIRST_ROWS).all().await?;
         if rows.len() == FIRST_ROWS {
             if let Some(key) = queue.entry_of_tail(&snapshot, &rows[0]).await? {
-                return Ok(Some(Predecessor { key, seen_ts }));
+                return Ok(Some(Predecessor { key, version_ts: rows[0].version_ts, seen_ts }));
             }
             rows = snapshot.scan(queue.entries()).all().await?;
         }
@@ -180,7 +181,7 @@ impl Waiter<'_> {
             row.version_ts < self.version_ts && !self.queue.is_tail(row) && !is_receipt(&row.value)
         };
         let newest = rows.into_iter().filter(is_ahead).max_by_key(|row| row.version_ts)?;
-        Some(Predecessor { key: newest.key, seen_ts })
+        Some(Predecessor { key: newest.key, version_ts: newest.version_ts, seen_ts })
     }
 
     /// Waits until no older entry is left, and the lease is known to hold. `found` is the result of
@@ -224,6 +225,22 @@ impl Waiter<'_> {
             return Ok(None);
         }
         self.current_predecessor().await
+    }
+
+    /// Returns true if the waiter holds. Otherwise removes its entry.
+    async fn hold_or_leave(&mut self) -> Result<bool, RecipeError> {
+        // Each round finds fewer older entries.
+        while let Some(Predecessor { key, version_ts, .. }) = self.current_predecessor().await? {
+            let is_ahead = Condition { key, expected: Expected::Version(version_ts) };
+            if self.claim.remove_if(is_ahead).await? {
+                return Ok(false);
+            }
+        }
+        if self.claim.lease().time_left().is_some() {
+            return Ok(true);
+        }
+        self.claim.remove().await?;
+        Ok(false)
     }
 
     fn into_holding<C: RecipeClient>(mut self) -> Holding<C> {
@@ -271,7 +288,7 @@ mod tests {
             let (queue, lease) = (WaitQueue::new(&db, Tag::Lock, "a").unwrap(), lease(&db).await);
             let mut waiters: Vec<Waiter<'_>> = Vec::new();
             for turn in 0..6 * FIRST_ROWS {
-                let waiter = join(&queue, &lease).await;
+                let mut waiter = join(&queue, &lease).await;
                 let watched = waiter.first_predecessor().await.unwrap().map(|it| it.key);
                 assert_eq!(watched.as_ref(), waiters.last().map(|last| last.claim.key()));
                 match turn % 4 {

@@ -180,6 +180,21 @@ fn holder_whose_lease_ends_is_fenced_and_cannot_release_the_next() {
 }
 
 #[test]
+fn former_holder_whose_row_is_restored_passes_no_fence() {
+    run(async |db| {
+        let contest = Contest::new(&db).await;
+        let guard = contest.acquire().await;
+        let (fence, key) = (guard.fence().clone(), guard.fence().condition().key);
+        let backup = db.get(&key).await.unwrap().unwrap().value;
+        guard.release().await.unwrap();
+        db.put(key, backup).await.unwrap();
+        assert_eq!(fence.check(&mut db.begin()).await, Err(RecipeError::Lost));
+        let commit = db.commit(fence.commit().put("page", "1")).await;
+        assert_eq!(commit, Err(ClientError::ConditionFailed { condition: 0 }));
+    });
+}
+
+#[test]
 fn waiter_whose_lease_ends_fails_while_the_lock_is_held() {
     run(async |db| {
         let contest = Contest::new(&db).await;
