@@ -1,4 +1,4 @@
-//! Finishes the work of dropped values, which can't wait for it.
+//! Runs work for callers that can't: dropped values, and callers whose thread may be blocked.
 
 use std::{
     future::pending,
@@ -8,7 +8,7 @@ use std::{
     thread,
 };
 
-use async_executor::Executor;
+use async_executor::{Executor, Task};
 
 static EXECUTOR: Executor<'static> = Executor::new();
 
@@ -23,10 +23,24 @@ pub(super) fn finish(work: impl Future<Output = ()> + Send + 'static) {
         return;
     }
     EXECUTOR.spawn(work).detach();
-    if RUNNING_IN.swap(process::id(), Ordering::Relaxed) != process::id() {
+    start_thread();
+}
+
+/// Runs `work` on that thread, until the task is dropped. Returns `None` if the thread can't start.
+pub(super) fn spawn<T: Send + 'static>(
+    work: impl Future<Output = T> + Send + 'static,
+) -> Option<Task<T>> {
+    start_thread().then(|| EXECUTOR.spawn(work))
+}
+
+/// Returns true if the thread runs. Concurrent first calls may start one each, which is harmless.
+fn start_thread() -> bool {
+    if RUNNING_IN.load(Ordering::Relaxed) != process::id() {
         let run = || futures_lite::future::block_on(EXECUTOR.run(pending::<()>()));
         if thread::Builder::new().name("palisade-recipes".to_owned()).spawn(run).is_err() {
-            RUNNING_IN.store(0, Ordering::Relaxed);
+            return false;
         }
+        RUNNING_IN.store(process::id(), Ordering::Relaxed);
     }
+    true
 }

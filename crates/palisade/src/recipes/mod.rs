@@ -24,6 +24,7 @@ pub mod outbox;
 pub mod queue;
 mod recipe_client;
 mod record;
+mod renewal;
 mod retries;
 pub mod saga;
 mod schedule;

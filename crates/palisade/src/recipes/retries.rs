@@ -4,9 +4,6 @@ use std::{fmt::Display, time::Duration};
 
 use super::error::RecipeError;
 
-/// How long other processes leave a piece of work to the one that has taken it, by default.
-pub(super) const DEFAULT_LEASE: Duration = Duration::from_secs(10);
-
 /// Longest stored text of an error, in bytes.
 const MAX_ERROR_BYTES: usize = 1024;
 

@@ -80,16 +80,24 @@ impl<C: RecipeClient> Outbox<C> {
         Ok(self)
     }
 
-    /// Sets how long other relays wait for a turn of this one, also after a kill. The default is 10
-    /// seconds. A call of the sink that takes more than half of it may cause duplicates.
+    /// Sets how long other relays wait after this one was killed or cut off during its turn. The
+    /// default is 10 seconds.
     ///
     /// # Errors
     ///
     /// [`RecipeError::InvalidArgument`]: the lease is below a millisecond.
     pub fn with_lease(mut self, lease: Duration) -> Result<Self, RecipeError> {
         check_positive("the lease", lease)?;
-        self.relay.lease = lease;
+        self.relay.lease.duration = lease;
         Ok(self)
+    }
+
+    /// Sets for how long a relay renews its lease during one turn: 10 minutes by default. Another
+    /// relay may then repeat an event whose sink hangs. Zero turns renewals off.
+    #[must_use]
+    pub fn with_max_renewal(mut self, limit: Duration) -> Self {
+        self.relay.lease.max_renewal = limit;
+        self
     }
 
     /// Sets the pause after a failure of the sink, which doubles with each further one. The default

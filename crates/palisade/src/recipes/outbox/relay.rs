@@ -1,7 +1,7 @@
 //! The delivery of events, by relays that take turns.
 //!
 //! One row states how long after its own commit the next turn may begin. A relay writes its lease
-//! there, delivers a batch, and then writes zero, or the pause after a failure.
+//! there, renews it while it delivers a batch, and then writes zero, or the pause after a failure.
 //!
 //! - An event is deleted only after a sink has accepted it.
 //! - An event goes to a sink only after sinks have accepted all events that committed before it.
@@ -20,7 +20,8 @@ use crate::recipes::{
     error::RecipeError,
     message_id::MessageId,
     record::{RecordReader, RecordWriter},
-    retries::{Backoff, DEFAULT_LEASE, error_text},
+    renewal::LeasePolicy,
+    retries::{Backoff, error_text},
     time,
 };
 
@@ -110,13 +111,13 @@ enum Work {
 #[derive(Clone, Debug)]
 pub(super) struct Relay {
     pub(super) store: Store,
-    pub(super) lease: Duration,
+    pub(super) lease: LeasePolicy,
     pub(super) backoff: Backoff,
 }
 
 impl Relay {
     pub(super) fn new(store: Store) -> Self {
-        Self { store, lease: DEFAULT_LEASE, backoff: Backoff::DEFAULT }
+        Self { store, lease: LeasePolicy::DEFAULT, backoff: Backoff::DEFAULT }
     }
 
     pub(super) async fn run<F: Future<Output = Result<(), E>>, E: Display>(
@@ -208,13 +209,23 @@ impl Relay {
         sink: impl FnMut(Event) -> F,
     ) -> Result<usize, RecipeError> {
         let (client, key) = (&self.store.client, self.store.turn_key());
-        let leased = Turn { pause: self.lease, ..last };
+        let leased = Turn { pause: self.lease.duration, ..last };
         let unchanged = version_ts.map_or(Expected::Absent, Expected::Version);
         let lease_ts = match client.compare_and_set(key.clone(), unchanged, leased.encode()).await {
             Err(ClientError::ConditionFailed { .. }) => return Ok(0),
             committed => committed?.commit_ts,
         };
-        let (delivered, next) = self.pass_to_sink(events, &leased, sink).await?;
+        let row = (client.clone(), key.clone(), leased.encode());
+        let renew = move |lease_ts| {
+            let (client, key, value) = row.clone();
+            async move {
+                let renewed = client.compare_and_set(key, Expected::Version(lease_ts), value).await;
+                renewed.map_or(lease_ts, |committed| committed.commit_ts)
+            }
+        };
+        let passing = self.pass_to_sink(events, &leased, sink);
+        let (passed, lease_ts) = self.lease.renew_during(passing, lease_ts, renew).await;
+        let (delivered, next) = passed?;
         let deletion = self.store.deletion(&events[..delivered]);
         let end = deletion.clone().expect(key.clone(), Expected::Version(lease_ts));
         match client.commit(end.put(key, next.encode())).await {
@@ -265,7 +276,7 @@ impl Relay {
         #[expect(clippy::disallowed_methods, reason = "only ends a batch early")]
         let start = Instant::now();
         for (delivered, Pending { id, key, commit_ts }) in events.iter().enumerate() {
-            if delivered > 0 && start.elapsed() > self.lease / 2 {
+            if delivered > 0 && start.elapsed() > self.lease.duration / 2 {
                 return Ok((delivered, Turn::default()));
             }
             let Some(payload) = self.store.payload(*id).await? else { continue };

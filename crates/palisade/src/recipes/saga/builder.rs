@@ -46,12 +46,19 @@ impl<C: RecipeClient> Saga<C> {
 }
 
 impl<C: RecipeClient> SagaBuilder<C> {
-    /// Sets how long other runners wait for an attempt, also after a kill: at least a millisecond,
-    /// and 10 seconds by default. After that, another runner may repeat the attempt, with a lease
-    /// that is twice as long.
+    /// Sets how long other runners wait for an attempt after its runner was killed or cut off: at
+    /// least a millisecond, and 10 seconds by default. After that, another runner may repeat the
+    /// attempt, with a lease that is twice as long.
     pub fn lease(mut self, lease: Duration) -> Self {
-        self.policy.lease = lease;
+        self.policy.lease.duration = lease;
         self.checked(check_positive("the lease", lease))
+    }
+
+    /// Sets for how long a runner renews its lease during one external action: 10 minutes by
+    /// default. Another runner may then repeat an action that hangs. Zero turns renewals off.
+    pub fn max_renewal(mut self, limit: Duration) -> Self {
+        self.policy.lease.max_renewal = limit;
+        self
     }
 
     /// Sets the pause after a failed attempt, which doubles with each further one. The default is

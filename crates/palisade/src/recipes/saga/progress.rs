@@ -8,9 +8,9 @@
 //! ```
 //!
 //! - An attempt is counted before it begins, so the count covers attempts of killed runners.
-//! - No state recurs. So a runner that finds the state that it has written still owns the saga.
+//! - No attempt recurs. So a runner that finds the attempt that it has begun still owns the saga.
 
-use std::{fmt, time::Duration};
+use std::fmt;
 
 use palisade_client::{Bytes, Timestamp};
 
@@ -18,7 +18,8 @@ use super::step::{Action, Step, StepContext, StepError};
 use crate::recipes::{
     error::RecipeError,
     record::{RecordReader, RecordWriter},
-    retries::{Backoff, DEFAULT_LEASE, doubled},
+    renewal::LeasePolicy,
+    retries::{Backoff, doubled},
     time,
 };
 
@@ -75,14 +76,14 @@ pub struct SagaStatus {
 /// The settings of a runner.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Policy {
-    pub(super) lease: Duration,
+    pub(super) lease: LeasePolicy,
     pub(super) backoff: Backoff,
     pub(super) max_attempts: u64,
 }
 
 impl Policy {
     pub(super) const DEFAULT: Self =
-        Self { lease: DEFAULT_LEASE, backoff: Backoff::DEFAULT, max_attempts: u64::MAX };
+        Self { lease: LeasePolicy::DEFAULT, backoff: Backoff::DEFAULT, max_attempts: u64::MAX };
 }
 
 /// The part of a step's definition that a saga records when it starts.
@@ -224,12 +225,23 @@ impl Progress {
     /// Counts and leases the next attempt, unless the saga has finished.
     fn with_attempt(mut self, policy: &Policy, now_ts: Timestamp) -> Self {
         self.is_leased = !self.state.is_finished();
-        if self.is_leased {
-            let lease = doubled(policy.lease, self.takeovers.min(MAX_LEASE_DOUBLINGS));
-            self.attempts = self.attempts.saturating_add(1);
-            self.due_ts = time::after(now_ts, lease);
+        if !self.is_leased {
+            return self;
         }
-        self
+        self.attempts = self.attempts.saturating_add(1);
+        self.leased_from(now_ts, policy)
+    }
+
+    /// Returns the state with a lease that begins at `now_ts`.
+    pub(super) fn leased_from(self, now_ts: Timestamp, policy: &Policy) -> Self {
+        let lease = doubled(policy.lease.duration, self.takeovers.min(MAX_LEASE_DOUBLINGS));
+        Self { due_ts: time::after(now_ts, lease), ..self }
+    }
+
+    /// Returns true if both are in the same attempt, whose lease may have been renewed.
+    pub(super) fn is_attempt(&self, other: &Self) -> bool {
+        let attempt = |it: &Self| (it.instance, it.state, it.step, it.attempts, it.is_leased);
+        attempt(self) == attempt(other)
     }
 
     pub(super) fn context(&self, id: &str) -> StepContext {

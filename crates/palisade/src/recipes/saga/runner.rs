@@ -1,10 +1,10 @@
 //! Runs the steps of sagas, and commits their progress.
 //!
-//! Each commit of a runner first locks the saga's row, and checks that it holds the progress that
-//! this runner has written last. That fences a runner whose saga another one has taken. It also
+//! Each commit of a runner first locks the saga's row, and checks that it holds the attempt that
+//! this runner has begun last. That fences a runner whose saga another one has taken. It also
 //! settles a commit with an unknown outcome: of that commit and the next one, at most one passes.
 
-use std::{fmt, time::Duration};
+use std::{fmt, sync::Arc, time::Duration};
 
 use palisade_client::{Bytes, Timestamp, Transaction};
 
@@ -160,16 +160,19 @@ impl Runner {
             (_, None) => return Err(RecipeError::invalid_row(&self.store.key(id)?)),
         };
         let result = match action {
-            Action::External(action) => action(at.context(id)).await,
+            Action::External(action) => {
+                self.renew_during(id, at, async { action(at.context(id)).await }).await
+            }
             Action::Transaction(action) => {
                 let body = async move |tx: &mut Transaction| {
-                    if !self.is_current(tx, id, at).await? {
+                    // The lock keeps other runners away, so the lease needs no renewal.
+                    let Some(stored) = self.store.lock_attempt(tx, id, at).await? else {
                         return Ok(None);
-                    }
+                    };
                     let output = action(tx, at.context(id)).await?;
                     check_data(OUTPUT, &output)?;
                     let next = at.clone().succeeded(output, policy, self.store.now_ts().await?);
-                    self.store.write(tx, id, Some(at), &next)?;
+                    self.store.write(tx, id, Some(&stored), &next)?;
                     Ok::<_, StepError>(Some(next))
                 };
                 match self.store.client.transact(body).await {
@@ -197,23 +200,25 @@ impl Runner {
             Err(error) => at.clone().failed(error, policy, now_ts),
         };
         let body = async move |tx: &mut Transaction| {
-            if !self.is_current(tx, id, at).await? {
-                return Ok(None);
-            }
-            self.store.write(tx, id, Some(at), &next)?;
+            let Some(stored) = self.store.lock_attempt(tx, id, at).await? else { return Ok(None) };
+            self.store.write(tx, id, Some(&stored), &next)?;
             Ok(Some(next))
         };
         self.store.client.transact(body).await
     }
 
-    /// Locks the saga, and returns true if its stored progress is `at`.
-    async fn is_current(
-        &self,
-        tx: &mut Transaction,
-        id: &str,
-        at: &Progress,
-    ) -> Result<bool, RecipeError> {
-        Ok(self.store.lock(tx, id).await?.as_ref() == Some(at))
+    /// Runs an external action, and keeps the lease of its attempt.
+    async fn renew_during<T>(&self, id: &str, at: &Progress, action: impl Future<Output = T>) -> T {
+        let attempt = Arc::new((self.store.clone(), id.to_owned(), at.clone(), self.policy));
+        let renew = move |()| {
+            let attempt = attempt.clone();
+            async move {
+                let (store, id, at, policy) = &*attempt;
+                // After an error, the next renewal may still come in time.
+                let _ = store.renew(id, at, policy).await;
+            }
+        };
+        self.policy.lease.renew_during(action, (), renew).await.0
     }
 }
 

@@ -10,18 +10,18 @@ use std::ops::Bound;
 
 use palisade_client::{Bytes, Client, KeySpan, Snapshot, Timestamp, Transaction};
 
-use super::progress::{Progress, SagaStatus};
-use crate::recipes::{
-    error::RecipeError,
-    namespace::{Kind, Namespace, check_length},
-    schedule::Schedule,
-    time,
+use super::progress::{Policy, Progress, SagaStatus};
+use crate::{
+    names::Tag,
+    recipes::{
+        error::RecipeError,
+        namespace::{Namespace, check_length},
+        schedule::Schedule,
+        time,
+    },
 };
 
-const SAGAS: &[u8] = b"s";
-const SCHEDULE: &[u8] = b"u";
-
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Store {
     pub(super) client: Client,
     pub(super) schedule: Schedule,
@@ -66,6 +66,31 @@ impl Store {
         let key = self.key(id)?;
         let value = tx.get_for_update(key.clone()).await?;
         value.map(|value| Progress::decode(&key, &value)).transpose()
+    }
+
+    /// Locks the saga. Returns its progress if the attempt `at` is still the current one.
+    pub(super) async fn lock_attempt(
+        &self,
+        tx: &mut Transaction,
+        id: &str,
+        at: &Progress,
+    ) -> Result<Option<Progress>, RecipeError> {
+        Ok(self.lock(tx, id).await?.filter(|stored| stored.is_attempt(at)))
+    }
+
+    /// Restarts the lease of the attempt `at`, if that is still the current one.
+    pub(super) async fn renew(
+        &self,
+        id: &str,
+        at: &Progress,
+        policy: &Policy,
+    ) -> Result<(), RecipeError> {
+        let body = async move |tx: &mut Transaction| {
+            let Some(stored) = self.lock_attempt(tx, id, at).await? else { return Ok(()) };
+            let renewed = stored.clone().leased_from(self.now_ts().await?, policy);
+            self.write(tx, id, Some(&stored), &renewed)
+        };
+        self.client.transact(body).await
     }
 
     /// Writes the progress of a saga that `tx` has locked, and whose stored progress is `old`.

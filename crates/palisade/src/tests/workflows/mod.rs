@@ -6,7 +6,11 @@ mod queue;
 mod saga;
 mod saga_faults;
 
-use std::time::Duration;
+use std::{
+    collections::BTreeSet,
+    thread,
+    time::{Duration, Instant},
+};
 
 use crate::{BlockingClient, recipes::RecipeError};
 
@@ -26,6 +30,17 @@ fn database() -> BlockingClient {
 /// Returns the integer in a key, or 0.
 fn number(db: &BlockingClient, key: impl AsRef<[u8]>) -> i64 {
     db.get(key).unwrap().map_or(0, |row| i64::from_be_bytes(row.value[..].try_into().unwrap()))
+}
+
+/// Returns true once a key has been written twice more, or false if that does not happen.
+#[expect(clippy::disallowed_methods, reason = "waits for another thread")]
+fn await_rewrites(db: &BlockingClient, key: &str) -> bool {
+    let (start, mut versions) = (Instant::now(), BTreeSet::new());
+    while versions.len() < 3 && start.elapsed() < LONG / 10 {
+        versions.insert(db.get(key).unwrap().unwrap().version_ts);
+        thread::sleep(SHORT);
+    }
+    versions.len() == 3
 }
 
 #[track_caller]

@@ -4,11 +4,13 @@ use std::{cell::RefCell, future::ready, thread, time::Duration};
 
 use futures_lite::future::block_on;
 
-use super::{LONG, SHORT, assert_invalid, database, faults::at_each_boundary, number};
+use super::{
+    LONG, SHORT, assert_invalid, await_rewrites, database, faults::at_each_boundary, number,
+};
 use crate::{
     BlockingClient, Bytes, ClientError, Prefix,
     recipes::{
-        RecipeError,
+        RecipeClient, RecipeError,
         outbox::{Event, Inbox, Outbox},
     },
 };
@@ -160,11 +162,26 @@ fn concurrent_relays_deliver_each_event_once_within_their_leases() {
     assert_eq!(db.get("log").unwrap().unwrap().value, sent.concat());
 }
 
+/// Returns a relay whose lease ends at once, as if it were cut off.
+fn unrenewed<C: RecipeClient>(outbox: &Outbox<C>) -> Outbox<C> {
+    outbox.clone().with_lease(SHORT).unwrap().with_max_renewal(Duration::ZERO)
+}
+
+#[test]
+fn relay_renews_its_lease_while_the_sink_blocks_and_then_ends_its_turn() {
+    let (db, outbox) = outbox();
+    add(&db, &outbox, "one");
+    let slow = outbox.clone().with_lease(SHORT).unwrap().with_backoff(LONG, LONG).unwrap();
+    let delivered = slow.deliver(LONG, |_| await_rewrites(&db, "a\0or").then_some(()).ok_or(""));
+    assert_eq!(delivered, Ok(1));
+    assert_eq!(db.get("a\0or").unwrap().unwrap().value[1..], [0; 9]);
+}
+
 #[test]
 fn relay_that_outlasts_its_lease_still_removes_its_event() {
     let (db, outbox) = outbox();
     add(&db, &outbox, "one");
-    let slow = outbox.clone().with_lease(SHORT).unwrap();
+    let slow = unrenewed(&outbox);
     let delivered = slow.deliver(LONG, |_| {
         let other = outbox.clone().with_backoff(SHORT, SHORT)?;
         while other.status()?.failures == 0 {
@@ -182,7 +199,7 @@ fn relay_that_outlasts_its_lease_still_removes_its_event() {
 fn relay_that_outlasts_its_lease_still_counts_its_failure() {
     let (db, outbox) = outbox();
     add(&db, &outbox, "one");
-    let slow = outbox.clone().with_lease(SHORT).unwrap().with_backoff(SHORT, SHORT).unwrap();
+    let slow = unrenewed(&outbox).with_backoff(SHORT, SHORT).unwrap();
     let other = outbox.clone().with_backoff(LONG, LONG).unwrap();
     let delivered = slow.deliver(Duration::ZERO, |_| {
         while other.status().unwrap().failures == 0 {
@@ -218,7 +235,7 @@ fn fault_at_any_boundary_applies_each_event_once_and_in_order() {
             faults.boundary()
         };
         let work = async |db: &crate::Client| {
-            let outbox = Outbox::new(db, name)?.with_lease(SHORT)?.with_backoff(SHORT, SHORT)?;
+            let outbox = unrenewed(&Outbox::new(db, name)?).with_backoff(SHORT, SHORT)?;
             for key in KEYS {
                 let mut tx = db.begin();
                 if outbox.add_in(&mut tx, key, "").await? {

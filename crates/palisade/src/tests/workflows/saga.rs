@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use super::{LONG, SHORT, assert_invalid, database, number};
+use super::{LONG, SHORT, assert_invalid, await_rewrites, database, number};
 use crate::{
     BlockingClient, BlockingTransaction, Bytes, MAX_KEY_BYTES,
     recipes::{
@@ -168,7 +168,8 @@ fn paused_saga_is_not_taken_before_its_time() {
 fn stale_runner_is_fenced() {
     let db = database();
     let define = |lease, first: Arc<dyn Fn() -> &'static str + Send + Sync>| {
-        let saga = builder(&db).lease(lease).external_step("one", move |_| Ok(first()));
+        let saga = builder(&db).lease(lease).max_renewal(Duration::ZERO);
+        let saga = saga.external_step("one", move |_| Ok(first()));
         logged(saga, "two").build().unwrap()
     };
     let successor = define(LONG, Arc::new(|| "of the successor"));
@@ -180,6 +181,29 @@ fn stale_runner_is_fenced() {
     let status = stale.run("id").unwrap();
     assert_eq!(status, finished.recv().unwrap());
     assert_eq!((&status.outputs[0].1, log(&db)), (&"of the successor".into(), "two ".into()));
+}
+
+#[test]
+fn runner_renews_its_lease_while_an_action_blocks_its_thread() {
+    let db = database();
+    let observer = db.clone();
+    let action = move |_| Ok(await_rewrites(&observer, "a\0ssid").to_string());
+    let saga = builder(&db).lease(SHORT).external_step("slow", action).build().unwrap();
+    saga.start("id", "").unwrap();
+    let status = saga.run("id").unwrap();
+    assert_eq!((status.state, &status.outputs[0].1), (SagaState::Completed, &"true".into()));
+    assert_eq!(db.scan_prefix("a\0su").all().unwrap(), []);
+}
+
+#[test]
+fn runner_takes_over_from_an_action_that_hangs_beyond_its_renewals() {
+    let db = database();
+    let successor = builder(&db).external_step("one", |_| Ok("")).build().unwrap();
+    let hang = move |_| Ok(successor.run("id").map(|_| "late")?);
+    let hanging = builder(&db).lease(SHORT).max_renewal(5 * SHORT).external_step("one", hang);
+    let hanging = hanging.build().unwrap();
+    hanging.start("id", "").unwrap();
+    assert_eq!(hanging.run("id").unwrap().outputs[0].1, "");
 }
 
 #[test]

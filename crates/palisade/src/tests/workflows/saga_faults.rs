@@ -1,6 +1,6 @@
 //! Sagas with a fault at each boundary, forward and while they compensate.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use futures_lite::future::block_on;
 
@@ -43,6 +43,8 @@ impl Service {
 fn definition(db: &Client, name: &str, service: &Service, max_attempts: u64) -> Saga {
     let (charge, refund) = (service.clone(), service.clone());
     let builder = Saga::builder(db, name).lease(SHORT).backoff(SHORT, SHORT);
+    // The faults are for the calls of one thread.
+    let builder = builder.max_renewal(Duration::ZERO);
     let builder = builder
         .max_attempts(max_attempts)
         .transaction_step("reserve", |tx, step| {
