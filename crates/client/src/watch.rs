@@ -7,8 +7,9 @@
 
 use std::time::{Duration, Instant};
 
+use futures_timer::Delay;
 use palisade_clock::Timestamp;
-use palisade_wire::{Basis, MAX_KEY_BYTES, Outcome};
+use palisade_wire::{Basis, MAX_HOLD_US, MAX_KEY_BYTES, Outcome};
 
 use crate::{
     Client, ClientError, KeySpan, WatchEvent,
@@ -171,6 +172,47 @@ impl Watch {
     /// # Ok(()) }
     /// ```
     pub async fn next_changes(&mut self) -> Result<Vec<WatchEvent>, ClientError> {
+        self.next_changes_until(Timestamp::MAX).await
+    }
+
+    /// Like [`Watch::next_changes`], but returns an empty list once [`Watch::seen_ts`] has advanced
+    /// by `limit` without a change. That takes about as long, or less if the watch lags. Store that
+    /// timestamp too, so that a later watch of quiet keys can resume from it.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Watch::next_changes`]. A range that does not answer delays the call beyond `limit`.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
+    /// let mut watch = client.watch(Prefix("settings/")).await?;
+    /// let first_ts = watch.seen_ts();
+    /// let changes = watch.next_changes_within(std::time::Duration::from_millis(10)).await?;
+    /// assert!(changes.is_empty() && watch.seen_ts() > first_ts);
+    /// # Ok::<(), Error>(()) }).unwrap();
+    /// ```
+    pub async fn next_changes_within(
+        &mut self,
+        limit: Duration,
+    ) -> Result<Vec<WatchEvent>, ClientError> {
+        let limit_us = u64::try_from(limit.as_micros()).unwrap_or(u64::MAX);
+        self.next_changes_until(self.seen_ts().saturating_add_us(limit_us)).await
+    }
+
+    /// Like [`Watch::next_changes_within`], up to a timestamp. For index builds; no part of the
+    /// public API.
+    #[doc(hidden)]
+    pub async fn next_changes_until(
+        &mut self,
+        wake_ts: Timestamp,
+    ) -> Result<Vec<WatchEvent>, ClientError> {
+        if wake_ts < self.state.wake_ts() {
+            // The call of a dropped future may wait for longer.
+            self.waiting = None;
+        }
+        self.state.wake_by(wake_ts);
         while let Some(result) = self.next_result().await {
             let answered = self.state.answered(result, self.now_us());
             if let Err(ClientError::WatchTooOld { .. }) = answered {
@@ -179,12 +221,18 @@ impl Watch {
             if let Some(mut events) = answered? {
                 self.system_rows.filter_events(&mut events);
                 self.protected = Some(self.client.open_snapshot(self.seen_ts()));
-                if !events.is_empty() {
+                if !events.is_empty() || wake_ts <= self.seen_ts() {
                     return Ok(events);
                 }
             }
         }
-        std::future::pending().await
+        // The span can hold no key.
+        if wake_ts == Timestamp::MAX {
+            std::future::pending::<()>().await;
+        }
+        let wait_us = wake_ts.physical_us().saturating_sub(self.seen_ts().physical_us());
+        Delay::new(Duration::from_micros(wait_us.min(MAX_HOLD_US))).await;
+        Ok(Vec::new())
     }
 
     /// Makes the next call, or resumes the last one. Returns `None` if the span can hold no key.
@@ -256,5 +304,23 @@ impl BlockingWatch {
     /// ```
     pub fn next_changes(&mut self) -> Result<Vec<WatchEvent>, ClientError> {
         block_on(self.0.next_changes())
+    }
+
+    /// Waits for the next changes or for about `limit`, like [`Watch::next_changes_within`].
+    ///
+    /// # Errors
+    ///
+    /// As for [`Watch::next_changes`].
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade::*; let client = open_blocking("mem:")?;
+    /// let changes = client.watch("a".."b")?.next_changes_within(std::time::Duration::ZERO)?;
+    /// assert!(changes.is_empty());
+    /// # Ok::<(), Error>(())
+    /// ```
+    pub fn next_changes_within(&mut self, limit: Duration) -> Result<Vec<WatchEvent>, ClientError> {
+        block_on(self.0.next_changes_within(limit))
     }
 }

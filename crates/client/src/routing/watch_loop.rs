@@ -141,6 +141,11 @@ impl WatchLoop {
         self.wake_ts = wake_ts;
     }
 
+    /// Returns the last argument of [`WatchLoop::wake_by`], or the highest timestamp.
+    pub(crate) fn wake_ts(&self) -> Timestamp {
+        self.wake_ts
+    }
+
     /// Returns the timestamp up to which all changes were returned.
     pub fn seen_ts(&self) -> Timestamp {
         self.seen_ts
