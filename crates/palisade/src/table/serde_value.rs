@@ -47,7 +47,7 @@ pub enum SerdeFormat {
     /// that is not finite becomes `null`, so it is read as `None` within an `Option`.
     Json,
     /// Version 1 of postcard's format. It is compact, and has no field names: the fields of a type
-    /// can't change.
+    /// can't change. If fields or variants change places, rows are misread without an error.
     Postcard,
 }
 
