@@ -4,6 +4,7 @@
 //! key                                       value
 //! NAME 00 01 KEY                            the row's value
 //! NAME 00 02                                the schema
+//! NAME 00 02 b                              the progress of an index build
 //! NAME 00 03 INDEX 00 01 INDEX_KEY          KEY, in a unique index
 //! NAME 00 03 INDEX 00 01 INDEX_KEY KEY      KEY, in any other index
 //! ```
@@ -74,6 +75,10 @@ impl Layout {
 
     pub(super) fn schema_key(&self) -> &Bytes {
         &self.schema_key
+    }
+
+    pub(super) fn build_key(&self) -> Bytes {
+        [&self.schema_key[..], b"b"].concat().into()
     }
 
     /// Returns the beginning of the entries of all indexes.

@@ -47,15 +47,15 @@ where
     /// [`MAX_INDEXES`](crate::MAX_INDEXES), in any order.
     ///
     /// Builds new indexes over the existing rows before it returns, in commits of about 1,000
-    /// entries that each have three tries with the client's time limit. From the first of them on,
-    /// tables that were opened without the new indexes can read, but not write. If the build is
-    /// interrupted, the next call continues it.
+    /// entries that each have three tries with the client's time limit. Other programs read and
+    /// write the table meanwhile. From the last commit on, tables that were opened without the new
+    /// indexes can only read. If the build is interrupted, the next call completes it.
     ///
     /// # Errors
     ///
     /// - [`SchemaMismatch`](crate::ClientError::SchemaMismatch): a recorded index is missing or
-    ///   differs, two indexes have one name, there are too many, or one was dropped during the
-    ///   call. Not retryable.
+    ///   differs, two indexes have one name, there are too many, or a drop or a build of other
+    ///   indexes has ended the build. Not retryable.
     /// - [`DuplicateKey`](crate::ClientError::DuplicateKey), or an error of [`Table::row`]: a row
     ///   can't be indexed. The new indexes are removed. Not retryable.
     /// - As for [`Table::open`].
@@ -88,9 +88,10 @@ where
 }
 
 impl<K, V, D: TableClient> Table<K, V, D> {
-    /// Removes an index and its entries in one commit. Returns true if it existed. Tables that were
-    /// opened with the index can't write any more. A program that still declares the index builds
-    /// it again when it next opens the table.
+    /// Removes an index and its entries in one commit. Returns true if it existed, or was being
+    /// built. That also ends a build of other indexes. Tables that were opened with the index can't
+    /// write any more. A program that still declares the index builds it again when it next opens
+    /// the table.
     ///
     /// It also works on a table from [`Table::new`], so it needs no declaration of the index.
     ///
@@ -156,8 +157,8 @@ impl<K, V, D: TableClient> Table<K, V, D> {
 
     fn drop_schema_with(self, writes: Commit) -> D::Output<()> {
         let Self { database, layout, .. } = self;
-        let commit =
-            writes.delete(layout.schema_key()).delete_span(Prefix(layout.indexes_prefix()));
+        let commit = writes.delete(layout.schema_key()).delete(layout.build_key());
+        let commit = commit.delete_span(Prefix(layout.indexes_prefix()));
         D::output(async move { database.async_client().commit(commit).await.map(drop) })
     }
 }

@@ -4,6 +4,7 @@ mod async_calls;
 mod blocking_calls;
 mod encoding;
 mod index;
+mod index_build;
 mod index_entries;
 mod key_like;
 mod key_range;

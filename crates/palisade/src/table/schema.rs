@@ -27,8 +27,7 @@ pub(super) struct Schema {
     key_type: String,
     value_type: String,
     indexes: BTreeMap<String, IndexState>,
-    /// Rows below this primary key have their entries in the unfinished indexes. Empty if all
-    /// indexes are built.
+    /// The progress of the unfinished indexes, which only release 3 records. Empty without any.
     build_from: Bytes,
 }
 
@@ -161,18 +160,11 @@ impl Schema {
         Self::new(self.key_type.clone(), self.value_type.clone(), [].into_iter())
     }
 
-    /// Adds the declared indexes that are missing, as unfinished. Returns true if there are any.
-    pub(super) fn add_indexes(&mut self, declared: &Self) -> bool {
-        let before = self.indexes.len();
-        for (name, index) in &declared.indexes {
-            let unfinished = || IndexState { kind: index.kind.clone(), is_built: false };
-            self.indexes.entry(name.clone()).or_insert_with(unfinished);
-        }
-        let has_grown = self.indexes.len() > before;
-        if has_grown {
-            self.build_from.clear();
-        }
-        has_grown
+    /// Returns the schema without the indexes whose build by release 3 has stopped.
+    pub(super) fn without_unfinished(&self) -> Self {
+        let mut schema = Self { build_from: Bytes::new(), ..self.clone() };
+        schema.indexes.retain(|_, index| index.is_built);
+        schema
     }
 
     /// Removes an index. Returns true if it existed.
@@ -184,23 +176,12 @@ impl Schema {
         existed
     }
 
-    pub(super) fn is_unfinished(&self, name: &str) -> bool {
-        self.indexes.get(name).is_some_and(|index| !index.is_built)
+    pub(super) fn has_index(&self, name: &str) -> bool {
+        self.indexes.contains_key(name)
     }
 
-    /// Returns the lowest primary key that the unfinished indexes may lack.
-    pub(super) fn build_from(&self) -> &[u8] {
-        &self.build_from
-    }
-
-    /// Records that the unfinished indexes have the rows up to and including this one.
-    pub(super) fn advance_build(&mut self, primary_key: &[u8]) {
-        self.build_from = [primary_key, b"\0"].concat().into();
-    }
-
-    pub(super) fn finish_build(&mut self) {
-        self.indexes.values_mut().for_each(|index| index.is_built = true);
-        self.build_from.clear();
+    pub(super) fn into_index_names(self) -> Vec<String> {
+        self.indexes.into_keys().collect()
     }
 }
 

@@ -1,35 +1,30 @@
 //! Records a table's schema, builds its new indexes, and drops indexes.
 //!
-//! Each step reads a snapshot, and commits only if the schema still has the version in it. So any
-//! number of programs may open a table at once, and the next one continues after a crash.
+//! Each step is a transaction that locks the schema and the record of the build. So any number of
+//! programs may open a table at once, and the next one continues after a crash.
 //!
 //! ```text
-//! step   two new indexes       the same commit writes     writes of opened tables
-//! 1      unfinished, from 0                               refused: no program declares this schema
-//! 2      unfinished, from 511  entries of rows 0 to 510   refused
-//! 3      built                 entries of the other rows  accepted if they maintain both
+//! step    writes                                  lock of the schema   other programs' writes
+//! first   the types, if none are recorded         exclusive            none yet
+//! next    a batch of entries, and the progress    shared               go on
+//! last    the last batch, and the new schema      exclusive            wait, then need the indexes
 //! ```
 //!
-//! Step 1 waits for the transactions that have locked the schema, or aborts them. So the rows do
-//! not change during a build, which needs no locks. If a row can't be indexed, also by a panic, the
-//! step removes the unfinished indexes instead, and the programs that ran before can write again.
-//!
-//! Left out: builds during which the table can be written.
+//! Only the last step records the new indexes. So a build that stops, or that meets a row which
+//! can't be indexed, leaves the table to the earlier programs. The latter also removes its entries.
 
 use std::{
-    collections::BTreeMap,
+    any::Any,
     panic::{AssertUnwindSafe, resume_unwind},
 };
 
 use futures_lite::{FutureExt, future::yield_now};
-use palisade_client::{
-    Bytes, Client, ClientError, Commit, Expected, MAX_COMMIT_BYTES, MAX_COMMIT_PARTS, Prefix, Row,
-    Snapshot,
-};
+use palisade_client::{Client, ClientError, Commit, Prefix, Snapshot, Timestamp, Transaction};
 
 use super::{
     encoding::Key,
-    index_entries::{Indexer, entry_keys},
+    index_build::{Batch, Build, Builder},
+    index_entries::Indexer,
     layout::Layout,
     schema::Schema,
     value::Value,
@@ -41,23 +36,23 @@ pub const MAX_INDEXES: usize = 32;
 /// The rows that must decode before types are recorded for a table that has rows.
 const SAMPLE_ROWS: usize = 64;
 
-/// The most entries of one step. Its commit also expects the schema, and writes it.
-const BATCH_ENTRIES: usize = MAX_COMMIT_PARTS - 2;
-
-/// A step takes no further row once its entries have this size. The last row adds at most 256 KiB:
-/// two keys for each index.
-const BATCH_BYTES: usize = MAX_COMMIT_BYTES / 2;
-
-/// The most tries of one step. A build that gives up leaves the table without writes.
+/// The most tries of one step.
 const STEP_TRIES: usize = 3;
 
-/// How much of a declared schema is known to be recorded.
-#[derive(Clone, Copy, PartialEq, Eq)]
+/// The result of a step.
 enum Progress {
-    Unknown,
-    /// The types and all indexes, perhaps unfinished. A part that is missing later was dropped.
-    Recorded,
+    /// The program has no part in a build yet.
+    Waiting,
+    Building {
+        /// Keeps the versions that the next batch needs.
+        _snapshot: Snapshot,
+        /// True if the entries were complete, so that the next step may be the last one.
+        is_complete: bool,
+    },
     Built,
+    /// A row can't be indexed, and the build is removed.
+    Failed(ClientError),
+    Panicked(Box<dyn Any + Send>),
 }
 
 /// Returns once the recorded schema is the declared one, which has these indexes.
@@ -68,13 +63,31 @@ pub(super) async fn establish<K: Key, V: Value>(
     indexes: &[Indexer<K, V>],
 ) -> Result<(), ClientError> {
     check_declaration(layout, indexes)?;
-    let mut progress = Progress::Unknown;
-    while progress != Progress::Built {
-        progress = retry(|| advance(client, layout, declared, indexes, progress)).await?;
+    // A user who may only read takes no lock.
+    if let Some(recorded) = retry(|| client.get(layout.schema_key())).await? {
+        let recorded = Schema::from_bytes(layout, &recorded.value)?;
+        recorded.check(layout, declared)?;
+        if recorded == *declared {
+            return Ok(());
+        }
+    }
+    let mut progress = Progress::Waiting;
+    loop {
+        let (has_joined, is_last) = match progress {
+            Progress::Waiting => (false, false),
+            Progress::Building { is_complete, .. } => (true, is_complete),
+            Progress::Built => return Ok(()),
+            Progress::Failed(error) => return Err(error),
+            Progress::Panicked(panic) => resume_unwind(panic),
+        };
+        let step = async move |tx: &mut Transaction| {
+            let step = Step::begin(client, layout, tx, is_last).await?;
+            step.advance(declared, indexes, has_joined).await
+        };
+        progress = retry(move || client.transact(step)).await?;
         // Steps in memory do not wait, which would starve other tasks.
         yield_now().await;
     }
-    Ok(())
 }
 
 /// Repeats a step after a retryable error. An unknown outcome is safe: each try reads the schema.
@@ -89,40 +102,6 @@ where
         }
     }
     step().await
-}
-
-/// Takes the next step toward the declared schema.
-async fn advance<K: Key, V: Value>(
-    client: &Client,
-    layout: &Layout,
-    declared: &Schema,
-    indexes: &[Indexer<K, V>],
-    progress: Progress,
-) -> Result<Progress, ClientError> {
-    let (step, recorded) = Step::begin(client, layout).await?;
-    let is_new = recorded.is_none();
-    let mut schema = recorded.unwrap_or_else(|| declared.without_indexes());
-    schema.check(layout, declared)?;
-    if schema.add_indexes(declared) || is_new {
-        if progress == Progress::Recorded {
-            return Err(layout.mismatch(
-                "its schema or an index was removed while it was being opened, by a drop or by \
-                 another program's failed build",
-            ));
-        }
-        if is_new {
-            step.check_sample::<K, V>().await?;
-        }
-        let is_recorded = step.commit(&schema, Commit::new()).await?;
-        Ok(if is_recorded { Progress::Recorded } else { Progress::Unknown })
-    } else if schema == *declared {
-        Ok(Progress::Built)
-    } else {
-        let mut unfinished = indexes.to_vec();
-        unfinished.retain(|index| schema.is_unfinished(index.name));
-        step.build(schema, &unfinished).await?;
-        Ok(Progress::Recorded)
-    }
 }
 
 fn check_declaration<K, V>(layout: &Layout, indexes: &[Indexer<K, V>]) -> Result<(), ClientError> {
@@ -142,58 +121,104 @@ fn check_declaration<K, V>(layout: &Layout, indexes: &[Indexer<K, V>]) -> Result
     Ok(())
 }
 
-/// Removes an index with its entries. Returns true if it existed.
+/// Removes an index with its entries, and ends a build. Returns true if the index was recorded or
+/// being built.
 pub(super) async fn drop_index(
     client: &Client,
     layout: &Layout,
     name: &str,
 ) -> Result<bool, ClientError> {
-    loop {
-        let (step, Some(mut schema)) = Step::begin(client, layout).await? else { return Ok(false) };
-        if !schema.remove_index(name) {
-            return Ok(false);
+    let step = async move |tx: &mut Transaction| {
+        let mut step = Step::begin(client, layout, tx, true).await?;
+        let is_unrecorded = step.unrecorded_indexes()?.iter().any(|it| it == name);
+        let Some((mut schema, _)) = step.recorded.clone() else { return Ok(false) };
+        let is_recorded = schema.remove_index(name);
+        if is_recorded {
+            step.clear_index(name)?;
+            step.tx.put(layout.schema_key(), schema.to_bytes())?;
         }
-        let entries = Commit::new().delete_span(Prefix(layout.index_prefix(name)));
-        if step.commit(&schema, entries).await? {
-            return Ok(true);
+        if is_recorded || is_unrecorded {
+            step.end_build()?;
         }
-    }
+        Ok(is_recorded || is_unrecorded)
+    };
+    client.transact(step).await
 }
 
-/// One change of a schema.
+/// One change of a schema or of a build, both of which it has locked.
 struct Step<'a> {
     client: &'a Client,
     layout: &'a Layout,
+    tx: &'a mut Transaction,
+    /// True if no opened table can be written.
+    is_exclusive: bool,
+    /// Begins after the locks were taken.
     snapshot: Snapshot,
-    /// The version of the schema in the snapshot.
-    expected: Expected,
+    /// The schema and its version.
+    recorded: Option<(Schema, Timestamp)>,
+    build: Option<Build>,
 }
 
 impl<'a> Step<'a> {
     async fn begin(
         client: &'a Client,
         layout: &'a Layout,
-    ) -> Result<(Self, Option<Schema>), ClientError> {
-        let snapshot = client.snapshot();
-        let (expected, schema) = match snapshot.get(layout.schema_key()).await? {
-            Some(found) => (
-                Expected::Version(found.version_ts),
-                Some(Schema::from_bytes(layout, &found.value)?),
-            ),
-            None => (Expected::Absent, None),
+        tx: &'a mut Transaction,
+        is_exclusive: bool,
+    ) -> Result<Self, ClientError> {
+        let (schema_key, build_key) = (layout.schema_key(), layout.build_key());
+        tx.get_for_update(&build_key).await?;
+        match is_exclusive {
+            true => tx.get_for_update(schema_key).await?,
+            false => tx.get(schema_key).await?,
         };
-        Ok((Self { client, layout, snapshot, expected }, schema))
+        let snapshot = client.snapshot();
+        let recorded = match snapshot.get(schema_key).await? {
+            Some(row) => Some((Schema::from_bytes(layout, &row.value)?, row.version_ts)),
+            None => None,
+        };
+        let build = snapshot.get(&build_key).await?;
+        let build = build.map(|row| Build::from_bytes(layout, &row.value)).transpose()?;
+        Ok(Self { client, layout, tx, is_exclusive, snapshot, recorded, build })
     }
 
-    /// Commits a schema with other writes. Returns false if another step came first.
-    async fn commit(self, schema: &Schema, writes: Commit) -> Result<bool, ClientError> {
-        let key = self.layout.schema_key();
-        let commit = writes.expect(key, self.expected).put(key, schema.to_bytes());
-        match self.client.commit(commit).await {
-            Ok(_) => Ok(true),
-            Err(ClientError::ConditionFailed { .. }) => Ok(false),
-            Err(error) => Err(error),
+    /// Takes the next step toward the declared schema.
+    async fn advance<K: Key, V: Value>(
+        mut self,
+        declared: &Schema,
+        indexes: &[Indexer<K, V>],
+        has_joined: bool,
+    ) -> Result<Progress, ClientError> {
+        let (recorded, schema_ts) = self.recorded.clone().unzip();
+        if recorded.as_ref() == Some(declared) {
+            return Ok(Progress::Built);
         }
+        let wanted = declared.to_bytes();
+        let is_own = |it: &mut Build| Some(it.schema_ts) == schema_ts && it.declared == wanted;
+        let own = self.build.take_if(is_own);
+        if has_joined && own.is_none() {
+            return Err(self.layout.mismatch(
+                "its schema or an index was removed while it was being opened, by a drop or by \
+                 another program's build",
+            ));
+        }
+        let Some((recorded, schema_ts)) = recorded.zip(schema_ts) else {
+            self.check_sample::<K, V>().await?;
+            return self.record(&declared.without_indexes(), declared);
+        };
+        recorded.check(self.layout, declared)?;
+        if recorded != recorded.without_unfinished() {
+            return self.record(&recorded.without_unfinished(), declared);
+        }
+        self.end_build()?;
+        let mut new = indexes.to_vec();
+        new.retain(|index| !recorded.has_index(index.name));
+        self.add_batch(own.unwrap_or_else(|| Build::new(wanted, schema_ts)), &new).await
+    }
+
+    fn record(self, schema: &Schema, declared: &Schema) -> Result<Progress, ClientError> {
+        self.tx.put(self.layout.schema_key(), schema.to_bytes())?;
+        Ok(if schema == declared { Progress::Built } else { Progress::Waiting })
     }
 
     async fn check_sample<K: Key, V: Value>(&self) -> Result<(), ClientError> {
@@ -204,98 +229,72 @@ impl<'a> Step<'a> {
         Ok(())
     }
 
-    /// Adds the next rows to the unfinished indexes, or removes them if a row can't be added.
-    async fn build<K: Key, V: Value>(
-        self,
-        mut schema: Schema,
+    /// Writes the next entries of the new indexes, or removes all if a row can't be indexed.
+    async fn add_batch<K: Key, V: Value>(
+        mut self,
+        mut build: Build,
         indexes: &[Indexer<K, V>],
-    ) -> Result<(), ClientError> {
+    ) -> Result<Progress, ClientError> {
         use ClientError::{DuplicateKey, InvalidRow, WrongType};
-        // A panic leaves only the progress in `schema` changed, which the removal resets.
-        let next = AssertUnwindSafe(self.next_entries(&mut schema, indexes)).catch_unwind().await;
-        let error_or_panic = match next {
-            Ok(Ok(entries)) => return self.commit(&schema, entries).await.map(drop),
+        let (client, layout) = (self.client, self.layout);
+        let present_ts = self.snapshot.at_ts().expect("it was read");
+        let builder = Builder { client, layout, indexes, present_ts };
+        // After a panic, `build` is not used any more.
+        let next = AssertUnwindSafe(builder.next_batch(&mut build, self.is_exclusive));
+        let failure = match next.catch_unwind().await {
+            Ok(Ok(batch)) => {
+                if batch.is_first {
+                    indexes.iter().try_for_each(|index| self.clear_index(index.name))?;
+                }
+                return self.write(batch, &build, build.is_complete_at(present_ts));
+            }
             Ok(Err(error @ (DuplicateKey { .. } | InvalidRow { .. } | WrongType { .. }))) => {
-                Ok(error)
+                Progress::Failed(error)
             }
             Ok(Err(error)) => return Err(error),
-            Err(panic) => Err(panic),
+            Err(panic) => Progress::Panicked(panic),
         };
-        let mut entries = Commit::new();
-        for index in indexes {
-            schema.remove_index(index.name);
-            entries = entries.delete_span(Prefix(self.layout.index_prefix(index.name)));
-        }
-        if !self.commit(&schema, entries).await? {
-            // The next step meets the row again, unless the other one has ended the build.
-            return Ok(());
-        }
-        Err(error_or_panic.unwrap_or_else(|panic| resume_unwind(panic)))
+        indexes.iter().try_for_each(|index| self.clear_index(index.name))?;
+        self.tx.delete(layout.build_key())?;
+        Ok(failure)
     }
 
-    /// Returns the entries of the next rows, and records the progress in `schema`.
-    async fn next_entries<K: Key, V: Value>(
-        &self,
-        schema: &mut Schema,
-        indexes: &[Indexer<K, V>],
-    ) -> Result<Commit, ClientError> {
-        let layout = self.layout;
-        // The schema's key is the first one after the rows.
-        let left = layout.row_key_of(schema.build_from())..layout.schema_key().clone();
-        let mut scan = self.snapshot.scan(left).limit(BATCH_ENTRIES / indexes.len().max(1));
-        let mut rows = scan.next_page().await?.unwrap_or_default().into_iter();
-        let mut batch = Batch::default();
-        while batch.bytes < BATCH_BYTES
-            && let Some(row) = rows.next()
-        {
-            batch.add(layout, indexes, &row)?;
-            schema.advance_build(layout.primary_key(&row.key));
+    fn write(
+        self,
+        batch: Batch,
+        build: &Build,
+        is_complete: bool,
+    ) -> Result<Progress, ClientError> {
+        batch.removed.into_iter().try_for_each(|key| self.tx.delete(key))?;
+        batch.added.into_iter().try_for_each(|(key, value)| self.tx.put(key, value))?;
+        if is_complete && self.is_exclusive {
+            self.tx.delete(self.layout.build_key())?;
+            self.tx.put(self.layout.schema_key(), &build.declared)?;
+            return Ok(Progress::Built);
         }
-        let unique_keys: Vec<_> = batch.unique.iter().map(|(_, key)| key.clone()).collect();
-        let holders = self.snapshot.get_many(unique_keys).await?;
-        for ((at, entry_key), holder) in batch.unique.iter().zip(holders) {
-            // A build that starts over finds the row's own entry.
-            if holder.is_some_and(|holder| holder.value != batch.entries[entry_key]) {
-                return Err(indexes[*at].duplicate(layout, entry_key));
-            }
-        }
-        if rows.len() == 0 && scan.has_ended() {
-            schema.finish_build();
-        }
-        let entries = batch.entries.into_iter();
-        Ok(entries.fold(Commit::new(), |commit, (key, value)| commit.put(key, value)))
+        self.tx.put(self.layout.build_key(), build.to_bytes())?;
+        Ok(Progress::Building { _snapshot: self.client.snapshot_at(build.at_ts), is_complete })
     }
-}
 
-/// The index entries of one step.
-#[derive(Default)]
-struct Batch {
-    entries: BTreeMap<Bytes, Bytes>,
-    /// The keys of the unique entries, each with the position of its index.
-    unique: Vec<(usize, Bytes)>,
-    bytes: usize,
-}
+    /// Returns the names of the indexes whose entries belong to `self.build`.
+    fn unrecorded_indexes(&self) -> Result<Vec<String>, ClientError> {
+        let Some(build) = &self.build else { return Ok(Vec::new()) };
+        let mut names = Schema::from_bytes(self.layout, &build.declared)?.into_index_names();
+        names.retain(|name| self.recorded.as_ref().is_none_or(|(it, _)| !it.has_index(name)));
+        Ok(names)
+    }
 
-impl Batch {
-    fn add<K: Key, V: Value>(
-        &mut self,
-        layout: &Layout,
-        indexes: &[Indexer<K, V>],
-        row: &Row,
-    ) -> Result<(), ClientError> {
-        let primary_key = row.key.slice_ref(layout.primary_key(&row.key));
-        let keys = entry_keys(layout, indexes, &row.key, &row.value)?;
-        for (at, entry_key) in keys.into_iter().enumerate() {
-            let Some(entry_key) = entry_key else { continue };
-            self.bytes += entry_key.len() + primary_key.len();
-            if self.entries.insert(entry_key.clone(), primary_key.clone()).is_some() {
-                return Err(indexes[at].duplicate(layout, &entry_key));
-            }
-            if indexes[at].kind.is_unique {
-                self.unique.push((at, entry_key));
-            }
+    /// Removes `self.build` and its entries, if there is one.
+    fn end_build(&mut self) -> Result<(), ClientError> {
+        self.unrecorded_indexes()?.iter().try_for_each(|name| self.clear_index(name))?;
+        match self.build.take() {
+            Some(_) => self.tx.delete(self.layout.build_key()),
+            None => Ok(()),
         }
-        Ok(())
+    }
+
+    fn clear_index(&mut self, name: &str) -> Result<(), ClientError> {
+        self.tx.clear_span(Prefix(self.layout.index_prefix(name)))
     }
 }
 

@@ -1,11 +1,14 @@
 //! Recorded types, and indexes that are added and dropped.
 
-use std::thread;
+use std::{mem::replace, thread};
 
 use futures_lite::future::{block_on, poll_once};
 
 use super::*;
-use crate::{AnyIndex, MAX_INDEXES, MAX_KEY_BYTES};
+use crate::{
+    AnyIndex, MAX_INDEXES, MAX_KEY_BYTES,
+    table::{index_build::Build, layout::Layout},
+};
 
 /// More rows than two commits can index.
 const ROWS: u16 = 2_100;
@@ -91,7 +94,7 @@ fn concurrent_builds_index_every_row_of_running_writer() -> Outcome {
     });
     assert_refused(db.run(|tx| earlier.delete_in(tx, 1)), undeclared);
     assert_eq!(ids(earlier.rows(EMAIL.range(..))).len(), usize::from(ROWS));
-    assert_eq!(entries(&db), 2 * usize::from(ROWS));
+    assert_exact_entries(&db, &[&EMAIL, &AGE]);
     assert_refused(earlier.rows_at(&before, EMAIL.range(..)).all(), "no complete index");
     Ok(())
 }
@@ -167,19 +170,99 @@ fn reads_of_transactions_accept_new_indexes_and_refuse_new_types() -> Outcome {
     Ok(())
 }
 
+/// Asserts that the entries are those that a build of the present rows gives.
+#[track_caller]
+fn assert_exact_entries(db: &BlockingClient, indexes: &[&dyn AnyIndex<u16, User>]) {
+    let fresh = database();
+    let rows = Users::new(db, "users").all().unwrap();
+    let users = Users::open_with(&fresh, "users", indexes).unwrap();
+    fresh.run(|tx| users.put_many_in(tx, rows.iter().map(|(id, user)| (*id, user)))).unwrap();
+    let stored = |db: &BlockingClient| {
+        let rows = db.scan_prefix("users\0").all().unwrap();
+        rows.into_iter().map(|row| (row.key, row.value)).collect::<Vec<_>>()
+    };
+    assert!(stored(db) == stored(&fresh));
+}
+
 #[test]
-fn interrupted_build_is_continued() -> Outcome {
-    // With one more index, the build starts over.
-    for indexes in [&[&EMAIL as &dyn AnyIndex<_, _>][..], &[&EMAIL, &AGE]] {
+fn stopped_build_leaves_the_table_to_earlier_programs_and_is_completed_later() -> Outcome {
+    // With other indexes, the build starts over.
+    for indexes in [&[&EMAIL as &dyn AnyIndex<_, _>][..], &[&EMAIL, &AGE], &[&AGE]] {
         let db = database();
         let earlier = filled_users(&db)?;
         drop(paused_build(&db));
         assert!((1..usize::from(ROWS)).contains(&entries(&db)));
         assert_refused(earlier.rows(EMAIL.range(..)).all(), "no complete index");
-        assert_refused(earlier.delete(1), r#"it has the index "email""#);
-        Users::open_with(&db, "users", indexes)?.delete(1)?;
-        assert_eq!(entries(&db), indexes.len() * usize::from(ROWS - 1));
+        earlier.delete(1)?;
+        Users::open(&db, "users")?.put(2, &user("1", 2))?;
+        Users::open_with(&db, "users", indexes)?.delete(3)?;
+        assert_exact_entries(&db, indexes);
     }
+    Ok(())
+}
+
+#[test]
+fn build_follows_the_writes_between_its_steps() -> Outcome {
+    for seed in 0..6 {
+        let (db, random) = (split_database(), &mut fastrand::Rng::with_seed(seed));
+        let earlier = filled_users(&db)?;
+        let mut build = Table::<u16, User>::open_with(db.inner(), "users", &[&EMAIL, &AGE]);
+        let (mut progress, mut steps) = (None, 0);
+        while block_on(poll_once(&mut build)).transpose()?.is_none() {
+            let stored = db.get("users\0\x02b")?;
+            // Once the writes end, the next step may lock the schema.
+            if stored.is_none() || replace(&mut progress, stored.clone()) == stored || steps == 3 {
+                continue;
+            }
+            steps += 1;
+            if seed == 5 && steps == 2 {
+                db.delete_span(earlier.key(5)..earlier.key(99))?;
+            }
+            for _ in 0..random.u32(1..400) {
+                let [one, other] = [(); 2].map(|()| random.u16(..ROWS + 99));
+                // Moves a unique key to another row, whose own key vanishes.
+                db.run(|tx| {
+                    let Some(moved) = earlier.get_for_update(tx, one)? else { return Ok(()) };
+                    earlier.delete_in(tx, one)?;
+                    earlier.put_in(tx, other, &User { age: one as u8, ..moved })
+                })?;
+            }
+        }
+        assert_eq!(steps, 3);
+        assert_exact_entries(&db, &[&EMAIL, &AGE]);
+    }
+    Ok(())
+}
+
+#[test]
+fn duplicate_that_is_written_during_a_build_ends_it() -> Outcome {
+    let db = database();
+    let earlier = filled_users(&db)?;
+    let build = paused_build(&db);
+    earlier.put(2, &user("1", 1))?;
+    assert_refused(block_on(build), r#"the key "1" in the unique index"#);
+    assert_exact_entries(&db, &[]);
+    Ok(())
+}
+
+#[test]
+fn build_starts_over_if_its_changes_are_gone_or_release_3_has_begun_it() -> Outcome {
+    let db = database();
+    let earlier = filled_users(&db)?;
+    drop(paused_build(&db));
+    let layout = Layout::new("users");
+    let mut build = Build::from_bytes(&layout, &db.get(layout.build_key())?.unwrap().value)?;
+    build.at_ts = crate::Timestamp::from_bits(1);
+    db.put(layout.build_key(), build.to_bytes())?;
+    earlier.delete(1)?;
+    Users::open_with(&db, "users", &[&EMAIL])?;
+    assert_exact_entries(&db, &[&EMAIL]);
+
+    let unfinished = "\x01u16\0\x01Json<User>\0\x01k\0\x01email\0\x01String\0\x01\x01\0";
+    db.put("users\0\x02", unfinished)?;
+    db.delete(earlier.key(2))?;
+    Users::open_with(&db, "users", &[&EMAIL])?;
+    assert_exact_entries(&db, &[&EMAIL]);
     Ok(())
 }
 

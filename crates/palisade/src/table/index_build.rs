@@ -1,0 +1,239 @@
+//! Computes the entries of new indexes in batches, while other programs write the table.
+//!
+//! Those programs don't know the indexes, so a build follows their writes with a watch. Each batch
+//! moves the build to a later timestamp, and adds the next rows:
+//!
+//! ```text
+//! batch   at   rows with entries   work
+//! 1       10   below 511           adds rows 0 to 510
+//! 2       14   below 1,020         row 7 was written at 12: replaces its entry. Adds 511 to 1,019
+//! ```
+//!
+//! Invariant: the entries are exactly those of the rows below `next_key`, as of `at_ts`. So a
+//! duplicate in a unique index is one that the table has really had.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use palisade_client::{
+    Bytes, Client, ClientError, DataChange, MAX_COMMIT_BYTES, MAX_COMMIT_PARTS, Timestamp,
+};
+
+use super::{
+    encoding::{Key, KeyFor, decode_whole},
+    index_entries::{Indexer, entry_keys},
+    layout::Layout,
+    value::Value,
+};
+
+const FORMAT: u8 = 1;
+
+/// The usual limit on the entries of a batch. Its commit also writes the build and the schema.
+const BATCH_ENTRIES: usize = MAX_COMMIT_PARTS - 2;
+
+/// A batch adds no further row once its entries have this size. The last row adds at most 256 KiB:
+/// two keys for each index.
+const BATCH_BYTES: usize = MAX_COMMIT_BYTES / 2;
+
+type StoredBuild = (u8, Bytes, u64, u64, Option<Bytes>);
+
+/// The progress of a build. It is stored in the encoding of keys.
+#[derive(Debug)]
+pub(super) struct Build {
+    /// The schema that the table gets at the end.
+    pub(super) declared: Bytes,
+    /// The version of the recorded schema. The build is void once that changes.
+    pub(super) schema_ts: Timestamp,
+    pub(super) at_ts: Timestamp,
+    /// The lowest primary key without entries, or `None` if all rows have theirs.
+    next_key: Option<Bytes>,
+}
+
+impl Build {
+    pub(super) fn new(declared: Bytes, schema_ts: Timestamp) -> Self {
+        Self { declared, schema_ts, at_ts: Timestamp::ZERO, next_key: Some(Bytes::new()) }
+    }
+
+    pub(super) fn to_bytes(&self) -> Bytes {
+        let [schema_ts, at_ts] = [self.schema_ts, self.at_ts].map(Timestamp::to_bits);
+        let (stored, mut bytes) =
+            ((FORMAT, self.declared.clone(), schema_ts, at_ts, self.next_key.clone()), Vec::new());
+        KeyFor::<StoredBuild>::encode(&stored, &mut bytes);
+        bytes.into()
+    }
+
+    pub(super) fn from_bytes(layout: &Layout, bytes: &[u8]) -> Result<Self, ClientError> {
+        let Some((FORMAT, declared, schema_ts, at_ts, next_key)) =
+            decode_whole::<StoredBuild>(bytes)
+        else {
+            return Err(layout.mismatch(format!(
+                "the key {:?} holds no index build that this release can read: a later release or \
+                 an untyped call has written it",
+                layout.build_key()
+            )));
+        };
+        let [schema_ts, at_ts] = [schema_ts, at_ts].map(Timestamp::from_bits);
+        Ok(Self { declared, schema_ts, at_ts, next_key })
+    }
+
+    /// Returns true if all rows have their entries as of a timestamp.
+    pub(super) fn is_complete_at(&self, ts: Timestamp) -> bool {
+        self.next_key.is_none() && self.at_ts == ts
+    }
+}
+
+/// The changes of the entries in one commit. The removals come first.
+#[derive(Default)]
+pub(super) struct Batch {
+    /// True if the build begins with this batch, so that all earlier entries are removed.
+    pub(super) is_first: bool,
+    pub(super) removed: BTreeSet<Bytes>,
+    pub(super) added: BTreeMap<Bytes, Bytes>,
+    /// The keys of the added unique entries, each with the position of its index.
+    unique: Vec<(usize, Bytes)>,
+    bytes: usize,
+}
+
+/// The source of one batch.
+pub(super) struct Builder<'a, K, V> {
+    pub(super) client: &'a Client,
+    pub(super) layout: &'a Layout,
+    /// The new indexes, at least one.
+    pub(super) indexes: &'a [Indexer<K, V>],
+    /// A timestamp at which the build and its entries are current.
+    pub(super) present_ts: Timestamp,
+}
+
+impl<K: Key, V: Value> Builder<'_, K, V> {
+    /// Returns the next batch, and records it in `build`. With `must_catch_up`, it reaches the
+    /// present however many rows have changed.
+    pub(super) async fn next_batch(
+        &self,
+        build: &mut Build,
+        must_catch_up: bool,
+    ) -> Result<Batch, ClientError> {
+        use ClientError::{SnapshotTooOld, WatchTooOld};
+        let most_rows = BATCH_ENTRIES / (2 * self.indexes.len());
+        let most_rows = if must_catch_up { usize::MAX } else { most_rows };
+        let mut batch = match self.follow_changes(build, most_rows).await {
+            Ok(Some(batch)) => batch,
+            Ok(None) | Err(SnapshotTooOld { .. } | WatchTooOld { .. }) => {
+                (build.at_ts, build.next_key) = (self.present_ts, Some(Bytes::new()));
+                Batch { is_first: true, ..Batch::default() }
+            }
+            Err(error) => return Err(error),
+        };
+        self.add_next_rows(build, &mut batch).await?;
+        self.check_unique(&batch).await?;
+        Ok(batch)
+    }
+
+    /// Replaces the entries of about `most_rows` changed rows at most. Returns `None` if the build
+    /// must begin: it has no rows yet, or a span was deleted.
+    async fn follow_changes(
+        &self,
+        build: &mut Build,
+        most_rows: usize,
+    ) -> Result<Option<Batch>, ClientError> {
+        let Some((row_keys, reached_ts)) = self.changed_rows(build, most_rows).await? else {
+            return Ok(None);
+        };
+        let old = self.client.snapshot_at(build.at_ts).get_many(&row_keys).await?;
+        let new = self.client.snapshot_at(reached_ts).get_many(&row_keys).await?;
+        let mut batch = Batch::default();
+        for ((row_key, old), new) in row_keys.iter().zip(old).zip(new) {
+            if let Some(old) = old {
+                let keys = entry_keys(self.layout, self.indexes, row_key, &old.value)?;
+                batch.removed.extend(keys.into_iter().flatten());
+            }
+            if let Some(new) = new {
+                self.add(&mut batch, row_key, &new.value)?;
+            }
+        }
+        build.at_ts = reached_ts;
+        Ok(Some(batch))
+    }
+
+    /// Returns the rows with entries that were written after `build.at_ts`, and up to which
+    /// timestamp these are all of them.
+    async fn changed_rows(
+        &self,
+        build: &Build,
+        most_rows: usize,
+    ) -> Result<Option<(BTreeSet<Bytes>, Timestamp)>, ClientError> {
+        let end = match &build.next_key {
+            Some(next_key) if next_key.is_empty() => return Ok(None),
+            Some(next_key) => self.layout.row_key_of(next_key),
+            None => self.layout.schema_key().clone(),
+        };
+        let mut watch = self.client.watch_after(self.layout.row_key_of(&[])..end, build.at_ts)?;
+        let (mut row_keys, mut last_ts) = (BTreeSet::new(), build.at_ts);
+        while watch.seen_ts() < self.present_ts {
+            let events = watch.next_changes_until(self.present_ts).await?;
+            for event in events.into_iter().take_while(|it| it.commit_ts <= self.present_ts) {
+                if row_keys.len() >= most_rows && event.commit_ts > last_ts {
+                    return Ok(Some((row_keys, last_ts)));
+                }
+                match event.change {
+                    DataChange::Put { key, .. } | DataChange::Delete { key } => {
+                        row_keys.insert(key)
+                    }
+                    DataChange::DeleteSpan(_) => return Ok(None),
+                };
+                last_ts = event.commit_ts;
+            }
+        }
+        Ok(Some((row_keys, self.present_ts)))
+    }
+
+    /// Fills the rest of a batch with the rows from `build.next_key` on.
+    async fn add_next_rows(&self, build: &mut Build, batch: &mut Batch) -> Result<(), ClientError> {
+        let room = BATCH_ENTRIES.saturating_sub(batch.removed.len() + batch.added.len());
+        let (layout, most_rows) = (self.layout, room / self.indexes.len());
+        let Some(next_key) = build.next_key.as_mut().filter(|_| most_rows > 0) else {
+            return Ok(());
+        };
+        // The schema's key is the first one after the rows.
+        let left = layout.row_key_of(next_key)..layout.schema_key().clone();
+        let snapshot = self.client.snapshot_at(build.at_ts);
+        let mut scan = snapshot.scan(left).limit(most_rows);
+        let mut rows = scan.next_page().await?.unwrap_or_default().into_iter();
+        while batch.bytes < BATCH_BYTES
+            && let Some(row) = rows.next()
+        {
+            self.add(batch, &row.key, &row.value)?;
+            *next_key = [layout.primary_key(&row.key), b"\0"].concat().into();
+        }
+        if rows.len() == 0 && scan.has_ended() {
+            build.next_key = None;
+        }
+        Ok(())
+    }
+
+    fn add(&self, batch: &mut Batch, row_key: &Bytes, value: &Bytes) -> Result<(), ClientError> {
+        let primary_key = row_key.slice_ref(self.layout.primary_key(row_key));
+        let keys = entry_keys(self.layout, self.indexes, row_key, value)?;
+        for (at, entry_key) in keys.into_iter().enumerate() {
+            let Some(entry_key) = entry_key else { continue };
+            batch.bytes += entry_key.len() + primary_key.len();
+            if batch.added.insert(entry_key.clone(), primary_key.clone()).is_some() {
+                return Err(self.indexes[at].duplicate(self.layout, &entry_key));
+            }
+            if self.indexes[at].kind.is_unique {
+                batch.unique.push((at, entry_key));
+            }
+        }
+        Ok(())
+    }
+
+    /// Fails if a unique entry of the batch is stored, and stays.
+    async fn check_unique(&self, batch: &Batch) -> Result<(), ClientError> {
+        let may_stay = |key| !batch.is_first && !batch.removed.contains(key);
+        let unique: Vec<_> = batch.unique.iter().filter(|(_, key)| may_stay(key)).collect();
+        let keys: Vec<_> = unique.iter().map(|(_, key)| key.clone()).collect();
+        let holders = self.client.snapshot_at(self.present_ts).get_many(keys).await?;
+        match unique.into_iter().zip(holders).find(|(_, holder)| holder.is_some()) {
+            Some(((at, key), _)) => Err(self.indexes[*at].duplicate(self.layout, key)),
+            None => Ok(()),
+        }
+    }
+}
