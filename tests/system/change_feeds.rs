@@ -156,6 +156,29 @@ fn program_reads_a_feed_over_a_restart_and_restores_a_point_in_time() {
     });
 }
 
+#[test]
+fn restore_names_the_feeds_that_it_deletes_and_archiving_goes_on() {
+    let shell = Shell::new();
+    let on = |db: &str, command: &str, text: &str| {
+        shell.expect(&format!("palisade {command} --connect file:{db}"), 0, text);
+    };
+    on("db", "put user/42 Ann", "");
+    for round in ["first", "second"] {
+        on("db", "feed create archive", "created");
+        on("db", &format!("backup create {round}"), "1 rows");
+        on("db", &format!("put user/42 {round}"), "");
+        on("db", &format!("feed read archive --until-now --output {round}.jsonl"), "has all");
+        on("db", "delete user/42", "");
+        let restore = format!("backup restore {round} --feed {round}.jsonl --replace");
+        on("db", &restore, "a restore deletes the change feed archive: active, all keys");
+        assert_eq!(shell.run("palisade get user/42 --connect file:db"), [round]);
+    }
+    on("db", "feed create search --prefix user/", "created");
+    let json = shell.run("palisade backup restore first --replace --json --connect file:db");
+    let json: Value = serde_json::from_str(&json[0]).unwrap();
+    assert_eq!(json["deleted_feeds"][0]["from"], "user/");
+}
+
 /// The user's view of the range map hides the first range, which has the feeds.
 #[test]
 fn user_of_a_prefix_reads_only_its_feeds() {

@@ -52,7 +52,8 @@ pub async fn verify(paths: &[PathBuf], keys: &[EncryptionKey]) -> Result<Summary
 /// In between, the database refuses all other reads and commits with
 /// [`Rejection::Restoring`](palisade_client::Rejection::Restoring). It goes on refusing them after
 /// an error or a crash: repeat the call with `replaces`. Rows that are there already are not
-/// written again. Keys keep their expiries, and each time to live starts again.
+/// written again. Keys keep their expiries, and each time to live starts again. All change feeds of
+/// the database are deleted.
 ///
 /// # Errors
 ///

@@ -11,7 +11,7 @@ use palisade_backup::{
     BackupError, EncryptionKey, FeedFileError, PointInTime, Summary, create, create_from_rows,
     create_stream, restore, restore_at, verify,
 };
-use palisade_client::{Client, ClientError, Rejection, Timestamp};
+use palisade_client::{ChangeFeedInfo, Client, ClientError, Rejection, Timestamp};
 use palisade_legacy::LegacyError;
 use palisade_salvage::Contents;
 use serde_json::{Value, json};
@@ -19,16 +19,19 @@ use serde_json::{Value, json};
 use crate::{
     Failure,
     backup_files::BackupFiles,
+    data::feed,
     database::{Access, Database},
     failed,
     file_argument::{duplicate, is_stream, no_stream},
     ids, interruptible,
     key::EncryptionKeys,
-    output::Output,
+    output::{Output, print_error},
 };
 
 const BACKUP_RIGHTS: &str = "a backup needs the right to read all keys";
 const RESTORE_RIGHTS: &str = "a restore needs the admin key or the role admin";
+const FEEDS_ADVICE: &str = "warning: the change feeds are deleted. To archive the restored \
+    database, run `palisade feed create`, take a new backup, and read the feed into a new file";
 
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
@@ -116,6 +119,7 @@ pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
         Command::Restore { files, feed, at, replace, database } => {
             let files = BackupFiles::open(&files)?;
             interruptible(database.with(Access::Write, async |client| {
+                let feeds = announce_feeds(client).await;
                 let point = PointInTime { backups: files.paths(), feed_files: &feed, at_ts: at };
                 let restored = match feed[..] {
                     [] => restore(client, files.paths(), &keys, replace).await.map_err(Into::into),
@@ -127,9 +131,14 @@ pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
                 })?;
                 let Summary { at_ts, rows, changes } = summary;
                 let took_s = start.elapsed().as_secs_f64();
+                let mut json = to_json(summary);
+                json["deleted_feeds"] = feeds.iter().map(feed::to_json).collect();
+                if !feeds.is_empty() {
+                    print_error(format_args!("{FEEDS_ADVICE}"));
+                }
                 output.result(
                     format!("restored {rows} rows of {at_ts}, {changes} changes, in {took_s:.1} s"),
-                    &to_json(summary),
+                    &json,
                 )
             }))
         }
@@ -142,6 +151,17 @@ pub(crate) fn run(arguments: Arguments) -> Result<(), Failure> {
             })
         }
     }
+}
+
+/// Names and returns the change feeds that a restore deletes. That comes first, because a restore
+/// that fails later has deleted them too.
+async fn announce_feeds(client: &Client) -> Vec<ChangeFeedInfo> {
+    // There are none at version 19, or after an interrupted restore. Other errors fail the restore.
+    let feeds = client.change_feeds().await.unwrap_or_default();
+    for feed in feeds.iter().map(feed::to_text) {
+        print_error(format_args!("warning: a restore deletes the change feed {feed}"));
+    }
+    feeds
 }
 
 async fn write(

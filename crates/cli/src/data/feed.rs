@@ -190,7 +190,7 @@ fn state_of(feed: &ChangeFeedInfo) -> &'static str {
     }
 }
 
-fn to_text(feed: &ChangeFeedInfo) -> String {
+pub(crate) fn to_text(feed: &ChangeFeedInfo) -> String {
     let seconds = |it: Duration| humantime::format_duration(Duration::from_secs(it.as_secs()));
     let keys = match (escape(&feed.span.begin), feed.span.end.as_deref().map(escape)) {
         (from, None) if from.is_empty() => "all keys".to_owned(),
@@ -202,7 +202,7 @@ fn to_text(feed: &ChangeFeedInfo) -> String {
     format!("{name}: {state}, {keys}, position {position_ts}, lag {lag} of at most {max_age}")
 }
 
-fn to_json(feed: &ChangeFeedInfo) -> Value {
+pub(crate) fn to_json(feed: &ChangeFeedInfo) -> Value {
     let end = feed.span.end.as_deref();
     let ([from, to], escaped) = strings([&feed.span.begin, end.unwrap_or_default()]);
     json!({
