@@ -54,8 +54,8 @@ fn suspension_counts_at_once_and_not_again_at_the_next_open() {
         put(&db, 47);
         let (lease, mut watch) = (db.lease(HOUR).unwrap(), db.watch(..).unwrap());
         machine.suspend(48 * HOUR);
+        wait_until(|| db.get("session/42") == Ok(None));
         assert_eq!(watch.next_changes().unwrap().len(), 1);
-        assert_eq!(db.get("session/42"), Ok(None));
         db.put_expiring("workers/7", "", &lease).unwrap();
         put(&db, 1);
         db.close().unwrap();

@@ -172,7 +172,8 @@ fn relay_renews_its_lease_while_the_sink_blocks_and_then_ends_its_turn() {
     let (db, outbox) = outbox();
     add(&db, &outbox, "one");
     let slow = outbox.clone().with_lease(SHORT).unwrap().with_backoff(LONG, LONG).unwrap();
-    let delivered = slow.deliver(LONG, |_| await_rewrites(&db, "a\0or").then_some(()).ok_or(""));
+    let delivered =
+        slow.deliver(Duration::ZERO, |_| await_rewrites(&db, "a\0or").then_some(()).ok_or(""));
     assert_eq!(delivered, Ok(1));
     assert_eq!(db.get("a\0or").unwrap().unwrap().value[1..], [0; 9]);
 }
