@@ -5,6 +5,7 @@ use std::sync::Arc;
 use rustls::{RootCertStore, pki_types::CertificateDer, sign::CertifiedKey};
 
 use crate::{
+    algorithms::names_supported_curve,
     error::CertificateFault,
     pem::{LoadError, Pem, PemText},
     protocol::provider,
@@ -37,6 +38,10 @@ impl Credentials {
             Err(rustls::Error::InvalidCertificate(_)) => {
                 Err(chain.error(CertificateFault::Unusable))
             }
+            Err(_) if names_supported_curve(key.private_key()?.secret_der()) => Err(key.error(
+                "is an ECDSA key whose public part is missing, compressed or damaged: rewrite it \
+                 with `openssl ec -conv_form uncompressed`",
+            )),
             Err(_) => Err(key.error(
                 "is damaged or unsupported: use ECDSA with P-256 or P-384, Ed25519, or RSA with \
                  2048 to 4096 bits",

@@ -5,6 +5,8 @@ use std::io;
 use rustls::{AlertDescription, CertificateError, InvalidMessage};
 use thiserror::Error;
 
+use crate::algorithms::is_supported_key;
+
 /// Why a TLS session does not begin, or ends. Only [`TlsError::Broken`] is retryable without a
 /// change of a certificate, a setting or a clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
@@ -57,8 +59,9 @@ pub enum CertificateFault {
     Missing,
     /// The certificate is malformed, or uses a feature that is not supported.
     #[error(
-        "is malformed or unsupported: it must be X.509 version 3, not an authority's own, and \
-         signed with SHA-2 or Ed25519, with at most four intermediates"
+        "is malformed or unsupported: it must be X.509 version 3, not an authority's own, with at \
+         most four intermediates. Each issuer must sign with RSA and SHA-2, with P-256 or P-384 \
+         and SHA-256 or SHA-384, or with Ed25519"
     )]
     Unusable,
 }
@@ -138,6 +141,11 @@ impl CertificateFault {
             rustls::Error::InvalidCertificate(cause) => match cause {
                 Cause::Expired | Cause::ExpiredContext { .. } => Self::Expired,
                 Cause::NotValidYet | Cause::NotValidYetContext { .. } => Self::NotYetValid,
+                Cause::UnsupportedSignatureAlgorithmForPublicKeyContext {
+                    public_key_algorithm_id,
+                    ..
+                } if !is_supported_key(public_key_algorithm_id) => Self::Unusable,
+                // The last is another authority with the same name.
                 Cause::UnknownIssuer
                 | Cause::BadSignature
                 | Cause::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => {

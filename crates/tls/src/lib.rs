@@ -12,6 +12,7 @@
 //! Left out: sockets, revocation lists, OCSP, and keys with a passphrase.
 #![allow(clippy::disallowed_methods, reason = "reads files, and compares validity with the clock")]
 
+mod algorithms;
 mod client;
 mod credentials;
 mod error;

@@ -128,6 +128,40 @@ fn openssl_keys_intermediates_and_wildcards_are_usable() {
     }
 }
 
+#[test]
+#[ignore = "needs openssl"]
+fn openssl_files_that_are_refused_get_their_true_cause() {
+    let (openssl, new) = (OpenSsl::new(), "req -x509 -config /dev/null");
+    let load = |(curve, digest), key_form, (name, host)| {
+        openssl.run("ca.key", &format!("ecparam -genkey -name {curve}"));
+        let as_ca = "-subj /CN=root -addext basicConstraints=critical,CA:TRUE";
+        let ca = openssl.run("ca", &format!("{new} -key ca.key {as_ca}"));
+        openssl.run("key", "ecparam -genkey -name prime256v1");
+        let signed = format!("-CA ca -CAkey ca.key -{digest} -addext subjectAltName=DNS:{name}");
+        let chain = openssl.run("leaf", &format!("{new} -key key -subj /CN=db {signed}"));
+        openssl.run("key", &format!("ec -in key {key_form}"));
+        let load_key = || {
+            let key = Pem::file(openssl.0.path().join("key"));
+            Identity::load(&Pem::bytes(&*ca), (&Pem::bytes(&*chain), &key), host).map(drop)
+        };
+        let refusal = load_key().unwrap_err().to_string();
+        openssl.run("key", "ec -in key -conv_form uncompressed");
+        assert_eq!(load_key().is_ok(), refusal.contains("openssl ec"), "{refusal}");
+        refusal
+    };
+    let (p256, whole, own) = (("prime256v1", "sha256"), "-conv_form uncompressed", (NAME, NAME));
+    for (refusal, cause) in [
+        (load(("secp521r1", "sha256"), whole, own), "P-256 or P-384"),
+        (load(("secp384r1", "sha512"), whole, own), "SHA-256 or SHA-384"),
+        (load(p256, "-no_public", own), "public part is missing"),
+        (load(p256, "-conv_form compressed", own), "compressed"),
+        (load(p256, whole, ("*.palisade", "db0.palisade")), "two labels"),
+        (load(p256, whole, ("10.0.0.1", "10.0.0.1")), "listed as a DNS name"),
+    ] {
+        assert!(refusal.contains(cause), "{refusal}");
+    }
+}
+
 fn s_client(cluster: &Cluster, address: SocketAddr, arguments: &str) -> (bool, String) {
     let verify = format!("-CAfile ca.crt -verify_ip {HOST} -verify_return_error -x509_strict");
     let line = format!("s_client -brief -connect {address} {verify} {arguments}");

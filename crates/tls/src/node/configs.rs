@@ -1,6 +1,6 @@
 //! The configurations of rustls that follow from one state of a node's files.
 
-use std::{slice, sync::Arc, time::SystemTime};
+use std::{net::IpAddr, slice, sync::Arc, time::SystemTime};
 
 use humantime::format_rfc3339_seconds;
 use rustls::{
@@ -8,7 +8,7 @@ use rustls::{
     PeerIncompatible, ServerConfig, SignatureScheme,
     client::{danger::HandshakeSignatureValid, verify_server_name},
     crypto::verify_tls13_signature,
-    pki_types::{CertificateDer, UnixTime},
+    pki_types::{CertificateDer, ServerName, UnixTime},
     server::{
         NoClientAuth, NoServerSessionStorage, ParsedCertificate,
         danger::{ClientCertVerified, ClientCertVerifier},
@@ -85,9 +85,22 @@ fn explain(fault: CertificateFault, facts: &CertificateFacts, host: &str) -> Str
         CertificateFault::Expired | CertificateFault::NotYetValid => {
             format!("{fault} (its own dates are {from} to {until})")
         }
-        CertificateFault::WrongName => format!("{fault} ({host:?} is not in {:?})", facts.hosts),
+        CertificateFault::WrongName => format!("{fault} ({})", explain_name(&facts.hosts, host)),
         CertificateFault::ForeignAuthority => format!("{fault} (its issuer is {:?})", facts.issuer),
         _ => fault.to_string(),
+    }
+}
+
+fn explain_name(listed: &[String], host: &str) -> String {
+    let lists = |name: &str| listed.iter().any(|it| it.eq_ignore_ascii_case(name));
+    match (server_name(host), host.split_once('.')) {
+        (Ok(ServerName::IpAddress(ip)), _) if lists(&IpAddr::from(ip).to_string()) => {
+            format!("{host:?} is listed as a DNS name, and must be listed as an IP address")
+        }
+        (_, Some((_, domain))) if !domain.contains('.') && lists(&format!("*.{domain}")) => {
+            format!("a wildcard needs two labels after it, so \"*.{domain}\" covers no host")
+        }
+        _ => format!("{host:?} is not in {listed:?}"),
     }
 }
 

@@ -1,0 +1,20 @@
+//! The kinds of keys that can be used.
+
+use rustls::{crypto::ring::default_provider, pki_types::alg_id};
+
+/// Returns true if signatures of a key with this `AlgorithmIdentifier` can be verified.
+pub(crate) fn is_supported_key(algorithm_id: &[u8]) -> bool {
+    #[allow(deprecated, reason = "ring has no post-quantum key exchange, as the manual states")]
+    let all = default_provider().signature_verification_algorithms.all;
+    all.iter().any(|algorithm| *algorithm.public_key_alg_id() == *algorithm_id)
+}
+
+/// Returns true if a private key in DER names the curve P-256 or P-384.
+pub(crate) fn names_supported_curve(der: &[u8]) -> bool {
+    /// The identifier of the curve follows that of `ecPublicKey`.
+    const CURVE_OFFSET: usize = 9;
+    [alg_id::ECDSA_P256, alg_id::ECDSA_P384].iter().any(|id| {
+        let curve = &id[CURVE_OFFSET..];
+        der.windows(curve.len()).any(|window| window == curve)
+    })
+}
