@@ -29,16 +29,17 @@ fn limit_bytes(root: &Path, groups: &str) -> Option<u64> {
     let limits = groups.lines().filter_map(|line| {
         let (_, group) = line.split_once(':')?;
         let (controllers, path) = group.split_once(':')?;
-        let (root, file) = match controllers {
-            // Version 2 has one tree for all controllers.
-            "" => (root.to_path_buf(), "memory.max"),
-            "memory" => (root.join("memory"), "memory.limit_in_bytes"),
+        let (root, files): (_, &[_]) = match controllers {
+            // Version 2 has one tree for all controllers. Above `high`, it throttles the process.
+            "" => (root.to_path_buf(), &["memory.max", "memory.high"]),
+            "memory" => (root.join("memory"), &["memory.limit_in_bytes"]),
             _ => return None,
         };
         let group = root.join(path.trim_start_matches('/'));
         let groups = group.ancestors().take_while(|group| group.starts_with(&root));
         // A group without a limit has no file, or "max" in it.
-        groups.filter_map(|group| read(&group.join(file))?.trim().parse().ok()).min()
+        let paths = groups.flat_map(|group| files.iter().map(|file| group.join(file)));
+        paths.filter_map(|path| read(&path)?.trim().parse().ok()).min()
     });
     limits.min()
 }
@@ -66,6 +67,8 @@ mod tests {
         let limit = |groups| limit_bytes(dir.path(), groups);
         assert_eq!(limit("0::/system.slice/palisade.service\n"), Some(5000));
         assert_eq!(limit("0::/user.slice\n"), None);
+        write("system.slice/palisade.service/memory.high", "4000\n");
+        assert_eq!(limit("0::/system.slice/palisade.service\n"), Some(4000));
         assert_eq!(limit("5:cpu:/a\n4:memory:/docker/1234\n"), Some(7000));
     }
 }
