@@ -17,7 +17,7 @@ use palisade_client::{Client, Mode};
 use palisade_cluster::{Cluster, ClusterOptions, ModeConfig};
 use palisade_wire::ClusterSecret;
 
-use crate::support::{keys, options, pause, run, wait_until_all_serve};
+use crate::support::{keys, options, pause, run, text, wait_until_all_serve};
 
 const NODES: u8 = 3;
 
@@ -155,4 +155,22 @@ fn node_whose_packets_are_dropped_is_left_out_and_returns() {
         assert!(longest < MAX_GAP, "no put for {longest:?}");
         assert!(caught_up < MAX_CATCH_UP, "a node came back after {caught_up:?}");
     });
+}
+
+/// The node reaches its own port for that.
+#[test]
+#[ignore = "needs root"]
+fn keys_expire_on_a_node_that_listens_on_all_addresses_while_ipv6_is_off() {
+    const SCRIPT: &str = r#"
+        echo 1 >/proc/sys/net/ipv6/conf/lo/disable_ipv6 && ip link set lo up
+        "$0" init --hosts 127.0.0.1 --listen :: --data-dir "$PWD/data" --out .
+        "$0" start --config node-0.toml & trap "kill $!" EXIT
+        export PALISADE_CA_FILE=ca.crt PALISADE_KEY_FILE=client.key
+        until "$0" put session/42 Ann --ttl 1s; do kill -0 $!; sleep 0.1; done
+        until [ -z "$("$0" scan)" ]; do sleep 0.1; done
+        "$0" put user/42 Ann"#;
+    let (dir, mut isolated) = (tempfile::tempdir().unwrap(), Command::new("unshare"));
+    isolated.args(["--net", "timeout", "60", "sh", "-ec", SCRIPT]).arg(options().program);
+    let output = isolated.current_dir(&dir).output().unwrap();
+    assert!(output.status.success(), "{}", text(&output));
 }

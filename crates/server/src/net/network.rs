@@ -2,7 +2,7 @@
 
 use std::{
     io,
-    net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener as Probe, TcpStream},
+    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener as Probe, TcpStream},
     thread,
     time::{Duration, Instant},
 };
@@ -52,6 +52,8 @@ impl ListenError {
 pub(crate) struct Network {
     /// Where the first shard listens, for clients and for peers.
     first: [SocketAddr; 2],
+    /// Where this process reaches these ports.
+    own_ip: IpAddr,
     resolver: Resolver,
     pub(crate) tls: Option<NodeTls>,
 }
@@ -68,7 +70,8 @@ impl Network {
             );
         }
         let first = [client, with_port(client, peer_port)];
-        let network = Self { first, resolver: Resolver::default(), tls };
+        let network =
+            Self { first, own_ip: reachable_ip(client.ip()), resolver: Resolver::default(), tls };
         for address in (0..config.shards).flat_map(|at| network.listen_addresses(ShardId(at))) {
             check_free(address)
                 .map_err(|source| ListenError { address: address.into(), source })?;
@@ -85,11 +88,9 @@ impl Network {
 
     /// Returns where this process reaches the client port of one of its own shards.
     pub(crate) fn own_client_address(&self, shard: ShardId) -> Endpoint {
-        match self.listen_addresses(shard)[0] {
-            address if !address.ip().is_unspecified() => address.into(),
-            SocketAddr::V4(all) => (Ipv4Addr::LOCALHOST, all.port()).into(),
-            SocketAddr::V6(all) => (Ipv6Addr::LOCALHOST, all.port()).into(),
-        }
+        let mut address = self.listen_addresses(shard)[0];
+        address.set_ip(self.own_ip);
+        address.into()
     }
 
     /// Connects to the first address of an endpoint that accepts.
@@ -132,6 +133,18 @@ pub(crate) fn own_address(endpoint: &Endpoint) -> Result<SocketAddr, ListenError
     let own = addresses.iter().find(|address| Probe::bind(with_port(**address, 0)).is_ok());
     // Without one, listening reports the cause.
     Ok(*own.unwrap_or(&addresses[0]))
+}
+
+/// Returns the address at which this machine reaches a listener. One on `::` also accepts IPv4, and
+/// can be bound although IPv6 is off.
+fn reachable_ip(listened: IpAddr) -> IpAddr {
+    match listened {
+        _ if !listened.is_unspecified() => listened,
+        IpAddr::V6(_) if Probe::bind((Ipv6Addr::LOCALHOST, 0)).is_ok() => {
+            Ipv6Addr::LOCALHOST.into()
+        }
+        _ => Ipv4Addr::LOCALHOST.into(),
+    }
 }
 
 fn with_port(mut address: SocketAddr, port: u16) -> SocketAddr {
