@@ -13,7 +13,8 @@ use std::{
 };
 
 use clock_bound_client::{
-    CLOCKBOUND_SHM_DEFAULT_PATH, ClockBoundClient, ClockStatus, VMCLOCK_SHM_DEFAULT_PATH,
+    CLOCKBOUND_SHM_DEFAULT_PATH, ClockBoundClient, ClockBoundError, ClockStatus,
+    VMCLOCK_SHM_DEFAULT_PATH,
 };
 
 use crate::{BoundSource, Interval, machine::read_wall_us};
@@ -30,6 +31,8 @@ pub(crate) struct Daemon {
     vm_path: String,
     client: RefCell<Option<ClockBoundClient>>,
     retry_at_us: Cell<u64>,
+    /// Why there is no estimate, as it was logged.
+    problem: RefCell<Option<String>>,
 }
 
 impl Default for Daemon {
@@ -45,6 +48,7 @@ impl Daemon {
             vm_path: vm_path.to_owned(),
             client: RefCell::new(None),
             retry_at_us: Cell::new(0),
+            problem: RefCell::new(None),
         }
     }
 
@@ -60,23 +64,38 @@ impl Daemon {
         let mut client = self.client.borrow_mut();
         if client.is_none() && monotonic_us >= self.retry_at_us.get() {
             self.retry_at_us.set(monotonic_us + RETRY_US);
-            *client = ClockBoundClient::new_with_paths(&self.daemon_path, &self.vm_path).ok();
+            let opened = ClockBoundClient::new_with_paths(&self.daemon_path, &self.vm_path);
+            *client = opened.inspect_err(|error| self.report_error(error)).ok();
         }
-        let Ok(now) = client.as_mut()?.now() else {
+        let Ok(now) = client.as_mut()?.now().inspect_err(|error| self.report_error(error)) else {
             // A restarted daemon may publish in another memory segment, so connect again later.
             *client = None;
             return None;
         };
         // The bound of a free-running clock grows with its possible drift, so it stays valid.
-        let holds =
-            matches!(now.clock_status, ClockStatus::Synchronized | ClockStatus::FreeRunning);
+        if !matches!(now.clock_status, ClockStatus::Synchronized | ClockStatus::FreeRunning) {
+            self.report(format!("its status is {:?}", now.clock_status));
+            return None;
+        }
+        self.problem.take();
         let [earliest_ns, latest_ns] = [now.earliest, now.latest].map(|time| {
             let seconds = u64::try_from(time.tv_sec()).unwrap_or(0);
             seconds * 1_000_000_000 + u64::try_from(time.tv_nsec()).unwrap_or(0)
         });
-        let interval =
-            Interval { earliest_us: earliest_ns / 1_000, latest_us: latest_ns.div_ceil(1_000) };
-        holds.then_some(interval)
+        Some(Interval { earliest_us: earliest_ns / 1_000, latest_us: latest_ns.div_ceil(1_000) })
+    }
+
+    fn report_error(&self, ClockBoundError { kind, errno, detail }: &ClockBoundError) {
+        let Self { daemon_path, vm_path, .. } = self;
+        self.report(format!("cannot read {daemon_path} or {vm_path}: {kind:?}, {errno}, {detail}"));
+    }
+
+    /// Logs a problem, unless it is the last one.
+    fn report(&self, problem: String) {
+        if self.problem.borrow().as_ref() != Some(&problem) {
+            tracing::warn!("ClockBound gives no time, so this node serves nothing: {problem}");
+            self.problem.replace(Some(problem));
+        }
     }
 }
 
@@ -113,6 +132,8 @@ mod tests {
             (wall.bound_us(), by) == (UNKNOWN_BOUND_US, BoundSource::Unknown)
         };
         assert!(unknown(0), "there is no daemon");
+        let problem = || daemon.problem.borrow().clone().unwrap_or_default();
+        assert!(problem().contains("shm0") && problem().contains("No such file"), "{}", problem());
         let mut writer = ShmWriter::new(&path).unwrap();
         writer.write(&published(ClockStatus::Synchronized, 40));
         assert!(unknown(RETRY_US - 1), "it is not looked for all the time");
@@ -124,6 +145,7 @@ mod tests {
         for status in [ClockStatus::Disrupted, ClockStatus::Unknown] {
             writer.write(&published(status, 40));
             assert!(unknown(RETRY_US), "{status:?}");
+            assert_eq!(problem(), format!("its status is {status:?}"));
         }
         writer.write(&published(ClockStatus::FreeRunning, 90));
         assert_eq!(daemon.read(RETRY_US).1, BoundSource::ClockBound);
