@@ -5,8 +5,8 @@
 //!
 //! ```text
 //! batch   at   rows with entries   work
-//! 1       10   below 511           adds rows 0 to 510
-//! 2       14   below 1,020         row 7 was written at 12: replaces its entry. Adds 511 to 1,019
+//! 1       10   below 958           adds rows 0 to 957
+//! 2       14   below 1,914         row 7 was written at 12: replaces its entry. Adds 958 to 1,913
 //! ```
 //!
 //! Invariant: the entries are exactly those of the rows below `next_key`, as of `at_ts`. So a
@@ -16,22 +16,24 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use palisade_client::{
     Bytes, Client, ClientError, DataChange, MAX_COMMIT_BYTES, MAX_COMMIT_PARTS, Timestamp,
+    Versioned,
 };
 
 use super::{
     encoding::{Key, KeyFor, decode_whole},
-    index_entries::{Indexer, entry_keys},
+    index_entries::{Indexer, MAX_INDEXES, entry_keys},
     layout::Layout,
     value::Value,
 };
 
 const FORMAT: u8 = 1;
 
-/// The usual limit on the entries of a batch. Its commit also writes the build and the schema.
-const BATCH_ENTRIES: usize = MAX_COMMIT_PARTS - 2;
+/// The usual limit on the entries of a batch. Its commit also writes the build and the schema, and
+/// may clear the indexes of two builds. A larger commit needs cluster version 20.
+const BATCH_ENTRIES: usize = MAX_COMMIT_PARTS - 2 - 2 * MAX_INDEXES;
 
-/// A batch adds no further row once its entries have this size. The last row adds at most 256 KiB:
-/// two keys for each index.
+/// A batch adds no further row once those entries have this size. The last row adds at most
+/// 256 KiB: two keys for each index.
 const BATCH_BYTES: usize = MAX_COMMIT_BYTES / 2;
 
 type StoredBuild = (u8, Bytes, u64, u64, Option<Bytes>);
@@ -75,9 +77,34 @@ impl Build {
         Ok(Self { declared, schema_ts, at_ts, next_key })
     }
 
-    /// Returns true if all rows have their entries as of a timestamp.
-    pub(super) fn is_complete_at(&self, ts: Timestamp) -> bool {
-        self.next_key.is_none() && self.at_ts == ts
+    /// Returns true if all rows have their entries as of `at_ts`.
+    pub(super) fn has_all_rows(&self) -> bool {
+        self.next_key.is_none()
+    }
+}
+
+/// How a step keeps up with the writers of the table.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Pace {
+    /// The size of its batch, in usual batches.
+    pub(super) scale: usize,
+    pub(super) stops_writers: bool,
+}
+
+impl Pace {
+    pub(super) const FIRST: Self = Self { scale: 1, stops_writers: false };
+
+    /// From this scale on, a build that lags stops the writers until it has caught up.
+    const STOPPING_SCALE: usize = 8;
+    const MAX_SCALE: usize = 64;
+
+    /// Returns the pace after a step. It `lags` if its batch has ended before the present.
+    pub(super) fn next(self, has_all_rows: bool, lags: bool) -> Self {
+        if !lags {
+            return Self { scale: self.scale.div_ceil(2), stops_writers: has_all_rows };
+        }
+        let scale = Self::MAX_SCALE.min(2 * self.scale);
+        Self { scale, stops_writers: self.stops_writers || scale >= Self::STOPPING_SCALE }
     }
 }
 
@@ -90,7 +117,6 @@ pub(super) struct Batch {
     pub(super) added: BTreeMap<Bytes, Bytes>,
     /// The keys of the added unique entries, each with the position of its index.
     unique: Vec<(usize, Bytes)>,
-    bytes: usize,
 }
 
 /// The source of one batch.
@@ -104,16 +130,15 @@ pub(super) struct Builder<'a, K, V> {
 }
 
 impl<K: Key, V: Value> Builder<'_, K, V> {
-    /// Returns the next batch, and records it in `build`. With `must_catch_up`, it reaches the
-    /// present however many rows have changed.
+    /// Returns the next batch, and records it in `build`. The changed rows may fill half of
+    /// it, and the next rows get the rest.
     pub(super) async fn next_batch(
         &self,
         build: &mut Build,
-        must_catch_up: bool,
+        scale: usize,
     ) -> Result<Batch, ClientError> {
         use ClientError::{SnapshotTooOld, WatchTooOld};
-        let most_rows = BATCH_ENTRIES / (2 * self.indexes.len());
-        let most_rows = if must_catch_up { usize::MAX } else { most_rows };
+        let most_rows = scale * BATCH_ENTRIES / (4 * self.indexes.len());
         let mut batch = match self.follow_changes(build, most_rows).await {
             Ok(Some(batch)) => batch,
             Ok(None) | Err(SnapshotTooOld { .. } | WatchTooOld { .. }) => {
@@ -122,7 +147,9 @@ impl<K: Key, V: Value> Builder<'_, K, V> {
             }
             Err(error) => return Err(error),
         };
-        self.add_next_rows(build, &mut batch).await?;
+        let left = BATCH_ENTRIES.saturating_sub(batch.removed.len() + batch.added.len());
+        let most_rows = left.max(scale * BATCH_ENTRIES / 2) / self.indexes.len();
+        self.add_next_rows(build, &mut batch, most_rows).await?;
         self.check_unique(&batch).await?;
         Ok(batch)
     }
@@ -141,12 +168,15 @@ impl<K: Key, V: Value> Builder<'_, K, V> {
         let new = self.client.snapshot_at(reached_ts).get_many(&row_keys).await?;
         let mut batch = Batch::default();
         for ((row_key, old), new) in row_keys.iter().zip(old).zip(new) {
-            if let Some(old) = old {
-                let keys = entry_keys(self.layout, self.indexes, row_key, &old.value)?;
-                batch.removed.extend(keys.into_iter().flatten());
-            }
-            if let Some(new) = new {
-                self.add(&mut batch, row_key, &new.value)?;
+            let keys_of = |row: Option<Versioned>| match row {
+                Some(row) => entry_keys(self.layout, self.indexes, row_key, &row.value),
+                None => Ok(vec![None; self.indexes.len()]),
+            };
+            for (at, (old, new)) in keys_of(old)?.into_iter().zip(keys_of(new)?).enumerate() {
+                if old != new {
+                    batch.removed.extend(old);
+                    self.add(&mut batch, row_key, at, new)?;
+                }
             }
         }
         build.at_ts = reached_ts;
@@ -185,22 +215,29 @@ impl<K: Key, V: Value> Builder<'_, K, V> {
         Ok(Some((row_keys, self.present_ts)))
     }
 
-    /// Fills the rest of a batch with the rows from `build.next_key` on.
-    async fn add_next_rows(&self, build: &mut Build, batch: &mut Batch) -> Result<(), ClientError> {
-        let room = BATCH_ENTRIES.saturating_sub(batch.removed.len() + batch.added.len());
-        let (layout, most_rows) = (self.layout, room / self.indexes.len());
-        let Some(next_key) = build.next_key.as_mut().filter(|_| most_rows > 0) else {
-            return Ok(());
-        };
+    /// Adds the rows from `build.next_key` on.
+    async fn add_next_rows(
+        &self,
+        build: &mut Build,
+        batch: &mut Batch,
+        most_rows: usize,
+    ) -> Result<(), ClientError> {
+        let layout = self.layout;
+        let Some(next_key) = &mut build.next_key else { return Ok(()) };
         // The schema's key is the first one after the rows.
         let left = layout.row_key_of(next_key)..layout.schema_key().clone();
         let snapshot = self.client.snapshot_at(build.at_ts);
         let mut scan = snapshot.scan(left).limit(most_rows);
         let mut rows = scan.next_page().await?.unwrap_or_default().into_iter();
-        while batch.bytes < BATCH_BYTES
+        let mut bytes = 0;
+        while bytes < BATCH_BYTES
             && let Some(row) = rows.next()
         {
-            self.add(batch, &row.key, &row.value)?;
+            let keys = entry_keys(layout, self.indexes, &row.key, &row.value)?;
+            for (at, entry_key) in keys.into_iter().enumerate() {
+                bytes += entry_key.as_ref().map_or(0, |key| key.len() + row.key.len());
+                self.add(batch, &row.key, at, entry_key)?;
+            }
             *next_key = [layout.primary_key(&row.key), b"\0"].concat().into();
         }
         if rows.len() == 0 && scan.has_ended() {
@@ -209,18 +246,21 @@ impl<K: Key, V: Value> Builder<'_, K, V> {
         Ok(())
     }
 
-    fn add(&self, batch: &mut Batch, row_key: &Bytes, value: &Bytes) -> Result<(), ClientError> {
+    /// Adds the entry of a row in the index at a position, if the row has one.
+    fn add(
+        &self,
+        batch: &mut Batch,
+        row_key: &Bytes,
+        at: usize,
+        entry_key: Option<Bytes>,
+    ) -> Result<(), ClientError> {
+        let Some(entry_key) = entry_key else { return Ok(()) };
         let primary_key = row_key.slice_ref(self.layout.primary_key(row_key));
-        let keys = entry_keys(self.layout, self.indexes, row_key, value)?;
-        for (at, entry_key) in keys.into_iter().enumerate() {
-            let Some(entry_key) = entry_key else { continue };
-            batch.bytes += entry_key.len() + primary_key.len();
-            if batch.added.insert(entry_key.clone(), primary_key.clone()).is_some() {
-                return Err(self.indexes[at].duplicate(self.layout, &entry_key));
-            }
-            if self.indexes[at].kind.is_unique {
-                batch.unique.push((at, entry_key));
-            }
+        if batch.added.insert(entry_key.clone(), primary_key).is_some() {
+            return Err(self.indexes[at].duplicate(self.layout, &entry_key));
+        }
+        if self.indexes[at].kind.is_unique {
+            batch.unique.push((at, entry_key));
         }
         Ok(())
     }

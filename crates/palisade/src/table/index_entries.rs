@@ -6,6 +6,9 @@ use palisade_client::{Bytes, Cause, ClientError, MAX_KEY_BYTES};
 
 use super::{encoding::Key, layout::Layout, schema::IndexKind, value::Value};
 
+/// The most indexes that a table may have.
+pub const MAX_INDEXES: usize = 32;
+
 /// Returns the encoded index key of a row, or `None` if the index leaves the row out.
 type KeyOf<K, V> = dyn Fn(&K, &V) -> Option<Vec<u8>> + Send + Sync;
 

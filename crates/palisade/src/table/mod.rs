@@ -40,11 +40,11 @@ use writer::Writer;
 
 pub use encoding::{Key, KeyFor, PrefixFor};
 pub use index::{AnyIndex, Index};
+pub use index_entries::MAX_INDEXES;
 pub use key_like::KeyLike;
 pub use key_range::KeyRange;
 pub use layout::table_prefixes;
 pub use scan::TableScan;
-pub use schema_change::MAX_INDEXES;
 pub use selection::Selection;
 #[cfg(feature = "serde")]
 pub use serde_value::{SerdeFormat, SerdeValue};

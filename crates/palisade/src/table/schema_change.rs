@@ -16,22 +16,22 @@
 use std::{
     any::Any,
     panic::{AssertUnwindSafe, resume_unwind},
+    time::Duration,
 };
 
 use futures_lite::{FutureExt, future::yield_now};
-use palisade_client::{Client, ClientError, Commit, Prefix, Snapshot, Timestamp, Transaction};
+use palisade_client::{
+    Client, ClientError, Commit, Prefix, Snapshot, Timestamp, Transaction, Watch,
+};
 
 use super::{
     encoding::Key,
-    index_build::{Batch, Build, Builder},
-    index_entries::Indexer,
+    index_build::{Batch, Build, Builder, Pace},
+    index_entries::{Indexer, MAX_INDEXES},
     layout::Layout,
     schema::Schema,
     value::Value,
 };
-
-/// The most indexes that a table may have.
-pub const MAX_INDEXES: usize = 32;
 
 /// The rows that must decode before types are recorded for a table that has rows.
 const SAMPLE_ROWS: usize = 64;
@@ -39,15 +39,19 @@ const SAMPLE_ROWS: usize = 64;
 /// The most tries of one step.
 const STEP_TRIES: usize = 3;
 
+/// A build by release 3 that has made no step for this long has stopped.
+const STOPPED_AFTER: Duration = Duration::from_secs(3);
+
 /// The result of a step.
 enum Progress {
     /// The program has no part in a build yet.
     Waiting,
     Building {
         /// Keeps the versions that the next batch needs.
-        _snapshot: Snapshot,
-        /// True if the entries were complete, so that the next step may be the last one.
-        is_complete: bool,
+        _protection: Box<Watch>,
+        has_all_rows: bool,
+        /// True if the batch has ended before the present.
+        lags: bool,
     },
     Built,
     /// A row can't be indexed, and the build is removed.
@@ -63,31 +67,53 @@ pub(super) async fn establish<K: Key, V: Value>(
     indexes: &[Indexer<K, V>],
 ) -> Result<(), ClientError> {
     check_declaration(layout, indexes)?;
-    // A user who may only read takes no lock.
-    if let Some(recorded) = retry(|| client.get(layout.schema_key())).await? {
-        let recorded = Schema::from_bytes(layout, &recorded.value)?;
-        recorded.check(layout, declared)?;
-        if recorded == *declared {
-            return Ok(());
-        }
+    if retry(|| is_established(client, layout, declared)).await? {
+        return Ok(());
     }
-    let mut progress = Progress::Waiting;
+    let (mut progress, mut pace) = (Progress::Waiting, Pace::FIRST);
     loop {
-        let (has_joined, is_last) = match progress {
-            Progress::Waiting => (false, false),
-            Progress::Building { is_complete, .. } => (true, is_complete),
+        let has_joined = match progress {
+            Progress::Waiting => false,
+            Progress::Building { has_all_rows, lags, .. } => {
+                pace = pace.next(has_all_rows, lags);
+                true
+            }
             Progress::Built => return Ok(()),
             Progress::Failed(error) => return Err(error),
             Progress::Panicked(panic) => resume_unwind(panic),
         };
         let step = async move |tx: &mut Transaction| {
-            let step = Step::begin(client, layout, tx, is_last).await?;
-            step.advance(declared, indexes, has_joined).await
+            let step = Step::begin(client, layout, tx, pace.stops_writers).await?;
+            step.advance(declared, indexes, has_joined, pace.scale).await
         };
         progress = retry(move || client.transact(step)).await?;
         // Steps in memory do not wait, which would starve other tasks.
         yield_now().await;
     }
+}
+
+/// Returns true if the recorded schema is the declared one. Takes no lock, because a user may only
+/// have the right to read. Waits while release 3 builds an index, which a step would undo.
+async fn is_established(
+    client: &Client,
+    layout: &Layout,
+    declared: &Schema,
+) -> Result<bool, ClientError> {
+    let key = layout.schema_key();
+    while let Some(row) = client.get(key).await? {
+        let recorded = Schema::from_bytes(layout, &row.value)?;
+        recorded.check(layout, declared)?;
+        if recorded == recorded.without_unfinished() {
+            return Ok(recorded == *declared);
+        }
+        let mut watch = client.watch_after(key..=key, row.version_ts)?;
+        match watch.next_changes_within(STOPPED_AFTER).await {
+            Ok(changes) if !changes.is_empty() => {}
+            Ok(_) | Err(ClientError::WatchTooOld { .. }) => break,
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(false)
 }
 
 /// Repeats a step after a retryable error. An unknown outcome is safe: each try reads the schema.
@@ -188,6 +214,7 @@ impl<'a> Step<'a> {
         declared: &Schema,
         indexes: &[Indexer<K, V>],
         has_joined: bool,
+        scale: usize,
     ) -> Result<Progress, ClientError> {
         let (recorded, schema_ts) = self.recorded.clone().unzip();
         if recorded.as_ref() == Some(declared) {
@@ -213,7 +240,7 @@ impl<'a> Step<'a> {
         self.end_build()?;
         let mut new = indexes.to_vec();
         new.retain(|index| !recorded.has_index(index.name));
-        self.add_batch(own.unwrap_or_else(|| Build::new(wanted, schema_ts)), &new).await
+        self.add_batch(own.unwrap_or_else(|| Build::new(wanted, schema_ts)), &new, scale).await
     }
 
     fn record(self, schema: &Schema, declared: &Schema) -> Result<Progress, ClientError> {
@@ -234,19 +261,20 @@ impl<'a> Step<'a> {
         mut self,
         mut build: Build,
         indexes: &[Indexer<K, V>],
+        scale: usize,
     ) -> Result<Progress, ClientError> {
         use ClientError::{DuplicateKey, InvalidRow, WrongType};
         let (client, layout) = (self.client, self.layout);
         let present_ts = self.snapshot.at_ts().expect("it was read");
         let builder = Builder { client, layout, indexes, present_ts };
         // After a panic, `build` is not used any more.
-        let next = AssertUnwindSafe(builder.next_batch(&mut build, self.is_exclusive));
+        let next = AssertUnwindSafe(builder.next_batch(&mut build, scale));
         let failure = match next.catch_unwind().await {
             Ok(Ok(batch)) => {
                 if batch.is_first {
                     indexes.iter().try_for_each(|index| self.clear_index(index.name))?;
                 }
-                return self.write(batch, &build, build.is_complete_at(present_ts));
+                return self.write(batch, &build, build.at_ts < present_ts);
             }
             Ok(Err(error @ (DuplicateKey { .. } | InvalidRow { .. } | WrongType { .. }))) => {
                 Progress::Failed(error)
@@ -259,21 +287,22 @@ impl<'a> Step<'a> {
         Ok(failure)
     }
 
-    fn write(
-        self,
-        batch: Batch,
-        build: &Build,
-        is_complete: bool,
-    ) -> Result<Progress, ClientError> {
+    fn write(self, batch: Batch, build: &Build, lags: bool) -> Result<Progress, ClientError> {
         batch.removed.into_iter().try_for_each(|key| self.tx.delete(key))?;
         batch.added.into_iter().try_for_each(|(key, value)| self.tx.put(key, value))?;
-        if is_complete && self.is_exclusive {
+        if build.has_all_rows() && !lags && self.is_exclusive {
             self.tx.delete(self.layout.build_key())?;
             self.tx.put(self.layout.schema_key(), &build.declared)?;
             return Ok(Progress::Built);
         }
         self.tx.put(self.layout.build_key(), build.to_bytes())?;
-        Ok(Progress::Building { _snapshot: self.client.snapshot_at(build.at_ts), is_complete })
+        // Unlike a snapshot, a watch protects its timestamp without a read.
+        let watch = self.client.watch_after(Prefix(self.layout.row_prefix()), build.at_ts)?;
+        Ok(Progress::Building {
+            _protection: watch.into(),
+            has_all_rows: build.has_all_rows(),
+            lags,
+        })
     }
 
     /// Returns the names of the indexes whose entries belong to `self.build`.

@@ -1,12 +1,12 @@
 //! Recorded types, and indexes that are added and dropped.
 
-use std::{mem::replace, thread};
+use std::{thread, time::Duration};
 
 use futures_lite::future::{block_on, poll_once};
 
 use super::*;
 use crate::{
-    AnyIndex, MAX_INDEXES, MAX_KEY_BYTES,
+    AnyIndex, MAX_COMMIT_PARTS, MAX_INDEXES, MAX_KEY_BYTES,
     table::{index_build::Build, layout::Layout},
 };
 
@@ -206,14 +206,8 @@ fn build_follows_the_writes_between_its_steps() -> Outcome {
     for seed in 0..6 {
         let (db, random) = (split_database(), &mut fastrand::Rng::with_seed(seed));
         let earlier = filled_users(&db)?;
-        let mut build = Table::<u16, User>::open_with(db.inner(), "users", &[&EMAIL, &AGE]);
-        let (mut progress, mut steps) = (None, 0);
-        while block_on(poll_once(&mut build)).transpose()?.is_none() {
-            let stored = db.get("users\0\x02b")?;
-            // Once the writes end, the next step may lock the schema.
-            if stored.is_none() || replace(&mut progress, stored.clone()) == stored || steps == 3 {
-                continue;
-            }
+        let mut steps = 0;
+        build_in_steps(&db, &[&EMAIL, &AGE], |_| {
             steps += 1;
             if seed == 5 && steps == 2 {
                 db.delete_span(earlier.key(5)..earlier.key(99))?;
@@ -227,9 +221,75 @@ fn build_follows_the_writes_between_its_steps() -> Outcome {
                     earlier.put_in(tx, other, &User { age: one as u8, ..moved })
                 })?;
             }
-        }
-        assert_eq!(steps, 3);
+            Ok(())
+        })?;
+        assert!(steps > 2);
         assert_exact_entries(&db, &[&EMAIL, &AGE]);
+    }
+    Ok(())
+}
+
+/// Runs a build, and calls `between` after each step that leaves rows to the next one. That one
+/// begins only at a later poll, so it holds no lock meanwhile.
+fn build_in_steps(
+    db: &BlockingClient,
+    indexes: &[&dyn AnyIndex<u16, User>],
+    mut between: impl FnMut(&Build) -> Outcome,
+) -> Outcome {
+    let (layout, mut last) = (Layout::new("users"), None);
+    let mut build = Table::<u16, User>::open_with(db.inner(), "users", indexes);
+    while block_on(poll_once(&mut build)).transpose()?.is_none() {
+        let Some(row) = db.get(layout.build_key())? else { continue };
+        let progress = Build::from_bytes(&layout, &row.value)?;
+        if last.replace(row.version_ts) != Some(row.version_ts) && !progress.has_all_rows() {
+            between(&progress)?;
+        }
+    }
+    Ok(())
+}
+
+#[test]
+fn build_advances_although_many_rows_change_between_its_steps() -> Outcome {
+    let db = database();
+    let (earlier, mut steps) = (filled_users(&db)?, 0);
+    build_in_steps(&db, &[&EMAIL, &AGE], |_| {
+        steps += 1;
+        assert!(steps < 20, "the build stands still");
+        (0..400)
+            .try_for_each(|id| earlier.put(id, &user(&format!("{steps}/{id}"), steps)).map(drop))
+    })?;
+    assert_exact_entries(&db, &[&EMAIL, &AGE]);
+    Ok(())
+}
+
+#[test]
+fn build_outlasts_the_retention_between_two_steps() -> Outcome {
+    let db = database();
+    let (earlier, mut steps) = (filled_users(&db)?, 0);
+    build_in_steps(&db, &[&EMAIL], |progress| {
+        steps += 1;
+        if steps == 1 {
+            earlier.delete(1)?;
+            thread::sleep(Duration::from_secs(3));
+            earlier.delete(2)?;
+            earlier.get_at(&db.snapshot_at(progress.at_ts), 1)?;
+        }
+        Ok(())
+    })
+}
+
+/// A cluster of version 19 takes no larger commit.
+#[test]
+fn batches_of_a_quiet_table_fit_one_entry_of_the_log() -> Outcome {
+    let db = database();
+    filled_users(&db)?;
+    drop(paused_build(&db));
+    let mut watch = db.watch(..)?;
+    let built_ts = indexed_users(&db)?.delete(1)?.commit_ts;
+    while watch.seen_ts() < built_ts {
+        for commit in watch.next_changes()?.chunk_by(|one, next| one.commit_ts == next.commit_ts) {
+            assert!(commit.len() <= MAX_COMMIT_PARTS, "{} parts", commit.len());
+        }
     }
     Ok(())
 }
