@@ -9,7 +9,7 @@ use std::{
     process::{self, Stdio},
 };
 
-use palisade::{BlockingClient, ClientError};
+use palisade::{BlockingClient, ClientError, recipes::saga::Saga};
 use palisade_cluster::{Cluster, ClusterOptions};
 
 use crate::support::{options, run, this_test};
@@ -87,4 +87,21 @@ fn forked_child_neither_releases_nor_keeps_the_lock() {
     has_started.read_to_end(&mut Vec::new()).unwrap();
     // Like a crash, this closes nothing.
     process::exit(0);
+}
+
+#[test]
+fn forked_child_runs_sagas_after_its_parent_has() {
+    if env::var_os(INSIDE).is_none() {
+        return assert!(this_test().env(INSIDE, "").status().unwrap().success());
+    }
+    let run_sagas = || {
+        let db = palisade::open_blocking("mem:").unwrap();
+        let saga = Saga::builder(&db, "trips").external_step("card", |_| Ok("")).build().unwrap();
+        for id in (0..20).map(|id| id.to_string()) {
+            saga.start(&id, "").unwrap();
+            assert!(saga.run(&id).unwrap().state.is_finished());
+        }
+    };
+    run_sagas();
+    assert!(succeeds(fork(run_sagas)));
 }
