@@ -7,7 +7,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use palisade::{BlockingClient, Expiry};
+use futures_lite::future::{block_on, poll_once};
+use palisade::{BlockingClient, Expiry, Prefix};
 use palisade_cluster::FaultyMachine;
 
 use crate::support::{text, this_test};
@@ -52,10 +53,12 @@ fn suspension_counts_at_once_and_not_again_at_the_next_open() {
     on_faulty_machine(|machine, dir| {
         let db = open(dir);
         put(&db, 47);
-        let (lease, mut watch) = (db.lease(HOUR).unwrap(), db.watch(..).unwrap());
+        let mut watch = block_on(db.inner().watch(Prefix("session/"))).unwrap();
+        assert!(block_on(poll_once(watch.next_changes())).is_none());
+        let lease = db.lease(HOUR).unwrap();
         machine.suspend(48 * HOUR);
         wait_until(|| db.get("session/42") == Ok(None));
-        assert_eq!(watch.next_changes().unwrap().len(), 1);
+        assert_eq!(block_on(watch.next_changes()).unwrap().len(), 1);
         db.put_expiring("workers/7", "", &lease).unwrap();
         put(&db, 1);
         db.close().unwrap();
