@@ -57,7 +57,7 @@ impl Ceiling {
         shards: Neighbours,
     ) -> io::Result<Self> {
         let ceiling_us = directory.clock().ceiling_us;
-        let ahead_us = ceiling_us.saturating_sub(clock.now().wall.latest_us);
+        let ahead_us = ceiling_us.saturating_sub(clock.time_us());
         if ahead_us <= CEILING_LEAD_US {
             // Otherwise each crash would move the time further ahead of the wall clock.
             thread::sleep(Duration::from_micros(ahead_us));
@@ -70,7 +70,7 @@ impl Ceiling {
         let raising = shared.clone();
         let thread = thread::Builder::new().name("palisade-clock".to_owned());
         let thread = Some(thread.spawn(move || raising.raise_until_closed(&shards))?);
-        Ok(Self { shared, opened_us: clock.now().wall.latest_us, thread })
+        Ok(Self { shared, opened_us: clock.time_us(), thread })
     }
 
     /// Returns the highest timestamp that may be handed out.
@@ -85,7 +85,7 @@ impl Ceiling {
         let lead_us = us.saturating_sub(self.opened_us).clamp(FIRST_LEAD_US, CEILING_LEAD_US);
         if ts > Timestamp::ZERO && us + lead_us / 2 > limit_us.wanted() {
             // One write then covers all reads of the past.
-            limit_us.want(us.max(self.shared.now_us()) + lead_us);
+            limit_us.want(us.max(self.shared.clock.time_us()) + lead_us);
         }
     }
 
@@ -105,10 +105,6 @@ impl Shared {
             self.record(ceiling_us);
         };
         self.limit_us.raise_until_closed(record, wake);
-    }
-
-    fn now_us(&self) -> u64 {
-        self.clock.now().wall.latest_us
     }
 
     fn unrecorded_offset(&self) -> Option<ClockOffset> {
@@ -141,7 +137,7 @@ impl Drop for Ceiling {
             let _ = thread.join();
         }
         self.shared.record_offset();
-        let now_us = self.shared.now_us();
+        let now_us = self.shared.clock.time_us();
         if now_us < self.shared.limit_us.durable() {
             self.shared.record(now_us);
         }

@@ -38,7 +38,7 @@ pub(crate) struct ClockOffset {
 
 impl ClockOffset {
     pub(crate) fn measure(clock: Clock) -> Self {
-        let read = || Self { wall_us: read_wall_us(), database_us: clock.now().wall.latest_us };
+        let read = || Self { wall_us: read_wall_us(), database_us: clock.time_us() };
         Oscillator::read_after(read).0
     }
 

@@ -20,7 +20,7 @@ use palisade_wire::{
 
 use crate::{
     ceiling::Ceiling,
-    clock::{Clock, deadline_us},
+    clock::Clock,
     drawn_reads::DrawnReads,
     first_reads::FirstReads,
     log::{EmbeddedLog, PendingSync},
@@ -88,7 +88,7 @@ impl LocalShard {
         client: Arc<ClientState>,
         quiet_tick_us: u64,
     ) -> Self {
-        let (mut effects, now_us) = (Vec::new(), clock.now().monotonic_us);
+        let (mut effects, now_us) = (Vec::new(), clock.now_us());
         for shard in neighbours.all() {
             let connected =
                 RouterInput::Connected { at: PeerAddress { shard, ..at }, round_trip_us: 0 };
@@ -174,13 +174,13 @@ impl LocalShard {
                 self.inbox.push(Input::Request { connection: connection_of(from), request });
             }
             Message::Response { from, response } => {
-                let now_us = self.clock.now().monotonic_us;
+                let now_us = self.clock.now_us();
                 self.step(RouterInput::Answer { from, response }, now_us, replies);
             }
             Message::Relayed(envelope) => self.inbox.push(Input::Relayed(envelope)),
             Message::Install(updates) => self.install(&updates, replies),
             Message::KeepVersions(at_ts) => {
-                let now_us = self.clock.now().monotonic_us;
+                let now_us = self.clock.now_us();
                 self.step(RouterInput::KeepVersions(at_ts), now_us, replies);
             }
             Message::CeilingRaised => self.turn_due_us = 0,
@@ -197,7 +197,7 @@ impl LocalShard {
 
     /// Reads a key without a turn, if nothing must be waited for.
     pub(crate) fn get(&self, key: &[u8], kind: ReadKind) -> Option<ReadNow<ColdRow>> {
-        let now = self.clock.now();
+        let now = self.clock.now_for_read();
         let at_ts = match kind {
             ReadKind::Latest | ReadKind::LatestOfKey => None,
             _ => Some(self.timestamp_of(kind, now)?),
@@ -263,7 +263,7 @@ impl LocalShard {
         if span.after_ts.is_some() {
             return None;
         }
-        let now = self.clock.now();
+        let now = self.clock.now_for_read();
         let at_ts = self.timestamp_of(kind, now)?;
         let ScanSpan { begin, end, backward, max_rows, after_ts } = span.clone();
         let range = self.range_of(FirstKey::of_scan(span));
@@ -296,8 +296,8 @@ impl LocalShard {
     /// Passes a call to the shard.
     pub(crate) fn start(&mut self, id: u64, command: Command, replies: &mut Replies) {
         let Command { call, deadline, timeout_us, is_restore } = command;
+        let (id, deadline_us) = (CallId(id), self.clock.monotonic_us(deadline));
         let now = self.clock.now();
-        let (id, deadline_us) = (CallId(id), deadline_us(deadline, now));
         if self.only_range.is_none() {
             self.first_reads.start(id, &call, now);
         }
@@ -315,7 +315,7 @@ impl LocalShard {
     /// The shard must stop, as if the process had crashed before the write that failed.
     pub(crate) fn run(&mut self, replies: &mut Replies) -> Result<(), StopError> {
         for _ in 0..MAX_TURNS {
-            let now_us = self.clock.now().monotonic_us;
+            let now_us = self.clock.now_us();
             self.pass_time(now_us, replies);
             let is_due = now_us >= self.turn_due_us.min(self.tick_due_us);
             if self.inbox.is_empty() && !is_due && !self.has_read() {
@@ -364,7 +364,7 @@ impl LocalShard {
         let effects = self.runtime.turn(&mut self.inbox, now);
         self.want_ceiling(self.runtime.shard().wanted_ts());
         if effects.has_storage_work {
-            let duration_us = self.clock.now().monotonic_us - now.monotonic_us;
+            let duration_us = self.clock.now_us() - now.monotonic_us;
             self.runtime.shard_mut().record_storage_turn(duration_us);
         }
         let ShardEffects { appends, replies: answers, installs, relays, wake_after_us, .. } =
@@ -414,10 +414,10 @@ impl LocalShard {
     }
 
     fn spin_until_due(&self) {
-        let mut now_us = self.clock.now().monotonic_us;
+        let mut now_us = self.clock.now_us();
         while now_us < self.turn_due_us && self.turn_due_us - now_us <= SPIN_US {
             std::hint::spin_loop();
-            now_us = self.clock.now().monotonic_us;
+            now_us = self.clock.now_us();
         }
     }
 
@@ -457,7 +457,7 @@ impl LocalShard {
 
     /// Returns how long it takes until something is due.
     pub(crate) fn until_due(&self) -> Duration {
-        Duration::from_micros(self.due_us().saturating_sub(self.clock.now().monotonic_us))
+        Duration::from_micros(self.due_us().saturating_sub(self.clock.now_us()))
     }
 
     /// Returns the next sync of a log in a directory.
@@ -480,7 +480,7 @@ impl LocalShard {
 
     /// Takes in a sync that took `took_us` microseconds.
     pub(crate) fn synced(&mut self, plan: SyncPlan, took_us: u64) {
-        let now_us = self.clock.now().monotonic_us;
+        let now_us = self.clock.now_us();
         let bytes = plan.pages.end - plan.pages.start;
         self.runtime.shard_mut().record_sync(bytes, took_us, now_us);
         self.inbox.push(self.runtime.synced(&PendingSync::Directory(plan)));

@@ -65,7 +65,7 @@ impl Shards {
 
     /// Returns true if versions at a timestamp may be collected before the next renewal.
     pub(crate) fn may_lose_versions(&self, at_ts: Timestamp) -> bool {
-        let now = self.clock.now();
+        let now = self.clock.now_for_read();
         now.wall.has_passed(at_ts.saturating_add_us(RENEWAL_US / 2))
     }
 
