@@ -32,6 +32,7 @@ async fn start(nodes: u16) -> (Cluster, Client) {
 
 /// Splits at a key onto two shards. Without them, merges the ranges that meet at the key.
 async fn reshape(client: &Client, key: &[u8], shards: Option<[u16; 2]>) {
+    let mut answer = None;
     for _ in 0..3_000 {
         let map = client.internal().fetch_topology().await.unwrap().ranges;
         if (map.find(key).start == key) == shards.is_some() {
@@ -47,10 +48,10 @@ async fn reshape(client: &Client, key: &[u8], shards: Option<[u16; 2]>) {
             None => Change::Merge { ranges, shard: ShardId(0) },
         };
         // It is refused while the plan of an earlier request runs.
-        let _ = client.internal().change_ranges(&change).await;
+        answer = Some(client.internal().change_ranges(&change).await);
         pause(Duration::from_millis(10)).await;
     }
-    panic!("the ranges at {key:?} do not change");
+    panic!("the ranges at {key:?} do not change: {answer:?}");
 }
 
 #[test]
@@ -90,7 +91,6 @@ fn repair_finds_successors_without_range_0() {
 }
 
 #[test]
-#[ignore = "nightly"]
 fn repair_reports_successors_whose_shard_is_lost() {
     repair_without_shard(1, "from \"m\" below \"\\xc0\"");
 }

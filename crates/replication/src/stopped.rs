@@ -30,9 +30,10 @@ impl RecoveredGroup {
 }
 
 /// Returns the writes that begin the log of a group with the single member `me`: a snapshot whose
-/// parts hold the `state`.
+/// parts hold the `state`. It follows `seal_index`, at which the generation of `epoch` has begun.
 pub fn log_of_single_member(
     (mode, epoch): (Mode, u64),
+    seal_index: u64,
     me: PeerAddress,
     state: Vec<Bytes>,
 ) -> Vec<Append> {
@@ -46,9 +47,9 @@ pub fn log_of_single_member(
             (epoch, Bytes::new(), encode_members(&Membership { epoch, members: vec![me] }))
         }
     };
-    let parts = state.len();
+    let (index, parts) = (seal_index + 1, state.len());
     let snapshot = [head].into_iter().chain(state).zip(0..).map(|(payload, part)| {
-        let part = SnapshotPart { index: 1, term, part, last: part as usize == parts, payload };
+        let part = SnapshotPart { index, term, part, last: part as usize == parts, payload };
         Append::Snapshot { part, replaces: false }
     });
     [Append::State { term, payload }].into_iter().chain(snapshot).collect()

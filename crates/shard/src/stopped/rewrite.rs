@@ -60,7 +60,10 @@ impl Rewriter {
             parts.push(part);
             if is_last {
                 let it = &range.descriptor;
-                let mut log = log_of_single_member((it.mode, it.epoch), it.members[0], parts);
+                // A plan counts the entries after that seal.
+                let seal_index = it.origin.as_ref().map_or(0, |origin| origin.index);
+                let mut log =
+                    log_of_single_member((it.mode, it.epoch), seal_index, it.members[0], parts);
                 if range.is_successor {
                     prefix_states(&bounds_prefix(&it.bounds()), &mut log);
                 }
