@@ -8,7 +8,7 @@ use std::{
 };
 
 use futures_lite::future::{block_on, poll_once};
-use palisade::{BlockingClient, Expiry, Prefix};
+use palisade::{BlockingClient, ClientError, Expiry, Prefix};
 use palisade_cluster::FaultyMachine;
 
 use crate::support::{text, this_test};
@@ -55,10 +55,16 @@ fn suspension_counts_at_once_and_not_again_at_the_next_open() {
         put(&db, 47);
         let mut watch = block_on(db.inner().watch(Prefix("session/"))).unwrap();
         assert!(block_on(poll_once(watch.next_changes())).is_none());
-        let lease = db.lease(HOUR).unwrap();
+        let (lease, snapshot, mut tx) = (db.lease(HOUR).unwrap(), db.snapshot(), db.begin());
+        let before = snapshot.get("session/42").unwrap();
+        tx.get_for_update("user/42").unwrap();
         machine.suspend(48 * HOUR);
         wait_until(|| db.get("session/42") == Ok(None));
         assert_eq!(block_on(watch.next_changes()).unwrap().len(), 1);
+        assert!(before.is_some() && snapshot.get("session/42") == Ok(before));
+        // The lock of the transaction may have ended, but its outcome is known.
+        tx.put("user/42", "Ann").unwrap();
+        assert!(matches!(tx.commit(), Ok(Some(_)) | Err(ClientError::Aborted)));
         db.put_expiring("workers/7", "", &lease).unwrap();
         put(&db, 1);
         db.close().unwrap();

@@ -38,6 +38,11 @@ impl Clock {
         Now { monotonic_us: time_us - self.start_us + 1, wall: Interval::around(time_us, 0) }
     }
 
+    /// Returns how long the machine was suspended between the start and a reading.
+    pub(crate) fn suspended_us(&self, now: Now) -> u64 {
+        (now.wall.latest_us - self.start_us).saturating_sub(now.monotonic_us)
+    }
+
     /// Returns the time of timestamps, in microseconds since the Unix epoch.
     pub(crate) fn time_us(&self) -> u64 {
         self.start_us + read_boot_us().saturating_sub(self.start_boot_us)

@@ -41,6 +41,9 @@ const MAX_TURNS: u32 = 4;
 /// Shorter waits spin, in microseconds: a thread that sleeps would wake too late.
 const SPIN_US: u64 = 5;
 
+/// A shorter suspension may be a pause between the readings of two clocks, in microseconds.
+const MIN_SUSPENSION_US: u64 = 500_000;
+
 /// A shard and its log, and the router that sends the calls to it.
 pub(crate) struct LocalShard {
     at: PeerAddress,
@@ -58,6 +61,8 @@ pub(crate) struct LocalShard {
     runtime: LocalRuntime,
     inbox: Inbox,
     clock: Clock,
+    /// The suspensions of which the shard knows, in total.
+    suspended_us: u64,
     /// `None` for a database in memory.
     ceiling: Option<Arc<Ceiling>>,
     client: Arc<ClientState>,
@@ -108,6 +113,7 @@ impl LocalShard {
             runtime,
             inbox: Inbox::default(),
             clock,
+            suspended_us: 0,
             ceiling,
             client,
             quiet_tick_us,
@@ -357,6 +363,11 @@ impl LocalShard {
     /// Runs a turn and carries out its effects.
     fn turn(&mut self, replies: &mut Replies) -> Result<(), StopError> {
         let now = self.clock.now();
+        let suspension_us = self.clock.suspended_us(now).saturating_sub(self.suspended_us);
+        if suspension_us >= MIN_SUSPENSION_US {
+            self.suspended_us += suspension_us;
+            self.runtime.shard_mut().exclude_suspension(suspension_us, now);
+        }
         if let Some(ceiling) = &self.ceiling {
             self.runtime.shard_mut().set_ceiling(ceiling.durable_ts(), 0);
         }

@@ -18,7 +18,7 @@
 //! Invariant: a timestamp that was protected less than [`PROTECTED_US`] ago is not below
 //! [`Protections::oldest_ts`], unless it is older than a snapshot may be. A backup has no such age.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use palisade_clock::{Now, Timestamp};
 use palisade_storage::READER_ROUNDING_US;
@@ -50,6 +50,9 @@ pub(crate) struct Protections {
     retention_us: u64,
     /// Maximum age of a snapshot's protected timestamp, in microseconds.
     max_age_us: u64,
+    /// The recent suspensions, which no age includes: until which monotonic time a snapshot can be
+    /// from before each, and its length. In microseconds.
+    suspensions: VecDeque<(u64, u64)>,
     snapshots: Buckets,
     backups: Buckets,
     /// The monotonic time by which the readers from before the start have renewed.
@@ -64,6 +67,7 @@ impl Protections {
         Self {
             retention_us,
             max_age_us,
+            suspensions: VecDeque::new(),
             snapshots: Buckets::default(),
             backups: Buckets::default(),
             known_us: 0,
@@ -78,6 +82,11 @@ impl Protections {
     /// Begins the time in which those readers must renew. Only the first call counts.
     pub(crate) fn begin_serving(&mut self, now: Now) {
         self.known_us = self.known_us.min(now.monotonic_us + PROTECTED_US);
+    }
+
+    /// Leaves a suspension that has just ended out of the ages of snapshots.
+    pub(crate) fn exclude_suspension(&mut self, length_us: u64, now: Now) {
+        self.suspensions.push_back((now.monotonic_us.saturating_add(self.max_age_us), length_us));
     }
 
     /// Protects the versions that a read at `at_ts` sees. Returns false if `at_ts` is too old.
@@ -107,6 +116,7 @@ impl Protections {
 
     /// Removes buckets that were not renewed in time or are too old.
     pub(crate) fn expire(&mut self, now: Now) {
+        self.suspensions.pop_front_if(|(until_us, _)| *until_us <= now.monotonic_us);
         // A bucket is as old as its last timestamp.
         let oldest_ts = self.oldest_allowed_ts(now).saturating_sub_us(BUCKET_US);
         self.snapshots.expire(oldest_ts, now);
@@ -134,7 +144,9 @@ impl Protections {
     }
 
     fn oldest_allowed_ts(&self, now: Now) -> Timestamp {
-        Timestamp::from_physical_us(now.wall.earliest_us.saturating_sub(self.max_age_us))
+        let lengths_us = self.suspensions.iter().map(|(_, length_us)| *length_us);
+        let age_us = lengths_us.fold(self.max_age_us, u64::saturating_add);
+        Timestamp::from_physical_us(now.wall.earliest_us.saturating_sub(age_us))
     }
 }
 
@@ -193,6 +205,19 @@ mod tests {
     fn now(seconds: u64) -> Now {
         let us = seconds * 1_000_000;
         Now { monotonic_us: us, wall: Interval::around(us, 10) }
+    }
+
+    #[test]
+    fn suspension_adds_nothing_to_the_age_of_a_snapshot() {
+        let mut protections = Protections::new(RETENTION_US, MAX_SNAPSHOT_AGE_US);
+        let woken = |seconds| Now { wall: now(seconds + 900).wall, ..now(seconds) };
+        let at_ts = Timestamp::from_physical_us(100_000_000);
+        protections.exclude_suspension(900_000_000, woken(110));
+        for (seconds, is_readable) in [(110, true), (160, true), (170, false), (180, false)] {
+            protections.expire(woken(seconds));
+            assert_eq!(protections.protect(at_ts, woken(seconds)), is_readable, "{seconds}");
+        }
+        assert!(protections.suspensions.is_empty());
     }
 
     /// The oldest timestamp kept without any snapshot.

@@ -168,12 +168,12 @@ mod tests {
     fn open_completes_a_migration_that_stopped_after_any_step() {
         let storage = StorageOptions { split_keys: vec!["0005".into()], ..Default::default() };
         let contents = contents(10, 8);
-        // Copy, SetAside, MoveIn for two shards, the split keys and the manifest, Publish.
-        for steps in 1..=7 {
+        // Copy, SetAside, MoveIn for two shards, the split keys, the manifest and the clock, Publish.
+        for steps in 1..=8 {
             let dir = old_directory();
             assert!(run_steps(dir.path(), steps, &contents, &storage));
             let without_migration = DataDir::existing(dir.path(), &[]).map(drop);
-            assert_eq!(without_migration.is_ok(), steps == 7, "{without_migration:?}");
+            assert_eq!(without_migration.is_ok(), steps == 8, "{without_migration:?}");
             assert!(!palisade_legacy::is_embedded(dir.path()), "the old release refuses it");
             verify(&contents, dir.path(), &StorageOptions::default(), OPEN).unwrap();
             assert!(!dir.path().join("format-2-migration").exists());

@@ -314,6 +314,12 @@ impl Shard {
         self.requests.set_ceiling(ceiling_ts, era);
     }
 
+    /// Takes in that the time has advanced by `length_us` while the monotonic time stood still.
+    /// Open snapshots and watches do not age by that.
+    pub fn exclude_suspension(&mut self, length_us: u64, now: Now) {
+        self.requests.protections_mut().exclude_suspension(length_us, now);
+    }
+
     /// Returns the highest timestamp that the ceiling must cover so far.
     pub fn wanted_ts(&self) -> Timestamp {
         self.requests.wanted_ts()
