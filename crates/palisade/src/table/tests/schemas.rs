@@ -263,6 +263,7 @@ fn build_advances_although_many_rows_change_between_its_steps() -> Outcome {
 }
 
 #[test]
+#[expect(clippy::disallowed_methods, reason = "the retention must pass")]
 fn build_outlasts_the_retention_between_two_steps() -> Outcome {
     let db = database();
     let (earlier, mut steps) = (filled_users(&db)?, 0);

@@ -171,7 +171,7 @@ fn unrenewed<C: RecipeClient>(outbox: &Outbox<C>) -> Outbox<C> {
 fn relay_renews_its_lease_while_the_sink_blocks_and_then_ends_its_turn() {
     let (db, outbox) = outbox();
     add(&db, &outbox, "one");
-    let slow = outbox.clone().with_lease(SHORT).unwrap().with_backoff(LONG, LONG).unwrap();
+    let slow = outbox.with_lease(SHORT).unwrap().with_backoff(LONG, LONG).unwrap();
     let delivered =
         slow.deliver(Duration::ZERO, |_| await_rewrites(&db, "a\0or").then_some(()).ok_or(""));
     assert_eq!(delivered, Ok(1));
