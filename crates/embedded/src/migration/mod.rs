@@ -168,7 +168,7 @@ mod tests {
     fn open_completes_a_migration_that_stopped_after_any_step() {
         let storage = StorageOptions { split_keys: vec!["0005".into()], ..Default::default() };
         let contents = contents(10, 8);
-        // Copy, SetAside, MoveIn for two shards, the split keys, the manifest and the clock, Publish.
+        // Copy, SetAside, MoveIn for two shards and three files, Publish.
         for steps in 1..=8 {
             let dir = old_directory();
             assert!(run_steps(dir.path(), steps, &contents, &storage));
