@@ -92,7 +92,8 @@ pub(super) struct Pace {
 }
 
 impl Pace {
-    pub(super) const FIRST: Self = Self { scale: 1, stops_writers: false };
+    /// A small table needs only this step, and no watch.
+    pub(super) const FIRST: Self = Self { scale: 1, stops_writers: true };
 
     /// From this scale on, a build that lags stops the writers until it has caught up.
     const STOPPING_SCALE: usize = 8;

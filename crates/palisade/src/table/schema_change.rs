@@ -5,8 +5,9 @@
 //!
 //! ```text
 //! step    writes                                  lock of the schema   other programs' writes
-//! first   the types, if none are recorded         exclusive            none yet
-//! next    a batch of entries, and the progress    shared               go on
+//! types   the types, if none are recorded         exclusive            none yet
+//! first   a batch of entries, and the progress    exclusive            wait
+//! next    the same                                shared               go on
 //! last    the last batch, and the new schema      exclusive            wait, then need the indexes
 //! ```
 //!
@@ -272,7 +273,7 @@ impl<'a> Step<'a> {
         let failure = match next.catch_unwind().await {
             Ok(Ok(batch)) => {
                 if batch.is_first {
-                    indexes.iter().try_for_each(|index| self.clear_index(index.name))?;
+                    self.clear_left_entries(indexes).await?;
                 }
                 return self.write(batch, &build, build.at_ts < present_ts);
             }
@@ -285,6 +286,21 @@ impl<'a> Step<'a> {
         indexes.iter().try_for_each(|index| self.clear_index(index.name))?;
         self.tx.delete(layout.build_key())?;
         Ok(failure)
+    }
+
+    /// Removes the entries of earlier builds. A range tombstone slows the next reads and writes, so
+    /// an index without entries gets none.
+    async fn clear_left_entries<K, V>(
+        &mut self,
+        indexes: &[Indexer<K, V>],
+    ) -> Result<(), ClientError> {
+        for index in indexes {
+            let first = self.snapshot.scan_prefix(self.layout.index_prefix(index.name)).limit(1);
+            if !first.all().await?.is_empty() {
+                self.clear_index(index.name)?;
+            }
+        }
+        Ok(())
     }
 
     fn write(self, batch: Batch, build: &Build, lags: bool) -> Result<Progress, ClientError> {
