@@ -87,7 +87,8 @@ impl Daemon {
 
     fn report_error(&self, ClockBoundError { kind, errno, detail }: &ClockBoundError) {
         let Self { daemon_path, vm_path, .. } = self;
-        self.report(format!("cannot read {daemon_path} or {vm_path}: {kind:?}, {errno}, {detail}"));
+        let cause = if errno.0 == 0 { format!("{kind:?}") } else { errno.to_string() };
+        self.report(format!("cannot read {daemon_path} or {vm_path}: {cause}. {detail}"));
     }
 
     /// Logs a problem, unless it is the last one.
@@ -133,7 +134,11 @@ mod tests {
         };
         assert!(unknown(0), "there is no daemon");
         let problem = || daemon.problem.borrow().clone().unwrap_or_default();
-        assert!(problem().contains("shm0") && problem().contains("No such file"), "{}", problem());
+        assert!(
+            problem().contains("shm0") && problem().contains("does not exist"),
+            "{}",
+            problem()
+        );
         let mut writer = ShmWriter::new(&path).unwrap();
         writer.write(&published(ClockStatus::Synchronized, 40));
         assert!(unknown(RETRY_US - 1), "it is not looked for all the time");
