@@ -28,15 +28,38 @@ enum Kind {
 }
 
 impl Action {
-    /// Returns the action of a permitted request, or `None` if it is not recorded.
+    /// Returns the action of a permitted request, or `None` if it is not recorded. No wildcard, so
+    /// a new kind of request does not build until it is classified.
     #[inline]
     pub(crate) fn of(operation: &Operation) -> Option<Box<Self>> {
         let kind = match operation {
             Operation::Protect(Protection::Backup { .. }) => Kind::Backup,
             Operation::Compact { ticket: 1.. } => Kind::Poll,
-            Operation::ChangeFeed { .. } => Kind::Change,
-            _ if operation.is_administrative() => Kind::Change,
-            _ => return None,
+            Operation::ChangeFeed { .. }
+            | Operation::Control(_)
+            | Operation::Transfer { .. }
+            | Operation::MarkRestore { .. }
+            | Operation::Finalize
+            | Operation::Policy(_)
+            | Operation::Recover(_)
+            | Operation::Compact { ticket: 0 } => Kind::Change,
+            Operation::Commit { .. }
+            | Operation::CommitDistributed { .. }
+            | Operation::Prepare { .. }
+            | Operation::Stage { .. }
+            | Operation::Discard { .. }
+            | Operation::Get { .. }
+            | Operation::Scan { .. }
+            | Operation::Rollback { .. }
+            | Operation::KeepLocks { .. }
+            | Operation::KeepVersions { .. }
+            | Operation::Protect(Protection::Snapshots { .. })
+            | Operation::FindOutcome { .. }
+            | Operation::RangeMap
+            | Operation::MapPart(_)
+            | Operation::Status
+            | Operation::Versions
+            | Operation::Identity => return None,
         };
         let detail = describe(operation)?;
         Some(Box::new(Self { request: request_kind(operation), detail, kind }))
