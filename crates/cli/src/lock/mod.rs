@@ -115,7 +115,13 @@ impl Arguments {
             let _ = timeout(REVOKE_TIMEOUT, guard.release()).await;
             return Ok(LOST);
         }
-        match guard.release().await {
+        let released = tokio::select! {
+            biased;
+            released = guard.release() => released,
+            // The end of the lease frees the lock.
+            _ = signals.next() => Ok(()),
+        };
+        match released {
             Err(RecipeError::Lost) => {
                 print_error(format_args!(
                     "error: the lock was lost, perhaps before the command had ended"
