@@ -13,7 +13,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use palisade_client::{Bytes, ClientError, Expected, Snapshot, Timestamp};
+use palisade_client::{Bytes, Client, ClientError, Expected, Snapshot, Timestamp};
 
 use super::store::{Pending, Store};
 use crate::recipes::{
@@ -75,6 +75,19 @@ impl Turn {
     /// Returns the time at which the next turn may begin, for the row with this version.
     fn free_ts(&self, version_ts: Option<Timestamp>) -> Timestamp {
         time::after(version_ts.unwrap_or(Timestamp::ZERO), self.pause)
+    }
+
+    /// Writes the row of this turn again, if it has the version `lease_ts`. Returns the last
+    /// version that is known to be of this turn.
+    async fn renew(&self, client: &Client, key: Bytes, lease_ts: Timestamp) -> Timestamp {
+        let unchanged = Expected::Version(lease_ts);
+        if let Ok(renewed) = client.compare_and_set(key.clone(), unchanged, self.encode()).await {
+            return renewed.commit_ts;
+        }
+        // A renewal with an unknown outcome may have written it. No other turn begins that early.
+        let row = client.get(key).await.ok().flatten().filter(|row| row.value == self.encode());
+        let own_ts = row.map(|row| row.version_ts).filter(|ts| *ts < self.free_ts(Some(lease_ts)));
+        own_ts.unwrap_or(lease_ts)
     }
 
     fn encode(&self) -> Bytes {
@@ -215,13 +228,10 @@ impl Relay {
             Err(ClientError::ConditionFailed { .. }) => return Ok(0),
             committed => committed?.commit_ts,
         };
-        let row = (client.clone(), key.clone(), leased.encode());
+        let row = (client.clone(), key.clone(), leased.clone());
         let renew = move |lease_ts| {
-            let (client, key, value) = row.clone();
-            async move {
-                let renewed = client.compare_and_set(key, Expected::Version(lease_ts), value).await;
-                renewed.map_or(lease_ts, |committed| committed.commit_ts)
-            }
+            let (client, key, turn) = row.clone();
+            async move { turn.renew(&client, key, lease_ts).await }
         };
         let passing = self.pass_to_sink(events, &leased, sink);
         let (passed, lease_ts) = self.lease.renew_during(passing, lease_ts, renew).await;
@@ -289,5 +299,25 @@ impl Relay {
             }
         }
         Ok((events.len(), Turn::default()))
+    }
+}
+
+#[cfg(feature = "embedded")]
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tests::locks::run;
+
+    #[test]
+    fn turn_outlasts_a_renewal_whose_answer_was_lost_but_not_its_lease() {
+        run(async |db| {
+            for (pause, is_kept) in [(Duration::from_hours(1), true), (Duration::ZERO, false)] {
+                let turn = Turn { pause, failure: None };
+                let lease_ts = db.put("turn", turn.encode()).await.unwrap().commit_ts;
+                let later_ts = turn.renew(&db, "turn".into(), lease_ts).await;
+                let known_ts = turn.renew(&db, "turn".into(), lease_ts).await;
+                assert_eq!(known_ts, if is_kept { later_ts } else { lease_ts });
+            }
+        });
     }
 }
