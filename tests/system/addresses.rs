@@ -147,7 +147,9 @@ fn commands_reach_all_shards_of_a_node_through_one_forwarded_port() {
         let proxy = Proxy::start(vec![own]).unwrap();
         let forwarded = proxy.address();
         let options = ClientOptions { timeout: PATIENCE, ..ClientOptions::default() };
-        let client = Client::connect(&[forwarded], options).await.unwrap();
+        // A seed that stays silent delays no tunnel through another one.
+        let seeds = [(own.ip(), silent).into(), forwarded];
+        let client = Client::connect(&seeds, options).await.unwrap();
         for first in (0..=u8::MAX).step_by(16) {
             client.put([first], "value").await.unwrap();
         }

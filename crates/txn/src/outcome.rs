@@ -509,6 +509,16 @@ mod tests {
     }
 
     #[test]
+    fn pending_decisions_count_toward_the_limit_of_their_session() {
+        let mut table = OutcomeTable::new();
+        record(&mut table, txn(1, 5), 5, 1);
+        let has_room =
+            |session, pending| table.has_room_for_decision(SessionId(session), pending, ts(2));
+        assert!(has_room(1, MAX_DECIDED_OUTCOMES - 2) && !has_room(1, MAX_DECIDED_OUTCOMES - 1));
+        assert!(has_room(2, MAX_DECIDED_OUTCOMES - 1) && !has_room(2, MAX_DECIDED_OUTCOMES));
+    }
+
+    #[test]
     fn failed_outcome_is_recorded_and_restored() {
         let mut table = OutcomeTable::new();
         let failed = Settled::Failed { condition: 3, as_of_ts: ts(5) };

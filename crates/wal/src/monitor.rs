@@ -36,6 +36,9 @@ use crate::{
 /// Time between two rounds of the thread.
 const INTERVAL: Duration = Duration::from_millis(500);
 
+// The manifest is promised to lag by at most a second, and each of its two copies takes a round.
+const _: () = assert!(2 * INTERVAL.as_millis() <= 1_000);
+
 /// The progress and the files of all shards of a directory.
 #[derive(Debug)]
 pub(crate) struct Monitor {

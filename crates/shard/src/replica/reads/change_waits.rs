@@ -128,3 +128,21 @@ impl ChangeWaits {
         Some(wait)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn holds_end_in_batches_and_at_most_a_quarter_early() {
+        let end_us = |from_us| {
+            let due_ts =
+                ChangeWaits::default().due_ts(Timestamp::from_physical_us(from_us), u64::MAX);
+            let hold_us = due_ts.physical_us() - from_us;
+            assert!((MIN_HOLD_US / 4 * 3..=MIN_HOLD_US).contains(&hold_us), "{hold_us}");
+            due_ts
+        };
+        let ends: BTreeSet<_> = (0..MIN_HOLD_US).step_by(500).map(end_us).collect();
+        assert!(ends.len() <= 9, "{ends:?}");
+    }
+}
