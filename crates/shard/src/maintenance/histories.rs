@@ -58,7 +58,7 @@ impl Histories {
         }
         let found_tables = is_due && self.expire(replicas, protections.history_ts(now), disk, now);
         // Fast writes fill the last eighth of a file before the next look.
-        let lacks_slots = disk.used() > disk.max_slots() / 8 * 7;
+        let lacks_slots = disk.lacks_room_for_history();
         let lacks_room = lacks_slots || found_tables && throttle.history_fills_log(replicas, disk);
         if lacks_room && self.may_cut(replicas, disk, now) {
             self.cut_largest(replicas, protections.backup_ts(), durable_appends, now);

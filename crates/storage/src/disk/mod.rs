@@ -334,6 +334,11 @@ impl Disk {
         self.has_history = has_history;
     }
 
+    /// Returns true if less of the file's limit is free than a history needs.
+    pub fn lacks_room_for_history(&self) -> bool {
+        self.used() > self.max_slots() / (HISTORY_SPARE_PART + 1) * HISTORY_SPARE_PART
+    }
+
     /// Returns how many slots the file keeps while little is written: those in use, and a reserve.
     pub fn least_slots(&self) -> u32 {
         let used = self.committed_slots() + self.overflow_slots;
