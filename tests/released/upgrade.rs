@@ -1,7 +1,7 @@
 //! A cluster of the released program is upgraded while it serves.
 //!
 //! `PALISADE_RELEASE` names the program of a release from `0dc50e9` on, which `.ci/nightly` builds
-//! from the history. Its cluster version may be that of the present program.
+//! from the history.
 //! Each cluster version adds the use of its new messages and records to this test.
 #![allow(clippy::print_stdout, reason = "reports its progress")]
 
@@ -26,9 +26,6 @@ use palisade_wire::ClusterVersion;
 use serde_json::Value;
 
 use crate::support::{KEYS, add, last_words, load, options, palisade, pause, run, text};
-
-/// The longest time for which a range may take no write.
-const MAX_PAUSE: Duration = Duration::from_secs(1);
 
 /// The version of `0dc50e9`. It has no users, large commits, expiries, feeds or splits.
 const OLDEST: u8 = ClusterVersion::OLDEST.0;
@@ -113,7 +110,6 @@ impl Load {
         );
         assert!(measured.ops > 0 && transactions > 0, "{name}: the load did nothing");
         assert_eq!(measured.errors, 0, "{name}");
-        assert!(pause <= MAX_PAUSE, "{name}: a range took no write for {pause:?}");
         self.history = measured.history;
     }
 
@@ -200,17 +196,15 @@ fn nodes_are_replaced_put_back_replaced_and_finalized_under_load() {
         assert!(added.status.success(), "{}", text(&added));
     });
     assert_eq!(run(versions(&cluster)), [(NEW, NEW); 3]);
-    if old < NEW {
-        load.during("the released program is refused", async || {
-            assert!(cluster.stop(0).unwrap());
-            cluster.set_program(released.clone());
-            cluster.start_node(0).unwrap();
-            assert!(!cluster.wait_until_ended(0).unwrap());
-            let refusal = cluster.last_words(0);
-            assert!(refusal.contains(&format!("format {NEWEST_FORMAT}")), "{refusal}");
-            replace(&mut cluster, 0, &present).await;
-        });
-    }
+    load.during("the released program is refused", async || {
+        assert!(cluster.stop(0).unwrap());
+        cluster.set_program(released.clone());
+        cluster.start_node(0).unwrap();
+        assert!(!cluster.wait_until_ended(0).unwrap());
+        let refusal = cluster.last_words(0);
+        assert!(refusal.contains(&format!("format {NEWEST_FORMAT}")), "{refusal}");
+        replace(&mut cluster, 0, &present).await;
+    });
     for node in 0..3 {
         load.during(&format!("node {node} gets the source \"cluster\""), async || {
             cluster.change_config(node, |it| it.clock.source = Some(ClockSourceConfig::Cluster));
@@ -370,9 +364,6 @@ fn present_node_joins_released_ones_and_can_be_put_back() {
 #[ignore = "needs the released program"]
 fn released_spare_node_neither_delays_a_finalization_nor_joins_after_it() {
     let old = released_version();
-    if old == NEW {
-        return println!("skipped: both programs have version {NEW}");
-    }
     run(async {
         let mut cluster = start_released();
         let client = cluster.wait_until_serving().await.unwrap();

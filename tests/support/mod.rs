@@ -31,7 +31,7 @@ pub(crate) const LOG: LogConfig = LogConfig {
     segment_bytes: 8 << 20,
     limit_bytes: 1 << 30,
     checkpoint_bytes: 1 << 20,
-    data_limit_bytes: 1 << 30,
+    data_limit_bytes: Some(1 << 30),
     history_limit_bytes: None,
     backend: LogBackend::Mapped,
     compression: Compression::None,

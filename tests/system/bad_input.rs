@@ -15,7 +15,7 @@ use palisade_client::{Mode, NodeId, PeerAddress, Timestamp};
 use palisade_cluster::{Cluster, ClusterOptions};
 use palisade_control::{MapUpdate, RangeDescriptor, Topology};
 use palisade_replication::{Entry, EntryKind, Heartbeat, Revocation, Revoked, SnapshotPart, raft};
-use palisade_shard::{Hello, PeerBody, PeerMessage, SnapshotMessage};
+use palisade_shard::{Growth, Hello, Intake, PeerBody, PeerMessage, SnapshotMessage};
 use palisade_wire::{
     ClientHello, Encode, FrameKind, MAX_PIECE_BYTES, Offer, Operation, PeerHello, ReadKind,
     Request, ShardId, write_frame,
@@ -251,6 +251,7 @@ fn hostile_bodies(topology: &Topology, at: PeerAddress) -> Vec<PeerBody> {
             ranges_version: u64::MAX,
             marks: None,
             policy: None,
+            intake: Intake { growth: Growth::Refused, ..Intake::ALL },
             heartbeat: Heartbeat {
                 sent_us: u64::MAX,
                 promise_us: u64::MAX,

@@ -159,7 +159,7 @@ fn broken_oscillator_stops_its_node_and_is_reported() {
         cluster.stop(2).unwrap();
         cluster.machine(2).unwrap().set_drift_ppm(500_000);
         cluster.start_node(2).unwrap();
-        let is_broken = |problem: String| problem.contains("keeps contradicting");
+        let is_broken = |problem: String| problem.contains("contradicts the others");
         wait_until(&client, |status| status.clock_problem(NodeId(2)).is_some_and(is_broken)).await;
         let status = palisade(&cluster, &["status"]).await;
         assert_eq!(status.status.code(), Some(1));

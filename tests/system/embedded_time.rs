@@ -13,11 +13,11 @@ use palisade_cluster::FaultyMachine;
 
 use crate::support::{text, this_test};
 
-const HOUR: Duration = Duration::from_hours(1);
+pub(crate) const HOUR: Duration = Duration::from_hours(1);
 const HOUR_US: i64 = 3_600_000_000;
 
 /// Runs the calling test again, in a process whose clocks it can move.
-fn on_faulty_machine(test: impl FnOnce(&FaultyMachine, &Path)) {
+pub(crate) fn on_faulty_machine(test: impl FnOnce(&FaultyMachine, &Path)) {
     let Some(machine) = FaultyMachine::of_this_process().unwrap() else {
         let machine = FaultyMachine::new().unwrap();
         let output = this_test().envs(machine.environment()).output().unwrap();
@@ -40,7 +40,7 @@ fn put(db: &BlockingClient, hours: u32) {
     db.put_expiring("session/42", "Ann", hours * HOUR).unwrap();
 }
 
-fn wait_until(holds: impl Fn() -> bool) {
+pub(crate) fn wait_until(holds: impl Fn() -> bool) {
     let start = Instant::now();
     while !holds() {
         assert!(start.elapsed() < HOUR / 30);

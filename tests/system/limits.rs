@@ -258,7 +258,8 @@ fn many_small_ranges_do_not_fill_the_least_log() {
 #[ignore = "nightly"]
 fn node_takes_writes_after_its_log_limit_was_lowered() {
     // That is less than one slot.
-    let log = LogConfig { segment_bytes: 8 * MIB, data_limit_bytes: MIB, ..LogConfig::default() };
+    let log =
+        LogConfig { segment_bytes: 8 * MIB, data_limit_bytes: Some(MIB), ..LogConfig::default() };
     let alone = ClusterOptions { nodes: 1, shards: 1, ranges_per_mode: 1, log, ..options() };
     let mut cluster = Cluster::start(alone).unwrap();
     let load =

@@ -14,7 +14,7 @@ use palisade_client::TlsOptions;
 use palisade_tls::{Authority, CertificateFacts, ClientTls, Issued, Pem, Validity};
 use palisade_wire::{
     AccessRole, FrameKind, LoginRefusal, NodeId, Offer, Operation, Outcome, PeerAddress, Refusal,
-    Rejection, Request, ShardId, Token,
+    Request, ShardId, Token,
 };
 use serde_json::json;
 
@@ -166,7 +166,7 @@ fn change_of_a_user_ends_all_of_its_connections_and_no_others() {
         wait_until(|| node.metric("client_queued_bytes", "") == 0.0).await;
         assert_eq!(user_of(&mut of_bob).unwrap(), "bob");
 
-        assert_eq!(of_bob.ask(get("a")), Outcome::Rejected(Rejection::NotPermitted));
+        assert!(matches!(of_bob.ask(get("a")), Outcome::Denied(_)));
         node.change(PolicyChange::Grant { role: "bob".into(), grant: Grant::Read("a".into()) })
             .await;
         assert_eq!(of_bob.receive(), Err(None));

@@ -34,6 +34,7 @@ mod executors;
 mod expiry;
 mod extract;
 mod failover;
+mod features;
 mod file_systems;
 mod files;
 mod first_start;

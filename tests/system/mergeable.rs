@@ -31,7 +31,7 @@ struct MeteredNode {
 
 impl MeteredNode {
     fn start() -> Self {
-        let log = LogConfig { data_limit_bytes: 8 << 30, checkpoint_bytes: 16 << 20, ..LOG };
+        let log = LogConfig { data_limit_bytes: Some(8 << 30), checkpoint_bytes: 16 << 20, ..LOG };
         let options = ClusterOptions { nodes: 1, shards: 1, log, ..options() };
         let mut cluster = Cluster::prepare(options).unwrap();
         let proxy = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();

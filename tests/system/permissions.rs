@@ -7,8 +7,8 @@ use palisade_wire::{
     AccessRole, Arithmetic, ChangeFeedPhase, ChangeFeedRecord, ChangeFeedRequest,
     ChangeFeedStep as Step, Commit, CommitProtocol, CommitRequest, Expected, KeySpan, LockClaim,
     Locking, MapQuery, NodeId, Operation, Outcome, Participant, PeerAddress, Prefix, Protection,
-    RangeId, ReadKind, Rejection, Request, RestoreMark, ScanRequest, SessionId, ShardId, Span,
-    StageRequest, TxnId,
+    RangeId, ReadKind, Request, RestoreMark, ScanRequest, SessionId, ShardId, Span, StageRequest,
+    TxnId,
 };
 
 use crate::support::{
@@ -166,7 +166,7 @@ fn each_request_is_permitted_to_exactly_its_users() {
             let letter = |(letter, connection): &mut (char, RawConnection)| {
                 connection.send(request);
                 let outcome = connection.receive().unwrap().outcome;
-                if outcome == Outcome::Rejected(Rejection::NotPermitted) { '.' } else { *letter }
+                if matches!(outcome, Outcome::Denied(_)) { '.' } else { *letter }
             };
             connections.iter_mut().map(letter).collect()
         };

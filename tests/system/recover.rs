@@ -84,17 +84,19 @@ fn single_survivor_is_recovered_and_regains_its_replicas() {
         }
         assert_rows(&client, "after").await;
 
-        for _ in 0..2 {
+        for copies in [2, 3] {
+            let status = palisade(&cluster, &["status"]).await;
+            assert!(text(&status).contains("too few copies since a recovery"), "{}", text(&status));
             let new = cluster.start_new_node().unwrap();
             let added = add(&cluster, &new).await;
             assert!(added.status.success(), "{}", text(&added));
-        }
-        let start = Instant::now();
-        let is_whole =
-            |range: &RangeDescriptor| range.is_in_place() && range.full_copies().len() == 3;
-        while !client.fetch_topology().await.unwrap().ranges.ranges().iter().all(is_whole) {
-            assert!(start.elapsed() < Duration::from_secs(60), "{:?}", client.topology().await);
-            pause(Duration::from_millis(100)).await;
+            let start = Instant::now();
+            let is_whole =
+                |it: &RangeDescriptor| it.is_in_place() && it.full_copies().len() == copies;
+            while !client.fetch_topology().await.unwrap().ranges.ranges().iter().all(is_whole) {
+                assert!(start.elapsed() < Duration::from_secs(60), "{:?}", client.topology().await);
+                pause(Duration::from_millis(100)).await;
+            }
         }
         cluster.kill(0).unwrap();
         assert_rows(&client, "after").await;

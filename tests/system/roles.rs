@@ -14,10 +14,11 @@ use palisade_wire::{
 };
 
 use crate::support::{
-    pause,
+    palisade, pause,
     raw::{Login, RawConnection},
     run,
     secure::{self, Grants},
+    text,
 };
 
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -71,6 +72,25 @@ fn programs_work_with_rights_on_a_prefix() {
         programs::watch(&reader, &admin).await;
         programs::use_a_table(&cluster, &admin).await;
         programs::back_up_and_restore(&cluster, &admin, &user).await;
+    });
+}
+
+#[test]
+fn missing_right_is_named_with_its_user_and_its_keys() {
+    run(async {
+        let (cluster, admin) = secure::start_with(ClusterOptions { nodes: 1, ..options() }).await;
+        let token = secure::token(&cluster, &admin, "ann", OWN).await;
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, token.expose()).unwrap();
+        let user = cluster.tls_builder().token(token).connect(&cluster.addresses()).await.unwrap();
+        assert_refused(user.put("user/42", "Ann").await);
+        assert_eq!(
+            user.last_denial().unwrap(),
+            r#"the user "ann" may not write the key "user/42""#
+        );
+        let scan = ["scan", "--prefix", "user/", "--token-file", file.path().to_str().unwrap()];
+        let printed = text(&palisade(&cluster, &scan).await);
+        assert!(printed.contains(r#"the user "ann" may not read the prefix "user/""#), "{printed}");
     });
 }
 
@@ -177,7 +197,7 @@ fn forwarded_requests_need_the_same_rights() {
             let outcome = get_forwarded(&mut node, range, "m/1").await;
             assert!(matches!(outcome, Outcome::Value { .. }), "{outcome:?}");
             let outcome = get_forwarded(&mut node, range, "l/secret").await;
-            assert_eq!(outcome, Outcome::Rejected(wire::Rejection::NotPermitted));
+            assert!(matches!(outcome, Outcome::Denied(_)), "{outcome:?}");
         }
     });
 }

@@ -7,8 +7,12 @@ use palisade::{
     StorageOptions, Timestamp, open_blocking,
 };
 use palisade_cluster::{Cluster, ClusterOptions};
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-use crate::support::{options, run};
+use crate::{
+    embedded_time::on_faulty_machine,
+    support::{options, run},
+};
 
 #[test]
 fn span_may_begin_or_end_at_the_zero_byte() {
@@ -95,4 +99,38 @@ fn snapshot_beyond_the_retention_names_the_retention() {
 #[test]
 fn error_for_damaged_rows_names_the_repair() {
     assert!(Rejection::Damaged.to_string().contains("`palisade storage repair`"));
+}
+
+#[test]
+fn time_limit_at_a_lock_names_the_lock() {
+    run(async {
+        let mut cluster = Cluster::start(ClusterOptions { nodes: 1, ..options() }).unwrap();
+        let client = cluster.wait_until_serving().await.unwrap();
+        let mut holder = client.begin();
+        holder.get_for_update("user/42").await.unwrap();
+        let hasty = client.with_timeout(Duration::from_secs(2));
+        let read = hasty.begin().get_for_update("user/42").await.unwrap_err();
+        assert!(read.to_string().contains("holds the lock"), "{read}");
+        let put = hasty.put("user/42", "Ann").await.unwrap_err();
+        assert!(put.to_string().contains("waits for a lock"), "{put}");
+    });
+}
+
+#[test]
+fn log_that_can_open_no_file_is_not_called_full() {
+    // The limit applies to the whole process.
+    on_faulty_machine(|_, dir| {
+        let db = open_blocking(&format!("file:{}", dir.display())).unwrap();
+        let (limit, hasty) = (getrlimit(Resource::Nofile), db.with_timeout(Duration::from_secs(3)));
+        let put = |db: &BlockingClient| db.put("user/42", vec![7; 100_000]);
+        put(&db).unwrap();
+        setrlimit(Resource::Nofile, Rlimit { current: Some(0), ..limit }).unwrap();
+        let names_files = |error: ClientError| {
+            assert!(!error.to_string().contains("full"), "{error}");
+            error.to_string().contains("open files")
+        };
+        assert!((0..10_000).any(|_| put(&hasty).is_err_and(names_files)));
+        setrlimit(Resource::Nofile, limit).unwrap();
+        put(&db.with_timeout(Duration::from_secs(120))).unwrap();
+    });
 }

@@ -195,3 +195,29 @@ fn restart_does_not_log_earlier_decisions() {
         assert_eq!(log(&cluster).matches("in zone first").count(), 1);
     });
 }
+
+#[test]
+fn duties_that_lag_show_in_the_metrics_and_in_the_health() {
+    run(async {
+        let mut cluster = Cluster::start(small(1)).unwrap();
+        let address = add_endpoint(&mut cluster).await;
+        let client = cluster.wait_until_serving().await.unwrap();
+        // The reaper can't delete a key that an older transaction has locked.
+        let mut older = client.begin();
+        older.get("user/42").await.unwrap();
+        client.put_expiring("session/42", "", Duration::from_secs(3)).await.unwrap();
+        older.get_for_update("session/42").await.unwrap();
+        let options = palisade_client::ChangeFeedOptions::new().max_age(Duration::from_secs(1));
+        client.create_change_feed("search", .., options).await.unwrap();
+        let metrics = || get(address, "/metrics");
+        wait_for("palisade_change_feed_active{feed=\"search\"} 0", metrics).await;
+        assert!(metrics().contains("palisade_duty_lapsed{shard=\"0\",duty=\"change_feeds\"} 1"));
+        let status = palisade(&cluster, &["status"]).await;
+        assert!(!status.status.success() && text(&status).contains("\"search\" has expired"));
+        let is_lag = |line: &str| line.starts_with("palisade_expiry_lag") && !line.ends_with(" 0");
+        let lags = || metrics().lines().any(is_lag).to_string();
+        wait_for("true", lags).await;
+        drop(older);
+        wait_for("false", lags).await;
+    });
+}

@@ -57,6 +57,33 @@ groups:
           summary: "Shard {{ $labels.shard }} of {{ $labels.instance }} refuses writes ({{ $labels.reason }})"
           description: "Free disk space, delete data, or raise the limits of the log and the data."
 
+      - alert: PalisadeExpiryLagging
+        expr: palisade_expiry_lag_seconds > 60
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Expired keys are deleted {{ $value | humanizeDuration }} late"
+          description: "Read the log of {{ $labels.instance }}, and run `palisade status`."
+
+      - alert: PalisadeChangeFeedInactive
+        expr: palisade_change_feed_active == 0
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "The change feed {{ $labels.feed }} has expired, has lost changes, or is incomplete"
+          description: "Delete it, create it again, and continue its reader from a snapshot."
+
+      - alert: PalisadeDutyLapsed
+        expr: palisade_duty_lapsed{duty=~"commits|writes|audit"} == 1
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Shard {{ $labels.shard }} of {{ $labels.instance }} does not keep up its {{ $labels.duty }}"
+          description: "`palisade status` names the cause."
+
       - alert: PalisadeDataUnreadable
         expr: palisade_damaged_ranges > 0
         for: 10m

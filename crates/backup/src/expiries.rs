@@ -20,7 +20,7 @@ const READ_ROWS: usize = 32;
 /// Records that are written in one commit.
 const COMMIT_ROWS: usize = 200;
 
-/// Reads the rows of a snapshot, without its stale expiries.
+/// Reads the rows of a snapshot, without its stale expiries and the renewals of leases.
 pub(crate) struct CurrentRows {
     rows: DatabaseRows,
     snapshot: Snapshot,
@@ -40,6 +40,9 @@ impl CurrentRows {
             let after = loop {
                 match self.rows.next_row().await? {
                     Some(row) if key_of(&row).is_some() => records.push(row),
+                    // A restore renews each lease, and release 3 would never delete this row.
+                    Some(row)
+                        if matches!(RecordKey::parse(&row.key), Some(RecordKey::Renewal(_))) => {}
                     other if records.is_empty() => return Ok(other.map(|it| (it.key, it.value))),
                     other => break other,
                 }
@@ -69,7 +72,7 @@ impl CurrentRows {
 fn key_of(row: &Row) -> Option<Bytes> {
     match RecordKey::parse(&row.key)? {
         RecordKey::Expiry(key) => Some(row.key.slice_ref(key)),
-        RecordKey::Attachment(..) | RecordKey::Lease(_) => None,
+        RecordKey::Attachment(..) | RecordKey::Lease(_) | RecordKey::Renewal(_) => None,
     }
 }
 

@@ -1,10 +1,16 @@
 //! How a command reaches a running cluster.
 
-use std::{env, time::Duration};
+use std::{
+    env,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 use clap::Args;
 use palisade::{DatabaseBuilder, Error};
-use palisade_client::{Client, ClientError, Refusal, resolver::look_up_any};
+use palisade_client::{
+    Client, ClientError, ClientState, Refusal, Rejection, resolver::look_up_any,
+};
 use palisade_control::{Endpoint, Host};
 use palisade_server::DEFAULT_CLIENT_PORT;
 
@@ -82,7 +88,11 @@ impl Connection {
             {
                 Err(failed(format!("{error}. Log in with --key-file, --token-file or --cert-file")))
             }
-            opened => opened.map_err(failed),
+            opened => {
+                let client = opened.map_err(failed)?;
+                FIRST_CLIENT.get_or_init(|| client.internal().state());
+                Ok(client)
+            }
         }
     }
 
@@ -92,4 +102,16 @@ impl Connection {
         client.internal().wait_until_dialed().await;
         Ok(client)
     }
+}
+
+/// The client of the command, which knows the details of a missing right.
+static FIRST_CLIENT: OnceLock<Arc<ClientState>> = OnceLock::new();
+
+/// Returns an error's message with the node's own words for a missing right, if it has any.
+pub(crate) fn name_missing_right(message: String) -> String {
+    let Some(denial) = FIRST_CLIENT.get().and_then(|state| state.last_denial()) else {
+        return message;
+    };
+    let named = format!("not permitted: {denial} (see `palisade user whoami`)");
+    message.replace(&Rejection::NotPermitted.to_string(), &named)
 }

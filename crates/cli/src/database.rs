@@ -106,6 +106,7 @@ impl Database {
         }
         let retention = RetentionOptions {
             history_limit_bytes: recorded.and_then(|recorded| recorded.history_limit_bytes),
+            has_data_limit: storage.data_limit_bytes == UNLIMITED_BYTES,
             // Later commands trust the record, so neither a guess nor a read changes it.
             is_temporary: self.retention_s.is_none() || access == Access::Read,
             ..RetentionOptions::of(&storage)

@@ -217,6 +217,7 @@ fn main() -> ExitCode {
             ExitCode::from(2)
         }
         Err(Failure::Failed(message)) => {
+            let message = connection::name_missing_right(message);
             output::print_error(format_args!("error: {message}"));
             ExitCode::from(1)
         }

@@ -48,6 +48,8 @@ pub struct Client {
     pub(crate) commit_protocol: CommitProtocol,
     /// True if ranges serve its calls during a restore.
     pub(crate) is_restore: bool,
+    /// True if its commits are steps of a removal, which a full database takes.
+    pub(crate) makes_room: bool,
 }
 
 impl Client {
@@ -87,7 +89,16 @@ impl Client {
         let commit_protocol = commit_protocol.internal();
         let lock_session = fresh_session()?;
         let transport = Transport::new(target);
-        Ok(Self { transport, state, lock_session, timeout, commit_protocol, is_restore: false })
+        let (is_restore, makes_room) = (false, false);
+        Ok(Self {
+            transport,
+            state,
+            lock_session,
+            timeout,
+            commit_protocol,
+            is_restore,
+            makes_room,
+        })
     }
 
     /// Closes the database if it runs in this process, and releases its directory. Acknowledged
@@ -453,6 +464,24 @@ impl Client {
         ClientStats { retries: retries.load(Ordering::Relaxed) + reruns.load(Ordering::Relaxed) }
     }
 
+    /// Returns why the last call of this client or a clone has failed with
+    /// [`Rejection::NotPermitted`](crate::Rejection::NotPermitted), such as `the user "ada" may not
+    /// write the key "user/42"`. `None` if no call has, or if the node runs release 3.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
+    /// let written = client.put("user/42", "Ann").await;
+    /// if written == Err(ClientError::Rejected(Rejection::NotPermitted)) {
+    ///     println!("{}", client.last_denial().unwrap_or_default());
+    /// }
+    /// # Ok::<(), Error>(()) }).unwrap();
+    /// ```
+    pub fn last_denial(&self) -> Option<String> {
+        self.state.last_denial()
+    }
+
     pub(crate) fn call(&self, call: Call) -> impl Future<Output = Result<Outcome, ClientError>> {
         self.call_until(call, self.deadline())
     }
@@ -478,7 +507,12 @@ impl Client {
         self.transport.send(self.command(call, self.deadline()));
     }
 
-    fn command(&self, call: Call, deadline: Instant) -> Command {
+    fn command(&self, mut call: Call, deadline: Instant) -> Command {
+        if self.makes_room
+            && let Call::Commit { commit, .. } = &mut call
+        {
+            commit.makes_room = true;
+        }
         let timeout_us = u64::try_from(self.timeout.as_micros()).unwrap_or(u64::MAX);
         Command { call, deadline, timeout_us, is_restore: self.is_restore }
     }

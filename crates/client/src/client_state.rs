@@ -10,6 +10,7 @@ use std::{
 
 use palisade_clock::Timestamp;
 use palisade_wire::Protection;
+use parking_lot::Mutex;
 
 use crate::{
     expiry::renewals::Renewals, open_snapshots::OpenSnapshots, open_transactions::OpenTransactions,
@@ -34,7 +35,11 @@ pub struct ClientState {
     pub(crate) transactions: OpenTransactions,
     /// True once the cluster is known to have the version that expiry needs.
     pub(crate) has_expiry: AtomicBool,
+    /// True if it then had the version whose reaper reads the records of renewals.
+    pub(crate) has_renewal_records: AtomicBool,
     pub(crate) renewals: Renewals,
+    /// A node's explanation of the last request that was not permitted.
+    last_denial: Mutex<Option<String>>,
 }
 
 impl ClientState {
@@ -70,6 +75,23 @@ impl ClientState {
     pub fn count_retries(&self, retries: u64) {
         if retries > 0 {
             self.retries.fetch_add(retries, Ordering::Relaxed);
+        }
+    }
+
+    /// See [`Client::last_denial`](crate::Client::last_denial).
+    #[doc(hidden)]
+    pub fn last_denial(&self) -> Option<String> {
+        self.last_denial.lock().clone()
+    }
+
+    /// Keeps the sentence of a denial, and leaves its rejection for the router.
+    #[cfg(feature = "remote")]
+    #[inline]
+    pub(crate) fn take_denial(&self, outcome: &mut palisade_wire::Outcome) {
+        use palisade_wire::{Outcome, Rejection};
+        if let Outcome::Denied(sentence) = outcome {
+            *self.last_denial.lock() = Some(String::from_utf8_lossy(sentence).into_owned());
+            *outcome = Outcome::Rejected(Rejection::NotPermitted);
         }
     }
 

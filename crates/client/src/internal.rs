@@ -34,6 +34,17 @@ impl InternalClient<'_> {
         }
     }
 
+    /// Returns a client whose small commits a full database takes, also if they write values. Use
+    /// it only for the steps of a call that removes data.
+    pub fn making_room(self) -> Client {
+        Client { makes_room: true, ..self.0.clone() }
+    }
+
+    /// Returns the state that the clones share. It does not keep the client open.
+    pub fn state(self) -> std::sync::Arc<crate::ClientState> {
+        self.0.state.clone()
+    }
+
     /// Returns true if the connections use TLS.
     #[cfg(feature = "remote")]
     pub fn uses_tls(self) -> bool {

@@ -380,6 +380,7 @@ impl<'a> Load<'a> {
     fn stays_alone(&self, range: &RangeDescriptor) -> bool {
         range.placement.replicas.len() == 1
             && self.targets.setting(range) > 1
+            && !self.targets.has_lost_copies(range)
             && self.with_shard(range.shard()).count() < REPLICAS
     }
 

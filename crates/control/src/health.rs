@@ -40,6 +40,9 @@ impl Health {
             let clock = admitted.find_map(|shard| shard.clock_problem());
             health.problems.extend(clock.map(|it| format!("{node}: serves nothing: {it}")));
         }
+        for ShardStatus { at, lapses, .. } in &shards {
+            health.problems.extend(lapses.iter().map(|lapse| format!("{at}: {}", lapse.detail)));
+        }
         let mut replicas: BTreeMap<RangeId, Vec<Replica>> = BTreeMap::new();
         for shard in shards.iter().filter(|shard| shard.admission == Admission::Admitted) {
             for held in &shard.ranges {
@@ -59,10 +62,15 @@ impl Health {
             }
         }
         let lack_nodes = ranges.iter().filter(|range| targets.lacks_nodes(range)).count();
+        let lack_copies = ranges.iter().filter(|range| targets.has_lost_copies(range)).count();
         let counts = [
             (health.unavailable.len(), "do not serve"),
             (degraded, "serve with fewer replicas than they should have"),
             (lack_nodes, "are set to more replicas than there are nodes"),
+            (
+                lack_copies,
+                "have too few copies since a recovery: add nodes, or set `range replicas 1`",
+            ),
         ];
         for (count, state) in counts.into_iter().filter(|(count, _)| *count > 0) {
             health.problems.push(format!("{count} of {} ranges {state}", ranges.len()));

@@ -32,8 +32,9 @@ pub struct StorageOptions {
     /// The data is not in the log, except for what was written last. The limit is raised if the
     /// list of the SSTables needs more, which takes keys of kilobytes.
     pub log_limit_bytes: u64,
-    /// Limit on the size of the file that holds the data, in bytes: 64 GiB by default. Once it is
-    /// reached, the log takes what it can, and writes fail with `Rejection::StateTooLarge` after
+    /// Limit on the size of the file that holds the data, in bytes: 64 GiB by default. A new
+    /// directory that is opened without `StorageOptions` may take 7/8 of its disk. Once the limit
+    /// is reached, the log takes what it can, and writes fail with `Rejection::StateTooLarge` after
     /// that.
     pub data_limit_bytes: u64,
     /// Memory for rows, in bytes: 1 GiB by default. Rows beyond it are read from disk. Those that
@@ -166,6 +167,7 @@ impl ShardLog for EmbeddedLog {
                 end: *end,
                 left_bytes: u64::MAX,
                 limit_bytes: u64::MAX,
+                segment_bytes: 0,
             },
             Self::Directory { log, .. } => ShardLog::space(&**log),
         }

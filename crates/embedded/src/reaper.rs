@@ -6,6 +6,7 @@ use std::{
     time::Duration,
 };
 
+use crossbeam::channel::{Receiver, RecvTimeoutError, Sender, bounded};
 use futures_lite::future::block_on;
 use palisade_client::{Client, ClientError, routing::Call};
 use palisade_wire::RecordKey;
@@ -14,10 +15,14 @@ use parking_lot::Mutex;
 /// How long an open waits for overdue keys to be deleted.
 const OVERDUE_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// The first and the longest pause between two looks at a database without records.
+const PAUSES: [Duration; 2] = [Duration::from_millis(1), Duration::from_secs(1)];
+
 /// Runs the reaper of a database, until the database closes or stops.
 pub(crate) struct ReaperThread {
     client: Client,
-    thread: Mutex<Option<JoinHandle<()>>>,
+    /// With the channel that ends its pause.
+    thread: Mutex<Option<(JoinHandle<()>, Sender<()>)>>,
 }
 
 impl ReaperThread {
@@ -39,7 +44,7 @@ impl ReaperThread {
         self.start()
     }
 
-    /// Starts the thread if a call writes a record.
+    /// Starts or wakes the thread if a call writes a record.
     ///
     /// # Errors
     ///
@@ -58,16 +63,34 @@ impl ReaperThread {
     fn start(&self) -> io::Result<()> {
         let mut thread = self.thread.lock();
         if thread.is_none() {
-            let client = self.client.clone();
-            // The client's own `block_on` would run the calls one after the other.
-            let reap = move || drop(block_on(client.internal().reap()));
-            *thread = Some(thread::Builder::new().name("palisade-reaper".to_owned()).spawn(reap)?);
+            let (client, (waking, woken)) = (self.client.clone(), bounded(1));
+            let builder = thread::Builder::new().name("palisade-reaper".to_owned());
+            *thread = Some((builder.spawn(move || drop(reap(&client, &woken)))?, waking));
         }
+        // Fails if a wake-up is pending, or if the thread has ended.
+        thread.iter().for_each(|(_, waking)| _ = waking.try_send(()));
         Ok(())
     }
 
     /// Returns the thread if it has started. It ends once the database is closed.
     pub(crate) fn take_thread(&mut self) -> Option<JoinHandle<()>> {
-        self.thread.get_mut().take()
+        self.thread.get_mut().take().map(|(thread, _)| thread)
+    }
+}
+
+/// Runs the reaper while there are records, and looks for new ones in between. A wake-up precedes
+/// its commit, so it only shortens the pauses.
+fn reap(client: &Client, woken: &Receiver<()>) -> Result<(), ClientError> {
+    let [mut pause, longest] = PAUSES;
+    loop {
+        // The client's own `block_on` would run the calls one after the other.
+        if block_on(client.internal().needs_reaper())? {
+            block_on(client.internal().reap(drop))?;
+        }
+        pause = match woken.recv_timeout(pause) {
+            Ok(()) => PAUSES[0],
+            Err(RecvTimeoutError::Timeout) => longest.min(2 * pause),
+            Err(RecvTimeoutError::Disconnected) => return Ok(()),
+        };
     }
 }

@@ -80,6 +80,8 @@ pub(crate) fn recover_machines(
         }
         None => (None, given),
     };
+    let limited = directory.map(|path| retention.with_data_limit(storage, path));
+    let storage = limited.as_ref().unwrap_or(storage);
     let shards = sharding.shards();
     let owner = Owner { cluster_id: CLUSTER_ID, node: 0, shards };
     if let Some(lock) = &mut lock {

@@ -1,14 +1,15 @@
 //! How long a database keeps replaced versions, and the file that records it.
 //!
 //! A program's options always apply. The file has two other uses:
-//! - It holds the default age of snapshots, which is fixed when the database is created. A new
-//!   directory gets the file before its owner, so a database without it is from an older release.
+//! - It holds the defaults that are fixed when the database is created: the age of snapshots, and
+//!   whether the data limit follows the disk. A new directory gets the file before its owner, so a
+//!   database without it is from an older release.
 //! - It holds the retention that was set last, so that tools do not drop the program's history.
 
 use std::{fs, io::ErrorKind, path::Path};
 
 use palisade_shard::history_us_for;
-use palisade_wal::{DataDir, DataDirError};
+use palisade_wal::{DataDir, DataDirError, data_limit_of_disk};
 use palisade_wire::{DEFAULT_SNAPSHOT_AGE_S, MAX_SNAPSHOT_AGE_US};
 use serde::{Deserialize, Serialize};
 
@@ -27,6 +28,8 @@ pub struct RetentionOptions {
     pub max_snapshot_age_s: Option<u64>,
     /// Limit on the history in bytes, which the shards share equally. `None` for no limit.
     pub history_limit_bytes: Option<u64>,
+    /// True if [`StorageOptions::data_limit_bytes`] applies instead of the default of the database.
+    pub has_data_limit: bool,
     /// True if the settings apply to this open only, so that an existing database keeps its record.
     pub is_temporary: bool,
 }
@@ -34,7 +37,8 @@ pub struct RetentionOptions {
 impl RetentionOptions {
     /// Returns the options that `storage` implies.
     pub fn of(storage: &StorageOptions) -> Self {
-        Self { max_snapshot_age_s: Some(storage.max_snapshot_age_s), ..Self::default() }
+        let max_snapshot_age_s = Some(storage.max_snapshot_age_s);
+        Self { max_snapshot_age_s, has_data_limit: true, ..Self::default() }
     }
 }
 
@@ -43,6 +47,9 @@ impl RetentionOptions {
 pub struct RecordedRetention {
     /// Never changes.
     default_snapshot_age_s: u64,
+    /// Never changes. False in a database of release 3.
+    #[serde(default)]
+    data_limit_follows_disk: bool,
     /// [`StorageOptions::retention_s`], as it was set last.
     pub retention_s: u64,
     /// [`RetentionOptions::history_limit_bytes`], as it was set last.
@@ -88,6 +95,7 @@ impl RecordedRetention {
 pub(crate) struct Retention {
     /// `None` for the default of the database.
     max_snapshot_age_s: Option<u64>,
+    has_data_limit: bool,
     is_temporary: bool,
     wanted: RecordedRetention,
     recorded: Option<RecordedRetention>,
@@ -98,9 +106,11 @@ impl Retention {
     pub(crate) fn new(storage: &StorageOptions, options: RetentionOptions) -> Self {
         Self {
             max_snapshot_age_s: options.max_snapshot_age_s,
+            has_data_limit: options.has_data_limit,
             is_temporary: options.is_temporary,
             wanted: RecordedRetention {
                 default_snapshot_age_s: RELEASED_AGE_S,
+                data_limit_follows_disk: false,
                 retention_s: storage.retention_s,
                 history_limit_bytes: options.history_limit_bytes,
             },
@@ -108,17 +118,32 @@ impl Retention {
         }
     }
 
-    /// Takes the default age from a directory. One without an owner gets its record first.
+    /// Takes the defaults from a directory. One without an owner gets its record first.
     pub(crate) fn load(&mut self, directory: &Path, lock: &DataDir) -> Result<(), DataDirError> {
         if !DataDir::is_claimed(directory)? {
             self.wanted.default_snapshot_age_s = DEFAULT_SNAPSHOT_AGE_S;
+            self.wanted.data_limit_follows_disk = true;
             self.wanted.write(lock)?;
         }
         self.recorded = RecordedRetention::read(directory)?;
         if let Some(recorded) = self.recorded {
             self.wanted.default_snapshot_age_s = recorded.default_snapshot_age_s;
+            self.wanted.data_limit_follows_disk = recorded.data_limit_follows_disk;
         }
         Ok(())
+    }
+
+    /// Returns `storage` with the data limit that applies to a loaded directory.
+    pub(crate) fn with_data_limit(
+        &self,
+        storage: &StorageOptions,
+        directory: &Path,
+    ) -> StorageOptions {
+        let mut storage = storage.clone();
+        if self.wanted.data_limit_follows_disk && !self.has_data_limit {
+            storage.data_limit_bytes = data_limit_of_disk(directory);
+        }
+        storage
     }
 
     /// Records the settings if they have changed. A database must open on a full disk, so a failed
@@ -170,6 +195,20 @@ mod tests {
     fn with_history(retention_s: u64, history_limit_bytes: Option<u64>) -> Retention {
         let storage = StorageOptions { retention_s, ..Default::default() };
         Retention::new(&storage, RetentionOptions { history_limit_bytes, ..Default::default() })
+    }
+
+    #[test]
+    fn data_limit_follows_the_disk_only_in_a_new_directory_without_options() {
+        let ([new, released], storage) =
+            ([(); 2].map(|()| tempfile::tempdir().unwrap()), StorageOptions::default());
+        DataDir::open(released.path(), OWNER, &[]).unwrap();
+        let limit_bytes = |dir: &Path, options| {
+            let retention = open(dir, Retention::new(&storage, options)).unwrap();
+            retention.with_data_limit(&storage, dir).data_limit_bytes
+        };
+        assert_eq!(limit_bytes(new.path(), RetentionOptions::of(&storage)), 64 << 30);
+        assert_eq!(limit_bytes(new.path(), Default::default()), data_limit_of_disk(new.path()));
+        assert_eq!(limit_bytes(released.path(), Default::default()), 64 << 30);
     }
 
     #[test]

@@ -184,7 +184,8 @@ impl DatabaseBuilder {
         let max_snapshot_age_s = self.retention.max_snapshot_age_s.or(in_storage_s);
         let mut storage = self.storage.clone().unwrap_or_default();
         storage.max_snapshot_age_s = max_snapshot_age_s.unwrap_or(storage.max_snapshot_age_s);
-        (storage, RetentionOptions { max_snapshot_age_s, ..self.retention })
+        let has_data_limit = self.storage.is_some();
+        (storage, RetentionOptions { max_snapshot_age_s, has_data_limit, ..self.retention })
     }
 }
 

@@ -20,7 +20,7 @@ use palisade_shard::{
 use palisade_sync::Sender;
 use palisade_wal::{Log, SyncPlan};
 use palisade_wire::{
-    ClusterVersion, Encode, FrameKind, LoginRefusal, NodeId, PeerAddress, RangeId, Response,
+    ClusterVersion, Duty, Encode, FrameKind, LoginRefusal, NodeId, PeerAddress, RangeId, Response,
     ShardId, write_frame,
 };
 
@@ -30,6 +30,7 @@ use crate::{
         clients::Clients,
         login::{Claim, Login},
     },
+    duty_reports::{Needs, Progress},
     inbox::Inbox,
     metrics::ShardReport,
     net::{
@@ -39,7 +40,7 @@ use crate::{
         refusals::{ConnectionError, Refusals, Side},
     },
     reactor::{kernel_entries, sleep, yield_now},
-    shard_command::{ReaperDuty, ShardCommand},
+    shard_command::ShardCommand,
     signal::Signal,
     tables::NodeTables,
     time::ShardClock,
@@ -73,6 +74,8 @@ pub(crate) struct Executor {
     /// Changes that a sibling's mailbox had no room for; sent again in the next turn.
     unsent: RefCell<Vec<(usize, MapUpdate)>>,
     refusals: Refusals,
+    /// Of the node's duties. Only the first shard receives it.
+    progress: RefCell<Progress>,
     /// When the shard started, in microseconds since the Unix epoch.
     started_us: u64,
     /// When the shard was first seen to have drained.
@@ -123,6 +126,7 @@ impl Executor {
             siblings,
             unsent: RefCell::default(),
             refusals: Refusals::new(at),
+            progress: RefCell::default(),
             started_us,
             drained_us: Cell::new(None),
             reported_refusal: Cell::new(false),
@@ -577,13 +581,25 @@ impl Executor {
             is_draining: shard.is_draining(),
             clients: self.clients.borrow().report(),
             certificate: self.network.tls.as_ref().map(|tls| tls.identity.status()),
+            progress: self.progress.borrow().clone(),
             failed_connections: self.refusals.counts(),
             peer_queued_bytes: peers.map(|(at, peer)| (*at, peer.queued_bytes())).collect(),
         }
     }
 
-    pub(crate) fn reaper_duty(&self) -> ReaperDuty {
-        ReaperDuty::of(self.runtime.borrow().shard())
+    pub(crate) fn needs(&self) -> Needs {
+        Needs::of(self.runtime.borrow().shard())
+    }
+
+    /// Passes the lapses of the whole node to the shard's status.
+    pub(crate) fn record_progress(&self, progress: Progress) {
+        let audit = self.clients.borrow().is_audit_failing();
+        let audit = audit.then(|| Duty::Audit.lapse("can't write its audit log: its log says why"));
+        let tls = self.network.tls.as_ref().filter(|tls| tls.identity.status().is_reload_failing);
+        let tls = tls.map(|_| Duty::Certificate.lapse("can't use its TLS files: its log says why"));
+        let lapses = progress.lapses().chain(audit).chain(tls).collect();
+        self.runtime.borrow_mut().shard_mut().set_node_lapses(lapses);
+        self.progress.replace(progress);
     }
 
     /// Returns true if no replica needs ticks.

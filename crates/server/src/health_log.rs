@@ -32,8 +32,9 @@ const GRACE: Duration = Duration::from_secs(2);
 const REFUSALS_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The rejections that do not pass by themselves. Others are logged only in a storm.
-const LASTING: [Rejection; 5] = [
+const LASTING: [Rejection; 6] = [
     Rejection::LogFull,
+    Rejection::OutOfResources,
     Rejection::StateTooLarge,
     Rejection::ClockUncertain,
     Rejection::Damaged,

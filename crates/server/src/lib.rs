@@ -13,6 +13,8 @@
 
 mod access;
 mod config;
+mod duties;
+mod duty_reports;
 mod executor;
 mod health_log;
 mod http;
@@ -26,7 +28,6 @@ mod node;
 mod planted;
 mod process_metrics;
 mod reactor;
-mod reaper;
 mod secrets;
 mod shard_command;
 mod shard_config;

@@ -5,9 +5,11 @@
 
 use std::{collections::BTreeMap, fmt, time::SystemTime};
 
+use palisade_client::{ChangeFeedInfo, ChangeFeedState};
 use palisade_tls::IdentityStatus;
 use palisade_wire::{
-    Admission, Durations, NodeVersions, PeerAddress, PeerStatus, Role, ShardStatus, StorageStatus,
+    Admission, Durations, Duty, NodeVersions, PeerAddress, PeerStatus, Role, ShardStatus,
+    StorageStatus,
 };
 use prometheus_client::{
     collector::Collector,
@@ -17,7 +19,8 @@ use prometheus_client::{
 };
 
 use crate::{
-    access::clients::ClientsReport, net::refusals::Cause, process_metrics::ProcessMetrics,
+    access::clients::ClientsReport, duty_reports::Progress, net::refusals::Cause,
+    process_metrics::ProcessMetrics,
 };
 
 /// What a shard reports for one scrape.
@@ -29,6 +32,8 @@ pub(crate) struct ShardReport {
     pub(crate) clients: ClientsReport,
     /// Of the whole node. `None` without TLS.
     pub(crate) certificate: Option<IdentityStatus>,
+    /// Of the whole node, at its first shard.
+    pub(crate) progress: Progress,
     pub(crate) failed_connections: Vec<(Cause, u64)>,
     /// Bytes that wait to be sent to each peer.
     pub(crate) peer_queued_bytes: BTreeMap<PeerAddress, usize>,
@@ -331,6 +336,30 @@ impl Scrape {
         values_of(out, name, MetricType::Counter, lost)
     }
 
+    fn encode_duties(&self, out: &mut DescriptorEncoder<'_>) -> fmt::Result {
+        let lapsed = self.shards.iter().flat_map(|shard| {
+            Duty::ALL.map(Duty::name).map(|duty| {
+                let has_lapsed = shard.status.lapses.iter().any(|lapse| lapse.duty == duty);
+                (labels(shard, "duty", duty.to_owned()), has_lapsed.into())
+            })
+        });
+        let name = ("duty_lapsed", "1 while a duty makes the cluster unhealthy");
+        values_of(out, name, MetricType::Gauge, lapsed)?;
+        let progress = self.shards.first().map(|shard| &shard.progress);
+        let lag = progress.map(|it| (Labels::new(), it.expiry_lag.as_secs()));
+        let name = ("expiry_lag_seconds", "How far the deletes of expired keys are behind");
+        values_of(out, name, MetricType::Gauge, lag)?;
+        let mut of_feeds = |name, value_of: fn(&ChangeFeedInfo) -> u64| {
+            let feeds = progress.iter().flat_map(|progress| &progress.feeds);
+            let values = feeds.map(|feed| (vec![("feed", feed.name.clone())], value_of(feed)));
+            values_of(out, name, MetricType::Gauge, values)
+        };
+        of_feeds(("change_feed_lag_seconds", "Age of the position"), |feed| feed.lag.as_secs())?;
+        of_feeds(("change_feed_active", "1 while the feed can be read"), |feed| {
+            (feed.state == ChangeFeedState::Active).into()
+        })
+    }
+
     fn encode_certificate(&self, out: &mut DescriptorEncoder<'_>) -> fmt::Result {
         let status = self.shards.first().and_then(|shard| shard.certificate);
         let mut encode = |name, kind, value_of: fn(IdentityStatus) -> u64| {
@@ -374,6 +403,7 @@ impl Collector for Scrape {
         self.encode_replication(&mut out)?;
         self.encode_node(&mut out)?;
         self.encode_access(&mut out)?;
+        self.encode_duties(&mut out)?;
         self.encode_certificate(&mut out)?;
         self.encode_process(&mut out)
     }

@@ -35,6 +35,7 @@ use crate::{
         login::Claim,
         places::Places,
     },
+    duties,
     executor::Executor,
     health_log,
     http::{Guard, Routes, Shards, serve},
@@ -51,7 +52,6 @@ use crate::{
         refusals::Side,
     },
     reactor::{ExecutorChoice, ExecutorThread, IdleThread, TcpListener, sleep, spawn},
-    reaper,
     secrets::{SecretError, read_secrets},
     shard_command::ShardCommand,
     stop_signals::stop_signals,
@@ -243,7 +243,7 @@ pub fn run(mut config: Config, started: impl FnOnce()) -> Result<(), StartError>
             versions.follow(data_dir.clone(), recorded.is_none().then_some(shape.first_version))?;
             let key = secrets.first().map(|secret| secret.key(AccessRole::Admin));
             let access = Access::new(&config, network.own_client_address(ShardId(0)), key);
-            reaper::spawn(access, senders.clone()).map_err(StartError::Reaper)?;
+            duties::spawn(access, senders.clone()).map_err(StartError::Reaper)?;
             Ok(Some(clock))
         });
     }
@@ -469,7 +469,7 @@ fn open_files(
     let log = Log::open_in(data_dir, options, &progress, |record| replayed.visit(record))?;
     // If the mailbox is full, its messages make a turn due.
     let wake = move || drop(own_mailbox.try_send(ShardCommand::Wake));
-    Ok((log, NodeTables::open(data_dir, at.shard.0, config.log.data_limit_bytes, wake)?))
+    Ok((log, NodeTables::open(data_dir, at.shard.0, wake)?))
 }
 
 async fn run_shard(start: ShardThread) -> Result<(), StartError> {
@@ -496,7 +496,7 @@ async fn run_shard(start: ShardThread) -> Result<(), StartError> {
 
     let mut replayed = Replayed::default();
     let opened_files = open_files(&config, &data_dir, at, own_mailbox, &mut replayed);
-    let files = opened_files.map_err(RecoveryError::Log)?;
+    let mut files = opened_files.map_err(RecoveryError::Log)?;
     let recorded =
         replayed.shape().map_err(|error| RecoveryError::from(ShardError::from(error)))?;
     if let Some(recorded) = recorded {
@@ -511,6 +511,7 @@ async fn run_shard(start: ShardThread) -> Result<(), StartError> {
         }
     };
 
+    files.1.set_limit(config.data_limit_bytes(shape));
     let seed =
         clock.now().wall.latest_us ^ (u64::from(at.node.0) << 32) ^ (u64::from(shard.0) << 48);
     let shard_config = config.shard_config(shard, shape, data_dir.cipher().is_some(), seed);
@@ -583,7 +584,10 @@ async fn run_shard(start: ShardThread) -> Result<(), StartError> {
                     ShardCommand::Drain => obeying.inbox.push(Input::Drain),
                     // Fails if the asker has given up.
                     ShardCommand::Report(reply) => drop(reply.send(obeying.report())),
-                    ShardCommand::ReaperDuty(reply) => drop(reply.send(obeying.reaper_duty())),
+                    ShardCommand::Duties(progress, reply) => {
+                        progress.into_iter().for_each(|it| obeying.record_progress(it));
+                        reply.send(obeying.needs()).ok();
+                    }
                     ShardCommand::Ping(reply) => drop(reply.send(())),
                     ShardCommand::CheckToken(hash, reply) => {
                         drop(reply.send(obeying.log_in(Claim::Token(hash))));

@@ -1,10 +1,14 @@
 //! The messages in a shard's mailbox.
 
 use palisade_control::MapUpdate;
-use palisade_shard::{RangeEnvelope, Shard};
-use palisade_wire::{ClusterVersion, LoginRefusal, ShardId, TokenHash};
+use palisade_shard::RangeEnvelope;
+use palisade_wire::{LoginRefusal, ShardId, TokenHash};
 
-use crate::{access::login::Login, metrics::ShardReport};
+use crate::{
+    access::login::Login,
+    duty_reports::{Needs, Progress},
+    metrics::ShardReport,
+};
 
 /// A message between the shards of one node, or from its other threads.
 #[derive(Debug)]
@@ -15,8 +19,8 @@ pub(crate) enum ShardCommand {
     Ping(tokio::sync::oneshot::Sender<()>),
     /// Look up the user and the rights of a token.
     CheckToken(TokenHash, tokio::sync::oneshot::Sender<Result<Login, LoginRefusal>>),
-    /// State whether this node is to run the reaper.
-    ReaperDuty(tokio::sync::oneshot::Sender<ReaperDuty>),
+    /// Take in the progress of the node's duties, if there is one, and state which are needed.
+    Duties(Option<Progress>, tokio::sync::oneshot::Sender<Needs>),
     /// A range or a node has changed.
     Install(MapUpdate),
     /// A message from one range to another.
@@ -29,21 +33,4 @@ pub(crate) enum ShardCommand {
     SiblingChecked(ShardId),
     /// Answer the pending requests, and stop.
     Drain,
-}
-
-/// What a shard knows of the need for a reaper.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct ReaperDuty {
-    /// True if the shard leads range 0, and the cluster's version has expiry.
-    pub(crate) is_due: bool,
-    /// True if its replica of the records shows that there are none.
-    pub(crate) has_no_expiries: bool,
-}
-
-impl ReaperDuty {
-    pub(crate) fn of(shard: &Shard) -> Self {
-        let is_finalized = shard.versions().cluster >= ClusterVersion::RECORDED_VERSIONS;
-        let is_due = is_finalized && shard.leads_control_plane() && !shard.is_draining();
-        Self { is_due, has_no_expiries: shard.has_no_expiries() }
-    }
 }

@@ -28,7 +28,7 @@ impl Config {
             max_snapshot_age_us: self.max_snapshot_age_us(shape),
             memory_retention_us: MEMORY_RETENTION_US,
             history_us: self.history_us(shape),
-            history_limit_bytes: self.history_limit_bytes(),
+            history_limit_bytes: self.history_limit_bytes(shape),
             rebuild_after_us: self.rebuild_after_us(),
             thresholds: self.thresholds(),
             random_seed,

@@ -45,20 +45,24 @@ struct RingReads {
 }
 
 impl NodeTables {
-    /// Opens the file of a shard, which takes at most `limit_bytes`. `wake` makes a turn due, from
-    /// any thread.
+    /// Opens the file of a shard. It does not grow until [`NodeTables::set_limit`]. `wake` makes a
+    /// turn due, from any thread.
     pub(crate) fn open(
         data_dir: &DataDir,
         shard: u16,
-        limit_bytes: u64,
         wake: impl Fn() + Clone + Send + Sync + 'static,
     ) -> Result<Self, WalError> {
         let (path, layout) =
             (data_dir.tables_path(shard), SlotLayout::new(TABLE_BYTES, shard, data_dir.cipher()));
-        let file = TableFile::open_in(data_dir, shard, layout.clone(), limit_bytes, wake.clone())?;
+        let file = TableFile::open_in(data_dir, shard, layout.clone(), 0, wake.clone())?;
         let (done, wake) = (RefCell::default(), Box::new(wake));
         let ring = Rc::new(RingReads { path, layout, file: OnceCell::new(), done, wake });
         Ok(Self { file, ring, pending: 0, threads_first: false, has_warned: false })
+    }
+
+    /// Sets the size beyond which the file does not grow, in bytes.
+    pub(crate) fn set_limit(&mut self, limit_bytes: u64) {
+        self.file.set_limit(limit_bytes);
     }
 }
 

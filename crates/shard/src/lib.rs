@@ -79,7 +79,7 @@ pub use stopped::{
     decide_transactions,
 };
 pub use throttle::{
-    log_room::{LogRoom, LogSpace},
+    log_room::{Growth, Intake, LogRoom, LogSpace, Removal},
     thresholds::LOG_RESERVE_BYTES,
     usage::StateSize,
 };

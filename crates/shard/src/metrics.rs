@@ -8,7 +8,9 @@
 
 use std::collections::BTreeMap;
 
-use palisade_wire::{Durations, ExecutorStatus, Outcome, RangeId, Rejection, Response, Stage};
+use palisade_wire::{
+    Durations, ExecutorStatus, Lapse, Outcome, RangeId, Rejection, Response, Stage,
+};
 
 use crate::protocol::messages::PeerBody;
 
@@ -89,6 +91,11 @@ pub(crate) struct Metrics {
     /// Requests of clients.
     pub(crate) requests: u64,
     pub(crate) executor: ExecutorStatus,
+    pub(crate) node_lapses: Vec<Lapse>,
+    /// Why the log could not grow.
+    pub(crate) log_failure: Option<String>,
+    /// True if the cause is a resource of the process.
+    pub(crate) lacks_resources: bool,
     /// Entries applied.
     pub(crate) applied: u64,
     /// The units of work that applying them has taken.

@@ -136,6 +136,7 @@ impl ShardLog for Log {
             end: self.end(),
             left_bytes: self.left_bytes(),
             limit_bytes: self.limit_bytes(),
+            segment_bytes: self.segment_bytes(),
         }
     }
 
@@ -550,7 +551,9 @@ impl<L: ShardLog, T: ShardTables> Runtime<L, T> {
     fn prepare_log(&mut self) -> Result<(), WalError> {
         self.reserved_bytes = self.needed_log_bytes();
         self.log.reserve(self.reserved_bytes);
-        self.log.prepare()
+        let prepared = self.log.prepare();
+        self.shard.record_log_failure(prepared.as_ref().err());
+        prepared
     }
 
     /// Returns how much must fit beyond the end of the log, also on a full disk.

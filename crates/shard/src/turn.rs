@@ -21,6 +21,7 @@ use crate::{
     },
     throttle::{
         allowance::Allowance,
+        full_shards::FullShards,
         install_room::InstallRoom,
         log_room::{Growth, LogRoom},
         thresholds::LogReserve,
@@ -177,6 +178,7 @@ pub(crate) struct Turn<'a> {
     pub(crate) warm_up: &'a mut WarmUp,
     /// Whether the state of the shard may grow, such that its log can hold it.
     pub(crate) growth: Growth,
+    pub(crate) full_shards: &'a FullShards,
     /// What could still be appended to the log when the turn began.
     pub(crate) log_room: &'a LogRoom,
     pub(crate) install_room: &'a InstallRoom,

@@ -44,6 +44,12 @@ pub enum TimeFault {
     IgnoreCeilings,
     /// A ceiling counts once a single node has recorded it.
     SingleCeiling,
+    /// A ceiling counts once any two nodes have recorded it.
+    IgnoreVoters,
+    /// An estimate is kept after its confirmation has ended.
+    KeepUnconfirmed,
+    /// Any peer's answer confirms an estimate for the whole time.
+    ConfirmByPeers,
     /// An estimate is kept over a suspension of the machine.
     IgnoreSuspension,
     /// An era begins while a missing node may still have a witness.

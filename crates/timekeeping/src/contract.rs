@@ -1,7 +1,7 @@
 //! The inputs and the effects that pass between a clock and its driver.
 
 use palisade_clock::{Interval, Oscillator, Timestamp};
-use palisade_wire::{ClusterVersion, ControlLease, NodeId};
+use palisade_wire::{ControlLease, NodeId, NodeVersions};
 
 use crate::{era::TimeRecord, message::TimeMessage};
 
@@ -22,8 +22,11 @@ pub struct Standing {
     pub at: Oscillator,
     /// True if the peers accept the node's directory. A lost or older one has forgotten its era.
     pub is_admitted: bool,
-    /// The version of that directory. At version 19, peers may not know this protocol.
-    pub directory: ClusterVersion,
+    /// The versions of the node. With a directory of version 19, peers may not know this protocol.
+    pub versions: NodeVersions,
+    /// The voters of range 0 by the range map, and those to which it moves. Either may elect a
+    /// timekeeper.
+    pub voters: [Vec<NodeId>; 2],
     /// The lease of range 0, if this node holds it.
     pub lease: Option<ControlLease>,
 }

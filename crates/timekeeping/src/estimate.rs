@@ -42,13 +42,15 @@ pub(crate) struct Estimate {
     /// That moment, on this node's oscillator.
     since_ns: u64,
     bounds: Bounds,
+    /// When the latest confirmation of the era ends, on this node's oscillator.
+    confirmed_until_ns: u64,
     planted: Planted<TimeFault>,
 }
 
 impl Estimate {
     pub(crate) fn new(since_ns: u64, bounds: Bounds, planted: Planted<TimeFault>) -> Self {
         assert!(bounds.earliest_ns <= bounds.latest_ns, "{bounds:?} is empty");
-        Self { since_ns, bounds, planted }
+        Self { since_ns, bounds, confirmed_until_ns: 0, planted }
     }
 
     /// Returns the estimate from a peer's `bounds`, which it read at an unknown moment between the
@@ -76,14 +78,33 @@ impl Estimate {
         }
     }
 
+    pub(crate) fn confirmed_until_ns(&self) -> u64 {
+        self.confirmed_until_ns
+    }
+
+    /// Returns this estimate with a confirmation that lasts at least until `until_ns`.
+    pub(crate) fn confirmed_until(self, until_ns: u64) -> Self {
+        Self { confirmed_until_ns: self.confirmed_until_ns.max(until_ns), ..self }
+    }
+
     /// Returns the better side of each of two estimates, or `None` if they contradict each other.
     pub(crate) fn narrowed_by(&self, other: &Self) -> Option<Self> {
         let since_ns = self.since_ns.max(other.since_ns);
-        let (own, other) = (self.at(since_ns), other.at(since_ns));
-        let earliest_ns = own.earliest_ns.max(other.earliest_ns);
-        let latest_ns = own.latest_ns.min(other.latest_ns);
+        let (own, theirs) = (self.at(since_ns), other.at(since_ns));
+        let earliest_ns = own.earliest_ns.max(theirs.earliest_ns);
+        let latest_ns = own.latest_ns.min(theirs.latest_ns);
         let bounds = Bounds { earliest_ns, latest_ns };
-        (earliest_ns <= latest_ns).then_some(Self { since_ns, bounds, ..*self })
+        let narrowed = Self { since_ns, bounds, ..self.confirmed_until(other.confirmed_until_ns) };
+        (earliest_ns <= latest_ns).then_some(narrowed)
+    }
+
+    /// Returns the smallest estimate that contains both.
+    pub(crate) fn widened_to(&self, other: &Self) -> Self {
+        let since_ns = self.since_ns.max(other.since_ns);
+        let (own, theirs) = (self.at(since_ns), other.at(since_ns));
+        let earliest_ns = own.earliest_ns.min(theirs.earliest_ns);
+        let latest_ns = own.latest_ns.max(theirs.latest_ns);
+        Self { since_ns, bounds: Bounds { earliest_ns, latest_ns }, ..*self }
     }
 
     /// Decides how fast the time ran in a period in which this node was the only timekeeper. Each

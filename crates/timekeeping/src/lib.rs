@@ -7,6 +7,7 @@
 //! Invariants, for a reading `a` that is taken before a reading `b`, on any two nodes:
 //! - Within an era, `a.earliest <= b.latest`.
 //! - No node serves by an era once a later one has begun.
+//! - From cluster version 21 on, no node serves for long without a timekeeper's *confirmation*.
 //! - A node hands out only timestamps up to a durable *ceiling*, and an era begins above every
 //!   timestamp that was handed out.
 //!
@@ -18,6 +19,7 @@
 mod ceiling;
 mod config;
 mod contract;
+mod dispute;
 mod era;
 mod estimate;
 mod limits;

@@ -1,5 +1,5 @@
-//! The rates and durations of the protocol. All nodes must agree on the rates and on
-//! [`WITNESS_NS`], so these change only with a cluster version.
+//! The rates and durations of the protocol. All nodes must agree on the rates, on [`WITNESS_NS`]
+//! and on [`CONFIRMATION_NS`], so these change only with a cluster version.
 
 pub(crate) const MILLISECOND_NS: u64 = 1_000_000;
 pub(crate) const SECOND_NS: u64 = 1_000 * MILLISECOND_NS;
@@ -18,6 +18,10 @@ const _: () = assert!(WIDENING_PPM > STEERING_PPM + 2 * MAX_DRIFT_PPM + 1);
 
 /// How long a node serves after a witness has confirmed its era.
 pub(crate) const WITNESS_NS: u64 = SECOND_NS;
+
+/// How long estimates last after the timekeeper has held its lease. It outlasts a failover of range
+/// 0, and a cold start without several nodes waits for it.
+pub(crate) const CONFIRMATION_NS: u64 = 5 * SECOND_NS;
 
 /// Time between two questions to the timekeeper: while timestamps are handed out, and otherwise.
 pub(crate) const BUSY_POLL_NS: u64 = 25 * MILLISECOND_NS;
@@ -39,6 +43,11 @@ pub(crate) const CEILING_STEP_US: u64 = CEILING_LEAD_US / 2;
 /// Returns a duration on one oscillator that outlasts `duration_ns` on any other.
 pub(crate) const fn outlasting_ns(duration_ns: u64) -> u64 {
     duration_ns.saturating_add(duration_ns / 64)
+}
+
+/// Returns a duration on one oscillator that ends before `duration_ns` on any other.
+pub(crate) const fn within_ns(duration_ns: u64) -> u64 {
+    duration_ns - duration_ns.div_ceil(64)
 }
 
 /// Returns how long it takes without a timekeeper until every node's bound exceeds `bound_us`.

@@ -9,10 +9,11 @@ use crate::{
     ceiling::Ceiling,
     config::{TimeConfig, TimeFault},
     contract::{Audience, MachineTime, Standing, TimeEffects, TimeInput},
+    dispute::Dispute,
     era::{Era, TimeKind, TimeRecord},
     estimate::{Bounds, Estimate},
-    limits::{BUSY_POLL_NS, IDLE_POLL_NS, ROUND_NS, WITNESS_NS},
-    message::{Offered, Report, TimeMessage},
+    limits::{BUSY_POLL_NS, CONFIRMATION_NS, IDLE_POLL_NS, ROUND_NS, WITNESS_NS, within_ns},
+    message::{Offered, Relayed, Report, TimeMessage},
     peers::{Answer, Peers},
     probation::Probation,
     tenure::{Decision, Tenure},
@@ -40,6 +41,9 @@ pub struct NodeClock {
     awake: Oscillator,
     /// False while the node must neither ask nor answer.
     takes_part: bool,
+    /// True if an estimate ends with its confirmation. Timekeepers rely on that once all
+    /// directories have version 21.
+    needs_confirmation: bool,
     record: TimeRecord,
     writing: Option<TimeRecord>,
     written: TimeRecord,
@@ -52,6 +56,8 @@ pub struct NodeClock {
     floor_us: u64,
     is_floor_complete: bool,
     ceiling: Ceiling,
+    /// Only with an estimate, and without a probation.
+    dispute: Option<Dispute>,
     probation: Option<Probation>,
     contradictions: u64,
     peers: Peers,
@@ -75,6 +81,7 @@ impl NodeClock {
             now,
             awake: now.oscillator,
             takes_part: false,
+            needs_confirmation: false,
             record,
             writing: None,
             written: record,
@@ -84,6 +91,7 @@ impl NodeClock {
             floor_us: logged_ts.physical_us() + 1,
             is_floor_complete: false,
             ceiling: Ceiling::default(),
+            dispute: None,
             probation: None,
             contradictions: 0,
             peers: Peers::default(),
@@ -136,9 +144,15 @@ impl NodeClock {
     pub fn view(&self) -> View {
         let source = match self.probation {
             _ if self.record.is_on_utc => Source::Utc,
-            Some(probation) if probation.is_lasting() => Source::Stopped(ClockProblem::Broken),
-            Some(_) => Source::Stopped(ClockProblem::Contradicted),
-            None => self.permit().map_or_else(Source::Stopped, Source::Cluster),
+            Some(probation) if probation.leaves_ranges() => Source::Stopped(ClockProblem::Broken),
+            _ if self.is_in_doubt() => Source::Stopped(ClockProblem::Contradicted),
+            _ => match self.permit() {
+                Ok(permit) => Source::Cluster(permit),
+                Err(ClockProblem::Horizon) if self.now_ns() >= self.witnessed_until_ns => {
+                    Source::Stopped(ClockProblem::Isolated)
+                }
+                Err(problem) => Source::Stopped(problem),
+            },
         };
         let state = ClockState {
             problem: None,
@@ -176,6 +190,17 @@ impl NodeClock {
         self.record.is_on_utc || self.estimate.is_ok()
     }
 
+    /// Returns true if the node must neither serve by its estimate nor offer it.
+    fn is_in_doubt(&self) -> bool {
+        self.dispute.is_some() || self.probation.is_some()
+    }
+
+    /// Returns when an estimate ends for lack of a confirmation.
+    fn expiry_ns(&self, estimate: &Estimate) -> u64 {
+        let ends = self.needs_confirmation && !self.config.planted.is(TimeFault::KeepUnconfirmed);
+        if ends { estimate.confirmed_until_ns() } else { u64::MAX }
+    }
+
     /// Returns the timestamp for which the highest ceiling was requested.
     fn covered_us(&self) -> u64 {
         self.record.ceiling_us.saturating_sub(self.config.ceiling_lead_us())
@@ -194,9 +219,10 @@ impl NodeClock {
     }
 
     fn permit(&self) -> Result<Permit, ClockProblem> {
+        let estimate = self.estimate?;
         Ok(Permit {
-            estimate: self.estimate?,
-            until_ns: self.witnessed_until_ns,
+            estimate,
+            until_ns: self.witnessed_until_ns.min(self.expiry_ns(&estimate)),
             awake: (!self.config.planted.is(TimeFault::IgnoreSuspension)).then_some(self.awake),
             floor_us: self.floor_us,
             max_offset_us: self.config.max_offset_us,
@@ -206,7 +232,9 @@ impl NodeClock {
 
     fn report(&self) -> Report {
         let TimeRecord { era, basis, ceiling_us, is_on_utc } = self.record;
-        let estimate = self.estimate.ok().filter(|_| self.probation.is_none());
+        let estimate = self.estimate.ok().filter(|_| !self.is_in_doubt());
+        let confirmed_until_ns = estimate.map_or(0, |estimate| estimate.confirmed_until_ns());
+        let accused = self.dispute.map(|dispute| dispute.keeper);
         let time = estimate.map(|estimate| Offered::Cluster(estimate.at(self.now_ns())));
         let wall = self.now.wall;
         Report {
@@ -214,8 +242,14 @@ impl NodeClock {
             is_recorded: self.written.era == era && self.withdrawn.is_none(),
             basis,
             time: if is_on_utc { Some(Offered::Utc) } else { time },
+            relayed: Relayed {
+                confirmed_for_ns: confirmed_until_ns
+                    .saturating_sub(self.now_ns())
+                    .min(CONFIRMATION_NS),
+                safe_ceiling_us: if self.needs_confirmation { self.ceiling.safe_us() } else { 0 },
+            },
             keeper_term: self.lease().map(|lease| lease.term),
-            contradicted_by: self.probation.and_then(|probation| probation.peer),
+            contradicted_by: accused.or(self.probation.map(|probation| probation.accused)),
             wanted: self.config.wanted,
             wall_us: if wall.reading_us() < MAX_WALL_US { wall.reading_us() } else { 0 },
             // A source beyond the limit has stopped its node, and its figure may be a whole day.
@@ -241,7 +275,14 @@ impl NodeClock {
             self.drop_estimate(ClockProblem::Suspended);
             (self.awake, self.tenure) = (now.oscillator, None);
         }
-        // Beyond the horizon, a later era may have begun without this node and its witnesses.
+        if let Some(dispute) = self.dispute.filter(|dispute| dispute.has_timed_out(now_ns)) {
+            self.distrust(Probation::after_answer(None, dispute.keeper, now_ns));
+        }
+        self.check_horizon();
+    }
+
+    /// Beyond the horizon, a later era may have begun without this node and its witnesses.
+    fn check_horizon(&mut self) {
         if self.estimate.is_ok_and(|estimate| !self.is_within_horizon(&estimate)) {
             self.drop_estimate(ClockProblem::Horizon);
         }
@@ -249,12 +290,15 @@ impl NodeClock {
 
     fn is_within_horizon(&self, estimate: &Estimate) -> bool {
         estimate.at(self.now_ns()).interval().bound_us() <= self.config.max_offset_us
+            && self.now_ns() < self.expiry_ns(estimate)
     }
 
     fn drop_estimate(&mut self, problem: ClockProblem) {
+        // The node may have served beyond its confirmation, before it needed one.
         let served = self.permit().ok().filter(|_| self.probation.is_none());
+        let served = served.map(|permit| Permit { until_ns: self.witnessed_until_ns, ..permit });
         self.withdrawn = self.withdrawn.or(served);
-        (self.estimate, self.witnessed_until_ns) = (Err(problem), 0);
+        (self.estimate, self.witnessed_until_ns, self.dispute) = (Err(problem), 0, None);
     }
 
     /// Stops serving by the present era, because a later one was proposed.
@@ -348,6 +392,7 @@ impl NodeClock {
         self.record.ceiling_us = self.record.ceiling_us.max(report.ceiling_us);
         if report.era == self.record.era {
             self.ceiling.recorded(from, report.recorded_ceiling_us.min(report.ceiling_us));
+            self.ceiling.accept(report.relayed.safe_ceiling_us);
         }
         if let Some(term) = report.keeper_term {
             self.hear_keeper(from, term);
@@ -356,7 +401,12 @@ impl NodeClock {
             self.receive_answer(from, Answer { asked_ns, received_ns: now_ns, report: *report });
             return None;
         }
-        if !self.has_time() && report.keeper_term.is_some() && self.lease().is_none() {
+        let has_news = match self.lease() {
+            // Only the accusations in answers count, because those are recent.
+            Some(_) => report.contradicted_by == Some(self.config.node),
+            None => !self.has_time() && report.keeper_term.is_some(),
+        };
+        if has_news {
             self.ask(Audience::Node(from));
         }
         let mut report = self.report();
@@ -380,35 +430,63 @@ impl NodeClock {
         }
         match report.time {
             Some(Offered::Utc) => self.record.is_on_utc = true,
-            Some(Offered::Cluster(bounds)) => self.narrow(from, bounds, asked_ns),
+            Some(Offered::Cluster(bounds)) => self.narrow(from, self.estimate_of(bounds, &answer)),
+            None if report.contradicted_by == Some(from) => self.acquit(from),
             None => {}
         }
         self.witness(asked_ns);
         if let Some((tenure, _)) = &mut self.tenure
             && asked_ns >= tenure.since_ns
         {
-            tenure.confirmed = Some(report.era);
+            tenure.witnessed = Some(report.era);
         }
+    }
+
+    fn estimate_of(&self, bounds: Bounds, answer: &Answer) -> Estimate {
+        let (Answer { asked_ns, received_ns, report }, planted) = (*answer, self.config.planted);
+        let is_renewed = planted.is(TimeFault::ConfirmByPeers);
+        let confirmed_for_ns =
+            if is_renewed { CONFIRMATION_NS } else { report.relayed.confirmed_for_ns };
+        Estimate::of_answer(bounds, (asked_ns, received_ns), planted)
+            .confirmed_until(asked_ns + within_ns(confirmed_for_ns))
     }
 
     /// Narrows the estimate by a peer's. Any peer's is valid, but while a timekeeper answers, only
     /// that one's counts, so that a broken clock stops no other node.
-    fn narrow(&mut self, from: NodeId, bounds: Bounds, asked_ns: u64) {
+    fn narrow(&mut self, from: NodeId, answered: Estimate) {
+        if !self.is_within_horizon(&answered) {
+            return;
+        }
         let now_ns = self.now_ns();
-        let answered = Estimate::of_answer(bounds, (asked_ns, now_ns), self.config.planted);
         let since_ns = now_ns.saturating_sub(WITNESS_NS);
         let answers =
             |node: &_| *node == self.config.node || self.peers.has_answered(*node, since_ns);
         let keeper = self.live_keeper().filter(answers);
-        let counts = self.estimate.is_err() || keeper.is_none_or(|keeper| keeper == from);
-        if !counts || !self.is_within_horizon(&answered) {
-            return;
-        }
         let narrowed = self.estimate.map_or(Some(answered), |own| own.narrowed_by(&answered));
-        if narrowed.is_none() {
-            self.distrust(Probation::after_answer(self.probation, from, now_ns));
+        let probation = match (&mut self.dispute, narrowed) {
+            (Some(dispute), _) if dispute.keeper == from => return dispute.claimed = answered,
+            (Some(dispute), None) => Probation::of_outvoted(dispute.keeper, now_ns),
+            (Some(_), Some(_)) => return,
+            _ if self.estimate.is_ok() && keeper.is_some_and(|keeper| keeper != from) => return,
+            (None, Some(narrowed)) => return self.set_estimate(narrowed),
+            (None, None) if keeper.is_some() && self.probation.is_none() => {
+                let round_trip_us = self.config.round_trip_us;
+                self.dispute = Some(Dispute::new(from, answered, now_ns, round_trip_us));
+                return self.ask(Audience::All);
+            }
+            (None, None) => Probation::after_answer(self.probation, from, now_ns),
+        };
+        self.distrust(probation);
+        self.set_estimate(answered);
+    }
+
+    /// Ends the doubts that a timekeeper has caused, after it has admitted that its clock is wrong.
+    fn acquit(&mut self, peer: NodeId) {
+        self.probation.take_if(|probation| probation.accused == peer);
+        if let Some(dispute) = self.dispute.take_if(|dispute| dispute.keeper == peer) {
+            let (now_ns, max_offset_us) = (self.now_ns(), self.config.max_offset_us);
+            self.estimate = self.estimate.map(|own| dispute.settle(own, now_ns, max_offset_us));
         }
-        self.set_estimate(narrowed.unwrap_or(answered));
     }
 
     fn distrust(&mut self, probation: Probation) {
@@ -417,8 +495,14 @@ impl NodeClock {
         self.contradictions += 1;
     }
 
-    fn set_standing(&mut self, Standing { at, is_admitted, directory, lease }: Standing) {
-        let knows_protocol = directory > ClusterVersion::OLDEST;
+    fn set_standing(&mut self, standing: Standing) {
+        let Standing { at, is_admitted, versions, voters, lease } = standing;
+        self.needs_confirmation = versions.directory >= ClusterVersion::CONFIRMED_TIME;
+        if self.needs_confirmation && !self.config.planted.is(TimeFault::IgnoreVoters) {
+            self.ceiling.set_voters(voters);
+        }
+        self.check_horizon();
+        let knows_protocol = versions.directory > ClusterVersion::OLDEST;
         if is_admitted && !knows_protocol {
             self.inherit_utc();
         }
@@ -433,6 +517,7 @@ impl NodeClock {
         }
         let mut tenure = earlier.map_or_else(|| Tenure::new(self.config, at.elapsed_ns), |it| it.0);
         tenure.leased_ns = tenure.leased_ns.max(at.elapsed_ns);
+        tenure.needs_confirmations = versions.cluster >= ClusterVersion::CONFIRMED_TIME;
         self.hear_keeper(self.config.node, lease.term);
         self.tenure = Some((tenure, lease));
     }
@@ -443,7 +528,7 @@ impl NodeClock {
         let is_due = |(tenure, lease): &(Tenure, ControlLease)| {
             tenure.is_current(now_ns) && lease.term >= era.term
         };
-        if !self.tenure.as_ref().is_some_and(is_due) || self.probation.is_some() {
+        if !self.tenure.as_ref().is_some_and(is_due) || self.is_in_doubt() {
             return;
         }
         let own = Answer { asked_ns: now_ns, received_ns: now_ns, report: self.report() };
@@ -452,13 +537,15 @@ impl NodeClock {
         let present = self.peers.attendance(lease, (node, &own), since_ns);
         let accusers = present.reports().filter(|it| it.contradicted_by == Some(node)).count();
         if 2 * accusers > present.reports().count() {
-            return self.distrust(Probation::of_timekeeper(now_ns));
+            return self.distrust(Probation::of_outvoted(node, now_ns));
         }
         let decision = tenure.decide(lease, &own.report, &present, now_ns);
-        if tenure.confirmed == Some(era) {
-            let leased_ns = tenure.leased_ns;
+        let (leased_ns, confirmed_until_ns) =
+            (tenure.leased_ns, tenure.leased_ns + CONFIRMATION_NS);
+        if tenure.witnessed == Some(era) {
             if let Ok(estimate) = &mut self.estimate {
                 estimate.steer((tenure.since_ns, leased_ns), present.median_wall(leased_ns));
+                *estimate = estimate.confirmed_until(confirmed_until_ns);
             }
             self.witness(leased_ns);
         }
@@ -466,7 +553,8 @@ impl NodeClock {
             Some(Decision::Propose(era)) => self.enter(era),
             Some(Decision::Begin(Offered::Utc)) => self.record.is_on_utc = true,
             Some(Decision::Begin(Offered::Cluster(bounds))) => {
-                self.set_estimate(Estimate::new(now_ns, bounds, self.config.planted));
+                let estimate = Estimate::new(now_ns, bounds, self.config.planted);
+                self.set_estimate(estimate.confirmed_until(confirmed_until_ns));
             }
             Some(Decision::Wait(problem)) => {
                 self.estimate = self.estimate.or(Err(problem));
@@ -478,5 +566,47 @@ impl NodeClock {
             Some(Decision::Probe { .. }) | None => return,
         }
         self.ask(Audience::All);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use palisade_clock::Interval;
+    use palisade_wire::NodeVersions;
+
+    use super::*;
+    use crate::limits::SECOND_NS;
+
+    #[test]
+    fn floor_covers_the_readings_before_a_raised_directory_ends_the_estimate() {
+        let at = |elapsed_ns| MachineTime {
+            oscillator: Oscillator { elapsed_ns, suspended_us: 0 },
+            wall: Interval::UNKNOWN,
+        };
+        let config = TimeConfig {
+            node: NodeId(0),
+            nonce: 0,
+            wanted: TimeKind::Cluster,
+            began_on_utc: false,
+            max_offset_us: 500_000,
+            round_trip_us: 0,
+            planted: Default::default(),
+        };
+        let mut clock = NodeClock::new(config, TimeRecord::default(), Timestamp::ZERO, at(0));
+        clock.set_estimate(Estimate::new(0, Bounds::exactly(SECOND_NS), config.planted));
+        let now = at(10 * SECOND_NS);
+        clock.witness(now.oscillator.elapsed_ns);
+        let served_us = clock.view().read(now.oscillator).time.unwrap().latest_us;
+        let [program, directory, cluster] = [ClusterVersion::CONFIRMED_TIME; 3];
+        let standing = Standing {
+            at: now.oscillator,
+            is_admitted: true,
+            versions: NodeVersions { program, directory, cluster },
+            voters: Default::default(),
+            lease: None,
+        };
+        clock.step(TimeInput::Standing(standing), now);
+        clock.step(TimeInput::Tick, now);
+        assert!(clock.is_floor_complete && clock.floor_us > served_us);
     }
 }

@@ -15,20 +15,26 @@ const LASTING_NS: u64 = 5 * SECOND_NS;
 pub(crate) struct Probation {
     since_ns: u64,
     until_ns: u64,
-    /// The peer with the contradicting answer. `None` if most peers contradict this timekeeper.
-    pub(crate) peer: Option<NodeId>,
+    /// The peer with the contradicting answer, or this timekeeper if most peers contradict it.
+    pub(crate) accused: NodeId,
+    /// True if several nodes have contradicted this one, so that they can serve without it.
+    is_outvoted: bool,
 }
 
 impl Probation {
     /// Returns the probation after an answer of `peer`, which may extend an `earlier` one.
     pub(crate) fn after_answer(earlier: Option<Self>, peer: NodeId, now_ns: u64) -> Self {
         let (since_ns, until_ns) = earlier.map_or((now_ns, 0), |it| (it.since_ns, it.until_ns));
-        Self { since_ns, until_ns: until_ns.max(now_ns + AGREEMENT_NS), peer: Some(peer) }
+        let until_ns = until_ns.max(now_ns + AGREEMENT_NS);
+        let is_outvoted = earlier.is_some_and(|it| it.is_outvoted);
+        Self { since_ns, until_ns, accused: peer, is_outvoted }
     }
 
-    /// Returns the probation of a timekeeper that most peers contradict.
-    pub(crate) fn of_timekeeper(now_ns: u64) -> Self {
-        Self { since_ns: now_ns, until_ns: now_ns + 2 * LASTING_NS, peer: None }
+    /// Returns the probation of a node that the timekeeper and a third node contradict, or of a
+    /// timekeeper that most peers contradict. It is shorter than a confirmation, because range 0
+    /// may have no majority without that node.
+    pub(crate) fn of_outvoted(keeper: NodeId, now_ns: u64) -> Self {
+        Self { is_outvoted: true, ..Self::after_answer(None, keeper, now_ns) }
     }
 
     pub(crate) fn has_ended(&self, now_ns: u64) -> bool {
@@ -36,7 +42,7 @@ impl Probation {
     }
 
     /// Returns true if the node should leave its ranges to others.
-    pub(crate) fn is_lasting(&self) -> bool {
-        self.until_ns - self.since_ns > LASTING_NS
+    pub(crate) fn leaves_ranges(&self) -> bool {
+        self.is_outvoted || self.until_ns - self.since_ns > LASTING_NS
     }
 }

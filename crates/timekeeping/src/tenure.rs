@@ -7,7 +7,7 @@
 //! | --- | --- |
 //! | none | none |
 //! | one | until its last witness has expired |
-//! | more | until the horizon: they may be witnesses of each other |
+//! | more | until their confirmations have ended, or before version 21 until the horizon |
 //! | any, to leave UTC | the proposal is given up: a node on UTC needs no witness |
 
 use palisade_clock::MAX_COMMIT_LEAD_US;
@@ -17,7 +17,7 @@ use crate::{
     config::{TimeConfig, TimeFault},
     era::{Era, TimeKind},
     estimate::Bounds,
-    limits::{SECOND_NS, WITNESS_NS, horizon_ns, outlasting_ns},
+    limits::{CONFIRMATION_NS, SECOND_NS, WITNESS_NS, horizon_ns, outlasting_ns},
     message::{Offered, Report},
     peers::Attendance,
 };
@@ -58,8 +58,10 @@ pub(crate) struct Tenure {
     pub(crate) leased_ns: u64,
     /// The era that was the latest one at a moment of this tenure. No other node can have begun a
     /// later one since, so the lease is its witness.
-    pub(crate) confirmed: Option<Era>,
-    /// No estimate in the cluster was steered after this time.
+    pub(crate) witnessed: Option<Era>,
+    /// True if the cluster's version makes all nodes drop their estimates without a confirmation.
+    pub(crate) needs_confirmations: bool,
+    /// No estimate in the cluster was steered or confirmed after this time.
     steered_ns: u64,
     /// Since when most wall clocks are far ahead of the cluster's time.
     behind_since_ns: Option<u64>,
@@ -86,7 +88,8 @@ impl Tenure {
             config,
             since_ns: leased_ns,
             leased_ns,
-            confirmed: None,
+            witnessed: None,
+            needs_confirmations: false,
             steered_ns: leased_ns,
             behind_since_ns: None,
             probe: None,
@@ -101,7 +104,7 @@ impl Tenure {
 
     /// Returns true if this timekeeper has proposed an era or keeps its time.
     pub(crate) fn keeps(&self, era: Era) -> bool {
-        self.confirmed == Some(era) || self.proposal.is_some_and(|proposal| proposal.era == era)
+        self.witnessed == Some(era) || self.proposal.is_some_and(|proposal| proposal.era == era)
     }
 
     /// Returns the next step, if one is due. `own` is the report of this node.
@@ -113,7 +116,7 @@ impl Tenure {
         now_ns: u64,
     ) -> Option<Decision> {
         let is_first = present.reports().all(|report| report.era == Era::NONE);
-        let time = own.time.filter(|it| *it == Offered::Utc || self.confirmed == Some(own.era));
+        let time = own.time.filter(|it| *it == Offered::Utc || self.witnessed == Some(own.era));
         let kind = match (time, self.proposal.filter(|proposal| proposal.era == own.era)) {
             (Some(time), _) => {
                 (self.steered_ns, self.proposal) = (now_ns, None);
@@ -212,7 +215,10 @@ impl Tenure {
     /// Returns the reason to wait, if several nodes are missing that may still serve.
     fn wait_for_missing(&self, present: &Attendance<'_>) -> Option<ClockProblem> {
         // An earlier timekeeper may begin an era for as long as its lease counts as current.
-        let horizon_ns = horizon_ns(self.config.max_offset_us).saturating_add(WITNESS_NS);
+        let mut horizon_ns = horizon_ns(self.config.max_offset_us).saturating_add(WITNESS_NS);
+        if self.needs_confirmations {
+            horizon_ns = horizon_ns.min(CONFIRMATION_NS);
+        }
         let waited_ns = self.leased_ns.saturating_sub(self.steered_ns);
         let left_s = outlasting_ns(horizon_ns).saturating_sub(waited_ns).div_ceil(SECOND_NS);
         let nodes = present.missing() as u64;
@@ -260,7 +266,7 @@ impl Tenure {
         if wall_ns < floor_ns && now_ns + (floor_ns - wall_ns) <= stopped_ns + max_pause_ns {
             return None;
         }
-        (self.confirmed, self.steered_ns, self.proposal) = (Some(own.era), now_ns, None);
+        (self.witnessed, self.steered_ns, self.proposal) = (Some(own.era), now_ns, None);
         Some(Decision::Begin(Offered::Cluster(Bounds::exactly(floor_ns.max(wall_ns)))))
     }
 

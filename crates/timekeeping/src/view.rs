@@ -27,7 +27,7 @@ pub(crate) enum Source {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Permit {
     pub(crate) estimate: Estimate,
-    /// When the last witness expires, on this node's oscillator.
+    /// When the last witness or the confirmation expires, on this node's oscillator.
     pub(crate) until_ns: u64,
     /// A reading of the oscillator. A suspension after it ends the permit.
     pub(crate) awake: Option<Oscillator>,

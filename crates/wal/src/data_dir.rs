@@ -471,7 +471,7 @@ mod tests {
         let path = tempfile::tempdir().unwrap();
         let identity = path.path().join(IDENTITY);
         for (version, is_read) in
-            [(6, false), (7, true), (8, true), (9, true), (10, true), (11, false)]
+            [(6, false), (7, true), (8, true), (9, true), (10, true), (11, true), (12, false)]
         {
             let text = format!("format_version = {version}\ncluster_id = 1\nnode = 0\nshards = 1");
             fs::write(&identity, text).unwrap();
@@ -481,6 +481,15 @@ mod tests {
             dir.iter().for_each(|dir| dir.set_format(NEWEST_FORMAT).unwrap());
             assert_eq!(found(), if is_read { NEWEST_FORMAT } else { version });
         }
+    }
+
+    #[test]
+    fn new_manifest_keeps_the_ceiling_of_the_repaired_directory() {
+        let [earlier, repaired] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let open = |path: &Path| DataDir::open(path, OWNER, &[]).unwrap();
+        open(earlier.path()).record_clock(ClockMark { ceiling_us: 7, era: [1; 32] }).unwrap();
+        open(repaired.path()).reset_manifest(earlier.path()).unwrap();
+        assert_eq!(open(repaired.path()).clock(), ClockMark { ceiling_us: 7, era: [0; 32] });
     }
 
     #[test]

@@ -3,6 +3,7 @@
 use std::{io, path::PathBuf};
 
 use palisade_encryption::NoEntropy;
+use rustix::io::Errno;
 use thiserror::Error;
 
 /// What to do about a file that is missing, old or damaged.
@@ -76,6 +77,12 @@ pub enum WalError {
 }
 
 impl WalError {
+    /// Returns true if the process or the machine has run out of open files or of memory.
+    pub fn is_out_of_resources(&self) -> bool {
+        let Self::Io { source, .. } = self else { return false };
+        matches!(Errno::from_io_error(source), Some(Errno::MFILE | Errno::NFILE | Errno::NOMEM))
+    }
+
     pub(crate) fn io(
         action: &'static str,
         path: &std::path::Path,

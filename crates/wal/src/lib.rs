@@ -70,6 +70,7 @@ pub use data_dir_error::DataDirError;
 pub use encrypted_records::RecordDecryptor;
 pub use error::WalError;
 pub use file_size::FileSize;
+pub use file_system::data_limit_of_disk;
 pub use identity::{NEWEST_FORMAT, Owner};
 pub use inspect::{
     InspectedRecord, InspectedSegment, Inspection, SegmentRole, check_log_in, inspect,

@@ -451,6 +451,11 @@ impl Log {
         self.options.max_segments() * self.options.segment_bytes
     }
 
+    /// Returns the size of a segment, in bytes.
+    pub fn segment_bytes(&self) -> u64 {
+        self.options.segment_bytes
+    }
+
     /// Raises the limit to at least `bytes`, until the log is closed.
     pub fn raise_limit(&mut self, bytes: u64) {
         let bytes = bytes.next_multiple_of(self.options.segment_bytes);

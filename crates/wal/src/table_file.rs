@@ -166,6 +166,12 @@ impl<I: Send + 'static> TableFile<I> {
         Ok(tables)
     }
 
+    /// Sets the size beyond which the file does not grow, in bytes.
+    pub fn set_limit(&mut self, limit_bytes: u64) {
+        let slots = limit_bytes / self.file.layout.slot_bytes();
+        self.limit_slots = u32::try_from(slots).unwrap_or(u32::MAX);
+    }
+
     /// Returns true if the file lacked the last durable table when it was opened: it is
     /// truncated, widely damaged, an older copy, or of another directory.
     pub fn is_outdated(&self) -> bool {

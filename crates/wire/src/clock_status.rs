@@ -52,7 +52,7 @@ pub enum ClockProblem {
     Unrecorded,
     /// No peer has answered for a second.
     Isolated,
-    /// Its bound has reached the limit without a timekeeper.
+    /// No timekeeper has confirmed its time for too long.
     Horizon,
     /// The time is below timestamps that were handed out.
     BehindData,
@@ -60,7 +60,8 @@ pub enum ClockProblem {
     Suspended,
     /// An answer of a peer has contradicted its clock.
     Contradicted,
-    /// Its clock keeps contradicting the others. It is silent, so that they take its ranges.
+    /// Its clock contradicts several others, or keeps contradicting. It is silent, so that they
+    /// take its ranges.
     Broken,
 }
 
@@ -93,8 +94,8 @@ impl fmt::Display for ClockProblem {
             Self::Unrecorded => "it can't write the file `manifest`: its disk is full or hangs",
             Self::Isolated => "it reaches no other node, so the time may have moved on without it",
             Self::Horizon => {
-                "the error bound of its clock has reached clock.max_offset_us, because no leader \
-                 of range 0 keeps the time: bring back a majority of that range, or the network"
+                "no leader of range 0 keeps the time: bring back a majority of that range, or the \
+                 network"
             }
             Self::BehindData => "the time has not reached the timestamps that were handed out",
             Self::Suspended => "its machine was suspended, and it waits for the time",
@@ -103,8 +104,8 @@ impl fmt::Display for ClockProblem {
                  a faulty oscillator"
             }
             Self::Broken => {
-                "its clock keeps contradicting the others: check the machine's clocksource, or \
-                 replace the machine"
+                "its clock contradicts the others: if that lasts, check the machine's clocksource, \
+                 or replace the machine"
             }
         })
     }

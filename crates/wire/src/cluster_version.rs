@@ -65,6 +65,17 @@ pub const VERSIONS: &[VersionInfo] = &[
             "keys with a time to live, and leases",
         ],
     },
+    VersionInfo {
+        version: ClusterVersion::CONFIRMED_TIME,
+        data_format: 11,
+        oldest_client: ClusterVersion::OLDEST,
+        brings: &[
+            "a restart without several nodes takes seconds instead of minutes",
+            "a range refuses values that its other replicas have no room for",
+            "queues, relays and leases work in a full database",
+            "the renewals of a lease wait for no commit",
+        ],
+    },
 ];
 
 impl ClusterVersion {
@@ -73,6 +84,15 @@ impl ClusterVersion {
 
     /// Nodes state and record versions, and compare replicas by their content.
     pub const RECORDED_VERSIONS: Self = Self(20);
+
+    /// A node serves by the cluster's time only while the timekeeper confirms it.
+    pub const CONFIRMED_TIME: Self = Self(21);
+
+    /// Heartbeats state a lack of room, and a commit may state that it makes room.
+    pub const STATED_ROOM: Self = Self(21);
+
+    /// The reaper reads the records of renewals.
+    pub const RENEWAL_RECORDS: Self = Self(21);
 
     /// The newest version that this build knows.
     pub const NEWEST: Self = VERSIONS[VERSIONS.len() - 1].version;

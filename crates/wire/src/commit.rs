@@ -27,6 +27,9 @@ pub struct CommitRequest {
     pub commit: Commit,
 }
 
+/// The size of the largest commit with values that a full database takes, in bytes.
+const MAX_EXEMPT_BYTES: usize = 64 * 1024;
+
 /// Writes that take effect together or not at all, and their conditions.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Commit {
@@ -42,6 +45,9 @@ pub struct Commit {
     pub staged_chunks: u16,
     /// True if the answer is to have the computed integers. From version 20 on.
     pub wants_results: bool,
+    /// True if its purpose is to remove data, so that a full database takes its few values: see
+    /// [`Commit::needs_room`]. From version 21 on.
+    pub makes_room: bool,
 }
 
 /// The writes of a commit. Most have one, which takes no allocation.
@@ -249,6 +255,13 @@ impl Commit {
         self.is_staged() || self.writes.iter().any(|write| write.value != NewValue::Deleted)
     }
 
+    /// Returns true if a full database refuses it: it writes values, and is no small step of a
+    /// removal.
+    pub fn needs_room(&self) -> bool {
+        let is_exempt = || !self.is_staged() && self.bytes() <= MAX_EXEMPT_BYTES;
+        self.writes_values() && !(self.makes_room && is_exempt())
+    }
+
     /// Returns true if its writes are in chunks.
     pub fn is_staged(&self) -> bool {
         self.staged_chunks > 0
@@ -399,9 +412,10 @@ impl Commit {
 /// need no bytes for them.
 const HAS_DELETED_SPANS: u16 = 1 << 15;
 
-/// The bits for [`Commit::staged_chunks`] and [`Commit::wants_results`].
+/// The bits for [`Commit::staged_chunks`], [`Commit::wants_results`] and [`Commit::makes_room`].
 const IS_STAGED: u16 = 1 << 14;
 const WANTS_RESULTS: u16 = 1 << 13;
+const MAKES_ROOM: u16 = 1 << 12;
 
 const ABSENT: u8 = 0;
 const VALUE: u8 = 1;
@@ -432,11 +446,15 @@ impl Decode for CommitRequest {
 impl Encode for Commit {
     fn encode(&self, out: &mut BytesMut) {
         let count = |n: usize| u16::try_from(n).expect("checked before it is sent");
-        let Self { conditions, deleted_spans, writes, staged_chunks, wants_results } = self;
+        let Self { conditions, deleted_spans, writes, staged_chunks, wants_results, makes_room } =
+            self;
         let has_spans = if deleted_spans.is_empty() { 0 } else { HAS_DELETED_SPANS };
         let is_staged = if self.is_staged() { IS_STAGED } else { 0 };
         let wants_results = if *wants_results { WANTS_RESULTS } else { 0 };
-        out.put_u16_le(count(conditions.len()) | has_spans | is_staged | wants_results);
+        let makes_room = if *makes_room { MAKES_ROOM } else { 0 };
+        out.put_u16_le(
+            count(conditions.len()) | has_spans | is_staged | wants_results | makes_room,
+        );
         out.put_u16_le(count(writes.len()));
         if self.is_staged() {
             out.put_u16_le(*staged_chunks);
@@ -487,7 +505,9 @@ impl Decode for Commit {
     fn decode(reader: &mut Reader) -> Result<Self, WireError> {
         let (conditions, writes) = (reader.u16()?, reader.u16()?);
         // Nothing is reserved from the counts, because they are untrusted.
-        let mut commit = Commit { wants_results: conditions & WANTS_RESULTS != 0, ..Commit::new() };
+        let [wants_results, makes_room] =
+            [WANTS_RESULTS, MAKES_ROOM].map(|bit| conditions & bit != 0);
+        let mut commit = Commit { wants_results, makes_room, ..Commit::new() };
         if conditions & IS_STAGED != 0 {
             commit.staged_chunks = reader.u16()?;
             if !commit.is_staged() {
@@ -510,7 +530,7 @@ impl Decode for Commit {
                 commit.deleted_spans.push(span);
             }
         }
-        for _ in 0..conditions & !(HAS_DELETED_SPANS | IS_STAGED | WANTS_RESULTS) {
+        for _ in 0..conditions & !(HAS_DELETED_SPANS | IS_STAGED | WANTS_RESULTS | MAKES_ROOM) {
             let key = reader.bytes()?;
             let expected = match reader.u8()? {
                 ABSENT => Expected::Absent,

@@ -5,6 +5,7 @@
 //! | `a/` lease id, key | nothing: the key was attached to the lease |
 //! | `e/` key | 0 and a time to live in microseconds (`u64`, big-endian), or 1 and a lease id |
 //! | `l/` lease id | 0 while the lease is live, 1 once it has ended |
+//! | `l/` lease id, `r` | 0: the lease was renewed. From cluster version 21 on |
 //!
 //! A time to live counts from the version of its record. An expiry is *current* while its key has a
 //! value that is not newer than the record. Otherwise it is *stale*, and has no effect.
@@ -188,6 +189,9 @@ pub enum RecordKey<'a> {
     Expiry(&'a [u8]),
     /// A lease.
     Lease(LeaseId),
+    /// The last renewal of a lease. Unlike a write of the lease, it waits for no commit that
+    /// attaches keys.
+    Renewal(LeaseId),
 }
 
 impl<'a> RecordKey<'a> {
@@ -211,6 +215,9 @@ impl<'a> RecordKey<'a> {
                 Self::may_expire(key).then_some(Self::Attachment(LeaseId::from_bytes(lease)?, key))
             }
             [b'e', b'/', key @ ..] => Self::may_expire(key).then_some(Self::Expiry(key)),
+            [b'l', b'/', lease @ .., b'r'] if lease.len() == size_of::<LeaseId>() => {
+                LeaseId::from_bytes(lease).map(Self::Renewal)
+            }
             [b'l', b'/', lease @ ..] => LeaseId::from_bytes(lease).map(Self::Lease),
             _ => None,
         }
@@ -229,6 +236,7 @@ impl<'a> RecordKey<'a> {
             Self::Attachment(lease, key) => [Self::ATTACHMENTS, &lease.0, key].concat().into(),
             Self::Expiry(key) => [Self::EXPIRIES, key].concat().into(),
             Self::Lease(lease) => [Self::LEASES, &lease.0].concat().into(),
+            Self::Renewal(lease) => [Self::LEASES, &lease.0, b"r"].concat().into(),
         }
     }
 }
@@ -243,7 +251,8 @@ mod tests {
 
     #[test]
     fn stored_bytes_never_change() {
-        let keys: [(_, &[u8]); 3] = [
+        let keys: [(_, &[u8]); 4] = [
+            (RecordKey::Renewal(lease()), b"\xff\xffpalisade/l/abcdefghijkl\0\0\x27\x10r"),
             (RecordKey::Attachment(lease(), b"k"), b"\xff\xffpalisade/a/abcdefghijkl\0\0\x27\x10k"),
             (RecordKey::Expiry(b"k"), b"\xff\xffpalisade/e/k"),
             (RecordKey::Lease(lease()), b"\xff\xffpalisade/l/abcdefghijkl\0\0\x27\x10"),

@@ -26,6 +26,7 @@ mod generation;
 mod handshake;
 mod ids;
 mod key_span;
+mod lapse;
 mod limits;
 mod load_status;
 mod map_transfer;
@@ -74,6 +75,7 @@ pub use handshake::{
 };
 pub use ids::{Mode, NodeId, PeerAddress, RangeId, SessionId, ShardId, TxnId};
 pub use key_span::{KeySpan, Prefix};
+pub use lapse::{Duty, Lapse};
 pub use limits::{
     DEFAULT_SNAPSHOT_AGE_S, MAX_CHUNKS, MAX_COMMIT_BYTES, MAX_COMMIT_PARTS, MAX_COUNT,
     MAX_ENTRY_BYTES, MAX_FRAME_BYTES, MAX_IDLE_US, MAX_KEY_BYTES, MAX_LIFETIME_US, MAX_LOCKS,

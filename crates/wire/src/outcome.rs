@@ -99,6 +99,9 @@ pub enum Outcome {
     Policy(Bytes),
     /// Only answers [`Operation::Identity`](crate::Operation::Identity), in the same encoding.
     Identity(Bytes),
+    /// [`Rejection::NotPermitted`], with a sentence that names the user and the missing right. From
+    /// version 21 on.
+    Denied(Bytes),
     /// The request was rejected.
     Rejected(Rejection),
 }
@@ -112,6 +115,23 @@ impl Outcome {
             _ => None,
         };
         longest.filter(|bytes| *bytes > MAX_PIECE_BYTES)
+    }
+
+    /// Returns the outcome that a client of version 19 or 20 gets, if it can't decode this one.
+    fn replacement_for(&self, version: ClusterVersion) -> Option<Self> {
+        let is_oldest = version == ClusterVersion::OLDEST;
+        Some(match self {
+            Self::Status(status) => {
+                let mut status = ShardStatus::from_bytes(status).ok()?;
+                status.lapses.clear();
+                status.clock.take_if(|_| is_oldest);
+                Self::Status(status.to_bytes())
+            }
+            Self::Denied(_) => Self::Rejected(Rejection::NotPermitted),
+            Self::Rejected(Rejection::OutOfResources) => Self::Rejected(Rejection::LogFull),
+            _ if is_oldest => Self::Rejected(Rejection::value_size(self.large_value_bytes()?)),
+            _ => return None,
+        })
     }
 
     /// Returns the timestamp of the state that this outcome reveals, or `None` if it reveals none.
@@ -145,16 +165,9 @@ impl From<ChangeFeedRefusal> for Outcome {
 impl Response {
     /// Appends the encoding for a client whose connection has this version.
     pub fn encode_for(&self, version: ClusterVersion, out: &mut BytesMut) {
-        if let (ClusterVersion::OLDEST, Outcome::Status(status)) = (version, &self.outcome)
-            && let Ok(status) = ShardStatus::from_bytes(status)
+        if version <= ClusterVersion::RECORDED_VERSIONS
+            && let Some(outcome) = self.outcome.replacement_for(version)
         {
-            let outcome = Outcome::Status(ShardStatus { clock: None, ..status }.to_bytes());
-            return Self { request_id: self.request_id, outcome }.encode(out);
-        }
-        if version == ClusterVersion::OLDEST
-            && let Some(bytes) = self.outcome.large_value_bytes()
-        {
-            let outcome = Outcome::Rejected(Rejection::value_size(bytes));
             return Self { request_id: self.request_id, outcome }.encode(out);
         }
         self.encode(out);
@@ -242,6 +255,10 @@ impl Encode for Response {
                 out.put_u8(35);
                 put_bytes(out, identity);
             }
+            Outcome::Denied(sentence) => {
+                out.put_u8(36);
+                put_bytes(out, sentence);
+            }
             Outcome::ControlDone => out.put_u8(6),
             Outcome::Versions(versions) => {
                 out.put_u8(11);
@@ -300,6 +317,7 @@ impl Decode for Response {
             60 => Outcome::ChangeFeed(Box::new(ChangeFeedReply::decode(reader)?)),
             34 => Outcome::Policy(reader.bytes()?),
             35 => Outcome::Identity(reader.bytes()?),
+            36 => Outcome::Denied(reader.bytes()?),
             11 => Outcome::Versions(NodeVersions::decode(reader)?),
             7 => Outcome::Rejected(Rejection::decode(reader)?),
             tag => return Err(WireError::UnknownTag { what: "outcome", tag }),
@@ -344,6 +362,7 @@ mod tests {
             Rejection::Draining,
             Rejection::Unknown,
             Rejection::LogFull,
+            Rejection::OutOfResources,
             Rejection::StateTooLarge,
             Rejection::KeySize { bytes: 0 },
             Rejection::ValueSize { bytes: u32::MAX },
@@ -400,6 +419,7 @@ mod tests {
             Outcome::ControlDone,
             Outcome::Policy(Bytes::from_static(b"u")),
             Outcome::Identity(Bytes::from_static(b"i")),
+            Outcome::Denied(Bytes::from_static(b"d")),
             Outcome::Compaction(CompactionProgress {
                 ticket: 1,
                 state: CompactionState::Incomplete,

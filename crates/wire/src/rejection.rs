@@ -37,6 +37,10 @@ pub enum Rejection {
         "the shard's log is full: if that lasts, raise log.limit_bytes or make room on the disk"
     )]
     LogFull,
+    /// The log can't grow, because the process lacks files or memory. Retryable later. Clients
+    /// below version 21 get `LogFull`.
+    #[error("the database's process has run out of open files or memory")]
+    OutOfResources,
     /// The file of the shard's tables can't grow, and its log can hold no more rows, so commits
     /// that write values are refused. Deletes are accepted. Not retryable: delete data, raise
     /// `data_limit_bytes`, or make room on the disk.
@@ -95,7 +99,7 @@ pub enum Rejection {
     NotNow,
     /// The error bound of the node's clock exceeds the cluster's limit. Retryable at another node,
     /// or once the clock is synchronised.
-    #[error("the node's clock is not trusted: check its synchronisation")]
+    #[error("the node has no trusted time: `palisade status` shows why")]
     ClockUncertain,
     /// The transaction has lost its locks: an older one took them, leadership changed, or it was
     /// idle for too long. Nothing was or will be written. The request is not retryable; run the
@@ -173,6 +177,7 @@ impl Rejection {
             | Self::Locked
             | Self::NotYet
             | Self::LogFull
+            | Self::OutOfResources
             | Self::TooManyOutcomes => true,
             Self::StateTooLarge
             | Self::KeySize { .. }
@@ -201,6 +206,7 @@ impl Rejection {
             Self::Draining => "draining",
             Self::Unknown => "unknown",
             Self::LogFull => "log_full",
+            Self::OutOfResources => "out_of_resources",
             Self::StateTooLarge => "state_too_large",
             Self::KeySize { .. } => "key_size",
             Self::ValueSize { .. } => "value_size",
@@ -282,6 +288,7 @@ impl Encode for Rejection {
             Self::Draining => out.put_u8(5),
             Self::Unknown => out.put_u8(6),
             Self::LogFull => out.put_u8(7),
+            Self::OutOfResources => out.put_u8(29),
             Self::KeySize { bytes } => {
                 out.put_u8(8);
                 out.put_u32_le(bytes);
@@ -347,6 +354,7 @@ impl Decode for Rejection {
             26 => Self::Damaged,
             27 => Self::NotConfigured,
             28 => Self::Restoring,
+            29 => Self::OutOfResources,
             25 => Self::LockHeld,
             tag => return Err(WireError::UnknownTag { what: "rejection", tag }),
         })

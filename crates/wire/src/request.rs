@@ -266,6 +266,32 @@ impl Operation {
         }
     }
 
+    /// Returns true if it has a commit that [makes room](Commit::makes_room).
+    pub fn makes_room(&self) -> bool {
+        match self {
+            Self::Commit { request, .. } | Self::CommitDistributed { request, .. } => {
+                request.commit.makes_room
+            }
+            Self::Prepare { part, .. } => part.commit.makes_room,
+            _ => false,
+        }
+    }
+
+    /// Removes the hints that a program or a cluster of this version does not know.
+    #[inline]
+    pub fn restrict_to(&mut self, version: ClusterVersion) {
+        match self {
+            _ if version >= ClusterVersion::STATED_ROOM => {}
+            Self::Commit { request, .. } => request.commit.makes_room = false,
+            Self::CommitDistributed { request, participants, .. } => {
+                request.commit.makes_room = false;
+                participants.iter_mut().for_each(|part| part.commit.makes_room = false);
+            }
+            Self::Prepare { part, .. } => part.commit.makes_room = false,
+            _ => {}
+        }
+    }
+
     /// Checks that a cluster version has the form and the size of a commit.
     ///
     /// # Errors
@@ -292,20 +318,6 @@ impl Operation {
         }
         let Self::CommitDistributed { request, participants, .. } = self else { return Ok(()) };
         check_parts(participants.iter().map(|part| &part.commit).chain([&request.commit]), version)
-    }
-
-    /// Returns true if only administrators may request it.
-    pub fn is_administrative(&self) -> bool {
-        matches!(
-            self,
-            Self::Control(_)
-                | Self::Transfer { .. }
-                | Self::MarkRestore { .. }
-                | Self::Finalize
-                | Self::Policy(_)
-                | Self::Recover(_)
-                | Self::Compact { .. }
-        )
     }
 }
 

@@ -7,8 +7,8 @@ use palisade_clock::BoundSource;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    ClockProblem, ClockStatus, ClusterVersion, Durations, LoadStatus, Mode, NodeId, NodeProblem,
-    PeerAddress, RangeId, StorageStatus, WireError, codec::decode_cold,
+    ClockProblem, ClockStatus, ClusterVersion, Durations, Lapse, LoadStatus, Mode, NodeId,
+    NodeProblem, PeerAddress, RangeId, StorageStatus, WireError, codec::decode_cold,
 };
 
 /// The status of a node: the reports of its shards.
@@ -104,6 +104,9 @@ pub struct ShardStatus {
     /// The size and load of each replica with keys. They are encoded only together with `clock`.
     #[serde(skip)]
     pub loads: Vec<LoadStatus>,
+    /// From version 21 on. They are encoded after `loads`, if there are any.
+    #[serde(skip)]
+    pub lapses: Vec<Lapse>,
 }
 
 /// The executor of a shard's thread.
@@ -246,8 +249,10 @@ pub enum Role {
 impl ShardStatus {
     /// Returns the encoding of [`Outcome::Status`](crate::Outcome::Status).
     pub fn to_bytes(&self) -> Bytes {
+        let of_version_20 = |clock| (self, clock, self.cluster_version, &self.loads);
         let encoded = match &self.clock {
-            Some(clock) => postcard::to_stdvec(&(self, clock, self.cluster_version, &self.loads)),
+            Some(clock) if self.lapses.is_empty() => postcard::to_stdvec(&of_version_20(clock)),
+            Some(clock) => postcard::to_stdvec(&(of_version_20(clock), &self.lapses)),
             None => postcard::to_stdvec(self),
         };
         encoded.expect("a status always encodes").into()
@@ -273,7 +278,11 @@ impl ShardStatus {
         if rest.is_empty() {
             return Ok(status);
         }
-        let (clock, cluster_version, loads) = decode_cold(rest)?;
-        Ok(Self { clock: Some(clock), cluster_version, loads, ..status })
+        let ((clock, cluster_version, loads), rest) = postcard::take_from_bytes(rest)?;
+        let lapses: Vec<_> = if rest.is_empty() { Vec::new() } else { decode_cold(rest)? };
+        if lapses.is_empty() && !rest.is_empty() {
+            return Err(WireError::Invalid("a status ends with an empty list of lapses"));
+        }
+        Ok(Self { clock: Some(clock), cluster_version, loads, lapses, ..status })
     }
 }

@@ -111,6 +111,7 @@ pub(super) fn status() -> ShardStatus {
         clock: None,
         cluster_version: None,
         loads: Vec::new(),
+        lapses: Vec::new(),
     }
 }
 
@@ -172,20 +173,24 @@ fn rejections_keep_their_tags_and_names() {
 }
 
 #[test]
-fn client_of_version_19_gets_the_status_without_its_clock() {
-    let whole = ShardStatus {
+fn released_clients_get_the_status_without_later_fields() {
+    let released = ShardStatus {
         clock: Some(ClockStatus::default()),
         cluster_version: Some(ClusterVersion::NEWEST),
         loads: vec![LoadStatus::default()],
         ..status()
     };
+    let whole =
+        ShardStatus { lapses: vec![palisade_wire::Duty::Audit.lapse("why")], ..released.clone() };
     let response = |status: &ShardStatus| Response {
         request_id: 1,
         outcome: Outcome::Status(status.to_bytes()),
     };
-    for (version, expected) in
-        [(ClusterVersion::OLDEST, &status()), (ClusterVersion::NEWEST, &whole)]
-    {
+    for (version, expected) in [
+        (ClusterVersion::OLDEST, &status()),
+        (ClusterVersion::RECORDED_VERSIONS, &released),
+        (ClusterVersion::NEWEST, &whole),
+    ] {
         let mut sent = bytes::BytesMut::new();
         response(&whole).encode_for(version, &mut sent);
         assert_eq!(decode_exact(sent.freeze()), Ok(response(expected)));

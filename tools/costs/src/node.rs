@@ -66,7 +66,7 @@ impl Files {
         lock.set_format(config.shape(None).first_version.info().data_format)?;
         let log = Log::open_in(&lock, config.log_options(ShardId(0)), &|_| {}, |_| {})?;
         let layout = SlotLayout::new(TABLE_BYTES, 0, None);
-        let tables = TableFile::open_in(&lock, 0, layout, config.log.data_limit_bytes, || {})?;
+        let tables = TableFile::open_in(&lock, 0, layout, u64::MAX, || {})?;
         Ok(Self { lock, log, tables })
     }
 }

@@ -27,7 +27,7 @@ impl Compactor {
         let shards: Vec<_> = world.shards().map(|(at, _)| at).collect();
         let Some(to) = self.random.choice(shards) else { return };
         // An old program closes the connection.
-        if world.nodes[usize::from(to.node.0)].installation.program == ClusterVersion::NEWEST {
+        if world.nodes[usize::from(to.node.0)].installation.program > ClusterVersion::OLDEST {
             world.send(to, Operation::Compact { ticket: self.random.u64(0..2) * 3 });
         }
     }

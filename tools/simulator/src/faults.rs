@@ -7,6 +7,8 @@ use crate::{
     cold_rows::ColdRows,
     compactor::Compactor,
     copies::Restorer,
+    data_limits::DataLimits,
+    feed_owner::FeedOwner,
     node::Node,
     operator::Operator,
     parameters::{FaultKind, Parameters, stream},
@@ -33,6 +35,7 @@ pub(crate) struct Faults {
     mend_us: u64,
     /// Nodes whose clocks report a larger error bound, and until when.
     unsure: Vec<(usize, u64)>,
+    pub(crate) data_limits: DataLimits,
     operator: Operator,
     administrator: Administrator,
     compactor: Compactor,
@@ -41,6 +44,7 @@ pub(crate) struct Faults {
     resizer: Resizer,
     pub(crate) cold_rows: ColdRows,
     pub(crate) user_admins: UserAdmins,
+    pub(crate) feed_owner: FeedOwner,
 }
 
 impl Faults {
@@ -56,7 +60,8 @@ impl Faults {
             next_change_us: if changes { 0 } else { u64::MAX },
             mend_us: 0,
             unsure: Vec::new(),
-            operator: Operator::default(),
+            data_limits: DataLimits::draw(parameters),
+            operator: Operator::new(parameters),
             administrator: Administrator::new(parameters),
             compactor: Compactor::new(parameters),
             restorer: Restorer::new(parameters),
@@ -64,6 +69,7 @@ impl Faults {
             resizer: Resizer::new(parameters),
             cold_rows: ColdRows::new(parameters),
             user_admins: UserAdmins::new(parameters),
+            feed_owner: FeedOwner::new(parameters),
         }
     }
 
@@ -83,6 +89,7 @@ impl Faults {
                 world.network.mend();
             }
             self.make_sure(world, world.now_us);
+            self.data_limits.apply(world);
             if world.now_us >= self.next_change_us {
                 self.next_change_us =
                     world.now_us + self.random.u64(1..=2 * self.operator_interval_us);
@@ -95,6 +102,7 @@ impl Faults {
             self.resizer.act(world);
             self.cold_rows.act(world);
             self.user_admins.act(world);
+            self.feed_owner.act(world);
             world.look_whether_all_have_met();
             let next_us = self.next_us.min(self.next_change_us);
             world.run_until((world.now_us + CHECK_US).min(next_us).min(end_us));

@@ -1,6 +1,6 @@
 //! The program of a node, and the version of its directory.
 //!
-//! An old program is this code behind connections of the oldest version. It can't start on a raised
+//! An old program is this code behind connections of an older version. It can't start on a raised
 //! directory, and nodes with a raised directory refuse it. `tests/released/upgrade.rs` runs the
 //! released program itself.
 
@@ -58,6 +58,7 @@ impl Installation {
     pub(crate) fn connect(&self, other: &Self, message: &mut PeerMessage) -> bool {
         let version = self.program.min(other.program);
         message.restrict_to(version);
+        message.versions.iter_mut().for_each(|versions| versions.program = self.program);
         version >= self.directory.max(other.directory)
     }
 }

@@ -6,10 +6,11 @@
 //! the order of events are drawn from a seed. The same seed gives the same run, event by event, so
 //! every failure can be reproduced.
 //!
-//! A run has two phases. While faults are injected, nothing unsafe may happen. After the faults,
-//! everything that can work must work again within a time bound. The invariants are checked after
-//! every turn of every shard: see `invariants`, one per file. The histories of the clients are
-//! checked at the end.
+//! A run has three phases. While faults are injected, nothing unsafe may happen. After the faults,
+//! everything that can work must work again within a time bound. During a last partition or cold
+//! start, calls that reach a majority must end. The invariants are checked after every turn of
+//! every shard: see `invariants`, one per file. The histories of the clients are checked at the
+//! end.
 //!
 //! [`simulate_storage`] runs one shard with more rows, and compares each answer with a model.
 //! [`simulate_time`] runs the clocks of a cluster without its shards.
@@ -24,8 +25,10 @@ mod commit_counts;
 mod compactor;
 mod copies;
 mod costs;
+mod data_limits;
 mod expiry;
 mod faults;
+mod feed_owner;
 mod installation;
 mod interactive;
 mod invariants;
@@ -39,6 +42,7 @@ mod parameters;
 mod plan_counts;
 #[cfg(feature = "planted-faults")]
 mod planted;
+mod progress;
 mod resizer;
 mod run;
 mod script;
@@ -63,6 +67,7 @@ pub use parameters::{ALL_FAULTS, CommitMix, FaultKind, Parameters};
 pub use plan_counts::PlanCounts;
 #[cfg(feature = "planted-faults")]
 pub use planted::{MAX_SEEDS, PLANTED_FAULTS, PlantedFault};
+pub use progress::Links;
 pub use run::{Failure, Summary, explain, simulate};
 pub use storage::{StorageSummary, simulate_storage};
 pub use time::simulate_time;

@@ -1,15 +1,21 @@
-//! The operator of a cluster: moves ranges, changes their replication mode, drains nodes, transfers
-//! leadership, and removes nodes from chains. It acts through requests, as a client does.
+//! The operator of a cluster: moves ranges, changes their replication mode, drains nodes, names
+//! zones, transfers leadership, and removes nodes from chains. It acts through requests, as a
+//! client does.
 
 use palisade_control::{Change, Host, NodeLocation, NodeSize, Placement, RangeDescriptor};
 use palisade_shard::ConnectionId;
 use palisade_wire::{Mode, NodeId, Operation, PeerAddress, RangeId, Request, Role};
 
-use crate::{World, clients::ClientSend, node::Node, world::FIRST_OWN_CONNECTION};
+use crate::{
+    Parameters, World, clients::ClientSend, node::Node, parameters::stream,
+    world::FIRST_OWN_CONNECTION,
+};
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Operator {
     next_request: u64,
+    /// Draws the zones of the nodes, in a third of the runs.
+    zones: Option<fastrand::Rng>,
 }
 
 impl World {
@@ -24,6 +30,11 @@ impl World {
 }
 
 impl Operator {
+    pub(crate) fn new(parameters: &Parameters) -> Self {
+        let mut random = stream(parameters.seed, "zones");
+        Self { next_request: 0, zones: (random.u8(0..3) == 0).then_some(random) }
+    }
+
     fn ask(&mut self, to: PeerAddress, operation: Operation, world: &mut World) {
         self.next_request += 1;
         let request = Request::new(self.next_request, operation);
@@ -35,6 +46,11 @@ impl Operator {
     /// nodes, changes its replication mode, transfers its leadership, removes a member of its
     /// chain, which returns later, or drains a node that holds it.
     pub(crate) fn change_something(&mut self, world: &mut World, random: &mut fastrand::Rng) {
+        if let Some(zones) = &mut self.zones {
+            let node = NodeId(zones.u16(0..world.parameters.nodes));
+            let zone = ["", "east", "west", "north"][zones.usize(0..4)].to_owned();
+            self.change(&Change::SetZone { node, zone }, world);
+        }
         let known = world.latest_ranges();
         let is_new = |node: &&Node| known.nodes().iter().all(|known| known.node != node.id);
         if let Some(node) = world.nodes.iter().find(is_new) {

@@ -28,7 +28,7 @@ impl Resizer {
         }
         self.next_us = world.now_us + self.random.u64(1..MAX_PAUSE_US);
         let Some(to) = world.leader(RangeId::CONTROL) else { return };
-        if world.shard(to).is_some_and(|it| it.versions().cluster == ClusterVersion::NEWEST)
+        if world.shard(to).is_some_and(|it| it.versions().cluster > ClusterVersion::OLDEST)
             && let Some(change) = self.draw(world)
         {
             world.record.line(world.now_us, || format!("the operator requests {change:?}"));

@@ -26,6 +26,7 @@ use crate::{
     interactive::is_among_cells,
     invariants::{Policies, RETENTION, named},
     node::Node,
+    progress,
     upgrade::Administrator,
     world::FIRST_OWN_CONNECTION,
 };
@@ -135,6 +136,8 @@ fn run(world: &mut World) -> Result<(), Violation> {
         faults.cold_rows.check(world)?;
     }
     check_retention(world)?;
+    faults.feed_owner.check(world)?;
+    progress::check(world)?;
     for (at, shard) in world
         .nodes
         .iter()
@@ -218,6 +221,7 @@ fn check_retention(world: &World) -> Result<(), Violation> {
 pub(crate) fn heal(world: &mut World, faults: &mut Faults) -> Result<(), Violation> {
     world.network.calm();
     faults.make_sure(world, u64::MAX);
+    faults.data_limits.lift(world);
     for node in 0..world.nodes.len() {
         let at = &mut world.nodes[node];
         at.paused_until_us = at.paused_until_us.min(world.now_us);

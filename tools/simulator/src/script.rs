@@ -6,8 +6,8 @@ use palisade_access::Policy;
 use palisade_clock::{Interval, Timestamp};
 use palisade_shard::{ConnectionId, ReplicaView};
 use palisade_wire::{
-    MAX_PAGE_ROWS, Mode, NodeId, Operation, Outcome, PeerAddress, RangeId, ReadKind, Request, Row,
-    ScanRequest, SessionId, ShardStatus, TxnId,
+    Lapse, MAX_PAGE_ROWS, Mode, NodeId, Operation, Outcome, PeerAddress, RangeId, ReadKind,
+    Request, Row, ScanRequest, SessionId, ShardStatus, TxnId,
 };
 
 use crate::{
@@ -254,7 +254,8 @@ impl World {
         self.statuses(node).map(|status| status.compared_states).sum()
     }
 
-    fn statuses(&self, node: usize) -> impl Iterator<Item = ShardStatus> {
+    /// Returns the status of each running shard of a node.
+    pub fn statuses(&self, node: usize) -> impl Iterator<Item = ShardStatus> {
         let now = self.nodes[node].now(self.now_us);
         let shards = self.nodes[node].shards.iter().filter_map(|slot| slot.shard());
         shards.map(move |shard| shard.status(now))
@@ -398,6 +399,17 @@ impl World {
         for slot in &mut self.nodes[node].shards {
             slot.runtime.as_mut().expect("the node runs").log_mut().limit_files(left_bytes);
         }
+    }
+
+    /// Gives the shards of a node a data limit of so many slots, until its next start.
+    pub fn limit_data(&mut self, node: usize, slots: u32) {
+        let runtimes = self.nodes[node].shards.iter_mut().filter_map(|it| it.runtime.as_mut());
+        runtimes.for_each(|runtime| runtime.tables_mut().limit_slots = slots);
+    }
+
+    /// Returns the duties that the shards of a node do not keep up.
+    pub fn lapses(&self, node: usize) -> Vec<Lapse> {
+        self.statuses(node).flat_map(|status| status.lapses).collect()
     }
 
     /// Makes one caller watch all ranges from its next operation on, without a pause.

@@ -215,7 +215,8 @@ impl ShardLog for SimulatedLog {
     fn space(&self) -> LogSpace {
         let (first, end) = (self.log.first(), self.log.end());
         let left_bytes = self.capacity_bytes().saturating_sub(end - first);
-        LogSpace { first, active: self.log.base(), end, left_bytes, limit_bytes: self.limit_bytes }
+        let Self { limit_bytes, segment_bytes, .. } = *self;
+        LogSpace { first, active: self.log.base(), end, left_bytes, limit_bytes, segment_bytes }
     }
 
     fn sync_plan(&self) -> Option<Sync> {

@@ -42,6 +42,8 @@ pub(crate) struct SimulatedTables {
     /// The slot that gets the lost write.
     wrong_slot: Option<u32>,
     needed_slots: u32,
+    /// The data limit. The file keeps the slots that it has beyond it.
+    pub(crate) limit_slots: u32,
     is_full: bool,
     /// While this is true, no write ends.
     pub(crate) holds_writes: bool,
@@ -77,6 +79,7 @@ impl SimulatedTables {
             written_bytes: 0,
             loses_write: false,
             wrong_slot: None,
+            limit_slots: u32::MAX,
             is_full: false,
             holds_writes: false,
             is_slow,
@@ -183,11 +186,11 @@ impl ShardTables for SimulatedTables {
             self.durable_writes += 1;
         }
         let file_slots = &mut self.durable.file_slots;
-        if !self.is_full && *file_slots < self.needed_slots {
-            *file_slots = self.needed_slots + GROWTH_SLOTS;
+        let max_slots = if self.is_full { *file_slots } else { self.limit_slots.max(*file_slots) };
+        if *file_slots < self.needed_slots {
+            *file_slots = self.needed_slots.saturating_add(GROWTH_SLOTS).min(max_slots);
         }
         let (slots, durable_writes) = (*file_slots, self.durable_writes);
-        let max_slots = if self.is_full { slots } else { u32::MAX };
         Ok(TableProgress { durable_writes, slots, max_slots })
     }
 

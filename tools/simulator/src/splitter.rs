@@ -30,7 +30,7 @@ impl Splitter {
         }
         self.next_us = world.now_us + self.random.u64(1..self.max_pause_us);
         let Some(to) = world.leader(RangeId::CONTROL) else { return };
-        if world.shard(to).is_some_and(|it| it.versions().cluster == ClusterVersion::NEWEST)
+        if world.shard(to).is_some_and(|it| it.versions().cluster > ClusterVersion::OLDEST)
             && let Some(change) = self.draw(world)
         {
             world.record.line(world.now_us, || format!("the operator requests {change:?}"));

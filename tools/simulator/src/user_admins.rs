@@ -87,7 +87,7 @@ impl UserAdmins {
         // An old program closes the connection.
         let program = world.nodes[usize::from(to.node.0)].installation.program;
         let request = Request { may_forward: true, ..Request::new(1, operation) };
-        (program == ClusterVersion::NEWEST).then(|| world.send_request(to, request))
+        (program > ClusterVersion::OLDEST).then(|| world.send_request(to, request))
     }
 
     /// Checks that each call has taken effect once if it has succeeded, and otherwise never.

@@ -1,7 +1,9 @@
 //! Describes requests that are not permitted.
 
+use std::fmt;
+
 use bytes::Bytes;
-use palisade_wire::{Operation, ReadKind, Span};
+use palisade_wire::{KeySpan, Operation, Prefix, ReadKind, Span};
 
 /// The first right that a request lacks. It has only keys of the request, and no value.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,6 +22,40 @@ pub enum Denial {
     WriteAny,
     /// Administration.
     Administer,
+}
+
+/// A longer key is shortened in a sentence, in bytes.
+const MAX_SHOWN_BYTES: usize = 128;
+
+/// Prints the words after "may not", such as `write the prefix "user/"`.
+impl fmt::Display for Denial {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Read(key) => write!(f, "read the key {}", quoted(key)),
+            Self::Write(key) => write!(f, "write the key {}", quoted(key)),
+            Self::ReadSpan(span) => write!(f, "read {}", keys_of(span)),
+            Self::WriteSpan(span) => write!(f, "write {}", keys_of(span)),
+            Self::ReadAny => f.write_str("read any key"),
+            Self::WriteAny => f.write_str("write any key"),
+            Self::Administer => f.write_str("administer the cluster"),
+        }
+    }
+}
+
+fn quoted(key: &[u8]) -> String {
+    let (shown, rest) = key.split_at(key.len().min(MAX_SHOWN_BYTES));
+    format!("\"{}{}\"", shown.escape_ascii(), if rest.is_empty() { "" } else { "…" })
+}
+
+fn keys_of(Span { begin, end }: &Span) -> String {
+    match end {
+        None if begin.is_empty() => "all keys".to_owned(),
+        _ if Prefix(begin.clone()).into_bounds().1 == *end => {
+            format!("the prefix {}", quoted(begin))
+        }
+        None => format!("the keys from {} on", quoted(begin)),
+        Some(end) => format!("the keys from {} to {}", quoted(begin), quoted(end)),
+    }
 }
 
 /// Returns the name of a kind of request in the audit log.

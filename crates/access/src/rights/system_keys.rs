@@ -12,14 +12,14 @@ use super::key_set::KeySet;
 pub(super) fn owns_record(writable: &KeySet, key: &[u8]) -> bool {
     match RecordKey::parse(key) {
         Some(RecordKey::Attachment(_, key) | RecordKey::Expiry(key)) => writable.holds(key),
-        Some(RecordKey::Lease(_)) => !writable.is_empty(),
+        Some(RecordKey::Lease(_) | RecordKey::Renewal(_)) => !writable.is_empty(),
         None => false,
     }
 }
 
 /// Returns true for a write of a lease that neither grants nor renews it.
 pub(super) fn ends_lease(Write { key, value }: &Write) -> bool {
-    matches!(RecordKey::parse(key), Some(RecordKey::Lease(_)))
+    matches!(RecordKey::parse(key), Some(RecordKey::Lease(_) | RecordKey::Renewal(_)))
         && !matches!(value, NewValue::Bytes(value) if value == LEASE_LIVE)
 }
 

@@ -176,16 +176,18 @@ fn print_list(feeds: &[ChangeFeedInfo], output: Output) -> Result<(), Failure> {
     let lines: Vec<_> = feeds.iter().map(to_text).collect();
     let text = if feeds.is_empty() { "no change feeds".to_owned() } else { lines.join("\n") };
     output.result(text, &feeds.iter().map(to_json).collect::<Vec<_>>())?;
-    match feeds.iter().find(|feed| feed.state == ChangeFeedState::Expired) {
-        Some(feed) => Err(failed(format!("the change feed {} has expired", feed.name))),
-        None => Ok(()),
-    }
+    feeds.iter().try_for_each(|ChangeFeedInfo { name, state, .. }| match state {
+        ChangeFeedState::Expired => Err(failed(format!("the change feed {name} has expired"))),
+        ChangeFeedState::Lost => Err(failed(format!("the change feed {name} has lost changes"))),
+        _ => Ok(()),
+    })
 }
 
 fn state_of(feed: &ChangeFeedInfo) -> &'static str {
     match feed.state {
         ChangeFeedState::Active => "active",
         ChangeFeedState::Expired => "expired",
+        ChangeFeedState::Lost => "lost",
         _ => "incomplete",
     }
 }

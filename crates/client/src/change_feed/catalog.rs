@@ -2,9 +2,13 @@
 
 use std::time::Duration;
 
+use futures_util::future::try_join_all;
 use palisade_wire::{ChangeFeedPhase, ChangeFeedRecord, ChangeFeedStep as Step, Span};
 
-use super::{ChangeFeed, ChangeFeedError, ChangeFeedInfo, ChangeFeedOptions, records::Records};
+use super::{
+    ChangeFeed, ChangeFeedError, ChangeFeedInfo, ChangeFeedOptions, ChangeFeedState,
+    records::Records,
+};
 use crate::{Client, KeySpan};
 
 impl Client {
@@ -109,8 +113,16 @@ impl Client {
     /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub async fn change_feeds(&self) -> Result<Vec<ChangeFeedInfo>, ChangeFeedError> {
-        let feeds = Records(self).list().await?;
-        Ok(feeds.iter().map(|(feed, now_ts)| ChangeFeedInfo::of(feed, *now_ts)).collect())
+        let describe = async |(feed, now_ts): (ChangeFeedRecord, _)| {
+            let mut info = ChangeFeedInfo::of(&feed, now_ts);
+            if info.state == ChangeFeedState::Active
+                && Records(self).has_lost_changes(&feed).await?
+            {
+                info.state = ChangeFeedState::Lost;
+            }
+            Ok(info)
+        };
+        try_join_all(Records(self).list().await?.into_iter().map(describe)).await
     }
 
     /// Opens a change feed, to read the transactions after its position. This needs the right to

@@ -70,12 +70,14 @@ pub struct ChangeFeedInfo {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ChangeFeedState {
-    /// It is within its limit. Only reading shows whether a full disk has cut its history.
+    /// It is within its limit, and has its changes.
     Active,
     /// Its position is older than its limit.
     Expired,
     /// Its creation or deletion was interrupted, or is in progress.
     Incomplete,
+    /// A range has dropped changes after its position, because the rows needed their disk space.
+    Lost,
 }
 
 impl ChangeFeedInfo {

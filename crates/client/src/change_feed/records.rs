@@ -1,9 +1,12 @@
 //! Reads and changes the records of change feeds in the ranges, while those split and merge.
 
-use std::{collections::BTreeSet, time::Instant};
+use std::{
+    collections::BTreeSet,
+    time::{Duration, Instant},
+};
 
 use bytes::Bytes;
-use futures_util::future::join_all;
+use futures_util::{StreamExt, future::join_all, stream};
 use palisade_access::Rights;
 use palisade_clock::Timestamp;
 use palisade_control::RangeMap;
@@ -20,6 +23,9 @@ const MAX_CONCURRENT_STEPS: usize = 64;
 
 /// How often a step is tried, if a range retires each time.
 const MAX_ROUNDS: u32 = 16;
+
+/// How long a list of the feeds waits for a range to show that it has their history.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 const ALL_KEYS: Span = Span { begin: Bytes::new(), end: None };
 
@@ -79,6 +85,28 @@ impl Records<'_> {
     ) -> Result<Timestamp, ChangeFeedError> {
         let request = ChangeFeedRequest::Change(step, feed.clone());
         position_of(self.ask_first_range(&request).await?, feed)
+    }
+
+    /// Returns true if no replica of one of a feed's ranges can read at its position. A range that
+    /// does not answer counts as complete.
+    pub(super) async fn has_lost_changes(
+        self,
+        feed: &ChangeFeedRecord,
+    ) -> Result<bool, ChangeFeedError> {
+        let (map, Span { begin, end }) = (self.0.internal().topology().await?.ranges, &feed.span);
+        let first_key = |start: &[u8]| Bytes::copy_from_slice(start.max(begin).max(&[0]));
+        let ranges = map.overlapping(begin, end.as_deref()).iter();
+        let keys: Vec<_> = ranges.map(|known| first_key(&known.start)).collect();
+        let client = self.0.with_timeout(PROBE_TIMEOUT.min(self.0.timeout));
+        let snapshot = client.snapshot_at(feed.position_ts);
+        let reads = stream::iter(keys).map(|key| snapshot.get(key));
+        let results: Vec<_> =
+            reads.buffer_unordered(MAX_CONCURRENT_STEPS).map(Result::err).collect().await;
+        if !results.iter().any(|it| matches!(it, Some(ClientError::SnapshotTooOld { .. }))) {
+            return Ok(false);
+        }
+        // A reader may have moved the position meanwhile, and so released the history.
+        Ok(self.list().await?.iter().any(|(known, _)| known == feed))
     }
 
     /// Carries out a step in all ranges. Returns their results.

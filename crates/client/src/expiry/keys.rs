@@ -64,7 +64,7 @@ impl Client {
         key: impl BytesLike,
         expiry: impl Into<Expiry>,
     ) -> Result<Committed, ClientError> {
-        self.commit(Commit::new().expire(key, expiry)).await
+        self.internal().making_room().commit(Commit::new().expire(key, expiry)).await
     }
 
     /// Removes the expiry of a key, if it has one. Keeps its value and its version.
@@ -142,7 +142,9 @@ impl Client {
             Outcome::Versions(versions) if versions.cluster < ClusterVersion::RECORDED_VERSIONS => {
                 Err(ClientError::ExpiryUnavailable)
             }
-            Outcome::Versions(_) => {
+            Outcome::Versions(versions) => {
+                let has_records = versions.cluster >= ClusterVersion::RENEWAL_RECORDS;
+                self.state.has_renewal_records.store(has_records, Ordering::Relaxed);
                 self.state.has_expiry.store(true, Ordering::Relaxed);
                 Ok(())
             }

@@ -1,7 +1,7 @@
 //! Leases: granting, renewing and revoking them, by a call or in the background.
 
 use std::{
-    sync::Arc,
+    sync::{Arc, atomic::Ordering},
     time::{Duration, Instant},
 };
 
@@ -102,7 +102,7 @@ impl Client {
     /// As for [`Client::put`]; repeating the call is safe. [`ClientError::LeaseEnded`] is not
     /// retryable.
     pub async fn renew_lease(&self, lease: LeaseId) -> Result<Committed, ClientError> {
-        self.commit_internal(renewal(lease)).await
+        self.commit_internal(self.renewal(lease)).await
     }
 
     /// Ends a lease, and waits until its keys are deleted. Succeeds also if it has ended before.
@@ -131,6 +131,11 @@ impl Client {
         }
         let reason = "the lease has ended, and its keys are still to be deleted";
         Err(ClientError::Deadline { after: self.timeout, reason, outcome_unknown: true })
+    }
+
+    fn renewal(&self, lease: LeaseId) -> wire::Commit {
+        let has_records = self.state.has_renewal_records.load(Ordering::Relaxed);
+        renewal(lease, has_records || self.transport.is_in_process())
     }
 
     fn commit_call(&self, commit: wire::Commit) -> Call {
@@ -235,7 +240,7 @@ impl Holder {
     fn renew(self: Arc<Self>) -> BoxFuture<'static, Option<Instant>> {
         let sent = Instant::now();
         let start = |client: &Client| {
-            client.start_call(client.commit_call(renewal(self.id)), Duration::ZERO)
+            client.start_call(client.commit_call(client.renewal(self.id)), Duration::ZERO)
         };
         let call = self.state.lock().renewing.as_ref().map(start);
         async move { self.renewed(call?.await, sent) }.boxed()

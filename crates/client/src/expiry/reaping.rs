@@ -1,9 +1,6 @@
 //! Drives a [`Reaper`] with the calls of a client.
 
-use std::{
-    convert::Infallible,
-    time::{Duration, Instant},
-};
+use std::time::{Duration, Instant};
 
 use futures_lite::future::{or, pending};
 use futures_timer::Delay;
@@ -18,12 +15,40 @@ use crate::{
     routing::{REAPER_TIMEOUT, Reaper},
 };
 
+/// How long a reaper without records runs on, in microseconds. A lease may soon follow another.
+const LINGER_US: u64 = 2_000_000;
+
 impl InternalClient<'_> {
-    /// Deletes expired keys and leases, until the future is dropped or the client can make no more
-    /// calls. Returns the cause. The user must read and write all keys.
-    pub async fn reap(self) -> ClientError {
-        let Err(error) = self.reap_until(|_| None::<Infallible>).await;
-        error
+    /// Deletes expired keys and leases, until there have been none for two seconds. Its watch makes
+    /// the database record ceilings, so call it again only once [`Self::needs_reaper`] is true.
+    ///
+    /// The user must read and write all keys. `report_lag` receives how far the deletes are behind,
+    /// after each step.
+    ///
+    /// # Errors
+    ///
+    /// The client can make no more calls.
+    pub async fn reap(self, report_lag: impl Fn(Duration)) -> Result<(), ClientError> {
+        let mut busy_us = 0;
+        let has_ended = |reaper: &Reaper, now_us| {
+            report_lag(Duration::from_micros(reaper.lag_us(now_us)));
+            if !reaper.is_empty() {
+                busy_us = now_us;
+            }
+            now_us >= busy_us + LINGER_US
+        };
+        self.reap_until(has_ended).await
+    }
+
+    /// Returns true if [`Self::reap`] may have work. A passing error counts as that.
+    ///
+    /// # Errors
+    ///
+    /// The client can make no more calls.
+    pub async fn needs_reaper(self) -> Result<bool, ClientError> {
+        self.has_expiries()
+            .await
+            .or_else(|error| if is_final(&error) { Err(error) } else { Ok(true) })
     }
 
     /// Deletes what is due now, for about `limit` at most.
@@ -33,21 +58,26 @@ impl InternalClient<'_> {
     /// The client can make no more calls.
     pub async fn reap_overdue(self, limit: Duration) -> Result<(), ClientError> {
         let deadline = Instant::now() + limit;
-        self.reap_until(|reaper| (reaper.is_idle() || Instant::now() >= deadline).then_some(()))
-            .await
+        self.reap_until(|reaper, _| reaper.is_idle() || Instant::now() >= deadline).await
     }
 
-    async fn reap_until<T>(self, end: impl Fn(&Reaper) -> Option<T>) -> Result<T, ClientError> {
+    async fn reap_until(
+        self,
+        mut has_ended: impl FnMut(&Reaper, u64) -> bool,
+    ) -> Result<(), ClientError> {
         let (client, epoch) = (self.0.with_timeout(REAPER_TIMEOUT), Instant::now());
         let now_us = || u64::try_from(epoch.elapsed().as_micros()).unwrap_or(u64::MAX);
         let (mut reaper, mut calls) = (Reaper::default(), FuturesUnordered::new());
+        if client.transport.is_in_process() {
+            reaper.ignore_earlier_outages();
+        }
         let mut protected: Option<OpenSnapshot> = None;
         loop {
             while let Some((id, call)) = reaper.next_call(now_us()) {
                 calls.push(client.start_call(call, Duration::ZERO).map(move |result| (id, result)));
             }
-            if let Some(result) = end(&reaper) {
-                return Ok(result);
+            if has_ended(&reaper, now_us()) {
+                return Ok(());
             }
             if reaper.protected_ts() != protected.as_ref().map(|open| open.at_ts) {
                 protected = reaper.protected_ts().map(|at_ts| client.open_snapshot(at_ts));

@@ -41,19 +41,25 @@ pub(crate) fn expect_live(lease: LeaseId) -> Condition {
     Condition { key: RecordKey::Lease(lease).to_bytes(), expected }
 }
 
-/// Returns the commit that restarts the time of a live lease.
-pub(crate) fn renewal(lease: LeaseId) -> Commit {
-    replace_live(lease, LEASE_LIVE)
+/// Returns the commit that restarts the time of a live lease: by the record of its renewal if the
+/// database `has_records` of those, and otherwise by its own.
+pub(crate) fn renewal(lease: LeaseId, has_records: bool) -> Commit {
+    let record = if has_records { RecordKey::Renewal(lease) } else { RecordKey::Lease(lease) };
+    put_while_live(lease, record, LEASE_LIVE)
 }
 
 /// Returns the commit that ends a live lease.
 pub(crate) fn revocation(lease: LeaseId) -> Commit {
-    replace_live(lease, LEASE_ENDED)
+    put_while_live(lease, RecordKey::Lease(lease), LEASE_ENDED)
 }
 
-fn replace_live(lease: LeaseId, value: &'static [u8]) -> Commit {
+fn put_while_live(lease: LeaseId, record: RecordKey<'_>, value: &'static [u8]) -> Commit {
     let Condition { key, expected } = expect_live(lease);
-    Commit::new().expect(key.clone(), expected).put(key, Bytes::from_static(value))
+    let mut commit =
+        Commit::new().expect(key, expected).put(record.to_bytes(), Bytes::from_static(value));
+    // Otherwise a full database would end living leases, and keep the keys of revoked ones.
+    commit.makes_room = true;
+    commit
 }
 
 /// The last conditions of a commit, as far as they are about leases: each with its position.

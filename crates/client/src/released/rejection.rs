@@ -130,7 +130,7 @@ impl Rejection {
             wire::Rejection::Overloaded => Self::Overloaded,
             wire::Rejection::Draining => Self::Draining,
             wire::Rejection::Unknown => Self::Unknown,
-            wire::Rejection::LogFull => Self::LogFull,
+            wire::Rejection::LogFull | wire::Rejection::OutOfResources => Self::LogFull,
             wire::Rejection::StateTooLarge => Self::StateTooLarge,
             wire::Rejection::KeySize { bytes } => Self::KeySize { bytes },
             wire::Rejection::ValueSize { bytes } => Self::ValueSize { bytes },

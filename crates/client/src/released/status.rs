@@ -159,6 +159,7 @@ impl ShardStatus {
             clock: _,
             cluster_version: _,
             loads: _,
+            lapses: _,
         } = status;
         Self {
             at,

@@ -61,18 +61,23 @@ pub(crate) struct Connection {
     buffer: RefCell<BytesMut>,
     filled: Notify,
     is_open: Cell<bool>,
-    /// True if the node runs a program of version 19, which closes a connection at a request that
-    /// it does not know.
-    is_node_old: Cell<bool>,
+    /// The version of the node's program, once it has answered. A program closes a connection at a
+    /// request that it does not know.
+    node_version: Cell<Option<ClusterVersion>>,
     closed: Notify,
 }
 
 impl Connection {
+    /// Returns true if the node runs a program of version 19.
+    fn is_node_old(&self) -> bool {
+        self.node_version.get() == Some(ClusterVersion::OLDEST)
+    }
+
     /// Returns the outcome of a request that an old node might not decode: one about users,
     /// versions or change feeds, or one that exceeds its limits.
     pub(crate) fn refuse(&self, request: &Request) -> Option<Outcome> {
         match &request.operation {
-            _ if !self.is_node_old.get() => None,
+            _ if !self.is_node_old() => None,
             Operation::Policy(_) | Operation::Identity => {
                 Some(PolicyReply::Failed(PolicyError::NotFinalized).to_outcome())
             }
@@ -85,7 +90,14 @@ impl Connection {
     /// Adds a request to the buffer. Returns false if the connection is not open, or if the node
     /// does not know the request.
     pub(crate) fn push(&self, request: &Request) -> bool {
-        let request = match (&request.operation, self.is_node_old.get()) {
+        let version = self.node_version.get().unwrap_or(ClusterVersion::NEWEST);
+        let mut restricted;
+        let request = match (&request.operation, self.is_node_old()) {
+            (operation, _) if version < ClusterVersion::STATED_ROOM && operation.makes_room() => {
+                restricted = request.clone();
+                restricted.operation.restrict_to(version);
+                &restricted
+            }
             (Operation::Protect(_), true) => return false,
             (Operation::MapPart(_), true) => {
                 &Request { operation: Operation::RangeMap, ..*request }
@@ -172,7 +184,7 @@ impl Connection {
         direct: impl Future<Output = Opened>,
         report: impl Fn(ConnectionEvent),
     ) -> Option<Opened> {
-        self.is_node_old.set(opened.node_version() < ClusterVersion::RECORDED_VERSIONS);
+        self.node_version.set(Some(opened.node_version()));
         let Opened { stream, mut decoder, round_trip_us, is_tunnel, .. } = opened;
         let (mut reader, writer) = split(stream);
         self.buffer.borrow_mut().clear();
@@ -268,10 +280,14 @@ mod tests {
 
     use super::*;
 
+    fn version(is_old: bool) -> Cell<Option<ClusterVersion>> {
+        Some(if is_old { ClusterVersion::OLDEST } else { ClusterVersion::NEWEST }).into()
+    }
+
     #[test]
     fn old_node_receives_no_request_about_users() {
         for is_old in [false, true] {
-            let connection = Connection { is_node_old: is_old.into(), ..Default::default() };
+            let connection = Connection { node_version: version(is_old), ..Default::default() };
             for operation in [Operation::Identity, Operation::Policy("request".into())] {
                 assert_eq!(connection.refuse(&Request::new(1, operation)).is_some(), is_old);
             }
@@ -305,8 +321,8 @@ mod tests {
     #[test]
     fn old_node_is_asked_for_its_whole_map() {
         let sent = |is_old: bool, operation| {
-            let (is_open, is_node_old) = (true.into(), is_old.into());
-            let connection = Connection { is_open, is_node_old, ..Default::default() };
+            let (is_open, node_version) = (true.into(), version(is_old));
+            let connection = Connection { is_open, node_version, ..Default::default() };
             assert!(connection.push(&Request::new(1, operation)));
             connection.buffer.take()
         };
@@ -321,7 +337,7 @@ mod tests {
         for is_old in [false, true] {
             let connection = Connection {
                 is_open: true.into(),
-                is_node_old: is_old.into(),
+                node_version: version(is_old),
                 ..Default::default()
             };
             let push = |operation| connection.push(&Request::new(1, operation));

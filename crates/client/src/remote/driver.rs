@@ -272,7 +272,8 @@ impl Shared {
                     self.step(RouterInput::Tunneled(at));
                 }
             }
-            ConnectionEvent::Answers(answers) => {
+            ConnectionEvent::Answers(mut answers) => {
+                answers.iter_mut().for_each(|answer| self.state.take_denial(&mut answer.outcome));
                 let answers = answers.into_iter();
                 self.process(answers.map(|response| RouterInput::Answer { from: at, response }));
             }

@@ -6,8 +6,8 @@ use bytes::BytesMut;
 use palisade_control::Host;
 use palisade_wire::{
     AccessKey, ChannelBinding, ClientHello, ClusterVersion, Encode, Frame, FrameDecoder, FrameKind,
-    Initiator, NONCE_BYTES, Offer, Operation, Outcome, PeerAddress, Refusal, Request, Response,
-    TokenHello, Welcome, WireError, decode_exact, write_frame,
+    Initiator, NONCE_BYTES, Offer, Operation, Outcome, PeerAddress, Refusal, Rejection, Request,
+    Response, TokenHello, Welcome, WireError, decode_exact, write_frame,
 };
 use tokio::{
     io::{AsyncRead, AsyncReadExt, AsyncWriteExt},
@@ -71,7 +71,10 @@ impl Opened {
     pub(crate) async fn ask(&mut self, operation: Operation) -> Result<Outcome, ConnectError> {
         send(&mut self.stream, FrameKind::Request, &Request::new(0, operation)).await?;
         let frame = read_frame(&mut self.stream, &mut self.decoder).await?;
-        Ok(decode_exact::<Response>(frame.payload)?.outcome)
+        Ok(match decode_exact::<Response>(frame.payload)?.outcome {
+            Outcome::Denied(_) => Outcome::Rejected(Rejection::NotPermitted),
+            outcome => outcome,
+        })
     }
 }
 

@@ -62,15 +62,16 @@ impl Cut {
         let (checked, written) = places.split_at(commit.conditions.len());
         let popular = routes.popularity.record(&commit.writes, written);
         let range = routes.coordinator(commit, &ranges, &locked, popular);
-        let Commit { conditions, writes, wants_results, .. } = mem::take(commit);
+        let Commit { conditions, writes, wants_results, makes_room, .. } = mem::take(commit);
         for (condition, range) in conditions.into_iter().zip(checked) {
             parts.entry(*range).or_default().conditions.push(condition);
         }
         for (write, range) in writes.into_iter().zip(written) {
             parts.entry(*range).or_default().writes.push(write);
         }
+        parts.values_mut().for_each(|part| part.makes_room = makes_room);
         *commit = parts.remove(&range).unwrap_or_default();
-        commit.wants_results = wants_results;
+        (commit.wants_results, commit.makes_room) = (wants_results, makes_room);
         Ok(Self {
             range,
             participants: parts.into_iter().collect(),
@@ -109,7 +110,7 @@ impl Cut {
             return;
         }
         let own = mem::take(commit);
-        commit.wants_results = own.wants_results;
+        (commit.wants_results, commit.makes_room) = (own.wants_results, own.makes_room);
         let mut parts = BTreeMap::new();
         for (range, part) in self.participants.into_iter().chain([(self.range, own)]) {
             part.deleted_spans().iter().for_each(|span| commit.add_deleted_span(span.clone()));

@@ -111,6 +111,11 @@ impl Links {
         known.unwrap_or("the client has no connection to any node of the cluster")
     }
 
+    /// Returns true if a shard has answered anything after `since_us`.
+    pub(super) fn has_answered(&self, at: PeerAddress, since_us: u64) -> bool {
+        self.links.get(&at).is_some_and(|link| link.heard_us > since_us)
+    }
+
     pub(super) fn is_open(&self, at: PeerAddress) -> bool {
         self.links.get(&at).is_some_and(|link| link.is_open)
     }

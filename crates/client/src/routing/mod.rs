@@ -68,7 +68,7 @@ use known_version::KnownVersion;
 use links::Due;
 use pending::{NewCall, Pending, PendingCommit, Requests};
 use refreshes::{Fetch, Refreshes};
-use retries::{RetryBudget, pause_us, reason};
+use retries::{RetryBudget, pause_us, reason, reason_of_wait};
 use routes::Routes;
 use staged_commit::StagedCommit;
 use wide_scans::WideScans;
@@ -621,6 +621,7 @@ impl Router {
             Rejection::NotServing { hint: Some(hint) } => self.follow(request_id, hint),
             Rejection::Overloaded
             | Rejection::LogFull
+            | Rejection::OutOfResources
             | Rejection::TooManyOutcomes
             | Rejection::Locked => {
                 if rejection == Rejection::Locked {
@@ -713,6 +714,10 @@ impl Router {
         self.end_slow_scans();
         for request_id in self.requests.late(self.now_us) {
             if let Some(pending) = self.requests.get_mut(request_id) {
+                if pending.at.is_some_and(|at| self.routes.links.has_answered(at, pending.sent_us))
+                {
+                    pending.reason = reason_of_wait(&pending.call).unwrap_or(pending.reason);
+                }
                 let error = pending.late();
                 self.finish(request_id, Err(error));
             }

@@ -2,6 +2,8 @@
 
 use palisade_wire::Rejection;
 
+use crate::calls::{Call, ReadMode};
+
 /// The pause before a retry doubles from the first value to the last, in microseconds.
 const FIRST_PAUSE_US: u64 = 1_000;
 const LAST_PAUSE_US: u64 = 50_000;
@@ -67,13 +69,25 @@ pub(super) fn reason(rejection: Rejection) -> &'static str {
         Rejection::TooManyOutcomes => "the range remembers the outcomes of too many commits",
         Rejection::Locked => "others hold the locks",
         Rejection::LogFull => "the shard's log is full",
-        Rejection::ClockUncertain => "the node's clock is not trusted",
+        Rejection::OutOfResources => "the database's process has run out of open files or memory",
+        Rejection::ClockUncertain => "the node has no trusted time: `palisade status` shows why",
         Rejection::Draining => "the node is shutting down",
         Rejection::NotNow => "a transfer is pending, or the next leader lags or is not live",
         Rejection::NotYet => "the timestamp to read at lies in the future",
         Rejection::Unknown => "the answer to a try was lost, or is still to come",
         _ => "no replica serves the range",
     }
+}
+
+/// Returns what a call waits for at a shard that answers other requests meanwhile.
+pub(super) fn reason_of_wait(call: &Call) -> Option<&'static str> {
+    Some(match call {
+        Call::Get { mode: ReadMode::Locked(_), .. }
+        | Call::Scan { mode: ReadMode::Locked(_), .. } => "another transaction holds the lock",
+        Call::Commit { .. } => "the commit waits for a lock, or for the replicas of its ranges",
+        Call::Get { .. } | Call::Scan { .. } => "the read waits for an earlier commit",
+        _ => return None,
+    })
 }
 
 #[cfg(test)]

@@ -28,6 +28,13 @@ pub(super) fn version_of(first: Generation) -> u64 {
     first.index() << VERSION_SHIFT
 }
 
+impl RangeMap {
+    /// Returns true if the cluster has been recovered from the loss of a majority.
+    pub(crate) fn was_recovered(&self) -> bool {
+        self.nodes().iter().any(|known| known.version >> VERSION_SHIFT > 0)
+    }
+}
+
 /// Returns the lowest id that a recovery gives to a new range, from its first generation.
 pub(super) fn id_of(first: Generation) -> RangeId {
     RangeId(u32::try_from(version_of(first) >> (VERSION_SHIFT - ID_SHIFT)).unwrap_or(u32::MAX))

@@ -21,13 +21,19 @@ pub struct Outage {
 pub struct ReplicaTargets<'a> {
     map: &'a RangeMap,
     nodes: usize,
+    /// True if a recovery has left fewer than three nodes, and some keys are to have more copies.
+    lacks_lost_nodes: bool,
     outage: Option<&'a Outage>,
 }
 
 impl<'a> ReplicaTargets<'a> {
     /// Returns the targets of a map's ranges while all nodes are live.
     pub fn new(map: &'a RangeMap) -> Self {
-        Self { map, nodes: undrained(map).count(), outage: None }
+        let nodes = undrained(map).count();
+        let highest = || map.layout().replicas()?.highest(&[], None);
+        let lacks_lost_nodes =
+            nodes < REPLICAS && map.was_recovered() && highest().is_none_or(|it| it.get() > 1);
+        Self { map, nodes, lacks_lost_nodes, outage: None }
     }
 
     /// Returns the targets that can be reached during an outage. It raises none, and lowers none
@@ -66,8 +72,18 @@ impl<'a> ReplicaTargets<'a> {
             return placed;
         }
         let fitting = self.fit(known, self.setting(known));
-        // Two voters tolerate no failure, so no range grows or shrinks to two.
-        if self.nodes < REPLICAS { fitting.min(placed) } else { fitting }
+        match self.nodes {
+            REPLICAS.. => fitting,
+            nodes if self.lacks_lost_nodes => fitting.min(placed.max(nodes)),
+            // Two voters tolerate no failure, so no range grows or shrinks to two.
+            _ => fitting.min(placed),
+        }
+    }
+
+    /// Returns true if a recovery has left too few nodes for a range. Any further copy is then
+    /// worth more than the tolerance of a failure.
+    pub(crate) fn has_lost_copies(self, known: &RangeDescriptor) -> bool {
+        self.lacks_lost_nodes && self.setting(known) > self.nodes
     }
 
     /// Returns the number up to which a range receives replicas.

@@ -1,13 +1,14 @@
 //! Removes the keys of other users from the status of a shard.
 
 use palisade_access::KeySet;
-use palisade_wire::{LoadStatus, RangeStatus, ShardStatus, StorageStatus};
+use palisade_wire::{Duty, LoadStatus, RangeStatus, ShardStatus, StorageStatus};
 
 /// Leaves only keys in a status that its user may read.
 pub(super) fn mask_status(status: &mut ShardStatus, readable: &KeySet) {
     let ShardStatus {
         decisions,
         loads,
+        lapses,
         at: _,
         admission: _,
         log_syncs: _,
@@ -45,6 +46,9 @@ pub(super) fn mask_status(status: &mut ShardStatus, readable: &KeySet) {
     } = status;
     // They are in words, among which a key can't be recognized.
     decisions.clear();
+    for lapse in lapses.iter_mut().filter(|lapse| lapse.duty == Duty::ChangeFeeds.name()) {
+        "a change feed has expired, or has lost changes".clone_into(&mut lapse.detail);
+    }
     for LoadStatus { hot_key, range: _, data_bytes: _, requests_per_s: _, work_per_s: _ } in loads {
         hot_key.take_if(|key| !readable.holds(key));
     }

@@ -77,7 +77,7 @@ impl UserView {
             // Only administrators may request them.
             Outcome::Survey(_) | Outcome::Policy(_) => Ok(Outcome::Rejected(refusal)),
             // The prefixes of the user's own roles.
-            Outcome::Identity(_) => return None,
+            Outcome::Identity(_) | Outcome::Denied(_) => return None,
             // Their keys lie within those of the request.
             Outcome::Page { .. } | Outcome::Computed { .. } | Outcome::ChangeFeed(_) => {
                 return None;

@@ -139,7 +139,8 @@ fn append(
 
 /// Opens the database, and runs each shard until its rows have left the log.
 fn run_shards(path: &Path, storage: &StorageOptions) -> Result<(), OpenError> {
-    let (retention, shards) = (RetentionOptions::default(), ShardOptions::default());
+    let retention = RetentionOptions { has_data_limit: true, ..RetentionOptions::default() };
+    let shards = ShardOptions::default();
     let recovered = recover_machines(
         Some(path),
         storage,

@@ -182,21 +182,22 @@ impl Drop for Claim {
 
 impl ClaimedRow {
     async fn remove(&mut self) -> Result<bool, ClientError> {
+        let client = self.client.internal().making_room();
         match self.state {
             State::Absent => return Ok(false),
             State::Unknown => {
-                self.client.put_expiring(self.barrier.clone(), MARKER, BARRIER_TTL).await?;
+                client.put_expiring(self.barrier.clone(), MARKER, BARRIER_TTL).await?;
             }
             State::Written => {}
         }
         let commit = self.expect_own();
-        // A retry deletes: a full database refuses only puts.
+        // A retry deletes: before cluster version 21, a full database refuses the receipt.
         let commit = if mem::take(&mut self.leaves_receipt) {
             commit.put_expiring(self.key.clone(), MARKER, RECEIPT_TTL)
         } else {
             commit.delete(self.key.clone())
         };
-        let was_present = match self.client.commit(commit).await {
+        let was_present = match client.commit(commit).await {
             Ok(_) => true,
             Err(ClientError::ConditionFailed { .. }) => false,
             Err(error) => return Err(error),

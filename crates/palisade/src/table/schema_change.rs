@@ -169,7 +169,7 @@ pub(super) async fn drop_index(
         }
         Ok(is_recorded || is_unrecorded)
     };
-    client.transact(step).await
+    client.internal().making_room().transact(step).await
 }
 
 /// One change of a schema or of a build, both of which it has locked.

@@ -188,6 +188,19 @@ fn lease_lasts_while_it_is_renewed() {
 }
 
 #[test]
+fn renewal_waits_for_no_commit_that_attaches_keys() {
+    let (db, _) = database();
+    let lease = db.grant_lease(HOUR).unwrap();
+    // Such a commit holds this lock while its chunks are staged and installed.
+    let mut older = db.begin();
+    older.get([SYSTEM, b"l/", &lease.to_bytes()].concat()).unwrap();
+    db.renew_lease(lease).unwrap();
+    older.commit().unwrap();
+    db.revoke_lease(lease).unwrap();
+    assert_eq!(records(&db), 0);
+}
+
+#[test]
 fn holder_learns_of_renewals_and_of_a_revocation() {
     let (db, client) = database();
     let lease = block_on(client.lease(3 * SECOND)).unwrap();
@@ -271,4 +284,30 @@ fn reopened_directory_expires_its_keys_and_leases() {
     drop((db.lease(HOUR).unwrap(), db));
     let db = open_blocking(&address).unwrap();
     wait_until("both keys expire", || keys(&db) == ["long"]);
+}
+
+#[test]
+fn lease_ends_although_its_directory_is_never_open_for_long() {
+    let directory = tempfile::tempdir().unwrap();
+    let open =
+        || open_blocking(&format!("file:{}", directory.path().join("db").display())).unwrap();
+    let db = open();
+    let _ = db.put_expiring("leased", "", db.grant_lease(SECOND).unwrap());
+    drop(db);
+    wait_until("the lease ends", || keys(&open()).is_empty());
+}
+
+#[test]
+fn idle_directory_writes_nothing_after_its_last_key_has_expired() {
+    let directory = tempfile::tempdir().unwrap();
+    let db = open_blocking(&format!("file:{}", directory.path().display())).unwrap();
+    let manifest = || std::fs::read(directory.path().join("manifest")).unwrap();
+    db.put_expiring("session/42", "Ann", SHORT).unwrap();
+    wait_until("the manifest rests", || {
+        let before = manifest();
+        std::thread::sleep(2 * SECOND);
+        manifest() == before && db.get("session/42") == Ok(None)
+    });
+    db.put_expiring("session/42", "Ann", SHORT).unwrap();
+    wait_until("the next key expires", || db.get("session/42") == Ok(None));
 }

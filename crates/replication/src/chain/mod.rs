@@ -35,6 +35,7 @@ mod lease;
 mod link;
 mod message;
 mod read;
+mod stall;
 mod switch;
 
 use bytes::Bytes;
@@ -58,6 +59,9 @@ pub struct Timing {
     /// A member probes its successor if its commit index has not advanced for this long while
     /// entries are uncommitted, in microseconds.
     pub stall_us: u64,
+    /// A member stops holding requests if another one has been missing for this long, in
+    /// microseconds.
+    pub repair_us: u64,
     /// A member leaves if a write to its log takes this long, in microseconds: the chain waits for
     /// the slowest disk.
     pub slow_disk_us: u64,
@@ -74,6 +78,8 @@ impl Timing {
             retry_us: 20_000 + 3 * round_trip_us / 2,
             // A commit passes down the whole chain and back.
             stall_us: 200_000 + 4 * round_trip_us,
+            // A report, its gathering, the commit and the new map take four round trips.
+            repair_us: 300_000 + 4 * round_trip_us,
             slow_disk_us: 500_000,
             join_us: 1_000_000,
         }
@@ -127,6 +133,7 @@ pub struct Chain {
     promises: lease::Promises,
     /// The reads that wait for an answer of the tail.
     questions: read::Questions,
+    contact: stall::Contact,
     /// The progress of a replica that is no member.
     learner: join::Learner,
     /// Index of the last entry when this member entered the epoch or started. The entries up to it
@@ -188,6 +195,7 @@ impl Chain {
             planted,
             promises: lease::Promises::at_start(membership.epoch),
             questions: read::Questions::default(),
+            contact: stall::Contact::Complete,
             learner: join::Learner::default(),
             entered_index: 0,
             membership,
@@ -234,6 +242,7 @@ impl Chain {
         self.membership = membership;
         self.drop_entries_if_removed();
         self.refuse_questions(effects);
+        self.contact = stall::Contact::Complete;
         self.learner = join::Learner::default();
         self.entered_index = self.log.last_index();
         self.session = self.random.u64(..);
@@ -390,6 +399,7 @@ impl Protocol for Chain {
     type Message = Message;
 
     fn tick(&mut self, cx: Context<'_>, effects: &mut Effects<Message>) {
+        self.check_contact(cx);
         if self.is_learner() {
             return self.learn(cx, effects);
         }
@@ -409,6 +419,7 @@ impl Protocol for Chain {
     fn wants_ticks(&self, cx: Context<'_>) -> bool {
         self.is_learner()
             || !self.is_ready()
+            || self.contact != stall::Contact::Complete
             || self.commit_index < self.log.last_index()
             || !self.questions.is_empty()
             || self.lacks_support(cx)
@@ -505,8 +516,7 @@ impl Protocol for Chain {
         effects: &mut Effects<Message>,
     ) -> Result<(u64, u64), Refusal> {
         if !self.orders_writes() {
-            let hint = self.head().filter(|head| *head != self.me);
-            return Err(Refusal::NotServing { hint });
+            return Err(Refusal::NotServing { hint: self.hint() });
         }
         if self.uncommitted_bytes + payload.len() > MAX_UNCOMMITTED_BYTES {
             return Err(Refusal::Overloaded);
@@ -525,8 +535,7 @@ impl Protocol for Chain {
         effects: &mut Effects<Message>,
     ) -> Result<(), Refusal> {
         if !self.orders_writes() {
-            let hint = self.head().filter(|head| *head != self.me);
-            return Err(Refusal::NotServing { hint });
+            return Err(Refusal::NotServing { hint: self.hint() });
         }
         let (index, term) = (self.log.last_index() + 1, self.membership.epoch);
         let entry = Entry { index, term, kind: EntryKind::Seal, payload };
@@ -617,10 +626,10 @@ impl Protocol for Chain {
     }
 
     fn orders_writes(&self) -> bool {
-        self.is_head() && self.is_ready() && self.seal_at().is_none()
+        self.holds_proposals() && self.is_ready() && self.seal_at().is_none()
     }
 
     fn holds_proposals(&self) -> bool {
-        self.is_head()
+        self.is_head() && !self.is_stalled()
     }
 }

@@ -40,8 +40,7 @@ impl Chain {
     /// [`Refusal::NotServing`] if this member does not order writes; retryable.
     pub fn read_at_head(&mut self, token: u64) -> Result<(), Refusal> {
         if !self.orders_writes() {
-            let hint = self.head().filter(|head| *head != self.me);
-            return Err(Refusal::NotServing { hint });
+            return Err(Refusal::NotServing { hint: self.hint() });
         }
         self.queue_read(token);
         Ok(())
@@ -55,8 +54,7 @@ impl Chain {
     /// [`Refusal::NotServing`] if this replica serves no reads; retryable.
     pub fn read_clean(&mut self, token: u64) -> Result<(), Refusal> {
         if self.is_learner() || !self.is_ready() || self.may_be_succeeded() {
-            let hint = self.head().filter(|head| *head != self.me);
-            return Err(Refusal::NotServing { hint });
+            return Err(Refusal::NotServing { hint: self.hint() });
         }
         self.queue_read(token);
         Ok(())

@@ -471,6 +471,22 @@ impl Peers {
         self.peers.get(&peer).is_none_or(|peer| peer.state.missing)
     }
 
+    /// Returns the peers through which messages can reach a silent one, as far as heartbeats show.
+    /// There are none for a peer that is not silent.
+    pub fn detours_to(&self, to: PeerAddress) -> impl Iterator<Item = PeerAddress> + Clone {
+        let silent = self.peers.get(&to).filter(|peer| peer.state.missing && !peer.draining);
+        silent.into_iter().flat_map(move |target| {
+            let passes = move |(at, via): &(&PeerAddress, &Peer)| {
+                let is_unheard = target.state.heard && target.unheard.contains(&at.node);
+                via.state.heard
+                    && !via.state.missing
+                    && !via.unheard.contains(&to.node)
+                    && !is_unheard
+            };
+            self.peers.iter().filter(passes).map(|(at, _)| *at)
+        })
+    }
+
     /// Returns why a peer can't be worked with, or `None` if it can.
     pub fn loss_of(&self, peer: PeerAddress) -> Option<NodeProblem> {
         let is_draining = self.peers.get(&peer).is_some_and(|peer| peer.draining);

@@ -78,11 +78,16 @@ impl Client {
         self.audit.record(self.origin, Some(&self.login.borrow().actor), event);
     }
 
-    /// Checks that a request is permitted, and audits a refusal.
-    pub(crate) fn check(&self, request: &Request) -> Result<(), Rejection> {
-        self.login.borrow().check(request).map_err(|denial| {
+    /// Checks that a request is permitted. Audits a refusal, and returns its answer.
+    pub(crate) fn check(&self, request: &Request) -> Result<(), Outcome> {
+        let login = self.login.borrow();
+        login.check(request).map_err(|denial| {
             self.record(Event::request_refused(&request.operation, &denial));
-            Rejection::NotPermitted
+            let sentence = match &login.actor.user {
+                Some(user) => format!("the user {user:?} may not {denial}"),
+                None => format!("a login by {} may not {denial}", login.actor.method),
+            };
+            Outcome::Denied(sentence.into())
         })
     }
 

@@ -203,6 +203,10 @@ impl Clients {
         self.table.values().for_each(|client| client.abandon_requests());
     }
 
+    pub(crate) fn is_audit_failing(&self) -> bool {
+        self.audit.is_failing()
+    }
+
     pub(crate) fn report(&self) -> ClientsReport {
         ClientsReport {
             connections: self.table.values().filter(|it| !it.outbound.is_closed()).count(),

@@ -194,7 +194,7 @@ fn too_low(key: &str, value: u64, least: u64, example: &str) -> Problem {
 pub(super) fn nonsense(config: &Config) -> Vec<Problem> {
     let floors = [
         ("memory_limit_bytes", config.memory_limit_bytes, MIN_LIMIT_BYTES, "8GiB"),
-        ("log.data_limit_bytes", Some(config.log.data_limit_bytes), MIN_LIMIT_BYTES, "64GiB"),
+        ("log.data_limit_bytes", config.log.data_limit_bytes, MIN_LIMIT_BYTES, "64GiB"),
         ("log.history_limit_bytes", config.log.history_limit_bytes, MIN_LIMIT_BYTES, "1GiB"),
         ("log.checkpoint_bytes", Some(config.log.checkpoint_bytes), MIN_CHECKPOINT_BYTES, "8MiB"),
         ("max_snapshot_age_s", config.max_snapshot_age_s, 1, "1h"),

@@ -7,7 +7,7 @@ use palisade_control::{
     Bootstrap, Endpoint, Host, NodeAddress, NodeLocation, ReplicaCount, Shape, Thresholds,
 };
 use palisade_shard::{Compression, LOG_AHEAD_BYTES, MEMORY_RETENTION_US, history_us_for};
-use palisade_wal::{Backend, LogOptions};
+use palisade_wal::{Backend, LogOptions, data_limit_of_disk};
 use palisade_wire::{
     ClusterVersion, DEFAULT_SNAPSHOT_AGE_S, MAX_SNAPSHOT_AGE_US, Mode, NodeId, PeerAddress, ShardId,
 };
@@ -262,8 +262,10 @@ pub struct LogConfig {
     /// a limit that is too low for its ranges, or for the list of its SSTables.
     pub limit_bytes: u64,
     /// Limit on the file that holds the data of one shard, in bytes. Once it is reached, the log
-    /// takes what it can.
-    pub data_limit_bytes: u64,
+    /// takes what it can. `None` means that the shards share 7/8 of the disk, or 64 GiB in a
+    /// cluster that began before version 21.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub data_limit_bytes: Option<u64>,
     /// Limit on the replaced versions in that file, in bytes. Above it the oldest are dropped,
     /// unless an open snapshot or watch needs them. `None` means 1 GiB and at most an eighth of
     /// `data_limit_bytes`, or no limit if `retention_s` is set.
@@ -288,7 +290,7 @@ impl Default for LogConfig {
         Self {
             segment_bytes: 32 << 20,
             limit_bytes: 8 << 30,
-            data_limit_bytes: 64 << 30,
+            data_limit_bytes: None,
             history_limit_bytes: None,
             checkpoint_bytes: 8 << 20,
             backend: LogBackend::default(),
@@ -428,12 +430,21 @@ impl Config {
         history_us_for(self.retention_s.unwrap_or(RetentionDefaults::of(shape).retention_s))
     }
 
-    pub(crate) fn history_limit_bytes(&self) -> u64 {
-        let LogConfig { history_limit_bytes, data_limit_bytes, .. } = self.log;
-        history_limit_bytes.unwrap_or(match self.retention_s {
+    /// Returns the limit on the SSTables of each shard. The data directory must exist.
+    pub(crate) fn data_limit_bytes(&self, shape: &Shape) -> u64 {
+        self.log.data_limit_bytes.unwrap_or_else(|| {
+            if shape.first_version <= ClusterVersion::RECORDED_VERSIONS {
+                return 64 << 30;
+            }
+            data_limit_of_disk(&self.data_dir) / u64::from(self.shards)
+        })
+    }
+
+    pub(crate) fn history_limit_bytes(&self, shape: &Shape) -> u64 {
+        self.log.history_limit_bytes.unwrap_or(match self.retention_s {
             // A default does not shorten a retention that the operator has set.
             Some(_) => u64::MAX,
-            None => (data_limit_bytes / 8).min(1 << 30),
+            None => (self.data_limit_bytes(shape) / 8).min(1 << 30),
         })
     }
 

@@ -1,7 +1,8 @@
 use std::{fs, path::PathBuf};
 
+use palisade_control::Shape;
 use palisade_wal::{DataDir, NEWEST_FORMAT, Owner};
-use palisade_wire::{Mode, NodeId};
+use palisade_wire::{ClusterVersion, Mode, NodeId};
 use tempfile::TempDir;
 
 use super::{
@@ -78,8 +79,18 @@ fn history_is_limited_unless_only_the_retention_is_set() {
         ("retention_s = 300", u64::MAX),
         ("retention_s = 300\nlog.history_limit_bytes = '20GiB'", 20 << 30),
     ] {
-        assert_eq!(Machine::new().config(text).history_limit_bytes(), limit_bytes, "{text}");
+        let config = Machine::new().config(text);
+        assert_eq!(config.history_limit_bytes(&config.shape(None)), limit_bytes, "{text}");
     }
+}
+
+#[test]
+fn data_limit_follows_the_disk_only_in_a_new_cluster() {
+    let config = Config { data_dir: std::env::temp_dir(), ..Machine::new().config("shards = 2") };
+    let (new, disk) = (config.shape(None), rustix::fs::statvfs(&config.data_dir).unwrap());
+    assert_eq!(config.data_limit_bytes(&new), disk.f_blocks * disk.f_frsize / 16 * 7);
+    let released = Shape { first_version: ClusterVersion::RECORDED_VERSIONS, ..new };
+    assert_eq!(config.data_limit_bytes(&released), 64 << 30);
 }
 
 #[test]

@@ -103,7 +103,7 @@ impl<'a> RequestReader<'a> {
 
     /// Counts a request for the shard, or returns the answer to one that the shard must not see.
     fn admit(&self, request: &Request, frame_bytes: usize) -> Result<Charge, Outcome> {
-        self.client.check(request).map_err(Outcome::Rejected)?;
+        self.client.check(request)?;
         if matches!(request.operation, Operation::Identity) {
             let identity = self.client.identity(self.executor.policy().as_deref(), read_wall_us());
             return Err(match identity {

@@ -140,9 +140,9 @@ async fn dial_clock(
         let mut dialed =
             Dialed::open(&executor.network, &gate, (to, &address), offer, oldest).await?;
         dialed.send_proof().await?;
-        let Dialed { connection, decoder, certificate, .. } = dialed;
-        until_outdated(certificate, hand_to_clock(&executor, to.node, true, connection, decoder))
-            .await
+        let Dialed { connection, decoder, certificate, version, .. } = dialed;
+        let link = hand_to_clock(&executor, (to.node, version), true, connection, decoder);
+        until_outdated(certificate, link).await
     };
     while !outbound.has_ended() {
         let oldest = executor.versions.oldest_peer();
@@ -160,14 +160,15 @@ async fn dial_clock(
 /// Passes a connection to the thread of the clock, and waits until it ends.
 async fn hand_to_clock(
     executor: &Executor,
-    peer: NodeId,
+    (peer, version): (NodeId, ClusterVersion),
     is_dialed: bool,
     connection: Connection,
     mut decoder: FrameDecoder,
 ) -> Result<(), ConnectionError> {
     let (stream, session) = connection.detach(decoder.buffer()).await?;
     let (session, (ended, end)) = (session.map(Box::new), oneshot::channel());
-    executor.clock.node.add_link(Link { peer, is_dialed, stream, session, decoder, ended });
+    let link = Link { peer, is_dialed, version, stream, session, decoder, ended };
+    executor.clock.node.add_link(link);
     let removed = async {
         while !executor.is_removed(peer) {
             sleep(REMOVAL_PAUSE).await;
@@ -223,7 +224,7 @@ pub(crate) async fn serve_peer(
     if asks_time {
         return until_outdated(
             certificate,
-            hand_to_clock(executor, from.node, false, connection, decoder),
+            hand_to_clock(executor, (from.node, version), false, connection, decoder),
         )
         .await;
     }

@@ -12,7 +12,7 @@ use std::{
 use bytes::BytesMut;
 use palisade_timekeeping::{Audience, TimeMessage};
 use palisade_tls::Session;
-use palisade_wire::{Encode, FrameDecoder, FrameKind, NodeId, write_frame};
+use palisade_wire::{ClusterVersion, Encode, FrameDecoder, FrameKind, NodeId, write_frame};
 use tokio::{
     io::AsyncReadExt,
     net::{
@@ -37,6 +37,7 @@ const MAX_ARRIVED: usize = 256;
 pub(crate) struct Link {
     pub(crate) peer: NodeId,
     pub(crate) is_dialed: bool,
+    pub(crate) version: ClusterVersion,
     pub(crate) stream: net::TcpStream,
     pub(crate) session: Option<Box<Session>>,
     /// The decoder of the handshake, with the bytes that followed it. Its limit suits the clock.
@@ -57,6 +58,7 @@ pub(super) struct Links {
 
 struct OpenLink {
     writer: OwnedWriteHalf,
+    version: ClusterVersion,
     session: Option<Rc<RefCell<Session>>>,
     reading: JoinHandle<()>,
     /// When the first question since the last answer was sent.
@@ -71,7 +73,7 @@ impl Links {
 
     /// Adds a connection, in place of an earlier one.
     pub(super) async fn add(&mut self, link: Link) {
-        let Link { peer, is_dialed, stream, session, decoder, mut ended } = link;
+        let Link { peer, is_dialed, version, stream, session, decoder, mut ended } = link;
         // Sending fails only if the shard has ended.
         let (reader, writer) = match register(stream).await {
             Ok(stream) => stream.into_split(),
@@ -86,7 +88,7 @@ impl Links {
                 () = ended.closed() => {}
             }
         });
-        self.open.insert(key, OpenLink { writer, session, reading, asked: None });
+        self.open.insert(key, OpenLink { writer, version, session, reading, asked: None });
     }
 
     /// Waits for the next message.
@@ -97,16 +99,16 @@ impl Links {
     }
 
     pub(super) fn ask(&mut self, audience: Audience, question: &TimeMessage) {
-        let (frame, now) = (frame_of(question), Instant::now());
+        let now = Instant::now();
         self.open.retain(|&(peer, is_dialed), link| {
             let is_asked = is_dialed && audience.includes(peer);
-            !link.reading.is_finished() && (!is_asked || link.ask(&frame, now))
+            !link.reading.is_finished() && (!is_asked || link.ask(question, now))
         });
     }
 
     pub(super) fn answer(&mut self, to: NodeId, answer: &TimeMessage) {
         let key = (to, false);
-        if self.open.get(&key).is_some_and(|link| !link.send(&frame_of(answer))) {
+        if self.open.get(&key).is_some_and(|link| !link.send(answer)) {
             self.open.remove(&key);
         }
     }
@@ -114,12 +116,13 @@ impl Links {
 
 impl OpenLink {
     /// Sends a question. Returns false if the connection must end.
-    fn ask(&mut self, frame: &[u8], now: Instant) -> bool {
-        now < *self.asked.get_or_insert(now) + SILENCE && self.send(frame)
+    fn ask(&mut self, question: &TimeMessage, now: Instant) -> bool {
+        now < *self.asked.get_or_insert(now) + SILENCE && self.send(question)
     }
 
     /// Returns false if the connection must end. One whose buffer is full is of no use for time.
-    fn send(&self, frame: &[u8]) -> bool {
+    fn send(&self, message: &TimeMessage) -> bool {
+        let frame = &frame_of(&message.restricted_to(self.version));
         let write = |bytes: &[u8]| self.writer.try_write(bytes).is_ok_and(|it| it == bytes.len());
         let Some(session) = &self.session else { return write(frame) };
         let mut records = BytesMut::new();

@@ -1,11 +1,10 @@
 //! A shard's side of the node's clock.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 
 use palisade_clock::{BoundSource, KernelClock, Now, Oscillator, read_wall_us};
 use palisade_shard::{ClockReport, Shard};
 use palisade_timekeeping::{Reading, Standing};
-use palisade_wire::ClusterVersion;
 
 use super::thread::ClockHandle;
 
@@ -20,17 +19,19 @@ const WANT_US: u64 = 1_000;
 pub(crate) struct ShardClock {
     pub(crate) node: ClockHandle,
     utc: KernelClock,
-    /// When the standing is looked at next, on the monotonic clock. Only the first shard does that.
+    /// Only the first shard reports the node's standing.
+    is_first: bool,
+    /// When the standing is looked at next, on the monotonic clock.
     standing_due_us: Cell<u64>,
-    /// The admission and the directory's version that the clock has received.
-    sent_standing: Cell<Option<(bool, ClusterVersion)>>,
+    /// The last standing that the clock has received.
+    sent_standing: RefCell<Option<Standing>>,
     want_due_us: Cell<u64>,
 }
 
 impl ShardClock {
     pub(crate) fn new(node: ClockHandle, utc: KernelClock, is_first: bool) -> Self {
-        let standing_due_us = Cell::new(if is_first { 0 } else { u64::MAX });
-        Self { node, utc, standing_due_us, sent_standing: None.into(), want_due_us: 0.into() }
+        let (standing_due_us, want_due_us) = (0.into(), 0.into());
+        Self { node, utc, is_first, standing_due_us, sent_standing: None.into(), want_due_us }
     }
 
     /// Returns the time, and passes the ceiling and the state that belong to it to the shard.
@@ -59,17 +60,29 @@ impl ShardClock {
             self.want_due_us.set(now_us + WANT_US);
             self.node.want(wanted_ts);
         }
-        if now_us < self.standing_due_us.get() {
+        if self.is_first {
+            self.report_standing(shard, now);
+        }
+    }
+
+    fn report_standing(&self, shard: &Shard, now: Now) {
+        let (mut sent, versions) = (self.sent_standing.borrow_mut(), shard.versions());
+        // The clock must know of a raised directory before a heartbeat of this turn states it.
+        let has_versions = sent.as_ref().is_some_and(|sent| sent.versions == versions);
+        if has_versions && now.monotonic_us < self.standing_due_us.get() {
             return;
         }
-        self.standing_due_us.set(now_us + STANDING_US);
+        self.standing_due_us.set(now.monotonic_us + STANDING_US);
         // A lease that holds by the monotonic clock held when the oscillator was read before it.
         let ((), at, monotonic_us) = Oscillator::read_after(|| ());
         let lease = shard.control_lease(Now { monotonic_us, ..now });
-        let (is_admitted, directory) = (shard.is_admitted(), shard.versions().directory);
-        let is_news = lease.is_some() || self.sent_standing.get() != Some((is_admitted, directory));
-        if is_news && self.node.set_standing(Standing { at, is_admitted, directory, lease }) {
-            self.sent_standing.set(Some((is_admitted, directory)));
+        let (is_admitted, voters) = (shard.is_admitted(), shard.control_voters());
+        let is_known = |sent: &Standing| sent.is_admitted == is_admitted && sent.voters == voters;
+        if lease.is_some() || !has_versions || !sent.as_ref().is_some_and(is_known) {
+            let standing = Standing { at, is_admitted, versions, voters, lease };
+            if self.node.set_standing(standing.clone()) {
+                *sent = Some(standing);
+            }
         }
     }
 }

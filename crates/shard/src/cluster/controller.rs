@@ -5,16 +5,17 @@ use std::collections::VecDeque;
 
 use palisade_control::{
     Balance, Change, ControlCommand, Decision, Finding, HeadBalance, LoadReport, PlanProgress,
-    Planner, Proposal, RangeReport, Reason, Repairs, ShardReport,
+    Planner, Proposal, Reason, Repairs, ShardReport,
 };
 use palisade_replication::InvalidMessage;
 use palisade_wire::{ClusterVersion, PeerAddress, RangeId, Rejection};
 
-use super::Cluster;
+use super::{Cluster, courier::has_detour};
 use crate::{
     TestFault,
     config::ShardConfig,
     protocol::range_messages::RangeMessage,
+    replica::Replica,
     replicas::Replicas,
     turn::{ShardEffects, Turn},
 };
@@ -24,6 +25,10 @@ const REPORT_US: u64 = 50_000;
 
 /// Interval between two reports of lost nodes, in microseconds.
 const REPORT_LOST_US: u64 = 500_000;
+
+/// A node that the leader of range 0 reaches only over others may blame its peers after this long,
+/// in microseconds. Eight round trips are added. Nodes with better links have reported by then.
+const INDIRECT_BLAME_US: u64 = 800_000;
 
 /// Maximum number of ranges in one report.
 const MAX_REPORTS: usize = 1_024;
@@ -92,10 +97,13 @@ impl Controller {
         // Only active replicas have something to report.
         let replicas = replicas.active();
         let me = self.me;
-        let reports =
-            replicas.filter_map(|replica| replica.group.report(&replica.descriptor, me, cx));
-        let is_credible = |report: &RangeReport| hears_control_range || !report.blames();
-        let ranges: Vec<_> = reports.filter(is_credible).take(MAX_REPORTS).collect();
+        let reports = replicas.filter_map(|Replica { group, descriptor, .. }| {
+            // If the chain has stalled, no member with better links has had it repaired.
+            let may_blame =
+                || hears_control_range || group.is_stalled() && cluster.reaches_control_range();
+            group.report(descriptor, me, cx).filter(|report| !report.blames() || may_blame())
+        });
+        let ranges: Vec<_> = reports.take(MAX_REPORTS).collect();
         let lost = cluster.lost_nodes(hears_control_range, disk_waits_since_us, now);
         let report = ShardReport { ranges, lost };
         if report == ShardReport::default() {
@@ -127,7 +135,8 @@ impl Controller {
                 turn.invalid(to_range, message);
                 return false;
             };
-            ranges.retain(|report| !is_missing || !report.blames());
+            let may_blame = !is_missing || is_lastingly_indirect(node, turn);
+            ranges.retain(|report| may_blame || !report.blames());
             lost.retain(|node| !is_missing || *node == from.node);
             for report in ranges {
                 let now_us = turn.now.monotonic_us;
@@ -296,6 +305,13 @@ impl Controller {
     pub(crate) fn decisions(&self) -> impl Iterator<Item = &Decision> {
         self.decisions.iter()
     }
+}
+
+/// Returns true if messages have reached a peer only over other nodes for some time.
+fn is_lastingly_indirect(peer: PeerAddress, turn: &Turn<'_>) -> bool {
+    let patience_us = INDIRECT_BLAME_US + 8 * turn.peers.round_trip_us();
+    let age_us = turn.peers.echo_age_us(peer, turn.now.monotonic_us);
+    has_detour(turn.peers, peer) && age_us.is_none_or(|age_us| age_us > patience_us)
 }
 
 fn propose(

@@ -8,6 +8,9 @@
 //! Two shards of different nodes have a connection only if they have the same number. So a message
 //! goes to the shard of that number on the receiver's node, which passes it on within the process.
 //! If that node has no such shard, the message travels between the shards 0 of both nodes.
+//!
+//! If the link between two nodes is cut, the message takes a *detour* over a node that reaches
+//! both.
 
 use std::collections::BTreeMap;
 
@@ -24,6 +27,8 @@ pub(super) struct Courier {
     sequencers: BTreeMap<RangeId, PeerAddress>,
     /// How far the search for the sequencer of each range has come.
     searches: BTreeMap<RangeId, SequencerSearch>,
+    /// The number of detours so far.
+    detours: usize,
 }
 
 impl Courier {
@@ -36,6 +41,17 @@ impl Courier {
     pub(super) fn forget(&mut self, range: RangeId) {
         self.sequencers.remove(&range);
         self.searches.remove(&range);
+    }
+
+    /// Returns the peer that passes a message on to a silent one. They take turns, because
+    /// heartbeats do not show every cut. `None` if the link works, or if no peer hears the
+    /// receiver.
+    #[inline]
+    pub(super) fn detour_to(&mut self, to: PeerAddress, peers: &Peers) -> Option<PeerAddress> {
+        let mut detours = peers.detours_to(to);
+        let turn = self.detours.checked_rem(detours.clone().count())?;
+        self.detours = self.detours.wrapping_add(1);
+        detours.nth(turn)
     }
 
     /// Returns the shard that probably sequences the writes of a range, or after `tries` without an
@@ -62,7 +78,9 @@ impl Courier {
         };
         let known = self.sequencers.get(&range).copied().or_else(here).unwrap_or(first);
         let peer = |at: &PeerAddress| PeerAddress { node: at.node, ..me };
-        let is_heard = |at: &PeerAddress| at.node == me.node || is_reachable(peers, peer(at));
+        let is_heard = |at: &PeerAddress| {
+            at.node == me.node || is_reachable(peers, peer(at)) || has_detour(peers, peer(at))
+        };
         // No heartbeat shows whether a node without this shard is live.
         let is_live =
             |at: &PeerAddress| is_heard(at) || config.peers().any(|it| it == (peer(at), false));
@@ -87,6 +105,11 @@ impl Courier {
 /// Returns true if heartbeats pass both ways, or the peer has only just started to send them.
 pub(crate) fn is_reachable(peers: &Peers, peer: PeerAddress) -> bool {
     peers.is_heard(peer) && peers.loss_of(peer) != Some(NodeProblem::Silent)
+}
+
+/// Returns true if a peer is silent, and another one can pass messages on to it.
+pub(super) fn has_detour(peers: &Peers, peer: PeerAddress) -> bool {
+    peers.detours_to(peer).next().is_some()
 }
 
 /// How many shards were asked for the sequencer of a range. All messages for the range share the

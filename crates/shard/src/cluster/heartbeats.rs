@@ -2,14 +2,14 @@
 
 use palisade_clock::Now;
 use palisade_replication::{Heartbeat, Revocation};
-use palisade_wire::{Mode, NodeId, NodeVersions, PeerAddress, RangeId};
+use palisade_wire::{ClusterVersion, Mode, NodeId, NodeVersions, PeerAddress, RangeId};
 
-use super::{Cluster, leaderships::Decider, siblings::may_lack_peers};
+use super::{Cluster, courier::has_detour, leaderships::Decider, siblings::may_lack_peers};
 use crate::{
     outbox::Outbox,
     protocol::messages::{Hello, PeerBody},
     replicas::Replicas,
-    throttle::Throttle,
+    throttle::{Throttle, log_room::Intake},
 };
 
 /// A shard whose writes have waited for this long reports its own node as lost, in microseconds.
@@ -21,7 +21,7 @@ impl Cluster {
     pub(crate) fn send_heartbeats(
         &mut self,
         replicas: &Replicas,
-        throttle: &Throttle,
+        throttle: &mut Throttle,
         outbox: &mut Outbox,
         now: Now,
     ) {
@@ -32,6 +32,9 @@ impl Cluster {
         }
         let leaderships =
             self.announced_leaderships(Decider::Peer, replicas, throttle, outbox, now);
+        let states_room = self.versions().cluster >= ClusterVersion::STATED_ROOM;
+        let intake = if states_room { throttle.intake() } else { Intake::ALL };
+        throttle.full_shards_mut().record(self.me, intake);
         for (to, heartbeat) in due {
             let (incarnation, registered) = self.admission.introduction(to);
             let shape_checksum = self.admission.shape_checksum();
@@ -47,6 +50,7 @@ impl Cluster {
                 ranges_version,
                 heartbeat,
                 marks,
+                intake,
                 policy: has_claim.then(|| self.policies.claim(now.monotonic_us)),
             };
             outbox.send(to, PeerBody::Hello(hello));
@@ -164,10 +168,22 @@ impl Cluster {
     /// is probably on its own side. A member without this shard counts as heard: the leader
     /// ignores the blame of a node that it misses.
     pub(super) fn hears_control_range(&self) -> bool {
+        self.hears_control_range_or(|_| false)
+    }
+
+    /// The same, if members count that other nodes hear.
+    pub(super) fn reaches_control_range(&self) -> bool {
+        self.hears_control_range_or(|peer| has_detour(&self.peers, peer))
+    }
+
+    fn hears_control_range_or(&self, counts: impl Fn(PeerAddress) -> bool) -> bool {
         let Some(control) = self.ranges.get(RangeId::CONTROL) else { return false };
         let on_this_shard = |member: &PeerAddress| PeerAddress { node: member.node, ..self.me };
         let is_heard = |peer: &PeerAddress| {
-            *peer == self.me || self.peers.is_heard(*peer) || self.ranges.lacks_shard(*peer)
+            *peer == self.me
+                || self.peers.is_heard(*peer)
+                || self.ranges.lacks_shard(*peer)
+                || counts(*peer)
         };
         // While the range moves, one or the other may decide.
         [&control.members, &control.placement.replicas].into_iter().any(|members| {

@@ -46,8 +46,8 @@ use policy_exchange::PolicyExchange;
 use siblings::Siblings;
 use upgrade::Upgrade;
 
-/// How often a message is passed on to another leader.
-const MAX_REDIRECTS: u8 = 2;
+/// How often a message is passed on to another leader, or takes a detour.
+const MAX_REDIRECTS: u8 = 4;
 
 /// Larger syncs are not compared with those of the peers, in bytes: a node that receives snapshots
 /// has many of them.
@@ -331,15 +331,21 @@ impl Cluster {
 
     /// Sends a message towards its shard.
     pub(crate) fn post(
-        &self,
-        envelope: RangeEnvelope,
+        &mut self,
+        mut envelope: RangeEnvelope,
         outbox: &mut Outbox,
         effects: &mut ShardEffects,
     ) {
-        let next = PeerAddress { node: envelope.to.node, ..self.me };
+        let mut next = PeerAddress { node: envelope.to.node, ..self.me };
         if next == self.me || !self.peers.knows(next) && self.ranges.lacks_shard(next) {
-            effects.relays.push(envelope);
-        } else if let RangeMessage::Done { .. } = envelope.message {
+            return effects.relays.push(envelope);
+        }
+        if envelope.redirects < MAX_REDIRECTS
+            && let Some(via) = self.courier.detour_to(next, &self.peers)
+        {
+            (next, envelope.redirects) = (via, envelope.redirects + 1);
+        }
+        if let RangeMessage::Done { .. } = envelope.message {
             outbox.defer(next, PeerBody::Envelope(Box::new(envelope)));
         } else {
             outbox.send(next, PeerBody::Envelope(Box::new(envelope)));

@@ -427,8 +427,13 @@ impl Group {
     pub(crate) fn leader(&self) -> Option<PeerAddress> {
         match self {
             Self::Raft(running) => running.protocol.leader(),
-            Self::Chain(running) => running.protocol.membership().members.first().copied(),
+            Self::Chain(running) => running.protocol.known_head(),
         }
+    }
+
+    /// Returns true for a member of a chain that has waited in vain for its repair.
+    pub(crate) fn is_stalled(&self) -> bool {
+        matches!(self, Self::Chain(running) if running.protocol.is_stalled())
     }
 
     pub(crate) fn is_ready(&self) -> bool {

@@ -6,7 +6,7 @@ use palisade_wire::RangeId;
 use crate::{
     replica::{Replica, Urgency},
     replicas::{Replicas, round_robin},
-    throttle::{Throttle, thresholds::MemoryLimits},
+    throttle::{Throttle, log_room::Growth, thresholds::MemoryLimits},
     turn::Turn,
 };
 
@@ -41,7 +41,13 @@ pub(crate) fn advance_checkpoints(
     protected_ts: Timestamp,
     turn: &mut Turn<'_>,
 ) {
-    if throttle.holds_writes() {
+    if turn.growth == Growth::Refused {
+        // The deletes of any range may have freed slots, and a follower refuses no write.
+        replicas.activate_if(|replica| {
+            replica.request_for_kept_changes(turn);
+            replica.engine().is_flush_requested()
+        });
+    } else if throttle.holds_writes() {
         replicas.for_each_touched(|replica| replica.request_for_kept_changes(turn));
     }
     let in_turn = round_robin(replicas.touched(), replicas.last_checkpoint());

@@ -12,6 +12,7 @@ use palisade_wire::{
 use crate::{
     cluster::lineage::Marks,
     protocol::{policy_messages::PolicyClaim, range_messages::RangeEnvelope},
+    throttle::log_room::{Growth, Intake, Removal},
 };
 
 /// A message from one shard to another.
@@ -272,6 +273,8 @@ pub struct Hello {
     pub marks: Option<Marks>,
     /// The policy of a shard 0. It is sent only together with `marks`.
     pub policy: Option<PolicyClaim>,
+    /// The commits that the sender has room for. Before version 21 it always states all.
+    pub intake: Intake,
 }
 
 /// The checksum of a replica's state.
@@ -341,6 +344,19 @@ const VERSIONS: u8 = 11;
 /// The tag of a [`Hello`] that ends with [`Marks`] and an optional [`PolicyClaim`].
 const MARKED_HELLO: u8 = 13;
 
+/// The tag of an [`Intake`] other than [`Intake::ALL`]. It precedes the tag of its [`Hello`].
+const INTAKE: u8 = 20;
+
+/// Decodes the fields of an [`Intake`], and the tag after them.
+fn decode_intake(reader: &mut Reader) -> Result<(Intake, u8), WireError> {
+    let growth = [Growth::Accepted, Growth::Later, Growth::Refused].get(usize::from(reader.u8()?));
+    let removal = [Removal::Step, Removal::Keys, Removal::Spans].get(usize::from(reader.u8()?));
+    let intake = growth.zip(removal).map(|(&growth, &removal)| Intake { growth, removal });
+    let (intake, tag) = (intake.filter(|intake| *intake != Intake::ALL), reader.u8()?);
+    let intake = intake.filter(|_| matches!(tag, 3 | MARKED_HELLO));
+    Ok((intake.ok_or(WireError::Invalid("a peer states an impossible lack of room"))?, tag))
+}
+
 impl Encode for PeerMessage {
     fn encode(&self, out: &mut BytesMut) {
         out.put_u64_le(self.session);
@@ -361,6 +377,9 @@ impl Encode for PeerMessage {
                 message.encode(out);
             }
             PeerBody::Hello(hello) => {
+                if hello.intake != Intake::ALL {
+                    out.put_slice(&[INTAKE, hello.intake.growth as u8, hello.intake.removal as u8]);
+                }
                 out.put_u8(if hello.marks.is_some() { MARKED_HELLO } else { 3 });
                 out.put_u32_le(hello.shape_checksum);
                 out.put_u64_le(hello.incarnation);
@@ -455,6 +474,7 @@ impl Decode for PeerMessage {
             VERSIONS => (Some(NodeVersions::decode(reader)?), reader.u8()?),
             tag => (None, tag),
         };
+        let (intake, tag) = if tag == INTAKE { decode_intake(reader)? } else { (Intake::ALL, tag) };
         let body = match tag {
             1 => PeerBody::Raft {
                 range: RangeId(reader.u32()?),
@@ -476,6 +496,7 @@ impl Decode for PeerMessage {
                 policy: (tag == MARKED_HELLO && reader.bool()?)
                     .then(|| PolicyClaim::decode(reader))
                     .transpose()?,
+                intake,
             }),
             4 => PeerBody::Snapshot {
                 range: RangeId(reader.u32()?),

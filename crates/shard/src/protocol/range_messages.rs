@@ -45,7 +45,7 @@ pub struct RangeEnvelope {
     pub to: PeerAddress,
     /// The receiving range.
     pub to_range: RangeId,
-    /// How often a replica has passed it on to the one that sequences the writes.
+    /// How often it was passed on to the replica that sequences the writes, or over a third node.
     pub redirects: u8,
     /// The message.
     pub message: RangeMessage,

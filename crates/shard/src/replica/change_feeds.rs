@@ -8,7 +8,10 @@ use palisade_wire::{
 };
 
 use super::Replica;
-use crate::turn::{RequestOrigin, Served, Turn};
+use crate::{
+    throttle::log_room::Removal,
+    turn::{RequestOrigin, Served, Turn},
+};
 
 impl Replica {
     /// Starts an [`Operation::ChangeFeed`](palisade_wire::Operation::ChangeFeed).
@@ -36,7 +39,8 @@ impl Replica {
             let reply = data.change_feeds.list(span, now_ts);
             return Ok(Served::Done(Outcome::ChangeFeed(Box::new(reply))));
         }
-        if !turn.log_room.accepts_peers(turn.log_reserve) {
+        // Acknowledging and deleting a feed release history, like deletes of keys.
+        if turn.log_room.first_removal(turn.log_reserve) > Removal::Keys {
             return Err(Rejection::LogFull);
         }
         let retained_ts = match self.config.history_us {
@@ -47,6 +51,11 @@ impl Replica {
         };
         let command = ChangeFeedCommand { now_ts, retained_ts, request };
         self.propose(origin, Command::ChangeFeed(Box::new(command)).to_payload(), turn)
+    }
+
+    /// Returns whether the range has records of change feeds, or `None` for range 0.
+    pub(crate) fn has_change_feeds(&self) -> Option<bool> {
+        Some(!self.applied.state.data()?.change_feeds.is_empty())
     }
 
     /// Releases the versions that are older than the limits of the feeds.

@@ -103,6 +103,8 @@ pub(crate) struct Replica {
     recovered_index: u64,
     /// Index of the last entry that was applied before the last tick.
     ticked_index: u64,
+    /// The first tick that has found unapplied entries after `ticked_index`, if it leads.
+    stalled_since_us: Option<u64>,
     /// The size of the state that the shard's total counts.
     pub(crate) counted_bytes: u64,
     /// The memory for rows that the shard's total counts.
@@ -184,6 +186,7 @@ impl Replica {
             state_prefix: state_prefix.unwrap_or_default(),
             recovered_index,
             ticked_index: 0,
+            stalled_since_us: None,
             counted_bytes: 0,
             counted_memory: MemoryUse::default(),
             tally: Tally::default(),
@@ -238,6 +241,18 @@ impl Replica {
         self.proposals.oldest_us()
     }
 
+    /// Returns since when a leader or head has applied none of its entries, on the monotonic clock.
+    pub(crate) fn stalled_since_us(&self) -> Option<u64> {
+        self.stalled_since_us.filter(|_| self.is_waiting_for_entries())
+    }
+
+    /// Returns true if it leads, has unapplied entries, and has applied none since its last tick.
+    fn is_waiting_for_entries(&self) -> bool {
+        self.applied.index == self.ticked_index
+            && self.applied.index < self.group.last_index()
+            && self.group.holds_proposals()
+    }
+
     /// Returns the highest commit timestamp that the log held when the replica was made.
     pub(crate) fn logged_ts(&self) -> Timestamp {
         self.logged_ts
@@ -258,6 +273,8 @@ impl Replica {
     /// Runs periodic work: elections, timeouts, garbage collection, snapshot resends. `oldest_ts`
     /// is the lowest timestamp whose versions the shard keeps.
     pub(crate) fn tick(&mut self, oldest_ts: Timestamp, turn: &mut Turn<'_>) {
+        let since_us = self.stalled_since_us.unwrap_or(turn.now.monotonic_us);
+        self.stalled_since_us = self.is_waiting_for_entries().then_some(since_us);
         self.ticked_index = self.applied.index;
         self.group.tick(turn.context());
         self.group.move_on(&self.descriptor, turn.context());

@@ -330,6 +330,15 @@ impl Shard {
         self.replicas.values().map(|replica| replica.logged_ts()).max().unwrap_or_default()
     }
 
+    /// Returns the voters of range 0 as the range map has them, and those to which it moves.
+    pub fn control_voters(&self) -> [Vec<NodeId>; 2] {
+        let Some(control) = self.range_map().get(RangeId::CONTROL) else {
+            return Default::default();
+        };
+        [&control.members, &control.placement.replicas]
+            .map(|voters| voters.iter().map(|voter| voter.node).collect())
+    }
+
     /// Returns the lease of range 0, if this shard holds it and has applied all earlier terms.
     pub fn control_lease(&self, now: Now) -> Option<ControlLease> {
         let control = self.replicas.get(RangeId::CONTROL)?;

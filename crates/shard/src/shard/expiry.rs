@@ -1,4 +1,5 @@
-//! What a node needs to know to run the reaper only in a cluster that uses expiry.
+//! What a node needs to know to run the reaper, and to follow the change feeds, only in a cluster
+//! that uses them.
 
 use bytes::Bytes;
 use palisade_base::Work;
@@ -6,11 +7,19 @@ use palisade_storage::LoadedRows;
 use palisade_wire::{KeySpan, Prefix, RangeId, RecordKey, ScanRequest};
 
 use super::Shard;
+use crate::replica::Replica;
 
 impl Shard {
     /// Returns true if this shard leads range 0, so that its node is to run the reaper.
     pub fn leads_control_plane(&self) -> bool {
         self.replicas.sequences(RangeId::CONTROL)
+    }
+
+    /// Returns true if a replica here shows that there is no change feed: each range records all.
+    pub fn has_no_change_feeds(&self) -> bool {
+        let is_member = |it: &&Replica| it.descriptor.members.contains(&self.config.at);
+        let mut members = self.replicas.values().filter(is_member);
+        members.find_map(|replica| replica.has_change_feeds()) == Some(false)
     }
 
     /// Returns true if a replica here covers all expiries and leases, and has none. A follower may

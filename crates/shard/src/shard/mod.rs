@@ -7,6 +7,7 @@ mod driver;
 mod expiry;
 mod immediate_reads;
 mod inputs;
+mod lapses;
 mod load;
 mod policy;
 mod receive;
@@ -360,7 +361,7 @@ impl Shard {
         cluster.address_messages(&self.config, replicas, outbox, effects);
         if ticked {
             outbox.send_deferred();
-            cluster.send_heartbeats(replicas, &self.throttle, outbox, now);
+            cluster.send_heartbeats(replicas, &mut self.throttle, outbox, now);
         }
     }
 
@@ -377,6 +378,7 @@ impl Shard {
             }
         });
         self.metrics.count_sent(out.sends.iter().map(|(_, message)| &message.body));
+        self.name_lacking_resources(&mut out.replies);
         let replies = out.replies.iter().map(|(_, response)| response);
         out.storm = self.metrics.count_rejections(replies, now.monotonic_us);
         out
@@ -404,6 +406,7 @@ impl Shard {
             peers: self.cluster.peers(),
             effects: &mut self.effects,
             growth: self.throttle.growth(),
+            full_shards: self.throttle.full_shards(),
             log_room: &self.throttle.log().room,
             install_room: self.throttle.install_room(),
             log_reserve: self.throttle.reserve(),

@@ -30,9 +30,15 @@ impl Shard {
             self.replicas.activate_if(|_| true);
         }
         let fits = !body.is_to_be_written()
-            || self.throttle.has_room_for(&mut body, &self.replicas, &self.disk);
+            || self.throttle.has_room_for(
+                &mut body,
+                &self.replicas,
+                &self.disk,
+                self.cluster.peers(),
+            );
         match body {
             PeerBody::Hello(hello) => {
+                self.throttle.full_shards_mut().record(from, hello.intake);
                 let Self { cluster, outbox, .. } = self;
                 for revocation in cluster.receive_hello(from, &hello, versions, outbox, now) {
                     self.with_replica(revocation.range, now, |replica, turn| {

@@ -42,6 +42,7 @@ impl Shard {
         let oldest_us = replicas.clone().filter_map(|replica| replica.oldest_commit_us()).min();
         let prepared = replicas.clone().filter_map(|replica| replica.prepared()).flatten();
         let oldest_ts = prepared.clone().map(|prepared| prepared.floor_ts).min();
+        let oldest_prepared_us = oldest_ts.map_or(0, |ts| age_us(ts, now));
         let unapplied = |view: ReplicaView<'_>| view.commit_index() - view.applied_index();
         let disk_waits_since_us = self.throttle.disk_waits_since_us(&self.outbox);
         ShardStatus {
@@ -67,7 +68,7 @@ impl Shard {
             transactions_committed: self.metrics.transactions_committed,
             transactions_aborted: self.metrics.transactions_aborted,
             prepared_transactions: prepared.count() as u64,
-            oldest_prepared_us: oldest_ts.map_or(0, |ts| age_us(ts, now)),
+            oldest_prepared_us,
             clock_bound_us: now.wall.bound_us(),
             clock_bound_source: self.clock.released_source(),
             clock_rejections: self.clock.rejections,
@@ -81,6 +82,7 @@ impl Shard {
             clock: Some(self.clock.status(now)),
             cluster_version: Some(self.cluster.versions().cluster),
             loads: self.meter.status(&self.replicas),
+            lapses: self.lapses(oldest_prepared_us, now_us),
         }
     }
 

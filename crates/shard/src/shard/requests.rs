@@ -29,7 +29,8 @@ impl Shard {
         request: Request,
         now: Now,
     ) {
-        let Request { request_id, may_forward, is_restore, operation, .. } = request;
+        let Request { request_id, may_forward, is_restore, mut operation, .. } = request;
+        operation.restrict_to(self.versions().cluster);
         let origin = RequestOrigin { connection, request_id, since_us, is_restore };
         let copy = may_forward.then(|| operation.clone());
         let mut served = self.serve(origin, operation, now);

@@ -24,7 +24,7 @@
 //!
 //! A disk may become full while the log is far below its limit. If a rewrite of the whole state
 //! does not make enough room then, deletes are accepted without room: only they make the state
-//! smaller. Followers drop them like other entries, so a quorum must have room.
+//! smaller. Followers take them if their whole group is full: see `full_shards`.
 //!
 //! # The room
 //!
@@ -54,6 +54,8 @@ pub struct LogSpace {
     pub left_bytes: u64,
     /// The configured limit. `u64::MAX` if there is none.
     pub limit_bytes: u64,
+    /// The size of a segment.
+    pub segment_bytes: u64,
 }
 
 /// A part of the state that must be rewritten before the log can be released beyond a position.
@@ -80,6 +82,9 @@ pub struct LogRoom {
     freed_bytes: u64,
     /// Bytes that the state may take, counted up to four times, and still grow.
     usable_bytes: u64,
+    /// Bytes that a state and its rewrite may take for good. One segment stays free, and a rewrite
+    /// may begin at the end of another.
+    lasting_bytes: u64,
     /// The bytes that are kept or left, less the reserve. A full disk lowers this.
     capacity_bytes: u64,
     /// True if the state can't be rewritten, or leaves too little room for values after that, as on
@@ -89,13 +94,50 @@ pub struct LogRoom {
 
 /// Whether commits may write values, from the mildest answer to the strictest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Growth {
+pub enum Growth {
     /// They may.
     Accepted,
     /// Not until checkpoints or pending commits have made the state smaller.
     Later,
     /// The state is too large, and no checkpoint can move it to tables.
     Refused,
+}
+
+/// The commits that remove data, by the room that they need, from most to least. A log takes those
+/// of one kind and of all later kinds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Removal {
+    /// A commit with values that [makes room](Commit::makes_room).
+    Step,
+    /// Deletes of keys.
+    Keys,
+    /// Deletes of spans, which free more than they take.
+    Spans,
+}
+
+impl Removal {
+    /// Returns the kind of a commit that needs no room.
+    pub(crate) fn of(commit: &Commit) -> Self {
+        match commit.deleted_spans() {
+            _ if commit.writes_values() => Self::Step,
+            [] => Self::Keys,
+            _ => Self::Spans,
+        }
+    }
+}
+
+/// The commits that a shard or a group has room for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Intake {
+    /// Whether it takes values.
+    pub growth: Growth,
+    /// The first kind of removal that it takes.
+    pub removal: Removal,
+}
+
+impl Intake {
+    /// All commits.
+    pub const ALL: Self = Self { growth: Growth::Accepted, removal: Removal::Step };
 }
 
 impl Default for LogRoom {
@@ -110,6 +152,7 @@ impl Default for LogRoom {
             gained_bytes: 0,
             freed_bytes: 0,
             usable_bytes,
+            lasting_bytes: u64::MAX,
             capacity_bytes: u64::MAX,
             is_stuck,
         }
@@ -129,6 +172,7 @@ impl LogRoom {
             gained_bytes: 0,
             freed_bytes: 0,
             usable_bytes,
+            lasting_bytes: usable_bytes.saturating_sub(2 * space.segment_bytes),
             capacity_bytes: (space.end - space.first)
                 .saturating_add(left_bytes)
                 .saturating_sub(reserve.0),
@@ -300,18 +344,20 @@ impl LogRoom {
             | Operation::KeepLocks { .. } => true,
             // Only deletes make the state smaller.
             Operation::Commit { request, .. } | Operation::CommitDistributed { request, .. }
-                if !request.commit.writes_values() =>
+                if !request.commit.needs_room() =>
             {
                 self.accepts_part(&request.commit, reserve)
             }
-            Operation::Prepare { part, .. } if !part.commit.writes_values() => {
+            Operation::Prepare { part, .. } if !part.commit.needs_room() => {
                 self.accepts_part(&part.commit, reserve)
             }
             // Feeds release disk space. The replica checks the room for those that need an entry.
             Operation::ChangeFeed { .. } => true,
             Operation::Discard { .. } => self.accepts_peers(reserve),
-            // A user that has filled the log must still be revocable.
-            Operation::Policy(_) => self.accepts_peers(reserve),
+            // A user that has filled the log must still be revocable, and its ranges can move.
+            Operation::Policy(_) | Operation::Control(_) | Operation::Transfer { .. } => {
+                self.accepts_peers(reserve)
+            }
             _ => self.accepts_values(reserve),
         }
     }
@@ -326,16 +372,27 @@ impl LogRoom {
         self.accepts_peers(reserve) || self.is_stuck && self.accepts_delete(part, reserve)
     }
 
-    /// Returns true if a full disk has room for a commit that only deletes. The last bytes are for
-    /// deletes of spans, which free more than they take.
+    /// Returns true if a log that only deletes can help has room for a commit.
     fn accepts_delete(self, commit: &Commit, reserve: LogReserve) -> bool {
-        let least_bytes = match commit.deleted_spans() {
-            _ if commit.writes_values() => return false,
-            [] if commit.writes.is_empty() => return false,
-            [] => reserve.full_disk_bytes(),
-            _ => reserve.checkpoint_bytes(),
-        };
-        self.left_bytes >= least_bytes
+        let deletes = !commit.writes.is_empty() || !commit.deleted_spans().is_empty();
+        deletes
+            && !commit.needs_room()
+            && Removal::of(commit) >= self.first_removal(reserve)
+            && self.accepts_full_group(reserve)
+    }
+
+    /// Returns the first kind of removal that has room. Only on a full disk may steps take the room
+    /// for a rewrite: their values could fill any log.
+    pub(crate) fn first_removal(self, reserve: LogReserve) -> Removal {
+        let has = |bytes| self.is_stuck && self.left_bytes >= bytes;
+        let is_disk_full = self.capacity_bytes < self.lasting_bytes;
+        if self.accepts_peers(reserve) || is_disk_full && has(reserve.peer_bytes()) {
+            Removal::Step
+        } else if has(reserve.full_disk_bytes()) {
+            Removal::Keys
+        } else {
+            Removal::Spans
+        }
     }
 
     /// Returns true if writes that peers request are accepted.
@@ -349,6 +406,11 @@ impl LogRoom {
             || self.is_stuck && self.left_bytes >= reserve.full_disk_bytes()
     }
 
+    /// Returns true if a log that only deletes can help has room for the entries of a full group.
+    pub(crate) fn accepts_full_group(self, reserve: LogReserve) -> bool {
+        self.is_stuck && self.left_bytes >= reserve.checkpoint_bytes()
+    }
+
     /// Returns true if a checkpoint may be written of which `bytes` are left.
     pub(crate) fn accepts_checkpoint(self, bytes: u64, reserve: LogReserve) -> bool {
         self.left_bytes >= reserve.checkpoint_bytes() || bytes <= self.left_bytes / 2
@@ -357,6 +419,11 @@ impl LogRoom {
     /// Returns true if a state may grow.
     pub(crate) fn has_room_for(self, state: StateSize) -> bool {
         state.grown_bytes() < self.usable_bytes
+    }
+
+    /// Returns true if values have room after each rewrite of a state that stays in the log.
+    pub(crate) fn can_keep(self, state: StateSize) -> bool {
+        state.held_bytes() < self.lasting_bytes
     }
 
     /// Returns true if the log can keep a state and accept values, within its limit and its disk.
@@ -393,6 +460,7 @@ mod tests {
             end: 1_000 + kept,
             left_bytes,
             limit_bytes: kept + left_bytes,
+            segment_bytes: 0,
         }
     }
 

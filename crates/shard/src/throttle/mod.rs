@@ -1,6 +1,7 @@
 //! Decides which writes a shard accepts, and how fast, as its log and its memory fill up.
 
 pub(crate) mod allowance;
+pub(crate) mod full_shards;
 pub(crate) mod install_room;
 pub(crate) mod limits;
 mod log_release;
@@ -14,8 +15,9 @@ mod write_stall;
 use std::collections::BTreeSet;
 
 use palisade_clock::Now;
+use palisade_replication::Peers;
 use palisade_storage::{AwaitedProgress, Disk};
-use palisade_wire::{Operation, RangeId, Rejection};
+use palisade_wire::{Commit, Operation, RangeId, Rejection};
 
 use crate::{
     config::{LogCounters, ShardConfig},
@@ -27,8 +29,9 @@ use crate::{
     turn::RequestOrigin,
 };
 use allowance::Allowance;
+use full_shards::FullShards;
 use install_room::InstallRoom;
-use log_room::Growth;
+use log_room::{Growth, Intake};
 use pacing::{Paced, Pacing, Verdict, Votes};
 use thresholds::{LogReserve, MemoryLimits};
 use usage::{LogShare, StateSize};
@@ -47,6 +50,7 @@ pub(crate) struct Throttle {
     stuck: BTreeSet<RangeId>,
     /// Whether commits may write values.
     growth: Growth,
+    full_shards: FullShards,
     install_room: InstallRoom,
     /// Whether values fit beside that room. It lowers no allowance, because installs need one.
     growth_beside_installs: Growth,
@@ -65,6 +69,7 @@ impl Throttle {
             memory: MemoryLimits::new(config.memory_bytes, config.checkpoint_bytes),
             stuck: BTreeSet::new(),
             growth: Growth::Accepted,
+            full_shards: FullShards::new(config.at),
             install_room: InstallRoom::new(config.tables.table_bytes as u64),
             growth_beside_installs: Growth::Accepted,
             pacing: Pacing::default(),
@@ -87,6 +92,25 @@ impl Throttle {
 
     pub(crate) fn growth(&self) -> Growth {
         self.growth.max(self.growth_beside_installs)
+    }
+
+    /// Returns what the heartbeats state. A shard that only waits for a checkpoint takes the
+    /// entries of its leaders meanwhile.
+    pub(crate) fn intake(&self) -> Intake {
+        let growth = match self.growth {
+            Growth::Refused => Growth::Refused,
+            _ if self.log.room.accepts_values(self.reserve) => Growth::Accepted,
+            _ => Growth::Later,
+        };
+        Intake { growth, removal: self.log.room.first_removal(self.reserve) }
+    }
+
+    pub(crate) fn full_shards(&self) -> &FullShards {
+        &self.full_shards
+    }
+
+    pub(crate) fn full_shards_mut(&mut self) -> &mut FullShards {
+        &mut self.full_shards
     }
 
     pub(crate) fn install_room(&self) -> &InstallRoom {
@@ -119,6 +143,13 @@ impl Throttle {
 
     fn find_growth(&self, replicas: &Replicas, disk: &Disk) -> Growth {
         let room = self.log.room;
+        // A log of few segments would run out of room before such a state has reached its limit.
+        if !room.can_keep(replicas.state_size())
+            && replicas.values().any(|replica| replica.engine().has_kept_changes())
+            && !room.can_keep(lasting_state(replicas, disk))
+        {
+            return Growth::Refused;
+        }
         if room.has_room_for(replicas.state_size()) {
             return Growth::Accepted;
         }
@@ -162,6 +193,12 @@ impl Throttle {
         operation: Operation,
         now: Now,
     ) -> Result<Option<Operation>, Rejection> {
+        if let Operation::Commit { request, .. } | Operation::CommitDistributed { request, .. } =
+            &operation
+            && self.is_refused(&request.commit)
+        {
+            return Ok(Some(operation));
+        }
         if !self.log.room.accepts(&operation, self.reserve) {
             return Err(Rejection::LogFull);
         }
@@ -180,7 +217,15 @@ impl Throttle {
         request: Box<PrepareRequest>,
         now: Now,
     ) -> Option<Verdict> {
-        self.pacing.pass(Paced::Part { coordinator, range, request }, now)
+        let is_refused = self.is_refused(&request.part.commit);
+        let part = Paced::Part { coordinator, range, request };
+        if is_refused { Some(Verdict::Admitted(part)) } else { self.pacing.pass(part, now) }
+    }
+
+    /// Returns true if the leader is going to refuse a commit for good, unless it knows its
+    /// outcome. Such a commit needs no room, and must not wait for any.
+    fn is_refused(&self, commit: &Commit) -> bool {
+        self.growth == Growth::Refused && commit.needs_room()
     }
 
     /// Returns true if a message concerns a transaction that waits here, and must not reach the
@@ -224,7 +269,10 @@ impl Throttle {
         let (room, reserve) = (self.log.room, self.reserve);
         let fits = match &write {
             Paced::Request(_, operation) => room.accepts(operation, reserve),
-            Paced::Part { request, .. } => room.accepts_part(&request.part.commit, reserve),
+            Paced::Part { request, .. } => {
+                let commit = &request.part.commit;
+                room.accepts_part(commit, reserve) || self.is_refused(commit)
+            }
         };
         if fits { Verdict::Admitted(write) } else { Verdict::Refused(write) }
     }
@@ -250,6 +298,7 @@ impl Throttle {
         body: &mut PeerBody,
         replicas: &Replicas,
         disk: &Disk,
+        peers: &Peers,
     ) -> bool {
         let (room, reserve) = (self.log.room, self.reserve);
         if room.accepts_peers(reserve) {
@@ -264,6 +313,13 @@ impl Throttle {
             return true;
         }
         if body.is_part_of_failover() && room.accepts_failover(reserve) {
+            return true;
+        }
+        let replica = body.range().and_then(|range| replicas.get(range));
+        let growth =
+            replica.map(|replica| self.full_shards.intake_of(&replica.group, peers).growth);
+        let has_entries = !matches!(body, PeerBody::Snapshot { .. });
+        if has_entries && growth > Some(Growth::Accepted) && room.accepts_full_group(reserve) {
             return true;
         }
         // That entry is as small and as rare as a vote, which is always written.

@@ -51,7 +51,7 @@ pub(crate) type Votes = BTreeMap<RangeId, Vote>;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Allowances {
     pub(crate) value_bytes: Option<u64>,
-    /// For commits that write no values.
+    /// For commits that need no room.
     pub(crate) delete_bytes: Option<u64>,
 }
 
@@ -126,7 +126,7 @@ impl Pacing {
         };
         let queue = if is_chunk {
             &mut self.chunks
-        } else if commit.writes_values() {
+        } else if commit.needs_room() {
             &mut self.values
         } else {
             &mut self.deletes

@@ -93,7 +93,10 @@ impl Holder {
         if self.due_us <= stage.now_us && (self.is_granted || self.calls.is_empty()) {
             let ttl_us = u64::try_from(self.lease.ttl().as_micros()).expect("it is short");
             let commit = if self.is_granted { while_live(self.lease) } else { Commit::new() };
-            let call = commit_call(commit.put(RecordKey::Lease(self.lease).to_bytes(), LEASE_LIVE));
+            // Programs of release 3 write the lease itself.
+            let is_released = !self.is_granted || self.lease.to_bytes()[0].is_multiple_of(4);
+            let record = if is_released { RecordKey::Lease } else { RecordKey::Renewal };
+            let call = commit_call(commit.put(record(self.lease).to_bytes(), LEASE_LIVE));
             let id = stage.start(APPLICATION, call, ttl_us);
             self.calls.extend(id.map(|id| (id, stage.now_us)));
             self.due_us = stage.now_us + ttl_us / 3;

@@ -57,7 +57,9 @@ impl Expiries {
                 }
                 DataChange::Put { key, value } => match RecordKey::parse(key) {
                     Some(RecordKey::Expiry(key)) => records.push((key, value, *commit_ts)),
-                    Some(RecordKey::Lease(lease)) => self.write_lease(lease, value, *commit_ts)?,
+                    Some(RecordKey::Lease(lease) | RecordKey::Renewal(lease)) => {
+                        self.write_lease(lease, value, *commit_ts)?;
+                    }
                     Some(RecordKey::Attachment(..)) | None => {}
                 },
                 DataChange::Delete { key } => {

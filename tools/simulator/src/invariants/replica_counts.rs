@@ -1,7 +1,7 @@
 //! In a cluster at rest, each range has the number of replicas that is set for its keys.
 //!
-//! The numbers are derived here a second time, without the rules of the control plane. The
-//! nodes must be in one zone, and none may be lost.
+//! The numbers are derived here a second time, without the rules of the control plane. No
+//! node may be lost.
 
 use palisade_control::{RangeDescriptor, RangeMap, ReplicaCount, ReplicaSettings};
 use palisade_wire::RangeId;
@@ -34,7 +34,10 @@ impl ReplicaCounts {
             // A learner may occupy the node for which a range would change its shard.
             let is_stranded =
                 map.founder_shards().is_some() && !known.placement.learners.is_empty();
-            let allowed = if nodes < 3 || is_stranded { 1 } else { most }..=most;
+            // Three replicas of range 0 may survive the loss of a zone, where more would not.
+            let has_zones = map.nodes().iter().any(|known| !known.zone.is_empty());
+            let least = if known.range == RangeId::CONTROL && has_zones { 3 } else { most };
+            let allowed = if nodes < 3 || is_stranded { 1 } else { least }..=most;
             let counts = [known.full_copies(), &known.members, &known.placement.replicas];
             if known.is_moving || !counts.iter().all(|it| allowed.contains(&it.len())) {
                 return Err(format!("{allowed:?} replicas are due on {nodes} nodes: {known:?}"));

@@ -7,13 +7,16 @@ use palisade_replication::Planted;
 use palisade_timekeeping::{
     Audience, Standing, TimeConfig, TimeEffects, TimeFault, TimeInput, TimeKind, TimeMessage,
 };
-use palisade_wire::{ClusterVersion, ControlLease, NodeId};
+use palisade_wire::{ClusterVersion, ControlLease, NodeId, NodeVersions};
 
 use super::machine::ClockMachine;
 use crate::{Violation, clock::timestamp, invariants::ClockOrder, parameters::stream};
 
 /// Time between two turns of the shards.
 const TURN_US: u64 = 30_000;
+
+/// The least time after which an era begins without several nodes, from version 21 on.
+const CONFIRMATION_US: u64 = 5_000_000;
 
 /// The bound of the nodes' sources of UTC.
 const UTC_BOUND_US: u64 = 3_000;
@@ -28,6 +31,8 @@ pub(super) struct Node {
     pub(super) disk_hangs_until_us: u64,
     /// True while its shards hand out timestamps.
     pub(super) is_busy: bool,
+    /// True until its directory has version 21.
+    is_old: bool,
     life: u32,
     utc_error_us: i64,
     /// The least delay of the messages that it sends.
@@ -51,6 +56,10 @@ pub(super) struct Clocks {
     pub(super) lease: ControlLease,
     pub(super) leader: Option<usize>,
     pub(super) readings: u64,
+    /// True once an oscillator has broken its limit. Readings are not checked any more.
+    pub(super) has_broken_oscillator: bool,
+    /// True if the cluster began at version 20, where any two nodes hold a ceiling.
+    began_old: bool,
     /// When a leader last had the time, or was elected.
     kept_us: u64,
     turn_due_us: u64,
@@ -64,7 +73,8 @@ impl Clocks {
     pub(super) fn draw(seed: u64, planted: Planted<TimeFault>) -> Self {
         let mut random = stream(seed, "clocks");
         let count = [1, 2, 3, 3, 3, 3, 4, 5, 5, 7][random.usize(0..10)];
-        let voters = if count == 2 { random.u16(1..=2) } else { count.min(3) };
+        let voters = count.min([1, 3, 3, 3, 5][random.usize(0..5)]);
+        let began_old = random.u8(0..3) == 0;
         // A low limit brings the horizon within a run.
         let max_offset_us = [4_000, 15_000, 500_000][random.usize(0..3)];
         let (uses_utc, delay_us) = (random.u8(0..4) == 0, max_offset_us >> random.u32(3..12));
@@ -80,7 +90,8 @@ impl Clocks {
         let node = |_| {
             let utc_error_us = random.i64(-1..=1) * UTC_BOUND_US.cast_signed();
             let (delay_us, is_busy) = (random.u64(0..=delay_us), random.bool());
-            let mut node = Node { delay_us, is_busy, utc_error_us, ..Node::default() };
+            let mut node =
+                Node { delay_us, is_busy, is_old: began_old, utc_error_us, ..Node::default() };
             node.machine.draw_drift(0, &mut random);
             if !uses_utc {
                 node.machine.draw_wall_error(&mut random);
@@ -98,6 +109,8 @@ impl Clocks {
             lease: ControlLease { term: 0, members, voters },
             leader: None,
             readings: 0,
+            has_broken_oscillator: false,
+            began_old,
             kept_us: 0,
             turn_due_us: 0,
             events: BTreeMap::new(),
@@ -107,9 +120,21 @@ impl Clocks {
         }
     }
 
-    /// Returns the least time in which a bound grows to the limit.
+    /// Returns the least time in which estimates end without a timekeeper.
     pub(super) fn horizon_us(&self) -> u64 {
-        self.config.max_offset_us * 1_000
+        let widened_us = self.config.max_offset_us * 1_000;
+        if self.is_finalized() { widened_us.min(CONFIRMATION_US) } else { widened_us }
+    }
+
+    /// Returns true if the cluster has version 21.
+    pub(super) fn is_finalized(&self) -> bool {
+        self.nodes.iter().all(|node| !node.is_old)
+    }
+
+    /// Raises the directory of a node to version 21, as the finalization does.
+    pub(super) fn raise_directory(&mut self, node: usize) {
+        self.nodes[node].is_old = false;
+        self.send_standing(node);
     }
 
     fn utc(&self, node: usize) -> Interval {
@@ -191,17 +216,23 @@ impl Clocks {
     fn send_standing(&mut self, node: usize) {
         let at = self.nodes[node].machine.oscillator(self.now_us);
         let lease = (self.leader == Some(node)).then(|| self.lease.clone());
-        let standing = Standing { at, is_admitted: true, directory: ClusterVersion::NEWEST, lease };
+        let [cluster, directory] = [!self.is_finalized(), self.nodes[node].is_old].map(|is_old| {
+            if is_old { ClusterVersion::RECORDED_VERSIONS } else { ClusterVersion::NEWEST }
+        });
+        let versions = NodeVersions { program: ClusterVersion::NEWEST, directory, cluster };
+        let voters = [(); 2].map(|()| self.lease.voters.clone());
+        let standing = Standing { at, is_admitted: true, versions, voters, lease };
         self.schedule_own(20, node, TimeInput::Standing(standing));
     }
 
     fn check(&mut self, node: usize) -> Result<(), Violation> {
-        if self.nodes[node].machine.is_suspended(self.now_us) {
+        if self.has_broken_oscillator || self.nodes[node].machine.is_suspended(self.now_us) {
             return Ok(());
         }
         // After the horizon, an era begins without two nodes or more.
-        let may_lack_two = self.nodes.len() > 3 && self.leader.is_some();
-        if may_lack_two && self.now_us > self.kept_us + self.horizon_us() {
+        let may_lack_two = self.nodes.len() > self.lease.voters.len() / 2 + 2;
+        let may_lack_ceiling = self.began_old && may_lack_two && self.leader.is_some();
+        if may_lack_ceiling && self.now_us > self.kept_us + self.horizon_us() {
             self.order.forget_ceilings();
         }
         if self.time_of(node).is_some() {

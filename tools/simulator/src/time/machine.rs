@@ -6,7 +6,7 @@ use palisade_timekeeping::{
     MAX_DRIFT_PPM, MachineTime, NodeClock, Reading, TimeConfig, TimeEffects, TimeInput,
     TimeMessage, TimeRecord, View,
 };
-use palisade_wire::Encode;
+use palisade_wire::{ClockProblem, Encode};
 
 use crate::{
     Violation,
@@ -71,6 +71,11 @@ impl ClockMachine {
         self.wall_error_us = random.i64(-most_us..=most_us);
     }
 
+    /// Steps the oscillator forward, which breaks the limit on its drift.
+    pub(crate) fn gain(&mut self, gained_us: u64) {
+        self.elapsed_ns += gained_us * 1_000;
+    }
+
     /// Stops the oscillator until `until_us`. The kernel counts that time as suspended.
     pub(crate) fn suspend(&mut self, now_us: u64, until_us: u64) {
         self.set_drift(self.drift_ppm, now_us);
@@ -127,7 +132,9 @@ impl ClockMachine {
         let reading = self.read(now_us);
         let checked = order.check(&reading, utc, now_us);
         named(ClockOrder::NAME, checked.map_err(|detail| format!("n{node}: {detail}")))?;
-        if reading.state.contradictions > 0 {
+        if reading.state.contradictions > 0
+            || reading.state.problem == Some(ClockProblem::Contradicted)
+        {
             let invariant = "clocks within their limits never contradict each other";
             return Err(Violation { invariant, detail: format!("n{node}: {reading:?}") });
         }

@@ -14,16 +14,21 @@ use palisade_timekeeping::TimeFault;
 use crate::{Violation, parameters::stream, run::catch_panic};
 use clocks::Clocks;
 
-/// Runs the clocks of a cluster under faults, and then without. Returns the number of readings by
-/// which a node could have served.
+/// Runs the clocks of a cluster under faults, then through a cold start, and then with broken
+/// oscillators. Returns the number of readings by which a node could have served.
 ///
 /// # Errors
 /// The first violation. The same seed fails again.
 pub fn simulate_time(seed: u64, planted: Planted<TimeFault>) -> Result<u64, Violation> {
     catch_panic(|| {
         let mut clocks = Clocks::draw(seed, planted);
-        faults::inject(&mut clocks, &mut stream(seed, "faults"))?;
+        let mut random = stream(seed, "faults");
+        faults::inject(&mut clocks, &mut random)?;
         faults::heal(&mut clocks)?;
+        faults::start_cold(&mut clocks, &mut random)?;
+        faults::heal(&mut clocks)?;
+        faults::break_clock(&mut clocks, &mut random)?;
+        faults::drift_timekeeper(&mut clocks, &mut random)?;
         Ok(clocks.readings)
     })
 }

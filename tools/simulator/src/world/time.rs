@@ -36,6 +36,13 @@ impl World {
         self.has_broken_oscillator |= drift_ppm.unsigned_abs() > MAX_DRIFT_PPM;
     }
 
+    /// Stops a node's oscillator for a moment without its notice, as a live migration does.
+    pub fn lose_time(&mut self, node: usize, lost_us: u64) {
+        self.set_drift(node, -1_000_000);
+        self.run_for(lost_us);
+        self.set_drift(node, 0);
+    }
+
     /// Gives a node another drift and wall clock. A cluster that began on UTC needs a right one.
     pub(crate) fn disturb_time(&mut self, node: usize) {
         if self.parameters.keeps_time {
@@ -99,7 +106,8 @@ impl World {
             let standing = Standing {
                 at: at.time.oscillator(self.now_us),
                 is_admitted: shard.is_admitted(),
-                directory: shard.versions().directory,
+                versions: shard.versions(),
+                voters: shard.control_voters(),
                 lease: shard.control_lease(at.now(self.now_us)),
             };
             self.nodes[node].standing_due_us = self.now_us + STANDING_US;
@@ -140,8 +148,10 @@ impl World {
         }
         let mut delays_us = Vec::new();
         for (audience, message) in sender.map(Audience::Node).zip(answer).iter().chain(&question) {
-            let (message, all) = (through_codec(message), (0..self.parameters.nodes).map(NodeId));
+            let all = (0..self.parameters.nodes).map(NodeId);
             for to in all.filter(|to| *to != from && audience.includes(*to)) {
+                let programs = [node, to.0.into()].map(|it| self.nodes[it].installation.program);
+                let message = through_codec(&message.restricted_to(programs[0].min(programs[1])));
                 self.network.deliveries(from, to, &mut delays_us);
                 for delay_us in delays_us.drain(..) {
                     self.input_time(delay_us, to.0.into(), TimeInput::Message(from, message));

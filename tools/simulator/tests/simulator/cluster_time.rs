@@ -3,7 +3,9 @@
 use palisade_clock::{Interval, Timestamp};
 use palisade_replication::Planted;
 use palisade_simulator::{Parameters, Trace, World, simulate_time};
-use palisade_wire::{ClockProblem, Mode, Operation, Outcome, RangeId, ReadKind, Rejection};
+use palisade_wire::{
+    ClockProblem, ClusterVersion, Mode, Operation, Outcome, RangeId, ReadKind, Rejection,
+};
 
 use crate::support::{RANGE, SECOND_US, at, put};
 
@@ -14,8 +16,13 @@ const EPOCH_US: u64 = 1_700_000_000_000_000;
 
 /// Returns a cluster in Raft mode without clients, whose nodes all have the time.
 fn cluster(nodes: u16) -> World {
+    cluster_at(ClusterVersion::NEWEST, nodes)
+}
+
+fn cluster_at(first_version: ClusterVersion, nodes: u16) -> World {
     let quiet = Parameters::quiet(7, nodes, 1, 3, Some(Mode::Raft));
-    let mut world = World::new(Parameters { keeps_time: true, callers: 0, ..quiet }, Trace::Off);
+    let parameters = Parameters { keeps_time: true, callers: 0, first_version, ..quiet };
+    let mut world = World::new(parameters, Trace::Off);
     world.run_for(3 * SECOND_US);
     assert!((0..nodes).all(|node| problem(&world, node.into()).is_none()));
     world
@@ -87,21 +94,72 @@ fn two_of_three_nodes_start_at_once_above_the_snapshots_of_the_third() {
 
 #[test]
 #[ignore = "nightly"]
-fn cold_start_without_two_nodes_says_why_it_waits() {
+fn cold_start_at_version_20_without_two_nodes_says_why_it_waits() {
     for returns in [true, false] {
-        let mut world = cluster(5);
+        let mut world = cluster_at(ClusterVersion::RECORDED_VERSIONS, 5);
         start_cold(&mut world, 5, &[0, 1, 2]);
         world.run_for(5 * SECOND_US);
         let keeper = timekeeper(&mut world);
         let Some(ClockProblem::MissingNodes { nodes: 2, left_s }) = problem(&world, keeper) else {
             panic!("{:?}", world.reading(keeper));
         };
+        assert!(left_s > 600);
         if returns {
             world.start(3);
         }
         world.run_for(if returns { 3 } else { left_s + 3 } * SECOND_US);
         assert_eq!(problem(&world, keeper), None);
         world.verdict().unwrap();
+    }
+}
+
+/// The wall clocks of the restarted nodes are an hour behind.
+#[test]
+fn nodes_behind_a_partition_stop_before_the_restarted_ones_begin() {
+    let mut world = cluster(5);
+    let read_ts = snapshot(&mut world);
+    world.isolate(&[3, 4]);
+    start_cold(&mut world, 3, &[0, 1, 2]);
+    world.run_for(3 * SECOND_US);
+    assert_eq!([3, 4].map(|node| problem(&world, node)), [None; 2]);
+    assert!(world.wait_for(6 * SECOND_US, |world| problem(world, 0).is_none()));
+    assert_eq!([3, 4].map(|node| problem(&world, node)), [Some(ClockProblem::Horizon); 2]);
+    assert!(put(&mut world, 1) > read_ts);
+    world.mend();
+    assert!(world.wait_for(SECOND_US, |world| problem(world, 3).is_none()));
+    world.verdict().unwrap();
+}
+
+#[test]
+fn node_that_reaches_range_0_only_over_a_peer_keeps_its_time_and_its_ceiling() {
+    let mut world = cluster(5);
+    for other in 0..3 {
+        world.cut(4, other);
+        world.cut(other, 4);
+    }
+    assert!(!world.wait_for(20 * SECOND_US, |world| problem(world, 4).is_some()));
+    let read_ts = snapshot(&mut world);
+    assert!(world.wait_for(SECOND_US, |world| world.reading(4).ceiling_ts > read_ts));
+    world.verdict().unwrap();
+}
+
+#[test]
+fn machine_that_loses_time_takes_out_its_node_alone() {
+    for (nodes, after_keeper) in [(3, 0), (3, 1), (5, 0), (5, 2)] {
+        let mut world = cluster(nodes);
+        put(&mut world, 1);
+        let broken = (timekeeper(&mut world) + after_keeper) % usize::from(nodes);
+        world.lose_time(broken, 2_000);
+        world.run_for(SECOND_US / 4);
+        let others_serve = |world: &World| {
+            (0..nodes.into()).all(|node| node == broken || problem(world, node).is_none())
+        };
+        assert_eq!(problem(&world, broken), Some(ClockProblem::Broken));
+        assert!(!world.wait_for(3 * SECOND_US / 4, |world| !others_serve(world)));
+        assert!((0..=6).all(|range| world.leader(RangeId(range)) != Some(at(broken as u16))));
+        put(&mut world, 2);
+        assert!(!world.wait_for(11 * SECOND_US, |world| !others_serve(world)));
+        assert_eq!(problem(&world, broken), None);
     }
 }
 
@@ -131,8 +189,8 @@ fn bound_stays_narrow_through_the_loss_of_the_timekeeper() {
 
 #[test]
 #[ignore = "nightly"]
-fn ranges_without_a_timekeeper_serve_until_the_horizon() {
-    let mut world = cluster(5);
+fn ranges_without_a_timekeeper_serve_until_the_horizon_at_version_20() {
+    let mut world = cluster_at(ClusterVersion::RECORDED_VERSIONS, 5);
     world.isolate(&[3, 4]);
     world.run_for(480 * SECOND_US);
     let has_both = |range: &RangeId| [3, 4].iter().all(|it| world.view(at(*it), *range).is_some());

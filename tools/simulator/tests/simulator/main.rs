@@ -25,6 +25,7 @@ mod pinned_logs;
 mod placement;
 #[cfg(feature = "planted-faults")]
 mod planted;
+mod progress;
 mod promises;
 mod recovery;
 mod repair;

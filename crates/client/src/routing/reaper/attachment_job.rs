@@ -181,10 +181,10 @@ impl AttachmentJob {
         let (mut commit, is_sweep) = (Commit::new(), matches!(self.purpose, Purpose::Sweep));
         if let Purpose::Purge { lease, ended_ts, is_complete } = self.purpose {
             // Another reaper may have deleted the lease, or a restore may have made it live again.
-            let lease = RecordKey::Lease(lease).to_bytes();
-            commit = commit.expect(&lease, Expected::Version(ended_ts));
+            let key = RecordKey::Lease(lease).to_bytes();
+            commit = commit.expect(&key, Expected::Version(ended_ts));
             if is_complete && self.rest.is_none() {
-                commit = commit.delete(lease);
+                commit = commit.delete(key).delete(RecordKey::Renewal(lease).to_bytes());
             }
         }
         for item in self.items.iter().filter(|item| !(is_sweep && item.is_current())) {

@@ -28,7 +28,8 @@ pub(super) fn scan(span: ScanSpan) -> Call {
     Call::Scan { span, mode: ReadMode::Latest }
 }
 
-pub(super) fn commit(commit: Commit) -> Call {
+pub(super) fn commit(mut commit: Commit) -> Call {
+    commit.makes_room = true;
     Call::Commit { commit, locks: None, protocol: CommitProtocol::default() }
 }
 
@@ -36,7 +37,7 @@ pub(super) fn commit(commit: Commit) -> Call {
 pub(super) fn key_of(record: &Bytes) -> Option<Bytes> {
     match RecordKey::parse(record)? {
         RecordKey::Attachment(_, key) | RecordKey::Expiry(key) => Some(record.slice_ref(key)),
-        RecordKey::Lease(_) => None,
+        RecordKey::Lease(_) | RecordKey::Renewal(_) => None,
     }
 }
 

@@ -69,6 +69,8 @@ struct Jobs {
 #[derive(Debug)]
 enum Job {
     Keys(KeyJob),
+    /// Reads the last renewal of a lease that is due.
+    ReadRenewal(LeaseId, Entry),
     /// Marks a lease as ended.
     Mark(LeaseId, Entry),
     Purge(AttachmentJob, LeaseId, Entry),
@@ -98,6 +100,8 @@ pub struct Reaper {
     is_watching: bool,
     /// The end of the pause after a failed read of the records.
     paused_until_us: Option<u64>,
+    /// Since when the watch has failed.
+    blind_since_us: Option<u64>,
 }
 
 impl Default for Reaper {
@@ -118,7 +122,14 @@ impl Reaper {
             last_id: 0,
             is_watching: false,
             paused_until_us: None,
+            blind_since_us: None,
         }
+    }
+
+    /// Lets the time before its start count against the leases. No holder can have tried to renew
+    /// one in a database of this process.
+    pub fn ignore_earlier_outages(&mut self) {
+        self.records.outages.ignore_start();
     }
 
     /// Makes the reaper break a rule, in tests.
@@ -164,6 +175,16 @@ impl Reaper {
         Some(self.records.of(Kind::Expiry).next_due_ts()).filter(|due_ts| *due_ts < Timestamp::MAX)
     }
 
+    /// Returns how far its deletes are behind the deadlines, in microseconds.
+    pub fn lag_us(&self, now_us: u64) -> u64 {
+        self.records.overdue_us() + self.blind_since_us.map_or(0, |since_us| now_us - since_us)
+    }
+
+    /// Returns true if it knows that there is no lease and no time to live.
+    pub fn is_empty(&self) -> bool {
+        self.is_idle() && self.protected_ts().is_none()
+    }
+
     /// Returns true if it knows the records, and none of them is due.
     pub fn is_idle(&self) -> bool {
         let is_idle = |kind| {
@@ -182,7 +203,9 @@ impl Reaper {
             Some(Caller::Scan { kind, scan }) => self.records.scanned(kind, scan, result),
             Some(Caller::Watch) => {
                 self.is_watching = false;
-                self.records.watched(result, now_us)
+                let read = self.records.watched(result, now_us);
+                self.blind_since_us = read.is_err().then(|| self.blind_since_us.unwrap_or(now_us));
+                read
             }
         };
         if read.is_err() {
@@ -216,7 +239,8 @@ impl Reaper {
                 let all = [RecordKey::ATTACHMENTS, &lease.to_bytes()].concat();
                 self.purge(lease, entry, ScanSpan::over(Prefix(all)), true);
             } else {
-                self.add(Job::Mark(lease, entry), vec![(0, mark(lease, entry))]);
+                let read = calls::get(RecordKey::Renewal(lease).to_bytes());
+                self.add(Job::ReadRenewal(lease, entry), vec![(0, read)]);
             }
         }
         while self.running.keys < MAX_JOBS.keys
@@ -258,15 +282,24 @@ impl Reaper {
             Some(Job::Purge(job, ..) | Job::Sweep(job)) => {
                 (job.answered(number, answer), job.is_done())
             }
+            Some(&mut Job::ReadRenewal(lease, entry)) => {
+                let mark = self.mark_unless_renewed(lease, entry, answer);
+                self.jobs.insert(id, Job::Mark(lease, entry));
+                let is_done = mark.is_none();
+                (mark.map(|call| (0, call)).into_iter().collect(), is_done)
+            }
             Some(&mut Job::Mark(lease, entry)) => {
-                // The watch reports the mark, or the renewal that came first. What has made the
-                // mark fail may have kept the holder from renewing, too.
-                if !matches!(
-                    answer,
-                    Ok(Outcome::Committed { .. } | Outcome::ConditionFailed { .. })
-                ) {
-                    let key = RecordKey::Lease(lease).to_bytes();
-                    self.records.postpone(Kind::Lease, &key, entry, ttl_us(lease));
+                let key = RecordKey::Lease(lease).to_bytes();
+                match answer {
+                    // The watch reports the mark, or the write of the lease that came first.
+                    Ok(
+                        Outcome::Committed { .. } | Outcome::ConditionFailed { condition: 0, .. },
+                    ) => {}
+                    Ok(Outcome::ConditionFailed { .. }) => {
+                        self.records.postpone(Kind::Lease, &key, entry, 0);
+                    }
+                    // What has made the mark fail may have kept the holder from renewing, too.
+                    _ => self.records.postpone(Kind::Lease, &key, entry, ttl_us(lease)),
                 }
                 (Vec::new(), true)
             }
@@ -277,6 +310,28 @@ impl Reaper {
         }
     }
 
+    /// Returns the commit that ends a lease, or schedules the lease again if its last renewal
+    /// lasts.
+    fn mark_unless_renewed(&mut self, lease: LeaseId, entry: Entry, read: Answer) -> Option<Call> {
+        let key = RecordKey::Lease(lease).to_bytes();
+        let Ok(renewal) = calls::value_of(read) else {
+            self.records.postpone(Kind::Lease, &key, entry, ttl_us(lease));
+            return None;
+        };
+        let renewed_ts = renewal.map(|(renewed_ts, _)| renewed_ts);
+        // The lease is due again at the end of the renewal, when outages are considered.
+        if let Some(due_ts) = renewed_ts.map(|it| it.saturating_add_us(ttl_us(lease)))
+            && due_ts > entry.due_ts
+        {
+            self.records.extend_lease(&key, entry, due_ts);
+            return None;
+        }
+        let renewal = renewed_ts.map_or(Expected::Absent, Expected::Version);
+        let commit = Commit::new().expect(key.clone(), Expected::Version(entry.version_ts));
+        let commit = commit.expect(RecordKey::Renewal(lease).to_bytes(), renewal);
+        Some(calls::commit(commit.put(key, Bytes::from_static(LEASE_ENDED))))
+    }
+
     fn end_job(&mut self, job: Job) {
         match job {
             Job::Keys(job) => {
@@ -285,7 +340,7 @@ impl Reaper {
                     self.records.retry(Kind::Expiry, &key, entry);
                 }
             }
-            Job::Mark(..) => self.running.leases -= 1,
+            Job::ReadRenewal(..) | Job::Mark(..) => self.running.leases -= 1,
             Job::Purge(job, lease, entry) => {
                 // A blocked batch does not hold up the later ones.
                 let is_complete = !job.has_failed
@@ -305,11 +360,4 @@ impl Reaper {
             }
         }
     }
-}
-
-/// Returns the commit that ends a lease, unless it was renewed.
-fn mark(lease: LeaseId, entry: Entry) -> Call {
-    let key = RecordKey::Lease(lease).to_bytes();
-    let commit = Commit::new().expect(key.clone(), Expected::Version(entry.version_ts));
-    calls::commit(commit.put(key, Bytes::from_static(LEASE_ENDED)))
 }

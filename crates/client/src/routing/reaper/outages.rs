@@ -21,6 +21,8 @@ pub(super) struct Outages {
     outages: Vec<Outage>,
     /// The timestamp and the monotonic time of the last progress.
     last: Option<(Timestamp, u64)>,
+    /// True if the time before the first progress is no outage.
+    ignores_start: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -32,9 +34,14 @@ struct Outage {
 }
 
 impl Outages {
+    pub(super) fn ignore_start(&mut self) {
+        self.ignores_start = true;
+    }
+
     /// Records that the watch has reached a timestamp. All time before the first call is an outage.
     pub(super) fn progress(&mut self, seen_ts: Timestamp, now_us: u64) {
         let length_us = match self.last {
+            None if self.ignores_start => 0,
             None => u64::MAX,
             Some((last_ts, _)) if seen_ts <= last_ts => return,
             // A watch that catches up in small steps shows the gap only in monotonic time. A clock
@@ -63,8 +70,8 @@ impl Outages {
     /// in microseconds.
     pub(super) fn grace_us(&self, ttl_us: u64) -> u64 {
         let latest = self.outages.iter().rfind(|outage| outage.length_us > ttl_us / 3);
-        let Some((outage, (_, now_us))) = latest.zip(self.last) else { return ttl_us };
-        ttl_us.saturating_sub(now_us.saturating_sub(outage.end_us))
+        let Some((_, now_us)) = self.last else { return ttl_us };
+        latest.map_or(0, |outage| ttl_us.saturating_sub(now_us.saturating_sub(outage.end_us)))
     }
 }
 

@@ -41,7 +41,9 @@ pub(super) struct Records {
     expiries: Schedule,
     /// How often the schedules were reset.
     pub(super) scans: u64,
-    outages: Outages,
+    pub(super) outages: Outages,
+    /// The earliest deadline of the records that fail, and until when it counts.
+    failing: Option<(Timestamp, Timestamp)>,
     pub(super) sweeps: Sweeps,
     pub(super) planted: Planted<ReaperFault>,
 }
@@ -54,6 +56,7 @@ impl Records {
             expiries: Schedule::new(RecordKey::EXPIRIES, schedule_bytes),
             scans: 0,
             outages: Outages::default(),
+            failing: None,
             sweeps: Sweeps::default(),
             planted: Planted::default(),
         }
@@ -140,7 +143,7 @@ impl Records {
         let lead_us = if self.planted.is(ReaperFault::EarlyDeadline) { PLANTED_LEAD_US } else { 0 };
         let after = |ttl_us: u64, has_ended| {
             let due_ts = version_ts.saturating_add_us(ttl_us.saturating_sub(lead_us));
-            Entry { version_ts, due_ts, has_ended, failures: 0 }
+            Entry { version_ts, deadline_ts: due_ts, due_ts, has_ended, failures: 0 }
         };
         match (RecordKey::parse(key), ExpiryRecord::from_bytes(value)) {
             (Some(RecordKey::Lease(_)), _) if value == LEASE_ENDED => {
@@ -188,8 +191,13 @@ impl Records {
             if entry.has_ended || grace_us == 0 || self.planted.is(ReaperFault::NoGrace) {
                 return Some((lease, entry));
             }
-            self.leases.insert(&key, Entry { due_ts: now_ts.saturating_add_us(grace_us), ..entry });
+            self.extend_lease(&key, entry, now_ts.saturating_add_us(grace_us));
         }
+    }
+
+    /// Schedules a live lease for a later deadline.
+    pub(super) fn extend_lease(&mut self, key: &[u8], entry: Entry, due_ts: Timestamp) {
+        self.leases.insert(key, Entry { deadline_ts: due_ts, due_ts, ..entry });
     }
 
     /// Removes and returns a batch of expiries that are due.
@@ -210,6 +218,28 @@ impl Records {
         let [first_us, longest_us] = RETRY_US;
         let pause_us = longest_us.min(first_us << entry.failures.min(16));
         self.postpone(kind, key, entry, pause_us);
+        if let Some(now_ts) = self.now_ts()
+            && self.failing_since_ts(now_ts).is_none_or(|since_ts| entry.deadline_ts <= since_ts)
+        {
+            // By then the record has failed again, or is gone.
+            self.failing = Some((entry.deadline_ts, now_ts.saturating_add_us(2 * longest_us)));
+        }
+    }
+
+    fn failing_since_ts(&self, now_ts: Timestamp) -> Option<Timestamp> {
+        self.failing.filter(|(_, until_ts)| now_ts < *until_ts).map(|(since_ts, _)| since_ts)
+    }
+
+    /// Returns for how long the oldest record has been due that waits for a job or keeps failing.
+    pub(super) fn overdue_us(&self) -> u64 {
+        let Some(now_ts) = self.now_ts() else { return 0 };
+        let due = [
+            self.leases.first_due_ts(),
+            self.expiries.first_due_ts(),
+            self.failing_since_ts(now_ts),
+        ];
+        let due_ts = due.into_iter().flatten().fold(now_ts, Ord::min);
+        now_ts.physical_us() - due_ts.physical_us()
     }
 
     /// Schedules a record again. Without a watch, the next scan does.

@@ -18,13 +18,15 @@ use crate::calls::ScanSpan;
 pub(super) const SCHEDULE_BYTES: usize = 16 << 20;
 
 /// The memory of an entry beside its key, about.
-const ENTRY_BYTES: usize = 144;
+const ENTRY_BYTES: usize = 152;
 
 /// What the reaper knows of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Entry {
     /// The version of the record.
     pub(super) version_ts: Timestamp,
+    /// When it was due for the first time.
+    pub(super) deadline_ts: Timestamp,
     /// When the reaper next acts on it.
     pub(super) due_ts: Timestamp,
     /// True for a lease that has ended.
@@ -80,6 +82,11 @@ impl Schedule {
     /// Returns when an entry or a scan is due.
     pub(super) fn next_due_ts(&self) -> Timestamp {
         self.by_time.first().map_or(self.horizon_ts, |(due_ts, _)| self.horizon_ts.min(*due_ts))
+    }
+
+    /// Returns when the first entry is due.
+    pub(super) fn first_due_ts(&self) -> Option<Timestamp> {
+        self.by_time.first().map(|(due_ts, _)| *due_ts)
     }
 
     /// Adds a record, unless a later version of it is known.

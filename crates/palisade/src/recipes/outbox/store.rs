@@ -62,7 +62,8 @@ impl Store {
     pub(super) fn new(client: &Client, name: &str) -> Result<Self, RecipeError> {
         let namespace = Namespace::new(Tag::Outbox, name)?;
         let keys = SeenKeys::new(namespace.key(&[KEYS]));
-        Ok(Self { client: client.clone(), keys, namespace })
+        // Events are added in the caller's transaction. Only the relay commits with this client.
+        Ok(Self { client: client.internal().making_room(), keys, namespace })
     }
 
     pub(super) fn turn_key(&self) -> Bytes {

@@ -162,7 +162,7 @@ impl<C: RecipeClient> Queue<C> {
     /// [`RecipeError::StaleReceipt`]: the [`Receipt`] has ended.
     pub fn extend(&self, receipt: Receipt, visibility_timeout: Duration) -> C::Reply<'_, ()> {
         let (store, timeout) = (&self.store, visibility_timeout);
-        C::reply(store.client.transact(async move |tx| store.extend(tx, receipt, timeout).await))
+        C::reply(store.consumer.transact(async move |tx| store.extend(tx, receipt, timeout).await))
     }
 
     /// Returns a received message to the queue, where it becomes visible after `delay`. After its
@@ -173,7 +173,7 @@ impl<C: RecipeClient> Queue<C> {
     /// [`RecipeError::StaleReceipt`]: the [`Receipt`] has ended.
     pub fn release(&self, receipt: Receipt, delay: Duration) -> C::Reply<'_, ()> {
         let store = &self.store;
-        C::reply(store.client.transact(async move |tx| store.release(tx, receipt, delay).await))
+        C::reply(store.consumer.transact(async move |tx| store.release(tx, receipt, delay).await))
     }
 
     /// Returns at most `limit` dead letters with ids above `after`, in the order of sending. Dead

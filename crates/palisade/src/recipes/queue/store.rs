@@ -79,6 +79,8 @@ enum Taken {
 #[derive(Clone, Debug)]
 pub(super) struct Store {
     pub(super) client: Client,
+    /// Commits the steps of a delivery, which a full database must take.
+    pub(super) consumer: Client,
     pub(super) keys: SeenKeys,
     pub(super) max_deliveries: u64,
     namespace: Namespace,
@@ -90,6 +92,7 @@ impl Store {
         let namespace = Namespace::new(Tag::Queue, name)?;
         Ok(Self {
             client: client.clone(),
+            consumer: client.internal().making_room(),
             keys: SeenKeys::new(namespace.key(&[KEYS])),
             max_deliveries: DEFAULT_MAX_DELIVERIES,
             schedule: Schedule::new(namespace.key(&[SCHEDULE])),
@@ -128,7 +131,7 @@ impl Store {
                 let (offer, id) = (&search, &id);
                 let body =
                     async move |tx: &mut Transaction| self.take(tx, offer, id, timeout).await;
-                match self.client.transact(body).await {
+                match self.consumer.transact(body).await {
                     Ok(Taken::Delivered(message)) => return Ok(Some(message)),
                     Ok(Taken::Dead) => search.discount_miss(),
                     Ok(Taken::Missed) => {}

@@ -1,6 +1,6 @@
 //! The events that wait for the thread of the audit log.
 
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
 use crossbeam::queue::ArrayQueue;
 use palisade_clock::read_wall_us;
@@ -13,6 +13,8 @@ pub(super) type ByClass = [u64; Class::ALL.len()];
 #[derive(Debug)]
 pub(crate) struct AuditLog {
     is_enabled: bool,
+    /// True while the last write to one of its files has failed.
+    is_failing: AtomicBool,
     queues: [Queue; Class::ALL.len()],
 }
 
@@ -53,7 +55,7 @@ impl AuditLog {
             lost: AtomicU64::new(0),
             dropped: AtomicU64::new(0),
         };
-        Self { is_enabled, queues: Class::ALL.map(queue) }
+        Self { is_enabled, is_failing: false.into(), queues: Class::ALL.map(queue) }
     }
 
     /// Queues an event, or counts it as lost. Never blocks.
@@ -67,6 +69,14 @@ impl AuditLog {
         if self.queue(class).records.push(Box::new(record)).is_err() {
             self.count_drop(class);
         }
+    }
+
+    pub(crate) fn is_failing(&self) -> bool {
+        self.is_failing.load(Relaxed)
+    }
+
+    pub(super) fn set_failing(&self, is_failing: bool) {
+        self.is_failing.store(is_failing, Relaxed);
     }
 
     pub(crate) fn counts(&self) -> [AuditCounts; Class::ALL.len()] {

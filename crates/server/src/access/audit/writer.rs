@@ -63,6 +63,7 @@ impl Writer {
         let drops = self.log.take_drops();
         self.copies.iter_mut().for_each(|copy| copy.write(self.node, &records, drops));
         self.main.write(self.node, &records, drops);
+        self.log.set_failing(self.copies.iter().chain([&self.main]).any(|sink| sink.is_failing));
         if self.main.is_failing {
             records.iter().for_each(|record| self.log.count_loss(record.event.class()));
         }

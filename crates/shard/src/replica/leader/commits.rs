@@ -127,7 +127,7 @@ impl Leading<'_> {
         sequencer.check_outcome_room(request.txn, 0, turn)?;
         sequencer.check_commit_restored(origin, turn)?;
         sequencer.check_not_retiring()?;
-        sequencer.check_growth(true, turn)?;
+        sequencer.check_growth(turn)?;
         sequencer.proposals.check_room()?;
         let at = sequencer.propose_new(Command::Stage(request).to_payload(), turn)?;
         sequencer.proposals.push(at, origin, turn);

@@ -178,8 +178,7 @@ impl Participation {
             return Ok(());
         }
         let footprint = sequencer.footprint(txn, commit)?;
-        let grows = commit.writes_values();
-        sequencer.check_growth(grows, turn)?;
+        sequencer.check_room(commit, turn)?;
         let now_us = turn.now.monotonic_us;
         let start_ts =
             sequencer.transactions.enter(*claim, turn.hlc.tick(turn.now.wall), now_us)?.start_ts;

@@ -30,7 +30,7 @@ use crate::{
         succession::PlanRole,
     },
     state::{Applied, Decided},
-    throttle::log_room::Growth,
+    throttle::log_room::{Growth, Removal},
     turn::{RequestOrigin, Served, Turn},
 };
 
@@ -68,7 +68,7 @@ impl Sequencer<'_> {
     ) -> Result<Served, Rejection> {
         let PendingCommit { origin, request, owner, .. } = commit;
         self.proposals.check_room()?;
-        let can_grow = self.check_growth(request.commit.writes_values(), turn);
+        let can_grow = self.check_room(&request.commit, turn);
         if can_grow == Err(Rejection::StateTooLarge) {
             // The refusal is final, so the transaction needs its locks no more.
             self.transactions.end(owner);
@@ -125,15 +125,23 @@ impl Sequencer<'_> {
         }
     }
 
-    /// Returns an error if the state may not grow, and a write would add to it.
-    pub(super) fn check_growth(&mut self, grows: bool, turn: &Turn<'_>) -> Result<(), Rejection> {
-        match turn.growth {
-            Growth::Later if grows => Err(Rejection::LogFull),
-            Growth::Refused if grows => {
-                self.checkpoints.request_for_kept_changes(&mut self.applied.engine, turn.disk);
-                Err(Rejection::StateTooLarge)
-            }
-            _ => Ok(()),
+    /// Returns an error if a quorum of the group has no room for a commit, or the state may not
+    /// grow by its values.
+    #[inline]
+    pub(super) fn check_room(&self, commit: &Commit, turn: &Turn<'_>) -> Result<(), Rejection> {
+        if commit.needs_room() {
+            return self.check_growth(turn);
+        }
+        let first = turn.full_shards.intake_of(self.group, turn.peers).removal;
+        (Removal::of(commit) >= first).then_some(()).ok_or(Rejection::LogFull)
+    }
+
+    /// Returns an error if the state may not grow, here or in a quorum of the group.
+    pub(super) fn check_growth(&self, turn: &Turn<'_>) -> Result<(), Rejection> {
+        match turn.growth.max(turn.full_shards.intake_of(self.group, turn.peers).growth) {
+            Growth::Accepted => Ok(()),
+            Growth::Later => Err(Rejection::LogFull),
+            Growth::Refused => Err(Rejection::StateTooLarge),
         }
     }
 

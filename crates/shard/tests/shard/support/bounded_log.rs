@@ -60,8 +60,8 @@ impl ShardLog for BoundedLog {
     fn space(&self) -> LogSpace {
         let (first, end) = (self.log.first(), self.log.end());
         let left_bytes = self.capacity_bytes.saturating_sub(end - first);
-        let limit_bytes = self.limit_bytes;
-        LogSpace { first, active: self.log.base(), end, left_bytes, limit_bytes }
+        let Self { limit_bytes, segment_bytes, .. } = *self;
+        LogSpace { first, active: self.log.base(), end, left_bytes, limit_bytes, segment_bytes }
     }
 
     fn allocated_bytes(&self) -> Option<u64> {

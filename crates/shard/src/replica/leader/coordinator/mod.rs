@@ -197,8 +197,7 @@ impl Coordinator {
         if sequencer.is_part_of_other(request.txn) {
             return Err(Rejection::WrongRange);
         }
-        let grows = request.commit.writes_values();
-        sequencer.check_growth(grows, turn)?;
+        sequencer.check_room(&request.commit, turn)?;
         let (txn, now_us) = (request.txn, turn.now.monotonic_us);
         let is_in_progress = self.voting.contains_key(&txn)
             || self.aborting.contains_key(&txn)
