@@ -115,6 +115,9 @@ impl Chain {
         // entries of an epoch whose members all lost them. It then stays unattached, and `is_ready`
         // stays false here.
         if self.log.term_at(last_index) != Some(last_term) {
+            // A restart may cut a new tail's log back to its time as a shadow, whose terms are its
+            // own. It must leave too.
+            self.lacks_dropped |= self.downstream.is_none() && last_index < self.commit_index;
             return;
         }
         let first = self.downstream.is_none();
@@ -249,7 +252,7 @@ impl Chain {
 
 #[cfg(test)]
 mod tests {
-    use palisade_wire::{NodeId, PeerAddress, RangeId, ShardId};
+    use palisade_wire::{NodeId, NodeProblem, PeerAddress, RangeId, ShardId};
 
     use super::{
         super::{Setup, Timing},
@@ -263,9 +266,8 @@ mod tests {
         PeerAddress { node: NodeId(node), shard: ShardId(0) }
     }
 
-    /// Covers seed 1630 of the simulator: a checkpoint was written in the turn of a late `Attach`.
-    #[test]
-    fn attach_below_truncated_head_is_ignored() {
+    /// Returns the head of a chain of two, which has committed four entries.
+    fn head(cx: Context<'_>) -> Chain {
         let membership = Membership { epoch: 1, members: vec![at(0), at(1)] };
         let setup = Setup {
             range: RangeId(1),
@@ -276,15 +278,7 @@ mod tests {
             planted: Planted::default(),
         };
         let mut head = Chain::new(setup, Timing::default()).unwrap();
-        let peers = Peers::new(PeerTiming::default(), 1, [at(1)], 1);
-        let cx = Context { now_us: 1, peers: &peers };
         let effects = &mut Effects::default();
-        let attach = |last_index| Attached {
-            link: last_index,
-            last_index,
-            last_term: u64::from(last_index > 0),
-            commit_index: last_index,
-        };
         head.attached(attach(0), effects);
         for _ in 0..4 {
             head.propose(bytes::Bytes::from_static(b"x"), cx, effects).unwrap();
@@ -293,6 +287,30 @@ mod tests {
         head.durable(4, cx, effects);
         head.attached(attach(4), effects);
         assert_eq!(head.commit_index(), 4);
+        head
+    }
+
+    fn attach(last_index: u64) -> Attached {
+        let last_term = u64::from(last_index > 0);
+        Attached { link: last_index, last_index, last_term, commit_index: last_index }
+    }
+
+    #[test]
+    fn successor_whose_log_differs_below_the_commit_index_is_lagging() {
+        let peers = Peers::new(PeerTiming::default(), 1, [at(1)], 1);
+        let cx = Context { now_us: 1, peers: &peers };
+        let mut head = head(cx);
+        head.downstream = None;
+        head.attached(Attached { last_term: 7, ..attach(2) }, &mut Effects::default());
+        assert_eq!(head.missing(cx), [(at(1), NodeProblem::Lagging)]);
+    }
+
+    /// A checkpoint may be written in the turn of a late `Attach`.
+    #[test]
+    fn attach_below_truncated_head_is_ignored() {
+        let peers = Peers::new(PeerTiming::default(), 1, [at(1)], 1);
+        let cx = Context { now_us: 1, peers: &peers };
+        let (mut head, effects) = (head(cx), &mut Effects::default());
         head.attached(attach(1), effects);
         let mut part = head.snapshot_head(head.commit_index);
         for (number, last) in [(0, false), (1, true)] {

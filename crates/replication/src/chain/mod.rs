@@ -141,7 +141,7 @@ pub struct Chain {
     entered_index: u64,
     /// The link to the successor; `None` at the tail, and until the successor has attached.
     downstream: Option<link::Downstream>,
-    /// True if the successor lacks entries that this member has dropped.
+    /// True if the successor lacks entries that this member has dropped, or can't append them.
     lacks_dropped: bool,
     /// Index durable at every member before this one, as the predecessor reported in this epoch;
     /// `None` before the first report.
