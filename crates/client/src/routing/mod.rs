@@ -490,7 +490,12 @@ impl Router {
                 let is_unknown = pending.call.is_change() && pending.may_have_run;
                 return self.finish(request_id, Err(error.with_unknown_outcome(is_unknown)));
             }
-            let reason = self.routes.links.why_closed(pending.at, &self.routes.shards);
+            // The replicas that run explain more than one that is missing.
+            let links = &self.routes.links;
+            let lacks_time = pending.reason == reason(Rejection::ClockUncertain)
+                && links.shards().next().is_some();
+            let closed = links.why_closed(pending.at, &self.routes.shards);
+            let reason = if lacks_time { pending.reason } else { closed };
             return self.try_elsewhere(request_id, reason);
         };
         // A read that waits for a change is no load, and would keep its place for seconds.

@@ -284,6 +284,19 @@ fn deadline_error_states_whether_outcome_is_unknown() {
 }
 
 #[test]
+fn missing_replicas_do_not_hide_that_the_others_lack_the_time() {
+    let mut cluster = Cluster::new(Mode::Raft);
+    for missing in [1, 2] {
+        cluster.step(RouterInput::Disconnected(node(missing)));
+    }
+    let (_, request) = sent(cluster.start(get()));
+    cluster.reject(request.request_id, Rejection::ClockUncertain);
+    cluster.wait();
+    let cause = "the node has no trusted time: `palisade status` shows why";
+    assert_eq!(cluster.expire(), deadline(cause, false));
+}
+
+#[test]
 fn deadline_already_passed_prevents_send() {
     let mut cluster = Cluster::new(Mode::Raft);
     cluster.now_us = SECOND_US;
