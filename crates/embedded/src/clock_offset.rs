@@ -11,13 +11,13 @@
 //!
 //! A directory has no such file until the two differ.
 
-use std::{fs, io::ErrorKind, path::Path};
+use std::path::Path;
 
 use palisade_clock::{Oscillator, Timestamp, read_wall_us};
 use palisade_wal::{DataDir, DataDirError};
 use serde::{Deserialize, Serialize};
 
-use crate::clock::Clock;
+use crate::{clock::Clock, toml_file::read_toml};
 
 /// The file in the directory of the database.
 const FILE: &str = "clock.toml";
@@ -48,21 +48,14 @@ impl ClockOffset {
     ///
     /// [`DataDirError::Damaged`] if the file is invalid (not retryable), or [`DataDirError::Io`].
     pub(crate) fn read(directory: &Path) -> Result<Self, DataDirError> {
-        let path = directory.join(FILE);
-        let bytes = match fs::read(&path) {
-            Ok(bytes) => bytes,
-            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Self::default()),
-            Err(source) => return Err(DataDirError::Io { action: "read", path, source }),
-        };
-        let cause = match toml::from_slice::<Self>(&bytes) {
-            Ok(offset) if offset.time_at(read_wall_us()) < Timestamp::MAX_COMMIT.physical_us() => {
-                return Ok(offset);
-            }
-            Ok(_) => "its time is beyond the last timestamp".to_owned(),
-            Err(error) => error.message().to_owned(),
-        };
-        let reason = format!("{cause}. It may be removed: the wall clock then gives the time");
-        Err(DataDirError::Damaged { path, reason })
+        let (path, remedy) =
+            (directory.join(FILE), "It may be removed: the wall clock then gives the time");
+        let offset: Self = read_toml(path.clone(), remedy)?.unwrap_or_default();
+        if offset.time_at(read_wall_us()) >= Timestamp::MAX_COMMIT.physical_us() {
+            let reason = format!("its time is beyond the last timestamp. {remedy}");
+            return Err(DataDirError::Damaged { path, reason });
+        }
+        Ok(offset)
     }
 
     pub(crate) fn write(&self, lock: &DataDir) -> Result<(), DataDirError> {

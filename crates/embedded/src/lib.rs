@@ -55,6 +55,7 @@ mod sharding;
 mod shards;
 mod split_keys;
 mod stopped;
+mod toml_file;
 
 pub use database::Database;
 pub use error::OpenError;

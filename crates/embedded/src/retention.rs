@@ -6,14 +6,14 @@
 //!   database without it is from an older release.
 //! - It holds the retention that was set last, so that tools do not drop the program's history.
 
-use std::{fs, io::ErrorKind, path::Path};
+use std::path::Path;
 
 use palisade_shard::history_us_for;
 use palisade_wal::{DataDir, DataDirError, data_limit_of_disk};
 use palisade_wire::{DEFAULT_SNAPSHOT_AGE_S, MAX_SNAPSHOT_AGE_US};
 use serde::{Deserialize, Serialize};
 
-use crate::log::StorageOptions;
+use crate::{log::StorageOptions, toml_file::read_toml};
 
 /// The file in the directory of the database.
 pub(crate) const FILE: &str = "retention.toml";
@@ -64,20 +64,11 @@ impl RecordedRetention {
     /// [`DataDirError::Damaged`] if the file can't be parsed (not retryable), or
     /// [`DataDirError::Io`].
     pub fn read(directory: &Path) -> Result<Option<Self>, DataDirError> {
-        let path = directory.join(FILE);
-        let bytes = match fs::read(&path) {
-            Ok(bytes) => bytes,
-            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
-            Err(source) => return Err(DataDirError::Io { action: "read", path, source }),
-        };
-        toml::from_slice(&bytes).map(Some).map_err(|error| DataDirError::Damaged {
-            path,
-            reason: format!(
-                "{}. It holds no data, and may be removed: `max_snapshot_age_s` then defaults to \
-                 {RELEASED_AGE_S}",
-                error.message()
-            ),
-        })
+        let remedy = format!(
+            "It holds no data, and may be removed: `max_snapshot_age_s` then defaults to \
+             {RELEASED_AGE_S}, and the data limit to 64 GiB"
+        );
+        read_toml(directory.join(FILE), &remedy)
     }
 
     fn write(&self, lock: &DataDir) -> Result<(), DataDirError> {
@@ -174,6 +165,8 @@ impl Retention {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use palisade_wal::Owner;
 
     use super::*;

@@ -50,8 +50,9 @@ pub(crate) struct Protections {
     retention_us: u64,
     /// Maximum age of a snapshot's protected timestamp, in microseconds.
     max_age_us: u64,
-    /// The recent suspensions, which no age includes: until which monotonic time a snapshot can be
-    /// from before each, and its length. In microseconds.
+    /// The recent suspensions, which do not count toward the age of a snapshot. Each has the
+    /// monotonic time at which all earlier snapshots are too old anyway, and its length, in
+    /// microseconds.
     suspensions: VecDeque<(u64, u64)>,
     snapshots: Buckets,
     backups: Buckets,

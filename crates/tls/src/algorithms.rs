@@ -2,10 +2,11 @@
 
 use rustls::pki_types::alg_id;
 
+use crate::protocol::provider;
+
 /// Returns true if signatures of a key with this `AlgorithmIdentifier` can be verified.
 pub(crate) fn is_supported_key(algorithm_id: &[u8]) -> bool {
-    #[allow(deprecated, reason = "ring has no post-quantum key exchange, as the manual states")]
-    let all = rustls::crypto::ring::default_provider().signature_verification_algorithms.all;
+    let all = provider().signature_verification_algorithms.all;
     all.iter().any(|algorithm| *algorithm.public_key_alg_id() == *algorithm_id)
 }
 

@@ -32,8 +32,8 @@ const FORMAT: u8 = 1;
 /// may clear the indexes of two builds. A larger commit needs cluster version 20.
 const BATCH_ENTRIES: usize = MAX_COMMIT_PARTS - 2 - 2 * MAX_INDEXES;
 
-/// A batch adds no further row once those entries have this size. The last row adds at most
-/// 256 KiB: two keys for each index.
+/// A batch ends once its index entries have this size. Its last row may exceed that by 256 KiB,
+/// which is two keys for each index.
 const BATCH_BYTES: usize = MAX_COMMIT_BYTES / 2;
 
 type StoredBuild = (u8, Bytes, u64, u64, Option<Bytes>);
