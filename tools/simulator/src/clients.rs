@@ -37,7 +37,7 @@ use palisade_wire::{
 
 use crate::{
     CommitCounts, CommitMix, Violation,
-    interactive::{Interactive, cell_key},
+    interactive::{Cells, Interactive, cell_key, value_of},
     invariants::{Counter, ExternalConsistency, Pairs, Transactions, Watches, named},
     parameters::{FaultKind, Parameters, stream},
     snapshot_reads::SnapshotReads,
@@ -326,11 +326,11 @@ impl Clients {
             let (random, next_value) = (&mut self.random, &mut self.next_value);
             let count = if random.bool() { 1 } else { random.usize(1..4) };
             let places = random.choose_multiple(0..self.starts.len(), count);
-            let mut drawn = Interactive::draw(random, &places, self.cells, owner, next_value);
-            if one_shot.is_some() {
-                drawn.skip_reads();
-            }
-            caller.transaction = Some(drawn);
+            let (starts, value_bytes) = (self.starts.clone(), self.value_bytes);
+            let cells = (&places[..], Cells { starts, count: self.cells, value_bytes });
+            let is_blind = one_shot.is_some();
+            caller.transaction =
+                Some(Interactive::draw(random, cells, is_blind, owner, next_value));
         }
         caller.current = Some(Current {
             task,
@@ -367,9 +367,7 @@ impl Clients {
     }
 
     fn value(&self, unique: u64) -> Bytes {
-        let mut bytes = vec![0; self.value_bytes.max(8)];
-        bytes[..8].copy_from_slice(&unique.to_le_bytes());
-        bytes.into()
+        value_of(unique, self.value_bytes)
     }
 
     /// Returns the place that a task reads or writes next.
@@ -403,12 +401,7 @@ impl Clients {
                 commit = commit.compute(self.counter_key(place), Arithmetic::Add(number?));
             }
             Task::Transaction => {
-                let transaction = caller.transaction.as_ref()?;
-                if !transaction.is_committing() {
-                    return None;
-                }
-                let value = |unique| self.value(unique);
-                commit = transaction.commit(&self.starts, value);
+                commit = caller.transaction.as_ref()?.commit()?;
                 if let Some(one_shot) = &current.one_shot {
                     commit = self.one_shot_commit(one_shot, commit);
                 }
@@ -481,8 +474,7 @@ impl Clients {
                 Call::Get { key: self.counter_key(place), mode: ReadMode::Latest }
             }
             (None, Task::Transaction) => {
-                let transaction = caller.transaction.as_ref().expect("it is the operation");
-                transaction.call(&self.starts).expect("a step that is no commit")
+                caller.transaction.as_ref().expect("it is the operation").call()
             }
             (None, Task::Cells { cell: Some(cell), .. }) => {
                 Call::Get { key: cell_key(start, cell), mode: ReadMode::Latest }

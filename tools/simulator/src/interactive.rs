@@ -1,14 +1,22 @@
-//! Transactions that clients execute step by step, on a few cells of one range or of several.
+//! Transactions on a few cells of one range or of several, which production's `Transaction` runs.
 //!
 //! A cell is numbered over all ranges: see [`cell_at`].
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use palisade_client::routing::{Call, Locks, ReadMode, ScanSpan};
-use palisade_wire::{Basis, Commit, LockGrant, Outcome, Page, RangeId, TxnId};
+use palisade_client::{
+    BlockingTransaction, ClientError, Rejection,
+    routing::{Call, Locks, ReadMode},
+};
+use palisade_clock::Timestamp;
+use palisade_wire::{Basis, Commit, LockGrant, Outcome, RangeId, TxnId};
 
-use crate::invariants::Seen;
+use crate::{
+    invariants::Seen,
+    pages::covers,
+    replay::{CallResult, next_call},
+};
 
 /// Numbers of cells for each range. More than a range has, so that a scan can end after the last.
 const MAX_CELLS: usize = 8;
@@ -26,8 +34,6 @@ pub(crate) fn place_of_cell(cell: usize) -> usize {
 /// One try of a transaction.
 #[derive(Debug)]
 pub(crate) struct Interactive {
-    /// The locks that it holds.
-    pub(crate) locks: Locks,
     /// What it has read so far.
     pub(crate) seen: Vec<Seen>,
     /// The same reads, by the range that has locked them.
@@ -37,31 +43,49 @@ pub(crate) struct Interactive {
     /// The cells that it deletes as a span, from the first up to but not including the second.
     /// `writes` has them too.
     deleted_span: Option<(usize, usize)>,
-    /// The remaining steps, in reverse order.
-    steps: Vec<Step>,
-    /// All steps, in reverse order, for the next try.
-    plan: Vec<Step>,
+    reads: Vec<Read>,
+    rolls_back: bool,
+    cells: Cells,
+    /// Replaces the random owner that the client has drawn.
+    owner: TxnId,
+    /// The age of the first try.
+    start_ts: Option<Timestamp>,
+    /// The results of its calls so far.
+    results: Vec<CallResult>,
+    /// `None` once it has ended.
+    next: Option<Call>,
 }
 
-#[derive(Clone, Debug)]
-enum Step {
-    Get {
-        cell: usize,
-        exclusive: bool,
-        /// False if it is refused while others have locked the cell.
-        waits: bool,
-    },
+/// The keys and the values of the cells.
+#[derive(Debug)]
+pub(crate) struct Cells {
+    /// The first keys of all ranges.
+    pub(crate) starts: Vec<Vec<u8>>,
+    /// The number of cells in each.
+    pub(crate) count: usize,
+    pub(crate) value_bytes: usize,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Read {
+    Get(usize),
+    GetForUpdate(usize),
+    /// It is refused while others have locked the cell.
+    TryGetForUpdate(usize),
     /// Reads the cells of one range from `from` on, up to but not including `to`.
     Scan {
         from: usize,
         to: usize,
         backward: bool,
         exclusive: bool,
-        /// Where the last page has ended, if it had no cell.
-        edge: Option<Bytes>,
     },
-    Commit,
-    Rollback,
+}
+
+/// Returns the value that holds a unique number.
+pub(crate) fn value_of(unique: u64, value_bytes: usize) -> Bytes {
+    let mut bytes = vec![0; value_bytes.max(8)];
+    bytes[..8].copy_from_slice(&unique.to_le_bytes());
+    bytes.into()
 }
 
 /// Returns the key of a cell, or the one after the last cell of a range. `starts` are the first
@@ -97,76 +121,158 @@ pub(crate) fn add_grant(locks: &mut Locks, grant: LockGrant) {
     }
 }
 
+impl Read {
+    fn draw(random: &mut fastrand::Rng, place: usize, cells: usize) -> Self {
+        let cell = random.usize(0..cells);
+        let from = cell_at(place, cell);
+        match random.u8(0..9) {
+            0..3 => {
+                let to = cell_at(place, random.usize(cell..cells) + 1);
+                Self::Scan { from, to, backward: random.bool(), exclusive: random.u8(0..3) == 0 }
+            }
+            3..6 => Self::Get(from),
+            6..8 => Self::GetForUpdate(from),
+            _ => Self::TryGetForUpdate(from),
+        }
+    }
+
+    /// Returns the values that the transaction reads.
+    fn run(self, tx: &mut BlockingTransaction, cells: &Cells) -> Result<Vec<Bytes>, ClientError> {
+        let key = |cell| key_of(&cells.starts, cell);
+        let value = match self {
+            Self::Get(cell) => tx.get(key(cell))?,
+            Self::GetForUpdate(cell) => tx.get_for_update(key(cell))?,
+            Self::TryGetForUpdate(cell) => match tx.try_get_for_update(key(cell)) {
+                Err(ClientError::Rejected(Rejection::LockHeld)) => None,
+                read => read?,
+            },
+            Self::Scan { from, to, backward, exclusive } => {
+                let scan = tx.scan(key(from)..key(to));
+                let scan = if backward { scan.backward() } else { scan };
+                let rows = if exclusive { scan.for_update() } else { scan }.all()?;
+                return Ok(rows.into_iter().map(|(_, value)| value).collect());
+            }
+        };
+        Ok(value.into_iter().collect())
+    }
+}
+
 impl Interactive {
     /// Draws a plan: some reads, then a commit of some writes or a rollback; or a blind write.
     pub(crate) fn draw(
         random: &mut fastrand::Rng,
-        places: &[usize],
-        cells: usize,
+        (places, cells): (&[usize], Cells),
+        is_blind: bool,
         owner: TxnId,
         next_value: &mut u64,
     ) -> Self {
-        let mut plan = vec![if random.u8(0..12) == 0 { Step::Rollback } else { Step::Commit }];
-        for _ in 0..random.usize(0..4) {
-            let exclusive = random.u8(0..3) == 0;
-            let place = *random.choice(places).expect("it reads somewhere");
-            let cell = random.usize(0..cells);
-            let from = cell_at(place, cell);
-            plan.push(if random.u8(0..3) == 0 {
-                let to = cell_at(place, random.usize(cell..cells) + 1);
-                Step::Scan { from, to, backward: random.bool(), exclusive, edge: None }
-            } else {
-                Step::Get { cell: from, exclusive, waits: random.u8(0..4) > 0 }
-            });
-        }
-        let (locks, by_range) = (no_locks(owner), BTreeMap::new());
-        let (seen, steps) = (Vec::new(), plan.clone());
-        let (writes, deleted_span) = (Vec::new(), None);
-        let mut drawn = Self { locks, seen, by_range, writes, deleted_span, steps, plan };
-        let blind = drawn.steps.len() == 1;
+        let reads: Vec<_> = (0..if is_blind { 0 } else { random.usize(0..4) })
+            .map(|_| {
+                let place = *random.choice(places).expect("it reads somewhere");
+                Read::draw(random, place, cells.count)
+            })
+            .collect();
+        let mut writes = Vec::new();
         for place in places {
-            for cell in 0..cells {
-                if random.u8(0..3) == 0 || (blind && cell == 0) {
+            for cell in 0..cells.count {
+                if random.u8(0..3) == 0 || (reads.is_empty() && cell == 0) {
                     *next_value += 1;
                     let value = (random.u8(0..5) > 0).then_some(*next_value);
-                    drawn.writes.push((cell_at(*place, cell), value));
+                    writes.push((cell_at(*place, cell), value));
                 }
             }
         }
-        if random.u8(0..6) == 0 {
+        let deleted_span = (random.u8(0..6) == 0).then(|| {
             let place = *random.choice(places).expect("it writes somewhere");
-            let from = random.usize(0..cells);
-            let to = random.usize(from..cells) + 1;
-            let (from, to) = (cell_at(place, from), cell_at(place, to));
-            drawn.deleted_span = Some((from, to));
-            let is_written = |cell: &usize| drawn.writes.iter().any(|(other, _)| other == cell);
-            let others: Vec<_> = (from..to).filter(|cell| !is_written(cell)).collect();
-            drawn.writes.extend(others.into_iter().map(|cell| (cell, None)));
+            let from = random.usize(0..cells.count);
+            (cell_at(place, from), cell_at(place, random.usize(from..cells.count) + 1))
+        });
+        for cell in deleted_span.into_iter().flat_map(|(from, to)| from..to) {
+            if writes.iter().all(|(written, _)| *written != cell) {
+                writes.push((cell, None));
+            }
         }
-        if blind {
-            drawn.skip_reads();
-        }
+        let rolls_back = !reads.is_empty() && random.u8(0..12) == 0;
+        let (seen, by_range, start_ts, results, next) = Default::default();
+        let mut drawn = Self {
+            seen,
+            by_range,
+            writes,
+            deleted_span,
+            reads,
+            rolls_back,
+            cells,
+            owner,
+            start_ts,
+            results,
+            next,
+        };
+        drawn.advance();
         drawn
     }
 
-    /// Makes the commit its only step.
-    pub(crate) fn skip_reads(&mut self) {
-        self.plan = vec![Step::Commit];
-        self.steps.clone_from(&self.plan);
+    /// Runs the body of the transaction.
+    fn run(&self, mut tx: BlockingTransaction) -> Result<(), ClientError> {
+        let value = |unique| value_of(unique, self.cells.value_bytes);
+        let mut returned = Vec::new();
+        for read in &self.reads {
+            returned.extend(read.run(&mut tx, &self.cells)?);
+        }
+        let sent = self.seen.iter().filter_map(|seen| seen.value).map(value);
+        assert!(sent.eq(returned.iter().cloned()), "{returned:?} are not {:?}", self.seen);
+        if self.rolls_back {
+            tx.rollback();
+            return Ok(());
+        }
+        let key = |cell| key_of(&self.cells.starts, cell);
+        let (from, to) = self.deleted_span.unwrap_or_default();
+        if from < to {
+            tx.clear_span(key(from)..key(to))?;
+        }
+        for &(cell, written) in &self.writes {
+            match written {
+                Some(unique) => tx.put(key(cell), value(unique))?,
+                None if (from..to).contains(&cell) => {}
+                None => tx.delete(key(cell))?,
+            }
+        }
+        tx.commit().map(drop)
     }
 
-    /// Resets the transaction for another try after an abort: it keeps its age, and gets a new
-    /// owner and new values.
-    pub(crate) fn again(&mut self, owner: TxnId, next_value: &mut u64) {
-        self.locks.owner = owner;
-        self.locks.tokens.clear();
-        self.seen.clear();
-        self.by_range.clear();
-        self.steps.clone_from(&self.plan);
+    /// Finds the next call.
+    fn advance(&mut self) {
+        self.next = next_call(&self.results, |tx| self.run(tx));
+        if let Some(Call::Scan { span, .. }) = &mut self.next {
+            span.max_rows = 2;
+        }
+        if let Some(
+            Call::Get { mode: ReadMode::Locked(locks), .. }
+            | Call::Scan { mode: ReadMode::Locked(locks), .. }
+            | Call::Commit { locks: Some(locks), .. }
+            | Call::Rollback(locks),
+        ) = &mut self.next
+        {
+            (locks.owner, locks.start_ts) = (self.owner, locks.start_ts.or(self.start_ts));
+        }
+    }
+
+    /// Ends a try that was aborted, and begins another one: it keeps its age, and gets a new owner
+    /// and new values. Returns the locks that the transaction releases.
+    pub(crate) fn again(&mut self, owner: TxnId, next_value: &mut u64) -> Option<Locks> {
+        self.results.push(Err(ClientError::Aborted));
+        self.advance();
+        let released = match self.next.take() {
+            Some(Call::Rollback(locks)) => Some(locks),
+            _ => None,
+        };
+        (self.owner, self.seen, self.by_range, self.results) =
+            (owner, Vec::new(), BTreeMap::new(), Vec::new());
         for value in self.writes.iter_mut().filter_map(|(_, value)| value.as_mut()) {
             *next_value += 1;
             *value = *next_value;
         }
+        self.advance();
+        released
     }
 
     /// Returns what it has read so far, by range. It checks only with its commit that it still
@@ -175,149 +281,86 @@ impl Interactive {
         self.by_range.values().cloned().collect()
     }
 
-    /// Returns true if the next step is the commit.
-    pub(crate) fn is_committing(&self) -> bool {
-        matches!(self.steps.last(), Some(Step::Commit))
-    }
-
-    /// Returns the locks that the commit relies on: `None` for a blind write. Half of the
+    /// Returns the locks that the commit relies on: `None` for a blind write. A third of the
     /// transactions claim to have locked all that they write. If that is not true, their parts wait
     /// for locks in any order.
     pub(crate) fn held(&self) -> Option<Locks> {
-        let exclusive = self.locks.owner.sequence.is_multiple_of(2);
-        (!self.locks.tokens.is_empty()).then(|| Locks { exclusive, ..self.locks.clone() })
+        let Some(Call::Commit { locks: Some(locks), .. }) = &self.next else { return None };
+        let exclusive = locks.exclusive || self.owner.sequence.is_multiple_of(3);
+        Some(Locks { exclusive, ..locks.clone() })
     }
 
-    /// Returns the writes of the commit.
-    pub(crate) fn commit(&self, starts: &[Vec<u8>], value: impl Fn(u64) -> Bytes) -> Commit {
-        let mut commit = Commit::new();
-        if let Some((from, to)) = self.deleted_span {
-            commit = commit.delete_span(key_of(starts, from)..key_of(starts, to));
-        }
-        let is_deleted =
-            |cell| self.deleted_span.is_some_and(|(from, to)| from <= cell && cell < to);
-        self.writes.iter().fold(commit, |commit, (cell, written)| {
-            let key = key_of(starts, *cell);
-            match written {
-                Some(unique) => commit.put(key, value(*unique)),
-                None if is_deleted(*cell) => commit,
-                None => commit.delete(key),
-            }
-        })
+    /// Returns the writes of the commit, if that is the next call.
+    pub(crate) fn commit(&self) -> Option<Commit> {
+        let Some(Call::Commit { commit, .. }) = &self.next else { return None };
+        Some(commit.clone())
     }
 
-    /// Returns the call of the next step, or `None` if that is the commit.
-    pub(crate) fn call(&self, starts: &[Vec<u8>]) -> Option<Call> {
-        let mode =
-            |exclusive, waits| ReadMode::Locked(Locks { exclusive, waits, ..self.locks.clone() });
-        Some(match self.steps.last()? {
-            Step::Get { cell, exclusive, waits } => {
-                Call::Get { key: key_of(starts, *cell), mode: mode(*exclusive, *waits) }
-            }
-            Step::Scan { from, to, backward, exclusive, edge } => {
-                let (mut begin, mut end) = (key_of(starts, *from), key_of(starts, *to));
-                if let Some(edge) = edge {
-                    *(if *backward { &mut end } else { &mut begin }) = edge.clone();
-                }
-                let span = ScanSpan {
-                    begin,
-                    end: Some(end),
-                    backward: *backward,
-                    max_rows: 2,
-                    after_ts: None,
-                };
-                Call::Scan { span, mode: mode(*exclusive, true) }
-            }
-            Step::Rollback => Call::Rollback(self.locks.clone()),
-            Step::Commit => return None,
-        })
+    /// Returns the next call.
+    pub(crate) fn call(&self) -> Call {
+        self.next.clone().expect("it has not ended")
     }
 
-    fn saw(&mut self, grant: &LockGrant, seen: Seen) {
-        self.seen.push(seen);
-        self.by_range.entry(grant.token.range).or_default().push(seen);
-    }
-
-    /// Leaves out the next step, a read that was refused because others have locked the cell.
-    /// Returns true if nothing is left to commit.
+    /// Takes in that a read was refused because others have locked the cell. Returns true if the
+    /// transaction has ended.
     pub(crate) fn refused(&mut self) -> bool {
-        let step = self.steps.pop();
-        assert!(matches!(step, Some(Step::Get { waits: false, .. })), "{step:?} was refused");
-        self.is_committing() && self.locks.tokens.is_empty() && self.writes.is_empty()
+        self.results.push(Err(ClientError::Rejected(Rejection::LockHeld)));
+        self.advance();
+        self.next.is_none()
     }
 
-    /// Takes in the answer to the next step. Returns true if the transaction is complete.
+    /// Takes in the answer to the next call. Returns true if the transaction is complete.
     pub(crate) fn answered(
         &mut self,
         outcome: &Outcome,
-        starts: &[Vec<u8>],
         unique: impl Fn(&Bytes) -> u64,
     ) -> Result<bool, String> {
-        let step = self.steps.pop();
-        match (step, outcome) {
+        let Cells { starts, count, .. } = &self.cells;
+        let cells = (0..starts.len()).flat_map(|at| (0..*count).map(move |it| cell_at(at, it)));
+        let keys = cells.map(|cell| (cell, key_of(starts, cell)));
+        let (grant, seen): (_, Vec<_>) = match (&self.next, outcome) {
             (
-                Some(Step::Get { cell, .. }),
+                Some(Call::Get { key, .. }),
                 Outcome::Value { basis: Basis::Locked(grant), version_ts, value },
             ) => {
-                add_grant(&mut self.locks, *grant);
                 let value = value.as_ref().map(unique);
-                self.saw(grant, Seen { cell, ts: *version_ts, value });
+                let read = keys.filter(|(_, own)| own == key);
+                (grant, read.map(|(cell, _)| Seen { cell, ts: *version_ts, value }).collect())
             }
             (
-                Some(Step::Scan { from, to, backward, exclusive, edge }),
+                Some(Call::Scan { span, .. }),
                 Outcome::Page { basis: Basis::Locked(grant), page },
             ) => {
-                add_grant(&mut self.locks, *grant);
-                let Page { as_of_ts, rows, resume, .. } = &**page;
-                let all = (from, to);
-                let (mut from, mut to) = all;
-                if let Some(resume) = resume {
-                    let inside = |cell: &usize| key_of(starts, *cell) < *resume;
-                    let at = (from..to).filter(inside).count() + from;
-                    (from, to) = if backward { (at, to) } else { (from, at) };
-                    if from == to {
-                        if edge.as_ref() == Some(resume) || !rows.is_empty() {
-                            return Err(format!("a page of cells {all:?} is empty: {page:?}"));
-                        }
-                        let ((from, to), edge) = (all, Some(resume.clone()));
-                        self.steps.push(Step::Scan { from, to, backward, exclusive, edge });
-                        return Ok(false);
-                    }
-                    let (from, to) = if backward { (all.0, at) } else { (at, all.1) };
-                    if from < to {
-                        let edge = None;
-                        self.steps.push(Step::Scan { from, to, backward, exclusive, edge });
-                    }
+                let is_covered = |key: &Bytes| {
+                    span.begin <= key
+                        && Some(key) < span.end.as_ref()
+                        && covers(page, key, span.backward)
+                };
+                let mut covered: Vec<_> = keys.filter(|(_, key)| is_covered(key)).collect();
+                if span.backward {
+                    covered.reverse();
                 }
-                let mut rows = rows.iter();
-                let mut cells: Vec<_> = (from..to).collect();
-                if backward {
-                    cells.reverse();
+                let mut rows = page.rows.iter().peekable();
+                let seen = covered.into_iter().map(|(cell, key)| {
+                    let row = rows.next_if(|row| row.key == key);
+                    let ts = row.map_or(page.as_of_ts, |row| row.version_ts);
+                    Seen { cell, ts, value: row.map(|row| unique(&row.value)) }
+                });
+                let seen = seen.collect();
+                if let Some(row) = rows.next() {
+                    return Err(format!("{row:?} is no cell of {span:?}, or out of order"));
                 }
-                let mut next = rows.next();
-                for cell in cells {
-                    let found = next.filter(|row| row.key == key_of(starts, cell));
-                    let (ts, value) = match found {
-                        Some(row) => (row.version_ts, Some(unique(&row.value))),
-                        None => (*as_of_ts, None),
-                    };
-                    self.saw(grant, Seen { cell, ts, value });
-                    if found.is_some() {
-                        next = rows.next();
-                    }
-                }
-                if let Some(row) = next {
-                    return Err(format!("{row:?} is no cell of {all:?}, or out of order"));
-                }
+                (grant, seen)
             }
-            (Some(Step::Rollback), Outcome::RolledBack) => return Ok(true),
-            (Some(Step::Commit), Outcome::Committed { .. }) => {
-                // The caller keeps the commit, to send it again later without effect.
-                self.steps.push(Step::Commit);
-                return Ok(true);
-            }
-            (step, outcome) => return Err(format!("{outcome:?} answers {step:?}")),
-        }
-        Ok(false)
+            (Some(Call::Rollback(_)), Outcome::RolledBack)
+            | (Some(Call::Commit { .. }), Outcome::Committed { .. }) => return Ok(true),
+            (call, outcome) => return Err(format!("{outcome:?} answers {call:?}")),
+        };
+        self.start_ts = Some(grant.start_ts);
+        self.by_range.entry(grant.token.range).or_default().extend(&seen);
+        self.seen.extend(seen);
+        self.results.push(Ok(outcome.clone()));
+        self.advance();
+        Ok(self.next.is_none())
     }
 }

@@ -43,6 +43,7 @@ mod plan_counts;
 #[cfg(feature = "planted-faults")]
 mod planted;
 mod progress;
+mod replay;
 mod resizer;
 mod run;
 mod script;

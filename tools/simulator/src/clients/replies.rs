@@ -209,7 +209,7 @@ impl Clients {
         let caller = &mut self.callers[at];
         let transaction = caller.transaction.as_mut().expect("its step was answered");
         let invariant = &mut self.transactions;
-        let done = transaction.answered(outcome, &self.starts, unique)?;
+        let done = transaction.answered(outcome, unique)?;
         if let Outcome::Committed { commit_ts, .. } = outcome {
             invariant.committed(*commit_ts, &transaction.seen, &transaction.writes)?;
         } else {
@@ -275,11 +275,8 @@ impl Clients {
         if current.is_committing {
             self.transactions.aborted(&transaction.writes)?;
         }
-        if transaction.locks.tokens.len() > 1 {
-            // Some ranges may still hold their locks.
-            self.released.push((caller.client, transaction.locks.clone()));
-        }
-        transaction.again(owner, &mut self.next_value);
+        let released = transaction.again(owner, &mut self.next_value);
+        self.released.extend(released.map(|locks| (caller.client, locks)));
         current.is_committing = false;
         current.try_us = now_us;
         current.known_ts = self.timestamps.known_ts();

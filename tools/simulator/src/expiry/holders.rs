@@ -9,7 +9,10 @@ use super::{
     stage::Stage,
     writer::{APPLICATION, commit_call, while_live},
 };
-use crate::invariants::{Expiries, Holding};
+use crate::{
+    FaultKind,
+    invariants::{Expiries, Holding},
+};
 
 /// Leases that are held at once. The first is held for the whole run.
 const HOLDERS: usize = 3;
@@ -46,7 +49,9 @@ impl Holders {
     pub(super) fn act(&mut self, stage: &mut Stage<'_>, may_grant: bool, model: &mut Expiries) {
         let now_us = stage.now_us;
         if may_grant && self.held.len() < HOLDERS {
-            let ttl = Duration::from_millis(1_000 * self.random.u64(1..=2));
+            // A client needs up to a second to leave a paused node.
+            let least_s = if stage.parameters.faults.contains(&FaultKind::Pause) { 2 } else { 1 };
+            let ttl = Duration::from_secs(self.random.u64(1..=2).max(least_s));
             let lease = LeaseId::new([(); 12].map(|()| self.random.u8(..)), ttl);
             let lease = lease.expect("the time to live is valid");
             let held_us =

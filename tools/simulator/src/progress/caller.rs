@@ -1,9 +1,12 @@
 //! The router of production as a client whose connections break only when their node ends.
 
-use std::{collections::BTreeMap, mem};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    mem,
+};
 
 use palisade_client::{
-    ClientError,
+    ClientError, Rejection,
     routing::{Call, CallId, FIRST_WINDOW, Router, RouterConfig, RouterEffect, RouterInput},
 };
 use palisade_control::{NodeAddress, Topology};
@@ -21,7 +24,10 @@ pub(super) struct Caller {
     open: BTreeMap<PeerAddress, u32>,
     /// The receiver and the id of each request without an answer.
     in_flight: BTreeMap<ConnectionId, (PeerAddress, u64)>,
-    commits: Vec<Commit>,
+    /// Each with its time limit.
+    commits: Vec<(Commit, u64)>,
+    /// The calls that were started a second time.
+    expired: BTreeSet<CallId>,
     ended: Vec<(Commit, Result<Outcome, ClientError>)>,
 }
 
@@ -43,14 +49,20 @@ impl Caller {
             fresh_session: Box::new(|| None),
         });
         let (open, in_flight) = (BTreeMap::new(), BTreeMap::new());
-        let mut caller = Self { router, open, in_flight, commits: Vec::new(), ended: Vec::new() };
+        let (commits, expired, ended) = Default::default();
+        let mut caller = Self { router, open, in_flight, commits, expired, ended };
         caller.follow_nodes(world);
         caller
     }
 
     pub(super) fn start(&mut self, world: &mut World, commit: Commit, timeout_us: u64) {
         let id = CallId(self.commits.len() as u64);
-        self.commits.push(commit.clone());
+        self.commits.push((commit, timeout_us));
+        self.send(world, id);
+    }
+
+    fn send(&mut self, world: &mut World, id: CallId) {
+        let (commit, timeout_us) = self.commits[id.0 as usize].clone();
         let call = Call::Commit { commit, locks: None, protocol: CommitProtocol::Parallel };
         let deadline_us = world.now_us + timeout_us;
         self.input(
@@ -115,8 +127,13 @@ impl Caller {
                 }
                 RouterEffect::Connect(_) => {}
                 RouterEffect::Reconnect(at) => self.close(world, at),
+                // A cold start may continue at wall clocks that are hours ahead.
+                RouterEffect::Complete {
+                    id,
+                    result: Err(ClientError::Rejected(Rejection::Expired)),
+                } if self.expired.insert(id) => self.send(world, id),
                 RouterEffect::Complete { id, result } => {
-                    self.ended.push((self.commits[id.0 as usize].clone(), result));
+                    self.ended.push((self.commits[id.0 as usize].0.clone(), result));
                 }
             }
         }

@@ -42,6 +42,9 @@ pub(crate) fn check(world: &mut World) -> Result<(), Violation> {
         if world.parameters.keeps_time && random.u8(0..3) == 0 {
             // No order of timestamps holds from here on, and the clients have stopped.
             world.lose_time(random.usize(0..nodes.into()), random.u64(1_000..50_000));
+            let has_time = |world: &World, node| world.reading(node).state.problem.is_none();
+            // The caller learns the time when it connects.
+            world.wait_for(limit_us, |world| (0..nodes.into()).any(|node| has_time(world, node)));
         }
         world.serve_during_partition(&Links::draw(nodes, &mut random), limit_us).map(drop)
     }
