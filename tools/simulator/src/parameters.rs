@@ -245,6 +245,8 @@ pub struct Parameters {
     /// A paused machine is stopped together with its clocks, which Palisade does not promise to
     /// survive.
     pub suspends: bool,
+    /// True if the run ends with a lasting fault, during which calls must end.
+    pub checks_progress: bool,
     /// A rule that the production code breaks on purpose.
     pub planted: Planted<TestFault>,
     /// A rule that the clients' routers break on purpose.
@@ -457,6 +459,7 @@ impl Parameters {
             history_us: draw_history(seed),
             slow_tables: false,
             suspends: false,
+            checks_progress: true,
             planted: Planted::default(),
             router_fault: Planted::default(),
             expires: false,

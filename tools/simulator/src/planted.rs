@@ -48,6 +48,8 @@ impl PlantedFault {
         parameters.first_version = ClusterVersion::NEWEST;
         parameters.restores_copy = false;
         (self.plant)(&mut parameters);
+        // A violation of progress would prove nothing about the other checks.
+        parameters.checks_progress = false;
         simulate(&parameters, Trace::Off).err()
     }
 
@@ -211,14 +213,19 @@ const fn fault(
 /// All faults that the checks must catch.
 pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("count-learners", "", 20, |p| protocol(p, ProtocolFault::CountLearners)),
-    fault("unsynced-vote", "", 244, |p| protocol(p, ProtocolFault::UnsyncedVote)),
+    // A voter must crash between its vote and its sync, and return within the same term.
+    fault("unsynced-vote", "", 0, |p| {
+        let faults = [FaultKind::Crash, FaultKind::Silence, FaultKind::OneWay];
+        focused(p, TestFault::Protocol(ProtocolFault::UnsyncedVote), Some(Mode::Raft), &faults);
+        (p.sync_us, p.fault_interval_us, p.fault_length_us) = (100_000, 200_000, 50_000);
+    }),
     fault("unsynced-confirmation", "", 0, |p| protocol(p, ProtocolFault::UnsyncedConfirmation)),
     fault("commit-by-counting", "", 1, |p| protocol(p, ProtocolFault::CommitByCounting)),
     fault("endless-lease", "", 2, |p| protocol(p, ProtocolFault::EndlessLease)),
     fault("break-promises", "", 2, |p| protocol(p, ProtocolFault::BreakPromises)),
-    fault("early-reads", "", 48, |p| protocol(p, ProtocolFault::EarlyReads)),
+    fault("early-reads", "", 26, |p| protocol(p, ProtocolFault::EarlyReads)),
     // Only groups that grow or shrink replace several voters at once.
-    fault("no-joint-consensus", "", 25, |p| {
+    fault("no-joint-consensus", "", 10, |p| {
         protocol(p, ProtocolFault::NoJointConsensus);
         p.nodes = 5;
         p.only = Some(Mode::Raft);
@@ -230,8 +237,8 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("hasty-epoch", "", 3, |p| removals(p, ProtocolFault::HastyEpoch)),
     fault("any-epoch", "", 3, |p| removals(p, ProtocolFault::AnyEpoch)),
     fault("endless-lease-of-chain", "", 2, |p| removals(p, ProtocolFault::EndlessLease)),
-    fault("unfed-tail", "", 15, |p| removals(p, ProtocolFault::UnfedTail)),
-    fault("hasty-tail", "", 2, |p| removals(p, ProtocolFault::HastyTail)),
+    fault("unfed-tail", "", 26, |p| removals(p, ProtocolFault::UnfedTail)),
+    fault("hasty-tail", "", 4, |p| removals(p, ProtocolFault::HastyTail)),
     // A leader with a longer timing outlasts a silence in which its followers begin pre-votes. Lost
     // heartbeats let one of them renew its promise before the other.
     fault("stand-unlooked", LEASES, 1, |p| {
@@ -262,15 +269,15 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         p.snapshot_percent = 0;
     }),
     // Half of the wait would be enough only if clocks were right to within half of their bound.
-    fault("half-commit-wait", ORDER, 1, |p| {
+    fault("half-commit-wait", ORDER, 21, |p| {
         plant(p, TestFault::HalfCommitWait);
         p.snapshot_percent = 0;
     }),
-    fault("ignore-conditions", "commits of several keys", 5, |p| {
+    fault("ignore-conditions", "commits of several keys", 7, |p| {
         plant(p, TestFault::IgnoreConditions);
     }),
     fault("ignore-locks", TRANSACTIONS, 1, |p| plant(p, TestFault::IgnoreLocks)),
-    fault("unlocked-spans", TRANSACTIONS, 7, |p| plant(p, TestFault::UnlockedSpans)),
+    fault("unlocked-spans", TRANSACTIONS, 4, |p| plant(p, TestFault::UnlockedSpans)),
     fault("trust-lost-locks", TRANSACTIONS, 1, |p| plant(p, TestFault::TrustLostLocks)),
     fault("early-locked-reads", TRANSACTIONS, 2, |p| plant(p, TestFault::EarlyLockedReads)),
     fault("hasty-snapshots", TRANSACTIONS, 5, |p| plant(p, TestFault::HastySnapshots)),
@@ -279,16 +286,16 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("ignore-prepared", TRANSACTIONS, 5, |p| plant(p, TestFault::IgnorePrepared)),
     fault("guess-aborts", TRANSACTIONS, 2, |p| plant(p, TestFault::GuessAborts)),
     // A coordinator crashes after it has acknowledged a commit, before its decision is durable.
-    fault("abort-prepared", TRANSACTIONS, 3, |p| {
+    fault("abort-prepared", TRANSACTIONS, 12, |p| {
         focused(p, TestFault::AbortPrepared, Some(Mode::Raft), &[FaultKind::Crash]);
         (p.ranges_per_mode, p.sync_us) = (2, 5_000);
         (p.transaction_percent, p.callers, p.think_us) = (90, 8, 2_000);
     }),
-    fault("eager-votes", TRANSACTIONS, 63, |p| plant(p, TestFault::EagerVotes)),
+    fault("eager-votes", TRANSACTIONS, 16, |p| plant(p, TestFault::EagerVotes)),
     fault("skip-participant", "", 2, |p| plant(p, TestFault::SkipParticipant)),
-    fault("forget-decisions", "", 28, |p| plant(p, TestFault::ForgetDecisions)),
+    fault("forget-decisions", "", 40, |p| plant(p, TestFault::ForgetDecisions)),
     // A chain with a prepared part changes its epoch while another part is delayed.
-    fault("forget-read-locks", "", 5, |p| {
+    fault("forget-read-locks", "", 7, |p| {
         let faults = [FaultKind::OneWay, FaultKind::CutClients];
         focused(p, TestFault::ForgetReadLocks, Some(Mode::Chain), &faults);
         (p.nodes, p.ranges_per_mode, p.delay_us) = (5, 3, 10_000);
@@ -306,58 +313,58 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("decide-alone", "", 0, |p| commits(p, TestFault::DecideAlone, 0)),
     fault("unlocked-last-part", "", 0, |p| commits(p, TestFault::UnlockedLastPart, 0)),
     fault("unchecked-last-part", "", 0, |p| commits(p, TestFault::UncheckedLastPart, 0)),
-    fault("forget-condition-locks", TRANSACTIONS, 36, |p| {
+    fault("forget-condition-locks", TRANSACTIONS, 34, |p| {
         commits(p, TestFault::ForgetConditionLocks, 0);
     }),
     fault("unlocked-stages", "", 0, |p| commits(p, TestFault::UnlockedStages, 70)),
     fault("forget-staged-locks", "", 1, |p| commits(p, TestFault::ForgetStagedLocks, 70)),
     fault("release-before-install", "", 0, |p| commits(p, TestFault::ReleaseBeforeInstall, 70)),
     fault("read-half-installed", TRANSACTIONS, 0, |p| commits(p, TestFault::ReadHalfInstalled, 70)),
-    fault("abandon-installs", "", 0, |p| commits(p, TestFault::AbandonInstalls, 70)),
+    fault("abandon-installs", "", 3, |p| commits(p, TestFault::AbandonInstalls, 70)),
     fault("release-prepared", "", 5, |p| plant(p, TestFault::ReleasePrepared)),
     fault("floors-without-clock", "", 2, |p| plant(p, TestFault::FloorsWithoutClock)),
     fault("low-decisions", "", 2, |p| plant(p, TestFault::LowDecisions)),
-    fault("answer-floor", "", 1, |p| plant(p, TestFault::AnswerFloor)),
+    fault("answer-floor", "", 0, |p| plant(p, TestFault::AnswerFloor)),
     fault("ignore-pending-writes-raft", "", 2, |p| {
         plant(p, TestFault::IgnorePendingWrites);
         p.only = Some(Mode::Raft);
     }),
-    fault("ignore-pending-writes-chain", "", 5, |p| {
+    fault("ignore-pending-writes-chain", "", 0, |p| {
         plant(p, TestFault::IgnorePendingWrites);
         p.only = Some(Mode::Chain);
     }),
     fault("early-immediate-reads", "", 0, |p| plant(p, TestFault::EarlyImmediateReads)),
-    fault("ignore-dirty-keys", "", 164, |p| {
+    fault("ignore-dirty-keys", "", 7, |p| {
         plant(p, TestFault::IgnoreDirtyKeys);
         p.only = Some(Mode::Chain);
     }),
     // All nodes replay the changes of the range map, so no peer sends the latest one first.
-    fault("revive-replicas", "", 1, |p| {
+    fault("revive-replicas", "", 2, |p| {
         let faults = [FaultKind::PowerLoss, FaultKind::Operator];
         focused(p, TestFault::ReviveReplicas, Some(Mode::Chain), &faults);
         (p.fault_us, p.fault_interval_us, p.operator_interval_us) = (40_000_000, 400_000, 100_000);
         (p.max_message_bytes, p.delay_us, p.think_us) = (1, 5_000, 200_000);
     }),
-    fault("forget-departures", "", 12, |p| {
+    fault("forget-departures", "", 17, |p| {
         plant(p, TestFault::ForgetDepartures);
         p.only = Some(Mode::Raft);
         p.faults = vec![FaultKind::Pause, FaultKind::Partition, FaultKind::Operator];
         p.operator_interval_us = 300_000;
         p.max_message_bytes = 1;
     }),
-    fault("sealed-reads", "", 2, |p| {
+    fault("sealed-reads", "", 3, |p| {
         switches(p, TestFault::Protocol(ProtocolFault::SealedReads));
     }),
     fault("eager-founders", "", 0, |p| {
         switches(p, TestFault::Protocol(ProtocolFault::EagerFounders));
     }),
-    fault("switch-without-prepared", "", 12, |p| switches(p, TestFault::SwitchWithoutPrepared)),
+    fault("switch-without-prepared", "", 5, |p| switches(p, TestFault::SwitchWithoutPrepared)),
     fault("switch-without-outcomes", "", 2, |p| switches(p, TestFault::SwitchWithoutOutcomes)),
     fault("shadow-misses-write", "", 0, |p| plans(p, TestFault::ShadowMissesWrite, &[])),
     fault("succeed-without-outcomes", "", 4, |p| {
         plans(p, TestFault::SucceedWithoutOutcomes, &[FaultKind::CutClients]);
     }),
-    fault("retire-prepared", "", 3, |p| plans(p, TestFault::RetirePrepared, &[])),
+    fault("retire-prepared", "", 2, |p| plans(p, TestFault::RetirePrepared, &[])),
     fault("unsynced-shadow", "shadows are durable", 0, |p| {
         plans(p, TestFault::UnsyncedShadow, &[FaultKind::SlowDisk]);
     }),
@@ -365,14 +372,14 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         plans(p, TestFault::ReviveRetired, &[FaultKind::Crash]);
     }),
     fault("early-founder", "at most one range", 0, |p| plans(p, TestFault::EarlyFounder, &[])),
-    fault("equal-thresholds", "comes to rest", 39, |p| {
+    fault("equal-thresholds", "comes to rest", 77, |p| {
         *p = Parameters { faults: vec![FaultKind::Pause], ..Parameters::draw_plain_splits(p.seed) };
         plant(p, TestFault::Planner(PlannerFault::EqualThresholds));
     }),
     fault("lower-seal", "successors continue", 0, |p| plans(p, TestFault::LowerSeal, &[])),
     fault("cut-retries-again", "", 0, |p| retries(p, RouterFault::CutRetriesAgain)),
-    fault("settle-inherited", "", 0, |p| retries(p, RouterFault::SettleInherited)),
-    fault("drop-retired-tokens", TRANSACTIONS, 1, |p| {
+    fault("settle-inherited", "", 1, |p| retries(p, RouterFault::SettleInherited)),
+    fault("drop-retired-tokens", TRANSACTIONS, 3, |p| {
         retries(p, RouterFault::DropRetiredTokens);
         p.transaction_percent = 90;
     }),
@@ -395,7 +402,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         tables(p, TestFault::Storage(StorageFault::IgnoreDeletedSpans));
     }),
     fault("forget-changes", "", 2, |p| tables(p, TestFault::Storage(StorageFault::ForgetChanges))),
-    fault("read-tables-early", "", 0, |p| {
+    fault("read-tables-early", "", 1, |p| {
         cold_tables(p, TestFault::Storage(StorageFault::ReadTablesEarly));
     }),
     fault("use-replaced-tables", "", 5, |p| {
@@ -403,7 +410,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         p.slow_tables = true;
     }),
     // Rows are rarely overwritten, and no scrub finds the damage before a read does.
-    fault("trust-damaged-tables", "", 11, |p| {
+    fault("trust-damaged-tables", "", 16, |p| {
         focused(p, TestFault::Storage(StorageFault::TrustDamagedTables), None, &[]);
         cold_tables(p, TestFault::Storage(StorageFault::TrustDamagedTables));
         (p.faults, p.fault_interval_us) =
@@ -411,14 +418,14 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         (p.callers, p.keys, p.value_bytes, p.read_percent) = (4, 300, 300, 90);
         (p.transaction_percent, p.snapshot_percent, p.pair_percent) = (0, 0, 0);
     }),
-    fault("install-older-state", "", 13, |p| damaged_tables(p, TestFault::InstallOlderState)),
+    fault("install-older-state", "", 6, |p| damaged_tables(p, TestFault::InstallOlderState)),
     // Reads go far back, at replicas that restart and receive snapshots.
     fault("forget-open-segment", "", 2, |p| {
         tables(p, TestFault::Storage(StorageFault::ForgetOpenSegment));
         (p.history_us, p.tables.inline_bytes, p.snapshot_percent) = (200_000_000, 1_000, 50);
     }),
     fault("whole-watches", "watches return", 5, |p| plant(p, TestFault::WholeWatches)),
-    fault("watch-no-late-writes", "watches return", 12, |p| {
+    fault("watch-no-late-writes", "watches return", 5, |p| {
         plant(p, TestFault::Storage(StorageFault::WatchNoLateWrites));
     }),
     fault("other-state", "replicas hold the same data", 1, |p| {
@@ -433,13 +440,13 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         plant(p, TestFault::FinalizeEarly);
         (p.nodes, p.first_version) = (3, ClusterVersion::OLDEST);
     }),
-    fault("leases-without-grace", "renewed survives", 17, |p| reaper(p, ReaperFault::NoGrace)),
+    fault("leases-without-grace", "renewed survives", 71, |p| reaper(p, ReaperFault::NoGrace)),
     fault("expire-any-version", "a later write", 0, |p| reaper(p, ReaperFault::NoVersionCondition)),
     fault("expire-early", "before its deadline", 0, |p| reaper(p, ReaperFault::EarlyDeadline)),
     fault("reap-without-scan", "expires in the end", 0, |p| reaper(p, ReaperFault::NoScan)),
     fault("lease-key-by-key", "deleted together", 0, |p| reaper(p, ReaperFault::KeyByKey)),
     fault("run-expired", "", 2, |p| plant(p, TestFault::RunExpired)),
-    fault("forget-forwarded", "", 40, |p| plant(p, TestFault::ForgetForwarded)),
+    fault("forget-forwarded", "", 127, |p| plant(p, TestFault::ForgetForwarded)),
     // Stale responses reach a restarted shard while the commits that it has passed on wait long.
     fault("reuse-forward-ids", "", 3, |p| {
         focused(p, TestFault::ReuseForwardIds, Some(Mode::Raft), &[FaultKind::Crash]);
@@ -450,7 +457,7 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         (p.transaction_percent, p.read_percent) = (0, 20);
     }),
     // Nodes pause often, and clients retry at another replica soon.
-    fault("unconfirmed-aborts", "", 34, |p| {
+    fault("unconfirmed-aborts", "", 12, |p| {
         plant(p, TestFault::UnconfirmedAborts);
         p.nodes = 3;
         p.only = Some(Mode::Raft);

@@ -19,6 +19,9 @@ const NAME: &str = "a call that reaches a majority ends";
 /// The time limit of the calls of a random run, whose machines and networks may be very slow.
 const LIMIT_US: u64 = 30_000_000;
 
+/// The longest time for a unit of a turn's work in a run that is checked.
+const MAX_UNIT_US: u64 = 200;
+
 /// The most ranges in which a check commits.
 const MAX_RANGES: usize = 6;
 
@@ -27,7 +30,10 @@ const MAX_RANGES: usize = 6;
 pub(crate) fn check(world: &mut World) -> Result<(), Violation> {
     let map = world.latest_ranges();
     let is_at_rest = map.ranges().iter().all(|range| range.is_in_place());
-    if world.nodes.iter().any(|node| node.lost || !node.running) || !is_at_rest {
+    let is_whole = world.nodes.iter().all(|node| node.running && !node.lost);
+    // The slowest machines can't keep up with the retries of a lasting partition.
+    let keeps_up = world.parameters.turn_us <= MAX_UNIT_US * u64::from(world.parameters.turn_work);
+    if !world.parameters.checks_progress || !keeps_up || !is_whole || !is_at_rest {
         return Ok(());
     }
     let (mut random, nodes) = (stream(world.parameters.seed, "progress"), world.parameters.nodes);

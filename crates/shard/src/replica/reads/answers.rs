@@ -64,6 +64,7 @@ impl ReadContext<'_> {
         let newest = self.read_rows(read, None, loaded, work);
         if self.member.config.planted.is(TestFault::StaleReads)
             && let (Read::Key(key), Ok(Outcome::Value { version_ts, .. })) = (read, &newest)
+            && *version_ts > Timestamp::ZERO
             && let Ok(earlier) =
                 self.member.applied.engine.get(key, Some(version_ts.previous()), work)
             && earlier.version_ts > Timestamp::ZERO
