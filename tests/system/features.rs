@@ -70,26 +70,22 @@ fn feed(db: &BlockingClient) -> Finish {
     db.create_change_feed("search", Prefix("user/"), ChangeFeedOptions::new()).unwrap();
     db.put("user/42", "Ann").unwrap();
     Box::new(|db, event| {
-        match event {
-            Event::Restore => return assert_eq!(feed_states(db), []),
-            Event::Full => await_lost_feed(db),
-            Event::Reopen | Event::ClockJump => {
-                assert_eq!(feed_states(db), [ChangeFeedState::Active]);
+        if event == Event::Restore {
+            return assert_eq!(feed_states(db), []);
+        }
+        match db.open_change_feed("search").and_then(|mut feed| feed.next_transactions()) {
+            Ok(read) => assert!(read.len() == 1 || event == Event::Full && !read.is_empty()),
+            // A full database drops its history, but may still have the versions in memory.
+            Err(_) => {
+                assert_eq!((event, feed_states(db)), (Event::Full, vec![ChangeFeedState::Lost]));
             }
         }
-        let read = db.open_change_feed("search").and_then(|mut feed| feed.next_transactions());
-        assert_eq!(read.map(|read| read.len()).ok(), (event != Event::Full).then_some(1));
         db.delete_change_feed("search").unwrap();
     })
 }
 
 fn feed_states(db: &BlockingClient) -> Vec<ChangeFeedState> {
     db.change_feeds().unwrap().iter().map(|feed| feed.state).collect()
-}
-
-/// The versions stay in memory for a moment after the history is dropped.
-fn await_lost_feed(db: &BlockingClient) {
-    wait_until(|| feed_states(db) == [ChangeFeedState::Lost]);
 }
 
 fn index(db: &BlockingClient) -> Finish {
@@ -226,25 +222,46 @@ fn features_remove_their_data_from_a_full_directory() {
     empty(&db);
 }
 
-fn check_full_cluster(nodes: u16, mode: ModeConfig) {
+fn start_small_cluster(nodes: u16, mode: ModeConfig) -> (Cluster, BlockingClient) {
     let (limit_bytes, data_limit_bytes) = (128 * MIB, Some(16 * MIB));
     let log = LogConfig { limit_bytes, data_limit_bytes, ..LogConfig::default() };
     let options = ClusterOptions { nodes, mode, shards: 1, ranges_per_mode: 1, log, ..options() };
     let mut cluster = Cluster::start(options).unwrap();
-    let db =
-        BlockingClient::from(run(cluster.wait_until_serving()).unwrap()).with_timeout(HOUR / 30);
-    let prints = |command: &[&str], expected: &str| {
-        let output = run(palisade(&cluster, command));
-        assert!(!output.status.success() && text(&output).contains(expected), "{}", text(&output));
-    };
+    let db = BlockingClient::from(run(cluster.wait_until_serving()).unwrap());
+    (cluster, db.with_timeout(HOUR / 30))
+}
+
+fn fails_with(cluster: &Cluster, command: &[&str], expected: &str) -> bool {
+    let output = run(palisade(cluster, command));
+    !output.status.success() && text(&output).contains(expected)
+}
+
+fn check_full_cluster(nodes: u16, mode: ModeConfig) {
+    let (cluster, db) = start_small_cluster(nodes, mode);
     check(&db, Event::Full, || {
-        fill(&db);
-        await_lost_feed(&db);
-        prints(&["feed", "list"], "search has lost changes");
-        prints(&["status"], "takes no values: its data has reached its limit");
+        // A compaction may make room again.
+        wait_until(|| {
+            fill(&db);
+            fails_with(&cluster, &["status"], "takes no values: its data has reached its limit")
+        });
         db.clone()
     });
     empty(&db);
+}
+
+#[test]
+fn feed_whose_changes_fit_no_file_is_stated_as_lost() {
+    let (mut cluster, db) = start_small_cluster(1, ModeConfig::Raft);
+    db.create_change_feed("search", Prefix("user/"), ChangeFeedOptions::new()).unwrap();
+    for _ in 0..160 {
+        db.put("user/42/photo", vec![7; 1_000_000]).unwrap();
+    }
+    // The versions in memory end with the process.
+    cluster.stop(0).and_then(|_| cluster.start_node(0)).unwrap();
+    assert_eq!(feed_states(&db), [ChangeFeedState::Lost]);
+    assert!(db.open_change_feed("search").and_then(|mut feed| feed.next_transactions()).is_err());
+    assert!(fails_with(&cluster, &["feed", "list"], "search has lost changes"));
+    db.delete_change_feed("search").unwrap();
 }
 
 #[test]
