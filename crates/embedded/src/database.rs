@@ -102,7 +102,8 @@ impl Database {
         }
         let mut database = Self::serve(&recover(directory, storage, retention, shards, client)?)?;
         let own = Client::in_process(database.shards.clone(), client.clone(), Default::default());
-        let reaper = database.reaper.insert(ReaperThread::new(own.map_err(OpenError::Client)?));
+        let reaper = ReaperThread::new(own.map_err(OpenError::Client)?, database.shards.now_ts());
+        let reaper = database.reaper.insert(reaper);
         if directory.is_some() {
             reaper.start_for_stored().map_err(OpenError::Thread)?;
         }

@@ -9,6 +9,7 @@ use std::{
 use crossbeam::channel::{Receiver, RecvTimeoutError, Sender, bounded};
 use futures_lite::future::block_on;
 use palisade_client::{Client, ClientError, routing::Call};
+use palisade_clock::Timestamp;
 use palisade_wire::RecordKey;
 use parking_lot::Mutex;
 
@@ -21,14 +22,15 @@ const PAUSES: [Duration; 2] = [Duration::from_millis(1), Duration::from_secs(1)]
 /// Runs the reaper of a database, until the database closes or stops.
 pub(crate) struct ReaperThread {
     client: Client,
+    opened_ts: Timestamp,
     /// With the channel that ends its pause.
     thread: Mutex<Option<(JoinHandle<()>, Sender<()>)>>,
 }
 
 impl ReaperThread {
     /// Starts nothing yet. The client must not keep the database open.
-    pub(crate) fn new(client: Client) -> Self {
-        Self { client, thread: Mutex::new(None) }
+    pub(crate) fn new(client: Client, opened_ts: Timestamp) -> Self {
+        Self { client, opened_ts, thread: Mutex::new(None) }
     }
 
     /// Starts the thread if the database has records, or if that can't be read now. Deletes the
@@ -38,7 +40,7 @@ impl ReaperThread {
         match palisade_client::block_on(client.has_expiries()) {
             Ok(false) => return Ok(()),
             // If the database stops meanwhile, its first call reports that.
-            Ok(true) => drop(block_on(client.reap_overdue(OVERDUE_TIMEOUT))),
+            Ok(true) => drop(block_on(client.reap_overdue(self.opened_ts, OVERDUE_TIMEOUT))),
             Err(_) => {}
         }
         self.start()
@@ -64,8 +66,10 @@ impl ReaperThread {
         let mut thread = self.thread.lock();
         if thread.is_none() {
             let (client, (waking, woken)) = (self.client.clone(), bounded(1));
+            let opened_ts = self.opened_ts;
             let builder = thread::Builder::new().name("palisade-reaper".to_owned());
-            *thread = Some((builder.spawn(move || drop(reap(&client, &woken)))?, waking));
+            *thread =
+                Some((builder.spawn(move || drop(reap(&client, opened_ts, &woken)))?, waking));
         }
         // Fails if a wake-up is pending, or if the thread has ended.
         thread.iter().for_each(|(_, waking)| _ = waking.try_send(()));
@@ -80,12 +84,12 @@ impl ReaperThread {
 
 /// Runs the reaper while there are records, and looks for new ones in between. A wake-up precedes
 /// its commit, so it only shortens the pauses.
-fn reap(client: &Client, woken: &Receiver<()>) -> Result<(), ClientError> {
+fn reap(client: &Client, opened_ts: Timestamp, woken: &Receiver<()>) -> Result<(), ClientError> {
     let [mut pause, longest] = PAUSES;
     loop {
         // The client's own `block_on` would run the calls one after the other.
         if block_on(client.internal().needs_reaper())? {
-            block_on(client.internal().reap(drop))?;
+            block_on(client.internal().reap(Some(opened_ts), drop))?;
         }
         pause = match woken.recv_timeout(pause) {
             Ok(()) => PAUSES[0],

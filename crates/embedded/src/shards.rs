@@ -39,6 +39,10 @@ pub(crate) struct SharedShard {
 pub(crate) struct Served(Arc<OnceLock<Weak<Shards>>>);
 
 impl Shards {
+    pub(crate) fn now_ts(&self) -> Timestamp {
+        Timestamp::from_physical_us(self.clock.time_us())
+    }
+
     /// Shares the shards of a database, and begins to deliver their messages.
     pub(crate) fn share(
         (routes, clock): (Routes, Clock),

@@ -107,7 +107,7 @@ impl Duties {
         };
         loop {
             if client.internal().needs_reaper().await? {
-                client.internal().reap(report_lag).await?;
+                client.internal().reap(None, report_lag).await?;
             }
             report_lag(Duration::ZERO);
             sleep(INTERVAL).await;

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use futures_lite::future::{or, pending};
 use futures_timer::Delay;
 use futures_util::{FutureExt, StreamExt, stream::FuturesUnordered};
+use palisade_clock::Timestamp;
 use palisade_wire::{Outcome, Prefix, RecordKey};
 
 use crate::{
@@ -23,12 +24,16 @@ impl InternalClient<'_> {
     /// the database record ceilings, so call it again only once [`Self::needs_reaper`] is true.
     ///
     /// The user must read and write all keys. `report_lag` receives how far the deletes are behind,
-    /// after each step.
+    /// after each step. `opened_ts` is when a database of this process was opened.
     ///
     /// # Errors
     ///
     /// The client can make no more calls.
-    pub async fn reap(self, report_lag: impl Fn(Duration)) -> Result<(), ClientError> {
+    pub async fn reap(
+        self,
+        opened_ts: Option<Timestamp>,
+        report_lag: impl Fn(Duration),
+    ) -> Result<(), ClientError> {
         let mut busy_us = 0;
         let has_ended = |reaper: &Reaper, now_us| {
             report_lag(Duration::from_micros(reaper.lag_us(now_us)));
@@ -37,7 +42,7 @@ impl InternalClient<'_> {
             }
             now_us >= busy_us + LINGER_US
         };
-        self.reap_until(has_ended).await
+        self.reap_until(opened_ts, has_ended).await
     }
 
     /// Returns true if [`Self::reap`] may have work. A passing error counts as that.
@@ -51,25 +56,31 @@ impl InternalClient<'_> {
             .or_else(|error| if is_final(&error) { Err(error) } else { Ok(true) })
     }
 
-    /// Deletes what is due now, for about `limit` at most.
+    /// Deletes what is due in a database that was opened at `opened_ts`, for about `limit` at most.
     ///
     /// # Errors
     ///
     /// The client can make no more calls.
-    pub async fn reap_overdue(self, limit: Duration) -> Result<(), ClientError> {
+    pub async fn reap_overdue(
+        self,
+        opened_ts: Timestamp,
+        limit: Duration,
+    ) -> Result<(), ClientError> {
         let deadline = Instant::now() + limit;
-        self.reap_until(|reaper, _| reaper.is_idle() || Instant::now() >= deadline).await
+        self.reap_until(Some(opened_ts), |reaper, _| reaper.is_idle() || Instant::now() >= deadline)
+            .await
     }
 
     async fn reap_until(
         self,
+        opened_ts: Option<Timestamp>,
         mut has_ended: impl FnMut(&Reaper, u64) -> bool,
     ) -> Result<(), ClientError> {
         let (client, epoch) = (self.0.with_timeout(REAPER_TIMEOUT), Instant::now());
         let now_us = || u64::try_from(epoch.elapsed().as_micros()).unwrap_or(u64::MAX);
         let (mut reaper, mut calls) = (Reaper::default(), FuturesUnordered::new());
-        if client.transport.is_in_process() {
-            reaper.ignore_earlier_outages();
+        if let Some(opened_ts) = opened_ts {
+            reaper.ignore_outages_before(opened_ts);
         }
         let mut protected: Option<OpenSnapshot> = None;
         loop {

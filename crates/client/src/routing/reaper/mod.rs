@@ -126,10 +126,10 @@ impl Reaper {
         }
     }
 
-    /// Lets the time before its start count against the leases. No holder can have tried to renew
-    /// one in a database of this process.
-    pub fn ignore_earlier_outages(&mut self) {
-        self.records.outages.ignore_start();
+    /// Lets the time before a database of this process was opened count against its leases: no
+    /// holder can have tried to renew one then.
+    pub fn ignore_outages_before(&mut self, opened_ts: Timestamp) {
+        self.records.outages.ignore_before(opened_ts);
     }
 
     /// Makes the reaper break a rule, in tests.

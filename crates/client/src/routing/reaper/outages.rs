@@ -21,8 +21,8 @@ pub(super) struct Outages {
     outages: Vec<Outage>,
     /// The timestamp and the monotonic time of the last progress.
     last: Option<(Timestamp, u64)>,
-    /// True if the time before the first progress is no outage.
-    ignores_start: bool,
+    /// No earlier time is an outage.
+    start_ts: Option<Timestamp>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -34,15 +34,16 @@ struct Outage {
 }
 
 impl Outages {
-    pub(super) fn ignore_start(&mut self) {
-        self.ignores_start = true;
+    pub(super) fn ignore_before(&mut self, start_ts: Timestamp) {
+        self.start_ts = Some(start_ts);
     }
 
-    /// Records that the watch has reached a timestamp. All time before the first call is an outage.
+    /// Records that the watch has reached a timestamp. The time before the first call is an outage.
     pub(super) fn progress(&mut self, seen_ts: Timestamp, now_us: u64) {
         let length_us = match self.last {
-            None if self.ignores_start => 0,
-            None => u64::MAX,
+            None => self.start_ts.map_or(u64::MAX, |start_ts| {
+                seen_ts.physical_us().saturating_sub(start_ts.physical_us())
+            }),
             Some((last_ts, _)) if seen_ts <= last_ts => return,
             // A watch that catches up in small steps shows the gap only in monotonic time. A clock
             // that jumps, or a suspend, shows it only in timestamps.
@@ -95,6 +96,17 @@ mod tests {
         assert_eq!([3_000, 60_000].map(|ms| outages.grace_us(ms * MS) / MS), [0, 49_500]);
         follow(&mut outages, 15_000..=16_000);
         assert_eq!([3_000, 60_000].map(|ms| outages.grace_us(ms * MS) / MS), [2_000, 44_000]);
+    }
+
+    #[test]
+    fn suspension_between_the_start_and_the_first_progress_is_an_outage() {
+        let grace_ms = |first_ms| {
+            let mut outages = Outages::default();
+            outages.ignore_before(Timestamp::from_physical_us(10_000 * MS));
+            follow(&mut outages, first_ms..=first_ms);
+            outages.grace_us(3_000 * MS) / MS
+        };
+        assert_eq!([10_100, 50_000].map(grace_ms), [0, 3_000]);
     }
 
     #[test]
