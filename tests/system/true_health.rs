@@ -202,11 +202,11 @@ fn duties_that_lag_show_in_the_metrics_and_in_the_health() {
         let mut cluster = Cluster::start(small(1)).unwrap();
         let address = add_endpoint(&mut cluster).await;
         let client = cluster.wait_until_serving().await.unwrap();
-        // The reaper can't delete a key that an older transaction has locked.
-        let mut older = client.begin();
-        older.get("user/42").await.unwrap();
-        client.put_expiring("session/42", "", Duration::from_secs(3)).await.unwrap();
-        older.get_for_update("session/42").await.unwrap();
+        // The reaper can't delete a key that an older transaction has locked until its deadline.
+        client.put("session/42", "").await.unwrap();
+        let mut older = client.with_timeout(Duration::from_mins(2)).begin();
+        older.get("session/42").await.unwrap();
+        client.expire("session/42", Duration::from_millis(1)).await.unwrap();
         let options = palisade_client::ChangeFeedOptions::new().max_age(Duration::from_secs(1));
         client.create_change_feed("search", .., options).await.unwrap();
         let metrics = || get(address, "/metrics");
