@@ -1,8 +1,34 @@
-//! The kinds of keys that can be used.
+//! The algorithms of every session, and the kinds of keys that can be used.
 
-use rustls::pki_types::alg_id;
+use std::sync::Arc;
 
-use crate::protocol::provider;
+use rustls::{
+    crypto::{CryptoProvider, ring::cipher_suite},
+    pki_types::alg_id,
+};
+
+/// Returns the algorithms, fastest first. The default of the process belongs to the application.
+pub(crate) fn provider() -> Arc<CryptoProvider> {
+    let mut cipher_suites = vec![
+        cipher_suite::TLS13_AES_128_GCM_SHA256,
+        cipher_suite::TLS13_AES_256_GCM_SHA384,
+        cipher_suite::TLS13_CHACHA20_POLY1305_SHA256,
+    ];
+    if !has_aes_instructions() {
+        cipher_suites.rotate_right(1);
+    }
+    #[allow(deprecated, reason = "ring has no post-quantum key exchange, as the manual states")]
+    let defaults = rustls::crypto::ring::default_provider();
+    Arc::new(CryptoProvider { cipher_suites, ..defaults })
+}
+
+pub(crate) fn has_aes_instructions() -> bool {
+    cfg_select! {
+        target_arch = "x86_64" => { std::arch::is_x86_feature_detected!("aes") }
+        target_arch = "aarch64" => { std::arch::is_aarch64_feature_detected!("aes") }
+        _ => { false }
+    }
+}
 
 /// Returns true if signatures of a key with this `AlgorithmIdentifier` can be verified.
 pub(crate) fn is_supported_key(algorithm_id: &[u8]) -> bool {

@@ -5,10 +5,9 @@ use std::sync::Arc;
 use rustls::{RootCertStore, pki_types::CertificateDer, sign::CertifiedKey};
 
 use crate::{
-    algorithms::names_supported_curve,
+    algorithms::{names_supported_curve, provider},
     error::CertificateFault,
     pem::{LoadError, Pem, PemText},
-    protocol::provider,
 };
 
 /// The text of a certificate with its intermediates, and of its private key.

@@ -1,40 +1,16 @@
-//! The version, algorithms and options of every session.
+//! The version and options of every session.
 
 use std::sync::Arc;
 
 use rustls::{
     ClientConfig, ConnectionCommon, RootCertStore,
     client::Resumption,
-    crypto::{CryptoProvider, ring::cipher_suite},
     pki_types::ServerName,
     sign::{CertifiedKey, SingleCertAndKey},
     version::TLS13,
 };
 
-use crate::error::TlsError;
-
-/// Returns the algorithms, fastest first. The default of the process belongs to the application.
-pub(crate) fn provider() -> Arc<CryptoProvider> {
-    let mut cipher_suites = vec![
-        cipher_suite::TLS13_AES_128_GCM_SHA256,
-        cipher_suite::TLS13_AES_256_GCM_SHA384,
-        cipher_suite::TLS13_CHACHA20_POLY1305_SHA256,
-    ];
-    if !has_aes_instructions() {
-        cipher_suites.rotate_right(1);
-    }
-    #[allow(deprecated, reason = "ring has no post-quantum key exchange, as the manual states")]
-    let defaults = rustls::crypto::ring::default_provider();
-    Arc::new(CryptoProvider { cipher_suites, ..defaults })
-}
-
-pub(crate) fn has_aes_instructions() -> bool {
-    cfg_select! {
-        target_arch = "x86_64" => { std::arch::is_x86_feature_detected!("aes") }
-        target_arch = "aarch64" => { std::arch::is_aarch64_feature_detected!("aes") }
-        _ => { false }
-    }
-}
+use crate::{algorithms::provider, error::TlsError};
 
 /// Returns the configuration of the side that connects.
 pub(crate) fn client_config(

@@ -22,10 +22,11 @@ use super::{
     trust::{Purpose, Trust},
 };
 use crate::{
+    algorithms::{has_aes_instructions, provider},
     credentials::{Credentials, root_store},
     error::CertificateFault,
     pem::{LoadError, PemText},
-    protocol::{client_config, has_aes_instructions, provider, server_name},
+    protocol::{client_config, server_name},
 };
 
 /// The authorities and the verified certificate of a node, prepared for each use.

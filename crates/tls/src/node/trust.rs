@@ -19,10 +19,10 @@ use rustls::{
 
 use super::facts::{CertificateFacts, sha256};
 use crate::{
+    algorithms::provider,
     credentials::root_store,
     error::CertificateFault,
     pem::{LoadError, PemText},
-    protocol::provider,
 };
 
 /// Limit on the certificates after the first. The search for a path may try them in every order,

@@ -10,8 +10,8 @@ use super::support::{HOST, authority, client, future, handshake, identity, node,
 use crate::{
     CertificateFault as Fault, NO_TLS_ANSWER, Opening, Pem, Session,
     TlsError::{self, OwnCertificate, TheirCertificate},
+    algorithms::provider,
     credentials::root_store,
-    protocol::provider,
 };
 
 fn open() -> [Session; 2] {
