@@ -31,6 +31,12 @@ const MAX_WAITING: usize = 64 * 1024;
 /// How long a reply waits for a clock that does not know the time, in microseconds.
 const MAX_TIMELESS_US: u64 = 1_000_000;
 
+/// The values that one turn releases, about. Many turns' pages may wait for the same ceiling.
+const TURN_BYTES: usize = 2 << 20;
+
+/// A row of a page takes as long to send as this many bytes.
+const ROW_BYTES: usize = 256;
+
 /// Replies that wait for a timestamp to pass.
 #[derive(Debug, Default)]
 pub(crate) struct CommitWait {
@@ -53,8 +59,8 @@ struct Waiting {
 }
 
 impl CommitWait {
-    /// Removes the replies that must wait from `replies`, and adds those whose wait is over.
-    /// Records how long these have waited.
+    /// Removes the replies that must wait from `replies`, and adds those whose wait is over, up to
+    /// [`TURN_BYTES`]. Records how long these have waited.
     pub(crate) fn pass(
         &mut self,
         replies: &mut Vec<(ConnectionId, Response)>,
@@ -80,7 +86,10 @@ impl CommitWait {
         if now.wall == Interval::UNKNOWN && self.waiting.peek().is_some_and(is_late) {
             self.give_up(|_| true);
         }
-        while self.waiting.peek().is_some_and(|Reverse(w)| is_over(w.visible_ts)) {
+        let mut released_bytes = 0;
+        while released_bytes < TURN_BYTES
+            && self.waiting.peek().is_some_and(|Reverse(w)| is_over(w.visible_ts))
+        {
             let Some(Reverse(Waiting { since_us, connection, mut response, .. })) =
                 self.waiting.pop()
             else {
@@ -88,10 +97,17 @@ impl CommitWait {
             };
             let waited = now.monotonic_us.saturating_sub(since_us);
             durations.record(waited);
-            if let Outcome::Committed { waited_us, .. } | Outcome::Computed { waited_us, .. } =
-                &mut response.outcome
-            {
-                *waited_us = u32::try_from(waited).unwrap_or(u32::MAX);
+            match &mut response.outcome {
+                Outcome::Committed { waited_us, .. } | Outcome::Computed { waited_us, .. } => {
+                    *waited_us = u32::try_from(waited).unwrap_or(u32::MAX);
+                }
+                Outcome::Value { value: Some(value), .. } => released_bytes += value.len(),
+                Outcome::Page { page, .. } => {
+                    let rows = page.rows.iter();
+                    released_bytes +=
+                        rows.map(|row| ROW_BYTES + row.key.len() + row.value.len()).sum::<usize>();
+                }
+                _ => {}
             }
             replies.push((connection, response));
         }
@@ -193,6 +209,22 @@ mod tests {
     fn committed(request_id: u64, us: u64) -> (ConnectionId, Response) {
         let commit_ts = Timestamp::from_physical_us(us);
         answer(request_id, Outcome::Committed { commit_ts, waited_us: 0 })
+    }
+
+    #[test]
+    fn large_replies_of_one_ceiling_leave_in_several_turns() {
+        let mut wait = CommitWait::default();
+        let (version_ts, value) = (Timestamp::from_physical_us(900), vec![7; TURN_BYTES / 2]);
+        let value = Outcome::Value { basis: Basis::Latest, version_ts, value: Some(value.into()) };
+        let mut replies = (0..5).map(|id| answer(id, value.clone())).collect();
+        wait.set_ceiling(Timestamp::ZERO, 0);
+        wait.pass(&mut replies, &mut Durations::default(), now(50, 1_000));
+        wait.set_ceiling(version_ts, 0);
+        for released in [2, 4, 5] {
+            assert_eq!(wait.next_us(now(50, 1_000)), Some(0));
+            wait.pass(&mut replies, &mut Durations::default(), now(50, 1_000));
+            assert_eq!(replies.len(), released);
+        }
     }
 
     #[test]
