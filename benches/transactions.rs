@@ -163,6 +163,7 @@ fn prepared(criterion: &mut Criterion) {
             reads: Vec::new(),
             writes: Commit::new().put(number.to_be_bytes().to_vec(), Bytes::from_static(&[7; 256])),
             is_alone: false,
+            deadline_ts: Timestamp::MAX,
         };
         Prepared {
             index: number,

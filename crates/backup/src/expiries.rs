@@ -3,22 +3,20 @@
 //! An expiry applies only if its record is not older than its key. So a backup leaves out the
 //! records that are older, and a restore writes all others once more, after their keys.
 
-use std::{collections::VecDeque, mem};
+use std::collections::VecDeque;
 
 use bytes::Bytes;
 use palisade_client::{Client, ClientError, Row, Snapshot};
 use palisade_wire::{ExpiryRecord, RecordKey};
 
-use crate::{
-    change::Change,
-    database::{DatabaseRows, repeat, write},
-};
+use crate::database::{DatabaseRows, repeat};
 
 /// Records whose keys are read at once. Each key may have a large value.
 const READ_ROWS: usize = 32;
 
-/// Records that are written in one commit.
+/// Limits on the records of one commit.
 const COMMIT_ROWS: usize = 200;
+const COMMIT_BYTES: usize = 128 << 10;
 
 /// Reads the rows of a snapshot, without its stale expiries and the renewals of leases.
 pub(crate) struct CurrentRows {
@@ -76,17 +74,46 @@ fn key_of(row: &Row) -> Option<Bytes> {
     }
 }
 
-/// Writes all expiries again, so that none is older than its key. Their times to live restart.
-pub(crate) async fn rewrite_expiries(client: &Client) -> Result<(), ClientError> {
-    let mut rows = DatabaseRows::present(client).after(Bytes::from_static(RecordKey::EXPIRIES));
-    let mut batch = Vec::new();
-    while let Some((key, value)) = rows.next().await?
-        && key.starts_with(RecordKey::EXPIRIES)
-    {
-        batch.push(Change::Put { key, value });
-        if batch.len() == COMMIT_ROWS {
-            write(client, mem::take(&mut batch)).await?;
-        }
+/// Removes the deadlines from all rows. A row must not expire before its restore has compared it.
+pub(crate) async fn suspend_expiries(client: &Client) -> Result<(), ClientError> {
+    let mut records = Records::new(client);
+    while let Some(batch) = records.next_batch().await? {
+        repeat(|| client.internal().suspend_expiries(&batch)).await?;
     }
-    if batch.is_empty() { Ok(()) } else { write(client, batch).await }
+    Ok(())
+}
+
+/// Writes all expiries again, so that none is older than its key. Their times to live restart in
+/// the order of the keys, so no index entry expires before its row.
+pub(crate) async fn restart_expiries(client: &Client) -> Result<(), ClientError> {
+    let mut records = Records::new(client);
+    while let Some(batch) = records.next_batch().await? {
+        repeat(|| client.internal().restart_expiries(&batch)).await?;
+    }
+    Ok(())
+}
+
+/// Reads the records of all expiries.
+struct Records {
+    rows: DatabaseRows,
+}
+
+impl Records {
+    fn new(client: &Client) -> Self {
+        Self { rows: DatabaseRows::present(client).after(Bytes::from_static(RecordKey::EXPIRIES)) }
+    }
+
+    /// Returns the records for the next commit, each with the key that it belongs to.
+    async fn next_batch(&mut self) -> Result<Option<Vec<(Bytes, ExpiryRecord)>>, ClientError> {
+        let (mut batch, mut bytes) = (Vec::new(), 0);
+        while batch.len() < COMMIT_ROWS
+            && bytes < COMMIT_BYTES
+            && let Some(row) = self.rows.next_row().await?
+            && row.key.starts_with(RecordKey::EXPIRIES)
+        {
+            bytes += row.key.len();
+            batch.extend(key_of(&row).zip(ExpiryRecord::from_bytes(&row.value)));
+        }
+        Ok(Some(batch).filter(|_| bytes > 0))
+    }
 }

@@ -10,7 +10,7 @@ use crate::{
     BackupError, Summary,
     changes::{Changes, Source},
     database::{DatabaseRows, repeat, write},
-    expiries::rewrite_expiries,
+    expiries::{restart_expiries, suspend_expiries},
     state::State,
 };
 
@@ -85,14 +85,15 @@ pub async fn restore(
         repeat(|| restore.end()).await?;
         return Err(BackupError::NotEmpty);
     }
+    suspend_expiries(client).await?;
     let changes = write_changes(client, &mut State::open(paths, keys)?).await?;
-    rewrite_expiries(client).await?;
     let mut state = State::open(paths, keys)?;
     let rows = Source::Database(Box::new(DatabaseRows::present(client)));
     let mut left = Changes::new(rows, Source::Backup(&mut state)).await?;
     if let Some(change) = left.next().await? {
         return Err(BackupError::Differs { key: change.key().clone() });
     }
+    restart_expiries(client).await?;
     repeat(|| restore.end()).await?;
     Ok(Summary { changes, ..found })
 }

@@ -95,12 +95,12 @@ impl Client {
         commit: crate::Commit,
     ) -> Result<CommitResults, ClientError> {
         self.admit_expiries(&commit.expiries).await?;
-        let mut commit = commit.internal();
+        let (kept, mut commit) = (commit.expiries.kept(), commit.internal());
         let last_writes: BTreeMap<_, _> = commit.writes.iter().map(|it| (&it.key, it)).collect();
         let computed = last_writes.into_values().filter(|write| write.is_computed());
         let keys: Vec<_> = computed.map(|write| write.key.clone()).collect();
         commit.wants_results = !keys.is_empty();
-        let (committed, results) = self.commit_with_results(commit).await?;
+        let (committed, results) = self.commit_with_results(commit, &kept).await?;
         let results = match results {
             Some(results) => Some(results.into_iter().collect()),
             None => self.read_results(keys, committed).await,

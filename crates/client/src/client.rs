@@ -9,7 +9,7 @@ use bytes::Bytes;
 use futures_util::TryFutureExt;
 use palisade_clock::Timestamp;
 use palisade_wire::{
-    self as wire, BytesLike, CommitProtocol, KeySpan, Outcome, ReadKind, SessionId, TxnId,
+    self as wire, BytesLike, CommitProtocol, Expiry, KeySpan, Outcome, ReadKind, SessionId, TxnId,
     check_key,
 };
 
@@ -18,6 +18,7 @@ use crate::{
     calls::{Call, ReadMode},
     entropy::fresh_session,
     error::READ_FIRST,
+    expiry::deadlines::{StoredRows, add_deadlines},
     expiry::records::LeaseConditions,
     in_process::Command,
     open_snapshots::OpenSnapshot,
@@ -316,7 +317,8 @@ impl Client {
     /// ```
     pub async fn commit(&self, commit: Commit) -> Result<Committed, ClientError> {
         self.admit_expiries(&commit.expiries).await?;
-        self.commit_internal(commit.internal()).await
+        let kept = commit.expiries.kept();
+        self.commit_with_results(commit.internal(), &kept).await.map(|(committed, _)| committed)
     }
 
     /// Commits like [`Client::commit`]. The calls that write one key build this type directly.
@@ -324,28 +326,41 @@ impl Client {
         &self,
         commit: wire::Commit,
     ) -> Result<Committed, ClientError> {
-        self.commit_with_results(commit).await.map(|(committed, _)| committed)
+        self.commit_with_results(commit, &[]).await.map(|(committed, _)| committed)
     }
 
-    /// Commits, and returns the computed integers too if the answer has them.
+    /// Commits, and returns the computed integers too if the answer has them. The `kept` keys keep
+    /// their expiries.
     pub(crate) async fn commit_with_results(
         &self,
         mut commit: wire::Commit,
+        kept: &[(Bytes, Option<Expiry>)],
     ) -> Result<(Committed, Option<Vec<(Bytes, i64)>>), ClientError> {
         commit.spare_system_keys();
-        commit.check_transaction().map_err(ClientError::rejected)?;
+        if kept.is_empty() || !commit.is_empty() {
+            commit.check_transaction().map_err(ClientError::rejected)?;
+        }
         let protocol = self.commit_protocol;
         let (conditions, leases) = (commit.conditions.len(), LeaseConditions::of(&commit));
-        let conditional = commit.depends_on_state().then(|| commit.clone());
+        let has_deadlines = self.needs_deadlines(&commit);
+        let conditional = (commit.depends_on_state() || has_deadlines || !kept.is_empty())
+            .then(|| commit.clone());
+        if has_deadlines {
+            add_deadlines(&mut commit, StoredRows::ChangedByCommit);
+        }
         if conditional.is_none() && commit.parts() > wire::MAX_COMMIT_PARTS {
             // Otherwise the router would, while other calls wait.
             commit.sort_writes();
         }
         let (call, deadline) = (Call::Commit { commit, locks: None, protocol }, self.deadline());
-        let outcome = match (self.call_until(call, deadline).await, conditional) {
+        let sent = match kept {
+            [] => self.call_until(call, deadline).await,
+            _ => Err(ClientError::Rejected(READ_FIRST)),
+        };
+        let outcome = match (sent, conditional) {
             // The commit is large, or the cluster may have version 19.
             (Err(ClientError::Rejected(READ_FIRST)), Some(commit)) => {
-                let committed = self.commit_in_transaction(&commit, deadline).await;
+                let committed = self.commit_in_transaction(&commit, kept, deadline).await;
                 return Ok((committed.map_err(|error| leases.explain(error))?, None));
             }
             (outcome, _) => outcome?,

@@ -3,13 +3,13 @@
 use std::{
     sync::{
         Arc,
-        atomic::{AtomicBool, AtomicU64, Ordering},
+        atomic::{AtomicU64, Ordering},
     },
     time::Instant,
 };
 
 use palisade_clock::Timestamp;
-use palisade_wire::Protection;
+use palisade_wire::{ClusterVersion, Protection};
 use parking_lot::Mutex;
 
 use crate::{
@@ -33,10 +33,8 @@ pub struct ClientState {
     /// The snapshots that running backups read. They are among `snapshots` too.
     pub(crate) backups: Arc<OpenSnapshots>,
     pub(crate) transactions: OpenTransactions,
-    /// True once the cluster is known to have the version that expiry needs.
-    pub(crate) has_expiry: AtomicBool,
-    /// True if it then had the version whose reaper reads the records of renewals.
-    pub(crate) has_renewal_records: AtomicBool,
+    /// The version that the cluster has last reported to a call with an expiry, and when.
+    pub(crate) expiry_version: Mutex<Option<(ClusterVersion, Instant)>>,
     pub(crate) renewals: Renewals,
     /// A node's explanation of the last request that was not permitted.
     last_denial: Mutex<Option<String>>,

@@ -26,6 +26,7 @@ use crate::{
     Client, ClientError, Expected, Rejection,
     calls::{Call, Locks, ReadMode, ScanSpan},
     error::{READ_FIRST, unexpected},
+    expiry::deadlines::{StoredRows, add_deadlines},
     results::Committed,
 };
 use write_buffer::{NOT_INTEGER, WriteBuffer};
@@ -258,7 +259,7 @@ impl Transaction {
                 (Some(version_ts), found)
             }
         };
-        if !expected.internal().matches(version_ts, found.as_ref()) {
+        if !expected.internal().matches(version_ts, found.as_deref()) {
             return Err(ClientError::ConditionFailed { condition: 0 });
         }
         self.put(key, value)
@@ -565,8 +566,9 @@ impl Transaction {
         self.writes.release(0);
         self.admit_expiries().await?;
         let (deadline, computed) = (self.call_deadline(), self.writes.computed_keys());
-        if !computed.is_empty() {
-            match self.send_commit(self.writes.clone(), deadline).await {
+        if !computed.is_empty() || self.has_expiries {
+            match self.send_commit(self.writes.clone(), StoredRows::ChangedByCommit, deadline).await
+            {
                 // The nodes can't compute this commit. It has had no effect, and the locks stay.
                 Err(ClientError::Rejected(READ_FIRST)) => self.failed = None,
                 // Nodes report an integer that can't be computed as a failed condition.
@@ -577,17 +579,21 @@ impl Transaction {
             self.read_many(&computed, true, deadline).await?;
         }
         let writes = mem::take(&mut self.writes);
-        self.send_commit(writes, deadline).await
+        self.send_commit(writes, StoredRows::LeftToReaper, deadline).await
     }
 
     async fn send_commit(
         &mut self,
         writes: WriteBuffer,
+        stored_rows: StoredRows,
         deadline: Instant,
     ) -> Result<Option<Committed>, ClientError> {
-        let commit = writes.into_commit()?;
+        let mut commit = writes.into_commit()?;
         if !commit.is_empty() {
             commit.check_transaction().map_err(ClientError::rejected)?;
+        }
+        if self.client.needs_deadlines(&commit) {
+            add_deadlines(&mut commit, stored_rows);
         }
         // Without writes and without locks there is nothing to commit.
         if commit.is_empty() && self.locks.tokens.is_empty() {

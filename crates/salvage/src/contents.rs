@@ -7,7 +7,7 @@ use palisade_clock::Timestamp;
 use palisade_control::{RangeDescriptor, RangeMap};
 use palisade_encryption::EncryptionKey;
 use palisade_shard::{Loss, StoppedRange, decide_transactions};
-use palisade_wire::{ExpiryRecord, RecordKey};
+use palisade_wire::{ExpiryRecord, RecordKey, RowHeader};
 
 use crate::{choice::complete_replicas, directory::Directory, error::SalvageError, single_copy};
 
@@ -119,7 +119,15 @@ impl Contents {
     /// Returns the keys and values in order, and the losses. Each call reads all tables, and twice
     /// if there are expiries. Stale ones are left out: without versions, they would apply again.
     pub fn rows(&self) -> impl Iterator<Item = Result<(Bytes, Bytes), Loss>> {
-        let rows = || self.ranges.iter().flat_map(StoppedRange::rows);
+        let last_ts = self.last_ts();
+        let visible = move |(key, ts, mut value): (Bytes, Timestamp, Bytes)| {
+            let header = RowHeader::take(&mut value).unwrap_or(RowHeader::lasting(ts));
+            (last_ts < header.deadline_ts).then_some((key, header.version_ts, value))
+        };
+        let rows = || {
+            let stored = self.ranges.iter().flat_map(StoppedRange::rows);
+            stored.filter_map(move |row| row.map(visible).transpose())
+        };
         // Expiries have the order of their keys, so a second pass finds all of those.
         let mut keys = rows().flatten().peekable();
         let mut is_stale = move |record: &[u8], record_ts| {

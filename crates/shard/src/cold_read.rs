@@ -3,8 +3,11 @@
 use std::ops::Range;
 
 use bytes::Bytes;
+use palisade_clock::Timestamp;
 use palisade_storage::{ColdKey, FoundValue, LoadedRows};
 use palisade_wire::{Basis, Outcome};
+
+use crate::state::RowsAt;
 
 /// The answer to a read without a turn.
 #[derive(Debug)]
@@ -20,6 +23,8 @@ pub enum ReadNow<C> {
 pub struct ColdRow {
     pub(crate) key: ColdKey,
     pub(crate) basis: Basis,
+    /// The timestamp of the read, or the latest that true time may have been.
+    pub(crate) read_ts: Timestamp,
 }
 
 impl ColdRow {
@@ -29,7 +34,24 @@ impl ColdRow {
         self,
         read: impl FnMut(u32, Range<u32>) -> Option<Bytes>,
     ) -> Option<(Outcome, LoadedRows)> {
-        let (FoundValue { version_ts, value }, rows) = self.key.carry_out(read)?;
-        Some((Outcome::Value { basis: self.basis, version_ts, value }, rows))
+        let (found, rows) = self.key.carry_out(read)?;
+        Some((value_now(found, self.basis, self.read_ts)?, rows))
     }
+}
+
+/// Returns the answer with a stored row, or `None` if the latest state must wait for its deadline.
+#[inline]
+pub(crate) fn value_now(
+    mut found: FoundValue,
+    basis: Basis,
+    read_ts: Timestamp,
+) -> Option<Outcome> {
+    let rows = RowsAt::new(read_ts);
+    rows.convert_value(&mut found);
+    let FoundValue { version_ts, value } = found;
+    (rows.passed_ts().is_none() || basis != Basis::Latest).then_some(Outcome::Value {
+        basis,
+        version_ts,
+        value,
+    })
 }

@@ -178,6 +178,14 @@ pub enum TestFault {
     ShadowWithoutHold,
     /// The record of a received snapshot leaves out the history that change feeds hold.
     ReceiveWithoutHold,
+    /// Reads ignore the deadlines of rows.
+    ReadExpiredRows,
+    /// A current read hides a row whose deadline may not have passed, without waiting for that.
+    HideExpiredAtOnce,
+    /// A transaction commits after the deadline of a row that it has read with a lock.
+    CommitAfterDeadline,
+    /// A coordinator ignores the deadlines in the votes.
+    IgnoreVotedDeadlines,
     /// A replication protocol breaks one of its rules.
     Protocol(ProtocolFault),
     /// The planner breaks one of its rules.

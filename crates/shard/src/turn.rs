@@ -99,8 +99,9 @@ pub struct ShardEffects {
     pub damage: Vec<Damage>,
     /// Messages for ranges whose shards are not known yet.
     pub(crate) addressed: Vec<Addressed>,
-    /// The reads of watches that have waited long enough. The shard starts them in the same turn.
-    pub(crate) ended_holds: Vec<(RequestOrigin, Operation)>,
+    /// Reads that the shard starts again at a timestamp, in the same turn: those of watches that
+    /// have waited long enough, and those that have found an expired row.
+    pub(crate) restarted_reads: Vec<(RequestOrigin, Operation)>,
     /// Requests that took long, for the operator.
     pub slow: Vec<SlowRequest>,
     /// Many rejections in a short time, for the operator.

@@ -33,7 +33,9 @@
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use palisade_clock::Timestamp;
-use palisade_wire::{Encode, MAX_COMMIT_BYTES, Reader, Span, WireError, check_key, check_value};
+use palisade_wire::{
+    Encode, MAX_COMMIT_BYTES, MAX_STORED_VALUE_BYTES, Reader, Span, WireError, check_key,
+};
 
 use crate::memtable::{AppliedWrite, KeyBounds, LiveData, RecentWrite};
 
@@ -125,7 +127,8 @@ impl Items {
                 let other = if reader.bool()? { Some(reader.bytes()?) } else { None };
                 let other_or_empty = other.as_deref().unwrap_or_default();
                 let (is_valid, write) = if tag == KEY_WRITE {
-                    let is_valid = check_key(&key).and(check_value(other_or_empty)).is_ok();
+                    let is_valid =
+                        check_key(&key).is_ok() && other_or_empty.len() <= MAX_STORED_VALUE_BYTES;
                     (is_valid, AppliedWrite::Key(ts, key, other))
                 } else {
                     let is_valid = other.as_ref().is_none_or(|end| key < *end);
@@ -356,7 +359,7 @@ pub(crate) fn take_row<'a>(bytes: &mut &'a [u8]) -> Option<EncodedRow<'a>> {
     match tag {
         ROW => {
             let ts = Timestamp::from_bits(bytes.try_get_u64_le().ok()?);
-            let value = take_field(bytes).filter(|value| check_value(value).is_ok())?;
+            let value = take_field(bytes).filter(|value| value.len() <= MAX_STORED_VALUE_BYTES)?;
             Some((key, Some((ts, value))))
         }
         DELETED => Some((key, None)),

@@ -3,8 +3,8 @@
 use bytes::{BufMut, Bytes, BytesMut};
 use palisade_clock::Timestamp;
 use palisade_wire::{
-    Arithmetic, Commit, CommitRequest, Condition, Decode, Encode, Expected, MAX_SHORT_COPY_BYTES,
-    NewValue, Reader, Span, WireError, Write, shared_copy,
+    Arithmetic, Commit, CommitRequest, Condition, DeadlineChange, Decode, Encode, Expected,
+    MAX_SHORT_COPY_BYTES, NewValue, Reader, Span, WireError, Write, shared_copy,
 };
 
 use crate::fingerprint::Fingerprint;
@@ -114,6 +114,14 @@ impl CommitCommand {
                 NewValue::Computed(Arithmetic::Add(number)) => hash(7, &number.to_le_bytes()),
                 NewValue::Computed(Arithmetic::Min(number)) => hash(8, &number.to_le_bytes()),
                 NewValue::Computed(Arithmetic::Max(number)) => hash(9, &number.to_le_bytes()),
+                NewValue::Expiring(expiring) => {
+                    hash(6, &expiring.0);
+                    hash(15, expiring.1.to_numbers().map(u64::to_le_bytes).as_flattened());
+                }
+                NewValue::Unchanged(DeadlineChange { as_of_ts, deadline }) => {
+                    hash(16, &as_of_ts.to_bits().to_le_bytes());
+                    hash(15, deadline.to_numbers().map(u64::to_le_bytes).as_flattened());
+                }
             }
         }
         if commit.is_staged() {

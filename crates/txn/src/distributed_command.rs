@@ -121,6 +121,9 @@ pub struct Prepare {
     pub writes: Commit,
     /// True if this range decides, and there are no participants. From cluster version 20 on.
     pub is_alone: bool,
+    /// The first deadline of the rows that it has read here, or [`Timestamp::MAX`]. It commits
+    /// below that, or not at all. From cluster version 21 on.
+    pub deadline_ts: Timestamp,
 }
 
 impl Prepare {
@@ -216,6 +219,9 @@ impl Command {
                 out.put_u16_le(count(prepare.reads.len()));
                 prepare.reads.iter().for_each(|span| span.encode(&mut out));
                 prepare.writes.encode(&mut out);
+                if prepare.deadline_ts < Timestamp::MAX {
+                    out.put_u64_le(prepare.deadline_ts.to_bits());
+                }
             }
             Self::Decide(decide) => {
                 begin(&mut out, DECIDE, decide.proposed_ts);
@@ -333,6 +339,10 @@ impl Command {
                 },
                 writes: writes(&mut reader)?,
                 is_alone: tag == PREPARE_ALONE,
+                deadline_ts: match reader.remaining() {
+                    0 => Timestamp::MAX,
+                    _ => decode_deadline_ts(&mut reader)?,
+                },
             })),
             DECIDE => {
                 let commits = reader.bool()?;
@@ -410,6 +420,16 @@ impl Command {
     }
 }
 
+/// Decodes the deadline of a transaction's reads, which is encoded only if there is one.
+///
+/// # Errors
+///
+/// [`WireError`] if it is cut off, or [`Timestamp::MAX`]. Not retryable.
+pub fn decode_deadline_ts(reader: &mut Reader) -> Result<Timestamp, WireError> {
+    let deadline_ts = Some(Timestamp::from_bits(reader.u64()?)).filter(|ts| *ts < Timestamp::MAX);
+    deadline_ts.ok_or(WireError::Invalid("reads without a deadline state one"))
+}
+
 fn writes(reader: &mut Reader) -> Result<Commit, WireError> {
     let commit = Commit::decode(reader)?;
     check(&commit)?;
@@ -448,6 +468,7 @@ mod tests {
             coordinator: RangeId(4),
             participants: vec![RangeId(5)],
             is_alone: false,
+            deadline_ts: Timestamp::MAX,
             settled_below: 1,
             expires_ts: Timestamp::MAX,
             reads: vec![Span::key(b"a"), Span { begin: "b".into(), end: None }],

@@ -29,7 +29,7 @@ mod stages;
 
 pub use change_feed_command::ChangeFeedCommand;
 pub use command::CommitCommand;
-pub use distributed_command::{Command, Decide, Prepare};
+pub use distributed_command::{Command, Decide, Prepare, decode_deadline_ts};
 pub use fingerprint::Fingerprint;
 pub use footprint::{Chunk, Footprint};
 pub use inherited_piece::InheritedPiece;

@@ -96,12 +96,25 @@ struct Owner {
     idle_since_us: u64,
     /// If it is prepared, the priority that it had before.
     prepared: Option<Priority>,
+    /// The first deadline of the rows that it has read.
+    deadline_ts: Timestamp,
 }
 
 impl Owner {
     fn new(token: LockToken, priority: Priority, idle_since_us: u64) -> Self {
         let (locks, locks_bytes, escalation, waiting, prepared) = Default::default();
-        Self { token, priority, locks, locks_bytes, escalation, waiting, idle_since_us, prepared }
+        let deadline_ts = Timestamp::MAX;
+        Self {
+            token,
+            priority,
+            locks,
+            locks_bytes,
+            escalation,
+            waiting,
+            idle_since_us,
+            prepared,
+            deadline_ts,
+        }
     }
 
     /// Returns true if its locks are to be escalated, in a table with `all_locks`.
@@ -191,6 +204,19 @@ impl LockTable {
         let number = self.next_number;
         self.next_number = number.wrapping_add(1);
         LockToken { range: self.range, term: self.term, number }
+    }
+
+    /// Records that a transaction has read a row with this deadline. Its locks do not keep the row
+    /// from expiring, so it must commit before.
+    pub fn add_deadline(&mut self, txn: TxnId, deadline_ts: Timestamp) {
+        if let Some(owner) = self.owners.get_mut(&txn) {
+            owner.deadline_ts = owner.deadline_ts.min(deadline_ts);
+        }
+    }
+
+    /// Returns the first deadline of the rows that a transaction has read, or [`Timestamp::MAX`].
+    pub fn deadline_ts(&self, txn: TxnId) -> Timestamp {
+        self.owners.get(&txn).map_or(Timestamp::MAX, |owner| owner.deadline_ts)
     }
 
     /// Returns the spans that a transaction has locked.

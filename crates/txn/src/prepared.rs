@@ -372,6 +372,7 @@ mod tests {
             coordinator: RangeId(1),
             participants: Vec::new(),
             is_alone: false,
+            deadline_ts: Timestamp::MAX,
             settled_below: 0,
             expires_ts: Timestamp::MAX,
             reads: Vec::new(),

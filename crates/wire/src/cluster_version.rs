@@ -74,6 +74,7 @@ pub const VERSIONS: &[VersionInfo] = &[
             "a range refuses values that its other replicas have no room for",
             "queues, relays and leases work in a full database",
             "the renewals of a lease wait for no commit",
+            "a key is absent from its deadline on, and a write can keep its expiry",
         ],
     },
 ];
@@ -93,6 +94,9 @@ impl ClusterVersion {
 
     /// The reaper reads the records of renewals.
     pub const RENEWAL_RECORDS: Self = Self(21);
+
+    /// A row may have a deadline.
+    pub const DEADLINES: Self = Self(21);
 
     /// The newest version that this build knows.
     pub const NEWEST: Self = VERSIONS[VERSIONS.len() - 1].version;

@@ -6,9 +6,10 @@ use palisade_clock::Timestamp;
 use smallvec::SmallVec;
 
 use crate::{
-    Arithmetic, BytesLike, Decode, Encode, KeySpan, MAX_CHUNKS, MAX_COMMIT_BYTES, MAX_COMMIT_PARTS,
-    MAX_PIECE_BYTES, MAX_VALUE_BYTES, Reader, Rejection, Span, TxnId, WireError, check_bounds,
-    check_key, check_transaction_size, codec::put_bytes, without_system_keys,
+    Arithmetic, BytesLike, Deadline, DeadlineChange, Decode, Encode, KeySpan, MAX_CHUNKS,
+    MAX_COMMIT_BYTES, MAX_COMMIT_PARTS, MAX_PIECE_BYTES, MAX_VALUE_BYTES, Reader, Rejection, Span,
+    TxnId, WireError, check_bounds, check_key, check_transaction_size, codec::put_bytes,
+    without_system_keys,
 };
 
 /// A commit and the fields that make its retries idempotent.
@@ -48,6 +49,9 @@ pub struct Commit {
     /// True if its purpose is to remove data, so that a full database takes its few values: see
     /// [`Commit::needs_room`]. From version 21 on.
     pub makes_room: bool,
+    /// True if its writer keeps the deadlines in the rows equal to their records of expiry. Only
+    /// such a commit has writes with a [`Deadline`]. From version 21 on.
+    pub knows_deadlines: bool,
 }
 
 /// The writes of a commit. Most have one, which takes no allocation.
@@ -65,12 +69,22 @@ pub struct Write {
 impl Write {
     /// Returns the size of its key and its value, in bytes.
     pub fn bytes(&self) -> usize {
-        self.key.len() + if let NewValue::Bytes(value) = &self.value { value.len() } else { 0 }
+        self.key.len() + self.value.bytes().map_or(0, Bytes::len)
     }
 
     /// Returns true if the value depends on the one before.
     pub fn is_computed(&self) -> bool {
         matches!(self.value, NewValue::Computed(_))
+    }
+
+    /// Returns true if it changes only the deadline of its row.
+    pub fn keeps_value(&self) -> bool {
+        matches!(self.value, NewValue::Unchanged(_))
+    }
+
+    /// Returns true if its effect depends on the stored row.
+    pub fn reads_row(&self) -> bool {
+        self.is_computed() || self.keeps_value()
     }
 }
 
@@ -84,19 +98,44 @@ pub enum NewValue {
     /// An integer that is computed from the one before. If that is not possible, the commit fails
     /// like one whose condition does not hold.
     Computed(Arithmetic),
+    /// These bytes, until a deadline. Boxed, so that other writes stay small.
+    Expiring(Box<(Bytes, Deadline)>),
+    /// The value and the version that it has, with another deadline.
+    Unchanged(DeadlineChange),
 }
 
 impl NewValue {
-    /// Returns the value to store, or `None` for a delete.
+    /// Returns the bytes that it carries.
+    #[inline]
+    pub fn bytes(&self) -> Option<&Bytes> {
+        match self {
+            Self::Bytes(value) => Some(value),
+            Self::Expiring(expiring) => Some(&expiring.0),
+            Self::Deleted | Self::Computed(_) | Self::Unchanged(_) => None,
+        }
+    }
+
+    /// Like [`NewValue::bytes`].
+    #[inline]
+    pub fn bytes_mut(&mut self) -> Option<&mut Bytes> {
+        match self {
+            Self::Bytes(value) => Some(value),
+            Self::Expiring(expiring) => Some(&mut expiring.0),
+            Self::Deleted | Self::Computed(_) | Self::Unchanged(_) => None,
+        }
+    }
+
+    /// Returns the value that readers see, or `None` for a delete.
     ///
     /// # Panics
     ///
-    /// If the value is not computed yet.
+    /// If the value depends on the stored row.
     pub fn stored(self) -> Option<Bytes> {
         match self {
             Self::Bytes(value) => Some(value),
+            Self::Expiring(expiring) => Some(expiring.0),
             Self::Deleted => None,
-            Self::Computed(change) => panic!("{change:?} is not computed yet"),
+            Self::Computed(_) | Self::Unchanged(_) => panic!("{self:?} depends on the stored row"),
         }
     }
 }
@@ -125,13 +164,13 @@ pub enum Expected {
 
 impl Expected {
     /// Returns true if a key with this version and value matches.
-    pub fn matches(&self, version_ts: Option<Timestamp>, found: Option<&Bytes>) -> bool {
+    pub fn matches(&self, version_ts: Option<Timestamp>, found: Option<&[u8]>) -> bool {
         match self {
             Self::Absent => found.is_none(),
-            Self::Value(value) => found == Some(value),
+            Self::Value(value) => found == Some(&value[..]),
             Self::Version(ts) => found.is_some() && version_ts == Some(*ts),
             Self::StaysAtLeast(least) => {
-                let integer = found.and_then(|value| value[..].try_into().ok());
+                let integer = found.and_then(|value| value.try_into().ok());
                 integer.is_none_or(|integer| i64::from_be_bytes(integer) >= *least)
             }
         }
@@ -206,6 +245,13 @@ impl Commit {
         self
     }
 
+    /// Adds a change of the deadline of a key.
+    #[must_use]
+    pub fn change_deadline(mut self, key: impl BytesLike, change: DeadlineChange) -> Self {
+        self.writes.push(Write { key: key.into_bytes_like(), value: NewValue::Unchanged(change) });
+        Self { knows_deadlines: true, ..self }
+    }
+
     /// Adds a condition on a key.
     #[must_use]
     pub fn expect(mut self, key: impl BytesLike, expected: Expected) -> Self {
@@ -220,10 +266,10 @@ impl Commit {
         conditions.chain(self.writes.iter().map(|write| &write.key))
     }
 
-    /// Returns the keys whose state the outcome depends on: those of conditions, and of integers
-    /// that are computed.
+    /// Returns the keys whose state its effect depends on: those of conditions, of integers that
+    /// are computed, and of deadlines that are changed.
     pub fn keys_read(&self) -> impl Iterator<Item = &Bytes> {
-        let computed = self.writes.iter().filter(|write| write.is_computed());
+        let computed = self.writes.iter().filter(|write| write.reads_row());
         let conditions = self.conditions.iter().map(|condition| &condition.key);
         conditions.chain(computed.map(|write| &write.key))
     }
@@ -252,7 +298,8 @@ impl Commit {
 
     /// Returns true if the commit writes a value. Deletes write none, unless they are staged.
     pub fn writes_values(&self) -> bool {
-        self.is_staged() || self.writes.iter().any(|write| write.value != NewValue::Deleted)
+        let has_value = |write: &Write| write.value != NewValue::Deleted && !write.keeps_value();
+        self.is_staged() || self.writes.iter().any(has_value)
     }
 
     /// Returns true if a full database refuses it: it writes values, and is no small step of a
@@ -302,10 +349,7 @@ impl Commit {
             Expected::Value(value) => Some(value),
             Expected::Absent | Expected::Version(_) | Expected::StaysAtLeast(_) => None,
         });
-        expected.chain(self.writes.iter().filter_map(|write| match &write.value {
-            NewValue::Bytes(value) => Some(value),
-            NewValue::Deleted | NewValue::Computed(_) => None,
-        }))
+        expected.chain(self.writes.iter().filter_map(|write| write.value.bytes()))
     }
 
     /// Returns the length of its longest value, if that exceeds [`MAX_PIECE_BYTES`].
@@ -335,6 +379,7 @@ impl Commit {
             key: copy(key),
             value: match value {
                 NewValue::Bytes(value) => NewValue::Bytes(copy(value)),
+                NewValue::Expiring(it) => NewValue::Expiring(Box::new((copy(&it.0), it.1))),
                 other => other.clone(),
             },
         });
@@ -412,10 +457,13 @@ impl Commit {
 /// need no bytes for them.
 const HAS_DELETED_SPANS: u16 = 1 << 15;
 
-/// The bits for [`Commit::staged_chunks`], [`Commit::wants_results`] and [`Commit::makes_room`].
+/// The bits for [`Commit::staged_chunks`], and for the flags of a commit.
 const IS_STAGED: u16 = 1 << 14;
 const WANTS_RESULTS: u16 = 1 << 13;
 const MAKES_ROOM: u16 = 1 << 12;
+const KNOWS_DEADLINES: u16 = 1 << 11;
+
+const _: () = assert!(MAX_COMMIT_PARTS < KNOWS_DEADLINES as usize);
 
 const ABSENT: u8 = 0;
 const VALUE: u8 = 1;
@@ -424,6 +472,8 @@ const ADD: u8 = 3;
 const MIN: u8 = 4;
 const MAX: u8 = 5;
 const AT_LEAST: u8 = 6;
+const EXPIRING: u8 = 7;
+const UNCHANGED: u8 = 8;
 
 impl Encode for CommitRequest {
     fn encode(&self, out: &mut BytesMut) {
@@ -446,14 +496,15 @@ impl Decode for CommitRequest {
 impl Encode for Commit {
     fn encode(&self, out: &mut BytesMut) {
         let count = |n: usize| u16::try_from(n).expect("checked before it is sent");
-        let Self { conditions, deleted_spans, writes, staged_chunks, wants_results, makes_room } =
-            self;
-        let has_spans = if deleted_spans.is_empty() { 0 } else { HAS_DELETED_SPANS };
-        let is_staged = if self.is_staged() { IS_STAGED } else { 0 };
-        let wants_results = if *wants_results { WANTS_RESULTS } else { 0 };
-        let makes_room = if *makes_room { MAKES_ROOM } else { 0 };
+        let Self { conditions, deleted_spans, writes, staged_chunks, .. } = self;
+        let bit = |is_set, bit| if is_set { bit } else { 0 };
         out.put_u16_le(
-            count(conditions.len()) | has_spans | is_staged | wants_results | makes_room,
+            count(conditions.len())
+                | bit(!deleted_spans.is_empty(), HAS_DELETED_SPANS)
+                | bit(self.is_staged(), IS_STAGED)
+                | bit(self.wants_results, WANTS_RESULTS)
+                | bit(self.makes_room, MAKES_ROOM)
+                | bit(self.knows_deadlines, KNOWS_DEADLINES),
         );
         out.put_u16_le(count(writes.len()));
         if self.is_staged() {
@@ -489,10 +540,21 @@ impl Encode for Commit {
                 NewValue::Computed(Arithmetic::Add(number)) => (ADD, Some(number)),
                 NewValue::Computed(Arithmetic::Min(number)) => (MIN, Some(number)),
                 NewValue::Computed(Arithmetic::Max(number)) => (MAX, Some(number)),
+                NewValue::Expiring(_) => (EXPIRING, None),
+                NewValue::Unchanged(_) => (UNCHANGED, None),
             };
             out.put_u8(tag);
-            if let NewValue::Bytes(value) = value {
-                put_bytes(out, value);
+            match value {
+                NewValue::Bytes(value) => put_bytes(out, value),
+                NewValue::Expiring(expiring) => {
+                    put_bytes(out, &expiring.0);
+                    expiring.1.encode(out);
+                }
+                NewValue::Unchanged(DeadlineChange { as_of_ts, deadline }) => {
+                    out.put_u64_le(as_of_ts.to_bits());
+                    deadline.encode(out);
+                }
+                NewValue::Deleted | NewValue::Computed(_) => {}
             }
             if let Some(number) = number {
                 out.put_i64_le(*number);
@@ -505,9 +567,9 @@ impl Decode for Commit {
     fn decode(reader: &mut Reader) -> Result<Self, WireError> {
         let (conditions, writes) = (reader.u16()?, reader.u16()?);
         // Nothing is reserved from the counts, because they are untrusted.
-        let [wants_results, makes_room] =
-            [WANTS_RESULTS, MAKES_ROOM].map(|bit| conditions & bit != 0);
-        let mut commit = Commit { wants_results, makes_room, ..Commit::new() };
+        let [wants_results, makes_room, knows_deadlines] =
+            [WANTS_RESULTS, MAKES_ROOM, KNOWS_DEADLINES].map(|bit| conditions & bit != 0);
+        let mut commit = Commit { wants_results, makes_room, knows_deadlines, ..Commit::new() };
         if conditions & IS_STAGED != 0 {
             commit.staged_chunks = reader.u16()?;
             if !commit.is_staged() {
@@ -530,7 +592,7 @@ impl Decode for Commit {
                 commit.deleted_spans.push(span);
             }
         }
-        for _ in 0..conditions & !(HAS_DELETED_SPANS | IS_STAGED | WANTS_RESULTS | MAKES_ROOM) {
+        for _ in 0..conditions % KNOWS_DEADLINES {
             let key = reader.bytes()?;
             let expected = match reader.u8()? {
                 ABSENT => Expected::Absent,
@@ -554,6 +616,13 @@ impl Decode for Commit {
                         _ => Arithmetic::Max(number),
                     })
                 }
+                EXPIRING if knows_deadlines => {
+                    NewValue::Expiring(Box::new((reader.bytes()?, Deadline::decode(reader)?)))
+                }
+                UNCHANGED if knows_deadlines => NewValue::Unchanged(DeadlineChange {
+                    as_of_ts: Timestamp::from_bits(reader.u64()?),
+                    deadline: Deadline::decode(reader)?,
+                }),
                 tag => return Err(WireError::UnknownTag { what: "write", tag }),
             };
             commit.writes.push(Write { key, value });
@@ -597,6 +666,10 @@ mod tests {
         assert_eq!(commit.parts(), 10);
         assert_eq!(commit.written(b"xx"), Some(NewValue::Deleted));
         assert_eq!(commit.written(b"y"), None);
+        let mut commit = Commit { knows_deadlines: true, ..commit };
+        let expiring = NewValue::Expiring(Box::new(("v".into(), Deadline::After { ttl_us: 5 })));
+        let unchanged = NewValue::Unchanged(DeadlineChange::to(Deadline::NEVER));
+        commit.writes.extend([expiring, unchanged].map(|value| Write { key: "e".into(), value }));
         let txn = TxnId { session: SessionId(7), sequence: 9 };
         let expires_ts = Timestamp::from_physical_us(9);
         let sent = CommitRequest { txn, settled_below: 3, expires_ts, commit };

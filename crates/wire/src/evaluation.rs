@@ -30,7 +30,7 @@ impl Evaluation {
     /// If the commit has more parts than a `u16` counts.
     pub fn of<'a>(
         commit: &Commit,
-        stored: impl Fn(&[u8]) -> Option<(Timestamp, Option<&'a Bytes>)>,
+        stored: impl Fn(&[u8]) -> Option<(Timestamp, Option<&'a [u8]>)>,
     ) -> Self {
         let fails = |at| Self::Fails(u16::try_from(at).expect("parts are counted by a u16"));
         for (at, condition) in commit.conditions.iter().enumerate() {
@@ -39,24 +39,29 @@ impl Evaluation {
                 return fails(at);
             }
         }
-        if !commit.writes.iter().any(Write::is_computed) {
+        if !commit.writes.iter().any(Write::reads_row) {
             return Self::PLAIN;
         }
         // Each write sees those before it.
         let mut earlier: BTreeMap<&Bytes, Option<Bytes>> = BTreeMap::new();
         let mut integers = Vec::new();
         for (at, Write { key, value }) in commit.writes.iter().enumerate() {
-            let NewValue::Computed(change) = value else {
-                earlier.insert(key, value.clone().stored());
-                continue;
+            let change = match value {
+                NewValue::Computed(change) => change,
+                NewValue::Unchanged(_) if stored(key).is_none() => return Self::Unknown,
+                NewValue::Unchanged(_) => continue,
+                known => {
+                    earlier.insert(key, known.clone().stored());
+                    continue;
+                }
             };
             let before = match (earlier.get(key), stored(key)) {
-                (Some(written), _) => written.as_ref(),
+                (Some(written), _) => written.as_deref(),
                 _ if commit.deletes(key) => None,
                 (None, Some((_, value))) => value,
                 (None, None) => return Self::Unknown,
             };
-            let Some(integer) = change.result(before.map(|value| &value[..])) else {
+            let Some(integer) = change.result(before) else {
                 return fails(commit.conditions.len() + at);
             };
             integers.push(integer);
@@ -70,19 +75,20 @@ impl Evaluation {
         Condition { key, expected }: &Condition,
         commit: &Commit,
         version_ts: Timestamp,
-        stored: Option<&Bytes>,
+        stored: Option<&[u8]>,
     ) -> bool {
         if !matches!(expected, Expected::StaysAtLeast(_)) {
             return expected.matches(Some(version_ts), stored);
         }
-        let before = stored.filter(|_| !commit.deletes(key)).cloned();
+        let before = stored.filter(|_| !commit.deletes(key)).map(Bytes::copy_from_slice);
         let mut writes = commit.writes.iter().filter(|write| write.key == key);
         let after = writes.try_fold(before, |before, write| match &write.value {
             NewValue::Computed(change) => change.new_value(before.as_deref()).map(Some),
+            NewValue::Unchanged(_) => Some(before),
             known => Some(known.clone().stored()),
         });
         // A write that can't be computed is reported as that.
-        after.is_none_or(|after| expected.matches(None, after.as_ref()))
+        after.is_none_or(|after| expected.matches(None, after.as_deref()))
     }
 
     /// Returns the evaluated commit with the integers in place of its arithmetic, or `None` if it
@@ -96,7 +102,8 @@ impl Evaluation {
         Some(commit)
     }
 
-    /// Returns what the evaluated commit leaves in a key, or `None` if it does not write the key.
+    /// Returns what the evaluated commit leaves in a key, or `None` if it does not write the key
+    /// or sets its deadline.
     pub fn written(&self, commit: &Commit, key: &[u8]) -> Option<Option<Bytes>> {
         let Self::Holds(integers) = self else { return None };
         match commit.written(key)? {
@@ -105,6 +112,7 @@ impl Evaluation {
                 let (_, integer) = computed.filter(|(write, _)| write.key == key).last()?;
                 Some(Some(value_of(*integer)))
             }
+            NewValue::Expiring(_) | NewValue::Unchanged(_) => None,
             known => Some(known.stored()),
         }
     }
@@ -113,7 +121,7 @@ impl Evaluation {
     pub fn results(&self, commit: &Commit) -> BTreeMap<Bytes, i64> {
         let Self::Holds(integers) = self else { return BTreeMap::new() };
         let (mut integers, mut results) = (integers.iter(), BTreeMap::new());
-        for write in &commit.writes {
+        for write in commit.writes.iter().filter(|write| !write.keeps_value()) {
             match write.is_computed().then(|| integers.next()).flatten() {
                 Some(integer) => results.insert(write.key.clone(), *integer),
                 None => results.remove(&write.key),
@@ -171,7 +179,8 @@ mod tests {
     fn evaluate(commit: &Commit) -> Evaluation {
         let rows = BTreeMap::from([(&b"ten"[..], value_of(10)), (b"text", "text".into())]);
         let rows: BTreeMap<Bytes, _> = rows.into_iter().map(|(key, it)| (key.into(), it)).collect();
-        Evaluation::of(commit, |key| (key != b"lost").then(|| (Timestamp::ZERO, rows.get(key))))
+        let value = |key: &[u8]| rows.get(key).map(|value| &value[..]);
+        Evaluation::of(commit, |key| (key != b"lost").then(|| (Timestamp::ZERO, value(key))))
     }
 
     #[test]

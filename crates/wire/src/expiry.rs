@@ -4,11 +4,15 @@
 //! | --- | --- |
 //! | `a/` lease id, key | nothing: the key was attached to the lease |
 //! | `e/` key | 0 and a time to live in microseconds (`u64`, big-endian), or 1 and a lease id |
+//! | | from cluster version 21 on: 2, a time to live and a deadline; or 3 for a removed expiry |
 //! | `l/` lease id | 0 while the lease is live, 1 once it has ended |
 //! | `l/` lease id, `r` | 0: the lease was renewed. From cluster version 21 on |
 //!
 //! A time to live counts from the version of its record. An expiry is *current* while its key has a
 //! value that is not newer than the record. Otherwise it is *stale*, and has no effect.
+//!
+//! A time to live of whole milliseconds and one microsecond states that the row has the
+//! [deadline](crate::Deadline) too. That form is one that released programs can read.
 
 use std::{fmt, str::FromStr, time::Duration};
 
@@ -16,7 +20,7 @@ use bytes::Bytes;
 use palisade_clock::Timestamp;
 use thiserror::Error;
 
-use crate::{MAX_KEY_BYTES, SYSTEM_PREFIX};
+use crate::{Commit, Deadline, MAX_KEY_BYTES, NewValue, SYSTEM_PREFIX, Write};
 
 /// The least time to live of a lease: one second.
 pub const MIN_LEASE_TTL: Duration = Duration::from_secs(1);
@@ -34,6 +38,8 @@ const _: () = assert!(
 const FORMAT: u8 = 1;
 const AFTER: u8 = 0;
 const LEASE: u8 = 1;
+const KEPT: u8 = 2;
+const REMOVED: u8 = 3;
 
 /// Names a lease. It has 96 random bits and the lease's time to live, and prints as 32 hexadecimal
 /// digits.
@@ -131,6 +137,15 @@ pub enum ExpiryRecord {
     },
     /// The lease of the key.
     Lease(LeaseId),
+    /// A deadline that a write has kept. The row has it too.
+    Kept {
+        /// The time to live that a restore starts again, in microseconds.
+        ttl_us: u64,
+        /// The deadline.
+        deadline_ts: Timestamp,
+    },
+    /// The expiry was removed, but the row may still have its deadline.
+    Removed,
 }
 
 impl From<Expiry> for ExpiryRecord {
@@ -150,6 +165,11 @@ impl ExpiryRecord {
         match self {
             Self::After { ttl_us } => [&[FORMAT, AFTER][..], &ttl_us.to_be_bytes()].concat().into(),
             Self::Lease(lease) => [&[FORMAT, LEASE][..], &lease.0].concat().into(),
+            Self::Kept { ttl_us, deadline_ts } => {
+                let numbers = [ttl_us, deadline_ts.to_bits()].map(u64::to_be_bytes);
+                [&[FORMAT, KEPT], numbers.as_flattened()].concat().into()
+            }
+            Self::Removed => Bytes::from_static(&[FORMAT, REMOVED]),
         }
     }
 
@@ -160,7 +180,96 @@ impl ExpiryRecord {
                 Some(Self::After { ttl_us: u64::from_be_bytes(ttl_us.try_into().ok()?) })
             }
             [FORMAT, LEASE, lease @ ..] => LeaseId::from_bytes(lease).map(Self::Lease),
+            [FORMAT, KEPT, numbers @ ..] => {
+                let (ttl_us, deadline) = numbers.split_first_chunk()?;
+                let deadline_ts =
+                    Timestamp::from_bits(u64::from_be_bytes(deadline.try_into().ok()?));
+                Some(Self::Kept { ttl_us: u64::from_be_bytes(*ttl_us), deadline_ts })
+            }
+            [FORMAT, REMOVED] => Some(Self::Removed),
             _ => None,
+        }
+    }
+
+    /// Returns the deadline that the row of a current record is to have.
+    pub fn deadline(self) -> Deadline {
+        match self {
+            Self::After { ttl_us } => {
+                Deadline::After { ttl_us: ttl_us - u64::from(self.is_in_row()) }
+            }
+            Self::Kept { deadline_ts, .. } => Deadline::At(deadline_ts),
+            Self::Lease(_) | Self::Removed => Deadline::NEVER,
+        }
+    }
+
+    /// Returns the expiry that is left at `now_ts`, of a record with the version `set_ts`.
+    pub fn left(self, set_ts: Timestamp, now_ts: Timestamp) -> Option<Expiry> {
+        let (ttl_us, since_ts) = match (self, self.deadline()) {
+            (Self::Removed, _) => return None,
+            (Self::Lease(lease), _) => return Some(Expiry::Lease(lease)),
+            (_, Deadline::After { ttl_us }) => (ttl_us, set_ts),
+            (_, Deadline::At(deadline_ts)) => (deadline_ts.physical_us(), Timestamp::ZERO),
+        };
+        let age_us = now_ts.physical_us().saturating_sub(since_ts.physical_us());
+        Some(Expiry::After(Duration::from_micros(ttl_us.saturating_sub(age_us))))
+    }
+
+    /// Returns the record that continues one with the version `set_ts` in a later commit.
+    pub fn kept(self, set_ts: Timestamp) -> Option<Self> {
+        match (self, self.deadline()) {
+            (Self::Removed, _) => None,
+            (_, deadline @ Deadline::After { ttl_us }) => {
+                Some(Self::Kept { ttl_us, deadline_ts: deadline.ts(set_ts) })
+            }
+            _ => Some(self),
+        }
+    }
+
+    /// Returns true if the record states that its commit has set the deadline in the row.
+    pub fn is_in_row(self) -> bool {
+        match self {
+            Self::After { ttl_us } => ttl_us % 1_000 == 1,
+            Self::Kept { .. } => true,
+            Self::Lease(_) | Self::Removed => false,
+        }
+    }
+
+    /// Returns the record for a commit that sets the deadline in the row. A time to live is rounded
+    /// up to a millisecond.
+    #[must_use]
+    pub fn in_row(self) -> Self {
+        let Self::After { ttl_us } = self else { return self };
+        let ttl_ms = (ttl_us - u64::from(self.is_in_row())).div_ceil(1_000);
+        Self::After { ttl_us: ttl_ms.min(u64::MAX / 1_000) * 1_000 + 1 }
+    }
+
+    /// Returns the record for a commit that leaves the row to the reaper. `None` is a removal.
+    pub fn outside_row(record: Option<Self>) -> Self {
+        match record {
+            Some(it @ Self::After { ttl_us }) if it.is_in_row() => {
+                Self::After { ttl_us: ttl_us + 1 }
+            }
+            other => other.unwrap_or(Self::Removed),
+        }
+    }
+
+    /// Returns the key whose expiry a write sets or removes, and the new record.
+    pub fn of_write(Write { key, value }: &Write) -> Option<(&[u8], Option<Self>)> {
+        let RecordKey::Expiry(key) = RecordKey::parse(key)? else { return None };
+        match value {
+            NewValue::Bytes(record) => Some((key, Some(Self::from_bytes(record)?))),
+            NewValue::Deleted => Some((key, None)),
+            _ => None,
+        }
+    }
+
+    /// Makes the reaper follow the records of a commit whose writer knows no deadlines. Otherwise a
+    /// row would keep a deadline that this writer has changed or removed.
+    pub(crate) fn leave_rows_to_reaper(commit: &mut Commit) {
+        for write in commit.writes.iter_mut().filter(|_| !commit.knows_deadlines) {
+            if let Some((_, record)) = Self::of_write(write) {
+                write.value = NewValue::Bytes(Self::outside_row(record).to_bytes());
+            }
         }
     }
 
@@ -260,7 +369,12 @@ mod tests {
         for (key, stored) in keys {
             assert_eq!((&key.to_bytes()[..], RecordKey::parse(stored)), (stored, Some(key)));
         }
-        let values: [(_, &[u8]); 2] = [
+        let values: [(_, &[u8]); 4] = [
+            (ExpiryRecord::Removed, b"\x01\x03"),
+            (
+                ExpiryRecord::Kept { ttl_us: 4, deadline_ts: Timestamp::from_bits(5) },
+                b"\x01\x02\0\0\0\0\0\0\0\x04\0\0\0\0\0\0\0\x05",
+            ),
             (ExpiryRecord::After { ttl_us: 258 }, b"\x01\0\0\0\0\0\0\0\x01\x02"),
             (ExpiryRecord::Lease(lease()), b"\x01\x01abcdefghijkl\0\0\x27\x10"),
         ];
@@ -272,6 +386,17 @@ mod tests {
             );
         }
         assert_eq!([LEASE_LIVE, LEASE_ENDED, ATTACHED], [&[1, 0][..], &[1, 1], &[1]]);
+    }
+
+    #[test]
+    fn time_to_live_states_whether_the_row_has_it() {
+        for (ttl_us, rounded_us) in [(0, 0), (2, 1_000), (5_000, 5_000), (5_001, 5_000)] {
+            let record = ExpiryRecord::After { ttl_us };
+            assert_eq!(record.in_row().deadline(), Deadline::After { ttl_us: rounded_us });
+            assert!(record.in_row().is_in_row());
+            assert!(!ExpiryRecord::outside_row(Some(record)).is_in_row());
+        }
+        assert!(ExpiryRecord::After { ttl_us: u64::MAX }.in_row().is_in_row());
     }
 
     #[test]

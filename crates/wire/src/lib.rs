@@ -17,6 +17,7 @@ mod cluster_version;
 mod codec;
 mod commit;
 mod compaction;
+mod deadline;
 mod durations;
 pub mod escape;
 mod evaluation;
@@ -58,6 +59,7 @@ pub use cluster_version::{ClusterVersion, NodeVersions, VERSIONS, VersionInfo};
 pub use codec::{Decode, Encode, Reader, WireError, decode_cold, decode_exact};
 pub use commit::{Commit, CommitRequest, Condition, Expected, NewValue, Write, Writes};
 pub use compaction::{CompactionProgress, CompactionState};
+pub use deadline::{Deadline, DeadlineChange, MAX_STORED_VALUE_BYTES, RowHeader};
 pub use durations::{DURATION_BUCKETS, Durations};
 pub use evaluation::Evaluation;
 pub use expiry::{

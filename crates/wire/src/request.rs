@@ -5,9 +5,9 @@ use palisade_clock::Timestamp;
 
 use crate::{
     ChangeFeedRequest, ClusterVersion, Commit, CommitProtocol, CommitRequest, Decode, Encode,
-    LockClaim, MAX_KEY_BYTES, MapQuery, Participant, ParticipantCount, PeerAddress, Protection,
-    RangeId, ReadKind, Reader, Rejection, RestoreMark, ScanRequest, StageRequest, TxnId, WireError,
-    check_key, check_parts, codec::put_bytes,
+    ExpiryRecord, LockClaim, MAX_KEY_BYTES, MapQuery, Participant, ParticipantCount, PeerAddress,
+    Protection, RangeId, ReadKind, Reader, Rejection, RestoreMark, ScanRequest, StageRequest,
+    TxnId, WireError, check_key, check_parts, codec::put_bytes,
 };
 
 /// A client's request.
@@ -292,6 +292,36 @@ impl Operation {
         }
     }
 
+    /// Adapts the records of expiry that a released program writes to rows with deadlines.
+    #[inline]
+    pub fn adapt_expiries(&mut self) {
+        let adapt = ExpiryRecord::leave_rows_to_reaper;
+        match self {
+            Self::Commit { request, .. } => adapt(&mut request.commit),
+            Self::CommitDistributed { request, participants, .. } => {
+                adapt(&mut request.commit);
+                participants.iter_mut().for_each(|part| adapt(&mut part.commit));
+            }
+            Self::Prepare { part, .. } => adapt(&mut part.commit),
+            Self::Stage { request, .. } => adapt(&mut request.writes),
+            _ => {}
+        }
+    }
+
+    /// Returns the parts of its commit, or the writes of its chunk.
+    pub fn commits(&self) -> impl Iterator<Item = &Commit> {
+        let (own, others) = match self {
+            Self::Commit { request, .. } => (Some(&request.commit), &[][..]),
+            Self::CommitDistributed { request, participants, .. } => {
+                (Some(&request.commit), &participants[..])
+            }
+            Self::Prepare { part, .. } => (Some(&part.commit), &[][..]),
+            Self::Stage { request, .. } => (Some(&request.writes), &[][..]),
+            _ => (None, &[][..]),
+        };
+        own.into_iter().chain(others.iter().map(|part| &part.commit))
+    }
+
     /// Checks that a cluster version has the form and the size of a commit.
     ///
     /// # Errors
@@ -301,6 +331,8 @@ impl Operation {
     ///   version. Retryable: the shard will learn of that version too.
     pub fn check_for(&self, version: ClusterVersion) -> Result<(), Rejection> {
         let is_known = match self {
+            _ if version >= ClusterVersion::DEADLINES => true,
+            _ if self.commits().any(|commit| commit.knows_deadlines) => false,
             _ if version >= ClusterVersion::RECORDED_VERSIONS => true,
             Self::Stage { .. } | Self::Discard { .. } => return Err(Rejection::commit_size(0, 0)),
             Self::Commit { request, .. } => request.commit.fits_oldest_version(),

@@ -4,8 +4,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use palisade_clock::Timestamp;
 
 use crate::{
-    Commit, Decode, Encode, MAX_CHUNKS, MAX_VALUE_BYTES, NewValue, Reader, Rejection, TxnId,
-    WireError, Write,
+    Commit, Decode, Encode, MAX_CHUNKS, MAX_VALUE_BYTES, Reader, Rejection, TxnId, WireError, Write,
 };
 
 /// One chunk. It has no effect until a commit names it: see [`Commit::staged_chunks`].
@@ -28,7 +27,7 @@ impl StageRequest {
     /// Returns the value of its only write, unless that is empty.
     pub fn piece(&self) -> Option<&Bytes> {
         match &self.writes.writes[..] {
-            [Write { value: NewValue::Bytes(piece), .. }] if !piece.is_empty() => Some(piece),
+            [Write { value, .. }] => value.bytes().filter(|piece| !piece.is_empty()),
             _ => None,
         }
     }

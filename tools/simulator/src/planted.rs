@@ -95,6 +95,11 @@ fn reaper(parameters: &mut Parameters, fault: ReaperFault) {
     parameters.reaper_fault = Planted::new(fault);
 }
 
+fn deadlines(parameters: &mut Parameters, fault: TestFault) {
+    *parameters = Parameters::draw_expiry(parameters.seed);
+    parameters.planted = Planted::new(fault);
+}
+
 fn plant(parameters: &mut Parameters, fault: TestFault) {
     parameters.planted = Planted::new(fault);
     parameters.tables.compression = Compression::None;
@@ -445,6 +450,17 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("expire-early", "before its deadline", 0, |p| reaper(p, ReaperFault::EarlyDeadline)),
     fault("reap-without-scan", "expires in the end", 0, |p| reaper(p, ReaperFault::NoScan)),
     fault("lease-key-by-key", "deleted together", 0, |p| reaper(p, ReaperFault::KeyByKey)),
+    fault("no-migration", "sees each expiry", 0, |p| reaper(p, ReaperFault::NoMigration)),
+    fault("read-expired-rows", "", 0, |p| deadlines(p, TestFault::ReadExpiredRows)),
+    fault("hide-expired-at-once", "absent exactly", 0, |p| {
+        deadlines(p, TestFault::HideExpiredAtOnce)
+    }),
+    fault("commit-after-deadline", "reads expire", 0, |p| {
+        deadlines(p, TestFault::CommitAfterDeadline)
+    }),
+    fault("ignore-voted-deadlines", "reads expire", 0, |p| {
+        deadlines(p, TestFault::IgnoreVotedDeadlines)
+    }),
     fault("run-expired", "", 2, |p| plant(p, TestFault::RunExpired)),
     fault("forget-forwarded", "", 127, |p| plant(p, TestFault::ForgetForwarded)),
     // Stale responses reach a restarted shard while the commits that it has passed on wait long.

@@ -139,7 +139,10 @@ impl Rights {
             self.check_write(&write.key)?;
             require(may_end_leases || !ends_lease(write), || Denial::Write(write.key.clone()))?;
         }
-        commit.keys_read().try_for_each(|key| self.check_read(key))?;
+        // A change of a deadline reveals nothing of its row.
+        let computed = commit.writes.iter().filter(|it| it.is_computed()).map(|it| &it.key);
+        let checked = commit.conditions.iter().map(|condition| &condition.key);
+        checked.chain(computed).try_for_each(|key| self.check_read(key))?;
         for span in commit.deleted_spans() {
             let is_granted = covers(&self.write, &span.begin, span.end.as_deref());
             require(is_granted, || Denial::WriteSpan(span.clone()))?;

@@ -201,4 +201,27 @@ impl BlockingTransaction {
     pub fn persist(&mut self, key: impl BytesLike) -> Result<(), ClientError> {
         self.transaction.persist(key)
     }
+
+    /// Keeps the expiry of a key, like [`Transaction::keep_expiry`](crate::Transaction::keep_expiry).
+    ///
+    /// # Errors
+    ///
+    /// As for [`Transaction::keep_expiry`](crate::Transaction::keep_expiry).
+    pub fn keep_expiry(&mut self, key: impl BytesLike) -> Result<(), ClientError> {
+        block_on(self.transaction.keep_expiry(key))
+    }
+
+    /// Keeps the expiry of a key or sets one, like
+    /// [`Transaction::expire_if_unset`](crate::Transaction::expire_if_unset).
+    ///
+    /// # Errors
+    ///
+    /// As for [`Transaction::keep_expiry`](crate::Transaction::keep_expiry).
+    pub fn expire_if_unset(
+        &mut self,
+        key: impl BytesLike,
+        expiry: impl Into<Expiry>,
+    ) -> Result<(), ClientError> {
+        block_on(self.transaction.expire_if_unset(key, expiry))
+    }
 }

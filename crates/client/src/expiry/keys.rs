@@ -1,12 +1,12 @@
 //! Sets, removes and reads the expiry of a key.
 
-use std::{sync::atomic::Ordering, time::Duration};
+use std::time::{Duration, Instant};
 
 use palisade_wire::{
-    BytesLike, ClusterVersion, Expiry, ExpiryRecord, Outcome, RecordKey, check_key,
+    self as wire, BytesLike, ClusterVersion, Expiry, ExpiryRecord, Outcome, RecordKey, check_key,
 };
 
-use super::records::check_expiring_key;
+use super::{deadlines::has_expiries, records::check_expiring_key};
 use crate::{
     Client, ClientError, Commit, Committed, calls::Call, error::unexpected,
     released::commit_expiries::Expiries,
@@ -16,8 +16,9 @@ impl Client {
     /// Writes a key that the database deletes later: after a [`Duration`], or when a
     /// [`Lease`](crate::Lease) ends.
     ///
-    /// The delete is an ordinary commit, which comes shortly after the deadline and never before.
-    /// The key can be read until then. Any later write of the key replaces or removes its expiry.
+    /// A key with a time to live is absent from its deadline on, and watches get its delete shortly
+    /// after. Before cluster version 21, it can be read until that delete. A later write of the key
+    /// removes its expiry, unless it [keeps](Commit::keep_expiry) it.
     ///
     /// # Errors
     ///
@@ -87,7 +88,7 @@ impl Client {
     }
 
     /// Returns the time that a key has left, or its lease. Returns `None` if it has no value or no
-    /// expiry. The time is zero between the deadline and the delete.
+    /// expiry.
     ///
     /// # Errors
     ///
@@ -116,14 +117,8 @@ impl Client {
         if !ExpiryRecord::is_current(record.version_ts, key_ts) {
             return Ok(None);
         }
-        let now_us = snapshot.at_ts().unwrap_or(record.version_ts).physical_us();
-        let age_us = now_us.saturating_sub(record.version_ts.physical_us());
-        Ok(ExpiryRecord::from_bytes(&record.value).map(|record| match record {
-            ExpiryRecord::After { ttl_us } => {
-                Expiry::After(Duration::from_micros(ttl_us.saturating_sub(age_us)))
-            }
-            ExpiryRecord::Lease(lease) => Expiry::Lease(lease),
-        }))
+        let (set_ts, now_ts) = (record.version_ts, snapshot.at_ts().unwrap_or(record.version_ts));
+        Ok(ExpiryRecord::from_bytes(&record.value).and_then(|it| it.left(set_ts, now_ts)))
     }
 
     /// Checks the expiries of a commit before it is sent.
@@ -132,23 +127,39 @@ impl Client {
         if expiries.keys().next().is_some() { self.require_expiry().await } else { Ok(()) }
     }
 
-    /// Checks that the database runs a reaper. Asks a cluster until it has once confirmed that.
+    /// Checks that the database runs a reaper. Asks a cluster for its version, and asks again each
+    /// second while that has no deadlines.
     pub(crate) async fn require_expiry(&self) -> Result<(), ClientError> {
-        if self.transport.is_in_process() || self.state.has_expiry.load(Ordering::Relaxed) {
+        let is_recent = self.state.expiry_version.lock().is_some_and(|(version, asked)| {
+            version > ClusterVersion::OLDEST && asked.elapsed() < Duration::from_secs(1)
+        });
+        if is_recent || self.has_deadlines() {
             return Ok(());
         }
         // Boxed, so that the futures of all other commits stay small.
-        match Box::pin(self.call(Call::Versions)).await? {
-            Outcome::Versions(versions) if versions.cluster < ClusterVersion::RECORDED_VERSIONS => {
-                Err(ClientError::ExpiryUnavailable)
-            }
-            Outcome::Versions(versions) => {
-                let has_records = versions.cluster >= ClusterVersion::RENEWAL_RECORDS;
-                self.state.has_renewal_records.store(has_records, Ordering::Relaxed);
-                self.state.has_expiry.store(true, Ordering::Relaxed);
-                Ok(())
-            }
-            other => Err(unexpected(&other)),
+        let version = match Box::pin(self.call(Call::Versions)).await? {
+            Outcome::Versions(versions) => versions.cluster.max(self.known_version()),
+            other => return Err(unexpected(&other)),
+        };
+        *self.state.expiry_version.lock() = Some((version, Instant::now()));
+        (version > ClusterVersion::OLDEST).then_some(()).ok_or(ClientError::ExpiryUnavailable)
+    }
+
+    /// Returns a version that the database has, as far as [`Client::require_expiry`] has seen.
+    pub(crate) fn known_version(&self) -> ClusterVersion {
+        if self.transport.is_in_process() {
+            return ClusterVersion::NEWEST;
         }
+        self.state.expiry_version.lock().map_or(ClusterVersion::OLDEST, |(version, _)| version)
+    }
+
+    /// Returns true if rows may have deadlines.
+    pub(crate) fn has_deadlines(&self) -> bool {
+        self.known_version() >= ClusterVersion::DEADLINES
+    }
+
+    /// Returns true if a commit must give its rows deadlines. A restore does that in a last step.
+    pub(crate) fn needs_deadlines(&self, commit: &wire::Commit) -> bool {
+        has_expiries(commit) && !self.is_restore && self.has_deadlines()
     }
 }

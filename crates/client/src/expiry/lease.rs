@@ -1,7 +1,7 @@
 //! Leases: granting, renewing and revoking them, by a call or in the background.
 
 use std::{
-    sync::{Arc, atomic::Ordering},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
@@ -10,7 +10,8 @@ use event_listener::Event;
 use futures_timer::Delay;
 use futures_util::{FutureExt, future::BoxFuture};
 use palisade_wire::{
-    self as wire, Expiry, LEASE_LIVE, LeaseId, MAX_LEASE_TTL, MIN_LEASE_TTL, Outcome, RecordKey,
+    self as wire, ClusterVersion, Expiry, LEASE_LIVE, LeaseId, MAX_LEASE_TTL, MIN_LEASE_TTL,
+    Outcome, RecordKey,
 };
 use parking_lot::Mutex;
 
@@ -134,8 +135,7 @@ impl Client {
     }
 
     fn renewal(&self, lease: LeaseId) -> wire::Commit {
-        let has_records = self.state.has_renewal_records.load(Ordering::Relaxed);
-        renewal(lease, has_records || self.transport.is_in_process())
+        renewal(lease, self.known_version() >= ClusterVersion::RENEWAL_RECORDS)
     }
 
     fn commit_call(&self, commit: wire::Commit) -> Call {

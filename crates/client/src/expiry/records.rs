@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use palisade_wire::{
-    ATTACHED, Commit, Condition, Expected, Expiry, ExpiryRecord, LEASE_ENDED, LEASE_LIVE, LeaseId,
+    ATTACHED, Commit, Condition, Expected, ExpiryRecord, LEASE_ENDED, LEASE_LIVE, LeaseId,
     MAX_EXPIRING_KEY_BYTES, NewValue, RecordKey, Write, check_key,
 };
 
@@ -22,14 +22,16 @@ pub(crate) fn check_expiring_key(key: &[u8]) -> Result<(), ClientError> {
 }
 
 /// Returns the writes that set the expiry of a key, or remove it.
-pub(crate) fn record_writes(key: &[u8], expiry: Option<Expiry>) -> impl Iterator<Item = Write> {
-    let record = expiry.map(ExpiryRecord::from);
+pub(crate) fn record_writes(
+    key: &[u8],
+    record: Option<ExpiryRecord>,
+) -> impl Iterator<Item = Write> {
     let attachment = match record {
         Some(ExpiryRecord::Lease(lease)) => Some(Write {
             key: RecordKey::Attachment(lease, key).to_bytes(),
             value: NewValue::Bytes(Bytes::from_static(ATTACHED)),
         }),
-        Some(ExpiryRecord::After { .. }) | None => None,
+        _ => None,
     };
     let value = record.map_or(NewValue::Deleted, |record| NewValue::Bytes(record.to_bytes()));
     [Write { key: RecordKey::Expiry(key).to_bytes(), value }].into_iter().chain(attachment)

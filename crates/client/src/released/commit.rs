@@ -68,6 +68,36 @@ impl Commit {
         self
     }
 
+    /// Lets a key keep the expiry that it has, although this commit writes it. Call it after
+    /// [`Commit::put`].
+    ///
+    /// The commit then runs as a transaction that reads the key, so the user must be allowed to
+    /// read it. It fails with [`ExpiryUnavailable`](crate::ClientError::ExpiryUnavailable) before
+    /// cluster version 21.
+    ///
+    /// ```
+    /// let commit = palisade::Commit::new().put("session/42", "bob").keep_expiry("session/42");
+    /// ```
+    #[must_use]
+    pub fn keep_expiry(mut self, key: impl BytesLike) -> Self {
+        self.expiries.keep(key.into_bytes_like(), None);
+        self
+    }
+
+    /// Like [`Commit::keep_expiry`], but gives the key an expiry if it has none.
+    ///
+    /// ```
+    /// # use palisade::{Arithmetic, Commit};
+    /// // Counts the requests of one minute.
+    /// let (key, minute) = ("requests/ann", std::time::Duration::from_secs(60));
+    /// let commit = Commit::new().compute(key, Arithmetic::Add(1)).expire_if_unset(key, minute);
+    /// ```
+    #[must_use]
+    pub fn expire_if_unset(mut self, key: impl BytesLike, expiry: impl Into<Expiry>) -> Self {
+        self.expiries.keep(key.into_bytes_like(), Some(expiry.into()));
+        self
+    }
+
     /// Adds a delete of a key.
     #[must_use]
     pub fn delete(mut self, key: impl BytesLike) -> Self {

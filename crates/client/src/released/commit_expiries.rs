@@ -7,13 +7,31 @@ use palisade_wire::{self as wire, Expiry};
 
 use crate::expiry::records::{expect_live, record_writes};
 
-/// The new expiry of each key. `None` removes the stored one.
+/// The new expiry of each key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Expiries(BTreeMap<Bytes, Option<Expiry>>);
+pub(crate) struct Expiries(BTreeMap<Bytes, NewExpiry>);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct NewExpiry {
+    /// `None` removes the stored one.
+    expiry: Option<Expiry>,
+    /// True if a stored expiry stays instead.
+    keeps_stored: bool,
+}
 
 impl Expiries {
     pub(super) fn set(&mut self, key: Bytes, expiry: Option<Expiry>) {
-        self.0.insert(key, expiry);
+        self.0.insert(key, NewExpiry { expiry, keeps_stored: false });
+    }
+
+    pub(super) fn keep(&mut self, key: Bytes, otherwise: Option<Expiry>) {
+        self.0.insert(key, NewExpiry { expiry: otherwise, keeps_stored: true });
+    }
+
+    /// Returns the keys that keep their stored expiries, each with the one for a key that has none.
+    pub(crate) fn kept(&self) -> Vec<(Bytes, Option<Expiry>)> {
+        let kept = self.0.iter().filter(|(_, new)| new.keeps_stored);
+        kept.map(|(key, new)| (key.clone(), new.expiry)).collect()
     }
 
     pub(super) fn forget(&mut self, key: &[u8]) {
@@ -36,11 +54,11 @@ impl Expiries {
     }
 
     /// Appends the records, and the condition that their leases are live. The caller's conditions
-    /// and writes keep their numbers.
+    /// and writes keep their numbers. Leaves out the [kept](Self::kept) expiries.
     pub(super) fn add_to(&self, commit: &mut wire::Commit) {
         let mut leases = BTreeSet::new();
-        for (key, expiry) in &self.0 {
-            commit.writes.extend(record_writes(key, *expiry));
+        for (key, NewExpiry { expiry, .. }) in self.0.iter().filter(|(_, new)| !new.keeps_stored) {
+            commit.writes.extend(record_writes(key, expiry.map(Into::into)));
             if let Some(Expiry::Lease(lease)) = *expiry
                 && leases.insert(lease)
             {

@@ -62,16 +62,19 @@ impl Cut {
         let (checked, written) = places.split_at(commit.conditions.len());
         let popular = routes.popularity.record(&commit.writes, written);
         let range = routes.coordinator(commit, &ranges, &locked, popular);
-        let Commit { conditions, writes, wants_results, makes_room, .. } = mem::take(commit);
+        let Commit { conditions, writes, wants_results, makes_room, knows_deadlines, .. } =
+            mem::take(commit);
         for (condition, range) in conditions.into_iter().zip(checked) {
             parts.entry(*range).or_default().conditions.push(condition);
         }
         for (write, range) in writes.into_iter().zip(written) {
             parts.entry(*range).or_default().writes.push(write);
         }
-        parts.values_mut().for_each(|part| part.makes_room = makes_room);
+        parts.entry(range).or_default().wants_results = wants_results;
+        for part in parts.values_mut() {
+            (part.makes_room, part.knows_deadlines) = (makes_room, knows_deadlines);
+        }
         *commit = parts.remove(&range).unwrap_or_default();
-        (commit.wants_results, commit.makes_room) = (wants_results, makes_room);
         Ok(Self {
             range,
             participants: parts.into_iter().collect(),
@@ -111,6 +114,7 @@ impl Cut {
         }
         let own = mem::take(commit);
         (commit.wants_results, commit.makes_room) = (own.wants_results, own.makes_room);
+        commit.knows_deadlines = own.knows_deadlines;
         let mut parts = BTreeMap::new();
         for (range, part) in self.participants.into_iter().chain([(self.range, own)]) {
             part.deleted_spans().iter().for_each(|span| commit.add_deleted_span(span.clone()));

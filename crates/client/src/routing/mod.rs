@@ -82,6 +82,7 @@ pub use windows::FIRST_WINDOW;
 
 pub use crate::calls::{Call, CallId, Locks, ReadMode, ScanSpan};
 pub use crate::entropy::fresh_session;
+pub use crate::expiry::deadlines::{StoredRows, add_deadlines};
 
 /// Tries after which a request whose replica is not connected goes to another, to be passed on.
 /// Earlier ones find the next leader.

@@ -14,7 +14,7 @@ use std::{
 use palisade_clock::Timestamp;
 use palisade_wire::{
     ClusterVersion, Commit, CommitProtocol, MAX_COMMIT_BYTES, MAX_COMMIT_PARTS, MAX_PIECE_BYTES,
-    NewValue, RangeId, Rejection, StageRequest, TxnId, Write, Writes,
+    RangeId, Rejection, StageRequest, TxnId, Write, Writes,
 };
 
 use super::{
@@ -108,7 +108,7 @@ impl Part {
     fn take_chunk(&mut self, all: &[Write], chunking: Chunking) -> (Commit, u32) {
         let (mut chunk, mut later_bytes) = (Commit::new(), 0);
         chunk.writes = chunking.first_chunk(&all[self.unsent.clone()]).into();
-        if let NewValue::Bytes(value) = &mut chunk.writes[0].value
+        if let Some(value) = chunk.writes[0].value.bytes_mut()
             && value.len() > MAX_PIECE_BYTES
         {
             let end = value.len().min(self.sent_bytes + CHUNK_BYTES);
@@ -214,7 +214,8 @@ impl StagedCommit {
         }
         let (range, (txn, expires_ts)) = (self.unsent[0], self.name);
         let part = self.parts.get_mut(&range).expect("it has a part");
-        let (writes, later_bytes) = part.take_chunk(&self.writes, chunking);
+        let (mut writes, later_bytes) = part.take_chunk(&self.writes, chunking);
+        writes.knows_deadlines = self.spans.knows_deadlines;
         let request = StageRequest { txn, expires_ts, number: part.chunks, writes, later_bytes };
         part.chunks += 1;
         self.unsent.pop_front_if(|_| part.unsent.is_empty());

@@ -13,7 +13,7 @@ use super::{
     Transaction,
     many_reads::{Answer, Read, distinct},
 };
-use crate::{ClientError, error::unexpected};
+use crate::{ClientError, error::unexpected, expiry::deadlines::has_expiries};
 
 /// Limit on the pending reads of one commit.
 const MAX_CONCURRENT_READS: usize = 128;
@@ -52,6 +52,7 @@ impl Transaction {
             };
             self.write(key.clone(), value)?;
         }
+        self.has_expiries = has_expiries(commit);
         Ok(())
     }
 
@@ -82,7 +83,7 @@ impl Transaction {
                 }
             };
             if let Some(condition) = commit.conditions.get(index)
-                && !Evaluation::holds(condition, commit, version_ts, value.as_ref())
+                && !Evaluation::holds(condition, commit, version_ts, value.as_deref())
             {
                 self.locks.tokens.retain(|token| judged_ranges.contains(&token.range));
                 return Err(ClientError::ConditionFailed { condition: index });

@@ -63,7 +63,7 @@ impl Transaction {
         key: impl BytesLike,
         expiry: impl Into<Expiry>,
     ) -> Result<(), ClientError> {
-        self.set_expiry(&key.into_bytes_like(), Some(expiry.into()))
+        self.set_expiry(&key.into_bytes_like(), Some(expiry.into().into()))
     }
 
     /// Removes the expiry of a key, and keeps its value.
@@ -86,7 +86,75 @@ impl Transaction {
         self.set_expiry(&key.into_bytes_like(), None)
     }
 
-    fn set_expiry(&mut self, key: &[u8], expiry: Option<Expiry>) -> Result<(), ClientError> {
+    /// Gives the value that a key has after the commit the expiry of its stored value. Reads the key
+    /// for update, so the transaction commits before that deadline or runs again. A later
+    /// [`Transaction::put`] of the key takes the expiry back.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Transaction::get_for_update`] and [`Transaction::put_expiring`].
+    /// [`ClientError::ExpiryUnavailable`] before cluster version 21.
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
+    /// # let mut tx = client.begin();
+    /// tx.put("session/42", "bob")?;
+    /// tx.keep_expiry("session/42").await?;
+    /// # Ok::<(), Error>(()) }).unwrap();
+    /// ```
+    pub async fn keep_expiry(&mut self, key: impl BytesLike) -> Result<(), ClientError> {
+        self.keep_expiry_or(key.into_bytes_like(), None).await
+    }
+
+    /// Like [`Transaction::keep_expiry`], but gives the key an expiry if it has none.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Transaction::keep_expiry`].
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade::*; smol::block_on(async { let client = open("mem:").await?;
+    /// # let mut tx = client.begin();
+    /// tx.add("requests/ann", 1)?;
+    /// tx.expire_if_unset("requests/ann", std::time::Duration::from_secs(60)).await?;
+    /// # Ok::<(), Error>(()) }).unwrap();
+    /// ```
+    pub async fn expire_if_unset(
+        &mut self,
+        key: impl BytesLike,
+        expiry: impl Into<Expiry>,
+    ) -> Result<(), ClientError> {
+        self.keep_expiry_or(key.into_bytes_like(), Some(expiry.into())).await
+    }
+
+    pub(super) async fn keep_expiry_or(
+        &mut self,
+        key: Bytes,
+        otherwise: Option<Expiry>,
+    ) -> Result<(), ClientError> {
+        let stored = self.stored_expiry(key.clone()).await?;
+        self.set_expiry(&key, stored.or(otherwise.map(Into::into)))
+    }
+
+    /// Locks a key, and returns a record that continues the expiry of its stored value.
+    async fn stored_expiry(&mut self, key: Bytes) -> Result<Option<ExpiryRecord>, ClientError> {
+        check_expiring_key(&key)?;
+        self.client.require_expiry().await?;
+        if !self.client.has_deadlines() {
+            return Err(ClientError::ExpiryUnavailable);
+        }
+        let record_key = RecordKey::Expiry(&key).to_bytes();
+        let (key_ts, Some(_)) = self.read_locked(key, true).await? else { return Ok(None) };
+        let (record_ts, record) = self.read_locked(record_key, true).await?;
+        let record = record.filter(|_| ExpiryRecord::is_current(record_ts, Some(key_ts)));
+        Ok(record.and_then(|record| ExpiryRecord::from_bytes(&record)?.kept(record_ts)))
+    }
+
+    fn set_expiry(&mut self, key: &[u8], record: Option<ExpiryRecord>) -> Result<(), ClientError> {
         check_expiring_key(key)?;
         self.has_expiries = true;
         if let Some(Buffered::Known(Some(earlier))) =
@@ -95,7 +163,7 @@ impl Transaction {
         {
             self.buffer(|writes| writes.set(RecordKey::Attachment(lease, key).to_bytes(), None))?;
         }
-        record_writes(key, expiry).try_for_each(|Write { key, value }| {
+        record_writes(key, record).try_for_each(|Write { key, value }| {
             self.buffer(|writes| writes.set(key, value.stored()))
         })
     }

@@ -2,8 +2,9 @@
 
 use std::time::Instant;
 
+use bytes::Bytes;
 use palisade_clock::Timestamp;
-use palisade_wire::Commit;
+use palisade_wire::{Commit, Expiry};
 
 use super::{TIME_USED_UP, Transaction};
 use crate::{Client, ClientError, results::Committed};
@@ -176,12 +177,18 @@ impl Client {
     pub(crate) async fn commit_in_transaction(
         &self,
         commit: &Commit,
+        kept: &[(Bytes, Option<Expiry>)],
         deadline: Instant,
     ) -> Result<Committed, ClientError> {
         let mut tries = Tries { deadline, ..Tries::new(self.clone()) };
         loop {
             let mut transaction = tries.begin();
-            let result = transaction.write_if_all_hold(commit).await;
+            let mut result = transaction.write_if_all_hold(commit).await;
+            for (key, otherwise) in kept {
+                if result.is_ok() {
+                    result = Box::pin(transaction.keep_expiry_or(key.clone(), *otherwise)).await;
+                }
+            }
             if let Some(result) = tries.end(transaction, result).await {
                 let ((), committed) = result?;
                 return Ok(committed.expect("the transaction has read something"));

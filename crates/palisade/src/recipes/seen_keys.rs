@@ -1,6 +1,6 @@
 //! Idempotency keys, each remembered for a window of time.
 //!
-//! A key is a row without a value, which the database expires shortly after the window.
+//! A key is a row without a value, which expires at the end of the window.
 
 use std::time::Duration;
 

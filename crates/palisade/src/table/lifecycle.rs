@@ -75,10 +75,50 @@ where
     /// # Ok::<(), Error>(()) }).unwrap();
     /// ```
     pub fn open_with(database: &D, name: &str, indexes: &[&dyn AnyIndex<K, V>]) -> D::Output<Self> {
+        Self::establish(database, name, indexes, false)
+    }
+
+    /// Opens a table as [`Table::open_with`] does, and records that its rows may expire with their
+    /// index entries. Each write of a row then writes all of its entries. From then on, every
+    /// program must open the table with this call.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Table::open_with`].
+    ///
+    /// # Panics
+    ///
+    /// As for [`Table::open_with`].
+    ///
+    /// # Examples
+    ///
+    /// ```
+    /// # use palisade::*; let db = open_blocking("mem:")?;
+    /// const USER: Index<u64, String, u64> = Index::new("user", |_, user| *user);
+    ///
+    /// let sessions = Table::open_expiring(&db, "sessions", &[&USER])?;
+    /// sessions.put_expiring("f3a9", &42, std::time::Duration::from_secs(1_800))?;
+    /// # Ok::<(), Error>(())
+    /// ```
+    pub fn open_expiring(
+        database: &D,
+        name: &str,
+        indexes: &[&dyn AnyIndex<K, V>],
+    ) -> D::Output<Self> {
+        Self::establish(database, name, indexes, true)
+    }
+
+    fn establish(
+        database: &D,
+        name: &str,
+        indexes: &[&dyn AnyIndex<K, V>],
+        may_expire: bool,
+    ) -> D::Output<Self> {
         let (database, layout) = (database.clone(), Arc::new(Layout::new(name)));
         let indexes: Vec<_> = indexes.iter().map(|index| index.indexer()).collect();
         let kinds = indexes.iter().map(|index| (index.name, index.kind.clone()));
         let schema = Schema::new(K::stable_name(), V::stable_name(), kinds);
+        let schema = if may_expire { schema.expiring() } else { schema };
         D::output(async move {
             schema_change::establish(database.async_client(), &layout, &schema, &indexes).await?;
             let writer = Arc::new(Writer::new(layout.clone(), &schema, indexes));

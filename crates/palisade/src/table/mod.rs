@@ -3,6 +3,7 @@
 mod async_calls;
 mod blocking_calls;
 mod encoding;
+mod expiring_rows;
 mod index;
 mod index_build;
 mod index_entries;

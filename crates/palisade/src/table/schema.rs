@@ -6,6 +6,9 @@
 //! ```text
 //! FORMAT  key_type  value_type  build_from  (name  key_type  is_unique  is_built)*
 //! ```
+//!
+//! The format is 2 if index entries may expire. Earlier releases, which would let the entries of a
+//! row expire without it, refuse that.
 
 use std::{collections::BTreeMap, fmt};
 
@@ -17,6 +20,7 @@ use super::{
 };
 
 const FORMAT: u8 = 1;
+const EXPIRING_FORMAT: u8 = 2;
 
 type Header = (u8, String, String, Bytes);
 type StoredIndex = (String, String, bool, bool);
@@ -29,6 +33,8 @@ pub(super) struct Schema {
     indexes: BTreeMap<String, IndexState>,
     /// The progress of the unfinished indexes, which only release 3 records. Empty without any.
     build_from: Bytes,
+    /// True if index entries may expire, so that each write must write all entries of its row.
+    pub(super) may_expire: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -60,12 +66,13 @@ impl Schema {
     ) -> Self {
         let built = |(name, kind): (&str, _)| (name.into(), IndexState { kind, is_built: true });
         let indexes = indexes.map(built).collect();
-        Self { key_type, value_type, indexes, build_from: Bytes::new() }
+        Self { key_type, value_type, indexes, build_from: Bytes::new(), may_expire: false }
     }
 
     pub(super) fn to_bytes(&self) -> Bytes {
         let mut bytes = Vec::new();
-        let header = (FORMAT, &self.key_type, &self.value_type, &self.build_from);
+        let format = if self.may_expire { EXPIRING_FORMAT } else { FORMAT };
+        let header = (format, &self.key_type, &self.value_type, &self.build_from);
         KeyFor::<Header>::encode(&header, &mut bytes);
         for (name, IndexState { kind, is_built }) in &self.indexes {
             let index = (name, &kind.key_type, kind.is_unique, is_built);
@@ -85,7 +92,9 @@ impl Schema {
     }
 
     fn decode(mut bytes: &[u8]) -> Option<Self> {
-        let (FORMAT, key_type, value_type, build_from) = Header::decode(&mut bytes)? else {
+        let (format @ (FORMAT | EXPIRING_FORMAT), key_type, value_type, build_from) =
+            Header::decode(&mut bytes)?
+        else {
             return None;
         };
         let mut indexes = BTreeMap::new();
@@ -93,7 +102,13 @@ impl Schema {
             let (name, key_type, is_unique, is_built) = StoredIndex::decode(&mut bytes)?;
             indexes.insert(name, IndexState { kind: IndexKind { key_type, is_unique }, is_built });
         }
-        Some(Self { key_type, value_type, indexes, build_from })
+        Some(Self {
+            key_type,
+            value_type,
+            indexes,
+            build_from,
+            may_expire: format == EXPIRING_FORMAT,
+        })
     }
 
     /// Checks that a stored schema has the types of a declared one. Passes if either is absent.
@@ -130,6 +145,9 @@ impl Schema {
     /// Checks that a program declares the types and all indexes of this recorded schema.
     pub(super) fn check(&self, layout: &Layout, declared: &Self) -> Result<(), ClientError> {
         self.check_types(layout, declared)?;
+        if self.may_expire && !declared.may_expire {
+            return Err(layout.mismatch("its rows may expire: open it with `Table::open_expiring`"));
+        }
         self.indexes.iter().try_for_each(|(name, index)| match declared.indexes.get(name) {
             Some(declared) => check_kind(layout, name, &index.kind, &declared.kind),
             None => Err(layout.mismatch(format!(
@@ -157,7 +175,7 @@ impl Schema {
     }
 
     pub(super) fn without_indexes(&self) -> Self {
-        Self::new(self.key_type.clone(), self.value_type.clone(), [].into_iter())
+        Self { indexes: BTreeMap::new(), build_from: Bytes::new(), ..self.clone() }
     }
 
     /// Returns the schema without the indexes whose build by release 3 has stopped.
@@ -165,6 +183,10 @@ impl Schema {
         let mut schema = Self { build_from: Bytes::new(), ..self.clone() };
         schema.indexes.retain(|_, index| index.is_built);
         schema
+    }
+
+    pub(super) fn expiring(&self) -> Self {
+        Self { may_expire: true, ..self.clone() }
     }
 
     /// Removes an index. Returns true if it existed.

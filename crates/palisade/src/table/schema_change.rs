@@ -238,6 +238,9 @@ impl<'a> Step<'a> {
         if recorded != recorded.without_unfinished() {
             return self.record(&recorded.without_unfinished(), declared);
         }
+        if declared.may_expire && !recorded.may_expire {
+            return self.record(&recorded.expiring(), declared);
+        }
         self.end_build()?;
         let mut new = indexes.to_vec();
         new.retain(|index| !recorded.has_index(index.name));

@@ -11,7 +11,7 @@
 use std::{slice, sync::Arc};
 
 use palisade_client::{
-    Bytes, Client, ClientError, Commit, Committed, Expected, Savepoint, Transaction,
+    Bytes, Client, ClientError, Commit, Committed, Expected, Expiry, Savepoint, Transaction,
 };
 
 use super::{
@@ -28,13 +28,15 @@ pub(super) enum RowChange {
     Put(Bytes),
     /// A put that requires the row to be absent.
     Insert(Bytes),
+    /// A put whose row and index entries expire.
+    Expiring(Bytes, Expiry),
     Delete,
 }
 
 impl RowChange {
     fn value(&self) -> Option<&Bytes> {
         match self {
-            Self::Put(value) | Self::Insert(value) => Some(value),
+            Self::Put(value) | Self::Insert(value) | Self::Expiring(value, _) => Some(value),
             Self::Delete => None,
         }
     }
@@ -46,15 +48,17 @@ pub(super) struct Writer<K, V> {
     /// The bytes of the declared schema. `None` for `Table::new`, which checks nothing.
     schema: Option<Bytes>,
     indexes: Vec<Indexer<K, V>>,
+    /// True if index entries may expire.
+    may_expire: bool,
 }
 
 impl<K: Key, V: Value> Writer<K, V> {
     pub(super) fn unchecked(layout: Arc<Layout>) -> Self {
-        Self { layout, schema: None, indexes: Vec::new() }
+        Self { layout, schema: None, indexes: Vec::new(), may_expire: false }
     }
 
     pub(super) fn new(layout: Arc<Layout>, schema: &Schema, indexes: Vec<Indexer<K, V>>) -> Self {
-        Self { layout, schema: Some(schema.to_bytes()), indexes }
+        Self { layout, schema: Some(schema.to_bytes()), indexes, may_expire: schema.may_expire }
     }
 
     /// Returns the bytes of the declared schema, if the table was opened.
@@ -92,6 +96,9 @@ impl<K: Key, V: Value> Writer<K, V> {
             return match change {
                 RowChange::Put(value) => client.put(row_key, value).await,
                 RowChange::Insert(value) => client.insert(row_key, value).await,
+                RowChange::Expiring(value, expiry) => {
+                    client.put_expiring(row_key, value, *expiry).await
+                }
                 RowChange::Delete => client.delete(row_key).await,
             };
         };
@@ -102,6 +109,7 @@ impl<K: Key, V: Value> Writer<K, V> {
             RowChange::Insert(value) => {
                 commit.expect(row_key, Expected::Absent).put(row_key, value)
             }
+            RowChange::Expiring(value, expiry) => commit.put_expiring(row_key, value, *expiry),
             RowChange::Delete => commit.delete(row_key),
         };
         client.commit(commit).await
@@ -235,6 +243,9 @@ impl<K: Key, V: Value> Writer<K, V> {
             return Err(self.layout.duplicate_row::<K>(row_key));
         }
         let entries = self.changed_entries(tx, row_key, change.value()).await?;
+        if let RowChange::Expiring(value, expiry) = change {
+            return self.put_expiring(tx, (row_key, value), entries, *expiry);
+        }
         // The row comes first: its size may be refused, and that of the entries is checked.
         match change.value() {
             Some(value) => tx.put(row_key, value)?,
@@ -243,6 +254,28 @@ impl<K: Key, V: Value> Writer<K, V> {
         entries.removed.into_iter().try_for_each(|entry_key| tx.delete(entry_key))?;
         let primary_key = self.layout.primary_key(row_key);
         entries.added.into_iter().try_for_each(|entry_key| tx.put(entry_key, primary_key))
+    }
+
+    /// Buffers a row and its entries with one expiry, or nothing.
+    fn put_expiring(
+        &self,
+        tx: &mut Transaction,
+        (row_key, value): (&Bytes, &Bytes),
+        entries: ChangedEntries,
+        expiry: Expiry,
+    ) -> Result<(), ClientError> {
+        if !self.may_expire && !self.indexes.is_empty() {
+            let reason = "its index entries can't expire: open it with `Table::open_expiring`";
+            return Err(self.layout.mismatch(reason));
+        }
+        let mut batch = Batch { start: tx.savepoint(), tx, is_complete: false };
+        batch.tx.put_expiring(row_key, value, expiry)?;
+        entries.removed.into_iter().try_for_each(|entry_key| batch.tx.delete(entry_key))?;
+        for entry_key in entries.added {
+            batch.tx.put_expiring(entry_key, self.layout.primary_key(row_key), expiry)?;
+        }
+        batch.is_complete = true;
+        Ok(())
     }
 
     /// Checks the recorded schema, and keeps it from changing until the transaction ends.
@@ -277,6 +310,8 @@ impl<K: Key, V: Value> Writer<K, V> {
         let old = self.entry_keys(row_key, stored.as_ref()).unwrap_or_else(|_| self.no_entries());
         for ((index, old), new) in self.indexes.iter().zip(old).zip(new) {
             if old == new {
+                // The entry gets the expiry of the new row, or loses that of the old one.
+                changed.added.extend(new.filter(|_| self.may_expire));
                 continue;
             }
             if index.kind.is_unique

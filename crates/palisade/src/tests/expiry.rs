@@ -18,7 +18,7 @@ const HOUR: Duration = Duration::from_secs(3_600);
 const SYSTEM: &[u8] = b"\xff\xffpalisade/";
 const ABOVE: &[u8] = b"\xff\xffzebra";
 
-fn wait_until(what: &str, holds: impl Fn() -> bool) {
+pub(super) fn wait_until(what: &str, holds: impl Fn() -> bool) {
     let deadline = Instant::now() + Duration::from_secs(120);
     while !holds() {
         assert!(Instant::now() < deadline, "it never happened that {what}");
@@ -235,13 +235,15 @@ fn locked_key_and_malformed_records_hold_up_no_others() {
         db.put([SYSTEM, suffix.as_bytes()].concat(), "garbage").unwrap();
     }
     db.put("user/1", "kept").unwrap();
-    db.commit(Commit::new().put("user/2", "locked").put("user/3", "free")).unwrap();
+    let commit = Commit::new().put_expiring("user/2", "locked", 10 * SHORT);
+    db.commit(commit.put_expiring("user/3", "free", 10 * SHORT)).unwrap();
     let mut holder = db.with_timeout(HOUR).begin();
     holder.get_for_update("user/2").unwrap();
-    db.commit(Commit::new().expire("user/2", SHORT).expire("user/3", SHORT)).unwrap();
-    wait_until("the free key expires", || db.get("user/3").unwrap().is_none());
+    let is_deleted = |key: &str| db.get([SYSTEM, b"e/", key.as_bytes()].concat()) == Ok(None);
+    wait_until("the free key is deleted", || is_deleted("user/3"));
     holder.rollback();
-    wait_until("the other key expires", || keys(&db) == ["user/1"]);
+    wait_until("the other key is deleted", || is_deleted("user/2"));
+    assert_eq!(keys(&db), ["user/1"]);
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Tests of transactions, on databases in memory with several ranges.
 
 mod calls;
+mod deadlines;
 mod expiry;
 #[cfg(feature = "recipes")]
 mod groups;

@@ -26,7 +26,7 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 use palisade_clock::Timestamp;
-use palisade_txn::Prepared;
+use palisade_txn::{Prepared, decode_deadline_ts};
 use palisade_wire::{
     Decode, Encode, Evaluation, NodeId, Participant, PeerAddress, RangeId, Reader, Rejection,
     ShardId, TxnId, WireError,
@@ -170,6 +170,8 @@ pub struct Vote {
     pub vote: Result<Timestamp, Rejection>,
     /// The result of the prepared part's conditions and arithmetic. From version 20 on.
     pub evaluation: Evaluation,
+    /// See [`Prepare::deadline_ts`](palisade_txn::Prepare::deadline_ts).
+    pub deadline_ts: Timestamp,
     /// `None` if the part is prepared in the log.
     pub promise: Option<Promise>,
     /// True if an older transaction waits for its locks. It may hold locks that this one waits for
@@ -182,14 +184,16 @@ pub struct Vote {
 impl Vote {
     /// Returns a first vote, which is no promise.
     pub fn new(txn: TxnId, expires_ts: Timestamp, vote: Result<Timestamp, Rejection>) -> Self {
-        let (evaluation, promise) = (Evaluation::PLAIN, None);
-        Self { txn, expires_ts, vote, evaluation, promise, blocks_older: false, is_repeated: false }
+        let (evaluation, deadline_ts) = (Evaluation::PLAIN, Timestamp::MAX);
+        let (promise, blocks_older, is_repeated) = Default::default();
+        Self { txn, expires_ts, vote, evaluation, deadline_ts, promise, blocks_older, is_repeated }
     }
 
     /// Returns the first vote for a prepared part.
     pub(crate) fn of(Prepared { prepare, floor_ts, evaluation, .. }: &Prepared) -> Self {
         Self {
             evaluation: evaluation.clone(),
+            deadline_ts: prepare.deadline_ts,
             ..Self::new(prepare.txn, prepare.expires_ts, Ok(*floor_ts))
         }
     }
@@ -298,11 +302,16 @@ impl Encode for RangeEnvelope {
                 expires_ts,
                 vote,
                 evaluation,
+                deadline_ts,
                 promise,
                 blocks_older,
                 is_repeated,
             }) => {
-                if *evaluation == Evaluation::PLAIN {
+                if *deadline_ts < Timestamp::MAX {
+                    out.put_u8(20);
+                    out.put_u64_le(deadline_ts.to_bits());
+                    evaluation.encode(out);
+                } else if *evaluation == Evaluation::PLAIN {
                     out.put_u8(2);
                 } else {
                     out.put_u8(14);
@@ -386,9 +395,10 @@ impl Decode for RangeEnvelope {
                 ballot: Ballot::decode(reader)?,
                 may_promise: reader.bool()?,
             })),
-            tag @ (2 | 14) => RangeMessage::Vote(Vote {
-                evaluation: match (tag == 14).then(|| Evaluation::decode(reader)).transpose()? {
-                    Some(evaluation) if evaluation == Evaluation::PLAIN => {
+            tag @ (2 | 14 | 20) => RangeMessage::Vote(Vote {
+                deadline_ts: if tag == 20 { decode_deadline_ts(reader)? } else { Timestamp::MAX },
+                evaluation: match (tag != 2).then(|| Evaluation::decode(reader)).transpose()? {
+                    Some(evaluation) if tag == 14 && evaluation == Evaluation::PLAIN => {
                         return Err(WireError::Invalid("a plain vote has the long form"));
                     }
                     evaluation => evaluation.unwrap_or(Evaluation::PLAIN),
@@ -462,8 +472,10 @@ mod tests {
             is_sent: true,
         };
         let ballot = Ballot { term: 3, begun_ts: ts };
-        let vote = |vote, promise| {
-            let vote = Vote { promise, blocks_older: true, ..Vote::new(txn, ts, vote) };
+        let vote = |vote: Result<_, _>, promise| {
+            let deadline_ts = if vote.is_ok() { ts } else { Timestamp::MAX };
+            let vote =
+                Vote { promise, deadline_ts, blocks_older: true, ..Vote::new(txn, ts, vote) };
             RangeMessage::Vote(vote)
         };
         let messages = [

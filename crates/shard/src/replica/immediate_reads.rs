@@ -7,7 +7,7 @@
 use palisade_base::Work;
 use palisade_clock::{Now, Timestamp};
 use palisade_replication::Context;
-use palisade_storage::{Answer, ColdSpan, LoadedRows, Miss};
+use palisade_storage::{ColdSpan, LoadedRows, Miss};
 use palisade_wire::{Basis, ScanRequest};
 
 use super::{
@@ -17,7 +17,8 @@ use super::{
 };
 use crate::{
     TestFault,
-    cold_read::{ColdRow, ReadNow},
+    cold_read::{ColdRow, ReadNow, value_now},
+    state::RowsAt,
     turn::Turn,
 };
 
@@ -45,14 +46,14 @@ impl Replica {
         if !is_complete {
             return None;
         }
+        let read_ts = at_ts.unwrap_or_else(|| Timestamp::from_physical_us(now.wall.latest_us));
+        let basis = at_ts.map_or(Basis::Latest, Basis::AsOf);
         let Some(found) = self.engine().get_shared(key, at_ts) else {
-            let (key, basis) =
-                (self.engine().cold_key(key, at_ts)?, at_ts.map_or(Basis::Latest, Basis::AsOf));
-            return Some(ReadNow::Cold(Box::new(ColdRow { key, basis })));
+            let key = self.engine().cold_key(key, at_ts)?;
+            return Some(ReadNow::Cold(Box::new(ColdRow { key, basis, read_ts })));
         };
-        now.wall
-            .has_passed(found.version_ts)
-            .then(|| ReadNow::Done(outcome_of(Answer::Value(found), at_ts)))
+        let found = Some(found).filter(|found| now.wall.has_passed(found.version_ts))?;
+        value_now(found, basis, read_ts).map(ReadNow::Done)
     }
 
     /// Returns a page of a scan at a timestamp, unless the read may have to wait. `rows` are those
@@ -77,7 +78,10 @@ impl Replica {
         }
         let work = &mut Work::new(u32::MAX);
         match read_page(&self.applied, &self.config, scan, Some(at_ts), rows, work) {
-            Ok(page) => Some(ReadNow::Done(outcome_of(page, Some(at_ts)))),
+            Ok(mut page) => {
+                RowsAt::new(at_ts).convert(&mut page, scan.after_ts.is_some());
+                Some(ReadNow::Done(outcome_of(page, Some(at_ts))))
+            }
             Err(Miss::Collected) => None,
             Err(Miss::Rows { wanted, .. }) => {
                 Some(ReadNow::Cold(Box::new(self.engine().cold_span(wanted))))

@@ -532,10 +532,10 @@ impl Replica {
     /// reads that the applied entries allow.
     fn answer_reads(&mut self, confirmed: &[u64], refused: &[u64], turn: &mut Turn<'_>) {
         let Parts { member, leader, reads, repair, loads, backlog, .. } = self.parts();
-        let (leader, applied_index) = (leader.as_deref(), member.applied.index);
-        let mut cx =
-            ReadContext { member, repair, loads, backlog, locks: leader.map(Leader::locks) };
-        let may_prepare = |txn| leader.is_some_and(|leader| leader.may_prepare(txn, applied_index));
+        let lent = leader.as_deref_mut().map(|leader| leader.lend_locks(member.applied.index));
+        let (locks, may_prepare) = lent.unzip();
+        let mut cx = ReadContext { member, repair, loads, backlog, locks };
+        let may_prepare = |txn| may_prepare.as_ref().is_some_and(|may_prepare| may_prepare(txn));
         reads.all_confirmed(confirmed, may_prepare, &mut cx, turn);
         reads.answer_applied_reads(&mut cx, turn);
         reads.answer_safe_reads(&mut cx, turn);
@@ -696,7 +696,7 @@ impl Replica {
     #[inline]
     fn reading(&mut self) -> (&mut Reads, ReadContext<'_>) {
         let Parts { member, leader, reads, repair, loads, backlog, .. } = self.parts();
-        let locks = leader.as_deref().map(Leader::locks);
+        let locks = leader.as_deref_mut().map(|leader| leader.lend_locks(member.applied.index).0);
         (reads, ReadContext { member, repair, loads, backlog, locks })
     }
 

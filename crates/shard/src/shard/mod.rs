@@ -250,7 +250,7 @@ impl Shard {
         let oldest_ts = protections.oldest_ts(now);
         replicas.tick(has_changed || requests.drain().hands_over(), oldest_ts, &mut turn);
         maintenance.tick(replicas, throttle, protections, durable_appends, random, &mut turn);
-        self.serve_ended_holds(now);
+        self.serve_restarted_reads(now);
         self.measure_load(now);
         self.tick_control_plane(disk_waits_since_us, now);
     }
@@ -286,6 +286,7 @@ impl Shard {
         }
         self.end_cluster_turn(ticked, now);
         self.maintenance.evict(&mut self.replicas, &self.disk);
+        self.serve_restarted_reads(now);
         let mut effects = self.take_effects(now);
 
         let Self { replicas, requests, throttle, .. } = self;

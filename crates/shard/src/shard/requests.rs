@@ -5,7 +5,9 @@ use palisade_clock::Now;
 use palisade_control::{
     ControlCommand, Decision, RangeDescriptor, Reason, RecoveryRequest, RecoveryStep,
 };
-use palisade_wire::{Generation, Operation, Outcome, PeerAddress, RangeId, Rejection, Request};
+use palisade_wire::{
+    ClusterVersion, Generation, Operation, Outcome, PeerAddress, RangeId, Rejection, Request,
+};
 
 use super::{Parts, Shard};
 use crate::{
@@ -30,7 +32,12 @@ impl Shard {
         now: Now,
     ) {
         let Request { request_id, may_forward, is_restore, mut operation, .. } = request;
-        operation.restrict_to(self.versions().cluster);
+        let version = self.versions().cluster;
+        operation.restrict_to(version);
+        // A restore compares the records with its backup.
+        if version >= ClusterVersion::DEADLINES && !is_restore {
+            operation.adapt_expiries();
+        }
         let origin = RequestOrigin { connection, request_id, since_us, is_restore };
         let copy = may_forward.then(|| operation.clone());
         let mut served = self.serve(origin, operation, now);
@@ -81,9 +88,9 @@ impl Shard {
         }
     }
 
-    /// Starts the reads of watches that have waited long enough for a change.
-    pub(super) fn serve_ended_holds(&mut self, now: Now) {
-        for (origin, operation) in std::mem::take(&mut self.effects.ended_holds) {
+    /// Serves the reads that the replicas have handed back.
+    pub(super) fn serve_restarted_reads(&mut self, now: Now) {
+        for (origin, operation) in std::mem::take(&mut self.effects.restarted_reads) {
             self.work.input(0);
             self.request(origin, operation, now);
         }

@@ -153,12 +153,16 @@ fn add_prepared(sum: &mut Fingerprint, prepared: &Prepared) {
         reads,
         writes,
         is_alone,
+        deadline_ts,
     } = &**prepare;
     let writes = CommitCommand::fingerprint(writes);
     sum.add_numbers(PREPARED, [*index, coordinator.0.into(), *settled_below, writes.into()]);
     sum.add_numbers(FIELD, [floor_ts, proposed_ts, start_ts, expires_ts].map(|ts| ts.to_bits()));
     add_txn(sum, *txn);
     add_txn(sum, *owner);
+    if *deadline_ts < Timestamp::MAX {
+        sum.add_numbers(FIELD, [deadline_ts.to_bits()]);
+    }
     add_ranges(sum, participants);
     for Span { begin, end } in reads {
         add_span(sum, begin, end.as_deref());
@@ -304,6 +308,7 @@ mod tests {
             coordinator: RangeId(2),
             participants: vec![RangeId(5)],
             is_alone: false,
+            deadline_ts: Timestamp::MAX,
             settled_below: 0,
             expires_ts: ts(100),
             reads: vec![Span { begin: "a".into(), end: None }],

@@ -5,14 +5,15 @@ use palisade_base::{Planted, Work};
 use palisade_clock::Timestamp;
 use palisade_storage::{Engine, Wanted};
 use palisade_txn::{Attempt, Command, CommitCommand, OutcomeTable, Settled, Verdict};
-use palisade_wire::{Commit, Evaluation, Outcome, Rejection, RestoreMark};
+use palisade_wire::{Commit, Evaluation, Outcome, Rejection, RestoreMark, Write};
 
 use super::{
     change_feeds::ChangeFeeds,
+    deadlines::RowsAt,
     distributed::{Distributed, Parts},
     effect::{Effect, NotApplied},
     large_values,
-    writes::{WRITE_KEYS, evaluate, keep, write},
+    writes::{WRITE_KEYS, evaluate, keep, write, write_inherited},
 };
 use crate::fault::TestFault;
 
@@ -102,8 +103,7 @@ impl DataState {
             }
             Command::InheritWrites { commit_ts, mut writes } => {
                 keep(&mut writes, payload_bytes, work);
-                engine.raise(commit_ts);
-                write(engine, commit_ts, writes, oldest_ts);
+                write_inherited(engine, commit_ts, writes, oldest_ts);
                 return Ok(Effect::done());
             }
             Command::InheritPiece(commit_ts, piece) => {
@@ -164,14 +164,16 @@ impl DataState {
             Ok(Command::Commit(CommitCommand { request, .. })) => unread(&request.commit),
             Ok(Command::Prepare(prepare)) => unread(&prepare.writes),
             Ok(Command::Decide(decide)) => unread(&decide.request.commit),
-            // After a restart, the tables may have what later entries wrote to the same keys.
-            Ok(Command::Resolve { txn, commit_ts: Some(commit_ts) })
-                if commit_ts <= engine.restored_ts() =>
-            {
+            Ok(Command::Resolve { txn, commit_ts: Some(commit_ts) }) => {
+                // After a restart, the tables may have what later entries wrote to the same keys.
+                let is_replayed = commit_ts <= engine.restored_ts();
+                let lacks_row = |write: &&Write| match write.keeps_value() {
+                    true => engine.newest(&write.key).is_none(),
+                    false => is_replayed && !engine.knows(&write.key),
+                };
                 let prepared = self.distributed.prepared.get(txn);
                 let writes = prepared.iter().flat_map(|prepared| &prepared.prepare.writes.writes);
-                let keys = writes.map(|write| &write.key);
-                keys.filter(|key| !engine.knows(key)).cloned().collect()
+                writes.filter(lacks_row).map(|write| write.key.clone()).collect()
             }
             Ok(Command::InheritWrites { commit_ts, writes })
                 if commit_ts <= engine.restored_ts() =>
@@ -247,8 +249,10 @@ fn apply_commit(
     if let Some(outcome) = settled(outcomes.look_up(&attempt, commit_ts)) {
         return outcome;
     }
-    let evaluation = evaluate(engine, &commit);
+    let rows = RowsAt::new(commit_ts);
+    let evaluation = evaluate(engine, &commit, &rows);
     if let Evaluation::Fails(condition) = evaluation {
+        let as_of_ts = as_of_ts.max(rows.passed_ts().unwrap_or_default());
         outcomes.record(&attempt, Settled::Failed { condition, as_of_ts });
         return Outcome::ConditionFailed { condition, as_of_ts };
     }

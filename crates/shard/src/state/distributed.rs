@@ -23,6 +23,7 @@ use palisade_wire::{
 };
 
 use super::{
+    deadlines::RowsAt,
     effect::{Effect, NotApplied, Settling},
     key_spans::written_by,
     writes::{evaluate, write},
@@ -138,7 +139,11 @@ impl Distributed {
 impl Parts<'_> {
     /// Prepares a transaction, unless it has expired, is decided or lacks chunks. A false condition
     /// is a part of its vote.
-    pub(super) fn prepare(self, index: u64, prepare: Box<Prepare>) -> Result<Effect, NotApplied> {
+    pub(super) fn prepare(
+        self,
+        index: u64,
+        mut prepare: Box<Prepare>,
+    ) -> Result<Effect, NotApplied> {
         let Self { engine, outcomes, distributed, .. } = self;
         let (txn, owner, coordinator) = (prepare.txn, prepare.owner, prepare.coordinator);
         let is_prepared = distributed.prepared.get(txn).is_some();
@@ -159,7 +164,9 @@ impl Parts<'_> {
             if footprint.is_some() {
                 distributed.stages.remove(txn);
             }
-            let (evaluation, installed) = (evaluate(engine, &prepare.writes), None);
+            let rows = RowsAt::new(floor_ts);
+            let (evaluation, installed) = (evaluate(engine, &prepare.writes, &rows), None);
+            prepare.deadline_ts = prepare.deadline_ts.min(rows.next_ts());
             let prepared = Prepared { index, floor_ts, prepare, evaluation, footprint, installed };
             distributed.prepared.insert(prepared);
             Settling::Prepared(txn)
@@ -194,7 +201,7 @@ impl Parts<'_> {
             part.conditions.clear();
         }
         let runs = commits && known.is_none() && verdict == Verdict::New;
-        let evaluation = runs.then(|| evaluate(engine, &part));
+        let evaluation = runs.then(|| evaluate(engine, &part, &RowsAt::new(now_ts)));
         let commit_ts = match (known, evaluation.as_ref().and_then(|it| it.fill_in(part))) {
             (Some(Settled::Committed(commit_ts)), _) => Some(commit_ts),
             (Some(_), _) => None,

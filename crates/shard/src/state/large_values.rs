@@ -6,11 +6,11 @@ use palisade_base::Work;
 use palisade_clock::Timestamp;
 use palisade_storage::{Engine, Wanted};
 use palisade_txn::{Chunk, Command, InheritedPiece};
-use palisade_wire::{Commit, MAX_VALUE_BYTES, Span, StageRequest};
+use palisade_wire::{Commit, MAX_STORED_VALUE_BYTES, MAX_VALUE_BYTES, Span, StageRequest};
 
 use super::{
     effect::Effect,
-    writes::{keep, write},
+    writes::{keep, write_inherited},
 };
 
 /// Returns the writes of one chunk, or of the pieces of one value. `None` if a chunk is lost.
@@ -22,9 +22,11 @@ pub(super) fn writes_of(chunks: &[Chunk], engine: &Engine, work: &mut Work) -> O
         let Command::Stage(request) = Command::of_distributed(&payload)? else { return None };
         requests.push(request);
     }
-    if let [first, _, ..] = &requests[..] {
+    if let [_, .., last] = &requests[..] {
         let pieces = requests.iter().map(|request| request.piece().cloned());
-        return joined(first.writes.keys().next()?, pieces);
+        let mut writes = last.writes.clone();
+        *writes.writes.first_mut()?.value.bytes_mut()? = joined(pieces, MAX_VALUE_BYTES)?;
+        return Some(writes);
     }
     let StageRequest { mut writes, .. } = requests.pop()?;
     // The payload may share its memory with other chunks, so all values are copied.
@@ -48,9 +50,9 @@ pub(super) fn inherit(
     };
     engine.raise(commit_ts);
     let pieces = earlier.clone().map(|id| engine.staged(id)).chain([Some(content)]);
-    if let Some(writes) = joined(&key, pieces).filter(|_| is_loaded) {
-        work.apply(writes.bytes());
-        write(engine, commit_ts, writes, oldest_ts);
+    if let Some(value) = joined(pieces, MAX_STORED_VALUE_BYTES).filter(|_| is_loaded) {
+        work.apply(key.len() + value.len());
+        write_inherited(engine, commit_ts, Commit::new().put(key, value), oldest_ts);
     } else {
         effect.lost = Some((commit_ts, vec![Span::key(&key)]));
     }
@@ -72,8 +74,8 @@ pub(super) fn missing_for(
     on_disk.map(Wanted::Staged).chain(lacks_row.then(|| Wanted::key(key))).collect()
 }
 
-fn joined(key: &Bytes, pieces: impl Iterator<Item = Option<Bytes>>) -> Option<Commit> {
+fn joined(pieces: impl Iterator<Item = Option<Bytes>>, max_bytes: usize) -> Option<Bytes> {
     let pieces: Vec<_> = pieces.collect::<Option<_>>()?;
-    let fits = pieces.iter().map(Bytes::len).sum::<usize>() <= MAX_VALUE_BYTES;
-    fits.then(|| Commit::new().put(key.clone(), pieces.concat()))
+    let fits = pieces.iter().map(Bytes::len).sum::<usize>() <= max_bytes;
+    fits.then(|| pieces.concat().into())
 }

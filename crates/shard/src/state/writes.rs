@@ -5,8 +5,10 @@ use std::mem;
 use bytes::Bytes;
 use palisade_base::Work;
 use palisade_clock::Timestamp;
-use palisade_storage::{Engine, MAX_PREFETCHED_KEYS};
-use palisade_wire::{Commit, Evaluation, NewValue, Span, Write};
+use palisade_storage::{Engine, MAX_PREFETCHED_KEYS, Version};
+use palisade_wire::{Commit, DeadlineChange, Evaluation, NewValue, RowHeader, Span, Write};
+
+use super::deadlines::RowsAt;
 
 /// Writing a key takes about as long as reading this many.
 pub(super) const WRITE_KEYS: usize = 4;
@@ -15,8 +17,8 @@ pub(super) const WRITE_KEYS: usize = 4;
 const SPAN_WRITES: usize = 4;
 
 /// Evaluates the conditions and the arithmetic of a commit, whose rows were loaded if possible.
-pub(super) fn evaluate(engine: &Engine, commit: &Commit) -> Evaluation {
-    Evaluation::of(commit, |key| engine.newest(key).map(|found| (found.ts, found.value)))
+pub(super) fn evaluate(engine: &Engine, commit: &Commit, rows: &RowsAt) -> Evaluation {
+    Evaluation::of(commit, |key| engine.newest(key).map(|stored| rows.see(stored)))
 }
 
 /// Writes the keys of a commit at its timestamp, and collects garbage.
@@ -25,6 +27,53 @@ pub(super) fn write(
     commit_ts: Timestamp,
     commit: Commit,
     oldest_ts: Timestamp,
+) {
+    write_each(engine, commit_ts, commit, oldest_ts, |engine, Write { key, value }| {
+        let stored = match value {
+            NewValue::Unchanged(change) => return change_deadline(engine, commit_ts, &key, change),
+            NewValue::Expiring(expiring) => {
+                let deadline_ts = expiring.1.ts(commit_ts);
+                Some(RowHeader { version_ts: commit_ts, deadline_ts }.join(&expiring.0))
+            }
+            known => known.stored().map(|value| RowHeader::escape(value, commit_ts)),
+        };
+        engine.write(commit_ts, &key, stored);
+    });
+}
+
+/// Like [`write`], for the writes of a predecessor, whose values have their stored form.
+pub(super) fn write_inherited(
+    engine: &mut Engine,
+    commit_ts: Timestamp,
+    commit: Commit,
+    oldest_ts: Timestamp,
+) {
+    engine.raise(commit_ts);
+    write_each(engine, commit_ts, commit, oldest_ts, |engine, Write { key, value }| {
+        engine.write(commit_ts, &key, value.stored());
+    });
+}
+
+/// Writes a row again with another deadline, or deletes it.
+fn change_deadline(engine: &mut Engine, commit_ts: Timestamp, key: &[u8], change: DeadlineChange) {
+    // After a restart, the tables may have a later version.
+    let stored = engine.newest(key).filter(|stored| stored.ts <= commit_ts);
+    let Some(Version { ts, value: Some(stored) }) = stored else { return };
+    let (header, value) = RowHeader::split(stored).unwrap_or((RowHeader::lasting(ts), stored));
+    if let Some(deadline_ts) = change.new_deadline_ts(header, commit_ts) {
+        let stored =
+            (commit_ts < deadline_ts).then(|| RowHeader { deadline_ts, ..header }.join(value));
+        engine.write(commit_ts, key, stored);
+    }
+}
+
+#[inline]
+fn write_each(
+    engine: &mut Engine,
+    commit_ts: Timestamp,
+    commit: Commit,
+    oldest_ts: Timestamp,
+    write_key: impl Fn(&mut Engine, Write),
 ) {
     // A write leaves up to two pieces of garbage: a replaced version and a tombstone. Its key may
     // have to be looked at once more, if its span is deleted. Collect two more than that, so that a
@@ -37,9 +86,7 @@ pub(super) fn write(
         if !others.is_empty() {
             engine.prefetch(rest.iter().map(|write| &write.key[..]));
         }
-        for Write { key, value } in writes.by_ref().take(MAX_PREFETCHED_KEYS) {
-            engine.write(commit_ts, &key, value.stored());
-        }
+        writes.by_ref().take(MAX_PREFETCHED_KEYS).for_each(|write| write_key(engine, write));
     }
     for span in spans {
         engine.delete_span(commit_ts, span);

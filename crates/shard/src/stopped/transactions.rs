@@ -96,14 +96,15 @@ fn decision(ranges: &Ranges<'_>, part: &Prepared) -> Decision {
     let Some(own) = prepared_in(&coordinator).filter(|_| !ranges[&coordinator].is_cut) else {
         return without(&coordinator);
     };
-    let mut commit_ts = own.floor_ts;
+    let (mut commit_ts, mut deadline_ts) = (own.floor_ts, Timestamp::MAX);
     for range in own.prepare.participants.iter().chain([&coordinator]) {
         let Some(prepared) = prepared_in(range) else { return without(range) };
+        deadline_ts = deadline_ts.min(prepared.prepare.deadline_ts);
         match prepared.evaluation {
             Evaluation::Holds(_) => commit_ts = commit_ts.max(prepared.floor_ts),
             Evaluation::Fails(_) => return Decision::Abort,
             Evaluation::Unknown => return Decision::Unknown,
         }
     }
-    Decision::Commit(commit_ts)
+    if commit_ts < deadline_ts { Decision::Commit(commit_ts) } else { Decision::Abort }
 }

@@ -1,20 +1,30 @@
 //! Keys with a time to live and leases, under the faults of a run: production's reaper on each node
-//! that considers itself the leader of range 0, a writer, the holders of leases, and a watch.
+//! that considers itself the leader of range 0, a writer, racers, the holders of leases, and a
+//! watch.
 
 pub(crate) mod ending;
 mod holders;
 mod parameters;
+mod racer;
 mod reapers;
 pub(crate) mod stage;
 mod writer;
 
 use bytes::Bytes;
-use palisade_client::routing::{Call, CallId, ReadMode, ScanSpan, WatchLoop};
+use palisade_client::{
+    DataChange,
+    routing::{Call, CallId, ReadMode, ScanSpan, WatchLoop},
+};
 use palisade_clock::Timestamp;
-use palisade_wire::{Basis, Outcome, ReadKind, RecordKey};
+use palisade_wire::{Basis, Outcome, ReadKind, RecordKey, is_system_key};
 
-use crate::{Parameters, Violation, invariants::Expiries, parameters::stream};
+use crate::{
+    Parameters, Violation,
+    invariants::{Deadlines, Expiries},
+    parameters::stream,
+};
 use holders::Holders;
+use racer::Racer;
 use reapers::Reapers;
 use stage::Stage;
 use writer::{APPLICATION, Writer, commit_call, draw_key};
@@ -35,7 +45,9 @@ pub(crate) struct ExpiryLoad {
     watching: Option<CallId>,
     writing: Vec<CallId>,
     writer: Writer,
+    racers: [Racer; 3],
     model: Expiries,
+    deadlines: Deadlines,
 }
 
 impl ExpiryLoad {
@@ -44,12 +56,14 @@ impl ExpiryLoad {
         Self {
             reapers: Reapers::new(parameters, &mut random),
             holders: Holders::new(random.fork()),
+            racers: [(); 3].map(|()| Racer::new(random.fork())),
             random,
             watch: None,
             watching: None,
             writing: Vec::new(),
             writer: Writer::default(),
             model: Expiries::default(),
+            deadlines: Deadlines::default(),
         }
     }
 
@@ -77,9 +91,16 @@ impl ExpiryLoad {
         let is_writing = self.watch.is_some() && stage.now_us < stage.parameters.fault_us;
         self.holders.act(stage, is_writing, &mut self.model);
         self.writing.retain(|id| stage.clients.take_direct(*id).is_none());
+        let (has_deadlines, seen_ts) =
+            (stage.has_deadlines(), self.watch.as_ref().map(WatchLoop::seen_ts));
+        for racer in &mut self.racers {
+            let passed_ts = seen_ts.filter(|_| is_writing && has_deadlines);
+            self.deadlines.unchecked.extend(racer.act(stage, passed_ts));
+        }
         if is_writing && self.writing.len() < 4 {
             let lease = self.holders.draw_lease(&mut self.random);
-            let commit = self.writer.next_commit(stage.now_us, &mut self.random, lease);
+            let commit =
+                self.writer.next_commit(stage.now_us, &mut self.random, lease, has_deadlines);
             let started =
                 commit.and_then(|it| stage.start(APPLICATION, commit_call(it), TIMEOUT_US));
             self.writing.extend(started);
@@ -99,10 +120,15 @@ impl ExpiryLoad {
                 (None, _) => {}
                 // After an error, the watch repeats its read.
                 (Some(watch), result) => {
-                    let events = watch.answered(result, now_us).ok().flatten().unwrap_or_default();
-                    let mut commits = events.chunk_by(|one, next| one.commit_ts == next.commit_ts);
-                    let applied = commits.try_for_each(|commit| self.model.apply(commit));
-                    applied.map_err(|(invariant, detail)| Violation { invariant, detail })?;
+                    let mut events =
+                        watch.answered(result, now_us).ok().flatten().unwrap_or_default();
+                    events.sort_by_key(|event| (event.commit_ts, is_of_record(&event.change)));
+                    for commit in events.chunk_by(|one, next| one.commit_ts == next.commit_ts) {
+                        let applied = self.model.apply(commit);
+                        applied.map_err(|(invariant, detail)| Violation { invariant, detail })?;
+                        self.deadlines.apply(commit)?;
+                    }
+                    self.deadlines.check(watch.seen_ts())?;
                 }
             }
         }
@@ -111,6 +137,10 @@ impl ExpiryLoad {
         self.watching = call.and_then(|call| stage.start(APPLICATION, call, TIMEOUT_US));
         Ok(())
     }
+}
+
+fn is_of_record(change: &DataChange) -> bool {
+    matches!(change, DataChange::Put { key, .. } | DataChange::Delete { key } if is_system_key(key))
 }
 
 fn first_read() -> Call {

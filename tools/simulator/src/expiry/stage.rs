@@ -1,6 +1,7 @@
 //! The parts of a world that the load uses in one step.
 
 use palisade_client::routing::{Call, CallId};
+use palisade_wire::ClusterVersion;
 
 use crate::{
     Parameters, Violation,
@@ -18,6 +19,12 @@ pub(crate) struct Stage<'a> {
 }
 
 impl Stage<'_> {
+    /// Returns true once the directories of all nodes have the version with deadlines. A commit that
+    /// has some then waits for the cluster to use it.
+    pub(super) fn has_deadlines(&self) -> bool {
+        self.nodes.iter().all(|node| node.installation.directory >= ClusterVersion::DEADLINES)
+    }
+
     /// Starts a call of a client. Returns `None` after a violation.
     pub(super) fn start(&mut self, client: usize, call: Call, timeout_us: u64) -> Option<CallId> {
         let started =

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use palisade_client::routing::Call;
+use palisade_client::routing::{Call, StoredRows, add_deadlines};
 use palisade_wire::{
     ATTACHED, Commit, CommitProtocol, Expected, ExpiryRecord, LEASE_LIVE, LeaseId, RecordKey,
 };
@@ -38,11 +38,13 @@ pub(super) struct Writer {
 
 impl Writer {
     /// Returns a commit if one is due: a plain write, a write with an expiry, or an expiry alone.
+    /// Most are those of a released program, which knows no deadlines.
     pub(super) fn next_commit(
         &mut self,
         now_us: u64,
         random: &mut fastrand::Rng,
         lease: Option<LeaseId>,
+        has_deadlines: bool,
     ) -> Option<Commit> {
         if self.rewrites.first().is_some_and(|(due_us, _)| *due_us <= now_us) {
             return self.rewrites.pop_first().map(|(_, key)| Commit::new().put(key, "plain"));
@@ -55,7 +57,8 @@ impl Writer {
         let expiring = |commit: Commit, record: ExpiryRecord| {
             commit.put(RecordKey::Expiry(&key).to_bytes(), record.to_bytes())
         };
-        let commit = match (random.u8(0..8), lease) {
+        let commit = match (random.u8(0..9), lease) {
+            (8, _) => return Some(Commit::new().delete(RecordKey::Expiry(&key).to_bytes())),
             (0..2, _) => return Some(Commit::new().put(key, "plain")),
             (2..4, Some(lease)) => expiring(while_live(lease), ExpiryRecord::Lease(lease))
                 .put(RecordKey::Attachment(lease, &key).to_bytes(), ATTACHED),
@@ -68,6 +71,13 @@ impl Writer {
                 expiring(Commit::new(), ExpiryRecord::After { ttl_us })
             }
         };
-        Some(if random.u8(0..4) > 0 { commit.put(key, "expiring") } else { commit })
+        if random.u8(0..4) == 0 {
+            return Some(commit);
+        }
+        let mut commit = commit.put(key, "expiring");
+        if has_deadlines && random.bool() {
+            add_deadlines(&mut commit, StoredRows::ChangedByCommit);
+        }
+        Some(commit)
     }
 }

@@ -1,7 +1,7 @@
 //! Keys expire as their writers have asked: not early, not after a later write, and in the end.
 //!
 //! The model follows a watch of all keys, so it also shows that a watch sees each delete. Writers
-//! delete no key, so all deletes are those of a reaper.
+//! delete no key, so all deletes are those of expiry.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +13,7 @@ use palisade_wire::{ExpiryRecord, LEASE_ENDED, LeaseId, RecordKey, Row};
 /// The prefix of the keys that may expire.
 pub(crate) const EXPIRING_PREFIX: &[u8] = b"user/";
 
-const NOT_EARLY: &str = "nothing expires before its deadline";
+pub(super) const NOT_EARLY: &str = "nothing expires before its deadline";
 const NOT_REWRITTEN: &str = "a later write removes an expiry";
 const TOGETHER: &str = "the keys of a lease are deleted together";
 const SURVIVES: &str = "a lease that is renewed survives";
@@ -34,6 +34,9 @@ pub(crate) enum Holding {
 pub(crate) struct Expiries {
     /// Each key with a value, with its expiry and the timestamp of that.
     keys: BTreeMap<Bytes, Option<(ExpiryRecord, Timestamp)>>,
+    /// The first deadline of each value, and whether its expiry was changed after that. Its row may
+    /// have expired before that change.
+    first_deadlines: BTreeMap<Bytes, (Timestamp, bool)>,
     /// The last renewal of each lease, or `None` once it has ended.
     leases: BTreeMap<LeaseId, Option<Timestamp>>,
     pub(crate) holders: BTreeMap<LeaseId, Holding>,
@@ -44,55 +47,67 @@ pub(crate) struct Expiries {
 impl Expiries {
     pub(crate) const IN_THE_END: &str = "all that is due expires in the end";
 
-    /// Checks the changes of one transaction, and applies them.
+    /// Checks the changes of one transaction, and applies them. Those of keys come first.
     pub(crate) fn apply(&mut self, events: &[WatchEvent]) -> Result<(), Broken> {
-        let (mut records, mut emptied) = (Vec::new(), BTreeSet::new());
+        let (mut deleted, mut removed, mut emptied) = (Vec::new(), Vec::new(), BTreeSet::new());
         for WatchEvent { change, commit_ts } in events {
             match change {
                 DataChange::Put { key, .. } if key.starts_with(EXPIRING_PREFIX) => {
                     self.keys.insert(key.clone(), None);
+                    self.first_deadlines.insert(key.clone(), (Timestamp::MAX, false));
                 }
-                DataChange::Delete { key } if key.starts_with(EXPIRING_PREFIX) => {
-                    emptied.extend(self.expire(key, *commit_ts)?);
-                }
+                DataChange::Delete { key } if key.starts_with(EXPIRING_PREFIX) => deleted.push(key),
                 DataChange::Put { key, value } => match RecordKey::parse(key) {
-                    Some(RecordKey::Expiry(key)) => records.push((key, value, *commit_ts)),
+                    Some(RecordKey::Expiry(key)) => {
+                        self.set_expiry(key, ExpiryRecord::from_bytes(value), *commit_ts)
+                    }
                     Some(RecordKey::Lease(lease) | RecordKey::Renewal(lease)) => {
                         self.write_lease(lease, value, *commit_ts)?;
                     }
                     Some(RecordKey::Attachment(..)) | None => {}
                 },
-                DataChange::Delete { key } => {
-                    if let Some(RecordKey::Lease(lease)) = RecordKey::parse(key) {
+                DataChange::Delete { key } => match RecordKey::parse(key) {
+                    Some(RecordKey::Expiry(key)) => removed.push(key),
+                    Some(RecordKey::Lease(lease)) => {
                         self.leases.remove(&lease);
                         emptied.insert(lease);
                     }
-                }
+                    _ => {}
+                },
                 DataChange::DeleteSpan(_) => {}
             }
         }
-        for (key, value, commit_ts) in records {
-            if let Some(expiry) = self.keys.get_mut(key) {
-                *expiry = ExpiryRecord::from_bytes(value).map(|record| (record, commit_ts));
-            }
+        for key in deleted {
+            emptied.extend(self.expire(key, events[0].commit_ts)?);
         }
+        removed.into_iter().for_each(|key| self.set_expiry(key, None, events[0].commit_ts));
         let left = self.keys.iter().find(|(_, expiry)| {
             matches!(expiry, Some((ExpiryRecord::Lease(lease), _)) if emptied.contains(lease))
         });
         left.map_or(Ok(()), |(key, _)| Err((TOGETHER, format!("{key:?} is left"))))
     }
 
+    fn set_expiry(&mut self, key: &[u8], record: Option<ExpiryRecord>, at_ts: Timestamp) {
+        let (Some(expiry), Some((first_ts, is_late))) =
+            (self.keys.get_mut(key), self.first_deadlines.get_mut(key))
+        else {
+            return;
+        };
+        let record = record.filter(|record| *record != ExpiryRecord::Removed);
+        *expiry = record.map(|record| (record, at_ts));
+        *is_late |= *first_ts <= at_ts;
+        *first_ts = record.map_or(Timestamp::MAX, |it| it.deadline().ts(at_ts)).min(*first_ts);
+    }
+
     /// Checks the delete of a key. Returns its lease.
     fn expire(&mut self, key: &Bytes, at_ts: Timestamp) -> Result<Option<LeaseId>, Broken> {
         self.expired += 1;
         let detail = |expiry| format!("{key:?} is deleted at {at_ts:?}, with {expiry:?}");
+        let is_changed_late = self.first_deadlines.remove(key).is_some_and(|(_, is_late)| is_late);
         match self.keys.remove(key).flatten() {
+            _ if is_changed_late => Ok(None),
             None => Err((NOT_REWRITTEN, detail(None))),
-            Some((ExpiryRecord::After { ttl_us }, set_ts))
-                if set_ts.saturating_add_us(ttl_us) <= at_ts =>
-            {
-                Ok(None)
-            }
+            Some((record, set_ts)) if record.deadline().ts(set_ts) <= at_ts => Ok(None),
             Some((ExpiryRecord::Lease(lease), _))
                 if self.leases.get(&lease).is_none_or(Option::is_none) =>
             {

@@ -14,4 +14,6 @@ pub enum ReaperFault {
     NoScan,
     /// The keys of a lease are deleted one at a time.
     KeyByKey,
+    /// The deadlines of released programs do not reach their rows.
+    NoMigration,
 }

@@ -1,8 +1,9 @@
-//! Deletes a batch of keys whose time to live has passed.
+//! Acts on a batch of records of expiry: deletes the keys that are due, and migrates the other
+//! deadlines into their rows.
 //!
-//! The job reads the keys, and then commits. Each record must still have the version that was
-//! scheduled, so it had that version when its key was read. A key that is newer than its record
-//! stays, and only the record is deleted.
+//! Each record must still have the version that was scheduled. A key that is newer than its record
+//! stays as it is. From cluster version 21 on, the range of the key checks that. Before, the job
+//! reads the keys, and its commit expects their versions.
 //!
 //! A commit that fails is split into 16, and those into single keys. So a key that is locked or
 //! rewritten delays the others by two time limits at most. It then goes alone in later jobs.
@@ -12,10 +13,10 @@ use std::mem;
 use bytes::Bytes;
 use palisade_base::Planted;
 use palisade_clock::Timestamp;
-use palisade_wire::{Commit, ExpiryRecord, Outcome};
+use palisade_wire::{Commit, Deadline, DeadlineChange, Expected, ExpiryRecord, Outcome};
 
 use super::{
-    calls::{self, Answer, Calls, delete_version, key_of, value_of},
+    calls::{self, Answer, BATCH_KEYS, Calls, delete_version, key_of, value_of},
     fault::ReaperFault,
     schedule::Entry,
 };
@@ -44,18 +45,32 @@ pub(super) struct KeyJob {
     pending: usize,
     /// The records that must be tried again.
     pub(super) failed: Vec<(Bytes, Entry)>,
+    /// The records whose rows have their deadlines now.
+    pub(super) migrated: Vec<(Bytes, Entry)>,
+    /// True if the database has rows with deadlines.
+    has_deadlines: bool,
     planted: Planted<ReaperFault>,
 }
 
 impl KeyJob {
-    pub(super) fn start(due: Vec<(Bytes, Entry)>, planted: Planted<ReaperFault>) -> (Self, Calls) {
+    pub(super) fn start(
+        due: Vec<(Bytes, Entry)>,
+        has_deadlines: bool,
+        planted: Planted<ReaperFault>,
+    ) -> (Self, Calls) {
         let item =
             |(record, entry)| Some(Item { key: key_of(&record)?, record, entry, key_ts: None });
-        let unread: Vec<_> = due.into_iter().filter_map(item).collect();
-        let reads = unread.iter().map(|item| calls::get(item.key.clone())).enumerate().collect();
-        let (pending, unread) = (unread.len(), unread.into_iter().map(Some).collect());
-        let (read, commits, failed) = (Vec::new(), Vec::new(), Vec::new());
-        (Self { unread, read, commits, pending, failed, planted }, reads)
+        let items: Vec<_> = due.into_iter().filter_map(item).collect();
+        let (unread, read, commits, pending, failed, migrated) = Default::default();
+        let mut job =
+            Self { unread, read, commits, pending, failed, migrated, has_deadlines, planted };
+        if has_deadlines {
+            let commits = job.commit_all(first_groups(items));
+            return (job, commits);
+        }
+        let reads = items.iter().map(|item| calls::get(item.key.clone())).enumerate().collect();
+        (job.pending, job.unread) = (items.len(), items.into_iter().map(Some).collect());
+        (job, reads)
     }
 
     pub(super) fn is_done(&self) -> bool {
@@ -69,6 +84,10 @@ impl KeyJob {
         } else {
             self.was_read(number, answer)
         };
+        self.commit_all(groups)
+    }
+
+    fn commit_all(&mut self, groups: Vec<Vec<Item>>) -> Calls {
         let groups = groups.into_iter().filter(|group| !group.is_empty());
         groups.map(|group| self.commit(group)).collect()
     }
@@ -85,16 +104,17 @@ impl KeyJob {
             return Vec::new();
         }
         self.unread.clear();
-        let (fresh, retried): (Vec<_>, Vec<_>) =
-            self.read.drain(..).partition(|item| item.entry.failures == 0);
-        retried.into_iter().map(|item| vec![item]).chain([fresh]).collect()
+        first_groups(mem::take(&mut self.read))
     }
 
     /// Takes in the outcome of a commit. Returns the groups that replace it.
     fn committed(&mut self, number: usize, answer: &Answer) -> Vec<Vec<Item>> {
         let mut group = mem::take(&mut self.commits[number]);
         match (answer, group.len()) {
-            (Ok(Outcome::Committed { .. }), _) => {}
+            (Ok(Outcome::Committed { .. }), _) => {
+                let migrated = group.into_iter().filter(|item| item.entry.migration.is_some());
+                self.migrated.extend(migrated.map(|item| (item.record, item.entry)));
+            }
             // The record has changed, which the watch reports.
             (Ok(Outcome::ConditionFailed { condition: 0, .. }), 1) => {}
             (_, 1) => self.failed.extend(group.pop().map(|item| (item.record, item.entry))),
@@ -110,13 +130,26 @@ impl KeyJob {
 
     fn commit(&mut self, group: Vec<Item>) -> (usize, Call) {
         let mut commit = Commit::new();
+        let is_unchecked = self.planted.is(ReaperFault::NoVersionCondition);
         for Item { record, key, entry, key_ts } in &group {
-            commit = delete_version(commit, record, entry.version_ts);
+            commit = commit.expect(record, Expected::Version(entry.version_ts));
+            commit = match entry.migration {
+                // The range of the record then sees how late the delete is, and paces its writers.
+                None if self.has_deadlines && group.len() == BATCH_KEYS => commit
+                    .change_deadline(record, DeadlineChange::to(Deadline::At(entry.deadline_ts))),
+                None | Some(ExpiryRecord::Removed) => commit.delete(record),
+                Some(_) => commit,
+            };
             commit = match *key_ts {
-                _ if !ExpiryRecord::is_current(entry.version_ts, *key_ts) => commit,
-                Some(key_ts) if !self.planted.is(ReaperFault::NoVersionCondition) => {
-                    delete_version(commit, key, key_ts)
+                _ if self.has_deadlines => {
+                    let as_of_ts = if is_unchecked { Timestamp::MAX } else { entry.version_ts };
+                    let deadline = entry.migration.map_or(Deadline::PASSED, |record| {
+                        Deadline::At(record.deadline().ts(entry.version_ts))
+                    });
+                    commit.change_deadline(key, DeadlineChange { as_of_ts, deadline })
                 }
+                _ if !ExpiryRecord::is_current(entry.version_ts, *key_ts) => commit,
+                Some(key_ts) if !is_unchecked => delete_version(commit, key, key_ts),
                 _ => commit.delete(key),
             };
         }
@@ -124,4 +157,11 @@ impl KeyJob {
         self.pending += 1;
         (self.commits.len() - 1, calls::commit(commit))
     }
+}
+
+/// Returns one group for each item that has failed before, and one for all others.
+fn first_groups(items: Vec<Item>) -> Vec<Vec<Item>> {
+    let (fresh, retried): (Vec<_>, Vec<_>) =
+        items.into_iter().partition(|item| item.entry.failures == 0);
+    retried.into_iter().map(|item| vec![item]).chain([fresh]).collect()
 }

@@ -1,7 +1,7 @@
 //! The reaper, which deletes expired keys and leases: a state machine without I/O.
 //!
 //! ```text
-//! watch, scans ──> schedule of expiries ── due ──> KeyJob: read the keys, delete them
+//! watch, scans ──> schedule of expiries ── due ──> KeyJob: delete the keys, or migrate
 //!              └─> schedule of leases ──── due ──> mark it ended ── the watch sees that ──┐
 //!                                                  AttachmentJob, batch by batch <────────┘
 //! ```
@@ -34,7 +34,9 @@ use std::{
 use bytes::Bytes;
 use palisade_base::Planted;
 use palisade_clock::Timestamp;
-use palisade_wire::{Commit, Expected, LEASE_ENDED, LeaseId, Outcome, Prefix, RecordKey};
+use palisade_wire::{
+    ClusterVersion, Commit, Expected, LEASE_ENDED, LeaseId, Outcome, Prefix, RecordKey,
+};
 
 use crate::{
     ClientError,
@@ -60,6 +62,9 @@ const PAUSE_US: u64 = 100_000;
 /// How often the watch must answer while there are leases or jobs, in microseconds.
 const HEARTBEAT_US: u64 = 100_000;
 
+/// The least time between two requests for the cluster version, in microseconds.
+const INQUIRY_US: u64 = 1_000_000;
+
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Jobs {
     keys: usize,
@@ -80,6 +85,7 @@ enum Job {
 /// The part of the reaper that receives the answer to a call.
 #[derive(Clone, Copy, Debug)]
 enum Caller {
+    Versions,
     Watch,
     Scan { kind: Kind, scan: u64 },
     Job { job: u64, number: usize },
@@ -100,6 +106,8 @@ pub struct Reaper {
     is_watching: bool,
     /// The end of the pause after a failed read of the records.
     paused_until_us: Option<u64>,
+    /// When the database is next asked whether it has deadlines. `None` while it is asked.
+    inquiry_us: Option<u64>,
     /// Since when the watch has failed.
     blind_since_us: Option<u64>,
 }
@@ -122,6 +130,7 @@ impl Reaper {
             last_id: 0,
             is_watching: false,
             paused_until_us: None,
+            inquiry_us: Some(0),
             blind_since_us: None,
         }
     }
@@ -201,6 +210,15 @@ impl Reaper {
             None => return,
             Some(Caller::Job { job, number }) => return self.continue_job(job, number, result),
             Some(Caller::Scan { kind, scan }) => self.records.scanned(kind, scan, result),
+            Some(Caller::Versions) => {
+                match result {
+                    Ok(Outcome::Versions(it)) if it.cluster >= ClusterVersion::DEADLINES => {
+                        self.records.enable_deadlines();
+                    }
+                    _ => self.inquiry_us = Some(now_us + INQUIRY_US),
+                }
+                Ok(())
+            }
             Some(Caller::Watch) => {
                 self.is_watching = false;
                 let read = self.records.watched(result, now_us);
@@ -217,6 +235,9 @@ impl Reaper {
         self.paused_until_us.take_if(|until_us| *until_us <= now_us);
         if self.paused_until_us.is_some() {
             return;
+        }
+        if self.inquiry_us.take_if(|due_us| *due_us <= now_us).is_some() {
+            self.unsent.push_back((Caller::Versions, Call::Versions));
         }
         for kind in [Kind::Lease, Kind::Expiry] {
             let caller = Caller::Scan { kind, scan: self.records.scans };
@@ -247,7 +268,7 @@ impl Reaper {
             && let Some(due) = self.records.take_due_expiries()
         {
             self.running.keys += 1;
-            let (job, calls) = KeyJob::start(due, planted);
+            let (job, calls) = KeyJob::start(due, self.records.has_deadlines(), planted);
             self.add(Job::Keys(job), calls);
         }
         let now_ts = self.records.now_ts().filter(|_| self.records.of(Kind::Lease).has_records());
@@ -271,8 +292,12 @@ impl Reaper {
     }
 
     fn send(&mut self, job: u64, calls: Calls) {
-        let with_caller = |(number, call)| (Caller::Job { job, number }, call);
-        self.unsent.extend(calls.into_iter().map(with_caller));
+        for (number, mut call) in calls {
+            if let Call::Commit { commit, .. } = &mut call {
+                commit.knows_deadlines |= self.records.has_deadlines();
+            }
+            self.unsent.push_back((Caller::Job { job, number }, call));
+        }
     }
 
     fn continue_job(&mut self, id: u64, number: usize, answer: Answer) {
@@ -339,6 +364,7 @@ impl Reaper {
                 for (key, entry) in job.failed {
                     self.records.retry(Kind::Expiry, &key, entry);
                 }
+                job.migrated.into_iter().for_each(|(key, it)| self.records.migrated(&key, it));
             }
             Job::ReadRenewal(..) | Job::Mark(..) => self.running.leases -= 1,
             Job::Purge(job, lease, entry) => {

@@ -4,7 +4,8 @@ use bytes::Bytes;
 use palisade_base::Planted;
 use palisade_clock::Timestamp;
 use palisade_wire::{
-    Basis, ExpiryRecord, KeySpan, LEASE_ENDED, LeaseId, Outcome, Prefix, ReadKind, RecordKey,
+    Basis, Deadline, ExpiryRecord, KeySpan, LEASE_ENDED, LeaseId, Outcome, Prefix, ReadKind,
+    RecordKey, Row,
 };
 
 use super::{
@@ -41,6 +42,10 @@ pub(super) struct Records {
     expiries: Schedule,
     /// How often the schedules were reset.
     pub(super) scans: u64,
+    /// True once the database is known to have rows with deadlines.
+    has_deadlines: bool,
+    /// True if there was a time to live since the reaper began.
+    has_seen_ttl: bool,
     pub(super) outages: Outages,
     /// The earliest deadline of the records that fail, and until when it counts.
     failing: Option<(Timestamp, Timestamp)>,
@@ -55,6 +60,8 @@ impl Records {
             leases: Schedule::new(RecordKey::LEASES, schedule_bytes),
             expiries: Schedule::new(RecordKey::EXPIRIES, schedule_bytes),
             scans: 0,
+            has_deadlines: false,
+            has_seen_ttl: false,
             outages: Outages::default(),
             failing: None,
             sweeps: Sweeps::default(),
@@ -65,6 +72,16 @@ impl Records {
     /// Returns the reaper's time: all changes of records up to it are known, and it has passed.
     pub(super) fn now_ts(&self) -> Option<Timestamp> {
         self.watch.as_ref().map(WatchLoop::seen_ts)
+    }
+
+    pub(super) fn has_deadlines(&self) -> bool {
+        self.has_deadlines
+    }
+
+    /// Begins to migrate the deadlines of the records into their rows.
+    pub(super) fn enable_deadlines(&mut self) {
+        self.has_deadlines = true;
+        self.rescan();
     }
 
     pub(super) fn of(&self, kind: Kind) -> &Schedule {
@@ -126,7 +143,11 @@ impl Records {
         match change {
             DataChange::Put { key, value } => {
                 self.forget(&key);
-                self.learn(&key, &value, commit_ts);
+                // The row of a lease's key has no deadline unless it had a time to live.
+                let is_lease =
+                    matches!(ExpiryRecord::from_bytes(&value), Some(ExpiryRecord::Lease(_)));
+                let may_have_ttl = self.has_seen_ttl || self.expiries.has_records();
+                self.learn(&key, &value, commit_ts, !is_lease || may_have_ttl);
             }
             DataChange::Delete { key } => self.forget(&key),
             DataChange::DeleteSpan(_) => self.rescan(),
@@ -139,26 +160,49 @@ impl Records {
     }
 
     /// Schedules a record. A malformed expiry is ignored, and a malformed lease counts as live.
-    fn learn(&mut self, key: &[u8], value: &[u8], version_ts: Timestamp) {
+    fn learn(&mut self, key: &[u8], value: &[u8], version_ts: Timestamp, may_migrate: bool) {
         let lead_us = if self.planted.is(ReaperFault::EarlyDeadline) { PLANTED_LEAD_US } else { 0 };
-        let after = |ttl_us: u64, has_ended| {
-            let due_ts = version_ts.saturating_add_us(ttl_us.saturating_sub(lead_us));
-            Entry { version_ts, deadline_ts: due_ts, due_ts, has_ended, failures: 0 }
+        let at = |due_ts: Timestamp| {
+            let (has_ended, migration, failures) = Default::default();
+            Entry { version_ts, deadline_ts: due_ts, due_ts, has_ended, migration, failures }
         };
         match (RecordKey::parse(key), ExpiryRecord::from_bytes(value)) {
             (Some(RecordKey::Lease(_)), _) if value == LEASE_ENDED => {
-                self.leases.insert(key, after(0, true));
+                self.leases.insert(key, Entry { has_ended: true, ..at(version_ts) });
             }
             (Some(RecordKey::Lease(lease)), _) => {
-                self.leases.insert(key, after(ttl_us(lease), false));
+                self.leases.insert(key, at(version_ts.saturating_add_us(ttl_us(lease) - lead_us)));
             }
-            (Some(RecordKey::Expiry(_)), Some(ExpiryRecord::After { ttl_us })) => {
-                self.expiries.insert(key, after(ttl_us, false));
-            }
-            (Some(RecordKey::Expiry(_)), Some(ExpiryRecord::Lease(_))) => {
-                self.sweeps.count_attachment();
+            (Some(RecordKey::Expiry(_)), Some(record)) => {
+                let deadline_ts = record.deadline().ts(version_ts);
+                self.has_seen_ttl |= deadline_ts < Timestamp::MAX;
+                if let ExpiryRecord::Lease(_) = record {
+                    self.sweeps.count_attachment();
+                }
+                let now_ts = self.now_ts().unwrap_or_default();
+                let migrates = may_migrate
+                    && self.has_deadlines
+                    && !record.is_in_row()
+                    && now_ts < deadline_ts
+                    && !self.planted.is(ReaperFault::NoMigration);
+                if migrates {
+                    self.expiries.insert(key, Entry { migration: Some(record), ..at(now_ts) });
+                } else if deadline_ts < Timestamp::MAX {
+                    self.expiries.insert(key, at(deadline_ts.saturating_sub_us(lead_us)));
+                }
             }
             _ => {}
+        }
+    }
+
+    /// Schedules a record whose row has its deadline now.
+    pub(super) fn migrated(&mut self, key: &[u8], entry: Entry) {
+        let deadline = entry.migration.map_or(Deadline::NEVER, ExpiryRecord::deadline);
+        let due_ts = deadline.ts(entry.version_ts);
+        if due_ts < Timestamp::MAX {
+            let entry =
+                Entry { deadline_ts: due_ts, due_ts, migration: None, failures: 0, ..entry };
+            self.expiries.insert(key, entry);
         }
     }
 
@@ -175,7 +219,10 @@ impl Records {
         }
         let page = page_of(answer).inspect_err(|_| self.of_mut(kind).page_failed())?;
         if !self.planted.is(ReaperFault::NoScan) {
-            page.rows.iter().for_each(|row| self.learn(&row.key, &row.value, row.version_ts));
+            let may_migrate = self.of(kind).finds_migrations();
+            for Row { key, value, version_ts } in &page.rows {
+                self.learn(key, value, *version_ts, may_migrate);
+            }
         }
         self.of_mut(kind).page_read(page.resume);
         Ok(())

@@ -6,19 +6,22 @@
 //! A full schedule drops its latest entry, and lowers the horizon to that deadline. When the time
 //! reaches the horizon, the records are scanned again.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    mem,
+};
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
-use palisade_wire::Prefix;
+use palisade_wire::{ExpiryRecord, Prefix};
 
 use crate::calls::ScanSpan;
 
-/// The memory of a schedule, in bytes: about 100,000 short keys.
+/// The memory of a schedule, in bytes: about 85,000 short keys.
 pub(super) const SCHEDULE_BYTES: usize = 16 << 20;
 
 /// The memory of an entry beside its key, about.
-const ENTRY_BYTES: usize = 152;
+const ENTRY_BYTES: usize = 176;
 
 /// What the reaper knows of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,6 +34,8 @@ pub(super) struct Entry {
     pub(super) due_ts: Timestamp,
     /// True for a lease that has ended.
     pub(super) has_ended: bool,
+    /// The record, as long as its row may have another deadline. It is due at once then.
+    pub(super) migration: Option<ExpiryRecord>,
     /// The number of jobs that have failed on this version.
     pub(super) failures: u32,
 }
@@ -48,6 +53,10 @@ pub(super) struct Schedule {
     unscanned: Option<ScanSpan>,
     /// True while a page of the scan is requested.
     is_reading: bool,
+    /// True if a record may need a migration that has no entry. The next scan then looks for those.
+    lacks_migrations: bool,
+    /// True if the present scan does.
+    finds_migrations: bool,
 }
 
 impl Schedule {
@@ -62,6 +71,8 @@ impl Schedule {
             horizon_ts: Timestamp::ZERO,
             unscanned: None,
             is_reading: false,
+            lacks_migrations: true,
+            finds_migrations: false,
         }
     }
 
@@ -79,6 +90,11 @@ impl Schedule {
         self.unscanned.is_some()
     }
 
+    /// Returns true if the records of the present scan may need a migration.
+    pub(super) fn finds_migrations(&self) -> bool {
+        self.finds_migrations
+    }
+
     /// Returns when an entry or a scan is due.
     pub(super) fn next_due_ts(&self) -> Timestamp {
         self.by_time.first().map_or(self.horizon_ts, |(due_ts, _)| self.horizon_ts.min(*due_ts))
@@ -89,13 +105,15 @@ impl Schedule {
         self.by_time.first().map(|(due_ts, _)| *due_ts)
     }
 
-    /// Adds a record, unless a later version of it is known.
+    /// Adds a record, unless a later version of it is known, or its migration is.
     pub(super) fn insert(&mut self, key: &[u8], entry: Entry) {
-        if self.entries.get(key).is_some_and(|known| known.version_ts > entry.version_ts) {
+        let rank = |entry: &Entry| (entry.version_ts, entry.migration.is_some());
+        if self.entries.get(key).is_some_and(|known| rank(known) > rank(&entry)) {
             return;
         }
         self.remove(key);
         if entry.due_ts >= self.horizon_ts {
+            self.lacks_migrations |= entry.migration.is_some();
             return;
         }
         // A copy does not keep the page in memory.
@@ -107,7 +125,7 @@ impl Schedule {
             && let Some((due_ts, latest)) = self.by_time.last().cloned()
         {
             self.horizon_ts = self.horizon_ts.min(due_ts);
-            self.remove(&latest);
+            self.lacks_migrations |= self.remove(&latest).is_some_and(|it| it.migration.is_some());
         }
     }
 
@@ -133,6 +151,7 @@ impl Schedule {
         if self.unscanned.is_none() && self.horizon_ts <= now_ts {
             self.unscanned = Some(ScanSpan::over(Prefix(self.prefix)));
             self.horizon_ts = Timestamp::MAX;
+            self.finds_migrations = mem::take(&mut self.lacks_migrations);
         }
         self.is_reading = self.unscanned.is_some();
         self.unscanned.clone()

@@ -82,7 +82,9 @@ impl Leading<'_> {
     /// remembered: if the client asks again, its locks are gone and the transaction is aborted.
     fn commit_reads(&mut self, owner: TxnId, turn: &mut Turn<'_>) -> Option<Served> {
         let commit_ts = self.sequencer.next_commit_ts(turn).ok()?;
-        if !keeps_reads_until(commit_ts, &self.sequencer, turn) {
+        if !keeps_reads_until(commit_ts, &self.sequencer, turn)
+            || self.sequencer.transactions.deadline_ts(owner) <= commit_ts
+        {
             return None;
         }
         self.sequencer.commit_timestamps.raise(commit_ts);
@@ -128,6 +130,7 @@ impl Leading<'_> {
         sequencer.check_commit_restored(origin, turn)?;
         sequencer.check_not_retiring()?;
         sequencer.check_growth(turn)?;
+        sequencer.expiry_pacing.admit(&request.writes, turn.now)?;
         sequencer.proposals.check_room()?;
         let at = sequencer.propose_new(Command::Stage(request).to_payload(), turn)?;
         sequencer.proposals.push(at, origin, turn);

@@ -13,6 +13,7 @@
 mod commit_timestamps;
 mod commits;
 mod coordinator;
+mod expiry_pacing;
 mod installs;
 mod locked_reads;
 mod participant;
@@ -49,6 +50,7 @@ use crate::{
 };
 use commit_timestamps::CommitTimestamps;
 use coordinator::Coordinator;
+use expiry_pacing::ExpiryPacing;
 use participant::Participation;
 use promises::earlier_promises_end_us;
 use sequencer::Sequencer;
@@ -67,6 +69,7 @@ pub(super) struct Leader {
     commit_timestamps: CommitTimestamps,
     coordinator: Coordinator,
     participation: Participation,
+    expiry_pacing: ExpiryPacing,
     /// Index of the last mark of a restore that was unapplied during this term, or 0.
     restore_index: u64,
     /// Since when transactions over several ranges are refused, because the range is to retire.
@@ -120,6 +123,7 @@ impl Leader {
             commit_timestamps: CommitTimestamps::new(last_ts, promises_end_us),
             coordinator: Coordinator::default(),
             participation: Participation::default(),
+            expiry_pacing: ExpiryPacing::default(),
             restore_index: find_unapplied_mark(applied, group),
             drains_since_us: None,
         });
@@ -145,6 +149,7 @@ impl Leader {
         let sequencer = Sequencer {
             transactions: &mut self.transactions,
             commit_timestamps: &mut self.commit_timestamps,
+            expiry_pacing: &mut self.expiry_pacing,
             restore_index: self.restore_index,
             drains_since_us: &mut self.drains_since_us,
             descriptor,
@@ -167,10 +172,6 @@ impl Leader {
 
     pub(super) fn term(&self) -> u64 {
         self.term
-    }
-
-    pub(super) fn locks(&self) -> &LockTable {
-        self.transactions.locks()
     }
 
     /// Returns true if locks may expire, or messages may have to be repeated.
@@ -201,9 +202,15 @@ impl Leader {
             || self.transactions.is_waiting(request.part.claim.owner)
     }
 
-    /// Returns true if an entry after `applied_index` may prepare a transaction.
-    pub(super) fn may_prepare(&self, txn: TxnId, applied_index: u64) -> bool {
-        self.participation.may_prepare(txn, &self.transactions, applied_index)
+    /// Returns the locks for the reads, and a function that returns true if an entry after
+    /// `applied_index` may prepare a transaction.
+    pub(super) fn lend_locks(
+        &mut self,
+        applied_index: u64,
+    ) -> (&mut LockTable, impl Fn(TxnId) -> bool) {
+        let (participation, begun_at) = (&self.participation, self.transactions.begun_at());
+        let may_prepare = move |txn| participation.may_prepare(txn, begun_at, applied_index);
+        (self.transactions.locks_mut(), may_prepare)
     }
 
     /// Returns the index of the last entry that a current read of a key must see.

@@ -26,7 +26,7 @@ use super::{
     promises::Promises,
     repeat::Repeat,
     sequencer::Sequencer,
-    transactions::{CommitRole, PendingCommit, Transactions},
+    transactions::{CommitRole, PendingCommit},
 };
 use crate::{
     TestFault,
@@ -103,13 +103,8 @@ impl Participation {
     }
 
     /// Returns true if an entry after `applied_index` may prepare a transaction.
-    pub(super) fn may_prepare(
-        &self,
-        txn: TxnId,
-        transactions: &Transactions,
-        applied_index: u64,
-    ) -> bool {
-        applied_index < transactions.begun_at() || self.is_preparing(txn)
+    pub(super) fn may_prepare(&self, txn: TxnId, begun_at: u64, applied_index: u64) -> bool {
+        applied_index < begun_at || self.is_preparing(txn)
     }
 
     /// Takes the owners of locks whose transactions were not prepared after all.
@@ -292,6 +287,7 @@ impl Participation {
             expires_ts,
             reads,
             writes,
+            deadline_ts: sequencer.transactions.deadline_ts(owner),
         }));
         let payload = command.to_payload();
         let (index, _) = sequencer.propose_new(payload, turn)?;
@@ -402,7 +398,7 @@ impl Participation {
     ) {
         if sequencer.applied.state.outcome_of(txn).is_some() {
             sequencer.send_to_range(coordinator, 0, RangeMessage::Done { txn }, turn);
-        } else if !self.may_prepare(txn, sequencer.transactions, sequencer.applied.index)
+        } else if !self.may_prepare(txn, sequencer.transactions.begun_at(), sequencer.applied.index)
             && sequencer.prepared_part(txn).is_none()
             && sequencer.check_read_room().is_ok()
         {

@@ -158,8 +158,9 @@ impl Promises {
         let Some(promised) = self.by_txn.get_mut(&txn) else { return };
         let until_ts = &mut promised.promise.until_ts;
         *until_ts = renewed_ts.unwrap_or_default().max(*until_ts);
-        let Promised { coordinator, expires_ts, floor_ts, promise, .. } = *promised;
-        let vote = Vote { promise: Some(promise), ..Vote::new(txn, expires_ts, Ok(floor_ts)) };
+        let Promised { coordinator, expires_ts, owner, floor_ts, promise, .. } = *promised;
+        let (promise, deadline_ts) = (Some(promise), sequencer.transactions.deadline_ts(owner));
+        let vote = Vote { promise, deadline_ts, ..Vote::new(txn, expires_ts, Ok(floor_ts)) };
         sequencer.send_to_range(coordinator, tries, RangeMessage::Vote(vote), turn);
     }
 

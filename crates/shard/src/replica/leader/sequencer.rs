@@ -12,6 +12,7 @@ use palisade_wire::{Commit, CommitRequest, RangeId, Rejection, Span, TxnId};
 
 use super::{
     commit_timestamps::CommitTimestamps,
+    expiry_pacing::ExpiryPacing,
     repeat::Repeat,
     transactions::{PendingCommit, Transactions},
 };
@@ -39,6 +40,7 @@ use crate::{
 pub(super) struct Sequencer<'a> {
     pub(super) transactions: &'a mut Transactions,
     pub(super) commit_timestamps: &'a mut CommitTimestamps,
+    pub(super) expiry_pacing: &'a mut ExpiryPacing,
     /// Index of the last mark of a restore.
     pub(super) restore_index: u64,
     pub(super) drains_since_us: &'a mut Option<u64>,
@@ -76,6 +78,10 @@ impl Sequencer<'_> {
         can_grow?;
         turn.check_log_room(&request.commit)?;
         let proposed_ts = self.next_commit_ts(turn)?;
+        if owner.is_some_and(|owner| self.transactions.deadline_ts(owner) <= proposed_ts) {
+            self.transactions.end(owner);
+            return Err(Rejection::Aborted);
+        }
         let command = CommitCommand { proposed_ts, request };
         let payload = command.to_payload_through(turn.scratch);
         let at = self.propose_new(payload, turn)?;
@@ -126,9 +132,10 @@ impl Sequencer<'_> {
     }
 
     /// Returns an error if a quorum of the group has no room for a commit, or the state may not
-    /// grow by its values.
+    /// grow by its values or its expiries.
     #[inline]
-    pub(super) fn check_room(&self, commit: &Commit, turn: &Turn<'_>) -> Result<(), Rejection> {
+    pub(super) fn check_room(&mut self, commit: &Commit, turn: &Turn<'_>) -> Result<(), Rejection> {
+        self.expiry_pacing.admit(commit, turn.now)?;
         if commit.needs_room() {
             return self.check_growth(turn);
         }

@@ -217,6 +217,17 @@ impl Transactions {
         &self.locks
     }
 
+    pub(super) fn locks_mut(&mut self) -> &mut LockTable {
+        &mut self.locks
+    }
+
+    /// Returns the timestamp below which a transaction must commit: the first deadline of the rows
+    /// that it has read here.
+    pub(super) fn deadline_ts(&self, owner: TxnId) -> Timestamp {
+        let is_ignored = self.planted.is(TestFault::CommitAfterDeadline);
+        if is_ignored { Timestamp::MAX } else { self.locks.deadline_ts(owner) }
+    }
+
     /// Drops all locks, and rejects the requests that wait for some. Returns the number of the next
     /// lock token.
     pub(super) fn end_term(mut self, turn: &mut Turn<'_>) -> u64 {

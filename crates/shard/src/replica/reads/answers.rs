@@ -1,12 +1,12 @@
 //! Computes the answer to a read from the applied state.
 
 use palisade_base::Work;
-use palisade_clock::Timestamp;
+use palisade_clock::{Now, Timestamp};
 use palisade_storage::{Answer, Damaged, FoundValue, LoadedRows, Miss, Wanted, span_of};
 use palisade_txn::{Attempt, LockTable, Until, Verdict};
 use palisade_wire::{Basis, Outcome, RangeId, Rejection, ScanRequest, Span, TxnId};
 
-use super::pending::{DecidedVersion, Level, Locked, Read};
+use super::pending::{DecidedVersion, HistoryRequest, Level, Locked, Read};
 use crate::{
     TestFault,
     config::ReplicaConfig,
@@ -15,7 +15,7 @@ use crate::{
     replica::{
         backlog::Backlog, damage::Repair, loading::Loads, member::Member, restoring::check_restored,
     },
-    state::{Applied, settled},
+    state::{Applied, RowsAt, settled},
     turn::{RequestOrigin, Turn},
 };
 
@@ -26,11 +26,11 @@ pub(crate) struct ReadContext<'a> {
     pub(crate) loads: &'a Loads,
     pub(crate) backlog: &'a Backlog,
     /// `None` unless this replica sequences the writes.
-    pub(crate) locks: Option<&'a LockTable>,
+    pub(crate) locks: Option<&'a mut LockTable>,
 }
 
 impl ReadContext<'_> {
-    /// Reads the latest state, or that as of `as_of`.
+    /// Reads the latest state, or that as of `as_of`. `rows` hides those that have expired.
     ///
     /// # Errors
     ///
@@ -38,7 +38,7 @@ impl ReadContext<'_> {
     pub(super) fn read_rows(
         &self,
         read: &Read,
-        as_of: Option<Timestamp>,
+        (as_of, rows): (Option<Timestamp>, &RowsAt),
         loaded: &LoadedRows,
         work: &mut Work,
     ) -> Result<Outcome, Wanted> {
@@ -49,19 +49,34 @@ impl ReadContext<'_> {
             }
         };
         match answer {
-            Ok(answer) => Ok(outcome_of(answer, as_of)),
+            Ok(mut answer) => {
+                rows.convert(&mut answer, read.is_of_writes());
+                Ok(outcome_of(answer, as_of))
+            }
             Err(Miss::Collected) => Ok(Outcome::Rejected(Rejection::Collected)),
             Err(Miss::Rows { wanted, .. }) => Err(wanted),
         }
     }
 
+    /// Returns the rows at a timestamp.
+    pub(super) fn rows_at(&self, at_ts: Timestamp) -> RowsAt {
+        let is_planted = self.member.config.planted.is(TestFault::ReadExpiredRows);
+        RowsAt::new(if is_planted { Timestamp::ZERO } else { at_ts })
+    }
+
+    /// Returns a timestamp that is below neither true time nor any applied commit.
+    pub(super) fn latest_ts(&self, now: Now) -> Timestamp {
+        Timestamp::from_physical_us(now.wall.latest_us).max(self.member.applied.engine.last_ts())
+    }
+
     pub(super) fn read_newest(
         &self,
         read: &Read,
+        rows: &RowsAt,
         loaded: &LoadedRows,
         work: &mut Work,
     ) -> Result<Outcome, Wanted> {
-        let newest = self.read_rows(read, None, loaded, work);
+        let newest = self.read_rows(read, (None, rows), loaded, work);
         if self.member.config.planted.is(TestFault::StaleReads)
             && let (Read::Key(key), Ok(Outcome::Value { version_ts, .. })) = (read, &newest)
             && *version_ts > Timestamp::ZERO
@@ -74,24 +89,34 @@ impl ReadContext<'_> {
         newest
     }
 
+    /// Reads under the locks of a transaction. They exclude writes, so a row that is hidden stays
+    /// absent once the reply has waited for its deadline.
     pub(super) fn read_locked_span(
-        &self,
+        &mut self,
         read: &Read,
         locked: &Locked,
+        rows: &RowsAt,
         loaded: &LoadedRows,
         work: &mut Work,
     ) -> Result<Outcome, Wanted> {
         let Locked { owner, grant, resume, decided } = locked;
-        if !self.locks.is_some_and(|locks| locks.is_held(*owner, grant.token)) {
-            // The locks were lost meanwhile, so what the transaction read before may have changed.
+        let read_ts = rows.at_ts().max(decided.as_ref().map_or(Timestamp::ZERO, |it| it.commit_ts));
+        let is_valid = |locks: &LockTable| {
+            locks.is_held(*owner, grant.token) && read_ts < locks.deadline_ts(*owner)
+        };
+        if !self.locks.as_deref().is_some_and(is_valid) {
+            // What the transaction has read before may have changed, or expired.
             return Ok(Outcome::Rejected(Rejection::Aborted));
         }
         let mut found = match decided.clone() {
             Some(DecidedVersion { commit_ts, value }) => {
                 Outcome::Value { basis: Basis::Locked(*grant), version_ts: commit_ts, value }
             }
-            None => self.read_newest(read, loaded, work)?,
+            None => self.read_newest(read, rows, loaded, work)?,
         };
+        if let Some(locks) = self.locks.as_mut().filter(|_| rows.next_ts() < Timestamp::MAX) {
+            locks.add_deadline(*owner, rows.next_ts());
+        }
         if let Outcome::Page { page, .. } = &mut found {
             page.resume = page.resume.take().or_else(|| resume.clone());
         }
@@ -184,12 +209,19 @@ impl ReadContext<'_> {
 
     pub(super) fn answer_from_history(
         &mut self,
-        (origin, as_of): (RequestOrigin, Option<Timestamp>),
+        HistoryRequest { origin, at_ts, is_latest, is_of_writes }: HistoryRequest,
         answer: Result<Answer, Damaged>,
         turn: &mut Turn<'_>,
     ) {
         match answer {
-            Ok(answer) => self.reply_to_read(origin, outcome_of(answer, as_of), turn),
+            Ok(mut answer) => {
+                let rows = self.rows_at(if is_latest { self.latest_ts(turn.now) } else { at_ts });
+                rows.convert(&mut answer, is_of_writes);
+                if is_latest && rows.passed_ts().is_some() {
+                    return turn.reject(origin, Rejection::Locked);
+                }
+                self.reply_to_read(origin, outcome_of(answer, (!is_latest).then_some(at_ts)), turn);
+            }
             Err(damaged) => {
                 self.repair.repair_if_named(damaged, &mut self.member, turn);
                 turn.reject(origin, self.member.rejection_for_damage());

@@ -123,12 +123,12 @@ impl Reads {
     /// Turns the reads whose holds have ended into reads at the present, which the shard starts.
     pub(crate) fn end_holds(&mut self, cx: &mut ReadContext<'_>, turn: &mut Turn<'_>) {
         let (engine, now_ts) = (&mut cx.member.applied.engine, passed_ts(turn));
-        while turn.effects.ended_holds.len() < ENDED_HOLDS
+        while turn.effects.restarted_reads.len() < ENDED_HOLDS
             && let Some(mut wait) = self.changes.next_due(now_ts, engine)
         {
             let origin = wait.resume(turn);
             let read = Operation::Scan { scan: wait.scan, kind: ReadKind::AsOf(now_ts) };
-            turn.effects.ended_holds.push((origin, read));
+            turn.effects.restarted_reads.push((origin, read));
         }
     }
 }

@@ -18,6 +18,9 @@
 //! The replica must also prove that it led when the read arrived: in Raft by its lease or a round
 //! to the followers, in a chain by its lease.
 //!
+//! If such a read finds a row that may have expired, it starts again at a timestamp that is not below
+//! true time. Until that has passed, a commit could still remove the deadline.
+//!
 //! A read that is linearizable for its key alone (`ReadKind::LatestOfKey`) does not wait for
 //! pending writes. In a chain, every member serves it: see `dirty_keys`.
 
@@ -37,7 +40,7 @@ use palisade_replication::chain::Chain;
 use palisade_storage::{
     Answer, Damaged, LoadedRows, MAX_PREFETCHED_KEYS, Query, Started, Ticket, Wanted,
 };
-use palisade_wire::{Basis, Outcome, Rejection, TxnId};
+use palisade_wire::{Basis, Operation, Outcome, ReadKind, Rejection, TxnId};
 
 use super::{
     loading::Loads,
@@ -53,7 +56,7 @@ use crate::{
 use answers::ReadContext;
 use change_waits::ChangeWaits;
 use dirty_keys::DirtyKeys;
-use pending::{Barrier, Confirmation, Level, PendingRead, PendingReads, Read};
+use pending::{Barrier, Confirmation, HistoryRequest, Level, PendingRead, PendingReads, Read};
 use safe_time::SafeTime;
 
 /// The reads of a replica that wait for a confirmation, an entry, a timestamp, a decision or the
@@ -63,8 +66,7 @@ pub(super) struct Reads {
     pending: PendingReads,
     /// The reads that wait for rows of SSTables.
     loading: BTreeMap<Ticket, PendingRead>,
-    /// The requests that read the history, with the timestamps that they have asked for.
-    of_history: BTreeMap<Ticket, (RequestOrigin, Option<Timestamp>)>,
+    of_history: BTreeMap<Ticket, HistoryRequest>,
     /// They do not count as waiting requests: an idle watch must not delay a stop or a move.
     changes: ChangeWaits,
     safe_time: SafeTime,
@@ -86,7 +88,7 @@ impl Reads {
 
     /// Returns all requests of clients that wait.
     pub(super) fn origins(&self) -> impl Iterator<Item = RequestOrigin> {
-        let of_history = self.of_history.values().map(|(origin, _)| *origin);
+        let of_history = self.of_history.values().map(|request| request.origin);
         self.pending
             .origins()
             .chain(self.loading.values().map(|read| read.origin))
@@ -259,26 +261,37 @@ impl Reads {
         }
     }
 
-    /// Returns the outcome of a read that waits for no decision, or the rows to load first.
+    /// Returns the outcome of a read that waits for no decision, or the rows to load first. It is
+    /// `NotYet` if the latest state has a row that may have expired.
     fn evaluate(
         &mut self,
         PendingRead { read, level, rows: loaded, .. }: &PendingRead,
-        cx: &ReadContext<'_>,
+        cx: &mut ReadContext<'_>,
         turn: &mut Turn<'_>,
     ) -> Result<Outcome, Wanted> {
+        let rows = cx.rows_at(match level {
+            Level::AsOf(at_ts) => *at_ts,
+            Level::Latest | Level::LatestAt(_) | Level::Locked(_) => cx.latest_ts(turn.now),
+        });
         let outcome = match level {
-            Level::Latest => cx.read_newest(read, loaded, turn.work),
-            Level::AsOf(at_ts) => self.read_as_of(read, *at_ts, loaded, turn.work, cx),
+            Level::Latest => cx.read_newest(read, &rows, loaded, turn.work),
+            Level::AsOf(at_ts) => self.read_as_of(read, (*at_ts, &rows), loaded, turn.work, cx),
             Level::LatestAt(at_ts) => {
-                let mut outcome = self.read_as_of(read, *at_ts, loaded, turn.work, cx);
+                let mut outcome = self.read_as_of(read, (*at_ts, &rows), loaded, turn.work, cx);
                 if let Ok(Outcome::Value { basis, .. } | Outcome::Page { basis, .. }) = &mut outcome
                 {
                     *basis = Basis::Latest;
                 }
                 outcome
             }
-            Level::Locked(locked) => cx.read_locked_span(read, locked, loaded, turn.work),
+            Level::Locked(locked) => cx.read_locked_span(read, locked, &rows, loaded, turn.work),
         };
+        if rows.passed_ts().is_some()
+            && matches!(level, Level::Latest | Level::LatestAt(_))
+            && !cx.member.config.planted.is(TestFault::HideExpiredAtOnce)
+        {
+            return Ok(Outcome::Rejected(Rejection::NotYet));
+        }
         if cx.reads_doubtful_key((read, level), outcome.as_ref().ok()) {
             return Ok(Outcome::Rejected(Rejection::Damaged));
         }
@@ -294,6 +307,15 @@ impl Reads {
         match self.evaluate(&pending, cx, turn) {
             Ok(Outcome::Rejected(Rejection::Collected))
                 if self.read_history(&pending, cx, turn) => {}
+            Ok(Outcome::Rejected(Rejection::NotYet)) => {
+                let (range, kind) =
+                    (cx.member.descriptor.range, ReadKind::AsOf(cx.latest_ts(turn.now)));
+                let operation = match pending.read {
+                    Read::Key(key) => Operation::Get { range, key, kind },
+                    Read::Span(scan) => Operation::Scan { scan: *scan, kind },
+                };
+                turn.effects.restarted_reads.push((pending.origin, operation));
+            }
             Ok(outcome) => cx.reply_to_read(pending.origin, outcome, turn),
             Err(wanted) => self.load_for_read(wanted, pending, cx, turn),
         }
@@ -353,19 +375,18 @@ impl Reads {
         cx: &mut ReadContext<'_>,
         turn: &mut Turn<'_>,
     ) -> bool {
-        let (at_ts, as_of) = match *level {
-            Level::AsOf(at_ts) => (at_ts, Some(at_ts)),
-            Level::LatestAt(at_ts) => (at_ts, None),
-            Level::Latest | Level::Locked(_) => return false,
-        };
+        let (Level::AsOf(at_ts) | Level::LatestAt(at_ts)) = *level else { return false };
+        let is_latest = matches!(level, Level::LatestAt(_));
+        let request =
+            HistoryRequest { origin, at_ts, is_latest, is_of_writes: read.is_of_writes() };
         let query = match read {
             Read::Key(key) => Query::Key(key.clone(), at_ts),
             Read::Span(scan) => Query::Span((**scan).clone(), at_ts),
         };
         match cx.member.applied.engine.read_history(query, turn.disk, turn.work) {
-            Some(Started::Done(answer)) => cx.answer_from_history((origin, as_of), answer, turn),
+            Some(Started::Done(answer)) => cx.answer_from_history(request, answer, turn),
             Some(Started::Pending(ticket)) => {
-                self.of_history.insert(ticket, (origin, as_of));
+                self.of_history.insert(ticket, request);
             }
             None => return false,
         }

@@ -21,6 +21,23 @@ pub(crate) enum Read {
     Span(Box<ScanRequest>),
 }
 
+impl Read {
+    /// Returns true if it reads the writes after a timestamp, for a watch.
+    pub(crate) fn is_of_writes(&self) -> bool {
+        matches!(self, Self::Span(scan) if scan.after_ts.is_some())
+    }
+}
+
+/// A read that waits for the history.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct HistoryRequest {
+    pub(crate) origin: RequestOrigin,
+    pub(crate) at_ts: Timestamp,
+    /// True if it has asked for the latest state.
+    pub(crate) is_latest: bool,
+    pub(crate) is_of_writes: bool,
+}
+
 /// A read that waits.
 #[derive(Debug)]
 pub(crate) struct PendingRead {

@@ -35,6 +35,7 @@ use crate::{
     TestFault,
     protocol::messages::SafeTimeMessage,
     requests::early_reads::settled_ts,
+    state::RowsAt,
     turn::{RequestOrigin, Served, Turn},
 };
 
@@ -201,12 +202,12 @@ impl Reads {
     pub(super) fn read_as_of(
         &mut self,
         read: &Read,
-        at_ts: Timestamp,
+        (at_ts, rows): (Timestamp, &RowsAt),
         loaded: &LoadedRows,
         work: &mut Work,
         cx: &ReadContext<'_>,
     ) -> Result<Outcome, Wanted> {
-        let outcome = cx.read_rows(read, Some(at_ts), loaded, work)?;
+        let outcome = cx.read_rows(read, (Some(at_ts), rows), loaded, work)?;
         if !matches!(outcome, Outcome::Rejected(_)) {
             self.protect(at_ts);
         }

@@ -13,7 +13,7 @@ use palisade_clock::{Now, Timestamp};
 use palisade_control::{FeedProgress, Finding, Plan, PlanFailure, RangeReport, ShardReport};
 use palisade_storage::{Engine, SeedPart, SeedTarget};
 use palisade_txn::{Command, OutcomePieces};
-use palisade_wire::{MAX_VALUE_BYTES, RangeId, ShardId, Span};
+use palisade_wire::{MAX_ENTRY_BYTES, MAX_VALUE_BYTES, RangeId, ShardId, Span};
 
 use super::{
     entries::{deferred_entries, entries_of},
@@ -181,6 +181,10 @@ impl Feed {
             for mut entry in
                 entries_of(&writes, &target.bounds, member.descriptor.range, positions.clone())
             {
+                // A small entry writes large values again if it changes their deadlines.
+                if entry.len() > MAX_ENTRY_BYTES {
+                    return self.fail(PlanFailure::Overloaded, &mut member.applied.engine);
+                }
                 // The entry that begins a hold writes no key.
                 if passes_hold && entry.is_empty() {
                     entry = Command::InheritChangeFeeds(Vec::new()).to_payload();

@@ -29,8 +29,8 @@
 //!   without knowing it cannot contradict the next one.
 //! - Until it has ordered a decision, this replica keeps the transaction's locks in its own range.
 //!   If it has lost them, the decision is an abort.
-//! - A transaction whose parts are all prepared, and whose conditions hold, is aborted only by the
-//!   leader that has begun it, and only if that has not answered the client.
+//! - A transaction whose parts are all prepared, whose conditions hold and whose reads have not
+//!   expired is aborted only by the leader that has begun it, before that answers the client.
 //! - A decision to commit is repeated until every participant has applied it.
 //!
 //! The client may send the parts to their participants itself, so a vote may come before the
@@ -405,10 +405,13 @@ impl Coordinator {
             Ok(floor_ts) => {
                 let voter = voting.participants.iter_mut().find(|voter| voter.range == from);
                 if let Some(voter) = voter {
-                    let is_ignored = sequencer.config.planted.is(TestFault::IgnoreFailedParts)
+                    let planted = sequencer.config.planted;
+                    let is_ignored = planted.is(TestFault::IgnoreFailedParts)
                         && matches!(vote.evaluation, Evaluation::Fails(_));
                     let evaluation = if is_ignored { Evaluation::PLAIN } else { vote.evaluation };
-                    voter.count(floor_ts, vote.promise, evaluation);
+                    let is_ignored = planted.is(TestFault::IgnoreVotedDeadlines);
+                    let deadline_ts = if is_ignored { Timestamp::MAX } else { vote.deadline_ts };
+                    voter.count(floor_ts, Vote { evaluation, deadline_ts, ..vote });
                 }
             }
         }
@@ -536,7 +539,7 @@ impl Coordinator {
     fn decide_classic(
         &mut self,
         mut request: CommitRequest,
-        decision: Result<Timestamp, Rejection>,
+        mut decision: Result<Timestamp, Rejection>,
         sequencer: &mut Sequencer<'_>,
         turn: &mut Turn<'_>,
     ) {
@@ -544,6 +547,9 @@ impl Coordinator {
         let Ok(next_ts) = sequencer.next_commit_ts(turn) else { return };
         let Some(voting) = self.voting.get_mut(&txn) else { return };
         let commit_ts = next_ts.max(decision.unwrap_or_default());
+        if voting.misses_deadline(sequencer.transactions.deadline_ts(voting.owner), commit_ts) {
+            decision = decision.and(Err(Rejection::Aborted));
+        }
         if decision.is_ok() && voting.drop_short_promises(commit_ts) {
             return self.ask_for_votes(txn, 0, sequencer, turn);
         }
@@ -613,6 +619,11 @@ impl Coordinator {
         let decision = match (decision, sequencer.prepared_part(txn)) {
             (Err(refusal), _) => Err(Outcome::Rejected(refusal)),
             (Ok(_), None) => return,
+            (Ok(commit_ts), Some(own))
+                if voting.misses_deadline(own.prepare.deadline_ts, commit_ts) =>
+            {
+                Err(Outcome::Rejected(Rejection::Aborted))
+            }
             (Ok(commit_ts), Some(Prepared { prepare, evaluation, floor_ts, .. })) => match voting
                 .failure((prepare.coordinator, evaluation), commit_ts)
             {

@@ -9,7 +9,7 @@ use palisade_wire::{
 };
 
 use crate::{
-    protocol::range_messages::{Ballot, Promise, RangeMessage},
+    protocol::range_messages::{Ballot, RangeMessage, Vote},
     replica::leader::{
         repeat::Repeat,
         sequencer::Sequencer,
@@ -70,14 +70,17 @@ pub(super) struct Voter {
     must_log: bool,
     /// The result of its conditions and arithmetic, once it has voted.
     evaluation: Evaluation,
+    /// The first deadline of the rows that it has read, once it has voted.
+    deadline_ts: Timestamp,
 }
 
 impl Voter {
     /// Begins to wait for the vote of a range. `part` is what it has to prepare, unless an earlier
     /// leader has sent it.
     pub(super) fn new(range: RangeId, part: Option<Box<Participant>>) -> Self {
-        let evaluation = Evaluation::PLAIN;
-        Self { range, part, floor_ts: None, promised_ts: None, must_log: false, evaluation }
+        let (floor_ts, promised_ts, must_log) = Default::default();
+        let (evaluation, deadline_ts) = (Evaluation::PLAIN, Timestamp::MAX);
+        Self { range, part, floor_ts, promised_ts, must_log, evaluation, deadline_ts }
     }
 
     /// Returns true if the vote may be a promise.
@@ -91,12 +94,8 @@ impl Voter {
     }
 
     /// Records a vote.
-    pub(super) fn count(
-        &mut self,
-        floor_ts: Timestamp,
-        promise: Option<Promise>,
-        evaluation: Evaluation,
-    ) {
+    pub(super) fn count(&mut self, floor_ts: Timestamp, vote: Vote) {
+        let Vote { promise, evaluation, deadline_ts, .. } = vote;
         let promised_ts = promise.map(|promise| promise.until_ts);
         match promised_ts {
             // It is late.
@@ -105,7 +104,7 @@ impl Voter {
             None => self.must_log = true,
         }
         (self.floor_ts, self.promised_ts) = (Some(floor_ts), promised_ts);
-        self.evaluation = evaluation;
+        (self.evaluation, self.deadline_ts) = (evaluation, deadline_ts);
     }
 }
 
@@ -118,6 +117,13 @@ impl Voting {
             OwnPart::Last(_) => return None,
         };
         self.participants.iter().try_fold(own_ts, |ts, voter| Some(ts.max(voter.floor_ts?)))
+    }
+
+    /// Returns true if a row that the transaction has read has expired at `commit_ts`. `own_ts` is
+    /// the first deadline in the coordinator's range.
+    pub(super) fn misses_deadline(&self, own_ts: Timestamp, commit_ts: Timestamp) -> bool {
+        let others = self.participants.iter().map(|voter| voter.deadline_ts);
+        others.fold(own_ts, Timestamp::min) <= commit_ts
     }
 
     /// Requests the locks of a part that comes last, if that is due. Returns true if it has them.
