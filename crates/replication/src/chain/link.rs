@@ -1,6 +1,6 @@
 //! The links of a chain: attaching, fetching, forwarding, and reporting commits.
 
-use palisade_wire::PeerAddress;
+use palisade_wire::{Generation, PeerAddress};
 
 use super::{Body, Chain, Message};
 use crate::{After, Effects, Entry};
@@ -117,7 +117,9 @@ impl Chain {
         if self.log.term_at(last_index) != Some(last_term) {
             // A restart may cut a new tail's log back to its time as a shadow, whose terms are its
             // own. It must leave too.
-            self.lacks_dropped |= self.downstream.is_none() && last_index < self.commit_index;
+            let is_shadow = Generation::of(last_term) < Generation::of(self.membership.epoch);
+            self.lacks_dropped |=
+                self.downstream.is_none() && (is_shadow || last_index < self.commit_index);
             return;
         }
         let first = self.downstream.is_none();
@@ -252,7 +254,7 @@ impl Chain {
 
 #[cfg(test)]
 mod tests {
-    use palisade_wire::{NodeId, NodeProblem, PeerAddress, RangeId, ShardId};
+    use palisade_wire::{Generation, NodeId, NodeProblem, PeerAddress, RangeId, ShardId};
 
     use super::{
         super::{Setup, Timing},
@@ -301,6 +303,18 @@ mod tests {
         let cx = Context { now_us: 1, peers: &peers };
         let mut head = head(cx);
         head.downstream = None;
+        head.attached(Attached { last_term: 7, ..attach(2) }, &mut Effects::default());
+        assert_eq!(head.missing(cx), [(at(1), NodeProblem::Lagging)]);
+    }
+
+    /// A restart sets the commit index back to that of the checkpoint.
+    #[test]
+    fn successor_whose_log_ends_in_an_earlier_generation_is_lagging() {
+        let peers = Peers::new(PeerTiming::default(), 1, [at(1)], 1);
+        let cx = Context { now_us: 1, peers: &peers };
+        let mut head = head(cx);
+        (head.downstream, head.commit_index) = (None, 0);
+        head.membership.epoch = Generation::default().next().unwrap().first_epoch();
         head.attached(Attached { last_term: 7, ..attach(2) }, &mut Effects::default());
         assert_eq!(head.missing(cx), [(at(1), NodeProblem::Lagging)]);
     }
