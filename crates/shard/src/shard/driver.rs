@@ -330,13 +330,23 @@ impl Shard {
         self.replicas.values().map(|replica| replica.logged_ts()).max().unwrap_or_default()
     }
 
-    /// Returns the voters of range 0 as the range map has them, and those to which it moves.
+    /// Returns the voters of range 0 as the range map has them, and those to which it moves. Its
+    /// leader leaves out the latter while Raft can't begin the move, because most of them are silent.
     pub fn control_voters(&self) -> [Vec<NodeId>; 2] {
         let Some(control) = self.range_map().get(RangeId::CONTROL) else {
             return Default::default();
         };
-        [&control.members, &control.placement.replicas]
-            .map(|voters| voters.iter().map(|voter| voter.node).collect())
+        let nodes = |voters: &[PeerAddress]| voters.iter().map(|voter| voter.node).collect();
+        let (placed, peers) = (&control.placement.replicas, self.cluster.peers());
+        let live = placed.iter().filter(|at| **at == self.config.at || peers.is_heard(**at));
+        match self.replicas.get(RangeId::CONTROL) {
+            Some(replica) if self.leads_control_plane() && 2 * live.count() <= placed.len() => {
+                let electorates = replica.group.electorates();
+                [electorates.first(), electorates.last()]
+                    .map(|it| it.map_or(Vec::new(), |it| nodes(it)))
+            }
+            _ => [nodes(&control.members), nodes(placed)],
+        }
     }
 
     /// Returns the lease of range 0, if this shard holds it and has applied all earlier terms.

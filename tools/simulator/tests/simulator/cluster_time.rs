@@ -7,7 +7,7 @@ use palisade_wire::{
     ClockProblem, ClusterVersion, Mode, Operation, Outcome, RangeId, ReadKind, Rejection,
 };
 
-use crate::support::{RANGE, SECOND_US, at, put};
+use crate::support::{RANGE, SECOND_US, at, place, put};
 
 const HOUR_US: i64 = 3_600_000_000;
 
@@ -141,6 +141,16 @@ fn node_that_reaches_range_0_only_over_a_peer_keeps_its_time_and_its_ceiling() {
     let read_ts = snapshot(&mut world);
     assert!(world.wait_for(SECOND_US, |world| world.reading(4).ceiling_ts > read_ts));
     world.verdict().unwrap();
+}
+
+#[test]
+fn move_of_range_0_to_dead_nodes_holds_up_no_ceiling() {
+    let mut world = cluster(5);
+    let leader = world.await_leader(RangeId::CONTROL).node.0;
+    [3, 4].into_iter().for_each(|node| world.crash(node));
+    place(&mut world, RangeId::CONTROL, &[leader, 3, 4], &[]);
+    world.run_for(3 * SECOND_US);
+    put(&mut world, 1);
 }
 
 #[test]
