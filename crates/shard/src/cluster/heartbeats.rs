@@ -28,6 +28,10 @@ impl Cluster {
         let ranges_version = self.ranges_version;
         let due = self.peers.heartbeats(now.monotonic_us);
         if due.is_empty() {
+            if self.peers.addresses().next().is_none() {
+                // No later heartbeat would replace what it has stated to its last peer.
+                throttle.full_shards_mut().record(self.me, Intake::ALL);
+            }
             return;
         }
         let leaderships =
