@@ -309,9 +309,8 @@ impl<K: Key, V: Value> Writer<K, V> {
         // An invalid row can be replaced or deleted. Its entries become stale.
         let old = self.entry_keys(row_key, stored.as_ref()).unwrap_or_else(|_| self.no_entries());
         for ((index, old), new) in self.indexes.iter().zip(old).zip(new) {
-            if old == new {
-                // The entry gets the expiry of the new row, or loses that of the old one.
-                changed.added.extend(new.filter(|_| self.may_expire));
+            // An entry that may expire gets the expiry of the new row, or loses that of the old one.
+            if old == new && !self.may_expire {
                 continue;
             }
             if index.kind.is_unique
@@ -319,7 +318,13 @@ impl<K: Key, V: Value> Writer<K, V> {
             {
                 self.claim(tx, index, entry_key, row_key).await?;
             }
-            changed.removed.extend(old);
+            if let Some(old) = old.filter(|old| new.as_ref() != Some(old))
+                && !(self.may_expire
+                    && index.kind.is_unique
+                    && self.has_lost(tx, &old, row_key).await?)
+            {
+                changed.removed.push(old);
+            }
             changed.added.extend(new);
         }
         Ok(changed)
@@ -338,6 +343,17 @@ impl<K: Key, V: Value> Writer<K, V> {
 
     fn no_entries(&self) -> Vec<Option<Bytes>> {
         vec![None; self.indexes.len()]
+    }
+
+    /// Returns true if an entry of a unique index has expired before its row, and is another's now.
+    async fn has_lost(
+        &self,
+        tx: &mut Transaction,
+        entry_key: &Bytes,
+        row_key: &Bytes,
+    ) -> Result<bool, ClientError> {
+        let holder = tx.get_cached(entry_key, true).await?;
+        Ok(holder.is_some_and(|primary_key| self.layout.row_key_of(&primary_key) != row_key))
     }
 
     /// Locks an entry of a unique index for a row, and checks that no other row has it.

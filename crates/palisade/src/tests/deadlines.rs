@@ -240,4 +240,12 @@ fn row_of_a_table_expires_with_its_index_entries() {
     // The schema, and one row with its entry.
     assert_eq!(db.scan_prefix("users").all().unwrap().len(), 3);
     users.put(3, "ann").unwrap();
+
+    // The purge of a lease may delete an entry before its row.
+    let entries = db.scan_prefix(b"users\0\x03").all().unwrap();
+    db.commit(entries.into_iter().fold(Commit::new(), |it, entry| it.delete(entry.key))).unwrap();
+    users.put(4, "ann").unwrap();
+    assert!(matches!(users.put(3, "ann"), Err(ClientError::DuplicateKey { .. })));
+    users.put(3, "cy").unwrap();
+    assert!(matches!(users.put(5, "ann"), Err(ClientError::DuplicateKey { .. })));
 }
