@@ -150,6 +150,31 @@ fn durability_drained_node_rejoins_without_data_loss() {
     });
 }
 
+/// The clock needs the connections of shard 0 for as long as another shard answers requests.
+#[test]
+fn first_shard_runs_until_the_others_have_drained() {
+    let outlasts_its_drain = async || {
+        let mut cluster = Cluster::start(ClusterOptions { nodes: 1, ..options() }).unwrap();
+        let client = cluster.wait_until_serving().await.unwrap();
+        let ranges = client.internal().fetch_topology().await.unwrap().ranges;
+        let keys = (1..=u8::MAX).map(|byte| [byte]);
+        let key = keys.into_iter().find(|key| ranges.find(key).members[0].shard.0 == 1).unwrap();
+        let mut holder = client.begin();
+        holder.get_for_update(key).await.unwrap();
+        let waiter = tokio::spawn(async move { client.put(key, "waits for the lock").await });
+        pause(Duration::from_millis(100)).await;
+        cluster.signal(0, rustix::process::Signal::TERM).unwrap();
+        while !std::fs::read_to_string(cluster.log_path(0)).unwrap().contains("drained, leads") {
+            pause(Duration::from_millis(10)).await;
+        }
+        pause(Duration::from_millis(200)).await;
+        waiter.abort();
+        std::net::TcpStream::connect(cluster.addresses()[0]).is_ok()
+    };
+    // On a busy machine, the whole drain may end before the look.
+    assert!((0..10).any(|_| run(outlasts_its_drain())));
+}
+
 /// Turns with many large writes need segments faster than they are prepared. The shard must wait
 /// for segments between turns, never within one.
 #[test]

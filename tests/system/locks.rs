@@ -267,3 +267,21 @@ fn locks_command_does_not_outlive_its_lock_or_its_holder() {
     holder.signal(Signal::KILL);
     assert_eq!(holder.finish(), (None, String::new()));
 }
+
+#[test]
+fn locks_command_gives_up_its_release_at_a_signal() {
+    let mut database = Database::start(1);
+    let mut command = database.lock(&["--ttl", "10min", "--", "sh", "-c"]);
+    let command = command.arg("trap '' TERM; echo up; cat").stderr(Stdio::piped());
+    let mut holder = Process::start(command);
+    holder.next_line().unwrap();
+    database.cluster.suspend(0).unwrap();
+    drop(holder.child.stdin.take());
+    while holder.child.try_wait().unwrap().is_none() {
+        holder.signal(Signal::TERM);
+        thread::sleep(POLL);
+    }
+    let words = io::read_to_string(holder.child.stderr.take().unwrap()).unwrap();
+    assert!(!words.contains("the release has failed"), "{words}");
+    assert_eq!(holder.finish().0, Some(0));
+}

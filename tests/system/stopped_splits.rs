@@ -12,8 +12,9 @@ use palisade_control::{Change, Predecessor};
 use palisade_wire::ShardId;
 
 use crate::support::{
-    kill_all, options, pause, run,
+    kill_all, options, palisade, pause, run,
     stopped::{Rows, extract, program, rows},
+    text,
 };
 
 /// Rows in the Raft range of the first map, and in its chain.
@@ -112,6 +113,26 @@ fn repair_without_shard(lost: u16, report_part: &str) {
         client.commit(KEYS.iter().fold(Commit::new(), |it, key| it.put(*key, "1"))).await.unwrap();
         reshape(&client, b"m", None).await;
         assert_eq!(rows(&client).await.len(), KEYS.len());
+    });
+}
+
+#[test]
+fn repaired_range_that_has_changed_its_mode_can_split() {
+    run(async {
+        let (mut cluster, client) = start(1).await;
+        reshape(&client, b"\xc0", Some([0, 1])).await;
+        let changed = palisade(&cluster, &["range", "set-mode", "1", "chain"]).await;
+        assert!(changed.status.success(), "{}", text(&changed));
+        cluster.stop(0).unwrap();
+        fs::remove_dir_all(cluster.dir().join("node-0/shard-001")).unwrap();
+        let (succeeded, report) = program(cluster.dir(), "storage repair node-0 --yes");
+        assert!(succeeded, "{report}");
+
+        cluster.start_node(0).unwrap();
+        let client = cluster.wait_until_serving().await.unwrap();
+        let repaired = rows(&client).await;
+        reshape(&client, b"m", Some([0, 1])).await;
+        assert!(repaired.len() == KEYS.len() - 1 && rows(&client).await == repaired);
     });
 }
 

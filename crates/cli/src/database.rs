@@ -71,6 +71,17 @@ impl Database {
     }
 
     fn open_directory(&self, path: &Path, access: Access) -> Result<Client, Failure> {
+        let ((storage, retention), state) = (self.options_for(path, access)?, Arc::default());
+        let database = Embedded::in_directory(path, &storage, retention, &state).map_err(failed)?;
+        Client::in_process(Arc::new(database), state, ClientOptions::default()).map_err(failed)
+    }
+
+    /// Returns options with which the command drops nothing that the directory's program keeps.
+    fn options_for(
+        &self,
+        path: &Path,
+        access: Access,
+    ) -> Result<(StorageOptions, RetentionOptions), Failure> {
         let is_new = matches!(path.join(IDENTITY).try_exists(), Ok(false));
         // Exit status 2, so that a script does not take a mistyped path for an absent key.
         if is_new && access != Access::Write {
@@ -111,9 +122,7 @@ impl Database {
             is_temporary: self.retention_s.is_none() || access == Access::Read,
             ..RetentionOptions::of(&storage)
         };
-        let state = Arc::default();
-        let database = Embedded::in_directory(path, &storage, retention, &state).map_err(failed)?;
-        Client::in_process(Arc::new(database), state, ClientOptions::default()).map_err(failed)
+        Ok((storage, retention))
     }
 }
 
@@ -126,4 +135,35 @@ fn has_history(path: &Path, keys: &[EncryptionKey]) -> bool {
             directory.shards.iter().filter_map(|it| stored_ranges(it.log.recovered()).ok());
         shards.flatten().any(|range| range.history_ts.is_some())
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+
+    #[derive(Parser)]
+    struct Command {
+        #[command(flatten)]
+        database: Database,
+    }
+
+    #[test]
+    fn default_data_limit_applies_only_to_writes_without_a_history() {
+        let database = Command::parse_from(["palisade"]).database;
+        for (retention_s, access, is_limited) in [
+            (1, Access::Write, true),
+            (1, Access::Read, false),
+            (1, Access::Delete, false),
+            (9_999, Access::Write, false),
+        ] {
+            let dir = tempfile::tempdir().unwrap();
+            let storage = StorageOptions { retention_s, ..StorageOptions::default() };
+            drop(DatabaseBuilder::new().storage(storage).open_directory(dir.path()).unwrap());
+            let (storage, retention) = database.options_for(dir.path(), access).unwrap();
+            assert_eq!(storage.data_limit_bytes < UNLIMITED_BYTES, is_limited, "{access:?}");
+            assert_eq!(retention.has_data_limit, !is_limited, "{access:?}");
+        }
+    }
 }

@@ -302,3 +302,60 @@ fn other_kind(kind: TimeKind) -> TimeKind {
         TimeKind::Utc => TimeKind::Cluster,
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use palisade_wire::NodeId;
+
+    use super::*;
+    use crate::peers::{Answer, Peers};
+
+    /// Returns the decision of a timekeeper whose bound is far too wide. The first `writing` nodes
+    /// of three have recorded its probe.
+    fn decision_with_writing_disks(writing: u16) -> Option<Decision> {
+        let (era, wanted) = (Era::NONE.next(1, TimeKind::Cluster), TimeKind::Cluster);
+        let answer = |node: u16| {
+            let report = Report {
+                era,
+                is_recorded: true,
+                basis: era,
+                time: Some(Offered::Cluster(Bounds { earliest_ns: 0, latest_ns: SECOND_NS })),
+                relayed: Default::default(),
+                keeper_term: None,
+                contradicted_by: None,
+                wanted,
+                wall_us: 0,
+                wall_bound_us: 0,
+                floor_us: 0,
+                is_floor_complete: true,
+                ceiling_us: 7,
+                recorded_ceiling_us: 7 + u64::from(node < writing),
+            };
+            Answer { asked_ns: 1, received_ns: 1, report }
+        };
+        let config = TimeConfig {
+            node: NodeId(0),
+            nonce: 0,
+            wanted,
+            began_on_utc: false,
+            max_offset_us: 500_000,
+            round_trip_us: 0,
+            planted: Default::default(),
+        };
+        let members = Vec::from_iter((0..3).map(NodeId));
+        let lease = ControlLease { term: 1, voters: members.clone(), members };
+        let (own, mut peers) = (answer(0), Peers::default());
+        (1..3).for_each(|node| peers.insert(NodeId(node), answer(node)));
+        let mut tenure = Tenure { witnessed: Some(era), ..Tenure::new(config, 1) };
+        tenure.decide(&lease, &own.report, &peers.attendance(&lease, (NodeId(0), &own), 1), 1)
+    }
+
+    #[test]
+    fn running_time_is_stopped_only_once_enough_disks_take_a_record() {
+        for writing in [0, 1] {
+            let decision = decision_with_writing_disks(writing);
+            assert!(matches!(decision, Some(Decision::Probe { ceiling_us: 8 })), "{decision:?}");
+        }
+        assert!(matches!(decision_with_writing_disks(2), Some(Decision::Propose(_))));
+    }
+}

@@ -258,7 +258,7 @@ mod tests {
     use super::*;
     use crate::{
         names::Tag,
-        tests::locks::{lease, run},
+        tests::locks::{POLL, lease, run},
     };
 
     #[test]
@@ -276,6 +276,23 @@ mod tests {
                 let late = db.commit(write).await;
                 assert_eq!(late, Err(ClientError::ConditionFailed { condition: 0 }));
                 assert_eq!(db.get("key").await, Ok(None));
+            }
+        });
+    }
+
+    #[test]
+    fn removal_that_a_restore_refuses_is_repeated() {
+        run(async |db| {
+            let (namespace, lease) = (Namespace::new(Tag::Lock, "a").unwrap(), lease(&db).await);
+            let mut claim = Claim::new(&db, &namespace, "key".into(), b"", lease.clone()).unwrap();
+            claim.write(Commit::new()).await.unwrap();
+            let restore = db.prepare_restore().await.unwrap();
+            restore.begin().await.unwrap();
+            drop(claim);
+            assert!(restore.client().get("key").await.unwrap().is_some());
+            restore.end().await.unwrap();
+            while db.get("key").await.unwrap().is_some() {
+                tokio::time::sleep(POLL).await;
             }
         });
     }

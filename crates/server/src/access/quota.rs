@@ -168,6 +168,11 @@ pub(crate) struct Quota {
 }
 
 impl Quota {
+    #[cfg(test)]
+    pub(crate) fn of_user(account: Rc<Account>) -> Self {
+        Self { of_user: Some(account), of_address: None }
+    }
+
     pub(crate) fn has_room(&self, usage: Usage) -> bool {
         self.accounts().all(|account| account.has_room(usage))
     }
@@ -272,14 +277,14 @@ mod tests {
 
     #[test]
     fn inquiries_are_limited_by_their_number() {
-        let quota = Quota { of_user: Some(Account::new(32 << 20)), of_address: None };
+        let quota = Quota::of_user(Account::new(32 << 20));
         let admitted = Vec::from_iter(std::iter::from_fn(|| quota.admit(&Operation::Status, 14)));
         assert_eq!(admitted.len(), MAX_INQUIRIES);
     }
 
     #[test]
     fn watches_fill_a_limit_of_their_own() {
-        let quota = Quota { of_user: Some(Account::new(8 * WATCH_BYTES)), of_address: None };
+        let quota = Quota::of_user(Account::new(8 * WATCH_BYTES));
         let (range, kind) = (palisade_wire::RangeId(1), ReadKind::NextChange { max_hold_us: 1 });
         let watch = Operation::Get { range, key: "key".into(), kind };
         let admitted = Vec::from_iter(std::iter::from_fn(|| quota.admit(&watch, 0)));
@@ -289,7 +294,7 @@ mod tests {
 
     #[test]
     fn only_ever_older_transactions_pass_by_age_and_within_the_limit() {
-        let quota = Quota { of_user: Some(Account::new(20)), of_address: None };
+        let quota = Quota::of_user(Account::new(20));
         let admit = |us| quota.admit_by_age(Timestamp::from_physical_us(us), 10);
         let _first = admit(5).unwrap();
         assert!(admit(5).is_none() && admit(6).is_none());

@@ -103,3 +103,30 @@ async fn read(reader: &mut Reader, decoder: &mut FrameDecoder) -> Result<(), Con
         _ => Ok(()),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use bytes::{BufMut, BytesMut};
+    use futures_lite::future::zip;
+    use palisade_wire::{FrameKind, write_frame};
+
+    use super::*;
+    use crate::{access::quota::Account, reactor::tests};
+
+    #[test]
+    fn memory_of_a_long_frame_ends_with_its_charge() {
+        tests::on_each_executor(|| async {
+            let (mut sender, mut receiver) = tests::connected_pair().await;
+            let mut bytes = BytesMut::new();
+            write_frame(&mut bytes, FrameKind::Request, |out| out.put_bytes(7, 1 << 20));
+            let (quota, partial) =
+                (Quota::of_user(Account::new(1 << 30)), PartialFrames::default());
+            let mut decoder = FrameDecoder::for_handshake();
+            decoder.end_handshake();
+            let read = partial.read_frame_within(&quota, &mut receiver.reader, &mut decoder);
+            let (frame, charge) = zip(read, sender.writer.write_all(bytes)).await.0.unwrap();
+            assert!(charge.unwrap().bytes() >= frame.payload.len());
+            assert!(frame.payload.is_unique());
+        });
+    }
+}

@@ -17,7 +17,7 @@ mod socket;
 mod tasks;
 mod tcp;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 mod thread;
 
 pub use self::{

@@ -25,7 +25,7 @@ fn threads<T: Send + 'static>() -> impl Iterator<Item = IdleThread<T>> {
     others.into_iter().flatten().chain([epoll]).flat_map(|(_, threads)| threads)
 }
 
-pub(super) fn on_each_executor<F: Future<Output = ()> + 'static>(test: fn() -> F) {
+pub(crate) fn on_each_executor<F: Future<Output = ()> + 'static>(test: fn() -> F) {
     threads().for_each(|thread| thread.run(None, test).join());
 }
 
@@ -84,6 +84,13 @@ fn connection_carries_more_than_its_buffers_hold() {
     });
 }
 
+pub(crate) async fn connected_pair() -> (Connection, Connection) {
+    let (_reserved, address) = reserve_port();
+    let listener = TcpListener::bind(address).unwrap();
+    let (dialed, accepted) = zip(connect(address, NEVER), listener.accept()).await;
+    (dialed.unwrap(), accepted.unwrap())
+}
+
 /// Returns both ends of a connection with TLS.
 async fn tls_pair() -> (Connection, Connection) {
     let authority = Authority::create("test", Validity::days(1)).unwrap();
@@ -91,15 +98,13 @@ async fn tls_pair() -> (Connection, Connection) {
     let [ca, chain, key] =
         [authority.certificate_pem(), own.certificate_pem, own.key_pem].map(Pem::bytes);
     let (identity, _) = Identity::load(&ca, (&chain, &key), "db").unwrap();
-    let (_reserved, address) = reserve_port();
-    let listener = TcpListener::bind(address).unwrap();
-    let (dialed, accepted) = zip(connect(address, NEVER), listener.accept()).await;
+    let (dialed, accepted) = connected_pair().await;
     let start = async |mut connection: Connection, session| {
         connection.start_tls(session, &mut BytesMut::new()).await.unwrap();
         connection
     };
-    let client = start(dialed.unwrap(), Session::connect(identity.to_peer_port(), "db").unwrap());
-    zip(client, start(accepted.unwrap(), Session::accept(identity.peer_port()).unwrap())).await
+    let client = start(dialed, Session::connect(identity.to_peer_port(), "db").unwrap());
+    zip(client, start(accepted, Session::accept(identity.peer_port()).unwrap())).await
 }
 
 #[test]

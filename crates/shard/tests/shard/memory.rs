@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use palisade_shard::TICK_US;
-use palisade_wire::{Commit, RangeId};
+use palisade_wire::{Commit, RangeId, SessionId};
 
 use crate::support::alone::{Alone, retry};
 
@@ -97,4 +97,31 @@ fn rows_return_to_memory_slowly_beside_commits_and_at_once_without() {
     };
     let (busy_bytes, idle_bytes) = (loaded_bytes(true), loaded_bytes(false));
     assert!(0 < busy_bytes && 2 * busy_bytes < idle_bytes, "{busy_bytes}, {idle_bytes}");
+}
+
+/// Their old versions only wait for the retention to pass.
+#[test]
+fn many_ranges_at_rest_take_turns_at_the_ticks_until_they_need_none() {
+    const RANGES: u32 = 200;
+    let mut alone = Alone::with_ranges(RANGES as u16 / 2);
+    let map = alone.runtime.shard().range_map().clone();
+    let keys =
+        (1..=RANGES).map(|range| [&map.get(RangeId(range)).unwrap().start[..], b"k"].concat());
+    let keys = Vec::from_iter(keys);
+    for _ in 0..2 {
+        for (range, key) in (1..).zip(&keys) {
+            let put = Commit::new().put(key.clone(), "value");
+            let operation = alone.operation(SessionId(range.into()), RangeId(range), put);
+            alone.send(operation);
+        }
+        alone.run_for(10 * TICK_US);
+    }
+    let mut ticked = alone.runtime.shard().active_replicas();
+    assert!(ticked >= RANGES as usize);
+    for _ in 0..10_000 {
+        alone.tick(Vec::new());
+        let before = std::mem::replace(&mut ticked, alone.runtime.shard().active_replicas());
+        assert!(before <= ticked + 40, "one tick has reached {} replicas", before - ticked);
+    }
+    assert_eq!(ticked, 0);
 }
