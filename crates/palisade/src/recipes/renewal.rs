@@ -33,6 +33,9 @@ impl LeasePolicy {
         F: Future<Output = S> + Send,
     {
         let (first, period) = (state.clone(), self.duration / 3);
+        if self.max_renewal < period {
+            return (work.await, first);
+        }
         // Also dropping this future closes the channel.
         let (working, end) = async_channel::bounded::<()>(1);
         let renewals = background::spawn(async move {
