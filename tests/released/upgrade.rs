@@ -15,7 +15,8 @@ use std::{
 
 use palisade_client::{
     Admission, Arithmetic, Change, ChangeFeedError, Client, ClientError, Commit, MAX_COMMIT_PARTS,
-    MAX_VALUE_BYTES, Mode, NodeLocation, NodeStatus, PeerAddress, Rejection, ShardId,
+    MAX_VALUE_BYTES, Mode, NodeLocation, NodeStatus, PeerAddress, Rejection, ShardId, Snapshot,
+    Timestamp,
 };
 use palisade_cluster::{ClockConfig, ClockSourceConfig, Cluster, ClusterOptions};
 use palisade_history::{Operation, check};
@@ -297,6 +298,48 @@ fn large_commits_need_version_20_and_bounded_transfers_do_not() {
         let finalized = palisade(&cluster, &["upgrade", "finalize"]).await;
         assert!(finalized.status.success(), "{}", text(&finalized));
         assert_commits(NEW).await;
+        cluster.check_running().unwrap();
+    });
+}
+
+/// Returns a snapshot at a timestamp that has passed.
+async fn snapshot_once_passed(client: &Client, at_ts: Timestamp) -> Snapshot {
+    while client.put("clock", "").await.unwrap().commit_ts < at_ts {
+        pause(Duration::from_millis(100)).await;
+    }
+    client.snapshot_at(at_ts)
+}
+
+#[test]
+#[ignore = "needs the released program"]
+fn released_expiries_become_exact_and_can_be_kept_after_the_finalization() {
+    const TTL: Duration = Duration::from_secs(40);
+    if released_version() == OLDEST {
+        return;
+    }
+    run(async {
+        let mut cluster = start_released();
+        let client = cluster.wait_until_serving().await.unwrap();
+        let keep = || Commit::new().put("kept", "later").keep_expiry("kept");
+        let mut written = Commit::new();
+        for key in ["kept", "left", "persisted"] {
+            written = written.put_expiring(key, "first", TTL);
+        }
+        let put_ts = client.commit(written).await.unwrap().commit_ts;
+        for node in 0..3 {
+            replace(&mut cluster, node, &present_program()).await;
+            assert_eq!(client.commit(keep()).await, Err(ClientError::ExpiryUnavailable));
+        }
+        let finalized = palisade(&cluster, &["upgrade", "finalize"]).await;
+        assert!(finalized.status.success(), "{}", text(&finalized));
+        client.commit(keep().persist("persisted")).await.unwrap();
+
+        let deadline_ts = put_ts.saturating_add_us(TTL.as_micros() as u64);
+        for (at_ts, rows) in [(deadline_ts.previous(), 3), (deadline_ts, 1)] {
+            let snapshot = snapshot_once_passed(&client, at_ts).await;
+            let found = snapshot.get_many(["kept", "left", "persisted"]).await.unwrap();
+            assert!(found.iter().flatten().count() == rows && found[2].is_some(), "{found:?}");
+        }
         cluster.check_running().unwrap();
     });
 }

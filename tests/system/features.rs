@@ -5,8 +5,8 @@ use std::{convert::Infallible, path::Path, time::Duration};
 
 use futures_lite::future::block_on;
 use palisade::{
-    BlockingClient, ChangeFeedOptions, ChangeFeedState, ClientError, ClientOptions, Expiry, Index,
-    Prefix, Rejection, StorageOptions, Table,
+    Arithmetic, BlockingClient, ChangeFeedOptions, ChangeFeedState, ClientError, ClientOptions,
+    Commit, Expiry, Index, Prefix, Rejection, StorageOptions, Table,
     mergeable::{Replica, Update},
     recipes::{
         election::Election,
@@ -39,8 +39,8 @@ enum Event {
     ClockJump,
 }
 
-const FEATURES: [fn(&BlockingClient) -> Finish; 9] =
-    [expiry, lease, index, queue, outbox, saga, groups, mergeable, feed];
+const FEATURES: [fn(&BlockingClient) -> Finish; 10] =
+    [expiry, expiring_rows, lease, index, queue, outbox, saga, groups, mergeable, feed];
 
 fn expiry(db: &BlockingClient) -> Finish {
     db.put_expiring("session/42", "Ann", HOUR).unwrap();
@@ -52,6 +52,27 @@ fn expiry(db: &BlockingClient) -> Finish {
         assert!((most - HOUR / 6..=most).contains(&left), "{left:?}");
         db.expire("session/42", Duration::from_millis(1)).unwrap();
         wait_until(|| db.get("session/42") == Ok(None));
+    })
+}
+
+/// A counter that keeps its first expiry, and a row of a table with an index.
+fn expiring_rows(db: &BlockingClient) -> Finish {
+    const USER: Index<u8, u64, u8> = Index::new("user", |_, user| *user);
+    let open = |db: &BlockingClient| Table::open_expiring(db, "logins", &[&USER]).unwrap();
+    open(db).put_expiring(7, &42, HOUR).unwrap();
+    for ttl in [HOUR, 9 * HOUR] {
+        db.commit(
+            Commit::new().compute("rate/42", Arithmetic::Add(1)).expire_if_unset("rate/42", ttl),
+        )
+        .unwrap();
+    }
+    Box::new(move |db, _| {
+        assert!(matches!(db.expiry("rate/42"), Ok(Some(Expiry::After(left))) if left <= HOUR));
+        assert_eq!(db.get("rate/42").unwrap().unwrap().value[..], 2_i64.to_be_bytes());
+        assert_eq!(open(db).rows(USER.range(42..)).all().unwrap(), [(7, 42)]);
+        db.delete("rate/42").unwrap();
+        open(db).delete(7).unwrap();
+        assert_eq!(open(db).rows(USER.range(42..)).all().unwrap(), []);
     })
 }
 

@@ -3,14 +3,16 @@
 use std::ops::Range;
 
 use bytes::{BufMut, Bytes, BytesMut};
-use palisade_wire::{Decode, Encode, MAX_CHUNKS, MAX_PIECE_BYTES, Reader, WireError, check_key};
+use palisade_wire::{
+    Decode, Encode, MAX_CHUNKS, MAX_PIECE_BYTES, ROW_HEADER_BYTES, Reader, WireError, check_key,
+};
 
 /// A piece of a large value. The shadow stages each one, and writes the value with the last.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InheritedPiece {
     /// The ids under which the earlier pieces are staged. Their end is the id of this one.
     pub earlier: Range<u64>,
-    /// From 1 to [`MAX_PIECE_BYTES`] bytes of the value.
+    /// From 1 to [`MAX_PIECE_BYTES`] bytes of the value, and a share of its row's header.
     pub content: Bytes,
     /// The key, in the last piece.
     pub key: Option<Bytes>,
@@ -44,9 +46,27 @@ impl Decode for InheritedPiece {
         let (key, content) = ((!key.is_empty()).then_some(key), reader.bytes()?);
         let is_valid =
             earlier.end.checked_sub(earlier.start).is_some_and(|count| count < MAX_CHUNKS.into())
-                && (1..=MAX_PIECE_BYTES).contains(&content.len())
+                && (1..=MAX_PIECE_BYTES + ROW_HEADER_BYTES).contains(&content.len())
                 && key.as_ref().is_none_or(|key| check_key(key).is_ok());
         let invalid = WireError::Invalid("a piece of a value exceeds the limits");
         is_valid.then_some(Self { earlier, content, key }).ok_or(invalid)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use palisade_clock::Timestamp;
+    use palisade_wire::{RowHeader, decode_exact};
+
+    use super::*;
+
+    #[test]
+    fn largest_pieces_decode_with_the_header_of_their_row() {
+        let stored = RowHeader::lasting(Timestamp::ZERO).join(&vec![1; 2 * MAX_PIECE_BYTES]);
+        for piece in InheritedPiece::cut(&"key".into(), &stored, 0..2) {
+            let mut out = BytesMut::new();
+            piece.encode(&mut out);
+            assert!(decode_exact(out.freeze()) == Ok(piece));
+        }
     }
 }

@@ -296,9 +296,14 @@ impl Commit {
         self.deleted_spans[..before].last().is_some_and(|span| span.holds(key))
     }
 
-    /// Returns true if the commit writes a value. Deletes write none, unless they are staged.
+    /// Returns true if the commit writes a value. Deletes write none, unless they are staged. Of
+    /// the changes of deadlines only migrations count, because they may rewrite all rows.
     pub fn writes_values(&self) -> bool {
-        let has_value = |write: &Write| write.value != NewValue::Deleted && !write.keeps_value();
+        let has_value = |write: &Write| match write.value {
+            NewValue::Deleted => false,
+            NewValue::Unchanged(change) => change.is_migration(),
+            _ => true,
+        };
         self.is_staged() || self.writes.iter().any(has_value)
     }
 
@@ -642,6 +647,15 @@ mod tests {
 
     fn put(key: &'static str, bytes: usize) -> Write {
         Write { key: key.into(), value: NewValue::Bytes(vec![1; bytes].into()) }
+    }
+
+    #[test]
+    fn only_a_small_commit_that_makes_room_needs_none() {
+        let needs_room = |bytes, makes_room| {
+            Commit { makes_room, ..commit(Vec::new(), vec![put("key", bytes)]) }.needs_room()
+        };
+        assert!(!needs_room(1_000, true));
+        assert!(needs_room(1_000, false) && needs_room(MAX_EXEMPT_BYTES, true));
     }
 
     #[test]

@@ -17,10 +17,11 @@ use crate::{Decode, Encode, MAX_VALUE_BYTES, Reader, WireError};
 
 const MARKER: [u8; 16] = *b"\xbe\x86\x3d\xae\x87\x1e\xa3\xbe\x18\x9e\x60\x53\x77\xd1\x1a\x9f";
 
-const HEADER_BYTES: usize = MARKER.len() + 2 * size_of::<u64>();
+/// The length of a [`RowHeader`], in bytes.
+pub const ROW_HEADER_BYTES: usize = MARKER.len() + 2 * size_of::<u64>();
 
 /// Maximum length of a value with its header, in bytes.
-pub const MAX_STORED_VALUE_BYTES: usize = HEADER_BYTES + MAX_VALUE_BYTES;
+pub const MAX_STORED_VALUE_BYTES: usize = ROW_HEADER_BYTES + MAX_VALUE_BYTES;
 
 /// When a row expires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -93,6 +94,11 @@ impl DeadlineChange {
         Self { as_of_ts: Timestamp::MAX, deadline }
     }
 
+    /// Returns true if it follows an earlier commit, and may write its row again.
+    pub fn is_migration(self) -> bool {
+        self.as_of_ts < Timestamp::MAX && self.deadline != Deadline::PASSED
+    }
+
     /// Returns the deadline that a row has after the commit, or `None` if the row stays as it is.
     /// One at or below `commit_ts` deletes the row.
     pub fn new_deadline_ts(self, header: RowHeader, commit_ts: Timestamp) -> Option<Timestamp> {
@@ -119,6 +125,13 @@ impl RowHeader {
         Self { version_ts, deadline_ts: Timestamp::MAX }
     }
 
+    /// Limits the version to the timestamp of the row's write. Before cluster version 21, a user's
+    /// value that begins like a header was not escaped, so it may state any version.
+    #[must_use]
+    pub fn written_at(self, ts: Timestamp) -> Self {
+        Self { version_ts: self.version_ts.min(ts), ..self }
+    }
+
     /// Returns the header of a stored value and the value after it, or `None` if it has none.
     #[inline]
     pub fn split(stored: &[u8]) -> Option<(Self, &[u8])> {
@@ -133,7 +146,7 @@ impl RowHeader {
     #[inline]
     pub fn take(stored: &mut Bytes) -> Option<Self> {
         let (header, _) = Self::split(stored)?;
-        *stored = stored.slice(HEADER_BYTES..);
+        *stored = stored.slice(ROW_HEADER_BYTES..);
         Some(header)
     }
 

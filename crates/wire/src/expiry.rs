@@ -265,8 +265,15 @@ impl ExpiryRecord {
 
     /// Makes the reaper follow the records of a commit whose writer knows no deadlines. Otherwise a
     /// row would keep a deadline that this writer has changed or removed.
+    #[inline]
     pub(crate) fn leave_rows_to_reaper(commit: &mut Commit) {
-        for write in commit.writes.iter_mut().filter(|_| !commit.knows_deadlines) {
+        let is_record = |write: &Write| write.key.starts_with(RecordKey::EXPIRIES);
+        if commit.knows_deadlines || !commit.writes.iter().any(is_record) {
+            return;
+        }
+        // A full database takes deletes.
+        commit.makes_room |= !commit.writes_values();
+        for write in &mut commit.writes {
             if let Some((_, record)) = Self::of_write(write) {
                 write.value = NewValue::Bytes(Self::outside_row(record).to_bytes());
             }

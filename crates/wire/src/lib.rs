@@ -59,7 +59,7 @@ pub use cluster_version::{ClusterVersion, NodeVersions, VERSIONS, VersionInfo};
 pub use codec::{Decode, Encode, Reader, WireError, decode_cold, decode_exact};
 pub use commit::{Commit, CommitRequest, Condition, Expected, NewValue, Write, Writes};
 pub use compaction::{CompactionProgress, CompactionState};
-pub use deadline::{Deadline, DeadlineChange, MAX_STORED_VALUE_BYTES, RowHeader};
+pub use deadline::{Deadline, DeadlineChange, MAX_STORED_VALUE_BYTES, ROW_HEADER_BYTES, RowHeader};
 pub use durations::{DURATION_BUCKETS, Durations};
 pub use evaluation::Evaluation;
 pub use expiry::{

@@ -292,11 +292,15 @@ impl Operation {
         }
     }
 
-    /// Adapts the records of expiry that a released program writes to rows with deadlines.
+    /// Adapts a request to a cluster version: removes the hints that it does not know, or lets the
+    /// rows follow the records of expiry that a released program writes.
     #[inline]
-    pub fn adapt_expiries(&mut self) {
+    pub fn adapt_to(&mut self, version: ClusterVersion, is_restore: bool) {
         let adapt = ExpiryRecord::leave_rows_to_reaper;
+        self.restrict_to(version);
         match self {
+            // A restore compares the records with its backup.
+            _ if version < ClusterVersion::DEADLINES || is_restore => {}
             Self::Commit { request, .. } => adapt(&mut request.commit),
             Self::CommitDistributed { request, participants, .. } => {
                 adapt(&mut request.commit);

@@ -453,13 +453,13 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("no-migration", "sees each expiry", 0, |p| reaper(p, ReaperFault::NoMigration)),
     fault("read-expired-rows", "", 0, |p| deadlines(p, TestFault::ReadExpiredRows)),
     fault("hide-expired-at-once", "absent exactly", 0, |p| {
-        deadlines(p, TestFault::HideExpiredAtOnce)
+        deadlines(p, TestFault::HideExpiredAtOnce);
     }),
     fault("commit-after-deadline", "reads expire", 0, |p| {
-        deadlines(p, TestFault::CommitAfterDeadline)
+        deadlines(p, TestFault::CommitAfterDeadline);
     }),
     fault("ignore-voted-deadlines", "reads expire", 0, |p| {
-        deadlines(p, TestFault::IgnoreVotedDeadlines)
+        deadlines(p, TestFault::IgnoreVotedDeadlines);
     }),
     fault("run-expired", "", 2, |p| plant(p, TestFault::RunExpired)),
     fault("forget-forwarded", "", 127, |p| plant(p, TestFault::ForgetForwarded)),

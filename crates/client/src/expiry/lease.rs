@@ -7,6 +7,7 @@ use std::{
 
 use bytes::Bytes;
 use event_listener::Event;
+use futures_lite::future::{or, pending};
 use futures_timer::Delay;
 use futures_util::{FutureExt, future::BoxFuture};
 use palisade_wire::{
@@ -103,7 +104,9 @@ impl Client {
     /// As for [`Client::put`]; repeating the call is safe. [`ClientError::LeaseEnded`] is not
     /// retryable.
     pub async fn renew_lease(&self, lease: LeaseId) -> Result<Committed, ClientError> {
-        self.commit_internal(self.renewal(lease)).await
+        // The version decides the form of later renewals. This one must not wait for another node.
+        let learn_version = self.require_expiry().then(|_| pending());
+        or(self.commit_internal(self.renewal(lease)), learn_version).await
     }
 
     /// Ends a lease, and waits until its keys are deleted. Succeeds also if it has ended before.

@@ -73,7 +73,7 @@ impl Commit {
     ///
     /// The commit then runs as a transaction that reads the key, so the user must be allowed to
     /// read it. It fails with [`ExpiryUnavailable`](crate::ClientError::ExpiryUnavailable) before
-    /// cluster version 21.
+    /// cluster version 21. A router that a program drives itself ignores this part.
     ///
     /// ```
     /// let commit = palisade::Commit::new().put("session/42", "bob").keep_expiry("session/42");

@@ -5,9 +5,7 @@ use palisade_clock::Now;
 use palisade_control::{
     ControlCommand, Decision, RangeDescriptor, Reason, RecoveryRequest, RecoveryStep,
 };
-use palisade_wire::{
-    ClusterVersion, Generation, Operation, Outcome, PeerAddress, RangeId, Rejection, Request,
-};
+use palisade_wire::{Generation, Operation, Outcome, PeerAddress, RangeId, Rejection, Request};
 
 use super::{Parts, Shard};
 use crate::{
@@ -32,12 +30,7 @@ impl Shard {
         now: Now,
     ) {
         let Request { request_id, may_forward, is_restore, mut operation, .. } = request;
-        let version = self.versions().cluster;
-        operation.restrict_to(version);
-        // A restore compares the records with its backup.
-        if version >= ClusterVersion::DEADLINES && !is_restore {
-            operation.adapt_expiries();
-        }
+        operation.adapt_to(self.versions().cluster, is_restore);
         let origin = RequestOrigin { connection, request_id, since_us, is_restore };
         let copy = may_forward.then(|| operation.clone());
         let mut served = self.serve(origin, operation, now);
@@ -53,12 +46,14 @@ impl Shard {
         &mut self,
         from: (PeerAddress, u64),
         to_session: u64,
-        request: Request,
+        mut request: Request,
         now: Now,
     ) {
         if to_session != self.cluster.admission().session() {
             return;
         }
+        // The peer may not have known the version yet.
+        request.operation.adapt_to(self.versions().cluster, request.is_restore);
         match self.requests.receive_forwarded(from, &request, now) {
             Arrival::New(origin) => self.request(origin, request.operation, now),
             Arrival::Serving => {}

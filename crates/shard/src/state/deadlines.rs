@@ -41,7 +41,9 @@ impl RowsAt {
     pub(crate) fn see<'a>(&self, stored: Version<'a>) -> (Timestamp, Option<&'a [u8]>) {
         match stored.value.and_then(|value| RowHeader::split(value)) {
             None => (stored.ts, stored.value.map(|value| &value[..])),
-            Some((header, value)) if self.is_present(header) => (header.version_ts, Some(value)),
+            Some((header, value)) if self.is_present(header) => {
+                (header.written_at(stored.ts).version_ts, Some(value))
+            }
             Some((header, _)) => (header.deadline_ts, None),
         }
     }
@@ -70,7 +72,8 @@ impl RowsAt {
     fn convert_row(&self, version_ts: &mut Timestamp, value: &mut Bytes) -> bool {
         let Some(header) = RowHeader::take(value) else { return true };
         let is_present = self.is_present(header);
-        *version_ts = if is_present { header.version_ts } else { header.deadline_ts };
+        *version_ts =
+            if is_present { header.written_at(*version_ts).version_ts } else { header.deadline_ts };
         is_present
     }
 
@@ -90,4 +93,19 @@ fn convert_writes(page: &mut Page) {
     page.rows.retain_mut(|row| {
         RowHeader::take(&mut row.value).is_none_or(|header| header.version_ts == row.version_ts)
     });
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Release 3 stores a value that begins like a header as it is.
+    #[test]
+    fn reads_and_conditions_see_no_version_above_the_stored_one() {
+        let (ts, rows) = (Timestamp::from_physical_us(5), RowsAt::new(Timestamp::MAX_COMMIT));
+        let stored = RowHeader::lasting(Timestamp::MAX_COMMIT).join(b"value");
+        let mut found = FoundValue { version_ts: ts, value: Some(stored.clone()) };
+        rows.convert_value(&mut found);
+        assert_eq!((found.version_ts, rows.see(Version { ts, value: Some(&stored) }).0), (ts, ts));
+    }
 }

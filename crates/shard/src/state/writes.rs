@@ -60,6 +60,7 @@ fn change_deadline(engine: &mut Engine, commit_ts: Timestamp, key: &[u8], change
     let stored = engine.newest(key).filter(|stored| stored.ts <= commit_ts);
     let Some(Version { ts, value: Some(stored) }) = stored else { return };
     let (header, value) = RowHeader::split(stored).unwrap_or((RowHeader::lasting(ts), stored));
+    let header = header.written_at(ts);
     if let Some(deadline_ts) = change.new_deadline_ts(header, commit_ts) {
         let stored =
             (commit_ts < deadline_ts).then(|| RowHeader { deadline_ts, ..header }.join(value));

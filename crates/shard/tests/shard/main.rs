@@ -4,6 +4,7 @@
 mod compaction;
 mod cut_logs;
 mod damaged_rows;
+mod deadlines;
 mod disk_space;
 mod histories;
 mod installs;

@@ -61,7 +61,7 @@ impl Racer {
         if let Some(id) = self.running {
             let outcome = stage.clients.take_direct(id)?.ok();
             self.running = None;
-            return self.answered(outcome, stage.now_us);
+            return self.answered(outcome.as_ref(), stage.now_us);
         }
         if self.next.is_none() {
             self.next =
@@ -103,11 +103,11 @@ impl Racer {
         call
     }
 
-    fn answered(&mut self, outcome: Option<Outcome>, now_us: u64) -> Option<Sighting> {
+    fn answered(&mut self, outcome: Option<&Outcome>, now_us: u64) -> Option<Sighting> {
         let key = self.key;
         let sighting =
             |version_ts, at_ts, is_commit| Some(Sighting { key, version_ts, at_ts, is_commit });
-        let read = outcome.as_ref().and_then(read_of);
+        let read = outcome.and_then(read_of);
         let (commit, locks, version_ts) =
             match (std::mem::replace(&mut self.step, Step::Write), read) {
                 (Step::Read { .. }, Some((Basis::AsOf(at_ts), seen, _))) => {
@@ -135,7 +135,7 @@ impl Racer {
                 }
                 (Step::Commit(seen, locks), _) => {
                     if let Some(Outcome::Committed { commit_ts, .. }) = outcome {
-                        return sighting(seen, commit_ts, true);
+                        return sighting(seen, *commit_ts, true);
                     }
                     self.next = locks.map(|locks| (Call::Rollback(locks), now_us));
                     return None;

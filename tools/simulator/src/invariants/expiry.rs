@@ -58,9 +58,10 @@ impl Expiries {
                 }
                 DataChange::Delete { key } if key.starts_with(EXPIRING_PREFIX) => deleted.push(key),
                 DataChange::Put { key, value } => match RecordKey::parse(key) {
-                    Some(RecordKey::Expiry(key)) => {
-                        self.set_expiry(key, ExpiryRecord::from_bytes(value), *commit_ts)
-                    }
+                    Some(RecordKey::Expiry(key)) => match ExpiryRecord::from_bytes(value) {
+                        Some(ExpiryRecord::Removed) => removed.push(key),
+                        record => self.set_expiry(key, record, *commit_ts),
+                    },
                     Some(RecordKey::Lease(lease) | RecordKey::Renewal(lease)) => {
                         self.write_lease(lease, value, *commit_ts)?;
                     }
@@ -93,7 +94,6 @@ impl Expiries {
         else {
             return;
         };
-        let record = record.filter(|record| *record != ExpiryRecord::Removed);
         *expiry = record.map(|record| (record, at_ts));
         *is_late |= *first_ts <= at_ts;
         *first_ts = record.map_or(Timestamp::MAX, |it| it.deadline().ts(at_ts)).min(*first_ts);

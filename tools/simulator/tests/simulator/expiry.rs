@@ -3,6 +3,12 @@
 use std::ops::Range;
 
 use palisade_simulator::{Parameters, Trace, simulate};
+use palisade_wire::{Commit, Deadline, DeadlineChange, MAX_PIECE_BYTES, Mode, ReadKind};
+
+use crate::support::{
+    holds,
+    plans::{self, Kind, key},
+};
 
 fn check(seeds: Range<u64>) {
     let (mut expired, mut crashes, mut splits) = (0, 0, 0);
@@ -25,4 +31,25 @@ fn keys_and_leases_expire_under_faults() {
 #[ignore = "nightly"]
 fn keys_and_leases_expire_under_faults_in_many_runs() {
     check(6..300);
+}
+
+#[test]
+fn split_follows_changes_of_deadlines_or_fails_if_they_exceed_an_entry() {
+    for (rows, succeeds) in [(1, true), (3, false)] {
+        let mut world = plans::filled(Parameters::quiet(7, 3, 2, 1, Some(Mode::Raft)));
+        for row in 0..rows {
+            plans::commit(&mut world, Commit::new().put(key(row), vec![row; MAX_PIECE_BYTES]));
+        }
+        let (before, range) = (plans::rows(&mut world, ReadKind::Latest), world.range_of(&key(0)));
+        plans::send(&mut world, Kind::Split);
+        let change = DeadlineChange::to(Deadline::After { ttl_us: 3_600_000_000 });
+        let changes = (0..rows).fold(Commit::new(), |it, row| it.change_deadline(key(row), change));
+        for _ in 0..60 {
+            plans::commit(&mut world, changes.clone());
+        }
+        plans::settle(&mut world);
+        assert_eq!(world.latest_ranges().is_retired(range), succeeds);
+        assert!(plans::rows(&mut world, ReadKind::Latest) == before);
+        holds(world);
+    }
 }

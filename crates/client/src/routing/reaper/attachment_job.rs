@@ -8,11 +8,17 @@
 //! An expiry is read before its key, and the commit expects its version. So it had that version
 //! when the key was read. Attaching a key writes both of its records, so the condition on either
 //! fails if the key is attached again.
+//!
+//! A key that reads as absent may be hidden by an earlier deadline that no migration has removed yet.
+//! A purge deletes it. A sweep migrates it, and reads it again.
 
 use bytes::Bytes;
 use palisade_base::Planted;
 use palisade_clock::Timestamp;
-use palisade_wire::{Commit, Expected, ExpiryRecord, LeaseId, Outcome, Page, RecordKey, Row};
+use palisade_wire::{
+    Commit, Deadline, DeadlineChange, Expected, ExpiryRecord, LeaseId, Outcome, Page, RecordKey,
+    Row,
+};
 
 use super::{
     calls::{
@@ -43,6 +49,8 @@ enum Step {
     Scan,
     ReadExpiries,
     ReadKeys,
+    Migrate,
+    ReadAbsentKeys,
     Commit,
     Done,
 }
@@ -72,6 +80,8 @@ pub(super) struct AttachmentJob {
     pub(super) is_outdated: bool,
     /// The number of attachments that the commit deletes.
     pub(super) deletes: usize,
+    /// True if the database has rows with deadlines.
+    has_deadlines: bool,
     planted: Planted<ReaperFault>,
 }
 
@@ -79,6 +89,7 @@ impl AttachmentJob {
     pub(super) fn start(
         purpose: Purpose,
         span: ScanSpan,
+        has_deadlines: bool,
         planted: Planted<ReaperFault>,
     ) -> (Self, Calls) {
         let mut job = Self {
@@ -90,6 +101,7 @@ impl AttachmentJob {
             has_failed: false,
             is_outdated: false,
             deletes: 0,
+            has_deadlines,
             planted,
         };
         let calls = job.next_calls();
@@ -117,10 +129,10 @@ impl AttachmentJob {
                 let expiry = value_of(answer)?.filter(|(_, value)| item.is_named_by(value));
                 item.expiry_ts = expiry.map(|(expiry_ts, _)| expiry_ts);
             }
-            Step::ReadKeys => {
+            Step::ReadKeys | Step::ReadAbsentKeys => {
                 self.items[number].key_ts = value_of(answer)?.map(|(key_ts, _)| key_ts);
             }
-            Step::Commit | Step::Done => match (answer, self.purpose) {
+            Step::Migrate | Step::Commit | Step::Done => match (answer, self.purpose) {
                 (Ok(Outcome::Committed { .. }), _) => {}
                 // The lease has changed, which the watch reports. Nothing is left to do.
                 (Ok(Outcome::ConditionFailed { condition: 0, .. }), Purpose::Purge { .. }) => {
@@ -164,7 +176,11 @@ impl AttachmentJob {
                 }
                 (Step::Scan, _) => (Step::ReadExpiries, self.reads(Item::expiry_key)),
                 (Step::ReadExpiries, _) => (Step::ReadKeys, self.reads(Item::expiring_key)),
-                (Step::ReadKeys, _) => (Step::Commit, self.commit()),
+                (Step::ReadKeys, _) if self.has_deadlines && self.is_sweep() => {
+                    (Step::Migrate, self.migration())
+                }
+                (Step::Migrate, _) => (Step::ReadAbsentKeys, self.reads(Item::absent_key)),
+                (Step::ReadKeys | Step::ReadAbsentKeys, _) => (Step::Commit, self.commit()),
                 (Step::Commit | Step::Done, _) => (Step::Done, Vec::new()),
             };
         }
@@ -177,8 +193,28 @@ impl AttachmentJob {
         self.items.iter().enumerate().filter_map(read).collect()
     }
 
+    fn is_sweep(&self) -> bool {
+        matches!(self.purpose, Purpose::Sweep)
+    }
+
+    fn migration(&self) -> Calls {
+        let mut commit = Commit::new();
+        // It writes only the few rows that are hidden.
+        (commit.knows_deadlines, commit.makes_room) = (true, true);
+        for item in &self.items {
+            if let Some(((key, expiry), as_of_ts)) =
+                item.absent_key().zip(item.expiry_key()).zip(item.expiry_ts)
+            {
+                let change = DeadlineChange { as_of_ts, deadline: Deadline::NEVER };
+                commit =
+                    commit.expect(expiry, Expected::Version(as_of_ts)).change_deadline(key, change);
+            }
+        }
+        if commit.writes.is_empty() { Vec::new() } else { vec![(0, calls::commit(commit))] }
+    }
+
     fn commit(&mut self) -> Calls {
-        let (mut commit, is_sweep) = (Commit::new(), matches!(self.purpose, Purpose::Sweep));
+        let (mut commit, is_sweep) = (Commit::new(), self.is_sweep());
         if let Purpose::Purge { lease, ended_ts, is_complete } = self.purpose {
             // Another reaper may have deleted the lease, or a restore may have made it live again.
             let key = RecordKey::Lease(lease).to_bytes();
@@ -189,8 +225,16 @@ impl AttachmentJob {
         }
         for item in self.items.iter().filter(|item| !(is_sweep && item.is_current())) {
             commit = item.delete(commit, self.planted);
+            if let Some((key, as_of_ts)) = item.absent_key().zip(item.expiry_ts)
+                && self.has_deadlines
+                && !is_sweep
+            {
+                commit = commit
+                    .change_deadline(key, DeadlineChange { as_of_ts, deadline: Deadline::PASSED });
+            }
             self.deletes += 1;
         }
+        commit.knows_deadlines = self.has_deadlines;
         if commit.writes.is_empty() { Vec::new() } else { vec![(0, calls::commit(commit))] }
     }
 }
@@ -204,6 +248,10 @@ impl Item {
     /// Returns the attached key, if its expiry names the lease.
     fn expiring_key(&self) -> Option<Bytes> {
         self.expiry_ts.and(key_of(&self.attachment))
+    }
+
+    fn absent_key(&self) -> Option<Bytes> {
+        self.expiring_key().filter(|_| self.key_ts.is_none())
     }
 
     fn is_named_by(&self, expiry: &[u8]) -> bool {

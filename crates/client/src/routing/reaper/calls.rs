@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
-use palisade_wire::{Commit, CommitProtocol, Expected, Outcome, Page, RecordKey};
+use palisade_wire::{Commit, CommitProtocol, Expected, NewValue, Outcome, Page, RecordKey, Write};
 
 use crate::{
     ClientError,
@@ -29,7 +29,8 @@ pub(super) fn scan(span: ScanSpan) -> Call {
 }
 
 pub(super) fn commit(mut commit: Commit) -> Call {
-    commit.makes_room = true;
+    let migrates = |it: &Write| matches!(it.value, NewValue::Unchanged(it) if it.is_migration());
+    commit.makes_room |= !commit.writes.iter().any(migrates);
     Call::Commit { commit, locks: None, protocol: CommitProtocol::default() }
 }
 

@@ -25,6 +25,9 @@ use crate::calls::Call;
 /// The number of commits that replace one that has failed.
 const SPLIT: usize = 16;
 
+/// The migrations of one commit, at most. Each may write a large value again.
+const MIGRATIONS: usize = 16;
+
 #[derive(Debug)]
 struct Item {
     record: Bytes,
@@ -159,9 +162,16 @@ impl KeyJob {
     }
 }
 
-/// Returns one group for each item that has failed before, and one for all others.
+/// Returns one group for each item that has failed before, small ones of migrations, and one of all
+/// deletes. A full database refuses only migrations.
 fn first_groups(items: Vec<Item>) -> Vec<Vec<Item>> {
     let (fresh, retried): (Vec<_>, Vec<_>) =
         items.into_iter().partition(|item| item.entry.failures == 0);
-    retried.into_iter().map(|item| vec![item]).chain([fresh]).collect()
+    let (deletes, mut migrations): (Vec<_>, Vec<_>) =
+        fresh.into_iter().partition(|item| item.entry.migration.is_none());
+    let mut groups: Vec<_> = retried.into_iter().map(|item| vec![item]).chain([deletes]).collect();
+    while !migrations.is_empty() {
+        groups.push(migrations.drain(..MIGRATIONS.min(migrations.len())).collect());
+    }
+    groups
 }

@@ -46,7 +46,7 @@ use attachment_job::{AttachmentJob, Purpose};
 use calls::{Answer, Calls};
 use key_job::KeyJob;
 use records::{Kind, Records, ttl_us};
-use schedule::{Entry, SCHEDULE_BYTES};
+use schedule::{Entry, Queue, SCHEDULE_BYTES};
 
 pub use fault::ReaperFault;
 
@@ -54,7 +54,7 @@ pub use fault::ReaperFault;
 pub const REAPER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Jobs that run at once, for keys and for leases. A job for keys usually has a full batch.
-const MAX_JOBS: Jobs = Jobs { keys: 8, leases: 32 };
+const MAX_JOBS: Jobs = Jobs { keys: [8, 1], leases: 32 };
 
 /// The pause after a read of the records has failed, in microseconds.
 const PAUSE_US: u64 = 100_000;
@@ -67,13 +67,14 @@ const INQUIRY_US: u64 = 1_000_000;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Jobs {
-    keys: usize,
+    /// For each [`Queue`].
+    keys: [usize; 2],
     leases: usize,
 }
 
 #[derive(Debug)]
 enum Job {
-    Keys(KeyJob),
+    Keys(KeyJob, Queue),
     /// Reads the last renewal of a lease that is due.
     ReadRenewal(LeaseId, Entry),
     /// Marks a lease as ended.
@@ -251,7 +252,7 @@ impl Reaper {
     }
 
     fn start_jobs(&mut self) {
-        let planted = self.records.planted;
+        let (has_deadlines, planted) = (self.records.has_deadlines(), self.records.planted);
         while self.running.leases < MAX_JOBS.leases
             && let Some((lease, entry)) = self.records.take_due_lease()
         {
@@ -264,16 +265,18 @@ impl Reaper {
                 self.add(Job::ReadRenewal(lease, entry), vec![(0, read)]);
             }
         }
-        while self.running.keys < MAX_JOBS.keys
-            && let Some(due) = self.records.take_due_expiries()
-        {
-            self.running.keys += 1;
-            let (job, calls) = KeyJob::start(due, self.records.has_deadlines(), planted);
-            self.add(Job::Keys(job), calls);
+        for queue in Queue::ALL {
+            while self.running.keys[queue as usize] < MAX_JOBS.keys[queue as usize]
+                && let Some(due) = self.records.take_due_expiries(queue)
+            {
+                self.running.keys[queue as usize] += 1;
+                let (job, calls) = KeyJob::start(due, has_deadlines, planted);
+                self.add(Job::Keys(job, queue), calls);
+            }
         }
         let now_ts = self.records.now_ts().filter(|_| self.records.of(Kind::Lease).has_records());
         if let Some(span) = now_ts.and_then(|now_ts| self.records.sweeps.next_batch(now_ts)) {
-            let (job, calls) = AttachmentJob::start(Purpose::Sweep, span, planted);
+            let (job, calls) = AttachmentJob::start(Purpose::Sweep, span, has_deadlines, planted);
             self.add(Job::Sweep(job), calls);
         }
     }
@@ -281,7 +284,8 @@ impl Reaper {
     /// Starts to delete the next batch of a lease that has ended.
     fn purge(&mut self, lease: LeaseId, entry: Entry, span: ScanSpan, is_complete: bool) {
         let purpose = Purpose::Purge { lease, ended_ts: entry.version_ts, is_complete };
-        let (job, calls) = AttachmentJob::start(purpose, span, self.records.planted);
+        let (job, calls) =
+            AttachmentJob::start(purpose, span, self.records.has_deadlines(), self.records.planted);
         self.add(Job::Purge(job, lease, entry), calls);
     }
 
@@ -292,18 +296,14 @@ impl Reaper {
     }
 
     fn send(&mut self, job: u64, calls: Calls) {
-        for (number, mut call) in calls {
-            if let Call::Commit { commit, .. } = &mut call {
-                commit.knows_deadlines |= self.records.has_deadlines();
-            }
-            self.unsent.push_back((Caller::Job { job, number }, call));
-        }
+        let with_caller = |(number, call)| (Caller::Job { job, number }, call);
+        self.unsent.extend(calls.into_iter().map(with_caller));
     }
 
     fn continue_job(&mut self, id: u64, number: usize, answer: Answer) {
         let (calls, is_done) = match self.jobs.get_mut(&id) {
             None => return,
-            Some(Job::Keys(job)) => (job.answered(number, answer), job.is_done()),
+            Some(Job::Keys(job, _)) => (job.answered(number, answer), job.is_done()),
             Some(Job::Purge(job, ..) | Job::Sweep(job)) => {
                 (job.answered(number, answer), job.is_done())
             }
@@ -359,8 +359,8 @@ impl Reaper {
 
     fn end_job(&mut self, job: Job) {
         match job {
-            Job::Keys(job) => {
-                self.running.keys -= 1;
+            Job::Keys(job, queue) => {
+                self.running.keys[queue as usize] -= 1;
                 for (key, entry) in job.failed {
                     self.records.retry(Kind::Expiry, &key, entry);
                 }
@@ -387,3 +387,6 @@ impl Reaper {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -12,7 +12,7 @@ use super::{
     calls::{self, Answer, BATCH_BYTES, BATCH_KEYS, Failed, page_of},
     fault::ReaperFault,
     outages::Outages,
-    schedule::{Entry, Schedule},
+    schedule::{Entry, Queue, Schedule},
     sweeps::Sweeps,
 };
 use crate::{
@@ -173,6 +173,17 @@ impl Records {
             (Some(RecordKey::Lease(lease)), _) => {
                 self.leases.insert(key, at(version_ts.saturating_add_us(ttl_us(lease) - lead_us)));
             }
+            (Some(RecordKey::Renewal(lease)), _) => {
+                let (key, due_ts) = (
+                    RecordKey::Lease(lease).to_bytes(),
+                    version_ts.saturating_add_us(ttl_us(lease)),
+                );
+                if let Some(entry) =
+                    self.leases.get(&key).filter(|it| !it.has_ended && it.due_ts < due_ts)
+                {
+                    self.extend_lease(&key, entry, due_ts.saturating_sub_us(lead_us));
+                }
+            }
             (Some(RecordKey::Expiry(_)), Some(record)) => {
                 let deadline_ts = record.deadline().ts(version_ts);
                 self.has_seen_ttl |= deadline_ts < Timestamp::MAX;
@@ -232,7 +243,7 @@ impl Records {
     pub(super) fn take_due_lease(&mut self) -> Option<(LeaseId, Entry)> {
         let now_ts = self.now_ts()?;
         loop {
-            let (key, entry) = self.leases.take_due(now_ts)?;
+            let (key, entry) = self.leases.take_due(Queue::Main, now_ts)?;
             let Some(RecordKey::Lease(lease)) = RecordKey::parse(&key) else { continue };
             let grace_us = self.outages.grace_us(ttl_us(lease));
             if entry.has_ended || grace_us == 0 || self.planted.is(ReaperFault::NoGrace) {
@@ -248,12 +259,14 @@ impl Records {
     }
 
     /// Removes and returns a batch of expiries that are due.
-    pub(super) fn take_due_expiries(&mut self) -> Option<Vec<(Bytes, Entry)>> {
+    pub(super) fn take_due_expiries(&mut self, queue: Queue) -> Option<Vec<(Bytes, Entry)>> {
         let (now_ts, mut batch, mut bytes) = (self.now_ts()?, Vec::new(), 0);
         while batch.len() < BATCH_KEYS
             && bytes < BATCH_BYTES
-            && let Some((key, entry)) = self.expiries.take_due(now_ts)
+            && let Some((key, mut entry)) = self.expiries.take_due(queue, now_ts)
         {
+            // A full database refuses a migration until its key is due.
+            entry.migration.take_if(|record| record.deadline().ts(entry.version_ts) <= now_ts);
             bytes += key.len();
             batch.push((key, entry));
         }

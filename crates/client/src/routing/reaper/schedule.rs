@@ -13,12 +13,16 @@ use std::{
 
 use bytes::Bytes;
 use palisade_clock::Timestamp;
-use palisade_wire::{ExpiryRecord, Prefix};
+use palisade_wire::{ExpiryRecord, MAX_PAGE_BYTES, Prefix};
 
 use crate::calls::ScanSpan;
 
 /// The memory of a schedule, in bytes: about 85,000 short keys.
 pub(super) const SCHEDULE_BYTES: usize = 16 << 20;
+
+/// Migrations may exceed that by so many bytes, which hold those of a page. Otherwise each scan
+/// could repeat the first ones, and drop the others.
+const MIGRATION_BYTES: usize = 2 * MAX_PAGE_BYTES;
 
 /// The memory of an entry beside its key, about.
 const ENTRY_BYTES: usize = 176;
@@ -40,12 +44,30 @@ pub(super) struct Entry {
     pub(super) failures: u32,
 }
 
+/// The entries that wait for the same jobs.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Queue {
+    Main,
+    /// A full disk refuses them until deletes have made room, so they must hold up nothing.
+    FailedMigrations,
+}
+
+impl Queue {
+    pub(super) const ALL: [Self; 2] = [Self::Main, Self::FailedMigrations];
+
+    fn of(entry: &Entry) -> Self {
+        let has_failed = entry.migration.is_some() && entry.failures > 0;
+        if has_failed { Self::FailedMigrations } else { Self::Main }
+    }
+}
+
 #[derive(Debug)]
 pub(super) struct Schedule {
     prefix: &'static [u8],
     /// By the key of the record.
     entries: BTreeMap<Bytes, Entry>,
-    by_time: BTreeSet<(Timestamp, Bytes)>,
+    /// One for each [`Queue`].
+    by_time: [BTreeSet<(Timestamp, Bytes)>; 2],
     bytes: usize,
     limit_bytes: usize,
     horizon_ts: Timestamp,
@@ -65,7 +87,7 @@ impl Schedule {
         Self {
             prefix,
             entries: BTreeMap::new(),
-            by_time: BTreeSet::new(),
+            by_time: Default::default(),
             bytes: 0,
             limit_bytes,
             horizon_ts: Timestamp::ZERO,
@@ -97,12 +119,12 @@ impl Schedule {
 
     /// Returns when an entry or a scan is due.
     pub(super) fn next_due_ts(&self) -> Timestamp {
-        self.by_time.first().map_or(self.horizon_ts, |(due_ts, _)| self.horizon_ts.min(*due_ts))
+        self.first_due_ts().map_or(self.horizon_ts, |due_ts| self.horizon_ts.min(due_ts))
     }
 
     /// Returns when the first entry is due.
     pub(super) fn first_due_ts(&self) -> Option<Timestamp> {
-        self.by_time.first().map(|(due_ts, _)| *due_ts)
+        self.by_time.iter().filter_map(BTreeSet::first).map(|(due_ts, _)| *due_ts).min()
     }
 
     /// Adds a record, unless a later version of it is known, or its migration is.
@@ -112,40 +134,54 @@ impl Schedule {
             return;
         }
         self.remove(key);
-        if entry.due_ts >= self.horizon_ts {
-            self.lacks_migrations |= entry.migration.is_some();
+        if entry.due_ts >= self.horizon_ts && entry.migration.is_none() {
             return;
         }
         // A copy does not keep the page in memory.
         let key = Bytes::copy_from_slice(key);
         self.bytes += ENTRY_BYTES + key.len();
-        self.by_time.insert((entry.due_ts, key.clone()));
+        self.by_time[Queue::of(&entry) as usize].insert((entry.due_ts, key.clone()));
         self.entries.insert(key, entry);
         while self.bytes > self.limit_bytes
-            && let Some((due_ts, latest)) = self.by_time.last().cloned()
+            && let Some((due_ts, latest)) =
+                self.by_time.iter().filter_map(BTreeSet::last).max().cloned()
         {
+            let is_migration = self.entries[&latest].migration.is_some();
+            if is_migration && self.bytes <= self.limit_bytes + MIGRATION_BYTES {
+                break;
+            }
             self.horizon_ts = self.horizon_ts.min(due_ts);
-            self.lacks_migrations |= self.remove(&latest).is_some_and(|it| it.migration.is_some());
+            self.lacks_migrations |= is_migration;
+            self.remove(&latest);
         }
+    }
+
+    pub(super) fn get(&self, key: &[u8]) -> Option<Entry> {
+        self.entries.get(key).copied()
     }
 
     pub(super) fn remove(&mut self, key: &[u8]) -> Option<Entry> {
         let (key, entry) = self.entries.remove_entry(key)?;
         self.bytes -= ENTRY_BYTES + key.len();
-        self.by_time.remove(&(entry.due_ts, key));
+        self.by_time[Queue::of(&entry) as usize].remove(&(entry.due_ts, key));
         Some(entry)
     }
 
-    /// Removes and returns the earliest record, if it is due.
-    pub(super) fn take_due(&mut self, now_ts: Timestamp) -> Option<(Bytes, Entry)> {
-        let (_, key) = self.by_time.first().filter(|(due_ts, _)| *due_ts <= now_ts)?.clone();
+    /// Removes and returns the earliest record of a queue, if it is due.
+    pub(super) fn take_due(&mut self, queue: Queue, now_ts: Timestamp) -> Option<(Bytes, Entry)> {
+        let key = self.first_due(queue, now_ts)?.clone();
         self.remove(&key).map(|entry| (key, entry))
+    }
+
+    fn first_due(&self, queue: Queue, now_ts: Timestamp) -> Option<&Bytes> {
+        let (due_ts, key) = self.by_time[queue as usize].first()?;
+        (*due_ts <= now_ts).then_some(key)
     }
 
     /// Returns the span of the next page to read. The scan waits while entries are due, so that a
     /// backlog is read once, at the pace at which it is deleted.
     pub(super) fn next_page(&mut self, now_ts: Timestamp) -> Option<ScanSpan> {
-        if self.is_reading || self.by_time.first().is_some_and(|(due_ts, _)| *due_ts <= now_ts) {
+        if self.is_reading || self.first_due(Queue::Main, now_ts).is_some() {
             return None;
         }
         if self.unscanned.is_none() && self.horizon_ts <= now_ts {

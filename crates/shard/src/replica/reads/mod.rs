@@ -286,11 +286,15 @@ impl Reads {
             }
             Level::Locked(locked) => cx.read_locked_span(read, locked, &rows, loaded, turn.work),
         };
-        if rows.passed_ts().is_some()
-            && matches!(level, Level::Latest | Level::LatestAt(_))
-            && !cx.member.config.planted.is(TestFault::HideExpiredAtOnce)
-        {
-            return Ok(Outcome::Rejected(Rejection::NotYet));
+        if rows.passed_ts().is_some() && !matches!(level, Level::AsOf(_)) {
+            // The clock may have failed while the read waited. The deadline could then be far away.
+            if turn.hlc.commit_ts(turn.now.wall, Timestamp::ZERO).is_err() {
+                return Ok(Outcome::Rejected(Rejection::ClockUncertain));
+            }
+            let is_hasty = cx.member.config.planted.is(TestFault::HideExpiredAtOnce);
+            if !matches!(level, Level::Locked(_)) && !is_hasty {
+                return Ok(Outcome::Rejected(Rejection::NotYet));
+            }
         }
         if cx.reads_doubtful_key((read, level), outcome.as_ref().ok()) {
             return Ok(Outcome::Rejected(Rejection::Damaged));

@@ -1,0 +1,94 @@
+use palisade_wire::{
+    Basis, Deadline, DeadlineChange, ExpiryRecord, LEASE_LIVE, NodeVersions, Page, Row,
+};
+
+use super::*;
+
+const NOW_US: u64 = 100_000_000;
+
+fn ts(us: u64) -> Timestamp {
+    Timestamp::from_physical_us(us)
+}
+
+fn absent() -> Outcome {
+    Outcome::Value { basis: Basis::AsOf(ts(NOW_US)), version_ts: ts(0), value: None }
+}
+
+/// Returns a reaper that has scanned some records, and the id of its request for the version.
+fn scanned(records: &[(RecordKey<'_>, Bytes, u64)]) -> (Reaper, CallId) {
+    let mut reaper = Reaper::default();
+    let [(inquiry, _), (first_read, _)] = [(); 2].map(|()| reaper.next_call(0).unwrap());
+    reaper.answered(first_read, Ok(absent()), 0);
+    for (id, call) in std::iter::from_fn(|| reaper.next_call(0)).collect::<Vec<_>>() {
+        let Call::Scan { span, .. } = call else { continue };
+        let rows = records.iter().map(|(key, value, us)| Row {
+            key: key.to_bytes(),
+            version_ts: ts(*us),
+            value: value.clone(),
+        });
+        let rows = rows.filter(|row| row.key.starts_with(&span.begin)).collect();
+        let page = Box::new(Page { rows, ..Page::without_changes(ts(NOW_US)) });
+        reaper.answered(id, Ok(Outcome::Page { basis: Basis::Latest, page }), 0);
+    }
+    (reaper, inquiry)
+}
+
+/// The key may be hidden. The shard must then leave a removal, which deletes it.
+#[test]
+fn job_that_reads_its_keys_does_not_claim_to_know_deadlines() {
+    let record = ExpiryRecord::After { ttl_us: 1 }.to_bytes();
+    let (mut reaper, inquiry) = scanned(&[(RecordKey::Expiry(b"user/42"), record, 1)]);
+    let (read, _) = reaper.next_call(0).unwrap();
+    let newest = ClusterVersion::NEWEST;
+    let versions = NodeVersions { program: newest, directory: newest, cluster: newest };
+    reaper.answered(inquiry, Ok(Outcome::Versions(versions)), 0);
+    reaper.answered(read, Ok(absent()), 0);
+    let Some((_, Call::Commit { commit, .. })) = reaper.next_call(0) else { panic!("no commit") };
+    assert!(!commit.knows_deadlines);
+}
+
+/// The reads for many live leases would keep the scan from the abandoned ones.
+#[test]
+fn renewed_lease_is_not_due() {
+    let lease = LeaseId::new([7; 12], Duration::from_secs(10)).unwrap();
+    let live = Bytes::from_static(LEASE_LIVE);
+    let records =
+        [(RecordKey::Lease(lease), live.clone(), 1), (RecordKey::Renewal(lease), live, NOW_US)];
+    let (reaper, _) = scanned(&records);
+    assert_eq!(reaper.records.of(Kind::Lease).first_due_ts(), Some(ts(NOW_US + 10_000_000)));
+}
+
+/// A full disk refuses them for as long as the expired keys stay.
+#[test]
+fn failed_migration_holds_up_no_scan() {
+    let mut schedule = schedule::Schedule::new(RecordKey::EXPIRIES, SCHEDULE_BYTES);
+    let (due_ts, migration) = (ts(1), Some(ExpiryRecord::Removed));
+    let (version_ts, deadline_ts, has_ended) = (due_ts, due_ts, false);
+    for (failures, is_held_up) in [(0, true), (1, false)] {
+        let entry = Entry { version_ts, deadline_ts, due_ts, has_ended, migration, failures };
+        schedule.insert(b"record", entry);
+        assert_eq!(schedule.next_page(ts(NOW_US)).is_none(), is_held_up);
+    }
+}
+
+/// The key may be hidden by the time to live that it had before it was attached.
+#[test]
+fn sweep_migrates_an_absent_key_and_keeps_it_if_it_returns() {
+    let (lease, key) = (LeaseId::new([7; 12], Duration::from_secs(10)).unwrap(), b"user/42");
+    let span = ScanSpan::over(Prefix(RecordKey::ATTACHMENTS));
+    let (mut job, _) = AttachmentJob::start(Purpose::Sweep, span, true, Planted::default());
+    let (attachment, value) = (RecordKey::Attachment(lease, key).to_bytes(), Bytes::new());
+    let rows = vec![Row { key: attachment, version_ts: ts(2), value }];
+    let page = Box::new(Page { rows, ..Page::without_changes(ts(NOW_US)) });
+    let found = |us, value| Outcome::Value { basis: Basis::Latest, version_ts: ts(us), value };
+    job.answered(0, Ok(Outcome::Page { basis: Basis::Latest, page }));
+    job.answered(0, Ok(found(2, Some(ExpiryRecord::Lease(lease).to_bytes()))));
+
+    let [(0, Call::Commit { commit, .. })] = &job.answered(0, Ok(absent()))[..] else { panic!() };
+    let migration = DeadlineChange { as_of_ts: ts(2), deadline: Deadline::NEVER };
+    let expected = Commit::new().change_deadline(key, migration);
+    assert_eq!((&commit.writes, commit.conditions.len()), (&expected.writes, 1));
+    job.answered(0, Ok(Outcome::Committed { commit_ts: ts(NOW_US), waited_us: 0 }));
+    assert!(job.answered(0, Ok(found(1, Some("Ann".into())))).is_empty());
+    assert!(job.is_done() && job.deletes == 0);
+}
