@@ -359,7 +359,9 @@ impl Client {
         };
         let outcome = match (sent, conditional) {
             // The commit is large, or the cluster may have version 19.
-            (Err(ClientError::Rejected(READ_FIRST)), Some(commit)) => {
+            (Err(ClientError::Rejected(READ_FIRST)), Some(commit))
+                if !commit.writes.iter().any(wire::Write::keeps_value) =>
+            {
                 let committed = self.commit_in_transaction(&commit, kept, deadline).await;
                 return Ok((committed.map_err(|error| leases.explain(error))?, None));
             }

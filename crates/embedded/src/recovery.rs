@@ -221,7 +221,7 @@ fn router(ranges: &RangeMap, owner: Owner, clock: Clock) -> Result<Router, OpenE
     let now_ts = Timestamp::from_physical_us(now.wall.reading_us());
     let (nodes, ranges) = (nodes(owner), ranges.clone());
     let topology = Topology { cluster_id: CLUSTER_ID, nodes, ranges, now_ts: Some(now_ts) };
-    Ok(Router::new(RouterConfig {
+    let mut router = Router::new(RouterConfig {
         topology,
         session: fresh_session().map_err(OpenError::Client)?,
         now_ts,
@@ -229,5 +229,7 @@ fn router(ranges: &RangeMap, owner: Owner, clock: Clock) -> Result<Router, OpenE
         first_window: FIRST_WINDOW,
         random: fastrand::Rng::new(),
         fresh_session: Box::new(|| fresh_session().ok()),
-    }))
+    });
+    router.report_version(ClusterVersion::NEWEST);
+    Ok(router)
 }
