@@ -202,11 +202,17 @@ fn duties_that_lag_show_in_the_metrics_and_in_the_health() {
         let mut cluster = Cluster::start(small(1)).unwrap();
         let address = add_endpoint(&mut cluster).await;
         let client = cluster.wait_until_serving().await.unwrap();
-        // The reaper can't delete a key that an older transaction has locked until its deadline.
-        client.put("session/42", "").await.unwrap();
-        let mut older = client.with_timeout(Duration::from_mins(2)).begin();
-        older.get("session/42").await.unwrap();
-        client.expire("session/42", Duration::from_millis(1)).await.unwrap();
+        // The reaper can't delete the record of a key while an older transaction has locked it.
+        let record = palisade_wire::RecordKey::Expiry(b"session/42").to_bytes();
+        let mut ttl = Duration::from_millis(100);
+        let older = loop {
+            client.put_expiring("session/42", "", ttl).await.unwrap();
+            let mut older = client.with_timeout(Duration::from_mins(2)).begin();
+            if older.get(&record).await.unwrap().is_some() {
+                break older;
+            }
+            ttl *= 2;
+        };
         let options = palisade_client::ChangeFeedOptions::new().max_age(Duration::from_secs(1));
         client.create_change_feed("search", .., options).await.unwrap();
         let metrics = || get(address, "/metrics");

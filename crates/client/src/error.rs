@@ -311,8 +311,8 @@ pub enum ClientError {
     /// sent. Not retryable.
     #[error("the expiry is invalid: {0}")]
     InvalidExpiry(String),
-    /// The cluster has version 19, whose nodes delete no expired keys. Or it has version 20, and the
-    /// call keeps an expiry. Nothing was changed. Not retryable before the upgrade is finalized.
+    /// The cluster has version 19, whose nodes delete no expired keys. Or it has version 20, and
+    /// the call keeps an expiry. Nothing was changed. Not retryable before the finalization.
     #[error(
         "expiry and leases need cluster version 20, and keeping an expiry needs 21: upgrade all \
          nodes, and run `palisade upgrade finalize`"

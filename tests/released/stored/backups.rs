@@ -2,7 +2,7 @@
 
 use std::{fs, path::PathBuf};
 
-use palisade::{Bytes, Client, EncryptionKey, Timestamp};
+use palisade::{Bytes, Client, EncryptionKey, Expiry, Timestamp};
 use palisade_backup::{create, restore};
 
 use super::{Fixture, comparison::compare_typed_tables};
@@ -45,7 +45,12 @@ async fn is_restored_and_continued(fixture: &Fixture, format: u32, keys: &[Encry
     assert!(rows(&full).await != rows(&client).await);
 
     client.put("later", "1").await.unwrap();
-    assert_eq!(create(&client, &files[..2], &files[2], keys).await.unwrap().changes, 1);
+    // The restore has marked each time to live as held by its row.
+    let mut changes = 1;
+    for (key, _) in rows(&client).await {
+        changes += u64::from(matches!(client.expiry(key).await, Ok(Some(Expiry::After(_)))));
+    }
+    assert_eq!(create(&client, &files[..2], &files[2], keys).await.unwrap().changes, changes);
     restore(&full, &files, keys, true).await.unwrap();
     assert!(rows(&full).await == rows(&client).await);
 }

@@ -202,7 +202,7 @@ impl BlockingTransaction {
         self.transaction.persist(key)
     }
 
-    /// Keeps the expiry of a key, like [`Transaction::keep_expiry`](crate::Transaction::keep_expiry).
+    /// Keeps a key's expiry, like [`Transaction::keep_expiry`](crate::Transaction::keep_expiry).
     ///
     /// # Errors
     ///

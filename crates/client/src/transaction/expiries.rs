@@ -86,8 +86,8 @@ impl Transaction {
         self.set_expiry(&key.into_bytes_like(), None)
     }
 
-    /// Gives the value that a key has after the commit the expiry of its stored value. Reads the key
-    /// for update, so the transaction commits before that deadline or runs again. A later
+    /// Gives the value that a key has after the commit the expiry of its stored value. Reads the
+    /// key for update, so the transaction commits before that deadline or runs again. A later
     /// [`Transaction::put`] of the key takes the expiry back.
     ///
     /// # Errors

@@ -9,7 +9,7 @@ use super::{Key, KeyLike, Table, Value, ValueFor, writer::RowChange};
 
 impl<K: Key, V: Value> Table<K, V, Client> {
     /// Writes a row that expires together with its index entries, like [`Client::put_expiring`]. A
-    /// table with indexes must come from [`Table::open_expiring`]. A later `put` removes the expiry.
+    /// table with indexes must come from [`Table::open_expiring`]. A later `put` ends the expiry.
     ///
     /// # Errors
     ///

@@ -309,7 +309,7 @@ impl<K: Key, V: Value> Writer<K, V> {
         // An invalid row can be replaced or deleted. Its entries become stale.
         let old = self.entry_keys(row_key, stored.as_ref()).unwrap_or_else(|_| self.no_entries());
         for ((index, old), new) in self.indexes.iter().zip(old).zip(new) {
-            // An entry that may expire gets the expiry of the new row, or loses that of the old one.
+            // An entry that may expire gets the expiry of the new row, or loses the old row's.
             if old == new && !self.may_expire {
                 continue;
             }

@@ -331,7 +331,7 @@ impl Shard {
     }
 
     /// Returns the voters of range 0 as the range map has them, and those to which it moves. Its
-    /// leader leaves out the latter while Raft can't begin the move, because most of them are silent.
+    /// leader leaves out the latter while most of them are silent, so that Raft can't begin it.
     pub fn control_voters(&self) -> [Vec<NodeId>; 2] {
         let Some(control) = self.range_map().get(RangeId::CONTROL) else {
             return Default::default();

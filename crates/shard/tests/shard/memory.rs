@@ -5,7 +5,7 @@ use std::ops::Range;
 use palisade_shard::TICK_US;
 use palisade_wire::{Commit, RangeId, SessionId};
 
-use crate::support::alone::{Alone, retry};
+use crate::support::alone::{Alone, full_size, is_committed, retry};
 
 const MEMORY_BYTES: u64 = 24 << 20;
 
@@ -103,21 +103,25 @@ fn rows_return_to_memory_slowly_beside_commits_and_at_once_without() {
 #[test]
 fn many_ranges_at_rest_take_turns_at_the_ticks_until_they_need_none() {
     const RANGES: u32 = 200;
-    let mut alone = Alone::with_ranges(RANGES as u16 / 2);
+    let mut alone = Alone::create(full_size(RANGES as u16 / 2), None, 1 << 30);
     let map = alone.runtime.shard().range_map().clone();
     let keys =
         (1..=RANGES).map(|range| [&map.get(RangeId(range)).unwrap().start[..], b"k"].concat());
     let keys = Vec::from_iter(keys);
     for _ in 0..2 {
-        for (range, key) in (1..).zip(&keys) {
+        let send = |(range, key): (u32, &Vec<u8>)| {
             let put = Commit::new().put(key.clone(), "value");
             let operation = alone.operation(SessionId(range.into()), RangeId(range), put);
-            alone.send(operation);
-        }
+            alone.send(operation)
+        };
+        let requests = Vec::from_iter((1..).zip(&keys).map(send));
         alone.run_for(10 * TICK_US);
+        for outcome in requests.into_iter().map(|request| alone.take_answer(request)) {
+            assert!(outcome.as_ref().is_some_and(is_committed), "{outcome:?}");
+        }
     }
     let mut ticked = alone.runtime.shard().active_replicas();
-    assert!(ticked >= RANGES as usize);
+    assert!(ticked >= RANGES as usize, "{ticked}");
     for _ in 0..10_000 {
         alone.tick(Vec::new());
         let before = std::mem::replace(&mut ticked, alone.runtime.shard().active_replicas());

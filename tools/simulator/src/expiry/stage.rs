@@ -19,8 +19,8 @@ pub(crate) struct Stage<'a> {
 }
 
 impl Stage<'_> {
-    /// Returns true once the directories of all nodes have the version with deadlines. A commit that
-    /// has some then waits for the cluster to use it.
+    /// Returns true once the directories of all nodes have the version with deadlines. A commit
+    /// that has some then waits for the cluster to use it.
     pub(super) fn has_deadlines(&self) -> bool {
         self.nodes.iter().all(|node| node.installation.directory >= ClusterVersion::DEADLINES)
     }

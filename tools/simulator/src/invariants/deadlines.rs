@@ -10,6 +10,7 @@ use palisade_client::{DataChange, WatchEvent};
 use palisade_clock::Timestamp;
 use palisade_wire::{Deadline, ExpiryRecord, RecordKey, RowHeader};
 
+use super::expiry::NOT_EARLY;
 use crate::Violation;
 
 /// The keys that only writers of cluster version 21 change. They lie among the other expiring keys.
@@ -70,7 +71,7 @@ impl Deadlines {
             let commit_ts = events[0].commit_ts;
             if let Some(row) = self.row(key, commit_ts, commit_ts) {
                 let detail = format!("{key:?} is deleted at {commit_ts:?}, with {row:?}");
-                return Err(Violation { invariant: super::expiry::NOT_EARLY, detail });
+                return Err(Violation { invariant: NOT_EARLY, detail });
             }
             self.rows.insert((key.clone(), commit_ts), None);
         }

@@ -9,8 +9,8 @@
 //! when the key was read. Attaching a key writes both of its records, so the condition on either
 //! fails if the key is attached again.
 //!
-//! A key that reads as absent may be hidden by an earlier deadline that no migration has removed yet.
-//! A purge deletes it. A sweep migrates it, and reads it again.
+//! A key that reads as absent may be hidden by an earlier deadline that no migration has removed
+//! yet. A purge deletes it. A sweep migrates it, and reads it again.
 
 use bytes::Bytes;
 use palisade_base::Planted;

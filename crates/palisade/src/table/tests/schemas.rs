@@ -67,7 +67,7 @@ fn invalid_declarations_record_nothing() -> Outcome {
 #[test]
 fn unreadable_schema_is_refused_and_kept() -> Outcome {
     let db = database();
-    for stored in ["", "text", "\x02u16\0\x01Json<User>\0\x01\0\x01"] {
+    for stored in ["", "text", "\x03u16\0\x01Json<User>\0\x01\0\x01"] {
         db.put("users\0\x02", stored)?;
         assert_refused(Users::open(&db, "users"), "no schema that this release can read");
         assert_eq!(db.get("users\0\x02")?.unwrap().value, stored);

@@ -1,7 +1,7 @@
 //! Slows the writers of expiries in a range while the reaper can't keep up with them.
 //!
-//! The reaper deletes the records of a full batch by writes that state their deadlines. If those are
-//! long past, the range admits one new record for each two that are deleted, so the backlog shrinks.
+//! The reaper deletes the records of a full batch by writes that state their deadlines. If those
+//! are long past, the range admits one new record for two that are deleted, so the backlog shrinks.
 
 use palisade_clock::Now;
 use palisade_wire::{Commit, Deadline, DeadlineChange, NewValue, RecordKey, Rejection};

@@ -18,8 +18,8 @@
 //! The replica must also prove that it led when the read arrived: in Raft by its lease or a round
 //! to the followers, in a chain by its lease.
 //!
-//! If such a read finds a row that may have expired, it starts again at a timestamp that is not below
-//! true time. Until that has passed, a commit could still remove the deadline.
+//! If such a read finds a row that may have expired, it starts again at a timestamp that is not
+//! below true time. Until that has passed, a commit could still remove the deadline.
 //!
 //! A read that is linearizable for its key alone (`ReadKind::LatestOfKey`) does not wait for
 //! pending writes. In a chain, every member serves it: see `dirty_keys`.
