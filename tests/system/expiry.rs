@@ -147,3 +147,47 @@ fn extracted_backup_has_only_the_current_expiries() {
         }
     });
 }
+
+#[test]
+#[ignore = "nightly"]
+#[allow(clippy::print_stdout, reason = "reports the delay")]
+fn deletes_keep_up_with_eight_writers() {
+    run(async {
+        let mut cluster = Cluster::start(options()).unwrap();
+        let client = cluster.wait_until_serving().await.unwrap().with_timeout(PATIENCE);
+        let (end, mut writers) = (Instant::now() + 30 * SECOND, tokio::task::JoinSet::new());
+        for writer in 0..8 {
+            let client = client.clone();
+            writers.spawn(async move {
+                let mut written = 0;
+                while Instant::now() < end {
+                    let put = |commit: Commit, number| {
+                        commit.put_expiring(format!("user/{writer}/{number}"), "Ann", SECOND)
+                    };
+                    let commit = (written..written + 100).fold(Commit::new(), put);
+                    written += client.commit(commit).await.map(|_| 100).unwrap();
+                }
+                written
+            });
+        }
+        let written: usize = writers.join_all().await.into_iter().sum();
+        let mut watch = client.watch("later"..="later").await.unwrap();
+        let put_ts = client.put_expiring("later", "", SECOND).await.unwrap().commit_ts;
+        let mut records = client.scan_prefix(RecordKey::EXPIRIES);
+        let mut left = 0;
+        while let Some(page) = records.next_page().await.unwrap() {
+            left += page.len();
+        }
+        let deleted_ts = loop {
+            let last = watch.next_changes().await.unwrap().pop().unwrap();
+            if matches!(last.change, DataChange::Delete { .. }) {
+                break last.commit_ts;
+            }
+        };
+        let delay_ms = (deleted_ts.physical_us() - put_ts.physical_us()) / 1_000 - 1_000;
+        println!(
+            "{written} keys, {left} left, a later one deleted {delay_ms} ms after its deadline"
+        );
+        assert!(left < written / 3, "{left} of {written}");
+    });
+}

@@ -18,7 +18,7 @@ use palisade_client::{
 use palisade_control::Change;
 use palisade_embedded::Database;
 use palisade_sync::Submission;
-use palisade_wire::{Outcome, RangeId, ReadKind};
+use palisade_wire::{MAX_COMMIT_BYTES, Outcome, RangeId, ReadKind};
 
 /// Only a test that fails waits this long.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -83,6 +83,11 @@ impl ThreeRanges {
     }
 }
 
+/// Makes a commit so large that its client reads the keys, in a transaction.
+fn enlarged(commit: Commit) -> Commit {
+    commit.put("large", vec![0; MAX_COMMIT_BYTES])
+}
+
 fn reads(call: &Call, wanted: &str) -> bool {
     matches!(call, Call::Get { key, .. } if key == wanted)
 }
@@ -99,7 +104,7 @@ fn batch_sends_its_later_reads_while_one_waits_for_a_lock() {
     let mut older = db.client().begin();
     older.get_for_update("b").unwrap();
     let add = |commit: Commit, key| commit.compute(key, Arithmetic::Add(1));
-    let batch = ["a", "b", "z", "z"].into_iter().fold(Commit::new(), add);
+    let batch = ["a", "b", "z", "z"].into_iter().fold(enlarged(Commit::new()), add);
     let committing = thread::spawn(move || futures_lite::future::block_on(client.commit(batch)));
     last_read.recv_timeout(PATIENCE).unwrap();
     older.commit().expect("it has kept its lock");
@@ -121,7 +126,7 @@ fn batch_runs_again_if_it_loses_a_lock_between_two_reads_of_a_range() {
     }));
     let absent = |commit: Commit, key| commit.expect(key, Expected::Absent).put(key, "new");
     // The first eight conditions are read one by one.
-    let batch = ["a"; 8].into_iter().chain(["x", "y"]).fold(Commit::new(), absent);
+    let batch = ["a"; 8].into_iter().chain(["x", "y"]).fold(enlarged(Commit::new()), absent);
     let result = futures_lite::future::block_on(client.commit(batch));
     assert_eq!(result, Err(ClientError::ConditionFailed { condition: 8 }));
 }
@@ -144,8 +149,10 @@ fn false_condition_does_not_wait_for_later_keys() {
         let absent = |commit: Commit, key| commit.expect(key, Expected::Absent);
         let batch = keys.into_iter().fold(Commit::new(), absent).compute("b", Arithmetic::Add(1));
         let failed = Err(ClientError::ConditionFailed { condition });
-        assert_eq!(block_on(client.commit(batch.clone())), failed);
-        assert_eq!(futures_lite::future::block_on(client.commit(batch)), failed);
+        for batch in [enlarged(batch.clone()), batch] {
+            assert_eq!(block_on(client.commit(batch.clone())), failed);
+            assert_eq!(futures_lite::future::block_on(client.commit(batch)), failed);
+        }
         older.commit().expect("it has kept its locks");
     }
 }

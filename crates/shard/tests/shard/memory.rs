@@ -106,7 +106,7 @@ fn many_ranges_at_rest_take_turns_at_the_ticks_until_they_need_none() {
     let mut alone = Alone::create(full_size(RANGES as u16 / 2), None, 1 << 30);
     let map = alone.runtime.shard().range_map().clone();
     let keys =
-        (1..=RANGES).map(|range| [&map.get(RangeId(range)).unwrap().start[..], b"k"].concat());
+        (1..=RANGES).map(|range| [&map.get(RangeId(range)).unwrap().start[..], b"\0"].concat());
     let keys = Vec::from_iter(keys);
     for _ in 0..2 {
         let send = |(range, key): (u32, &Vec<u8>)| {

@@ -27,13 +27,10 @@ use holders::Holders;
 use racer::Racer;
 use reapers::Reapers;
 use stage::Stage;
-use writer::{APPLICATION, Writer, commit_call, draw_key};
+use writer::{APPLICATION, TIMEOUT_US, Writer, commit_call, draw_key};
 
 /// Interval between two looks at the calls of all parts.
 pub(crate) const STEP_US: u64 = 1_000;
-
-/// Time limit of the calls of the writer and of the watch.
-const TIMEOUT_US: u64 = 3_000_000;
 
 #[derive(Debug)]
 pub(crate) struct ExpiryLoad {
@@ -110,7 +107,8 @@ impl ExpiryLoad {
 
     /// Passes the next changes of all keys to the model.
     fn follow(&mut self, stage: &mut Stage<'_>) -> Result<(), Violation> {
-        let now_us = stage.now_us;
+        let (now_us, violation) =
+            (stage.now_us, |(invariant, detail)| Violation { invariant, detail });
         if let Some(id) = self.watching {
             let Some(result) = stage.clients.take_direct(id) else { return Ok(()) };
             match (&mut self.watch, result) {
@@ -124,11 +122,10 @@ impl ExpiryLoad {
                         watch.answered(result, now_us).ok().flatten().unwrap_or_default();
                     events.sort_by_key(|event| (event.commit_ts, is_of_record(&event.change)));
                     for commit in events.chunk_by(|one, next| one.commit_ts == next.commit_ts) {
-                        let applied = self.model.apply(commit);
-                        applied.map_err(|(invariant, detail)| Violation { invariant, detail })?;
-                        self.deadlines.apply(commit)?;
+                        self.model.apply(commit).map_err(violation)?;
+                        self.deadlines.apply(commit).map_err(violation)?;
                     }
-                    self.deadlines.check(watch.seen_ts())?;
+                    self.deadlines.check(watch.seen_ts()).map_err(violation)?;
                 }
             }
         }

@@ -11,9 +11,8 @@ use palisade_wire::{
 };
 
 use super::{
-    TIMEOUT_US,
     stage::Stage,
-    writer::{APPLICATION, commit_call},
+    writer::{APPLICATION, TIMEOUT_US, commit_call},
 };
 use crate::invariants::{EXACT_KEYS, Sighting};
 

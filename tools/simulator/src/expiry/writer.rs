@@ -13,6 +13,9 @@ use crate::invariants::EXPIRING_PREFIX;
 /// The client of the application. Each node's reaper has one of the following.
 pub(super) const APPLICATION: usize = 0;
 
+/// Time limit of the calls of the writers and of the watch.
+pub(super) const TIMEOUT_US: u64 = 3_000_000;
+
 pub(super) fn draw_key(random: &mut fastrand::Rng) -> Bytes {
     // The first keys are hot, so that their expiries replace each other.
     let number = if random.bool() { random.u8(0..3) } else { random.u8(3..100) };

@@ -10,8 +10,7 @@ use palisade_client::{DataChange, WatchEvent};
 use palisade_clock::Timestamp;
 use palisade_wire::{Deadline, ExpiryRecord, RecordKey, RowHeader};
 
-use super::expiry::NOT_EARLY;
-use crate::Violation;
+use super::expiry::{Broken, NOT_EARLY};
 
 /// The keys that only writers of cluster version 21 change. They lie among the other expiring keys.
 pub(crate) const EXACT_KEYS: [&str; 2] = ["user/3x", "user/7x"];
@@ -40,7 +39,7 @@ pub(crate) struct Deadlines {
 
 impl Deadlines {
     /// Applies the changes of one transaction. Those of keys come before those of their records.
-    pub(crate) fn apply(&mut self, events: &[WatchEvent]) -> Result<(), Violation> {
+    pub(crate) fn apply(&mut self, events: &[WatchEvent]) -> Result<(), Broken> {
         let mut deleted = Vec::new();
         for &WatchEvent { ref change, commit_ts } in events {
             let (key, value) = match change {
@@ -71,7 +70,7 @@ impl Deadlines {
             let commit_ts = events[0].commit_ts;
             if let Some(row) = self.row(key, commit_ts, commit_ts) {
                 let detail = format!("{key:?} is deleted at {commit_ts:?}, with {row:?}");
-                return Err(Violation { invariant: NOT_EARLY, detail });
+                return Err((NOT_EARLY, detail));
             }
             self.rows.insert((key.clone(), commit_ts), None);
         }
@@ -79,14 +78,14 @@ impl Deadlines {
     }
 
     /// Checks the sightings up to a timestamp. All changes up to it must be applied.
-    pub(crate) fn check(&mut self, seen_ts: Timestamp) -> Result<(), Violation> {
+    pub(crate) fn check(&mut self, seen_ts: Timestamp) -> Result<(), Broken> {
         let due: Vec<_> = self.unchecked.extract_if(.., |it| it.at_ts <= seen_ts).collect();
         for sighting @ Sighting { key, version_ts, at_ts, is_commit } in due {
             let written_ts = if is_commit { at_ts.previous() } else { at_ts };
             let row = self.row(key.as_bytes(), written_ts, at_ts);
             if row.map(|row| row.version_ts) != version_ts {
                 let invariant = if is_commit { COMMITS_BEFORE } else { EXACT };
-                return Err(Violation { invariant, detail: format!("{sighting:?}, not {row:?}") });
+                return Err((invariant, format!("{sighting:?}, not {row:?}")));
             }
         }
         Ok(())

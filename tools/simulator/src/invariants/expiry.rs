@@ -20,7 +20,7 @@ const SURVIVES: &str = "a lease that is renewed survives";
 const WATCHED: &str = "a watch sees each expiry";
 
 /// The name of an invariant that is violated, and the details.
-type Broken = (&'static str, String);
+pub(super) type Broken = (&'static str, String);
 
 /// What the holder of a lease does with it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
