@@ -1,15 +1,17 @@
 //! The commit of a transaction in one range: writes of several keys, and the conditions under which
 //! they take effect.
 
+use std::hint::cold_path;
+
 use bytes::{BufMut, Bytes, BytesMut};
 use palisade_clock::Timestamp;
 use smallvec::SmallVec;
 
 use crate::{
     Arithmetic, BytesLike, Deadline, DeadlineChange, Decode, Encode, KeySpan, MAX_CHUNKS,
-    MAX_COMMIT_BYTES, MAX_COMMIT_PARTS, MAX_PIECE_BYTES, MAX_VALUE_BYTES, Reader, Rejection, Span,
-    TxnId, WireError, check_bounds, check_key, check_transaction_size, codec::put_bytes,
-    without_system_keys,
+    MAX_COMMIT_BYTES, MAX_COMMIT_PARTS, MAX_PIECE_BYTES, MAX_VALUE_BYTES, Reader, RecordKey,
+    Rejection, Span, TxnId, WireError, check_bounds, check_key, check_transaction_size,
+    codec::put_bytes, without_system_keys,
 };
 
 /// A commit and the fields that make its retries idempotent.
@@ -110,7 +112,10 @@ impl NewValue {
     pub fn bytes(&self) -> Option<&Bytes> {
         match self {
             Self::Bytes(value) => Some(value),
-            Self::Expiring(expiring) => Some(&expiring.0),
+            Self::Expiring(expiring) => {
+                cold_path();
+                Some(&expiring.0)
+            }
             Self::Deleted | Self::Computed(_) | Self::Unchanged(_) => None,
         }
     }
@@ -314,6 +319,12 @@ impl Commit {
         self.writes_values() && !(self.makes_room && is_exempt())
     }
 
+    /// Returns true if it writes or deletes a key among the records of expiries.
+    #[inline]
+    pub fn has_expiry_records(&self) -> bool {
+        self.writes.iter().any(|write| write.key.starts_with(RecordKey::EXPIRIES))
+    }
+
     /// Returns true if its writes are in chunks.
     pub fn is_staged(&self) -> bool {
         self.staged_chunks > 0
@@ -364,8 +375,12 @@ impl Commit {
 
     /// Returns the total size of all keys, spans and values, in bytes.
     pub fn bytes(&self) -> usize {
+        let conditions = self.conditions.iter().map(|it| match &it.expected {
+            Expected::Value(value) => it.key.len() + value.len(),
+            Expected::Absent | Expected::Version(_) | Expected::StaysAtLeast(_) => it.key.len(),
+        });
         let spans = self.deleted_spans.iter().map(Span::bytes);
-        self.keys().chain(self.values()).map(Bytes::len).chain(spans).sum()
+        conditions.chain(spans).chain(self.writes.iter().map(Write::bytes)).sum()
     }
 
     /// Returns a copy in newly allocated memory. Keys and values of a decoded commit share the

@@ -157,10 +157,10 @@ impl RowHeader {
         [&MARKER[..], &version, &deadline, value].concat().into()
     }
 
-    /// Returns the stored form of a value without a deadline.
+    /// Returns true if a value begins like a header, and so needs one even without a deadline.
     #[inline]
-    pub fn escape(value: Bytes, version_ts: Timestamp) -> Bytes {
-        if value.starts_with(&MARKER) { Self::lasting(version_ts).join(&value) } else { value }
+    pub fn begins(value: &[u8]) -> bool {
+        value.starts_with(&MARKER)
     }
 }
 
@@ -186,7 +186,10 @@ mod tests {
     fn value_that_looks_like_a_header_reads_back() {
         let forged = RowHeader { version_ts: ts(1), deadline_ts: ts(2) }.join(b"v");
         for value in (0..=forged.len()).map(|end| forged.slice(..end)) {
-            let mut stored = RowHeader::escape(value.clone(), ts(7));
+            let mut stored = match RowHeader::begins(&value) {
+                true => RowHeader::lasting(ts(7)).join(&value),
+                false => value.clone(),
+            };
             let header = RowHeader::take(&mut stored).unwrap_or(RowHeader::lasting(ts(7)));
             assert_eq!((header, stored), (RowHeader::lasting(ts(7)), value));
         }

@@ -267,10 +267,13 @@ impl ExpiryRecord {
     /// row would keep a deadline that this writer has changed or removed.
     #[inline]
     pub(crate) fn leave_rows_to_reaper(commit: &mut Commit) {
-        let is_record = |write: &Write| write.key.starts_with(RecordKey::EXPIRIES);
-        if commit.knows_deadlines || !commit.writes.iter().any(is_record) {
-            return;
+        if !commit.knows_deadlines && commit.has_expiry_records() {
+            Self::mark_outside_rows(commit);
         }
+    }
+
+    #[cold]
+    fn mark_outside_rows(commit: &mut Commit) {
         // A full database takes deletes.
         commit.makes_room |= !commit.writes_values();
         for write in &mut commit.writes {

@@ -15,8 +15,10 @@ pub enum StoredRows {
 }
 
 /// Returns true if a commit sets or removes an expiry.
+#[inline]
 pub(crate) fn has_expiries(commit: &Commit) -> bool {
-    commit.writes.iter().any(|write| ExpiryRecord::of_write(write).is_some())
+    commit.has_expiry_records()
+        && commit.writes.iter().any(|write| ExpiryRecord::of_write(write).is_some())
 }
 
 /// Adds the deadlines to a commit for cluster version 21. Its writes keep their numbers.

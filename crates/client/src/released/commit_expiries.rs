@@ -30,6 +30,9 @@ impl Expiries {
 
     /// Returns the keys that keep their stored expiries, each with the one for a key that has none.
     pub(crate) fn kept(&self) -> Vec<(Bytes, Option<Expiry>)> {
+        if self.0.is_empty() {
+            return Vec::new();
+        }
         let kept = self.0.iter().filter(|(_, new)| new.keeps_stored);
         kept.map(|(key, new)| (key.clone(), new.expiry)).collect()
     }

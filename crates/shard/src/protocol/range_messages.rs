@@ -51,6 +51,9 @@ pub struct RangeEnvelope {
     pub message: RangeMessage,
 }
 
+// `Promise` is packed for this.
+const _: () = assert!(size_of::<RangeEnvelope>() <= 128, "each move of more calls `memcpy`");
+
 /// The content of a message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RangeMessage {
@@ -137,6 +140,7 @@ pub struct Ballot {
 
 /// A vote without a log entry, of a range in which the transaction has only read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[repr(Rust, packed(4))]
 pub struct Promise {
     /// The vote counts only there.
     pub ballot: Ballot,
@@ -320,7 +324,7 @@ impl Encode for RangeEnvelope {
                 txn.encode(out);
                 out.put_u64_le(expires_ts.to_bits());
                 out.put_u8(u8::from(promise.is_some()));
-                if let Some(Promise { ballot, until_ts }) = promise {
+                if let Some(Promise { ballot, until_ts }) = *promise {
                     ballot.encode(out);
                     out.put_u64_le(until_ts.to_bits());
                 }

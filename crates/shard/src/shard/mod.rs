@@ -286,7 +286,9 @@ impl Shard {
         }
         self.end_cluster_turn(ticked, now);
         self.maintenance.evict(&mut self.replicas, &self.disk);
-        self.serve_restarted_reads(now);
+        if !self.effects.restarted_reads.is_empty() {
+            self.serve_restarted_reads(now);
+        }
         let mut effects = self.take_effects(now);
 
         let Self { replicas, requests, throttle, .. } = self;

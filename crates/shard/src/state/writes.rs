@@ -28,17 +28,24 @@ pub(super) fn write(
     commit: Commit,
     oldest_ts: Timestamp,
 ) {
-    write_each(engine, commit_ts, commit, oldest_ts, |engine, Write { key, value }| {
-        let stored = match value {
-            NewValue::Unchanged(change) => return change_deadline(engine, commit_ts, &key, change),
-            NewValue::Expiring(expiring) => {
-                let deadline_ts = expiring.1.ts(commit_ts);
-                Some(RowHeader { version_ts: commit_ts, deadline_ts }.join(&expiring.0))
-            }
-            known => known.stored().map(|value| RowHeader::escape(value, commit_ts)),
-        };
-        engine.write(commit_ts, &key, stored);
+    write_each(engine, commit_ts, commit, oldest_ts, |engine, Write { key, value }| match value {
+        NewValue::Bytes(value) if !RowHeader::begins(&value) => {
+            engine.write(commit_ts, &key, Some(value));
+        }
+        NewValue::Deleted => engine.write(commit_ts, &key, None),
+        other => write_with_header(engine, commit_ts, &key, other),
     });
+}
+
+#[inline(never)]
+fn write_with_header(engine: &mut Engine, commit_ts: Timestamp, key: &[u8], value: NewValue) {
+    let deadline_ts = match &value {
+        NewValue::Unchanged(change) => return change_deadline(engine, commit_ts, key, *change),
+        NewValue::Expiring(expiring) => expiring.1.ts(commit_ts),
+        _ => Timestamp::MAX,
+    };
+    let header = RowHeader { version_ts: commit_ts, deadline_ts };
+    engine.write(commit_ts, key, value.stored().map(|value| header.join(&value)));
 }
 
 /// Like [`write`], for the writes of a predecessor, whose values have their stored form.

@@ -32,6 +32,14 @@ impl ExpiryPacing {
     /// [`Rejection::Overloaded`] if it adds records while there is no credit. Retryable.
     #[inline]
     pub(super) fn admit(&mut self, commit: &Commit, now: Now) -> Result<(), Rejection> {
+        // Only such a commit can have late deletes.
+        if !commit.knows_deadlines && self.paced_until_us <= now.monotonic_us {
+            return Ok(());
+        }
+        self.admit_records(commit, now)
+    }
+
+    fn admit_records(&mut self, commit: &Commit, now: Now) -> Result<(), Rejection> {
         let (mut late, mut added) = (0, 0);
         for write in commit.writes.iter().filter(|it| it.key.starts_with(RecordKey::EXPIRIES)) {
             match write.value {

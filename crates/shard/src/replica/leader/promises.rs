@@ -131,14 +131,15 @@ impl Promises {
         if !is_same || !has_locks || !part.commit.is_empty() {
             return Err(Rejection::Aborted);
         }
-        if *ballot < promise.ballot {
+        let promised_ballot = promise.ballot;
+        if *ballot < promised_ballot {
             return Ok(None);
         }
-        if *ballot == promise.ballot && *may_promise {
+        if *ballot == promised_ballot && *may_promise {
             self.vote_with_promise(*txn, 0, sequencer, turn);
             return Ok(None);
         }
-        if *ballot > promise.ballot {
+        if *ballot > promised_ballot {
             // An earlier leader may have ordered a commit that relies on it.
             sequencer.commit_timestamps.raise(promise.until_ts);
         }
@@ -156,8 +157,7 @@ impl Promises {
     ) {
         let renewed_ts = next_promise(sequencer, turn);
         let Some(promised) = self.by_txn.get_mut(&txn) else { return };
-        let until_ts = &mut promised.promise.until_ts;
-        *until_ts = renewed_ts.unwrap_or_default().max(*until_ts);
+        promised.promise.until_ts = renewed_ts.unwrap_or_default().max(promised.promise.until_ts);
         let Promised { coordinator, expires_ts, owner, floor_ts, promise, .. } = *promised;
         let (promise, deadline_ts) = (Some(promise), sequencer.transactions.deadline_ts(owner));
         let vote = Vote { promise, deadline_ts, ..Vote::new(txn, expires_ts, Ok(floor_ts)) };
@@ -174,9 +174,9 @@ impl Promises {
         sequencer: &mut Sequencer<'_>,
     ) {
         let Some(promised) = self.by_txn.get(&txn) else { return };
-        let promise = promised.promise;
-        if promise.ballot == ballot {
-            self.end_promise(txn, commit_ts.min(promise.until_ts), sequencer);
+        let Promise { ballot: promised_ballot, until_ts } = promised.promise;
+        if promised_ballot == ballot {
+            self.end_promise(txn, commit_ts.min(until_ts), sequencer);
         }
     }
 

@@ -73,7 +73,7 @@ use super::{
 use crate::{
     TestFault,
     metrics::SlowRequest,
-    protocol::range_messages::{Ballot, PrepareRequest, RangeMessage, Vote},
+    protocol::range_messages::{Ballot, PrepareRequest, Promise, RangeMessage, Vote},
     state::{Distributed, settled},
     turn::{RequestOrigin, Served, Turn},
     work::TICK_US,
@@ -382,7 +382,7 @@ impl Coordinator {
         let Some(voting) = self.voting.get_mut(&vote.txn) else {
             return self.answer_vote(from, vote, participation, sequencer, turn);
         };
-        if vote.promise.is_some_and(|promise| promise.ballot != voting.ballot) {
+        if vote.promise.is_some_and(|Promise { ballot, .. }| ballot != voting.ballot) {
             // The participant is asked for another vote.
             return;
         }
