@@ -180,8 +180,6 @@ pub enum TestFault {
     ReceiveWithoutHold,
     /// Reads ignore the deadlines of rows.
     ReadExpiredRows,
-    /// A current read hides a row whose deadline may not have passed, without waiting for that.
-    HideExpiredAtOnce,
     /// A transaction commits after the deadline of a row that it has read with a lock.
     CommitAfterDeadline,
     /// A coordinator ignores the deadlines in the votes.

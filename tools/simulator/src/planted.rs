@@ -445,20 +445,17 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
         plant(p, TestFault::FinalizeEarly);
         (p.nodes, p.first_version) = (3, ClusterVersion::OLDEST);
     }),
-    fault("leases-without-grace", "renewed survives", 71, |p| reaper(p, ReaperFault::NoGrace)),
+    fault("leases-without-grace", "renewed survives", 10, |p| reaper(p, ReaperFault::NoGrace)),
     fault("expire-any-version", "a later write", 0, |p| reaper(p, ReaperFault::NoVersionCondition)),
     fault("expire-early", "before its deadline", 0, |p| reaper(p, ReaperFault::EarlyDeadline)),
     fault("reap-without-scan", "expires in the end", 0, |p| reaper(p, ReaperFault::NoScan)),
     fault("lease-key-by-key", "deleted together", 0, |p| reaper(p, ReaperFault::KeyByKey)),
     fault("no-migration", "sees each expiry", 0, |p| reaper(p, ReaperFault::NoMigration)),
     fault("read-expired-rows", "", 0, |p| deadlines(p, TestFault::ReadExpiredRows)),
-    fault("hide-expired-at-once", "absent exactly", 0, |p| {
-        deadlines(p, TestFault::HideExpiredAtOnce);
-    }),
     fault("commit-after-deadline", "reads expire", 0, |p| {
         deadlines(p, TestFault::CommitAfterDeadline);
     }),
-    fault("ignore-voted-deadlines", "reads expire", 0, |p| {
+    fault("ignore-voted-deadlines", "reads expire", 3, |p| {
         deadlines(p, TestFault::IgnoreVotedDeadlines);
     }),
     fault("run-expired", "", 2, |p| plant(p, TestFault::RunExpired)),

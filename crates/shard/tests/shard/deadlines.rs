@@ -3,12 +3,12 @@
 use palisade_clock::Timestamp;
 use palisade_shard::ReadNow;
 use palisade_wire::{
-    Commit, Deadline, DeadlineChange, LockClaim, Locking, Operation, Outcome, RangeId, ReadKind,
-    Rejection, SessionId, TxnId,
+    Basis, Commit, Deadline, DeadlineChange, LockClaim, Locking, Operation, Outcome, RangeId,
+    ReadKind, Rejection, SessionId, TxnId,
 };
 
 use crate::support::{
-    alone::{Alone, is_committed, retry, retry_for_timestamp},
+    alone::{Alone, is_committed, now, retry, retry_for_timestamp},
     memory_tables::MemoryTables,
 };
 
@@ -61,6 +61,27 @@ fn deadlines_hold_in_tables_in_the_history_and_after_restarts() {
     let before = alone.read(1, ReadKind::AsOf(deadline_ts.previous())).unwrap();
     assert_eq!(before.unwrap(), [1; 4_000][..]);
     assert_eq!(alone.read(1, ReadKind::AsOf(deadline_ts)), Ok(None));
+}
+
+/// The clock's bound narrows after the read, so the next commit lies below the deadline.
+#[test]
+fn current_read_near_the_deadline_agrees_with_a_later_removal_of_it() {
+    let mut alone = Alone::new();
+    retry(|| alone.put(1, 1));
+    let set_ts = retry_for_timestamp(|| alone.commit(expire(1, 1)));
+    alone.run_for(SECOND_US * 9 / 10);
+    alone.now_us = set_ts.physical_us() + SECOND_US - 500 - now(0).wall.reading_us();
+    alone.clock_bound_us = 900;
+    let (range, kind) = (RangeId(1), ReadKind::Latest);
+    let read = alone.send(Operation::Get { range, key: key(1).into(), kind });
+    alone.clock_bound_us = 10;
+    let persist = Commit::new().change_deadline(key(1), DeadlineChange::to(Deadline::NEVER));
+    retry(|| alone.commit(persist.clone()));
+    alone.run_for(SECOND_US);
+    let Some(Outcome::Value { value, basis: Basis::AsOf(_), .. }) = alone.take_answer(read) else {
+        panic!("the read has not started again at a timestamp");
+    };
+    assert_eq!(value, alone.get(1));
 }
 
 /// The reply would wait for the deadline, and raise the ceiling to it.

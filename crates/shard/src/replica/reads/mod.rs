@@ -291,8 +291,7 @@ impl Reads {
             if turn.hlc.commit_ts(turn.now.wall, Timestamp::ZERO).is_err() {
                 return Ok(Outcome::Rejected(Rejection::ClockUncertain));
             }
-            let is_hasty = cx.member.config.planted.is(TestFault::HideExpiredAtOnce);
-            if !matches!(level, Level::Locked(_)) && !is_hasty {
+            if !matches!(level, Level::Locked(_)) {
                 return Ok(Outcome::Rejected(Rejection::NotYet));
             }
         }
