@@ -88,6 +88,9 @@ impl Protections {
     /// Leaves a suspension that has just ended out of the ages of snapshots.
     pub(crate) fn exclude_suspension(&mut self, length_us: u64, now: Now) {
         self.suspensions.push_back((now.monotonic_us.saturating_add(self.max_age_us), length_us));
+        // Until its first renewal, a snapshot relies on the retention.
+        let retained_ts = recent_ts(self.retention_us.saturating_add(length_us), now);
+        self.snapshots.renew(retained_ts.max(self.oldest_allowed_ts(now)), now);
     }
 
     /// Protects the versions that a read at `at_ts` sees. Returns false if `at_ts` is too old.
@@ -214,6 +217,7 @@ mod tests {
         let woken = |seconds| Now { wall: now(seconds + 900).wall, ..now(seconds) };
         let at_ts = Timestamp::from_physical_us(100_000_000);
         protections.exclude_suspension(900_000_000, woken(110));
+        assert!(protections.oldest_ts(woken(110)) <= recent_ts(110));
         for (seconds, is_readable) in [(110, true), (160, true), (170, false), (180, false)] {
             protections.expire(woken(seconds));
             assert_eq!(protections.protect(at_ts, woken(seconds)), is_readable, "{seconds}");
