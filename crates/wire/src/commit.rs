@@ -9,9 +9,9 @@ use smallvec::SmallVec;
 
 use crate::{
     Arithmetic, BytesLike, Deadline, DeadlineChange, Decode, Encode, KeySpan, MAX_CHUNKS,
-    MAX_COMMIT_BYTES, MAX_COMMIT_PARTS, MAX_PIECE_BYTES, MAX_VALUE_BYTES, Reader, RecordKey,
-    Rejection, Span, TxnId, WireError, check_bounds, check_key, check_transaction_size,
-    codec::put_bytes, without_system_keys,
+    MAX_COMMIT_BYTES, MAX_COMMIT_PARTS, MAX_PIECE_BYTES, MAX_VALUE_BYTES, Reader, Rejection, Span,
+    TxnId, WireError, check_bounds, check_key, check_transaction_size, codec::put_bytes,
+    without_system_keys,
 };
 
 /// A commit and the fields that make its retries idempotent.
@@ -317,12 +317,6 @@ impl Commit {
     pub fn needs_room(&self) -> bool {
         let is_exempt = || !self.is_staged() && self.bytes() <= MAX_EXEMPT_BYTES;
         self.writes_values() && !(self.makes_room && is_exempt())
-    }
-
-    /// Returns true if it writes or deletes a key among the records of expiries.
-    #[inline]
-    pub fn has_expiry_records(&self) -> bool {
-        self.writes.iter().any(|write| write.key.starts_with(RecordKey::EXPIRIES))
     }
 
     /// Returns true if its writes are in chunks.

@@ -267,9 +267,15 @@ impl ExpiryRecord {
     /// row would keep a deadline that this writer has changed or removed.
     #[inline]
     pub(crate) fn leave_rows_to_reaper(commit: &mut Commit) {
-        if !commit.knows_deadlines && commit.has_expiry_records() {
+        if !commit.knows_deadlines && Self::are_written_by(commit) {
             Self::mark_outside_rows(commit);
         }
+    }
+
+    /// Returns true if a commit writes or deletes a key among the records of expiries.
+    #[inline]
+    pub fn are_written_by(commit: &Commit) -> bool {
+        commit.writes.iter().any(|write| write.key.starts_with(RecordKey::EXPIRIES))
     }
 
     #[cold]

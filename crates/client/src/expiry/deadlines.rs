@@ -17,7 +17,7 @@ pub enum StoredRows {
 /// Returns true if a commit sets or removes an expiry.
 #[inline]
 pub(crate) fn has_expiries(commit: &Commit) -> bool {
-    commit.has_expiry_records()
+    ExpiryRecord::are_written_by(commit)
         && commit.writes.iter().any(|write| ExpiryRecord::of_write(write).is_some())
 }
 
