@@ -313,7 +313,7 @@ async fn snapshot_once_passed(client: &Client, at_ts: Timestamp) -> Snapshot {
 #[test]
 #[ignore = "needs the released program"]
 fn released_expiries_become_exact_and_can_be_kept_after_the_finalization() {
-    const TTL: Duration = Duration::from_secs(40);
+    const TTL: Duration = Duration::from_secs(60);
     if released_version() == OLDEST {
         return;
     }
@@ -332,6 +332,8 @@ fn released_expiries_become_exact_and_can_be_kept_after_the_finalization() {
         }
         let finalized = palisade(&cluster, &["upgrade", "finalize"]).await;
         assert!(finalized.status.success(), "{}", text(&finalized));
+        // The client asks for the version at most once a second.
+        pause(Duration::from_secs(1)).await;
         client.commit(keep().persist("persisted")).await.unwrap();
 
         let deadline_ts = put_ts.saturating_add_us(TTL.as_micros() as u64);
