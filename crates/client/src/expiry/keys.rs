@@ -133,7 +133,16 @@ impl Client {
         let is_recent = self.state.expiry_version.lock().is_some_and(|(version, asked)| {
             version > ClusterVersion::OLDEST && asked.elapsed() < Duration::from_secs(1)
         });
-        if is_recent || self.has_deadlines() {
+        if !is_recent {
+            self.learn_version().await?;
+        }
+        let has_reaper = self.known_version() > ClusterVersion::OLDEST;
+        has_reaper.then_some(()).ok_or(ClientError::ExpiryUnavailable)
+    }
+
+    /// Asks a cluster for its version, unless that is known to have deadlines.
+    pub(crate) async fn learn_version(&self) -> Result<(), ClientError> {
+        if self.has_deadlines() {
             return Ok(());
         }
         // Boxed, so that the futures of all other commits stay small.
@@ -142,10 +151,10 @@ impl Client {
             other => return Err(unexpected(&other)),
         };
         *self.state.expiry_version.lock() = Some((version, Instant::now()));
-        (version > ClusterVersion::OLDEST).then_some(()).ok_or(ClientError::ExpiryUnavailable)
+        Ok(())
     }
 
-    /// Returns a version that the database has, as far as [`Client::require_expiry`] has seen.
+    /// Returns a version that the database has, as far as [`Client::learn_version`] has seen.
     pub(crate) fn known_version(&self) -> ClusterVersion {
         if self.transport.is_in_process() {
             return ClusterVersion::NEWEST;

@@ -16,7 +16,8 @@ impl InternalClient<'_> {
         self,
         records: &[(Bytes, ExpiryRecord)],
     ) -> Result<(), ClientError> {
-        if !self.may_have_deadlines(records).await? {
+        self.0.learn_version().await?;
+        if records.is_empty() || !self.0.has_deadlines() {
             return Ok(());
         }
         let change = DeadlineChange::to(Deadline::NEVER);
@@ -35,7 +36,11 @@ impl InternalClient<'_> {
         self,
         records: &[(Bytes, ExpiryRecord)],
     ) -> Result<(), ClientError> {
-        let (has_deadlines, mut commit) = (self.may_have_deadlines(records).await?, Commit::new());
+        if records.is_empty() {
+            return Ok(());
+        }
+        self.0.learn_version().await?;
+        let (has_deadlines, mut commit) = (self.0.has_deadlines(), Commit::new());
         for &(ref key, record) in records {
             let record = match record {
                 ExpiryRecord::Kept { ttl_us, .. } => ExpiryRecord::After { ttl_us },
@@ -51,18 +56,6 @@ impl InternalClient<'_> {
                 commit = commit.change_deadline(key, DeadlineChange::to(record.deadline()));
             }
         }
-        if commit.is_empty() { Ok(()) } else { self.0.commit_internal(commit).await.map(drop) }
-    }
-
-    async fn may_have_deadlines(
-        self,
-        records: &[(Bytes, ExpiryRecord)],
-    ) -> Result<bool, ClientError> {
-        match self.0.require_expiry().await {
-            Ok(()) | Err(ClientError::ExpiryUnavailable) => {
-                Ok(self.0.has_deadlines() && !records.is_empty())
-            }
-            Err(error) => Err(error),
-        }
+        self.0.commit_internal(commit).await.map(drop)
     }
 }

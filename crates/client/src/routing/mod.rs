@@ -58,8 +58,8 @@ use palisade_base::Planted;
 use palisade_clock::Timestamp;
 use palisade_control::Topology;
 use palisade_wire::{
-    ClusterVersion, LockClaim, Operation, Outcome, PeerAddress, Protection, RangeId, ReadKind,
-    Rejection, Request, Response, SessionId,
+    LockClaim, Operation, Outcome, PeerAddress, Protection, RangeId, ReadKind, Rejection, Request,
+    Response, SessionId,
 };
 
 use crate::{ClientError, error::READ_FIRST, sessions::Sessions};
@@ -303,11 +303,6 @@ impl Router {
             now_us,
             effects: Vec::new(),
         }
-    }
-
-    /// Takes in that the database has a version, so that the first commits need not ask for it.
-    pub fn report_version(&mut self, version: ClusterVersion) {
-        self.version.report(version);
     }
 
     /// Makes the router break a rule, in tests.

@@ -30,6 +30,11 @@ impl Router {
         self.expects_old_nodes = true;
     }
 
+    /// Takes in that the database has a version, so that the first commits need not ask for it.
+    pub fn report_version(&mut self, version: ClusterVersion) {
+        self.version.report(version);
+    }
+
     /// Returns the version whose limits apply to commits. A layout needs version 20.
     pub(super) fn request_version(&self) -> ClusterVersion {
         let is_old = self.expects_old_nodes && self.topology().ranges.layout().number() == 0;

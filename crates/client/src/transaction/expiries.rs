@@ -143,7 +143,7 @@ impl Transaction {
     /// Locks a key, and returns a record that continues the expiry of its stored value.
     async fn stored_expiry(&mut self, key: Bytes) -> Result<Option<ExpiryRecord>, ClientError> {
         check_expiring_key(&key)?;
-        self.client.require_expiry().await?;
+        self.client.learn_version().await?;
         if !self.client.has_deadlines() {
             return Err(ClientError::ExpiryUnavailable);
         }
