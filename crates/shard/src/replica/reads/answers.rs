@@ -4,7 +4,9 @@ use palisade_base::Work;
 use palisade_clock::{Now, Timestamp};
 use palisade_storage::{Answer, Damaged, FoundValue, LoadedRows, Miss, Wanted, span_of};
 use palisade_txn::{Attempt, LockTable, Until, Verdict};
-use palisade_wire::{Basis, Outcome, RangeId, Rejection, ScanRequest, Span, TxnId};
+use palisade_wire::{
+    Basis, Operation, Outcome, RangeId, ReadKind, Rejection, ScanRequest, Span, TxnId,
+};
 
 use super::pending::{DecidedVersion, HistoryRequest, Level, Locked, Read};
 use crate::{
@@ -67,6 +69,19 @@ impl ReadContext<'_> {
     /// Returns a timestamp that is below neither true time nor any applied commit.
     pub(super) fn latest_ts(&self, now: Now) -> Timestamp {
         Timestamp::from_physical_us(now.wall.latest_us).max(self.member.applied.engine.last_ts())
+    }
+
+    /// Starts a current read again, as a read at the latest timestamp.
+    #[cold]
+    pub(super) fn restart_read(&self, origin: RequestOrigin, read: &Read, turn: &mut Turn<'_>) {
+        let kind = ReadKind::AsOf(self.latest_ts(turn.now));
+        let operation = match read {
+            Read::Key(key) => {
+                Operation::Get { range: self.member.descriptor.range, key: key.clone(), kind }
+            }
+            Read::Span(scan) => Operation::Scan { scan: (**scan).clone(), kind },
+        };
+        turn.effects.restarted_reads.push((origin, operation));
     }
 
     pub(super) fn read_newest(
@@ -218,6 +233,7 @@ impl ReadContext<'_> {
                 let rows = self.rows_at(if is_latest { self.latest_ts(turn.now) } else { at_ts });
                 rows.convert(&mut answer, is_of_writes);
                 if is_latest && rows.passed_ts().is_some() {
+                    // The read was not kept, so the client must start it again.
                     return turn.reject(origin, Rejection::Locked);
                 }
                 self.reply_to_read(origin, outcome_of(answer, (!is_latest).then_some(at_ts)), turn);

@@ -40,7 +40,7 @@ use palisade_replication::chain::Chain;
 use palisade_storage::{
     Answer, Damaged, LoadedRows, MAX_PREFETCHED_KEYS, Query, Started, Ticket, Wanted,
 };
-use palisade_wire::{Basis, Operation, Outcome, ReadKind, Rejection, TxnId};
+use palisade_wire::{Basis, Outcome, Rejection, TxnId};
 
 use super::{
     loading::Loads,
@@ -261,14 +261,14 @@ impl Reads {
         }
     }
 
-    /// Returns the outcome of a read that waits for no decision, or the rows to load first. It is
-    /// `NotYet` if the latest state has a row that may have expired.
+    /// Returns the outcome of a read that waits for no decision, or the rows to load first. Returns
+    /// `None` if the read starts again, because the latest state has a row that may have expired.
     fn evaluate(
         &mut self,
-        PendingRead { read, level, rows: loaded, .. }: &PendingRead,
+        PendingRead { origin, read, level, rows: loaded, .. }: &PendingRead,
         cx: &mut ReadContext<'_>,
         turn: &mut Turn<'_>,
-    ) -> Result<Outcome, Wanted> {
+    ) -> Result<Option<Outcome>, Wanted> {
         let rows = cx.rows_at(match level {
             Level::AsOf(at_ts) => *at_ts,
             Level::Latest | Level::LatestAt(_) | Level::Locked(_) => cx.latest_ts(turn.now),
@@ -289,16 +289,17 @@ impl Reads {
         if rows.passed_ts().is_some() && !matches!(level, Level::AsOf(_)) {
             // The clock may have failed while the read waited. The deadline could then be far away.
             if turn.hlc.commit_ts(turn.now.wall, Timestamp::ZERO).is_err() {
-                return Ok(Outcome::Rejected(Rejection::ClockUncertain));
+                return Ok(Some(Outcome::Rejected(Rejection::ClockUncertain)));
             }
             if !matches!(level, Level::Locked(_)) {
-                return Ok(Outcome::Rejected(Rejection::NotYet));
+                cx.restart_read(*origin, read, turn);
+                return Ok(None);
             }
         }
         if cx.reads_doubtful_key((read, level), outcome.as_ref().ok()) {
-            return Ok(Outcome::Rejected(Rejection::Damaged));
+            return Ok(Some(Outcome::Rejected(Rejection::Damaged)));
         }
-        outcome
+        outcome.map(Some)
     }
 
     fn answer_decided_read(
@@ -308,18 +309,10 @@ impl Reads {
         turn: &mut Turn<'_>,
     ) {
         match self.evaluate(&pending, cx, turn) {
-            Ok(Outcome::Rejected(Rejection::Collected))
+            Ok(Some(Outcome::Rejected(Rejection::Collected)))
                 if self.read_history(&pending, cx, turn) => {}
-            Ok(Outcome::Rejected(Rejection::NotYet)) => {
-                let (range, kind) =
-                    (cx.member.descriptor.range, ReadKind::AsOf(cx.latest_ts(turn.now)));
-                let operation = match pending.read {
-                    Read::Key(key) => Operation::Get { range, key, kind },
-                    Read::Span(scan) => Operation::Scan { scan: *scan, kind },
-                };
-                turn.effects.restarted_reads.push((pending.origin, operation));
-            }
-            Ok(outcome) => cx.reply_to_read(pending.origin, outcome, turn),
+            Ok(Some(outcome)) => cx.reply_to_read(pending.origin, outcome, turn),
+            Ok(None) => {}
             Err(wanted) => self.load_for_read(wanted, pending, cx, turn),
         }
     }

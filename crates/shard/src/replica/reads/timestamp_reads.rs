@@ -66,13 +66,13 @@ impl Reads {
                 return Ok(Served::Pending);
             };
             return match self.evaluate(&pending, cx, turn) {
-                Ok(Outcome::Rejected(Rejection::Collected))
+                Ok(Some(Outcome::Rejected(Rejection::Collected)))
                     if self.read_history(&pending, cx, turn) =>
                 {
                     Ok(Served::Pending)
                 }
-                Ok(Outcome::Rejected(rejection)) => Err(rejection),
-                Ok(outcome) => Ok(Served::Done(outcome)),
+                Ok(Some(Outcome::Rejected(rejection))) => Err(rejection),
+                Ok(outcome) => Ok(outcome.map_or(Served::Pending, Served::Done)),
                 Err(wanted) => {
                     self.load_for_read(wanted, pending, cx, turn);
                     Ok(Served::Pending)
