@@ -109,6 +109,8 @@ pub struct Reaper {
     paused_until_us: Option<u64>,
     /// When the database is next asked whether it has deadlines. `None` while it is asked.
     inquiry_us: Option<u64>,
+    /// True once the database has stated its version.
+    knows_version: bool,
     /// Since when the watch has failed.
     blind_since_us: Option<u64>,
 }
@@ -132,6 +134,7 @@ impl Reaper {
             is_watching: false,
             paused_until_us: None,
             inquiry_us: Some(0),
+            knows_version: false,
             blind_since_us: None,
         }
     }
@@ -212,6 +215,7 @@ impl Reaper {
             Some(Caller::Job { job, number }) => return self.continue_job(job, number, result),
             Some(Caller::Scan { kind, scan }) => self.records.scanned(kind, scan, result),
             Some(Caller::Versions) => {
+                self.knows_version |= matches!(result, Ok(Outcome::Versions(_)));
                 match result {
                     Ok(Outcome::Versions(it)) if it.cluster >= ClusterVersion::DEADLINES => {
                         self.records.enable_deadlines();
@@ -274,7 +278,9 @@ impl Reaper {
                 self.add(Job::Keys(job, queue), calls);
             }
         }
-        let now_ts = self.records.now_ts().filter(|_| self.records.of(Kind::Lease).has_records());
+        // Without the version, a sweep would take a key that a deadline hides as deleted.
+        let may_sweep = self.knows_version && self.records.of(Kind::Lease).has_records();
+        let now_ts = self.records.now_ts().filter(|_| may_sweep);
         if let Some(span) = now_ts.and_then(|now_ts| self.records.sweeps.next_batch(now_ts)) {
             let (job, calls) = AttachmentJob::start(Purpose::Sweep, span, has_deadlines, planted);
             self.add(Job::Sweep(job), calls);

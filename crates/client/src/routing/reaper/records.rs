@@ -4,8 +4,7 @@ use bytes::Bytes;
 use palisade_base::Planted;
 use palisade_clock::Timestamp;
 use palisade_wire::{
-    Basis, Deadline, ExpiryRecord, KeySpan, LEASE_ENDED, LeaseId, Outcome, Prefix, ReadKind,
-    RecordKey, Row,
+    Basis, ExpiryRecord, KeySpan, LEASE_ENDED, LeaseId, Outcome, Prefix, ReadKind, RecordKey, Row,
 };
 
 use super::{
@@ -23,6 +22,13 @@ use crate::{
 
 /// The first and the longest pause before a record is tried again, in microseconds.
 const RETRY_US: [u64; 2] = [20_000, 5_000_000];
+
+/// The failed migrations that are tried again. A full database refuses all, and a longer queue
+/// would delay the deletes of their keys.
+pub(super) const MAX_FAILED_MIGRATIONS: usize = 5 * BATCH_KEYS;
+
+/// After how long a scan looks for the others, in microseconds.
+pub(super) const MIGRATION_PAUSE_US: u64 = 30_000_000;
 
 /// How early the planted fault expires keys and leases, in microseconds.
 const PLANTED_LEAD_US: u64 = 200_000;
@@ -46,6 +52,8 @@ pub(super) struct Records {
     has_deadlines: bool,
     /// True if there was a time to live since the reaper began.
     has_seen_ttl: bool,
+    /// The migrations that were scheduled and have not committed. Their rows may have deadlines.
+    unmigrated: u64,
     pub(super) outages: Outages,
     /// The earliest deadline of the records that fail, and until when it counts.
     failing: Option<(Timestamp, Timestamp)>,
@@ -62,6 +70,7 @@ impl Records {
             scans: 0,
             has_deadlines: false,
             has_seen_ttl: false,
+            unmigrated: 0,
             outages: Outages::default(),
             failing: None,
             sweeps: Sweeps::default(),
@@ -91,7 +100,7 @@ impl Records {
         }
     }
 
-    fn of_mut(&mut self, kind: Kind) -> &mut Schedule {
+    pub(super) fn of_mut(&mut self, kind: Kind) -> &mut Schedule {
         match kind {
             Kind::Lease => &mut self.leases,
             Kind::Expiry => &mut self.expiries,
@@ -139,14 +148,15 @@ impl Records {
         self.expiries.reset();
     }
 
-    fn apply(&mut self, WatchEvent { change, commit_ts }: WatchEvent) {
+    pub(super) fn apply(&mut self, WatchEvent { change, commit_ts }: WatchEvent) {
         match change {
             DataChange::Put { key, value } => {
                 self.forget(&key);
                 // The row of a lease's key has no deadline unless it had a time to live.
                 let is_lease =
                     matches!(ExpiryRecord::from_bytes(&value), Some(ExpiryRecord::Lease(_)));
-                let may_have_ttl = self.has_seen_ttl || self.expiries.has_records();
+                let may_have_ttl =
+                    self.has_seen_ttl || self.unmigrated > 0 || self.expiries.has_records();
                 self.learn(&key, &value, commit_ts, !is_lease || may_have_ttl);
             }
             DataChange::Delete { key } => self.forget(&key),
@@ -197,6 +207,7 @@ impl Records {
                     && now_ts < deadline_ts
                     && !self.planted.is(ReaperFault::NoMigration);
                 if migrates {
+                    self.unmigrated += 1;
                     self.expiries.insert(key, Entry { migration: Some(record), ..at(now_ts) });
                 } else if deadline_ts < Timestamp::MAX {
                     self.expiries.insert(key, at(deadline_ts.saturating_sub_us(lead_us)));
@@ -208,8 +219,13 @@ impl Records {
 
     /// Schedules a record whose row has its deadline now.
     pub(super) fn migrated(&mut self, key: &[u8], entry: Entry) {
-        let deadline = entry.migration.map_or(Deadline::NEVER, ExpiryRecord::deadline);
-        let due_ts = deadline.ts(entry.version_ts);
+        self.unmigrated -= 1;
+        self.schedule_delete(key, entry);
+    }
+
+    /// Replaces the migration of a record by the delete of its key, if it has a deadline.
+    fn schedule_delete(&mut self, key: &[u8], entry: Entry) {
+        let due_ts = entry.migrated_deadline_ts();
         if due_ts < Timestamp::MAX {
             let entry =
                 Entry { deadline_ts: due_ts, due_ts, migration: None, failures: 0, ..entry };
@@ -266,7 +282,9 @@ impl Records {
             && let Some((key, mut entry)) = self.expiries.take_due(queue, now_ts)
         {
             // A full database refuses a migration until its key is due.
-            entry.migration.take_if(|record| record.deadline().ts(entry.version_ts) <= now_ts);
+            if entry.migrated_deadline_ts() <= now_ts {
+                entry.migration = None;
+            }
             bytes += key.len();
             batch.push((key, entry));
         }
@@ -275,12 +293,17 @@ impl Records {
 
     /// Schedules a record again, after a pause that doubles with each failure.
     pub(super) fn retry(&mut self, kind: Kind, key: &[u8], entry: Entry) {
+        let Some(now_ts) = self.now_ts() else { return };
         let [first_us, longest_us] = RETRY_US;
-        let pause_us = longest_us.min(first_us << entry.failures.min(16));
-        self.postpone(kind, key, entry, pause_us);
-        if let Some(now_ts) = self.now_ts()
-            && self.failing_since_ts(now_ts).is_none_or(|since_ts| entry.deadline_ts <= since_ts)
+        if entry.migration.is_some()
+            && self.expiries.len(Queue::FailedMigrations) >= MAX_FAILED_MIGRATIONS
         {
+            self.expiries.defer_migrations(now_ts.saturating_add_us(MIGRATION_PAUSE_US));
+            self.schedule_delete(key, entry);
+        } else {
+            self.postpone(kind, key, entry, longest_us.min(first_us << entry.failures.min(16)));
+        }
+        if self.failing_since_ts(now_ts).is_none_or(|since_ts| entry.deadline_ts <= since_ts) {
             // By then the record has failed again, or is gone.
             self.failing = Some((entry.deadline_ts, now_ts.saturating_add_us(2 * longest_us)));
         }
@@ -305,8 +328,8 @@ impl Records {
     /// Schedules a record again. Without a watch, the next scan does.
     pub(super) fn postpone(&mut self, kind: Kind, key: &[u8], entry: Entry, pause_us: u64) {
         let Some(now_ts) = self.now_ts() else { return };
-        let (due_ts, failures) =
-            (now_ts.saturating_add_us(pause_us), entry.failures.saturating_add(1));
+        let due_ts = now_ts.saturating_add_us(pause_us).min(entry.migrated_deadline_ts());
+        let failures = entry.failures.saturating_add(1);
         self.of_mut(kind).insert(key, Entry { due_ts, failures, ..entry });
     }
 }

@@ -44,6 +44,13 @@ pub(super) struct Entry {
     pub(super) failures: u32,
 }
 
+impl Entry {
+    /// Returns the deadline that its migration gives the row, or `Timestamp::MAX`.
+    pub(super) fn migrated_deadline_ts(&self) -> Timestamp {
+        self.migration.map_or(Timestamp::MAX, |record| record.deadline().ts(self.version_ts))
+    }
+}
+
 /// The entries that wait for the same jobs.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Queue {
@@ -115,6 +122,16 @@ impl Schedule {
     /// Returns true if the records of the present scan may need a migration.
     pub(super) fn finds_migrations(&self) -> bool {
         self.finds_migrations
+    }
+
+    pub(super) fn len(&self, queue: Queue) -> usize {
+        self.by_time[queue as usize].len()
+    }
+
+    /// Leaves the migrations that have no entry to a scan that begins by `scan_ts`.
+    pub(super) fn defer_migrations(&mut self, scan_ts: Timestamp) {
+        self.horizon_ts = self.horizon_ts.min(scan_ts);
+        (self.lacks_migrations, self.finds_migrations) = (true, false);
     }
 
     /// Returns when an entry or a scan is due.

@@ -2,7 +2,11 @@ use palisade_wire::{
     Basis, Deadline, DeadlineChange, ExpiryRecord, LEASE_LIVE, NodeVersions, Page, Row,
 };
 
-use super::*;
+use super::{
+    records::{MAX_FAILED_MIGRATIONS, MIGRATION_PAUSE_US},
+    *,
+};
+use crate::{DataChange, WatchEvent};
 
 const NOW_US: u64 = 100_000_000;
 
@@ -19,6 +23,11 @@ fn scanned(records: &[(RecordKey<'_>, Bytes, u64)]) -> (Reaper, CallId) {
     let mut reaper = Reaper::default();
     let [(inquiry, _), (first_read, _)] = [(); 2].map(|()| reaper.next_call(0).unwrap());
     reaper.answered(first_read, Ok(absent()), 0);
+    answer_scans(&mut reaper, records);
+    (reaper, inquiry)
+}
+
+fn answer_scans(reaper: &mut Reaper, records: &[(RecordKey<'_>, Bytes, u64)]) {
     for (id, call) in std::iter::from_fn(|| reaper.next_call(0)).collect::<Vec<_>>() {
         let Call::Scan { span, .. } = call else { continue };
         let rows = records.iter().map(|(key, value, us)| Row {
@@ -30,7 +39,20 @@ fn scanned(records: &[(RecordKey<'_>, Bytes, u64)]) -> (Reaper, CallId) {
         let page = Box::new(Page { rows, ..Page::without_changes(ts(NOW_US)) });
         reaper.answered(id, Ok(Outcome::Page { basis: Basis::Latest, page }), 0);
     }
-    (reaper, inquiry)
+}
+
+fn versions(cluster: ClusterVersion) -> Answer {
+    Ok(Outcome::Versions(NodeVersions { program: cluster, directory: cluster, cluster }))
+}
+
+fn lease() -> LeaseId {
+    LeaseId::new([7; 12], Duration::from_secs(10)).unwrap()
+}
+
+/// Returns the entry of a migration that has often failed.
+fn failed(record: ExpiryRecord) -> Entry {
+    let (due_ts, migration, has_ended) = (ts(NOW_US), Some(record), false);
+    Entry { version_ts: due_ts, deadline_ts: due_ts, due_ts, has_ended, migration, failures: 16 }
 }
 
 /// The key may be hidden. The shard must then leave a removal, which deletes it.
@@ -39,9 +61,7 @@ fn job_that_reads_its_keys_does_not_claim_to_know_deadlines() {
     let record = ExpiryRecord::After { ttl_us: 1 }.to_bytes();
     let (mut reaper, inquiry) = scanned(&[(RecordKey::Expiry(b"user/42"), record, 1)]);
     let (read, _) = reaper.next_call(0).unwrap();
-    let newest = ClusterVersion::NEWEST;
-    let versions = NodeVersions { program: newest, directory: newest, cluster: newest };
-    reaper.answered(inquiry, Ok(Outcome::Versions(versions)), 0);
+    reaper.answered(inquiry, versions(ClusterVersion::NEWEST), 0);
     reaper.answered(read, Ok(absent()), 0);
     let Some((_, Call::Commit { commit, .. })) = reaper.next_call(0) else { panic!("no commit") };
     assert!(!commit.knows_deadlines);
@@ -50,7 +70,7 @@ fn job_that_reads_its_keys_does_not_claim_to_know_deadlines() {
 /// The reads for many live leases would keep the scan from the abandoned ones.
 #[test]
 fn renewed_lease_is_not_due() {
-    let lease = LeaseId::new([7; 12], Duration::from_secs(10)).unwrap();
+    let lease = lease();
     let live = Bytes::from_static(LEASE_LIVE);
     let records =
         [(RecordKey::Lease(lease), live.clone(), 1), (RecordKey::Renewal(lease), live, NOW_US)];
@@ -71,10 +91,63 @@ fn failed_migration_holds_up_no_scan() {
     }
 }
 
+#[test]
+fn key_of_a_failed_migration_is_due_at_its_deadline() {
+    let (Reaper { mut records, .. }, _) = scanned(&[]);
+    let keys = || (0..2 * MAX_FAILED_MIGRATIONS).map(usize::to_be_bytes);
+    let entry = failed(ExpiryRecord::After { ttl_us: 1_000 });
+    keys().for_each(|key| records.retry(Kind::Expiry, &key, entry));
+    let schedule = records.of(Kind::Expiry);
+    assert!(keys().all(|key| schedule.get(&key).unwrap().due_ts == ts(NOW_US + 1_000)));
+    assert_eq!(schedule.len(Queue::Main), MAX_FAILED_MIGRATIONS);
+}
+
+/// Otherwise a full database would be scanned without a pause, and refuse each migration again.
+#[test]
+fn scan_for_many_failed_migrations_begins_after_a_pause() {
+    let (Reaper { mut records, .. }, _) = scanned(&[]);
+    for key in (0..200_000).map(u32::to_be_bytes) {
+        records.retry(Kind::Expiry, &key, failed(ExpiryRecord::Removed));
+    }
+    let (schedule, scan_ts) = (records.of_mut(Kind::Expiry), ts(NOW_US + MIGRATION_PAUSE_US));
+    assert!(!schedule.finds_migrations() && schedule.next_page(scan_ts.previous()).is_none());
+    assert!(schedule.next_page(scan_ts).is_some() && schedule.finds_migrations());
+}
+
+/// The row may still have the deadline that the first migration was to remove.
+#[test]
+fn key_that_is_attached_again_during_its_migration_is_migrated() {
+    let (key, value) = (RecordKey::Expiry(b"user/42"), ExpiryRecord::Lease(lease()).to_bytes());
+    for has_committed in [false, true] {
+        let (mut reaper, inquiry) = scanned(&[]);
+        reaper.answered(inquiry, versions(ClusterVersion::NEWEST), 0);
+        answer_scans(&mut reaper, &[(key, value.clone(), 1)]);
+        let (key, records) = (key.to_bytes(), &mut reaper.records);
+        let (_, entry) = records.take_due_expiries(Queue::Main).unwrap().remove(0);
+        if has_committed {
+            records.migrated(&key, entry);
+        }
+        let change = DataChange::Put { key: key.clone(), value: value.clone() };
+        records.apply(WatchEvent { change, commit_ts: ts(NOW_US) });
+        assert_eq!(records.of(Kind::Expiry).get(&key).is_none(), has_committed);
+    }
+}
+
+#[test]
+fn sweep_waits_for_the_version() {
+    let (mut reaper, inquiry) =
+        scanned(&[(RecordKey::Lease(lease()), Bytes::from_static(LEASE_LIVE), NOW_US)]);
+    (0..2_000).for_each(|_| reaper.records.sweeps.count_attachment());
+    assert!(reaper.next_call(0).is_none());
+    reaper.answered(inquiry, versions(ClusterVersion::RECORDED_VERSIONS), 0);
+    let Some((_, Call::Scan { span, .. })) = reaper.next_call(0) else { panic!("no sweep") };
+    assert_eq!(span.begin, RecordKey::ATTACHMENTS);
+}
+
 /// The key may be hidden by the time to live that it had before it was attached.
 #[test]
 fn sweep_migrates_an_absent_key_and_keeps_it_if_it_returns() {
-    let (lease, key) = (LeaseId::new([7; 12], Duration::from_secs(10)).unwrap(), b"user/42");
+    let (lease, key) = (lease(), b"user/42");
     let span = ScanSpan::over(Prefix(RecordKey::ATTACHMENTS));
     let (mut job, _) = AttachmentJob::start(Purpose::Sweep, span, true, Planted::default());
     let (attachment, value) = (RecordKey::Attachment(lease, key).to_bytes(), Bytes::new());
