@@ -244,7 +244,8 @@ mod tests {
 
     #[test]
     fn rows_may_exceed_the_limit_of_the_log_but_not_that_of_the_data() {
-        let (dir, contents) = (tempfile::tempdir().unwrap(), contents(340, 256 << 10));
+        // These are 100 MiB: more than the log and the limited data hold together.
+        let (dir, contents) = (tempfile::tempdir().unwrap(), contents(400, 256 << 10));
         let storage = StorageOptions { log_limit_bytes: 80 << 20, ..Default::default() };
         copy(&contents, &dir.path().join("fits"), &storage, OPEN).unwrap();
         let storage = StorageOptions { data_limit_bytes: 8 << 20, ..storage };
