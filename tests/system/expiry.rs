@@ -39,6 +39,21 @@ async fn reaping_node(client: &Client) -> NodeId {
 }
 
 #[test]
+fn client_that_only_renews_a_lease_learns_to_write_its_renewal_record() {
+    run(async {
+        let mut cluster = Cluster::start(options()).unwrap();
+        let granting = cluster.wait_until_serving().await.unwrap();
+        let lease = granting.grant_lease(HOUR).await.unwrap();
+        let renewing = cluster.wait_until_serving().await.unwrap();
+        let deadline = Instant::now() + PATIENCE;
+        while granting.get(RecordKey::Renewal(lease).to_bytes()).await.unwrap().is_none() {
+            assert!(Instant::now() < deadline, "each renewal writes the lease itself");
+            renewing.renew_lease(lease).await.unwrap();
+        }
+    });
+}
+
+#[test]
 fn keys_and_leases_expire_after_a_kill_of_the_reaping_node() {
     run(async {
         let mut cluster = Cluster::start(options()).unwrap();

@@ -401,6 +401,11 @@ impl World {
         }
     }
 
+    /// Makes room on a disk that [`World::fill_disk`] has filled.
+    pub fn free_disk(&mut self, node: usize) {
+        self.nodes[node].full_disk_until_us = 0;
+    }
+
     /// Gives the shards of a node a data limit of so many slots, until its next start.
     pub fn limit_data(&mut self, node: usize, slots: u32) {
         let runtimes = self.nodes[node].shards.iter_mut().filter_map(|it| it.runtime.as_mut());

@@ -204,6 +204,32 @@ fn node_of_five_is_drained_and_removed() {
 }
 
 #[test]
+fn node_that_is_full_when_its_last_peer_is_removed_takes_writes_once_it_has_room() {
+    const RESERVE_BYTES: u64 = 1 << 20;
+    let parameters = parameters(2, Mode::Raft, 1);
+    let mut world = start(Parameters { log_reserve_bytes: RESERVE_BYTES, ..parameters });
+    let node = NodeId(1);
+    request(&mut world, &Change::Drain { node, is_drained: true });
+    move_range(&mut world, RangeId::CONTROL, &[0], &[]);
+    drain(&mut world, node);
+    // A full log refuses the removal, so the disk fills while its entry waits for a sync.
+    let to = world.await_leader(RangeId::CONTROL);
+    world.hold_syncs(0, true);
+    let removal = world.send(to, Operation::Control(Change::RemoveNode { node }.to_bytes()));
+    world.run_for(SECOND_US / 100);
+    world.fill_disk(0, RESERVE_BYTES);
+    world.run_for(SECOND_US / 2);
+    world.hold_syncs(0, false);
+    assert_eq!(world.answer(removal, SECOND_US), Some(Outcome::ControlDone));
+    world.run_for(10 * SECOND_US);
+    let put = world.put_operation(RANGE, 2);
+    assert_eq!(world.ask(to, put, SECOND_US), Some(Outcome::Rejected(Rejection::LogFull)));
+    world.free_disk(0);
+    ask(&mut world, Some(3));
+    assert_eq!(value(&mut world), Some(3));
+}
+
+#[test]
 fn single_replica_is_moved_and_drained() {
     for mode in MODES {
         let mut world = start(parameters(4, mode, 1));
@@ -242,7 +268,6 @@ fn setting_is_refused_at_version_19() {
     assert_eq!(settle(&mut world), [3, 3, 3]);
 }
 
-#[cfg(feature = "planted-faults")]
 #[test]
 fn planted_faults_of_resizes_are_detected() {
     use palisade_control::ResizeFault::*;

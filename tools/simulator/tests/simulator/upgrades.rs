@@ -3,7 +3,10 @@
 
 use palisade_control::{Change, NodeLocation};
 use palisade_simulator::{Parameters, Trace, World};
-use palisade_wire::{ClusterVersion, NodeId, Operation, Outcome, RangeId, Rejection};
+use palisade_wire::{
+    ClusterVersion, Commit, NodeId, Operation, Outcome, PeerAddress, RangeId, ReadKind, RecordKey,
+    Rejection, Request,
+};
 
 use crate::support::{SECOND_US, at, holds};
 
@@ -100,6 +103,36 @@ fn finalization_waits_for_every_node_and_outlives_its_leader() {
         assert!(world.wait_for(20 * SECOND_US, |world| all_use(world, NEW)), "seed {seed}");
         holds(world);
     }
+}
+
+/// Otherwise the row would keep the deadline that a released program has removed.
+#[test]
+fn leader_adapts_a_request_that_a_node_forwards_before_it_knows_the_version() {
+    let mut world = started(old_cluster(7, 3));
+    replace(&mut world, 0..3, NEW);
+    let key = RecordKey::Expiry(b"user/42").to_bytes();
+    let range = world.range_of(&key);
+    let (leader, control) = (world.await_sequencer(range), world.await_leader(RangeId::CONTROL));
+    let node = (0..3).map(NodeId).find(|it| ![leader.node, control.node].contains(it)).unwrap();
+    for other in (0..3).filter(|other| *other != node.0) {
+        world.slow_link(node.0, other, 40_000);
+    }
+    let late = PeerAddress { node, ..leader };
+    let is_new = |world: &World, at| world.shard(at).unwrap().versions().cluster == NEW;
+    assert_eq!(finalize(&mut world), Some(Outcome::ControlDone));
+    assert!(world.wait_for(10 * SECOND_US, |world| is_new(world, leader)));
+
+    let mut persist = world.put_operation(range, 0);
+    if let Operation::Commit { request, .. } = &mut persist {
+        request.commit = Commit::new().delete(key.clone());
+    }
+    let sent = world.send_request(late, Request { may_forward: true, ..Request::new(1, persist) });
+    world.run_for(2_000);
+    assert!(!is_new(&world, late), "the node has learned the version too early");
+    assert!(matches!(world.answer(sent, SECOND_US), Some(Outcome::Committed { .. })));
+    let get = |range| Operation::Get { range, key: key.clone(), kind: ReadKind::Latest };
+    let record = world.ask_range_of(&key, get);
+    assert!(matches!(record, Ok(Outcome::Value { value: Some(_), .. })), "{record:?}");
 }
 
 /// Finalizes three nodes, and adds a fourth by its host name.
