@@ -391,7 +391,6 @@ fn cluster_of_version_19_refuses_feeds() {
     assert_eq!(created, Err(ChangeFeedError::NotFinalized));
 }
 
-#[cfg(feature = "planted-faults")]
 #[test]
 fn check_detects_a_hold_that_is_lost() {
     use palisade_replication::Planted;

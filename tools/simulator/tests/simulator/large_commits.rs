@@ -325,7 +325,6 @@ fn vanished_client_leaves_no_chunk() {
     }
 }
 
-#[cfg(feature = "planted-faults")]
 #[test]
 fn chunks_that_outlive_their_expiry_are_detected() {
     let planted = palisade_replication::Planted::new(palisade_shard::TestFault::KeepExpiredStages);

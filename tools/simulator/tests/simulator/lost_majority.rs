@@ -313,7 +313,6 @@ fn cluster_of_version_19_refuses_a_recovery() {
 }
 
 #[test]
-#[cfg(feature = "planted-faults")]
 fn planted_faults_of_the_recovery_are_detected() {
     use palisade_shard::TestFault;
 

@@ -23,7 +23,6 @@ mod older_copies;
 mod order_over_ranges;
 mod pinned_logs;
 mod placement;
-#[cfg(feature = "planted-faults")]
 mod planted;
 mod progress;
 mod promises;

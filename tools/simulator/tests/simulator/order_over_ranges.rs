@@ -69,7 +69,6 @@ fn latest_read_waits_for_pending_writes_of_its_key() {
     }
 }
 
-#[cfg(feature = "planted-faults")]
 #[test]
 fn check_detects_read_that_ignores_pending_writes() {
     for mode in [Mode::Raft, Mode::Chain] {
@@ -115,7 +114,6 @@ fn superseded_leader_reports_no_false_abort() {
     }
 }
 
-#[cfg(feature = "planted-faults")]
 #[test]
 fn check_detects_unconfirmed_abort() {
     let planted = Planted::new(TestFault::UnconfirmedAborts);
@@ -152,7 +150,6 @@ fn superseded_leader_serves_no_stale_locked_read() {
     }
 }
 
-#[cfg(feature = "planted-faults")]
 #[test]
 fn check_detects_unconfirmed_locked_read() {
     let planted = Planted::new(TestFault::UnconfirmedLockedReads);

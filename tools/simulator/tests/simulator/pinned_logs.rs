@@ -96,7 +96,6 @@ fn idle_shard_does_not_fill_a_pinned_log_with_checkpoints() {
     assert!(logged_bytes < VALUE_BYTES as u64, "{logged_bytes} bytes");
 }
 
-#[cfg(feature = "planted-faults")]
 #[test]
 fn copies_that_truncate_are_detected() {
     let planted = palisade_replication::Planted::new(palisade_shard::TestFault::CopiesTruncate);

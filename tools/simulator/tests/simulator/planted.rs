@@ -19,6 +19,7 @@ fn missed(fault: &PlantedFault) -> Option<String> {
 }
 
 #[test]
+#[ignore = "the step `planted` of the gate"]
 fn planted_faults_are_detected_at_recorded_seeds() {
     let threads = thread::available_parallelism().map_or(1, NonZero::get);
     let part = |first: usize| {
@@ -37,6 +38,7 @@ fn planted_faults_are_detected_at_recorded_seeds() {
 
 /// Each invariant of the storage has a fault that violates it: see `docs/design/tables.md`.
 #[test]
+#[ignore = "the step `planted` of the gate"]
 fn planted_faults_of_the_storage_are_detected() {
     let (answers, tables) = ("answers do not depend", "the tables that a log names");
     let faults = [
@@ -68,6 +70,7 @@ fn planted_faults_of_the_storage_are_detected() {
 }
 
 #[test]
+#[ignore = "the step `planted` of the gate"]
 fn planted_faults_of_the_clocks_break_the_order_of_readings() {
     let faults = [
         TimeFault::IgnoreDrift,

@@ -245,7 +245,6 @@ fn leader_with_uncertain_clock_commits_once_it_is_certain() {
     holds(world);
 }
 
-#[cfg(feature = "planted-faults")]
 #[test]
 fn check_detects_vote_without_end() {
     let planted = Planted::new(TestFault::EndlessPromises);
@@ -283,7 +282,6 @@ fn next_leader_is_above_promises() {
     holds(world);
 }
 
-#[cfg(feature = "planted-faults")]
 #[test]
 fn check_detects_forgotten_promises() {
     let planted = Planted::new(TestFault::ForgetPromises);

@@ -184,7 +184,6 @@ fn decision_that_a_participant_lacks_cancels_the_plan() {
     assert_eq!((plans.cancelled, value), (1, Some(7)));
 }
 
-#[cfg(feature = "planted-faults")]
 #[test]
 fn check_detects_retired_decision() {
     let (plans, value) = split_with_unknown_decision(Planted::new(TestFault::RetireDecided));

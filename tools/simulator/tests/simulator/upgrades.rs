@@ -164,7 +164,6 @@ fn node_that_joins_a_finalized_cluster_raises_its_directory_first() {
     }
 }
 
-#[cfg(feature = "planted-faults")]
 #[test]
 fn check_detects_node_that_joins_before_its_directory_is_raised() {
     let planted = palisade_replication::Planted::new(palisade_shard::TestFault::JoinEarly);

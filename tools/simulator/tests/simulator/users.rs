@@ -218,7 +218,6 @@ fn users_change_in_many_drawn_runs() {
 }
 
 #[test]
-#[cfg(feature = "planted-faults")]
 fn planted_faults_of_the_policy_are_detected() {
     use palisade_replication::Planted;
     use palisade_shard::TestFault;

@@ -119,7 +119,6 @@ fn changes_are_pushed_before_and_after_each_plan() {
 }
 
 #[test]
-#[cfg(feature = "planted-faults")]
 fn check_fails_if_a_range_has_no_wait() {
     let mut watched = Watched::all_rows(Mode::Raft);
     watched.client.plant(palisade_client::routing::RouterFault::SkipLastWait);
@@ -143,7 +142,6 @@ fn waiting_watch_gets_a_deleted_span() {
 }
 
 #[test]
-#[cfg(feature = "planted-faults")]
 fn check_fails_if_waits_miss_deleted_spans() {
     use palisade_shard::{StorageFault, TestFault};
 
@@ -208,7 +206,6 @@ fn waiting_watch_gets_a_write_that_the_next_leader_commits() {
 }
 
 #[test]
-#[cfg(feature = "planted-faults")]
 fn check_fails_if_a_former_leader_advances_its_waits_to_the_present() {
     let planted = palisade_replication::Planted::new(palisade_shard::TestFault::HandOverAtPresent);
     let parameters = Parameters { planted, ..parameters(Mode::Raft) };

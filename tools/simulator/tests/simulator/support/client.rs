@@ -76,7 +76,6 @@ impl Client {
         client
     }
 
-    #[cfg(feature = "planted-faults")]
     pub(crate) fn plant(&mut self, fault: palisade_client::routing::RouterFault) {
         self.router.plant(palisade_replication::Planted::new(fault));
     }
