@@ -152,9 +152,12 @@ fn run(world: &mut World) -> Result<(), Violation> {
     world.clients.check_histories()
 }
 
-/// Runs until all shards that take part trust the same policy, unless range 0 can't work.
+/// Runs until all shards that take part trust the same policy, unless range 0 can't work, or
+/// a lost node may keep the cluster at version 19, which has no users.
 pub(crate) fn await_policy(world: &mut World) -> Result<(), Violation> {
-    if !world.parameters.has_users || !can_work(world, RangeId::CONTROL) {
+    let stays_without_users = world.nodes.iter().any(|node| node.lost)
+        && world.shards().all(|(_, it)| it.versions().cluster < ClusterVersion::RECORDED_VERSIONS);
+    if !world.parameters.has_users || stays_without_users || !can_work(world, RangeId::CONTROL) {
         return Ok(());
     }
     let check = |world: &World| {

@@ -164,8 +164,8 @@ fn recovery_keeps_a_revocation_that_no_surviving_replica_has() {
     }
 }
 
-#[test]
-fn cluster_of_version_19_has_no_users_until_it_is_finalized() {
+/// Returns a cluster with the present program, before its finalization.
+fn upgraded_from_version_19() -> World {
     let first_version = ClusterVersion::OLDEST;
     let mut world = World::new(Parameters { first_version, ..parameters(3) }, Trace::Off);
     world.run_for(SECOND_US);
@@ -173,6 +173,12 @@ fn cluster_of_version_19_has_no_users_until_it_is_finalized() {
         world.replace_program(node, ClusterVersion::NEWEST);
         world.run_for(3 * SECOND_US);
     }
+    world
+}
+
+#[test]
+fn cluster_of_version_19_has_no_users_until_it_is_finalized() {
+    let mut world = upgraded_from_version_19();
     let request = update(0, add("ada"));
     assert_eq!(ask(&mut world, &request), PolicyReply::Failed(PolicyError::NotFinalized));
     assert!(all_trust(&world, Some(0)));
@@ -181,6 +187,25 @@ fn cluster_of_version_19_has_no_users_until_it_is_finalized() {
     world.run_for(3 * SECOND_US);
     assert_eq!(ask(&mut world, &request), PolicyReply::Updated(1));
     assert!(world.wait_for(SPREAD_US, |world| all_trust(world, Some(1))));
+    holds(world);
+}
+
+/// One node is lost before it has raised its directory. The others then require evidence, which
+/// the heartbeats of version 19 do not carry. No user exists yet, and keys need no policy.
+#[test]
+fn shard_may_trust_no_policy_while_a_finalization_from_version_19_waits() {
+    let mut world = upgraded_from_version_19();
+    let leader = world.await_leader(RangeId::CONTROL);
+    let [follower, late] = [1, 2].map(|step| (leader.node.0 + step) % 3);
+    assert_eq!(world.ask(leader, Operation::Finalize, SECOND_US), Some(Outcome::ControlDone));
+    world.crash(late.into());
+    world.run_for(POLICY_TRUST_US + SECOND_US);
+    assert_eq!(world.directory_version(follower.into()), ClusterVersion::NEWEST);
+    assert_eq!(number_at(&world, follower), None);
+    let refused = PolicyReply::Failed(PolicyError::NotFinalized);
+    assert_eq!(ask(&mut world, &update(0, add("ada"))), refused);
+    world.start(late.into());
+    assert!(world.wait_for(10 * SECOND_US, |world| all_trust(world, Some(0))));
     holds(world);
 }
 
