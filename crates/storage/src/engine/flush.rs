@@ -168,8 +168,7 @@ impl Engine {
         }
         self.install_relocation(disk);
         let history = self.begin_history_flush(record_bytes == 0, now);
-        let keeps_much =
-            is_much && !rows.flushes_all() || record_bytes > self.config.format.inline_bytes;
+        let keeps_much = record_bytes > self.config.format.inline_bytes;
         let keeps_chunks = self.keeps_many_chunks(&chunks);
         self.flushes.kept_changes = (keeps_much || keeps_chunks).then(|| KeptChanges {
             free_slots: disk.free_slots(),

@@ -1,5 +1,6 @@
 //! The least owner of an engine: it logs transactions and records, and waits for reads.
 
+mod small_ranges;
 mod staged;
 
 use std::{cell::Ref, mem, rc::Rc};
