@@ -223,6 +223,21 @@ fn node_takes_more_than_its_small_log() {
     check_nodes(ONE_NODE, Writes::OneRange, 100_000, 120);
 }
 
+/// Bug: a follower counted only its changed rows, and not those that a checkpoint had written and
+/// could not evict yet.
+#[test]
+fn follower_with_less_memory_than_its_leader_stays_near_its_limit() {
+    let three = ClusterOptions { nodes: 3, shards: 1, ranges_per_mode: 1, ..options() };
+    let mut cluster = Cluster::start(three).unwrap();
+    run(cluster.wait_until_serving()).unwrap();
+    cluster.kill(2).unwrap();
+    cluster.change_config(2, |config| config.memory_limit_bytes = Some(32 * MIB));
+    cluster.start_node(2).unwrap();
+    let load =
+        Load { writes: Writes::OneRange, ranges: 2, value_bytes: MIB, total_bytes: 300 * MIB };
+    load.check(&run(cluster.wait_until_serving()).unwrap().into(), "a small follower");
+}
+
 #[test]
 fn commits_over_two_shards_stay_near_the_memory_limit() {
     let storage = StorageOptions { memory_limit_bytes: 128 * MIB, ..split(2) };

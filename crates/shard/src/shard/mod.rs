@@ -235,6 +235,7 @@ impl Shard {
         }
         self.ticked = true;
         self.clock.record_bound(now);
+        self.throttle.watch_memory(&self.replicas, &self.disk, self.config.recent_us(), now);
         self.throttle.watch_sstable_file(&self.replicas, &self.disk, now);
         let disk_waits_since_us = self.throttle.disk_waits_since_us(&self.outbox);
         let has_changed =

@@ -59,6 +59,10 @@ pub(crate) struct Throttle {
     /// While entries of peers are dropped and the SSTable file is awaited: its progress, and when
     /// that was first seen, on the monotonic clock.
     stalled_file: Option<(AwaitedProgress, u64)>,
+    /// When the rows of the last checkpoint can be evicted, on the monotonic clock.
+    evictable_us: u64,
+    /// True if entries of peers are dropped until then.
+    awaits_eviction: bool,
 }
 
 impl Throttle {
@@ -74,6 +78,8 @@ impl Throttle {
             growth_beside_installs: Growth::Accepted,
             pacing: Pacing::default(),
             stalled_file: None,
+            evictable_us: 0,
+            awaits_eviction: false,
         }
     }
 

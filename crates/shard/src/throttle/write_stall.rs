@@ -12,7 +12,8 @@
 //!
 //! The backlog falls with each step of a checkpoint. So under overload, commits run at the rate of
 //! the checkpoints, without pauses. The same holds if all memory exceeds its limit by a
-//! quarter, for instance because an open snapshot needs old versions.
+//! quarter, for instance because an open snapshot needs old versions. Four steps beyond that,
+//! entries of peers are dropped until the rows of the last checkpoint can be evicted.
 //!
 //! Left out: each range may keep a 16th of `checkpoint_bytes` in changes, and as much in entries.
 
@@ -31,6 +32,10 @@ const GRANTED_PART: u64 = 24;
 const STEP_PART: u64 = 16;
 const MAX_STEPS: u64 = 6;
 const MIN_MEMORY_BYTES: u64 = 64 << 20;
+
+/// So many steps beyond the limit of all memory, entries of peers are dropped. A leader with as
+/// much memory has slowed its commits to a tenth by then.
+const DROPPING_STEPS: u64 = 4;
 
 impl Throttle {
     /// Returns how many bytes commits may write until the next tick.
@@ -64,11 +69,28 @@ impl Throttle {
     /// waits for needs no further entry. The rows of ranges that this shard leads count too: all
     /// ranges share the memory and the file.
     pub(crate) fn lags_behind_leaders(&self, replicas: &Replicas, disk: &Disk) -> bool {
-        let is_writing = || {
-            let replica = replicas.checkpoint_writer();
-            replica.is_some_and(|it| it.is_taking_checkpoint()) || disk.is_growing()
-        };
-        replicas.memory().unflushed_bytes / 2 > self.memory.pinned_bytes() && is_writing()
+        let has_backlog = replicas.memory().unflushed_bytes / 2 > self.memory.pinned_bytes();
+        has_backlog && is_writing(replicas, disk) || self.awaits_eviction
+    }
+
+    /// Records whether the memory is far beyond its limit while rows will soon be evictable. The
+    /// rows of a checkpoint stay in memory for `recent_us`.
+    pub(crate) fn watch_memory(
+        &mut self,
+        replicas: &Replicas,
+        disk: &Disk,
+        recent_us: u64,
+        now: Now,
+    ) {
+        if is_writing(replicas, disk) {
+            self.evictable_us = now.monotonic_us.saturating_add(recent_us);
+        }
+        let exceeded_bytes = self.memory.for_write_stall().exceeded_bytes();
+        let most_bytes = exceeded_bytes.saturating_add(DROPPING_STEPS * self.step_bytes());
+        // The log bounds the rows that a full file leaves in it. Only further entries free them.
+        self.awaits_eviction = now.monotonic_us < self.evictable_us
+            && releasable_bytes(replicas, disk) > most_bytes
+            && !replicas.values().any(|replica| replica.engine().has_kept_changes());
     }
 
     /// Records whether entries are dropped while the SSTable file makes no progress. The log
@@ -97,7 +119,7 @@ impl Throttle {
         let (limits, used) = (self.memory.for_write_stall(), replicas.memory());
         let by_backlog =
             self.allowance_bytes(used.unflushed_bytes, limits.flush_bytes(), limits.pinned_bytes());
-        let used_bytes = replicas.memory_bytes(disk).saturating_sub(used.fixed_bytes);
+        let used_bytes = releasable_bytes(replicas, disk);
         let by_memory =
             self.allowance_bytes(used_bytes, limits.limit_bytes(), limits.exceeded_bytes());
         [by_backlog, by_memory].into_iter().flatten().min()
@@ -105,13 +127,26 @@ impl Throttle {
 
     /// Returns the allowance for some memory, or `None` unless it exceeds `slow_bytes`.
     fn allowance_bytes(&self, used_bytes: u64, slow_bytes: u64, limit_bytes: u64) -> Option<u64> {
-        let step_bytes = self.memory.limit_bytes().max(MIN_MEMORY_BYTES) / STEP_PART;
         let excess_bytes = used_bytes.saturating_sub(limit_bytes);
         let at_limit_bytes = self.reserve.checkpoint_turn_bytes() / 2;
-        let least_bytes = slowed_bytes(at_limit_bytes, excess_bytes, step_bytes);
+        let least_bytes = slowed_bytes(at_limit_bytes, excess_bytes, self.step_bytes());
         let granted_bytes = limit_bytes.saturating_sub(used_bytes) / GRANTED_PART;
         (used_bytes > slow_bytes).then_some(granted_bytes.max(least_bytes))
     }
+
+    fn step_bytes(&self) -> u64 {
+        self.memory.limit_bytes().max(MIN_MEMORY_BYTES) / STEP_PART
+    }
+}
+
+/// Returns true if a checkpoint is in progress, or waits for the file to grow.
+fn is_writing(replicas: &Replicas, disk: &Disk) -> bool {
+    replicas.checkpoint_writer().is_some_and(|it| it.is_taking_checkpoint()) || disk.is_growing()
+}
+
+/// Returns the memory that checkpoints and eviction can free.
+fn releasable_bytes(replicas: &Replicas, disk: &Disk) -> u64 {
+    replicas.memory_bytes(disk).saturating_sub(replicas.memory().fixed_bytes)
 }
 
 /// Returns the allowance at `excess_bytes` beyond a limit. From half a step on, it halves with each
