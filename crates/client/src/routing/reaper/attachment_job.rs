@@ -10,14 +10,15 @@
 //! fails if the key is attached again.
 //!
 //! A key that reads as absent may be hidden by an earlier deadline that no migration has removed
-//! yet. A purge deletes it. A sweep migrates it, and reads it again.
+//! yet. A purge deletes it. A sweep migrates it, and reads it again. If the database is not known
+//! to have deadlines, the sweep asks for its version after the read.
 
 use bytes::Bytes;
 use palisade_base::Planted;
 use palisade_clock::Timestamp;
 use palisade_wire::{
-    Commit, Deadline, DeadlineChange, Expected, ExpiryRecord, LeaseId, Outcome, Page, RecordKey,
-    Row,
+    ClusterVersion, Commit, Deadline, DeadlineChange, Expected, ExpiryRecord, LeaseId, Outcome,
+    Page, RecordKey, Row,
 };
 
 use super::{
@@ -27,7 +28,7 @@ use super::{
     },
     fault::ReaperFault,
 };
-use crate::calls::ScanSpan;
+use crate::calls::{Call, ScanSpan};
 
 /// What a job does with the attachments.
 #[derive(Clone, Copy, Debug)]
@@ -49,6 +50,7 @@ enum Step {
     Scan,
     ReadExpiries,
     ReadKeys,
+    ReadVersion,
     Migrate,
     ReadAbsentKeys,
     Commit,
@@ -132,6 +134,13 @@ impl AttachmentJob {
             Step::ReadKeys | Step::ReadAbsentKeys => {
                 self.items[number].key_ts = value_of(answer)?.map(|(key_ts, _)| key_ts);
             }
+            Step::ReadVersion => {
+                let Ok(Outcome::Versions(versions)) = answer else { return Err(Failed) };
+                // No row has a deadline before all directories are raised. A later sweep migrates.
+                if versions.directory >= ClusterVersion::DEADLINES {
+                    self.items.retain(|item| item.absent_key().is_none());
+                }
+            }
             Step::Migrate | Step::Commit | Step::Done => match (answer, self.purpose) {
                 (Ok(Outcome::Committed { .. }), _) => {}
                 // The lease has changed, which the watch reports. Nothing is left to do.
@@ -179,8 +188,11 @@ impl AttachmentJob {
                 (Step::ReadKeys, _) if self.has_deadlines && self.is_sweep() => {
                     (Step::Migrate, self.migration())
                 }
+                (Step::ReadKeys, _) if self.is_sweep() => (Step::ReadVersion, self.inquiry()),
                 (Step::Migrate, _) => (Step::ReadAbsentKeys, self.reads(Item::absent_key)),
-                (Step::ReadKeys | Step::ReadAbsentKeys, _) => (Step::Commit, self.commit()),
+                (Step::ReadKeys | Step::ReadVersion | Step::ReadAbsentKeys, _) => {
+                    (Step::Commit, self.commit())
+                }
                 (Step::Commit | Step::Done, _) => (Step::Done, Vec::new()),
             };
         }
@@ -195,6 +207,11 @@ impl AttachmentJob {
 
     fn is_sweep(&self) -> bool {
         matches!(self.purpose, Purpose::Sweep)
+    }
+
+    fn inquiry(&self) -> Calls {
+        let has_absent_key = self.items.iter().any(|item| item.absent_key().is_some());
+        if has_absent_key { vec![(0, Call::Versions)] } else { Vec::new() }
     }
 
     fn migration(&self) -> Calls {

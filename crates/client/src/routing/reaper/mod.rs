@@ -109,8 +109,6 @@ pub struct Reaper {
     paused_until_us: Option<u64>,
     /// When the database is next asked whether it has deadlines. `None` while it is asked.
     inquiry_us: Option<u64>,
-    /// True once the database has stated its version.
-    knows_version: bool,
     /// Since when the watch has failed.
     blind_since_us: Option<u64>,
 }
@@ -134,7 +132,6 @@ impl Reaper {
             is_watching: false,
             paused_until_us: None,
             inquiry_us: Some(0),
-            knows_version: false,
             blind_since_us: None,
         }
     }
@@ -215,7 +212,6 @@ impl Reaper {
             Some(Caller::Job { job, number }) => return self.continue_job(job, number, result),
             Some(Caller::Scan { kind, scan }) => self.records.scanned(kind, scan, result),
             Some(Caller::Versions) => {
-                self.knows_version |= matches!(result, Ok(Outcome::Versions(_)));
                 match result {
                     Ok(Outcome::Versions(it)) if it.cluster >= ClusterVersion::DEADLINES => {
                         self.records.enable_deadlines();
@@ -278,9 +274,7 @@ impl Reaper {
                 self.add(Job::Keys(job, queue), calls);
             }
         }
-        // Without the version, a sweep would take a key that a deadline hides as deleted.
-        let may_sweep = self.knows_version && self.records.of(Kind::Lease).has_records();
-        let now_ts = self.records.now_ts().filter(|_| may_sweep);
+        let now_ts = self.records.now_ts().filter(|_| self.records.of(Kind::Lease).has_records());
         if let Some(span) = now_ts.and_then(|now_ts| self.records.sweeps.next_batch(now_ts)) {
             let (job, calls) = AttachmentJob::start(Purpose::Sweep, span, has_deadlines, planted);
             self.add(Job::Sweep(job), calls);

@@ -133,35 +133,46 @@ fn key_that_is_attached_again_during_its_migration_is_migrated() {
     }
 }
 
-#[test]
-fn sweep_waits_for_the_version() {
-    let (mut reaper, inquiry) =
-        scanned(&[(RecordKey::Lease(lease()), Bytes::from_static(LEASE_LIVE), NOW_US)]);
-    (0..2_000).for_each(|_| reaper.records.sweeps.count_attachment());
-    assert!(reaper.next_call(0).is_none());
-    reaper.answered(inquiry, versions(ClusterVersion::RECORDED_VERSIONS), 0);
-    let Some((_, Call::Scan { span, .. })) = reaper.next_call(0) else { panic!("no sweep") };
-    assert_eq!(span.begin, RecordKey::ATTACHMENTS);
+fn found(us: u64, value: Bytes) -> Answer {
+    Ok(Outcome::Value { basis: Basis::Latest, version_ts: ts(us), value: Some(value) })
+}
+
+/// Returns a sweep that has read the only attached key as absent, and its next calls.
+fn sweep_of_an_absent_key(has_deadlines: bool) -> (AttachmentJob, Calls) {
+    let span = ScanSpan::over(Prefix(RecordKey::ATTACHMENTS));
+    let (mut job, _) =
+        AttachmentJob::start(Purpose::Sweep, span, has_deadlines, Planted::default());
+    let key = RecordKey::Attachment(lease(), b"user/42").to_bytes();
+    let rows = vec![Row { key, version_ts: ts(2), value: Bytes::new() }];
+    let page = Box::new(Page { rows, ..Page::without_changes(ts(NOW_US)) });
+    job.answered(0, Ok(Outcome::Page { basis: Basis::Latest, page }));
+    job.answered(0, found(2, ExpiryRecord::Lease(lease()).to_bytes()));
+    let calls = job.answered(0, Ok(absent()));
+    (job, calls)
 }
 
 /// The key may be hidden by the time to live that it had before it was attached.
 #[test]
 fn sweep_migrates_an_absent_key_and_keeps_it_if_it_returns() {
-    let (lease, key) = (lease(), b"user/42");
-    let span = ScanSpan::over(Prefix(RecordKey::ATTACHMENTS));
-    let (mut job, _) = AttachmentJob::start(Purpose::Sweep, span, true, Planted::default());
-    let (attachment, value) = (RecordKey::Attachment(lease, key).to_bytes(), Bytes::new());
-    let rows = vec![Row { key: attachment, version_ts: ts(2), value }];
-    let page = Box::new(Page { rows, ..Page::without_changes(ts(NOW_US)) });
-    let found = |us, value| Outcome::Value { basis: Basis::Latest, version_ts: ts(us), value };
-    job.answered(0, Ok(Outcome::Page { basis: Basis::Latest, page }));
-    job.answered(0, Ok(found(2, Some(ExpiryRecord::Lease(lease).to_bytes()))));
-
-    let [(0, Call::Commit { commit, .. })] = &job.answered(0, Ok(absent()))[..] else { panic!() };
+    let (mut job, calls) = sweep_of_an_absent_key(true);
+    let [(0, Call::Commit { commit, .. })] = &calls[..] else { panic!("{calls:?}") };
     let migration = DeadlineChange { as_of_ts: ts(2), deadline: Deadline::NEVER };
-    let expected = Commit::new().change_deadline(key, migration);
+    let expected = Commit::new().change_deadline("user/42", migration);
     assert_eq!((&commit.writes, commit.conditions.len()), (&expected.writes, 1));
     job.answered(0, Ok(Outcome::Committed { commit_ts: ts(NOW_US), waited_us: 0 }));
-    assert!(job.answered(0, Ok(found(1, Some("Ann".into())))).is_empty());
+    assert!(job.answered(0, found(1, "Ann".into())).is_empty());
     assert!(job.is_done() && job.deletes == 0);
+}
+
+/// Bug: a sweep that had not learned of the finalization detached a hidden key from its lease.
+#[test]
+fn sweep_detaches_an_absent_key_only_if_no_deadline_can_have_hidden_it() {
+    let (cluster, program) = (ClusterVersion::RECORDED_VERSIONS, ClusterVersion::DEADLINES);
+    for (directory, deletes) in [(cluster, 1), (program, 0)] {
+        let (mut job, calls) = sweep_of_an_absent_key(false);
+        assert!(matches!(calls[..], [(0, Call::Versions)]), "{calls:?}");
+        let versions = NodeVersions { program, directory, cluster };
+        let commits = job.answered(0, Ok(Outcome::Versions(versions)));
+        assert_eq!((commits.len(), job.deletes), (deletes, deletes));
+    }
 }
