@@ -16,7 +16,7 @@ use std::{
 use palisade_client::{
     Admission, Arithmetic, Change, ChangeFeedError, Client, ClientError, Commit, MAX_COMMIT_PARTS,
     MAX_VALUE_BYTES, Mode, NodeLocation, NodeStatus, PeerAddress, Rejection, ShardId, Snapshot,
-    Timestamp, upgrade::versions_at,
+    Timestamp,
 };
 use palisade_cluster::{ClockConfig, ClockSourceConfig, Cluster, ClusterOptions};
 use palisade_history::{Operation, check};
@@ -332,12 +332,6 @@ fn released_expiries_become_exact_and_can_be_kept_after_the_finalization() {
         }
         let finalized = palisade(&cluster, &["upgrade", "finalize"]).await;
         assert!(finalized.status.success(), "{}", text(&finalized));
-        // The command has waited only for the first shard of each node.
-        for shard in client.status().await.unwrap().into_iter().flat_map(|node| node.shards) {
-            while versions_at(&client, shard.at).await.unwrap().cluster < ClusterVersion::NEWEST {
-                pause(Duration::from_millis(10)).await;
-            }
-        }
         client.commit(keep().persist("persisted")).await.unwrap();
 
         let deadline_ts = put_ts.saturating_add_us(TTL.as_micros() as u64);

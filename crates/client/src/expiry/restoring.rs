@@ -16,8 +16,11 @@ impl InternalClient<'_> {
         self,
         records: &[(Bytes, ExpiryRecord)],
     ) -> Result<(), ClientError> {
+        if records.is_empty() {
+            return Ok(());
+        }
         self.0.learn_version().await?;
-        if records.is_empty() || !self.0.has_deadlines() {
+        if !self.0.has_deadlines() {
             return Ok(());
         }
         let change = DeadlineChange::to(Deadline::NEVER);

@@ -146,9 +146,10 @@ impl KeyJob {
             commit = match *key_ts {
                 _ if self.has_deadlines => {
                     let as_of_ts = if is_unchecked { Timestamp::MAX } else { entry.version_ts };
-                    let deadline = entry.migration.map_or(Deadline::PASSED, |record| {
-                        Deadline::At(record.deadline().ts(entry.version_ts))
-                    });
+                    let deadline = match entry.migration {
+                        Some(_) => Deadline::At(entry.migrated_deadline_ts()),
+                        None => Deadline::PASSED,
+                    };
                     commit.change_deadline(key, DeadlineChange { as_of_ts, deadline })
                 }
                 _ if !ExpiryRecord::is_current(entry.version_ts, *key_ts) => commit,

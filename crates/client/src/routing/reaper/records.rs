@@ -53,6 +53,7 @@ pub(super) struct Records {
     /// True if there was a time to live since the reaper began.
     has_seen_ttl: bool,
     /// The migrations that were scheduled and have not committed. Their rows may have deadlines.
+    /// One that is dropped stays counted, so each later attachment then costs a migration.
     unmigrated: u64,
     pub(super) outages: Outages,
     /// The earliest deadline of the records that fail, and until when it counts.
