@@ -82,7 +82,9 @@ impl Throttle {
         recent_us: u64,
         now: Now,
     ) {
-        if is_writing(replicas, disk) {
+        // A checkpoint without changed rows frees none, and such ones may follow without end.
+        let writer = replicas.checkpoint_writer().filter(|it| it.is_taking_checkpoint());
+        if writer.is_some_and(|it| it.counted_memory.unflushed_bytes > 0) {
             self.evictable_us = now.monotonic_us.saturating_add(recent_us);
         }
         let exceeded_bytes = self.memory.for_write_stall().exceeded_bytes();
@@ -96,7 +98,9 @@ impl Throttle {
     /// Records whether entries are dropped while the SSTable file makes no progress. The log
     /// gets no writes then, so its syncs can't show that the disk hangs.
     pub(crate) fn watch_sstable_file(&mut self, replicas: &Replicas, disk: &Disk, now: Now) {
-        let progress = disk.awaited_progress().filter(|_| self.lags_behind_leaders(replicas, disk));
+        // Without a checkpoint, nothing syncs the writes of a merge.
+        let waits = self.lags_behind_leaders(replicas, disk) && is_writing(replicas, disk);
+        let progress = disk.awaited_progress().filter(|_| waits);
         let stall = &mut self.stalled_file;
         if progress != stall.map(|(progress, _)| progress) {
             *stall = progress.map(|progress| (progress, now.monotonic_us));
