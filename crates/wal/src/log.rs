@@ -503,6 +503,12 @@ impl Log {
         FileSize { bytes, is_shrinking: kept_files.is_some() || removals > 0 }
     }
 
+    /// Returns true from the order to prepare or remove a file until [`Log::prepare`] has taken in
+    /// the result.
+    pub fn is_busy(&self) -> bool {
+        self.preparing.is_some() || self.shrinking.removals > 0
+    }
+
     fn files(&self) -> u64 {
         self.paths.len() as u64
     }

@@ -188,7 +188,8 @@ impl Node {
         self.runtime.maintain(now_us).transpose()?;
         self.sync = self.runtime.sync_plan();
         // The speed of the disk must not decide what the next turn sees.
-        while self.runtime.tables().is_busy() {
+        while self.runtime.tables().is_busy() || self.runtime.log().is_busy() {
+            self.runtime.log_mut().prepare()?;
             self.runtime.tables_mut().progress()?;
             thread::sleep(Duration::from_millis(1));
         }
