@@ -25,6 +25,10 @@ const MAX_OPERATIONS: usize = 1 << 20;
 /// Virtual time in which the leaders spread over the nodes.
 const SETTLING: Duration = Duration::from_secs(30);
 
+/// Virtual time in which the memtables collect the garbage of the loading. It would otherwise fall
+/// into some runs of reads, and not into others.
+const COLLECTING: Duration = Duration::from_secs(3);
+
 /// A workload with a batch size, written as `put/64`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Case {
@@ -61,6 +65,9 @@ impl Case {
             let db = Client::connect_local(&addresses, Default::default()).await?;
             tokio::time::sleep(SETTLING).await;
             let load = Load::prepare(self.workload, self.batch, db.clone()).await?;
+            if !self.workload.writes() {
+                tokio::time::sleep(COLLECTING).await;
+            }
             self.count_on(&db, &load).await
         })
     }
