@@ -223,8 +223,7 @@ fn node_takes_more_than_its_small_log() {
     check_nodes(ONE_NODE, Writes::OneRange, 100_000, 120);
 }
 
-/// Bug: a follower counted only its changed rows, and not those that a checkpoint had written and
-/// could not evict yet.
+/// Rows count until they are evicted, which is a second after their checkpoint.
 #[test]
 fn follower_with_less_memory_than_its_leader_stays_near_its_limit() {
     let three = ClusterOptions { nodes: 3, shards: 1, ranges_per_mode: 1, ..options() };

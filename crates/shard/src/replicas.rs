@@ -173,6 +173,11 @@ impl Replicas {
         self.tally.installing > 0
     }
 
+    /// Returns true if the last checkpoint of any replica has left its changed rows in the log.
+    pub(crate) fn have_kept_changes(&self) -> bool {
+        self.values().any(|replica| replica.engine().has_kept_changes())
+    }
+
     pub(crate) fn demand(&self) -> Demand {
         self.tally.demand
     }
@@ -366,6 +371,11 @@ impl Replicas {
     /// Returns the replica that wrote the last checkpoint part.
     pub(crate) fn checkpoint_writer(&self) -> Option<&Replica> {
         self.get(self.last_checkpoint)
+    }
+
+    /// Returns that replica while its checkpoint is in progress.
+    pub(crate) fn taking_checkpoint(&self) -> Option<&Replica> {
+        self.checkpoint_writer().filter(|replica| replica.is_taking_checkpoint())
     }
 
     /// Returns how much log a rewrite of all states takes.

@@ -131,8 +131,7 @@ impl Throttle {
         disk: &mut Disk,
     ) {
         self.log = log;
-        let last = replicas.checkpoint_writer();
-        let is_taking_checkpoint = last.is_some_and(|replica| replica.is_taking_checkpoint());
+        let is_taking_checkpoint = replicas.taking_checkpoint().is_some();
         if is_taking_checkpoint {
             self.log.room = log.room.during_checkpoint();
         }
@@ -151,7 +150,7 @@ impl Throttle {
         let room = self.log.room;
         // A log of few segments would run out of room before such a state has reached its limit.
         if !room.can_keep(replicas.state_size())
-            && replicas.values().any(|replica| replica.engine().has_kept_changes())
+            && replicas.have_kept_changes()
             && !room.can_keep(lasting_state(replicas, disk))
         {
             return Growth::Refused;

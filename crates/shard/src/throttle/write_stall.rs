@@ -1,7 +1,7 @@
 //! Stalls writes to limit the memory that eviction can't free: changed rows, and entries.
 //!
-//! Changed rows may take an eighth of the memory for rows. The *backlog* is their memory, without
-//! the part that the checkpoint in progress has written:
+//! Changed rows may take an eighth of the memory for rows. The *backlog* is their memory and that
+//! of their history, without the part that the checkpoint in progress has written:
 //!
 //! | backlog | what happens |
 //! | --- | --- |
@@ -83,16 +83,15 @@ impl Throttle {
         now: Now,
     ) {
         // A checkpoint without changed rows frees none, and such ones may follow without end.
-        let writer = replicas.checkpoint_writer().filter(|it| it.is_taking_checkpoint());
-        if writer.is_some_and(|it| it.counted_memory.unflushed_bytes > 0) {
+        if replicas.taking_checkpoint().is_some_and(|it| it.counted_memory.unflushed_bytes > 0) {
             self.evictable_us = now.monotonic_us.saturating_add(recent_us);
         }
         let exceeded_bytes = self.memory.for_write_stall().exceeded_bytes();
         let most_bytes = exceeded_bytes.saturating_add(DROPPING_STEPS * self.step_bytes());
         // The log bounds the rows that a full file leaves in it. Only further entries free them.
         self.awaits_eviction = now.monotonic_us < self.evictable_us
-            && releasable_bytes(replicas, disk) > most_bytes
-            && !replicas.values().any(|replica| replica.engine().has_kept_changes());
+            && variable_memory_bytes(replicas, disk) > most_bytes
+            && !replicas.have_kept_changes();
     }
 
     /// Records whether entries are dropped while the SSTable file makes no progress. The log
@@ -123,7 +122,7 @@ impl Throttle {
         let (limits, used) = (self.memory.for_write_stall(), replicas.memory());
         let by_backlog =
             self.allowance_bytes(used.unflushed_bytes, limits.flush_bytes(), limits.pinned_bytes());
-        let used_bytes = releasable_bytes(replicas, disk);
+        let used_bytes = variable_memory_bytes(replicas, disk);
         let by_memory =
             self.allowance_bytes(used_bytes, limits.limit_bytes(), limits.exceeded_bytes());
         [by_backlog, by_memory].into_iter().flatten().min()
@@ -145,11 +144,11 @@ impl Throttle {
 
 /// Returns true if a checkpoint is in progress, or waits for the file to grow.
 fn is_writing(replicas: &Replicas, disk: &Disk) -> bool {
-    replicas.checkpoint_writer().is_some_and(|it| it.is_taking_checkpoint()) || disk.is_growing()
+    replicas.taking_checkpoint().is_some() || disk.is_growing()
 }
 
-/// Returns the memory that checkpoints and eviction can free.
-fn releasable_bytes(replicas: &Replicas, disk: &Disk) -> u64 {
+/// Returns the memory in use, without the rows and entries that are too few for a checkpoint.
+fn variable_memory_bytes(replicas: &Replicas, disk: &Disk) -> u64 {
     replicas.memory_bytes(disk).saturating_sub(replicas.memory().fixed_bytes)
 }
 

@@ -2,10 +2,13 @@
 
 use std::ops::Range;
 
-use palisade_shard::TICK_US;
+use palisade_shard::{ShardConfig, TICK_US};
 use palisade_wire::{Commit, RangeId, SessionId};
 
-use crate::support::alone::{Alone, full_size, is_committed, retry};
+use crate::support::{
+    alone::{Alone, full_size, is_committed, retry},
+    memory_tables::MemoryTables,
+};
 
 const MEMORY_BYTES: u64 = 24 << 20;
 
@@ -47,6 +50,38 @@ fn entries_of_many_ranges_stay_within_the_memory() {
 fn commits_that_outrun_checkpoints_are_slowed() {
     let most_bytes = most_memory_bytes(1, u32::MAX, (1_000, 100));
     assert!(most_bytes < MEMORY_BYTES * 13 / 10, "{most_bytes}");
+}
+
+/// These commits change almost no rows, but the history keeps each of them until a flush. The same
+/// backlog makes a follower drop the entries of its leader.
+#[test]
+fn commits_that_outrun_the_flushes_of_the_history_are_slowed() {
+    const MEMORY_BYTES: u64 = 64 << 20;
+    let overwrite = |_| Commit::new().put("hot", vec![1; 30_000]);
+    let delete_empty_spans = |number: u32| {
+        let bound =
+            |span: u8, end: u8| [&number.to_be_bytes()[..], &[span], &[end; 2_000]].concat();
+        (0..8).fold(Commit::new(), |it, span| it.delete_span(bound(span, 0)..bound(span, 1)))
+    };
+    for commit in [overwrite, delete_empty_spans] {
+        let config =
+            ShardConfig { memory_bytes: MEMORY_BYTES, history_us: 300_000_000, ..full_size(1) };
+        let mut alone = Alone::create(config, Some(MemoryTables::new(10_000)), 1 << 30);
+        alone.tables().stall(true);
+        for number in 0.. {
+            let began_us = alone.now_us;
+            retry(|| alone.commit(commit(number)));
+            assert!(alone.storage().memory_bytes < MEMORY_BYTES, "after {number} commits");
+            if alone.now_us - began_us > 3 * TICK_US {
+                break;
+            }
+        }
+        alone.tables().stall(false);
+        alone.run_for(200 * TICK_US);
+        let began_us = alone.now_us;
+        (0..100).for_each(|number| retry(|| alone.commit(commit(number))));
+        assert!(alone.now_us - began_us <= 300 * TICK_US, "commits stay slow");
+    }
 }
 
 /// Slower commits would not free the rows of ranges that are too small for tables.

@@ -22,7 +22,7 @@ pub struct EngineMemory {
     pub all_bytes: u64,
     /// Changed rows and chunks that the flush in progress has not written yet.
     pub flushing_bytes: u64,
-    /// Changed rows and chunks that another flush would write.
+    /// Changed rows, their history and chunks that another flush would write.
     pub changed_bytes: u64,
     /// Rows and chunks that are too few for a flush.
     pub fixed_bytes: u64,
@@ -51,7 +51,10 @@ impl Engine {
             memory.fixed_bytes = self.memtable.newest_memory_bytes();
         } else if self.changed_bytes() <= few_bytes {
             memory.fixed_bytes = self.memtable.changed_memory_bytes();
-        } else {
+        }
+        // The history grows even if few rows change: by a hot key, or by deletes of empty spans.
+        let has_many_changes = self.rows_bytes().min(self.changed_bytes()) > few_bytes;
+        if has_many_changes || self.history.has_sealed_segments() {
             memory.changed_bytes = self.changes_memory_bytes(logged_bytes);
         }
         match self.staged.dirty_bytes() {

@@ -223,6 +223,11 @@ impl History {
         self.log.bytes() + self.log.bytes() / 8
     }
 
+    /// Returns true if a full segment is in memory, where it stays until a flush ends.
+    pub(crate) fn has_sealed_segments(&self) -> bool {
+        !self.log.sealed().is_empty()
+    }
+
     /// Returns the lowest timestamp that can be read, or `None` if there is no base yet.
     pub(crate) fn first_ts(&self) -> Option<Timestamp> {
         self.bases.front().map(|base| base.at_ts)

@@ -164,7 +164,7 @@ fn sweep_migrates_an_absent_key_and_keeps_it_if_it_returns() {
     assert!(job.is_done() && job.deletes == 0);
 }
 
-/// Bug: a sweep that had not learned of the finalization detached a hidden key from its lease.
+/// A sweep may not have learned of the finalization yet.
 #[test]
 fn sweep_detaches_an_absent_key_only_if_no_deadline_can_have_hidden_it() {
     let (cluster, program) = (ClusterVersion::RECORDED_VERSIONS, ClusterVersion::DEADLINES);

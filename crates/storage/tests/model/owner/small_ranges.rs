@@ -5,8 +5,8 @@ use palisade_storage::{EngineConfig, TableFormat};
 use super::{Owner, Transaction, all_keys, key};
 use crate::drive::{Drive, SLOTS};
 
-/// Bug: the deleted rows counted as changes that the record keeps. With little log, the next flush
-/// then waited for a file that was not full, and writes were refused.
+/// Deleted rows are no changes that the record keeps. With little log, the next flush would wait
+/// for a file that is not full.
 #[test]
 fn flush_after_many_deletes_keeps_no_changes() {
     let format = TableFormat { inline_bytes: 200, ..TableFormat::default() };
