@@ -3,6 +3,7 @@
 use std::{collections::BTreeSet, fmt};
 
 use palisade_control::{RangeDescriptor, RangeMap};
+use palisade_wire::NodeId;
 
 /// The directed links between nodes that work.
 #[derive(Clone, Debug)]
@@ -45,6 +46,14 @@ impl Links {
 
     pub(super) fn cuts(&self) -> impl Iterator<Item = (u16, u16)> {
         pairs(self.nodes).filter(|pair| !self.working.contains(pair))
+    }
+
+    /// Returns the links between the nodes of a cluster. No other node passes on its messages.
+    pub(super) fn within(&self, map: &RangeMap) -> Self {
+        let is_member = |node| map.node(NodeId(node)).is_some_and(|known| !known.is_removed);
+        Self::of(self.nodes, |from, to| {
+            is_member(from) && is_member(to) && self.working.contains(&(from, to))
+        })
     }
 
     /// Returns the ranges that must serve. Such a range has a majority whose members all reach each

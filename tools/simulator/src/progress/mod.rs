@@ -99,7 +99,8 @@ impl World {
                 .map(|use_| Bytes::from([&range.start, &b"\0progress"[..], &[use_]].concat()));
             keys.iter().all(|key| range.holds(key) && !is_among_cells(key)).then_some(keys)
         };
-        let serving = links.serving_ranges(self.latest_ranges()).into_iter();
+        let map = self.latest_ranges();
+        let serving = links.within(map).serving_ranges(map).into_iter();
         let keys: Vec<_> = serving.filter_map(keys_of).take(MAX_RANGES).collect();
         let put = |commit: Commit, key: &Bytes| commit.put(key.clone(), vec![0; 8]);
         let single = keys.iter().map(|keys| put(Commit::new(), &keys[0]));

@@ -79,3 +79,15 @@ fn ranges_with_a_majority_serve_within_ten_seconds_of_a_cold_start() {
     });
     assert_eq!(calls.filter(|calls| *calls > 0).count(), 16);
 }
+
+#[test]
+fn node_that_was_never_added_is_no_detour() {
+    let quiet = Parameters::quiet(7, 4, 1, 3, Some(Mode::Raft));
+    let mut world = World::new(Parameters { joins: true, callers: 0, ..quiet }, Trace::Off);
+    world.run_for(4 * SECOND_US);
+    assert_eq!(world.latest_ranges().nodes().len(), 3);
+    // Node 0 is cut off. Over node 3, it would be three links from node 2, and no call would count.
+    let links =
+        Links::new(4, |from, to| [(0, 3), (1, 3), (1, 2)].contains(&(from.min(to), from.max(to))));
+    assert_eq!(serve(world, &links, 3 * SECOND_US), 11);
+}
