@@ -49,7 +49,10 @@ impl Replica {
             0 => Timestamp::MAX,
             history_us => now_ts.saturating_sub_us(history_us),
         };
-        let command = ChangeFeedCommand { now_ts, retained_ts, request };
+        let mut command = ChangeFeedCommand { now_ts, retained_ts, request };
+        if let Some(data) = self.applied.state.data() {
+            data.change_feeds.limit_position(&mut command, self.engine());
+        }
         self.propose(origin, Command::ChangeFeed(Box::new(command)).to_payload(), turn)
     }
 

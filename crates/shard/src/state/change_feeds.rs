@@ -90,6 +90,17 @@ impl ChangeFeeds {
         engine.hold_versions(self.held_ts(Timestamp::ZERO));
     }
 
+    /// Raises the position of a new feed to the first one that every replica can hold. Call it
+    /// before the command is ordered: later feeds take the position of a record as proof that the
+    /// range has the history from there on, also if its client never ends the creation.
+    pub(crate) fn limit_position(&self, command: &mut ChangeFeedCommand, engine: &Engine) {
+        let ChangeFeedCommand { now_ts, retained_ts, request } = command;
+        if let ChangeFeedRequest::Change(Step::Create | Step::Hold, record) = request {
+            let first_ts = self.first_position(record, (*now_ts, *retained_ts), engine);
+            record.position_ts = record.position_ts.max(first_ts.min(*now_ts));
+        }
+    }
+
     /// Applies a command, and returns the reply.
     pub(super) fn apply(
         &mut self,

@@ -229,8 +229,12 @@ fn one_cut_frees_its_slots_before_the_next_one_begins() {
 
 /// Creates a change feed, and returns its position.
 fn hold(alone: &mut Alone, created_ts: Timestamp) -> Timestamp {
+    hold_for(alone, "feed", created_ts)
+}
+
+fn hold_for(alone: &mut Alone, name: &str, created_ts: Timestamp) -> Timestamp {
     let feed = ChangeFeedRecord {
-        name: "feed".to_owned(),
+        name: name.to_owned(),
         span: Span::key(b"key"),
         created_ts,
         max_age_us: DAY_US,
@@ -240,6 +244,17 @@ fn hold(alone: &mut Alone, created_ts: Timestamp) -> Timestamp {
     let request = Box::new(ChangeFeedRequest::Change(ChangeFeedStep::Create, feed));
     let outcome = alone.request(Operation::ChangeFeed { range: RangeId(1), request });
     outcome.visible_ts().unwrap_or_else(|| panic!("{outcome:?}"))
+}
+
+/// The first feed asks for versions that only the memory of this replica has. Its record stays,
+/// as after a crash of its client.
+#[test]
+fn refused_start_of_a_feed_is_not_granted_to_the_next_one() {
+    let mut alone = Alone::with_tables(MemoryTables::new(10_000), u64::MAX);
+    let rounds = overwrite(&mut alone, 2);
+    assert_eq!(hold_for(&mut alone, "refused", rounds[0]), rounds[1]);
+    overwrite(&mut alone, 1);
+    assert_eq!(hold_for(&mut alone, "next", rounds[0]), rounds[1]);
 }
 
 #[test]
