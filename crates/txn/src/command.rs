@@ -27,6 +27,11 @@ const CONDITIONS_OFFSET: usize = 40;
 /// writes, and the length of the key.
 const KEY_OFFSET: usize = CONDITIONS_OFFSET + 2 + 2 + 4;
 
+/// The tags of a write's fields in a fingerprint.
+pub(crate) const KEY_FIELD: u8 = 4;
+pub(crate) const DELETE_FIELD: u8 = 5;
+pub(crate) const VALUE_FIELD: u8 = 6;
+
 /// Returns true if a payload is that of a commit in one range. Others begin with a timestamp that
 /// no commit has.
 pub(crate) fn is_commit(payload: &[u8]) -> bool {
@@ -107,15 +112,15 @@ impl CommitCommand {
             }
         }
         for Write { key, value } in &commit.writes {
-            hash(4, key);
+            hash(KEY_FIELD, key);
             match value {
-                NewValue::Deleted => hash(5, &[]),
-                NewValue::Bytes(value) => hash(6, value),
+                NewValue::Deleted => hash(DELETE_FIELD, &[]),
+                NewValue::Bytes(value) => hash(VALUE_FIELD, value),
                 NewValue::Computed(Arithmetic::Add(number)) => hash(7, &number.to_le_bytes()),
                 NewValue::Computed(Arithmetic::Min(number)) => hash(8, &number.to_le_bytes()),
                 NewValue::Computed(Arithmetic::Max(number)) => hash(9, &number.to_le_bytes()),
                 NewValue::Expiring(expiring) => {
-                    hash(6, &expiring.0);
+                    hash(VALUE_FIELD, &expiring.0);
                     hash(15, expiring.1.to_numbers().map(u64::to_le_bytes).as_flattened());
                 }
                 NewValue::Unchanged(DeadlineChange { as_of_ts, deadline }) => {

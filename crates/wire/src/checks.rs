@@ -9,6 +9,7 @@ use crate::{
 /// # Errors
 ///
 /// [`Rejection::KeySize`] if the key is empty or longer than [`MAX_KEY_BYTES`]. Not retryable.
+#[inline]
 pub fn check_key(key: &[u8]) -> Result<(), Rejection> {
     if key.is_empty() || key.len() > MAX_KEY_BYTES {
         return Err(Rejection::KeySize { bytes: u32::try_from(key.len()).unwrap_or(u32::MAX) });

@@ -474,13 +474,13 @@ const HAS_DELETED_SPANS: u16 = 1 << 15;
 /// The bits for [`Commit::staged_chunks`], and for the flags of a commit.
 const IS_STAGED: u16 = 1 << 14;
 const WANTS_RESULTS: u16 = 1 << 13;
-const MAKES_ROOM: u16 = 1 << 12;
-const KNOWS_DEADLINES: u16 = 1 << 11;
+pub(crate) const MAKES_ROOM: u16 = 1 << 12;
+pub(crate) const KNOWS_DEADLINES: u16 = 1 << 11;
 
 const _: () = assert!(MAX_COMMIT_PARTS < KNOWS_DEADLINES as usize);
 
-const ABSENT: u8 = 0;
-const VALUE: u8 = 1;
+pub(crate) const ABSENT: u8 = 0;
+pub(crate) const VALUE: u8 = 1;
 const VERSION: u8 = 2;
 const ADD: u8 = 3;
 const MIN: u8 = 4;

@@ -9,6 +9,7 @@
 //! messages; this crate only frames them.
 
 mod arithmetic;
+mod blind_writes;
 mod bytes_like;
 mod change_feed;
 mod checks;
@@ -48,6 +49,7 @@ mod storage_status;
 mod system_keys;
 
 pub use arithmetic::Arithmetic;
+pub use blind_writes::BlindWrites;
 pub use bytes_like::BytesLike;
 pub use change_feed::{
     ChangeFeedPhase, ChangeFeedRecord, ChangeFeedRefusal, ChangeFeedReply, ChangeFeedRequest,

@@ -45,7 +45,7 @@ use palisade_control::{MapUpdate, Plan, RangeDescriptor, ReplicaSurvey};
 use palisade_replication::{Effects, Entry, InvalidMessage, Outgoing};
 use palisade_storage::{Discarded, Disk, Engine};
 use palisade_txn::Prepared;
-use palisade_wire::{Outcome, PeerAddress, RangeId, Rejection, ShardId};
+use palisade_wire::{Outcome, PeerAddress, RangeId, Rejection, ShardId, WireError};
 
 use crate::{
     FeedMessage,
@@ -480,7 +480,9 @@ impl Replica {
         // Do this before applying entries of a later leader, which ignored the locks held here.
         self.check_leadership(turn);
         turn.effects.installs.append(&mut self.map_updates);
-        self.backlog.extend(committed.drain(..));
+        if !committed.is_empty() {
+            self.backlog.extend(committed.drain(..));
+        }
         let used = turn.work.used();
         self.apply_committed(oldest_ts, turn);
         turn.metrics.applied_work += turn.work.used() - used;
@@ -591,52 +593,65 @@ impl Replica {
     }
 
     fn apply(&mut self, entry: Entry, oldest_ts: Timestamp, turn: &mut Turn<'_>) {
-        let at = (entry.index, entry.term);
-        let oldest_ts = self.oldest_ts(oldest_ts);
+        let (range, oldest_ts) = (self.descriptor.range, self.oldest_ts(oldest_ts));
+        let mut outcome =
+            self.applied.apply_blind(&entry, oldest_ts, self.config.planted, turn.work);
+        if outcome.is_none() {
+            match self.apply_any(&entry, oldest_ts, turn) {
+                Ok(answer) => outcome = answer,
+                Err(cause) => {
+                    let unreadable = UnreadableEntry { range, index: entry.index, cause };
+                    let Parts { mut member, repair, backlog, .. } = self.parts();
+                    repair.stop_before(unreadable, &mut member, turn);
+                    return backlog.put_back(entry);
+                }
+            }
+        }
+        self.backlog.applied(&entry);
+        turn.metrics.applied += 1;
+        let Parts { mut member, comparison, plan_role, .. } = self.parts();
+        plan_role.applied(&mut member);
+        comparison.compare_if_due(turn.version, &member);
+        self.proposals.applied(range, (entry.index, entry.term), outcome, turn);
+    }
+
+    /// Applies an entry of any kind, and carries out what follows from it. Returns the outcome for
+    /// its proposer, or why the entry can't be read.
+    #[inline(never)]
+    fn apply_any(
+        &mut self,
+        entry: &Entry,
+        oldest_ts: Timestamp,
+        turn: &mut Turn<'_>,
+    ) -> Result<Option<Outcome>, WireError> {
         let range = self.descriptor.range;
-        let applied = self.applied.apply(range, &entry, oldest_ts, self.config.planted, turn.work);
+        let applied = self.applied.apply(range, entry, oldest_ts, self.config.planted, turn.work);
         let effect = match applied {
             Ok(effect) => effect,
             Err(NotApplied::Contradiction(reason)) => {
                 turn.invalid(range, InvalidMessage { from: None, reason });
                 Effect::of_skipped(&entry.payload)
             }
-            Err(NotApplied::Unreadable(cause)) => {
-                let unreadable = UnreadableEntry { range, index: entry.index, cause };
-                let Parts { mut member, repair, backlog, .. } = self.parts();
-                repair.stop_before(unreadable, &mut member, turn);
-                return backlog.put_back(entry);
-            }
+            Err(NotApplied::Unreadable(cause)) => return Err(cause),
         };
-        self.backlog.applied(&entry);
-        let (mut outcome, mut settling) = (None, None);
-        if let Some(effect) = effect {
-            if let Some((update, decision)) = effect.changed {
-                turn.effects.installs.push(update);
-                turn.effects.decisions.push(decision);
-            }
-            (outcome, settling) = (Some(effect.outcome), effect.settling);
+        let Some(Effect { outcome, changed, settling, .. }) = effect else { return Ok(None) };
+        if let Some((update, decision)) = changed.map(|changed| *changed) {
+            turn.effects.installs.push(update);
+            turn.effects.decisions.push(decision);
         }
-        if let Some(settling) = settling {
-            let answer = self.leading().and_then(|mut leading| leading.settle(&settling, turn));
-            if let Settling::Decided { txn, .. } | Settling::Resolved { txn, .. } = settling {
-                let (reads, mut cx) = self.reading();
-                reads.answer_reads_behind(txn, &mut cx, turn);
-            }
-            if let Settling::Installed { txn, step, written_bytes, .. } = settling {
-                self.checkpoints.add_late_rows(self.late_rows_bytes(txn, step));
-                turn.metrics.installed_bytes += u64::from(written_bytes);
-            }
-            // An earlier try may have committed, and the range may have forgotten that.
-            if outcome != Some(Outcome::Rejected(Rejection::Expired)) {
-                outcome = answer.or(outcome);
-            }
+        let Some(settling) = settling else { return Ok(Some(outcome)) };
+        let answer = self.leading().and_then(|mut leading| leading.settle(&settling, turn));
+        if let Settling::Decided { txn, .. } | Settling::Resolved { txn, .. } = settling {
+            let (reads, mut cx) = self.reading();
+            reads.answer_reads_behind(txn, &mut cx, turn);
         }
-        turn.metrics.applied += 1;
-        let Parts { mut member, comparison, plan_role, .. } = self.parts();
-        plan_role.applied(&mut member);
-        comparison.compare_if_due(turn.version, &member);
-        self.proposals.applied(range, at, outcome.as_ref(), turn);
+        if let Settling::Installed { txn, step, written_bytes, .. } = settling {
+            self.checkpoints.add_late_rows(self.late_rows_bytes(txn, step));
+            turn.metrics.installed_bytes += u64::from(written_bytes);
+        }
+        // An earlier try may have committed, and the range may have forgotten that.
+        let has_expired = outcome == Outcome::Rejected(Rejection::Expired);
+        Ok(answer.filter(|_| !has_expired).or(Some(outcome)))
     }
 
     /// Returns the lowest timestamp whose versions stay in memory. `oldest_ts` is the shard's.

@@ -56,13 +56,13 @@ impl Proposals {
         &mut self,
         range: RangeId,
         (index, term): (u64, u64),
-        outcome: Option<&Outcome>,
+        mut outcome: Option<Outcome>,
         turn: &mut Turn<'_>,
     ) {
         let now_us = turn.now.monotonic_us;
         while let Some(proposal) = self.pending.pop_front_if(|proposal| proposal.index <= index) {
             let is_own = proposal.index == index && proposal.term == term;
-            let outcome = outcome.filter(|_| is_own).cloned();
+            let outcome = outcome.take_if(|_| is_own);
             let Proposal { origin, since_us, .. } = proposal;
             turn.metrics.replicate.record(now_us.saturating_sub(since_us));
             turn.metrics.done(SlowRequest::Commit {

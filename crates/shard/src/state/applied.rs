@@ -11,7 +11,7 @@ use palisade_storage::{
     Disk, Engine, EngineConfig, LoadedRows, MAX_PREFETCHED_KEYS, Miss, StoredData, Ticket, Wanted,
 };
 use palisade_txn::{Attempt, Command, CommitCommand, Settled, Verdict};
-use palisade_wire::{Page, RangeId, ScanRequest, Span, TxnId};
+use palisade_wire::{Outcome, Page, RangeId, ScanRequest, Span, TxnId};
 
 use super::{
     control::ControlState,
@@ -186,7 +186,7 @@ impl Applied {
         planted: Planted<TestFault>,
         work: &mut Work,
     ) -> Result<Option<Effect>, NotApplied> {
-        let Entry { index, term, kind, ref payload } = *entry;
+        let Entry { index, kind, ref payload, .. } = *entry;
         assert_eq!(index, self.index + 1, "{range}: applies out of order");
         let applied = match (kind, &mut self.state) {
             (EntryKind::Command, _) if payload.is_empty() => Ok(None),
@@ -219,10 +219,36 @@ impl Applied {
             (EntryKind::Seal, RangeState::Control(_)) => Ok(None),
         };
         if !matches!(applied, Err(NotApplied::Unreadable(_))) {
-            self.engine.end_writes();
-            (self.index, self.digest) = (index, digest(self.digest, index, term, payload));
+            self.end_entry(entry);
         }
         applied
+    }
+
+    /// Applies the next entry like [`Applied::apply`] if it only puts and deletes keys, and returns
+    /// its outcome. Returns `None` if the entry is left to `apply`.
+    #[inline]
+    pub(crate) fn apply_blind(
+        &mut self,
+        entry: &Entry,
+        oldest_ts: Timestamp,
+        planted: Planted<TestFault>,
+        work: &mut Work,
+    ) -> Option<Outcome> {
+        let RangeState::Data(data) = &mut self.state else { return None };
+        let is_next_command = entry.index == self.index + 1 && entry.kind == EntryKind::Command;
+        if !is_next_command || self.doubts.lacks_rows || !self.doubts.is_empty() {
+            return None;
+        }
+        let outcome =
+            data.apply_blind(&mut self.engine, &entry.payload, oldest_ts, planted, work)?;
+        self.end_entry(entry);
+        Some(outcome)
+    }
+
+    #[inline]
+    fn end_entry(&mut self, Entry { index, term, payload, .. }: &Entry) {
+        self.engine.end_writes();
+        (self.index, self.digest) = (*index, digest(self.digest, *index, *term, payload));
     }
 
     /// See [`DataState::missing`].

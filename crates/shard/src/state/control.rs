@@ -92,7 +92,7 @@ impl ControlState {
 
     fn decide(&mut self, decision: Decision) -> Effect {
         match self.map.apply(&decision.change) {
-            Ok(update) => Effect { changed: Some((update, decision)), ..Effect::done() },
+            Ok(update) => Effect { changed: Some(Box::new((update, decision))), ..Effect::done() },
             Err(_) => refused(),
         }
     }

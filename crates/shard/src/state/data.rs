@@ -4,7 +4,7 @@ use bytes::Bytes;
 use palisade_base::{Planted, Work};
 use palisade_clock::Timestamp;
 use palisade_storage::{Engine, Wanted};
-use palisade_txn::{Attempt, Command, CommitCommand, OutcomeTable, Settled, Verdict};
+use palisade_txn::{Attempt, BlindCommit, Command, CommitCommand, OutcomeTable, Settled, Verdict};
 use palisade_wire::{Commit, Evaluation, Outcome, Rejection, RestoreMark, Write};
 
 use super::{
@@ -13,7 +13,7 @@ use super::{
     distributed::{Distributed, Parts},
     effect::{Effect, NotApplied},
     large_values,
-    writes::{WRITE_KEYS, evaluate, keep, write, write_inherited},
+    writes::{WRITE_KEYS, evaluate, keep, write, write_blind, write_inherited},
 };
 use crate::fault::TestFault;
 
@@ -127,12 +127,35 @@ impl DataState {
         if planted.is(TestFault::IgnoreConditions) {
             command.request.commit.conditions.clear();
         }
-        if planted.is(TestFault::RunExpired) {
-            command.request.expires_ts = command.request.expires_ts.max(command.proposed_ts);
-        }
         keep(&mut command.request.commit, payload_bytes, work);
-        let outcome = apply_commit(engine, outcomes, command, oldest_ts);
+        let outcome = apply_commit(engine, outcomes, command, oldest_ts, planted);
         Ok(Effect { outcome, ..Effect::done() })
+    }
+
+    /// Applies a blind commit like [`DataState::apply`], in place. Returns `None` and changes
+    /// nothing for any other payload, or if a prepared transaction may have locked a key.
+    #[inline]
+    pub(super) fn apply_blind(
+        &mut self,
+        engine: &mut Engine,
+        payload: &Bytes,
+        oldest_ts: Timestamp,
+        planted: Planted<TestFault>,
+        work: &mut Work,
+    ) -> Option<Outcome> {
+        if !self.distributed.prepared.is_empty() {
+            return None;
+        }
+        let BlindCommit { proposed_ts, mut attempt, writes } = BlindCommit::from_payload(payload)?;
+        work.keys(WRITE_KEYS * writes.len(), 0);
+        let (commit_ts, verdict) =
+            begin_commit(engine, &mut self.outcomes, proposed_ts, &mut attempt, planted);
+        if verdict != Verdict::New {
+            return settled(verdict);
+        }
+        self.outcomes.record(&attempt, Settled::Committed(commit_ts));
+        write_blind(engine, commit_ts, writes, payload, oldest_ts);
+        Some(Outcome::Committed { commit_ts, waited_us: 0 })
     }
 
     /// Returns the rows or the chunks that must be loaded before an entry is applied.
@@ -231,22 +254,38 @@ pub(crate) fn settled(verdict: Verdict) -> Option<Outcome> {
     }
 }
 
+/// Gives a commit its timestamp, and returns that with what is known of its id.
+#[inline]
+fn begin_commit(
+    engine: &mut Engine,
+    outcomes: &mut OutcomeTable,
+    proposed_ts: Timestamp,
+    attempt: &mut Attempt,
+    planted: Planted<TestFault>,
+) -> (Timestamp, Verdict) {
+    if planted.is(TestFault::RunExpired) {
+        attempt.expires_ts = attempt.expires_ts.max(proposed_ts);
+    }
+    // The proposer may not have applied the range's last commit when it chose its timestamp.
+    let commit_ts = proposed_ts.max(engine.last_ts().next());
+    // Advance even if the commit is refused: outcomes forgotten up to here must stay expired.
+    engine.begin(commit_ts);
+    outcomes.forget_expired(commit_ts);
+    (commit_ts, outcomes.look_up(attempt, commit_ts))
+}
+
 fn apply_commit(
     engine: &mut Engine,
     outcomes: &mut OutcomeTable,
     command: CommitCommand,
     oldest_ts: Timestamp,
+    planted: Planted<TestFault>,
 ) -> Outcome {
     let CommitCommand { proposed_ts, request } = command;
-    // The proposer may not have applied the range's last commit when it chose its timestamp.
-    let as_of_ts = engine.last_ts();
-    let commit_ts = proposed_ts.max(as_of_ts.next());
-    // Advance even if the commit is refused: outcomes forgotten up to here must stay expired.
-    engine.begin(commit_ts);
-    outcomes.forget_expired(commit_ts);
-    let attempt = Attempt::new(&request);
+    let (as_of_ts, mut attempt) = (engine.last_ts(), Attempt::new(&request));
+    let (commit_ts, verdict) = begin_commit(engine, outcomes, proposed_ts, &mut attempt, planted);
     let commit = request.commit;
-    if let Some(outcome) = settled(outcomes.look_up(&attempt, commit_ts)) {
+    if let Some(outcome) = settled(verdict) {
         return outcome;
     }
     let rows = RowsAt::new(commit_ts);

@@ -12,7 +12,7 @@ pub(crate) struct Effect {
     /// The outcome for the proposer.
     pub(crate) outcome: Outcome,
     /// What has changed in the range map, and why.
-    pub(crate) changed: Option<(MapUpdate, Decision)>,
+    pub(crate) changed: Option<Box<(MapUpdate, Decision)>>,
     /// What a distributed transaction needs next.
     pub(crate) settling: Option<Settling>,
     /// Committed writes that can't be applied, because stored data is lost: see `doubts`.

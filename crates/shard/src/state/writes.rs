@@ -1,12 +1,12 @@
 //! Writes commits to the engine.
 
-use std::mem;
-
 use bytes::Bytes;
 use palisade_base::Work;
 use palisade_clock::Timestamp;
 use palisade_storage::{Engine, MAX_PREFETCHED_KEYS, Version};
-use palisade_wire::{Commit, DeadlineChange, Evaluation, NewValue, RowHeader, Span, Write};
+use palisade_wire::{
+    BlindWrites, Commit, DeadlineChange, Evaluation, NewValue, RowHeader, Span, Write,
+};
 
 use super::deadlines::RowsAt;
 
@@ -29,12 +29,46 @@ pub(super) fn write(
     oldest_ts: Timestamp,
 ) {
     write_each(engine, commit_ts, commit, oldest_ts, |engine, Write { key, value }| match value {
-        NewValue::Bytes(value) if !RowHeader::begins(&value) => {
-            engine.write(commit_ts, &key, Some(value));
-        }
-        NewValue::Deleted => engine.write(commit_ts, &key, None),
+        NewValue::Bytes(value) => write_value(engine, commit_ts, &key, Some(value)),
+        NewValue::Deleted => write_value(engine, commit_ts, &key, None),
         other => write_with_header(engine, commit_ts, &key, other),
     });
+}
+
+/// Like [`write`], for writes that lie in the `payload` of their entry.
+#[inline]
+pub(super) fn write_blind(
+    engine: &mut Engine,
+    commit_ts: Timestamp,
+    mut writes: BlindWrites<'_>,
+    payload: &Bytes,
+    oldest_ts: Timestamp,
+) {
+    let collect = collected_versions(writes.len());
+    let keep = |value: &[u8]| match shares_payload(value, payload.len()) {
+        true => payload.slice_ref(value),
+        false => Bytes::copy_from_slice(value),
+    };
+    while writes.len() > 0 {
+        if writes.len() > 1 {
+            engine.prefetch(writes.clone().map(|(key, _)| key));
+        }
+        for (key, value) in writes.by_ref().take(MAX_PREFETCHED_KEYS) {
+            write_value(engine, commit_ts, key, value.map(keep));
+        }
+    }
+    engine.collect(oldest_ts, collect);
+}
+
+/// Writes a value without a deadline, or deletes the key.
+#[inline]
+fn write_value(engine: &mut Engine, commit_ts: Timestamp, key: &[u8], value: Option<Bytes>) {
+    match value {
+        Some(value) if RowHeader::begins(&value) => {
+            write_with_header(engine, commit_ts, key, NewValue::Bytes(value));
+        }
+        value => engine.write(commit_ts, key, value),
+    }
 }
 
 #[inline(never)]
@@ -83,10 +117,7 @@ fn write_each(
     oldest_ts: Timestamp,
     write_key: impl Fn(&mut Engine, Write),
 ) {
-    // A write leaves up to two pieces of garbage: a replaced version and a tombstone. Its key may
-    // have to be looked at once more, if its span is deleted. Collect two more than that, so that a
-    // backlog shrinks.
-    let collect = 3 * commit.parts() + 2;
+    let collect = collected_versions(commit.parts());
     let spans: Vec<_> = commit.deleted_spans().iter().map(Span::detached).collect();
     let mut writes = commit.writes.into_iter();
     while let rest @ [_, others @ ..] = writes.as_slice() {
@@ -102,21 +133,29 @@ fn write_each(
     engine.collect(oldest_ts, collect);
 }
 
+/// Returns how much garbage a commit collects. A write leaves up to two pieces: a replaced version
+/// and a tombstone. Its key may have to be looked at once more, if its span is deleted. Two more
+/// than that make a backlog shrink.
+fn collected_versions(parts: usize) -> usize {
+    3 * parts + 2
+}
+
 /// Counts the work of a commit, and detaches small values from the payload that it arrived in.
 pub(super) fn keep(commit: &mut Commit, payload_bytes: usize, work: &mut Work) {
     let written = commit.writes.len() + SPAN_WRITES * commit.deleted_spans().len();
     work.keys(commit.conditions.len() + WRITE_KEYS * written, 0);
     for Write { value, .. } in &mut commit.writes {
-        if let NewValue::Bytes(value) = value {
-            *value = kept(mem::take(value), payload_bytes);
+        if let NewValue::Bytes(value) = value
+            && !shares_payload(value, payload_bytes)
+        {
+            *value = Bytes::copy_from_slice(value);
         }
     }
 }
 
-/// Returns a value for the engine, which may keep it for long. A value shares the memory of the
-/// payload in which it arrived, as the log does until a checkpoint. Unless it is nearly all of
-/// that, it is copied: only its own bytes count as memory for rows.
-fn kept(value: Bytes, payload_bytes: usize) -> Bytes {
-    let shares = value.len() >= payload_bytes - payload_bytes / 16;
-    if shares { value } else { Bytes::copy_from_slice(&value) }
+/// Returns true if the engine, which may keep a value for long, shares the memory of the payload in
+/// which it arrived. The value must be nearly all of that: only its own bytes count as memory for
+/// rows.
+fn shares_payload(value: &[u8], payload_bytes: usize) -> bool {
+    value.len() >= payload_bytes - payload_bytes / 16
 }
