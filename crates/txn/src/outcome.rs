@@ -168,7 +168,8 @@ impl OutcomeTable {
             }
             Err(_) if is_late || txn.sequence < session.settled_below => Verdict::Expired,
             Err(_) => {
-                let makes_room = session.settled(settled_below) > 0;
+                let makes_room =
+                    session.outcomes.front().is_some_and(|it| it.sequence < settled_below);
                 let has_room = session.outcomes.len() < MAX_OUTCOMES && self.has_room(1);
                 if makes_room || has_room { Verdict::New } else { Verdict::Full }
             }
@@ -235,24 +236,24 @@ impl OutcomeTable {
     /// If the outcome is known already.
     pub fn record(&mut self, attempt: &Attempt, settled: Settled) {
         let Attempt { txn, fingerprint, settled_below, expires_ts } = *attempt;
-        if self.sessions.get(txn.session).is_none() {
-            self.queue.insert((expires_ts, txn.session));
-            self.entries += 1;
+        let Some(session) = self.sessions.get_mut(txn.session) else {
             let (outcomes, queued_ts) = (VecDeque::new(), expires_ts);
             let session = SessionOutcomes { settled_below: 0, outcomes, expires_ts, queued_ts };
-            self.sessions.insert(txn.session, session);
-        }
-        let session = self.sessions.get_mut(txn.session).expect("it is there by now");
+            self.insert(txn.session, session);
+            return self.record(attempt, settled);
+        };
         session.expires_ts = session.expires_ts.max(expires_ts);
-        let forgotten = session.settled(settled_below);
         session.settled_below = session.settled_below.max(settled_below);
-        session.outcomes.drain(..forgotten);
+        while session.outcomes.pop_front_if(|first| first.sequence < settled_below).is_some() {
+            self.entries -= 1;
+        }
         let remembered = Remembered { sequence: txn.sequence, fingerprint, settled };
         match session.find(txn.sequence) {
             Ok(_) => unreachable!("{txn:?} has ended twice"),
+            Err(at) if at == session.outcomes.len() => session.outcomes.push_back(remembered),
             Err(at) => session.outcomes.insert(at, remembered),
         }
-        self.entries = self.entries + 1 - forgotten;
+        self.entries += 1;
     }
 
     /// Checks a limited number of sessions, and forgets those whose requests have all expired
@@ -445,18 +446,9 @@ impl SessionOutcomes {
         out.freeze()
     }
 
-    /// Returns the number of outcomes with a sequence below `settled_below`.
-    fn settled(&self, settled_below: u64) -> usize {
-        let is_settled = |outcome: &Remembered| outcome.sequence < settled_below;
-        // Only the first commit of a client's batch settles outcomes.
-        if !self.outcomes.front().is_some_and(is_settled) {
-            return 0;
-        }
-        self.outcomes.partition_point(is_settled)
-    }
-
     /// Returns the index of a sequence, or where to insert it. Checks the end first, because
     /// sequences arrive nearly in order.
+    #[inline]
     fn find(&self, sequence: u64) -> Result<usize, usize> {
         match self.outcomes.back() {
             Some(last) if last.sequence >= sequence => {
