@@ -37,18 +37,18 @@ impl EarlyReads {
         Self { waiting: BTreeMap::new(), next_number: 0, max_ahead_us, ceiling_ts: Timestamp::MAX }
     }
 
-    /// Returns the operation if it need not wait; queues it and returns `None` otherwise. A
+    /// Returns true if an operation need not wait, and otherwise queues a copy of it. A
     /// snapshot read gets its timestamp here: the latest that true time may be, which is not below
     /// any acknowledged commit, because that has passed in true time.
     pub(crate) fn pass(
         &mut self,
         origin: RequestOrigin,
-        mut operation: Operation,
+        operation: &mut Operation,
         hasty: bool,
         now: Now,
-    ) -> Result<Option<Operation>, Rejection> {
-        let (Operation::Get { kind, .. } | Operation::Scan { kind, .. }) = &mut operation else {
-            return Ok(Some(operation));
+    ) -> Result<bool, Rejection> {
+        let (Operation::Get { kind, .. } | Operation::Scan { kind, .. }) = operation else {
+            return Ok(true);
         };
         let certain_us = now.wall.latest_us - now.wall.earliest_us;
         match kind {
@@ -61,10 +61,10 @@ impl EarlyReads {
             ReadKind::AsOf(at_ts) => at_ts,
             // The replica may choose any timestamp that has passed.
             ReadKind::Stale { at_least, .. } => at_least.max(settled_ts(now, Timestamp::MAX)),
-            _ => return Ok(Some(operation)),
+            _ => return Ok(true),
         };
         if at_ts <= settled_ts(now, self.ceiling_ts) || hasty {
-            return Ok(Some(operation));
+            return Ok(true);
         }
         if now.wall.until_passed_us(at_ts) > self.max_ahead_us {
             return Err(Rejection::NotYet);
@@ -73,8 +73,8 @@ impl EarlyReads {
             return Err(Rejection::Overloaded);
         }
         self.next_number += 1;
-        self.waiting.insert((at_ts, self.next_number), (origin, detached(operation)));
-        Ok(None)
+        self.waiting.insert((at_ts, self.next_number), (origin, detached(operation.clone())));
+        Ok(false)
     }
 
     /// Removes and returns a read whose timestamp has passed. While the time is unknown, returns
@@ -144,9 +144,9 @@ mod tests {
         reads.ceiling_ts = Timestamp::from_physical_us(500);
         let connection = ConnectionId(0);
         let origin = RequestOrigin { connection, request_id: 1, since_us: 0, is_restore: false };
-        let get =
+        let mut get =
             Operation::Get { range: RangeId(1), key: "k".into(), kind: ReadKind::AsOf(at_ts) };
-        assert_eq!(reads.pass(origin, get, false, at(100)), Ok(None));
+        assert_eq!(reads.pass(origin, &mut get, false, at(100)), Ok(false));
         assert_eq!(reads.next_us(at(100)), Some(801));
         assert_eq!((reads.next_us(at(901)), reads.wanted_ts(at(901))), (None, at_ts));
         assert!(reads.next(at(901)).is_none());

@@ -75,15 +75,15 @@ impl Requests {
         self.commit_wait.is_empty() && self.early_reads.is_empty() && self.forwarding.is_empty()
     }
 
-    /// Returns an operation if its replica may serve it at once. Queues a read whose timestamp has
+    /// Returns true if a replica may serve an operation at once. Queues a read whose timestamp has
     /// not passed.
     #[inline]
     pub(crate) fn pass(
         &mut self,
         origin: RequestOrigin,
-        operation: Operation,
+        operation: &mut Operation,
         now: Now,
-    ) -> Result<Option<Operation>, Rejection> {
+    ) -> Result<bool, Rejection> {
         if matches!(operation, Operation::Commit { .. } | Operation::CommitDistributed { .. }) {
             // The ceiling then becomes durable beside the entry, and not after it.
             self.commit_wait.want(Timestamp::from_physical_us(now.wall.latest_us));
@@ -261,8 +261,12 @@ impl Requests {
             self.commit_wait.pass(&mut effects.replies, &mut metrics.commit_wait, now);
             effects.wake_after_us = self.commit_wait.next_us(now);
         }
-        let responses = self.forwarding.responses(&mut effects.replies).into_iter();
+        let responses = self.forwarding.responses(&mut effects.replies);
+        if responses.is_empty() {
+            return Vec::new();
+        }
         responses
+            .into_iter()
             .map(|(to, it)| (to, self.large_responses.send(to, it, now.monotonic_us)))
             .collect()
     }

@@ -171,6 +171,9 @@ impl Shard {
         // First, so that no older program is sent a request that it can't decode.
         operation.check_for(self.versions().cluster)?;
         check_sequencer(&operation, &self.replicas)?;
+        if self.throttle.is_free_for(&operation) {
+            return self.serve_paced(origin, operation, now);
+        }
         match self.throttle.pass_request(origin, operation, now)? {
             Some(operation) => self.serve_paced(origin, operation, now),
             None => Ok(Served::Pending),
@@ -181,16 +184,18 @@ impl Shard {
     fn serve_paced(
         &mut self,
         origin: RequestOrigin,
-        operation: Operation,
+        mut operation: Operation,
         now: Now,
     ) -> Result<Served, Rejection> {
         self.clock.check(now)?;
-        match self.requests.pass(origin, operation, now)? {
-            None => Ok(Served::Pending),
-            Some(Operation::Policy(request)) => self.serve_policy(origin, &request, now),
-            Some(Operation::Finalize) => self.cluster.finalize(&self.replicas),
-            Some(Operation::Control(change)) => self.propose_change(origin, &change, now),
-            Some(operation) => {
+        if !self.requests.pass(origin, &mut operation, now)? {
+            return Ok(Served::Pending);
+        }
+        match &operation {
+            Operation::Policy(request) => self.serve_policy(origin, request, now),
+            Operation::Finalize => self.cluster.finalize(&self.replicas),
+            Operation::Control(change) => self.propose_change(origin, change, now),
+            _ => {
                 let request = self.meter.begin_request(&operation, &self.work);
                 let (mut turn, Parts { cluster, replicas, .. }) = self.lend(now);
                 let served = dispatch(origin, operation, cluster.ranges(), replicas, &mut turn)?;

@@ -190,8 +190,14 @@ impl Throttle {
             || room.growth_allowance_bytes(replicas.state_size(), reserve).is_some()
     }
 
-    /// Returns a client's operation if it may be served at once, or queues it.
+    /// Returns true in the usual case, in which [`Throttle::pass_request`] would return a client's
+    /// operation and change nothing.
     #[inline]
+    pub(crate) fn is_free_for(&self, operation: &Operation) -> bool {
+        !self.pacing.is_limited() && self.log.room.accepts(operation, self.reserve)
+    }
+
+    /// Returns a client's operation if it may be served at once, or queues it.
     pub(crate) fn pass_request(
         &mut self,
         origin: RequestOrigin,

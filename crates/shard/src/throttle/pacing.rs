@@ -118,6 +118,11 @@ impl Pacing {
         self.chunks.allowance.grant(Some(0));
     }
 
+    /// Returns true if any kind of write has an allowance.
+    pub(crate) fn is_limited(&self) -> bool {
+        self.queues().any(|queue| queue.allowance.is_limited())
+    }
+
     /// Decides about a write at once, or queues it and returns `None`.
     pub(crate) fn pass(&mut self, mut write: Paced, now: Now) -> Option<Verdict> {
         let is_chunk = matches!(write, Paced::Request(_, Operation::Stage { .. }));

@@ -2,7 +2,7 @@
 //! writes. `transactions` explains the rules.
 
 use palisade_clock::Timestamp;
-use palisade_txn::{Attempt, Command, Priority};
+use palisade_txn::{Attempt, Command, CommitCommand, Priority};
 use palisade_wire::{
     CommitProtocol, CommitRequest, LockClaim, MAX_LIFETIME_US, Outcome, Participant, Rejection,
     StageRequest, TxnId,
@@ -30,7 +30,11 @@ impl Leading<'_> {
         turn: &mut Turn<'_>,
     ) -> Result<Served, Rejection> {
         let fresh_ts = turn.hlc.tick(turn.now.wall);
-        let mut attempt = Attempt::new(&request);
+        let CommitRequest { txn, settled_below, expires_ts, .. } = request;
+        // The fingerprint reads all values, and is compared only with a known outcome.
+        let is_known = self.sequencer.applied.state.outcome_of(txn).is_some();
+        let fingerprint = if is_known { CommitCommand::fingerprint(&request.commit) } else { 0 };
+        let mut attempt = Attempt { txn, fingerprint, settled_below, expires_ts };
         if self.sequencer.config.planted.is(TestFault::RunExpired) {
             attempt.expires_ts = Timestamp::MAX;
         } else if turn.now.wall.beyond_us(attempt.expires_ts) > MAX_LIFETIME_US {
@@ -41,8 +45,7 @@ impl Leading<'_> {
         }
         self.sequencer.check_commit_restored(origin, turn)?;
         let now_us = turn.now.monotonic_us;
-        let (txn, owner) = (request.txn, claim.map(|claim| claim.owner));
-        let role = CommitRole::Alone;
+        let (owner, role) = (claim.map(|claim| claim.owner), CommitRole::Alone);
         let commit = PendingCommit { origin: Some(origin), request, owner, role };
         let priority = match claim {
             None if !self.sequencer.transactions.has_locks() => {
@@ -65,7 +68,10 @@ impl Leading<'_> {
                 Claimed::Lost if self.sequencer.config.planted.is(TestFault::TrustLostLocks) => {
                     return self.sequencer.order(PendingCommit { owner: None, ..commit }, turn);
                 }
-                Claimed::Lost => return self.sequencer.confirm_abort(origin, attempt),
+                Claimed::Lost => {
+                    attempt.fingerprint = CommitCommand::fingerprint(&commit.request.commit);
+                    return self.sequencer.confirm_abort(origin, attempt);
+                }
             },
         };
         let result =
