@@ -242,7 +242,7 @@ fn hostile_bodies(topology: &Topology, at: PeerAddress) -> Vec<PeerBody> {
     };
     let heartbeat = |echo_us, revocations| {
         let revocation = Revocation { range: raft.range, term: 1, what: Revoked::Leadership };
-        PeerBody::Hello(Hello {
+        PeerBody::Hello(Box::new(Hello {
             shape_checksum: 0,
             incarnation: 1,
             registered: 0,
@@ -262,7 +262,7 @@ fn hostile_bodies(topology: &Topology, at: PeerAddress) -> Vec<PeerBody> {
                 revocations: vec![revocation; revocations],
                 ..Heartbeat::default()
             },
-        })
+        }))
     };
     let ranges = |change: fn(&mut RangeDescriptor)| {
         let mut range = chain.clone();

@@ -86,20 +86,24 @@ impl<T> Sequence<T> {
     }
 
     /// Adds an item and returns its number.
+    #[inline]
     pub fn push(&mut self, item: T) -> u64 {
         match self.chunks.back_mut() {
             Some(last) if last.len() < CHUNK_ITEMS => last.push_back(item),
-            last => {
-                // The first chunk grows as needed, since most sequences stay small.
-                let capacity = if last.is_some() { CHUNK_ITEMS } else { 1 };
-                let mut chunk = VecDeque::with_capacity(capacity);
-                chunk.push_back(item);
-                self.chunks.push_back(chunk);
-            }
+            _ => self.push_in_new_chunk(item),
         }
         let number = self.next();
         self.len += 1;
         number
+    }
+
+    #[cold]
+    fn push_in_new_chunk(&mut self, item: T) {
+        // The first chunk grows as needed, since most sequences stay small.
+        let capacity = if self.chunks.is_empty() { 1 } else { CHUNK_ITEMS };
+        let mut chunk = VecDeque::with_capacity(capacity);
+        chunk.push_back(item);
+        self.chunks.push_back(chunk);
     }
 
     /// Removes the first item and returns it.

@@ -180,6 +180,14 @@ pub struct Effects<M> {
     pub invalid: Vec<InvalidMessage>,
 }
 
+/// Like [`Vec::append`], but costs almost nothing for an empty list.
+#[inline]
+fn move_all<T>(from: &mut Vec<T>, to: &mut Vec<T>) {
+    if !from.is_empty() {
+        to.append(from);
+    }
+}
+
 impl<M> Default for Effects<M> {
     fn default() -> Self {
         Self {
@@ -201,10 +209,15 @@ impl<M> Effects<M> {
         let Self { appends, sends, committed, reads, refused_reads, lagging, revoked, invalid } =
             self;
         let wrap = |Outgoing { to, message, after }| Outgoing { to, message: wrap(message), after };
-        out.appends.append(appends);
-        out.sends.extend(sends.drain(..).map(wrap));
-        out.committed.append(committed);
-        out.reads.append(reads);
+        move_all(appends, &mut out.appends);
+        if !sends.is_empty() {
+            out.sends.extend(sends.drain(..).map(wrap));
+        }
+        move_all(committed, &mut out.committed);
+        move_all(reads, &mut out.reads);
+        if refused_reads.len() + lagging.len() + revoked.len() + invalid.len() == 0 {
+            return;
+        }
         // These are rare, so their memory is not kept.
         out.refused_reads.extend(std::mem::take(refused_reads));
         out.lagging.extend(std::mem::take(lagging));

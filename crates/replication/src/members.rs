@@ -77,7 +77,8 @@ impl Members {
             reached_by_majority(&mut values)
         };
         assert!(!self.voters.is_empty(), "a group has at least one voter");
-        half(&self.voters).min(half(&self.outgoing))
+        let reached = half(&self.voters);
+        if self.outgoing.is_empty() { reached } else { reached.min(half(&self.outgoing)) }
     }
 
     /// Returns true if this can be proposed: it has a voter, no replica is listed twice, and there

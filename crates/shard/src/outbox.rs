@@ -97,6 +97,9 @@ impl Outbox {
             self.unsynced.push_back((self.appends, range));
             turn.effects.appends.extend(appends.drain(..).map(|append| (range, append)));
         }
+        if sends.is_empty() {
+            return;
+        }
         let sent_bytes = sends.iter().map(|send| send.message.log_bytes()).sum();
         turn.work.send(sent_bytes);
         for send in sends.drain(..) {
@@ -143,12 +146,14 @@ impl Outbox {
             let (_, to, body) = self.held.pop_front().expect("it was looked at just now");
             self.sends.push((to, body));
         }
-        self.deferred.retain(|&peer, bodies| {
-            if self.sends.iter().any(|(to, _)| *to == peer) {
-                self.sends.extend(bodies.drain(..).map(|body| (peer, body)));
-            }
-            !bodies.is_empty()
-        });
+        if !self.deferred.is_empty() {
+            self.deferred.retain(|&peer, bodies| {
+                if self.sends.iter().any(|(to, _)| *to == peer) {
+                    self.sends.extend(bodies.drain(..).map(|body| (peer, body)));
+                }
+                !bodies.is_empty()
+            });
+        }
         // At the start all groups elect at once. The queues never need as much room again.
         if self.held.is_empty() && self.held.capacity() > MAX_IDLE_QUEUE {
             self.held = VecDeque::new();
@@ -163,6 +168,7 @@ impl Outbox {
 }
 
 /// Passes the allocation of `used` to `next` if that has none. Frees a large allocation.
+#[inline]
 pub(crate) fn reuse<T>(mut used: Vec<T>, next: &mut Vec<T>) {
     if next.capacity() == 0 && used.capacity() <= MAX_IDLE_QUEUE {
         used.clear();

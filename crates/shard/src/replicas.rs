@@ -16,6 +16,7 @@ use palisade_control::MapUpdate;
 use palisade_replication::{Append, Departure};
 use palisade_storage::{Discarded, Disk, Evicted, LoadedRows, TableProgress};
 use palisade_wire::{PeerAddress, RangeId, Role};
+use smallvec::SmallVec;
 
 use crate::{
     config::DamagedTable,
@@ -275,14 +276,22 @@ impl Replicas {
     }
 
     /// Takes the ranges whose turn must end: those that were called, and those with work that the
-    /// last turn left over. Also returns the range that goes last, so that each is the first to use
-    /// the turn's work in some turn.
-    pub(crate) fn take_due(&mut self) -> (BTreeSet<RangeId>, RangeId) {
-        let mut ranges = mem::take(&mut self.touched);
-        ranges.append(&mut self.unfinished);
+    /// last turn left over. Their order rotates, so that each is the first to use the turn's work in
+    /// some turn.
+    pub(crate) fn take_due(&mut self) -> SmallVec<[RangeId; 16]> {
+        self.touched.append(&mut self.unfinished);
+        let mut ranges = SmallVec::new();
+        // The set keeps its root, so the next turn needs no allocation.
+        while let Some(range) = self.touched.pop_first() {
+            ranges.push(range);
+        }
+        if ranges.len() > 1 {
+            let first = ranges.partition_point(|range| *range <= self.last_ended);
+            ranges.rotate_left(first);
+        }
         self.runs += ranges.len() as u64;
         (self.owes_reads, self.backlog) = (false, 0);
-        (ranges, self.last_ended)
+        ranges
     }
 
     /// Ends the turn of a replica, passes its writes and messages to the outbox, and returns it.

@@ -428,8 +428,10 @@ impl<L: ShardLog, T: ShardTables> Runtime<L, T> {
         if let Some(error) = self.failure.take() {
             return Err(error);
         }
-        self.backlog_bytes += appends.iter().map(|(_, append)| self.log_bytes(append)).sum::<u64>();
-        self.backlog.extend(appends.drain(..));
+        if !appends.is_empty() {
+            self.backlog_bytes += appends.iter().map(|(_, it)| self.log_bytes(it)).sum::<u64>();
+            self.backlog.extend(appends.drain(..));
+        }
         self.shard.reuse_appends(appends);
         self.write_backlog()?;
         Ok(())

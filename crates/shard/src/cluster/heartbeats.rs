@@ -57,7 +57,7 @@ impl Cluster {
                 intake,
                 policy: has_claim.then(|| self.policies.claim(now.monotonic_us)),
             };
-            outbox.send(to, PeerBody::Hello(hello));
+            outbox.send(to, PeerBody::Hello(Box::new(hello)));
         }
     }
 

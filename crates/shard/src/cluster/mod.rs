@@ -309,6 +309,9 @@ impl Cluster {
         outbox: &mut Outbox,
         effects: &mut ShardEffects,
     ) {
+        if effects.addressed.is_empty() {
+            return;
+        }
         for addressed in mem::take(&mut effects.addressed) {
             let Addressed { from_range, to_range, tries, message } = addressed;
             let Some(range) = self.ranges.get(to_range) else {

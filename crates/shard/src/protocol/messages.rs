@@ -33,7 +33,7 @@ pub struct PeerMessage {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PeerBody {
     /// State of the sending shard, with a heartbeat.
-    Hello(Hello),
+    Hello(Box<Hello>),
     /// A message of a Raft group.
     Raft {
         /// The range of both replicas.
@@ -84,7 +84,7 @@ pub enum PeerBody {
         /// The session of the receiver, as the sender knows it.
         to_session: u64,
         /// The request, under an id that the sender uses once, in this and all later sessions.
-        request: Request,
+        request: Box<Request>,
     },
     /// The response to a request that the receiver has passed on.
     Response(Response),
@@ -484,7 +484,7 @@ impl Decode for PeerMessage {
                 range: RangeId(reader.u32()?),
                 message: chain::Message::decode(reader)?,
             },
-            3 | MARKED_HELLO => PeerBody::Hello(Hello {
+            3 | MARKED_HELLO => PeerBody::Hello(Box::new(Hello {
                 shape_checksum: reader.u32()?,
                 incarnation: reader.u64()?,
                 registered: reader.u64()?,
@@ -497,7 +497,7 @@ impl Decode for PeerMessage {
                     .then(|| PolicyClaim::decode(reader))
                     .transpose()?,
                 intake,
-            }),
+            })),
             4 => PeerBody::Snapshot {
                 range: RangeId(reader.u32()?),
                 message: SnapshotMessage::decode(reader)?,
@@ -518,7 +518,10 @@ impl Decode for PeerMessage {
                     tag => return Err(WireError::UnknownTag { what: "safe time message", tag }),
                 },
             },
-            7 => PeerBody::Request { to_session: reader.u64()?, request: Request::decode(reader)? },
+            7 => PeerBody::Request {
+                to_session: reader.u64()?,
+                request: Box::new(Request::decode(reader)?),
+            },
             8 => PeerBody::Response(Response::decode(reader)?),
             16 => PeerBody::ResponsePiece(ResponsePiece {
                 request_id: reader.u64()?,

@@ -116,7 +116,7 @@ impl Pending {
         let (body, bytes) = match self.received.as_ref().map(|it| it.len() as u32) {
             Some(offset) => (PeerBody::NextPiece { request_id, offset }, MAX_PIECE_BYTES),
             None => (
-                PeerBody::Request { to_session: self.to.1, request: request.clone() },
+                PeerBody::Request { to_session: self.to.1, request: Box::new(request.clone()) },
                 request.operation.bytes(),
             ),
         };
@@ -290,7 +290,7 @@ mod tests {
     fn forward(forwarding: &mut Forwarding, request_id: u64) -> u64 {
         let body = forward_to(forwarding, request_id, RangeId(2)).unwrap();
         let id = forwarding.last_id;
-        let request = Request::new(id, Operation::Status);
+        let request = Box::new(Request::new(id, Operation::Status));
         assert_eq!(body, PeerBody::Request { to_session: 8, request });
         id
     }

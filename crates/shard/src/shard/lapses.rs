@@ -1,10 +1,10 @@
 //! The duties that a shard does not keep up, for its status.
 
 use palisade_wal::WalError;
-use palisade_wire::{Duty, Lapse, Outcome, Rejection, Response};
+use palisade_wire::{Duty, Lapse, Outcome, Rejection};
 
 use super::Shard;
-use crate::{ConnectionId, throttle::log_room::Growth};
+use crate::throttle::log_room::Growth;
 
 /// A range that has applied nothing for this long has stalled, in microseconds. That is the default
 /// time limit of a call.
@@ -29,9 +29,10 @@ impl Shard {
 
     /// Replaces the refusals for a full log, if it only lacks a resource of the process.
     #[inline]
-    pub(super) fn name_lacking_resources(&self, replies: &mut [(ConnectionId, Response)]) {
+    pub(super) fn name_lacking_resources(&mut self) {
         if self.metrics.lacks_resources {
-            let outcomes = replies.iter_mut().map(|(_, response)| &mut response.outcome);
+            let outcomes =
+                self.effects.replies.iter_mut().map(|(_, response)| &mut response.outcome);
             let refusals = outcomes.filter(|it| **it == Outcome::Rejected(Rejection::LogFull));
             refusals.for_each(|it| *it = Outcome::Rejected(Rejection::OutOfResources));
         }

@@ -39,7 +39,7 @@ use crate::{
     protocol::policy_messages::NodePolicy,
     replay::SHARD_RECORD,
     replica::Replica,
-    replicas::{Replicas, round_robin},
+    replicas::Replicas,
     requests::{Requests, forwarding::is_peer},
     throttle::{Throttle, allowance::Allowance, warm_up::WarmUp},
     turn::{Input, ShardEffects, Turn},
@@ -290,9 +290,9 @@ impl Shard {
         if !self.effects.restarted_reads.is_empty() {
             self.serve_restarted_reads(now);
         }
-        let mut effects = self.take_effects(now);
+        self.release_effects(now);
 
-        let Self { replicas, requests, throttle, .. } = self;
+        let Self { replicas, requests, throttle, effects, .. } = self;
         let next_read_us = requests.next_read_us(now);
         let waits_us = [
             effects.wake_after_us,
@@ -306,7 +306,7 @@ impl Shard {
         self.work.renew();
         let is_idle = || !self.inputs_wait && !throttle.holds_writes() && replicas.is_idle();
         requests.finish_drain(is_idle, self.outbox.appends(), now);
-        effects
+        mem::take(effects)
     }
 
     /// Writes this turn's share of SSTables, and after a tick that of copies or checkpoints.
@@ -331,8 +331,7 @@ impl Shard {
 
     fn end_replica_turns(&mut self, now: Now) {
         let memory_bytes = self.config.memory_bytes;
-        let (ranges, last) = self.replicas.take_due();
-        for range in round_robin(&ranges, last) {
+        for range in self.replicas.take_due() {
             let (used, applied) = (self.work.used(), self.metrics.applied_work);
             let (mut turn, Parts { replicas, outbox, requests, maintenance, throttle, .. }) =
                 self.lend(now);
@@ -369,23 +368,24 @@ impl Shard {
         }
     }
 
-    /// Takes the effects of the turn, with the replies and messages that may leave.
-    fn take_effects(&mut self, now: Now) -> ShardEffects {
-        let mut out = mem::take(&mut self.effects);
+    /// Completes the effects of the turn with the replies and messages that may leave.
+    fn release_effects(&mut self, now: Now) {
+        let out = &mut self.effects;
         (out.table_writes, out.table_reads) = (self.disk.take_writes(), self.disk.take_reads());
         out.slow = self.metrics.take_slow();
-        let responses = self.requests.release_replies(&mut out, &mut self.metrics, now);
+        let responses = self.requests.release_replies(out, &mut self.metrics, now);
         self.outbox.end_turn(now, |sends| {
             if !self.clock.is_broken() {
-                sends.extend(responses);
-                self.cluster.stamp(sends, &mut self.hlc, &mut out, now);
+                if !responses.is_empty() {
+                    sends.extend(responses);
+                }
+                self.cluster.stamp(sends, &mut self.hlc, out, now);
             }
         });
         self.metrics.count_sent(out.sends.iter().map(|(_, message)| &message.body));
-        self.name_lacking_resources(&mut out.replies);
-        let replies = out.replies.iter().map(|(_, response)| response);
-        out.storm = self.metrics.count_rejections(replies, now.monotonic_us);
-        out
+        self.name_lacking_resources();
+        let replies = self.effects.replies.iter().map(|(_, response)| response);
+        self.effects.storm = self.metrics.count_rejections(replies, now.monotonic_us);
     }
 
     /// Calls a method of a replica and marks it as touched. Returns `None` if the range is unknown.

@@ -64,7 +64,7 @@ impl Shard {
             }
             PeerBody::Policy(encoded) => self.receive_policy(from, encoded, now),
             PeerBody::Request { to_session, request } => {
-                self.receive_request(sender, to_session, request, now);
+                self.receive_request(sender, to_session, *request, now);
             }
             PeerBody::Response(response) => {
                 let (mut turn, Parts { requests, clock, .. }) = self.lend(now);

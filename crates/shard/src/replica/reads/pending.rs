@@ -266,9 +266,8 @@ impl PendingReads {
     /// Returns true if a read waits for an entry up to `applied_index`, or for a timestamp up to
     /// `safe_ts`.
     pub(super) fn is_any_ready(&self, applied_index: u64, safe_ts: Timestamp) -> bool {
-        let first = self.waiting.first_key_value();
-        let is_applied =
-            first.is_some_and(|((first, _), _)| *first <= Barrier::Applied(applied_index));
+        let Some(((first, _), _)) = self.waiting.first_key_value() else { return false };
+        let is_applied = *first <= Barrier::Applied(applied_index);
         let first_safe = self.waiting.range(FIRST_SAFE..).next();
         is_applied || first_safe.is_some_and(|((first, _), _)| *first <= Barrier::Safe(safe_ts))
     }
