@@ -33,9 +33,7 @@
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use palisade_clock::Timestamp;
-use palisade_wire::{
-    Encode, MAX_COMMIT_BYTES, MAX_STORED_VALUE_BYTES, Reader, Span, WireError, check_key,
-};
+use palisade_wire::{MAX_COMMIT_BYTES, MAX_STORED_VALUE_BYTES, Reader, Span, WireError, check_key};
 
 use crate::memtable::{AppliedWrite, KeyBounds, LiveData, RecentWrite};
 
@@ -310,11 +308,14 @@ impl<'a> WriteRef<'a> {
     /// Appends the item.
     #[inline]
     pub(crate) fn put(self, out: &mut BytesMut) {
-        out.put_u8(if self.is_span { SPAN_DELETE } else { KEY_WRITE });
-        out.put_u64_le(self.ts.to_bits());
-        self.key.encode(out);
-        out.put_u8(u8::from(self.value.is_some()));
-        self.value.iter().for_each(|value| value.encode(out));
+        let mut head = [if self.is_span { SPAN_DELETE } else { KEY_WRITE }; 9];
+        head[1..].copy_from_slice(&self.ts.to_bits().to_le_bytes());
+        out.extend_from_slice(&head);
+        put_field(out, self.key);
+        out.extend_from_slice(&[u8::from(self.value.is_some())]);
+        if let Some(value) = self.value {
+            put_field(out, value);
+        }
     }
 
     /// Returns how many bytes [`WriteRef::put`] appends.
@@ -334,18 +335,19 @@ impl<'a> From<RecentWrite<'a>> for WriteRef<'a> {
 
 /// Appends a row: a key with its newest version, or a deleted key.
 pub fn put_row(out: &mut BytesMut, key: &[u8], row: Option<(Timestamp, &Bytes)>) {
-    match row {
-        Some((ts, value)) => {
-            out.put_u8(ROW);
-            key.encode(out);
-            out.put_u64_le(ts.to_bits());
-            value.encode(out);
-        }
-        None => {
-            out.put_u8(DELETED);
-            key.encode(out);
-        }
+    out.extend_from_slice(&[if row.is_some() { ROW } else { DELETED }]);
+    put_field(out, key);
+    if let Some((ts, value)) = row {
+        out.extend_from_slice(&ts.to_bits().to_le_bytes());
+        put_field(out, value);
     }
+}
+
+#[inline(always)]
+fn put_field(out: &mut BytesMut, field: &[u8]) {
+    let len = u32::try_from(field.len()).expect("fields are far below 4 GiB");
+    out.extend_from_slice(&len.to_le_bytes());
+    out.extend_from_slice(field);
 }
 
 /// A key with its newest version, or a deleted key, in the memory of its encoding.

@@ -21,6 +21,9 @@ const PIECE_BYTES: usize = 32 * 1024;
 /// Distance from a write that is read to the one that is prefetched.
 const PREFETCH_WRITES: usize = 4;
 
+/// So few writes are sorted faster without a list of their keys.
+const FEW_WRITES: usize = 3;
+
 /// The lowest and the highest timestamp of some writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Period {
@@ -124,7 +127,12 @@ impl Writes {
         keys.sort_unstable_by_key(|(head, _)| *head);
         let version = |offset: u32| (at(offset).key, Reverse(at(offset).ts));
         for same in keys.chunk_by_mut(|(head, _), (next, _)| head == next) {
-            same.sort_by_cached_key(|(_, offset)| (version(*offset), Reverse(*offset)));
+            let order = |(_, offset): &(u64, u32)| (version(*offset), Reverse(*offset));
+            match same.len() {
+                1 => {}
+                2..=FEW_WRITES => same.sort_unstable_by_key(order),
+                _ => same.sort_by_cached_key(order),
+            }
         }
         keys.dedup_by(|earlier, last| earlier.0 == last.0 && version(earlier.1) == version(last.1));
         offsets.extend(keys.into_iter().map(|(_, offset)| offset));

@@ -61,6 +61,7 @@ impl LoadedRows {
     }
 
     /// Drops all rows, and no longer keeps their SSTables.
+    #[inline]
     pub fn clear(&mut self) {
         self.chunks.clear();
         if self.tables.take().is_some() {
