@@ -322,11 +322,11 @@ impl Client {
     }
 
     /// Commits like [`Client::commit`]. The calls that write one key build this type directly.
-    pub(crate) async fn commit_internal(
+    pub(crate) fn commit_internal(
         &self,
         commit: wire::Commit,
-    ) -> Result<Committed, ClientError> {
-        self.commit_with_results(commit, &[]).await.map(|(committed, _)| committed)
+    ) -> impl Future<Output = Result<Committed, ClientError>> {
+        self.commit_with_results(commit, &[]).map_ok(|(committed, _)| committed)
     }
 
     /// Commits, and returns the computed integers too if the answer has them. The `kept` keys keep
@@ -362,7 +362,8 @@ impl Client {
             (Err(ClientError::Rejected(READ_FIRST)), Some(commit))
                 if !commit.writes.iter().any(wire::Write::keeps_value) =>
             {
-                let committed = self.commit_in_transaction(&commit, kept, deadline).await;
+                // Boxed, or the future of every commit would have the size of this one.
+                let committed = Box::pin(self.commit_in_transaction(&commit, kept, deadline)).await;
                 return Ok((committed.map_err(|error| leases.explain(error))?, None));
             }
             (outcome, _) => outcome?,

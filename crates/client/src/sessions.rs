@@ -4,7 +4,7 @@
 //! and its expiry over all tries, so its range runs it at most once. See
 //! `palisade_txn::OutcomeTable`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use palisade_clock::Timestamp;
 use palisade_wire::{MAX_LIFETIME_US, RangeId, SessionId, TxnId};
@@ -22,9 +22,9 @@ const MAX_WINDOW: u64 = 4_096;
 pub(crate) struct Sessions {
     current: SessionId,
     next_sequence: u64,
-    /// Sequence numbers without an outcome, by session and range. Kept by range, so that a stuck
-    /// range does not keep other ranges from forgetting outcomes.
-    unsettled: BTreeMap<(SessionId, RangeId), BTreeSet<u64>>,
+    /// Sequence numbers without an outcome, by session and range. Each list is sorted. Kept by
+    /// range, so that a stuck range does not keep other ranges from forgetting outcomes.
+    unsettled: BTreeMap<(SessionId, RangeId), VecDeque<u64>>,
     /// The commits among them whose range is retired. Any range may have inherited their outcomes,
     /// so they count as unsettled at all ranges.
     inherited: BTreeSet<TxnId>,
@@ -48,13 +48,16 @@ impl Sessions {
     pub(crate) fn begin(&mut self, range: RangeId) -> TxnId {
         let txn = TxnId { session: self.current, sequence: self.next_sequence };
         self.next_sequence += 1;
-        self.unsettled.entry((txn.session, range)).or_default().insert(txn.sequence);
+        self.unsettled.entry((txn.session, range)).or_default().push_back(txn.sequence);
         txn
     }
 
     /// Makes a commit cover another range too.
     pub(crate) fn join(&mut self, txn: TxnId, range: RangeId) {
-        self.unsettled.entry((txn.session, range)).or_default().insert(txn.sequence);
+        let sequences = self.unsettled.entry((txn.session, range)).or_default();
+        if let Err(at) = sequences.binary_search(&txn.sequence) {
+            sequences.insert(at, txn.sequence);
+        }
     }
 
     /// Records that the range which knew the outcome of a commit is retired.
@@ -76,7 +79,7 @@ impl Sessions {
     }
 
     fn first_unsettled(&self, session: SessionId, range: RangeId) -> Option<u64> {
-        let own = self.unsettled.get(&(session, range)).and_then(BTreeSet::first).copied();
+        let own = self.unsettled.get(&(session, range)).and_then(VecDeque::front).copied();
         let of_session = TxnId { session, sequence: 0 }..=TxnId { session, sequence: u64::MAX };
         let inherited = self.inherited.range(of_session).next().map(|txn| txn.sequence);
         own.into_iter().chain(inherited).min()
@@ -86,7 +89,12 @@ impl Sessions {
     pub(crate) fn end(&mut self, txn: TxnId, range: RangeId) {
         self.inherited.remove(&txn);
         if let Some(sequences) = self.unsettled.get_mut(&(txn.session, range)) {
-            sequences.remove(&txn.sequence);
+            // Most commits end in the order in which they began.
+            if sequences.pop_front_if(|first| *first == txn.sequence).is_none()
+                && let Ok(at) = sequences.binary_search(&txn.sequence)
+            {
+                sequences.remove(at);
+            }
             if sequences.is_empty() {
                 self.unsettled.remove(&(txn.session, range));
             }
