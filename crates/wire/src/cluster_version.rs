@@ -98,6 +98,10 @@ impl ClusterVersion {
     /// A row may have a deadline.
     pub const DEADLINES: Self = Self(21);
 
+    /// A leader may raise the position of a new change feed. An earlier program would answer a
+    /// repeated request with less.
+    pub const RAISED_POSITIONS: Self = Self(21);
+
     /// The newest version that this build knows.
     pub const NEWEST: Self = VERSIONS[VERSIONS.len() - 1].version;
 

@@ -7,7 +7,10 @@ use palisade_wire::{
     ChangeFeedRefusal, ChangeFeedReply, ChangeFeedRequest, ClusterVersion, Outcome, Rejection,
 };
 
-use super::Replica;
+use super::{
+    Replica,
+    survey::{entries_after, last_proposed_ts},
+};
 use crate::{
     throttle::log_room::Removal,
     turn::{RequestOrigin, Served, Turn},
@@ -50,8 +53,12 @@ impl Replica {
             history_us => now_ts.saturating_sub_us(history_us),
         };
         let mut command = ChangeFeedCommand { now_ts, retained_ts, request };
-        if let Some(data) = self.applied.state.data() {
-            data.change_feeds.limit_position(&mut command, self.engine());
+        if let Some(data) = self.applied.state.data()
+            && turn.version >= ClusterVersion::RAISED_POSITIONS
+        {
+            let unapplied = entries_after(&self.group, self.applied.index);
+            let last_ts = last_proposed_ts(unapplied).max(self.engine().last_ts());
+            data.change_feeds.limit_position(&mut command, last_ts, self.engine());
         }
         self.propose(origin, Command::ChangeFeed(Box::new(command)).to_payload(), turn)
     }

@@ -94,7 +94,7 @@ fn survey_transactions(applied: &Applied, group: &Group, survey: &mut ReplicaSur
     survey.prepared = prepared.into_values().collect();
 }
 
-fn entries_after(group: &Group, index: u64) -> impl Iterator<Item = &Entry> {
+pub(super) fn entries_after(group: &Group, index: u64) -> impl Iterator<Item = &Entry> {
     (index + 1..=group.last_index()).filter_map(|index| group.entry(index))
 }
 

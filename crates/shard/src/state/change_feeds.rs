@@ -92,12 +92,20 @@ impl ChangeFeeds {
 
     /// Raises the position of a new feed to the first one that every replica can hold. Call it
     /// before the command is ordered: later feeds take the position of a record as proof that the
-    /// range has the history from there on, also if its client never ends the creation.
-    pub(crate) fn limit_position(&self, command: &mut ChangeFeedCommand, engine: &Engine) {
+    /// range has the history from there on, also if its client never ends the creation. `last_ts`
+    /// is the timestamp of the last write that is ordered, applied or not.
+    pub(crate) fn limit_position(
+        &self,
+        command: &mut ChangeFeedCommand,
+        last_ts: Timestamp,
+        engine: &Engine,
+    ) {
         let ChangeFeedCommand { now_ts, retained_ts, request } = command;
         if let ChangeFeedRequest::Change(Step::Create | Step::Hold, record) = request {
-            let first_ts = self.first_position(record, (*now_ts, *retained_ts), engine);
-            record.position_ts = record.position_ts.max(first_ts.min(*now_ts));
+            let first_ts = self.first_position(record, (*now_ts, *retained_ts), last_ts, engine);
+            record.position_ts = record.position_ts.max(first_ts);
+            // A write of this turn may be ahead of the clock.
+            *now_ts = first_ts.max(*now_ts);
         }
     }
 
@@ -116,8 +124,9 @@ impl ChangeFeeds {
             Step::Deactivate | Step::Remove => self.change(step, &record, now_ts),
             _ if record.position_ts.max(record.created_ts) > now_ts => Err(Refusal::InFuture),
             Step::Create | Step::Hold => {
-                let first_ts = self.first_position(&record, (now_ts, retained_ts), engine);
-                self.add(step, record, now_ts).map(|()| first_ts)
+                let first_ts =
+                    self.first_position(&record, (now_ts, retained_ts), engine.last_ts(), engine);
+                self.add(step, record, now_ts).map(|position_ts| position_ts.max(first_ts))
             }
             _ => self.change(step, &record, now_ts),
         };
@@ -125,31 +134,40 @@ impl ChangeFeeds {
         result.map_or_else(ChangeFeedReply::Refused, ChangeFeedReply::Position)
     }
 
-    /// Returns the first position, from that of a new feed on, that every replica can hold. This
-    /// replica may have earlier versions in memory, which another one or a replay lacks.
+    /// Returns the first position that every replica can hold for a new feed, after a write at
+    /// `last_ts`. This replica may have earlier versions in memory, which another one lacks.
     fn first_position(
         &self,
         new: &ChangeFeedRecord,
         (now_ts, retained_ts): (Timestamp, Timestamp),
+        last_ts: Timestamp,
         engine: &Engine,
     ) -> Timestamp {
         let others = self.records.iter().filter(|record| record.name != new.name);
         let kept_ts = others.filter_map(|it| held_ts(it, now_ts)).fold(retained_ts, Ord::min);
-        kept_ts.min(engine.last_ts()).max(engine.first_ts()).max(new.position_ts)
+        kept_ts.min(last_ts).max(engine.first_ts())
     }
 
-    fn add(&mut self, step: Step, new: ChangeFeedRecord, now_ts: Timestamp) -> Result<(), Refusal> {
-        let new = ChangeFeedRecord { phase: Phase::Creating, ..new };
+    /// Adds a record unless it is there. Returns a position that is not below that of the record:
+    /// an earlier copy of the request may have been ordered with a later one.
+    fn add(
+        &mut self,
+        step: Step,
+        new: ChangeFeedRecord,
+        now_ts: Timestamp,
+    ) -> Result<Timestamp, Refusal> {
+        let (position_ts, new) =
+            (new.position_ts, ChangeFeedRecord { phase: Phase::Creating, ..new });
         if let Some(known) = self.records.iter_mut().find(|known| known.name == new.name) {
             if known.is_same_feed(&new) {
-                return Ok(());
+                return Ok(position_ts.max(known.position_ts));
             }
             let is_in_use = step == Step::Create && known.phase == Phase::Active;
             if is_in_use || known.created_ts >= new.created_ts {
                 return Err(Refusal::Exists);
             }
             *known = new;
-            return Ok(());
+            return Ok(position_ts);
         }
         if step == Step::Hold && self.records.len() >= MAX_RECORDS {
             self.records.retain(|record| held_ts(record, now_ts).is_some());
@@ -159,7 +177,7 @@ impl ChangeFeeds {
         }
         let at = self.records.partition_point(|known| known.name < new.name);
         self.records.insert(at, new);
-        Ok(())
+        Ok(position_ts)
     }
 
     /// Carries out a step on an existing record. Returns its position.
@@ -331,6 +349,15 @@ mod tests {
         range.1.raise(ts(15));
         assert_eq!(range.step(Step::Hold, feed("b", 13), 16), Ok(13));
         assert_eq!(range.step(Step::Hold, feed("c", 11), 16), Ok(12));
+    }
+
+    #[test]
+    fn repeated_creation_is_not_granted_less_than_its_record_holds() {
+        for step in [Step::Create, Step::Hold] {
+            let mut range = Range::new();
+            assert_eq!(range.step(step, feed("a", 12), 13), Ok(12));
+            assert_eq!(range.step(step, feed("a", 10), 13), Ok(12));
+        }
     }
 
     #[test]

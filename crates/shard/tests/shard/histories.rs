@@ -5,7 +5,7 @@ use palisade_clock::Timestamp;
 use palisade_shard::ShardConfig;
 use palisade_wire::{
     ChangeFeedPhase, ChangeFeedRecord, ChangeFeedRequest, ChangeFeedStep, Commit, Operation,
-    Protection, RangeId, ReadKind, Rejection, Span,
+    Protection, RangeId, ReadKind, Rejection, SessionId, Span,
 };
 
 use crate::support::{
@@ -252,9 +252,12 @@ fn hold_for(alone: &mut Alone, name: &str, created_ts: Timestamp) -> Timestamp {
 fn refused_start_of_a_feed_is_not_granted_to_the_next_one() {
     let mut alone = Alone::with_tables(MemoryTables::new(10_000), u64::MAX);
     let rounds = overwrite(&mut alone, 2);
-    assert_eq!(hold_for(&mut alone, "refused", rounds[0]), rounds[1]);
+    let unapplied = alone.operation(SessionId(9), RangeId(1), Commit::new().put("key", "last"));
+    alone.send(unapplied);
+    let first_ts = hold_for(&mut alone, "refused", rounds[0]);
+    assert!(first_ts > rounds[1]);
     overwrite(&mut alone, 1);
-    assert_eq!(hold_for(&mut alone, "next", rounds[0]), rounds[1]);
+    assert_eq!(hold_for(&mut alone, "next", rounds[0]), first_ts);
 }
 
 #[test]
