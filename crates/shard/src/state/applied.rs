@@ -320,3 +320,59 @@ impl Applied {
             .unwrap();
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use palisade_wire::{Commit, CommitRequest, Rejection, RowHeader, SessionId};
+
+    use super::*;
+
+    /// Returns a commit that may be a retry, reuse an id, or have expired.
+    fn blind_commit(random: &mut fastrand::Rng, now_us: u64) -> CommitCommand {
+        let ts = Timestamp::from_physical_us;
+        let sequence = now_us + random.u64(0..4);
+        // Half of the commits with one id are equal.
+        let mut content = fastrand::Rng::with_seed(2 * sequence + random.u64(0..2));
+        let commit = (0..content.u8(1..40)).fold(Commit::new(), |commit, _| {
+            let key = vec![content.u8(0..20)];
+            match content.u8(0..4) {
+                0 => commit.delete(key),
+                1 => commit.put(key, RowHeader::lasting(ts(1)).join(b"looks like a header")),
+                _ => commit.put(key, vec![7; content.usize(0..3)]),
+            }
+        });
+        let (txn, expires_ts) = (TxnId { session: SessionId(1), sequence }, ts(now_us + 2));
+        let request = CommitRequest { txn, settled_below: now_us, expires_ts, commit };
+        CommitCommand { proposed_ts: ts(now_us + random.u64(0..4)), request }
+    }
+
+    #[test]
+    fn blind_commit_has_the_same_effect_in_place() {
+        let empty = || Applied::in_memory(RangeState::Data(Box::default()), Default::default(), 0);
+        let (mut decoded, mut in_place, mut random) =
+            (empty(), empty(), fastrand::Rng::with_seed(1));
+        let (mut work, mut work_in_place) = (Work::new(u32::MAX), Work::new(u32::MAX));
+        let mut outcomes = Vec::new();
+        for index in 1..500 {
+            let payload = blind_commit(&mut random, 10 + index / 2).to_payload();
+            let entry = Entry { index, term: 1, kind: EntryKind::Command, payload };
+            let (oldest_ts, planted) = (decoded.engine.last_ts(), Planted::default());
+            let effect = decoded.apply(RangeId(1), &entry, oldest_ts, planted, &mut work);
+            let outcome = in_place.apply_blind(&entry, oldest_ts, planted, &mut work_in_place);
+            assert_eq!(outcome, effect.unwrap().map(|effect| effect.outcome));
+            outcomes.push(outcome.unwrap());
+            for key in 0..20 {
+                assert_eq!(in_place.engine.newest(&[key]), decoded.engine.newest(&[key]));
+            }
+            let summary = |it: &Applied| {
+                let pieces = Vec::from_iter(it.state.data().unwrap().outcomes.to_pieces());
+                (it.digest, it.engine.last_ts(), it.engine.memory(0).all_bytes, pieces)
+            };
+            assert_eq!(summary(&in_place), summary(&decoded));
+        }
+        assert_eq!(work_in_place.used(), work.used());
+        for refusal in [Rejection::IdReused, Rejection::Expired] {
+            assert!(outcomes.contains(&Outcome::Rejected(refusal)), "{refusal:?}");
+        }
+    }
+}

@@ -315,7 +315,6 @@ mod tests {
 
     #[test]
     fn small_value_does_not_keep_its_commit() {
-        let mut state = Applied::in_memory(RangeState::Data(Box::default()), Default::default(), 0);
         let commit = Commit::new().put("small", "1").put("large", vec![2; 1 << 20]);
         let request = CommitRequest {
             txn: TxnId { session: SessionId(1), sequence: 1 },
@@ -325,11 +324,23 @@ mod tests {
         };
         let proposed_ts = Timestamp::from_physical_us(1);
         let payload = CommitCommand { proposed_ts, request }.to_payload();
-        state.apply_command(payload.clone(), Timestamp::ZERO);
-        let shares = |key: &str| {
-            let value = state.engine.newest(key.as_bytes()).unwrap().value.unwrap();
-            payload.as_ptr_range().contains(&value.as_ptr())
-        };
-        assert!(!shares("small") && shares("large"));
+        let [mut decoded, mut in_place] = [(); 2]
+            .map(|()| Applied::in_memory(RangeState::Data(Box::default()), Default::default(), 0));
+        decoded.apply_command(payload.clone(), Timestamp::ZERO);
+        let (engine, work) = (&mut in_place.engine, &mut Work::new(u32::MAX));
+        DataState::default().apply_blind(
+            engine,
+            &payload,
+            Timestamp::ZERO,
+            Planted::default(),
+            work,
+        );
+        for state in [decoded, in_place] {
+            let shares = |key: &str| {
+                let value = state.engine.newest(key.as_bytes()).unwrap().value.unwrap();
+                payload.as_ptr_range().contains(&value.as_ptr())
+            };
+            assert!(!shares("small") && shares("large"));
+        }
     }
 }

@@ -1,7 +1,7 @@
 //! Stalls writes to limit the memory that eviction can't free: changed rows, and entries.
 //!
 //! Changed rows may take an eighth of the memory for rows. The *backlog* is their memory and that
-//! of their history, without the part that the checkpoint in progress has written:
+//! of their history, without the rows that the checkpoint in progress has written:
 //!
 //! | backlog | what happens |
 //! | --- | --- |
@@ -16,6 +16,7 @@
 //! entries of peers are dropped until the rows of the last checkpoint can be evicted.
 //!
 //! Left out: each range may keep a 16th of `checkpoint_bytes` in changes, and as much in entries.
+//! A checkpoint that writes no rows to SSTables takes its history out of the backlog at once.
 
 use palisade_clock::Now;
 use palisade_storage::Disk;
