@@ -34,15 +34,17 @@ async fn wait_until_left_out(client: &Client, node: NodeId, problem: NodeProblem
 #[ignore = "nightly"]
 fn node_with_slow_disk_is_left_out() {
     run(async {
-        let slow_disk = Some((1, 1_000));
+        let slow_disk = Some((1, 200));
         let mut cluster = Cluster::start(ClusterOptions { slow_disk, ..options() }).unwrap();
         let client = cluster.wait_until_serving().await.unwrap();
-        let start = Instant::now();
-        let options = load(Workload::Put, Duration::from_secs(8));
-        load_while(&client, Mode::Chain, options, start, async {
-            wait_until_left_out(&client, NodeId(1), NodeProblem::SlowDisk).await;
-        })
-        .await;
+        // Only syncs show a slow disk, so the load outlasts the wait.
+        let options = load(Workload::Put, Duration::from_secs(600));
+        tokio::select! {
+            () = wait_until_left_out(&client, NodeId(1), NodeProblem::SlowDisk) => {}
+            _ = load_while(&client, Mode::Chain, options, Instant::now(), async {}) => {
+                panic!("the load has ended first")
+            }
+        }
     });
 }
 
