@@ -276,8 +276,8 @@ impl Replicas {
     }
 
     /// Takes the ranges whose turn must end: those that were called, and those with work that the
-    /// last turn left over. Their order rotates, so that each is the first to use the turn's work in
-    /// some turn.
+    /// last turn left over. Their order rotates, so that each is the first to use the turn's work
+    /// in some turn.
     pub(crate) fn take_due(&mut self) -> SmallVec<[RangeId; 16]> {
         self.touched.append(&mut self.unfinished);
         let mut ranges = SmallVec::new();
