@@ -225,6 +225,16 @@ fn layers() -> Vec<String> {
     names.filter(|name| root().join(name).join("Cargo.toml").exists()).collect()
 }
 
+/// A package holds only the files of its own directory.
+#[test]
+fn tidy_crates_have_the_licences() {
+    let wanted = layers().into_iter().flat_map(|directory| {
+        ["LICENSE-APACHE", "LICENSE-MIT"].map(|licence| format!("{directory}/{licence}"))
+    });
+    let faults: Vec<_> = wanted.filter(|file| !root().join(file).exists()).collect();
+    assert_none(&faults, "each crate links to the licences");
+}
+
 #[test]
 fn tidy_crate_dependencies_follow_layer_order() {
     let layers = layers();
