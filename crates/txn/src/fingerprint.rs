@@ -3,6 +3,8 @@
 //! Each update of a CRC has a fixed cost, so short fields are collected first. A put takes two
 //! updates instead of four.
 
+use palisade_wire::crc_hasher;
+
 /// Bytes of the tag and the length of a field.
 const HEAD_BYTES: usize = 9;
 
@@ -27,7 +29,7 @@ impl Default for Fingerprint {
 impl Fingerprint {
     /// Returns the checksum of no fields.
     pub fn new() -> Self {
-        Self { hasher: crc32fast::Hasher::new(), collected: [0; COLLECTED_BYTES], len: 0 }
+        Self { hasher: crc_hasher(), collected: [0; COLLECTED_BYTES], len: 0 }
     }
 
     /// Adds a field.

@@ -18,7 +18,7 @@ use zerocopy::{
     little_endian::{U16, U32},
 };
 
-use crate::{MAX_FRAME_BYTES, WireError, limits::MAX_RESPONSE_BYTES};
+use crate::{MAX_FRAME_BYTES, WireError, crc, limits::MAX_RESPONSE_BYTES};
 
 /// The version in every frame's header. Frames of any other version are rejected. Later versions
 /// keep it: the handshake negotiates which messages a connection may carry.
@@ -125,7 +125,7 @@ pub fn write_frame(out: &mut BytesMut, kind: FrameKind, payload: impl FnOnce(&mu
     };
     let frame = &mut out[start..];
     frame[..FRAME_HEADER_BYTES].copy_from_slice(header.as_bytes());
-    header.crc = U32::new(crc32fast::hash(&frame[CRC_BYTES..]));
+    header.crc = U32::new(crc(&frame[CRC_BYTES..]));
     frame[..CRC_BYTES].copy_from_slice(header.crc.as_bytes());
 }
 
@@ -203,7 +203,7 @@ impl FrameDecoder {
             return Ok(None);
         }
         let mut frame = self.buffer.split_to(FRAME_HEADER_BYTES + bytes).freeze();
-        if crc32fast::hash(&frame[CRC_BYTES..]) != header.crc.get() {
+        if crc(&frame[CRC_BYTES..]) != header.crc.get() {
             return Err(WireError::Checksum);
         }
         if header.zero != U16::ZERO {

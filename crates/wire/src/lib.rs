@@ -13,6 +13,7 @@ mod blind_writes;
 mod bytes_like;
 mod change_feed;
 mod checks;
+mod checksum;
 mod clock_status;
 mod cluster_version;
 mod codec;
@@ -57,6 +58,7 @@ pub use change_feed::{
 };
 pub use checks::{check_bounds, check_key, check_transaction_size, check_value};
 pub use clock_status::{ClockProblem, ClockState, ClockStatus, ControlLease};
+pub use checksum::{crc, crc_hasher};
 pub use cluster_version::{ClusterVersion, NodeVersions, VERSIONS, VersionInfo};
 pub use codec::{Decode, Encode, Reader, WireError, decode_cold, decode_exact};
 pub use commit::{Commit, CommitRequest, Condition, Expected, NewValue, Write, Writes};

@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use hashbrown::{HashTable, hash_table::Entry};
-use palisade_wire::{Commit, Span};
+use palisade_wire::{Commit, Span, crc};
 
 /// Writes that are ordered but not applied yet.
 #[derive(Debug, Default)]
@@ -33,7 +33,7 @@ impl PendingWrites {
     }
 
     fn push(&mut self, index: u64, key: &[u8]) {
-        let hash = crc32fast::hash(key);
+        let hash = crc(key);
         let entry = self.last.entry(spread(hash), |(other, _)| *other == hash, |(h, _)| spread(*h));
         match entry {
             Entry::Occupied(mut known) => known.get_mut().1 = index,
@@ -62,7 +62,7 @@ impl PendingWrites {
         if self.queue.is_empty() {
             return deleted_at;
         }
-        let hash = crc32fast::hash(key);
+        let hash = crc(key);
         let write = self.last.find(spread(hash), |(other, _)| *other == hash);
         write.map_or(0, |(_, index)| *index).max(deleted_at)
     }

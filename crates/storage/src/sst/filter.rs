@@ -5,6 +5,7 @@
 //! filters", WEA 2007).
 
 use palisade_base::prefetch_start;
+use palisade_wire::crc;
 
 /// Size of a block in bytes.
 const BLOCK_BYTES: usize = 32;
@@ -33,7 +34,7 @@ const SALTS: [u32; 8] = [
 /// Returns the hash of a key. It is part of the format.
 pub(crate) fn filter_hash(key: &[u8]) -> u64 {
     // The checksum tells keys apart. The rest spreads it over all bits (MurmurHash3's finalizer).
-    let mut hash = u64::from(crc32fast::hash(key));
+    let mut hash = u64::from(crc(key));
     hash = (hash ^ hash >> 33).wrapping_mul(0xff51_afd7_ed55_8ccd);
     hash = (hash ^ hash >> 33).wrapping_mul(0xc4ce_b9fe_1a85_ec53);
     hash ^ hash >> 33
