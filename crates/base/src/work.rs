@@ -9,8 +9,8 @@ const BYTES_PER_UNIT: u64 = 128;
 /// Reading a key in a scan, or writing a key.
 const KEY: u64 = 2;
 
-/// Applying an entry.
-const ENTRY: u64 = 10;
+/// Applying a command.
+const COMMAND: u64 = 10;
 
 /// A budget of work, in units of about 0.1 us.
 ///
@@ -89,10 +89,10 @@ impl Work {
         self.spend(bytes / BYTES_PER_UNIT);
     }
 
-    /// Counts an entry that is applied.
+    /// Counts commands that are applied, which have `bytes` together.
     #[inline]
-    pub fn apply(&mut self, bytes: usize) {
-        self.spend(ENTRY + bytes as u64 / BYTES_PER_UNIT);
+    pub fn apply(&mut self, commands: usize, bytes: usize) {
+        self.spend(commands as u64 * COMMAND + bytes as u64 / BYTES_PER_UNIT);
     }
 
     /// Counts keys that are read or written, and bytes that are copied with them.

@@ -347,6 +347,14 @@ pub trait Protocol {
         effects: &mut Effects<Self::Message>,
     ) -> Result<(u64, u64), Refusal>;
 
+    /// Returns what [`Protocol::propose`] would return for a payload of up to `bytes` bytes. That
+    /// stays true until the next call that takes a [`Context`].
+    ///
+    /// # Errors
+    ///
+    /// As for [`Protocol::propose`].
+    fn check_proposal(&self, bytes: usize) -> Result<(u64, u64), Refusal>;
+
     /// Orders a [`EntryKind::Seal`], after which this replica orders nothing more.
     ///
     /// # Errors

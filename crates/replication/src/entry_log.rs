@@ -21,6 +21,10 @@ const PREFETCH_ENTRIES: u64 = 8;
 /// Entries that are dropped from memory at once, at most.
 const FORGOTTEN_ENTRIES: u64 = 1024;
 
+/// A short lag has about this many bytes at most, or this many entries: a few are always in flight.
+const SHORT_LAG_BYTES: u64 = 8 * 1024 * 1024;
+const LEAST_LAG_ENTRIES: u64 = 32;
+
 /// The entries of a group after `base`, and its writes that are not durable yet.
 #[derive(Debug)]
 pub(crate) struct EntryLog {
@@ -359,6 +363,13 @@ impl EntryLog {
         u64::try_from(share).unwrap_or(u64::MAX)
     }
 
+    /// Returns how many entries a replica may lack, and still catch up within a short pause: at most
+    /// `max_entries`, and fewer if the entries here are large, as batches are.
+    pub(crate) fn short_lag_entries(&self, max_entries: u64) -> u64 {
+        let by_bytes = SHORT_LAG_BYTES / self.bytes_of_last(1).max(1);
+        by_bytes.clamp(LEAST_LAG_ENTRIES, max_entries)
+    }
+
     /// Returns the bytes of payload after an index.
     pub(crate) fn payload_bytes_after(&self, index: u64) -> usize {
         let after = self.entries.iter().rev().take_while(|entry| entry.index > index);
@@ -395,6 +406,17 @@ mod tests {
 
     fn last_part(index: u64, term: u64) -> SnapshotPart {
         SnapshotPart { index, term, part: 1, last: true, payload: Bytes::new() }
+    }
+
+    #[test]
+    fn short_lag_has_fewer_entries_if_they_are_large() {
+        let lag_entries = |bytes: usize| {
+            let (mut log, payload) = (log(), vec![0; bytes].into());
+            log.append(Entry { payload, ..entry(1, 1) }, 0, &mut Effects::<()>::default());
+            log.short_lag_entries(1_000)
+        };
+        assert_eq!([300, 60_000, 1 << 20].map(lag_entries), [1_000, 139, LEAST_LAG_ENTRIES]);
+        assert_eq!(log().short_lag_entries(1_000), 1_000);
     }
 
     #[test]

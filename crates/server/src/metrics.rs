@@ -223,9 +223,11 @@ impl Scrape {
         self.gauge(out, ("program_version", "Newest version that the program knows"), |shard| {
             shard.versions.program.0.into()
         })?;
-        self.counter(out, ("applied_entries", "Entries applied"), |shard| {
-            shard.status.applied_entries
-        })?;
+        self.counter(
+            out,
+            ("applied_entries", "Entries applied, each commit of a batch as one"),
+            |shard| shard.status.applied_entries,
+        )?;
         self.gauge(
             out,
             ("unapplied_entries", "Committed entries that are not applied"),

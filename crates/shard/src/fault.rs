@@ -184,6 +184,10 @@ pub enum TestFault {
     CommitAfterDeadline,
     /// A coordinator ignores the deadlines in the votes.
     IgnoreVotedDeadlines,
+    /// A leader orders batches before the cluster has their version.
+    EarlyBatches,
+    /// A shadow receives the writes of a batch with one timestamp.
+    MergeFedBatches,
     /// A replication protocol breaks one of its rules.
     Protocol(ProtocolFault),
     /// The planner breaks one of its rules.

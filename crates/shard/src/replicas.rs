@@ -356,7 +356,7 @@ impl Replicas {
         self.owes_reads
     }
 
-    /// Returns the number of committed entries that are not applied.
+    /// Returns the number of committed commands that are not applied.
     pub(crate) fn backlog(&self) -> usize {
         self.backlog
     }

@@ -59,7 +59,7 @@ mod tests {
         );
         work.keys(50, 0);
         assert!(!work.is_below_eighths(REQUESTS_EIGHTHS) && work.is_left());
-        work.apply(usize::MAX);
+        work.apply(1, usize::MAX);
         assert!(!work.is_left());
         work.renew();
         assert!(work.is_below_eighths(MESSAGES_EIGHTHS));

@@ -33,7 +33,10 @@
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use palisade_clock::Timestamp;
-use palisade_wire::{MAX_COMMIT_BYTES, MAX_STORED_VALUE_BYTES, Reader, Span, WireError, check_key};
+use palisade_wire::{
+    MAX_COMMIT_BYTES, MAX_STORED_VALUE_BYTES, Reader, Span, WireError, check_key, put_bytes,
+    take_bytes,
+};
 
 use crate::memtable::{AppliedWrite, KeyBounds, LiveData, RecentWrite};
 
@@ -300,8 +303,8 @@ impl<'a> WriteRef<'a> {
     pub(crate) fn take(bytes: &mut &'a [u8]) -> Option<Self> {
         let tag = bytes.try_get_u8().ok().filter(|tag| matches!(*tag, KEY_WRITE | SPAN_DELETE))?;
         let ts = Timestamp::from_bits(bytes.try_get_u64_le().ok()?);
-        let key = take_field(bytes)?;
-        let value = if bytes.try_get_u8().ok()? == 0 { None } else { Some(take_field(bytes)?) };
+        let key = take_bytes(bytes)?;
+        let value = if bytes.try_get_u8().ok()? == 0 { None } else { Some(take_bytes(bytes)?) };
         Some(Self { ts, is_span: tag == SPAN_DELETE, key, value })
     }
 
@@ -311,10 +314,10 @@ impl<'a> WriteRef<'a> {
         let mut head = [if self.is_span { SPAN_DELETE } else { KEY_WRITE }; 9];
         head[1..].copy_from_slice(&self.ts.to_bits().to_le_bytes());
         out.extend_from_slice(&head);
-        put_field(out, self.key);
+        put_bytes(out, self.key);
         out.extend_from_slice(&[u8::from(self.value.is_some())]);
         if let Some(value) = self.value {
-            put_field(out, value);
+            put_bytes(out, value);
         }
     }
 
@@ -336,18 +339,11 @@ impl<'a> From<RecentWrite<'a>> for WriteRef<'a> {
 /// Appends a row: a key with its newest version, or a deleted key.
 pub fn put_row(out: &mut BytesMut, key: &[u8], row: Option<(Timestamp, &Bytes)>) {
     out.extend_from_slice(&[if row.is_some() { ROW } else { DELETED }]);
-    put_field(out, key);
+    put_bytes(out, key);
     if let Some((ts, value)) = row {
         out.extend_from_slice(&ts.to_bits().to_le_bytes());
-        put_field(out, value);
+        put_bytes(out, value);
     }
-}
-
-#[inline(always)]
-fn put_field(out: &mut BytesMut, field: &[u8]) {
-    let len = u32::try_from(field.len()).expect("fields are far below 4 GiB");
-    out.extend_from_slice(&len.to_le_bytes());
-    out.extend_from_slice(field);
 }
 
 /// A key with its newest version, or a deleted key, in the memory of its encoding.
@@ -357,21 +353,16 @@ pub(crate) type EncodedRow<'a> = (&'a [u8], Option<(Timestamp, &'a [u8])>);
 /// this changes no reference count.
 pub(crate) fn take_row<'a>(bytes: &mut &'a [u8]) -> Option<EncodedRow<'a>> {
     let tag = bytes.try_get_u8().ok()?;
-    let key = take_field(bytes).filter(|key| check_key(key).is_ok())?;
+    let key = take_bytes(bytes).filter(|key| check_key(key).is_ok())?;
     match tag {
         ROW => {
             let ts = Timestamp::from_bits(bytes.try_get_u64_le().ok()?);
-            let value = take_field(bytes).filter(|value| value.len() <= MAX_STORED_VALUE_BYTES)?;
+            let value = take_bytes(bytes).filter(|value| value.len() <= MAX_STORED_VALUE_BYTES)?;
             Some((key, Some((ts, value))))
         }
         DELETED => Some((key, None)),
         _ => None,
     }
-}
-
-fn take_field<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
-    let len = bytes.try_get_u32_le().ok()?;
-    bytes.split_off(..len as usize)
 }
 
 /// Returns how many bytes [`put_row`] appends.

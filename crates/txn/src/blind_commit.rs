@@ -1,15 +1,16 @@
-//! Reads a [`CommitCommand`](crate::CommitCommand) in place, if it only puts and deletes keys.
+//! Reads [commits](crate::CommitCommand) in place, if they only put and delete keys.
 //!
-//! Invariant: a payload that decodes here also decodes as that command, with the same meaning. So
-//! a replica may apply it in either form.
+//! Invariant: a payload that decodes here also decodes as a [`Command`](crate::Command), with the
+//! same meaning. So a replica may apply it in either form. Only the fingerprints in a batch are not
+//! checked here.
 
 use bytes::Buf;
 use palisade_clock::Timestamp;
 use palisade_wire::{BlindWrites, SessionId, TxnId};
 
 use crate::{
-    Attempt, Fingerprint,
-    command::{DELETE_FIELD, KEY_FIELD, VALUE_FIELD},
+    Attempt, Commands, EncodedCommand, Fingerprint,
+    command::{CONDITIONS_OFFSET, DELETE_FIELD, KEY_FIELD, VALUE_FIELD, is_commit, proposed_ts_of},
 };
 
 /// A commit in one range that depends on no stored row. It borrows the payload of its entry.
@@ -24,22 +25,63 @@ pub struct BlindCommit<'a> {
 }
 
 impl<'a> BlindCommit<'a> {
-    /// Returns `None` for any other payload, valid or not.
+    /// Reads a command that is known to be a blind commit.
     #[inline]
-    pub fn from_payload(payload: &'a [u8]) -> Option<Self> {
-        let (head, commit) = payload.split_first_chunk::<40>()?;
-        let mut head = &head[..];
+    pub(crate) fn read(command: EncodedCommand<'a>) -> Self {
+        let (mut head, commit) = command.payload.split_at(CONDITIONS_OFFSET);
         let proposed_ts = Timestamp::from_bits(head.get_u64_le());
-        if proposed_ts > Timestamp::MAX_COMMIT {
-            return None;
-        }
         let txn = TxnId { session: SessionId(head.get_u64_le()), sequence: head.get_u64_le() };
         let (settled_below, expires_ts) =
             (head.get_u64_le(), Timestamp::from_bits(head.get_u64_le()));
-        let writes = BlindWrites::decode(commit)?;
-        let fingerprint = fingerprint_of(writes.clone());
+        let writes = BlindWrites::of_valid(commit);
+        let fingerprint = command.fingerprint.unwrap_or_else(|| fingerprint_of(writes.clone()));
         let attempt = Attempt { txn, fingerprint, settled_below, expires_ts };
-        Some(Self { proposed_ts, attempt, writes })
+        Self { proposed_ts, attempt, writes }
+    }
+}
+
+/// The commits of an entry that has only blind ones.
+#[derive(Clone, Debug)]
+pub struct BlindCommits<'a> {
+    commands: Commands<'a>,
+    writes: usize,
+}
+
+impl<'a> BlindCommits<'a> {
+    /// Returns `None` for any other payload, valid or not.
+    #[inline]
+    pub fn decode(payload: &'a [u8]) -> Option<Self> {
+        let mut writes = 0;
+        let is_blind = |EncodedCommand { payload, .. }| {
+            let commit = payload.get(CONDITIONS_OFFSET..).filter(|_| is_commit(payload));
+            commit.and_then(BlindWrites::decode).inspect(|it| writes += it.len()).is_some()
+        };
+        let is_valid =
+            Commands::check(payload, is_blind) && proposed_ts_of(payload) <= Timestamp::MAX_COMMIT;
+        is_valid.then(|| Self { commands: Commands::of(payload), writes })
+    }
+
+    /// Returns the number of writes in the entry.
+    #[inline]
+    pub fn writes(&self) -> usize {
+        self.writes
+    }
+
+    /// Returns the keys that the remaining commits write.
+    #[inline]
+    pub fn keys(&self) -> impl Iterator<Item = &'a [u8]> + use<'a> {
+        let writes_of =
+            |it: EncodedCommand<'a>| BlindWrites::of_valid(&it.payload[CONDITIONS_OFFSET..]);
+        self.commands.clone().flat_map(writes_of).map(|(key, _)| key)
+    }
+}
+
+impl<'a> Iterator for BlindCommits<'a> {
+    type Item = BlindCommit<'a>;
+
+    #[inline]
+    fn next(&mut self) -> Option<Self::Item> {
+        self.commands.next().map(BlindCommit::read)
     }
 }
 
@@ -57,7 +99,7 @@ mod tests {
     use bytes::Bytes;
     use palisade_wire::{
         Arithmetic, Commit, CommitRequest, Expected, MAX_COMMIT_BYTES, MAX_COMMIT_PARTS,
-        MAX_KEY_BYTES, MAX_PIECE_BYTES, NewValue,
+        MAX_KEY_BYTES, MAX_PIECE_BYTES,
     };
 
     use super::*;
@@ -72,21 +114,14 @@ mod tests {
 
     /// Compares both decoders. Returns true if the payload is a blind commit.
     fn is_blind(payload: &Bytes) -> bool {
-        let is_blind = |CommitCommand { request, .. }: &CommitCommand| {
-            let commit = &request.commit;
-            let mut values = commit.writes.iter().map(|write| &write.value);
-            commit.parts() == commit.writes.len()
-                && !commit.is_empty()
-                && !commit.wants_results
-                && values.all(|value| matches!(value, NewValue::Bytes(_) | NewValue::Deleted))
-        };
+        let is_blind = |command: &CommitCommand| command.request.commit.is_blind();
         let expected = CommitCommand::from_payload(payload.clone()).ok().filter(is_blind);
         let expected = expected.as_ref().map(|CommitCommand { proposed_ts, request }| {
             let writes = request.commit.writes.iter();
             let writes = writes.map(|it| (&it.key[..], it.value.bytes().map(|value| &value[..])));
             (*proposed_ts, Attempt::new(request), Vec::from_iter(writes))
         });
-        let found = BlindCommit::from_payload(payload);
+        let found = BlindCommits::decode(payload).and_then(|mut commits| commits.next());
         assert!(found.map(|it| (it.proposed_ts, it.attempt, it.writes.collect())) == expected);
         expected.is_some()
     }

@@ -21,11 +21,14 @@ pub struct CommitCommand {
 
 /// Offset of the number of conditions in a payload: after `proposed_ts`, the id of the transaction
 /// (16 bytes), `settled_below` and `expires_ts`.
-const CONDITIONS_OFFSET: usize = 40;
+pub(crate) const CONDITIONS_OFFSET: usize = 40;
 
 /// Offset of the first key in a payload without deleted spans: after the numbers of conditions and
 /// writes, and the length of the key.
 const KEY_OFFSET: usize = CONDITIONS_OFFSET + 2 + 2 + 4;
+
+/// Offset of the tag in the payload of any other command, after two timestamps.
+pub(crate) const TAG_OFFSET: usize = 16;
 
 /// The tags of a write's fields in a fingerprint.
 pub(crate) const KEY_FIELD: u8 = 4;
@@ -34,8 +37,20 @@ pub(crate) const VALUE_FIELD: u8 = 6;
 
 /// Returns true if a payload is that of a commit in one range. Others begin with a timestamp that
 /// no commit has.
+#[inline]
 pub(crate) fn is_commit(payload: &[u8]) -> bool {
     payload.first_chunk() != Some(&[u8::MAX; 8])
+}
+
+/// See [`Command::proposed_ts_of`](crate::Command::proposed_ts_of).
+#[inline]
+pub(crate) fn proposed_ts_of(payload: &[u8]) -> Timestamp {
+    let ts_at = |at: usize| {
+        let bits = payload.get(at..).and_then(|rest| rest.first_chunk());
+        Timestamp::from_bits(bits.map_or(0, |bits| u64::from_le_bytes(*bits)))
+    };
+    let first_ts = ts_at(0);
+    if first_ts == Timestamp::MAX { ts_at(size_of::<u64>()) } else { first_ts }
 }
 
 /// Returns about how many bytes a commit takes in an entry.
@@ -71,11 +86,11 @@ impl CommitCommand {
     }
 
     /// Returns about how many bytes the payload takes.
-    fn payload_bytes(&self) -> usize {
+    pub fn payload_bytes(&self) -> usize {
         KEY_OFFSET + encoded_bytes(&self.request.commit)
     }
 
-    fn encode(&self, out: &mut BytesMut) {
+    pub(crate) fn encode(&self, out: &mut BytesMut) {
         out.put_u64_le(self.proposed_ts.to_bits());
         self.request.encode(out);
     }

@@ -29,8 +29,8 @@ use palisade_wire::{
 };
 
 use crate::{
-    ChangeFeedCommand, CommitCommand, InheritedPiece,
-    command::{encoded_bytes, is_commit},
+    BatchBuilder, ChangeFeedCommand, Commands, CommitCommand, InheritedPiece,
+    command::{TAG_OFFSET, encoded_bytes, is_commit, proposed_ts_of},
 };
 
 /// A command of the log of a range that holds keys.
@@ -38,6 +38,8 @@ use crate::{
 pub enum Command {
     /// Commits a transaction of one range.
     Commit(CommitCommand),
+    /// At least two blind commits or `InheritWrites`: see [`Commands`]. From cluster version 21 on.
+    Batch(Vec<Command>),
     /// Prepares the part of a transaction in this range.
     Prepare(Box<Prepare>),
     /// Decides a transaction whose coordinator is this range.
@@ -159,6 +161,7 @@ const STAGE: u8 = 18;
 const PREPARE_ALONE: u8 = 19;
 const INSTALL: u8 = 20;
 const INHERIT_PIECE: u8 = 24;
+// `batch` has the tag 25.
 const CHANGE_FEED: u8 = 60;
 const INHERIT_CHANGE_FEEDS: u8 = 61;
 
@@ -206,6 +209,11 @@ impl Command {
         let count = |n: usize| u16::try_from(n).expect("checked before it is proposed");
         match self {
             Self::Commit(command) => return command.to_payload(),
+            Self::Batch(commands) => {
+                let mut batch = BatchBuilder::default();
+                commands.iter().for_each(|it| batch.push(|out| out.put_slice(&it.to_payload())));
+                return batch.finish();
+            }
             Self::Prepare(prepare) => {
                 let tag = if prepare.is_alone { PREPARE_ALONE } else { PREPARE };
                 begin(&mut out, tag, prepare.proposed_ts);
@@ -283,27 +291,25 @@ impl Command {
         out.freeze()
     }
 
-    /// Returns the timestamp that a payload proposes, or [`Timestamp::ZERO`] if it has none.
+    /// Returns the timestamp that a payload proposes, or [`Timestamp::ZERO`] if it has none. That
+    /// of a batch is the highest of its commands.
+    #[inline]
     pub fn proposed_ts_of(payload: &[u8]) -> Timestamp {
-        let ts_at = |at: usize| {
-            let bits = payload.get(at..).and_then(|rest| rest.first_chunk());
-            Timestamp::from_bits(bits.map_or(0, |bits| u64::from_le_bytes(*bits)))
-        };
-        let first_ts = ts_at(0);
-        if first_ts == Timestamp::MAX { ts_at(size_of::<u64>()) } else { first_ts }
+        proposed_ts_of(payload)
     }
 
     /// Returns the transaction and the step of an `Install`. Decodes no other payload.
     pub fn step_of(payload: &Bytes) -> Option<(TxnId, u16)> {
-        payload.get(2 * size_of::<u64>()).filter(|tag| **tag == INSTALL)?;
+        payload.get(TAG_OFFSET).filter(|tag| **tag == INSTALL)?;
         let Self::Install { txn, step, .. } = Self::of_distributed(payload)? else { return None };
         Some((txn, step))
     }
 
     /// Decodes the payload of a command other than a commit in one range. Returns `None` for such a
-    /// commit, and for a payload that is no command.
+    /// commit, for a batch, and for a payload that is no command.
     pub fn of_distributed(payload: &Bytes) -> Option<Self> {
-        if is_commit(payload) { None } else { Self::from_payload(payload.clone()).ok() }
+        let is_other = is_commit(payload) || Commands::of(payload).is_batch();
+        if is_other { None } else { Self::from_payload(payload.clone()).ok() }
     }
 
     /// Decodes a payload. Keys and values share its memory.
@@ -315,6 +321,9 @@ impl Command {
     pub fn from_payload(payload: Bytes) -> Result<Self, WireError> {
         if is_commit(&payload) {
             return CommitCommand::from_payload(payload).map(Self::Commit);
+        }
+        if Commands::of(&payload).is_batch() {
+            return decode_batch(&payload).map(Self::Batch);
         }
         let mut reader = Reader::new(payload);
         reader.u64()?;
@@ -428,6 +437,26 @@ impl Command {
 pub fn decode_deadline_ts(reader: &mut Reader) -> Result<Timestamp, WireError> {
     let deadline_ts = Some(Timestamp::from_bits(reader.u64()?)).filter(|ts| *ts < Timestamp::MAX);
     deadline_ts.ok_or(WireError::Invalid("reads without a deadline state one"))
+}
+
+/// Decodes the commands of a batch.
+fn decode_batch(payload: &Bytes) -> Result<Vec<Command>, WireError> {
+    let mut decoded = Vec::new();
+    let is_valid = Commands::check(payload, |encoded| {
+        // Nested batches could exhaust the stack.
+        let command = Some(encoded.payload).filter(|it| !Commands::of(it).is_batch());
+        let command = command.and_then(|it| Command::from_payload(payload.slice_ref(it)).ok());
+        let fingerprint = match &command {
+            Some(Command::Commit(CommitCommand { request, .. })) if request.commit.is_blind() => {
+                CommitCommand::fingerprint(&request.commit)
+            }
+            Some(Command::InheritWrites { .. }) => 0,
+            _ => return false,
+        };
+        decoded.extend(command);
+        encoded.fingerprint == Some(fingerprint)
+    });
+    is_valid.then_some(decoded).ok_or(WireError::Invalid("no replica proposes such a batch"))
 }
 
 fn writes(reader: &mut Reader) -> Result<Commit, WireError> {

@@ -12,6 +12,8 @@
 //! The last two are decided when committed entries are applied. So all replicas decide the same,
 //! and a new leader knows all outcomes. It does not know the locks, which end with a leadership.
 
+mod batch;
+mod batch_builder;
 mod blind_commit;
 mod change_feed_command;
 mod command;
@@ -28,7 +30,9 @@ mod prepared;
 mod shared_sessions;
 mod stages;
 
-pub use blind_commit::BlindCommit;
+pub use batch::{Commands, EncodedCommand};
+pub use batch_builder::{BatchBuilder, MAX_BATCH_WRITES};
+pub use blind_commit::{BlindCommit, BlindCommits};
 pub use change_feed_command::ChangeFeedCommand;
 pub use command::CommitCommand;
 pub use distributed_command::{Command, Decide, Prepare, decode_deadline_ts};

@@ -197,18 +197,21 @@ impl OutcomeTable {
     }
 
     /// Returns true if a leader may begin work that ends in [`OutcomeTable::record_decided`], while
-    /// up to `pending` other outcomes are still to be recorded.
+    /// up to `pending` other outcomes are still to be recorded, and up to `batched` of commits. A
+    /// full table refuses those.
     pub fn has_room_for_decision(
         &self,
         session: SessionId,
-        pending: usize,
+        (pending, batched): (usize, usize),
         now_ts: Timestamp,
     ) -> bool {
         let outcomes = self.sessions.get(session).map_or(0, |session| session.outcomes.len());
+        let outcomes = outcomes.max(MAX_OUTCOMES.min(outcomes + batched));
+        let entries = self.entries.max(MAX_ENTRIES.min(self.entries + 2 * batched));
         // Only an entry makes the table forget.
         let needs_entry = || pending == 0 && self.expires(now_ts.saturating_sub_us(OVERDUE_US));
         outcomes + pending < MAX_DECIDED_OUTCOMES
-            && (self.entries + 2 * pending < MAX_DECIDED_ENTRIES || needs_entry())
+            && (entries + 2 * pending < MAX_DECIDED_ENTRIES || needs_entry())
     }
 
     /// Keeps what is known of a session until a request has expired, so that a late copy of it is
@@ -235,25 +238,36 @@ impl OutcomeTable {
     ///
     /// If the outcome is known already.
     pub fn record(&mut self, attempt: &Attempt, settled: Settled) {
-        let Attempt { txn, fingerprint, settled_below, expires_ts } = *attempt;
+        let Attempt { txn, expires_ts, .. } = *attempt;
         let Some(session) = self.sessions.get_mut(txn.session) else {
             let (outcomes, queued_ts) = (VecDeque::new(), expires_ts);
             let session = SessionOutcomes { settled_below: 0, outcomes, expires_ts, queued_ts };
             self.insert(txn.session, session);
             return self.record(attempt, settled);
         };
-        session.expires_ts = session.expires_ts.max(expires_ts);
-        session.settled_below = session.settled_below.max(settled_below);
-        while session.outcomes.pop_front_if(|first| first.sequence < settled_below).is_some() {
-            self.entries -= 1;
+        self.entries = self.entries + 1 - session.record(attempt, settled);
+    }
+
+    /// Looks up a commit that can't fail, and records it at `commit_ts` if it is new.
+    #[inline]
+    pub fn record_if_new(&mut self, attempt: &Attempt, commit_ts: Timestamp) -> Verdict {
+        let (sequence, settled) = (attempt.txn.sequence, Settled::Committed(commit_ts));
+        // The usual case takes one search: the commit is the latest of a known session.
+        if self.has_room(1)
+            && commit_ts <= attempt.expires_ts
+            && let Some(session) = self.sessions.get_mut(attempt.txn.session)
+            && session.outcomes.back().is_some_and(|last| last.sequence < sequence)
+            && session.settled_below <= sequence
+            && session.outcomes.len() < MAX_OUTCOMES
+        {
+            self.entries = self.entries + 1 - session.record(attempt, settled);
+            return Verdict::New;
         }
-        let remembered = Remembered { sequence: txn.sequence, fingerprint, settled };
-        match session.find(txn.sequence) {
-            Ok(_) => unreachable!("{txn:?} has ended twice"),
-            Err(at) if at == session.outcomes.len() => session.outcomes.push_back(remembered),
-            Err(at) => session.outcomes.insert(at, remembered),
+        let verdict = self.look_up(attempt, commit_ts);
+        if verdict == Verdict::New {
+            self.record(attempt, settled);
         }
-        self.entries += 1;
+        verdict
     }
 
     /// Checks a limited number of sessions, and forgets those whose requests have all expired
@@ -410,6 +424,25 @@ impl SessionOutcomes {
         Ok((id, Self { settled_below, outcomes, expires_ts, queued_ts }))
     }
 
+    /// Adds an outcome. Returns how many the session has settled, which are forgotten.
+    #[inline]
+    fn record(&mut self, attempt: &Attempt, settled: Settled) -> usize {
+        let Attempt { txn, fingerprint, settled_below, expires_ts } = *attempt;
+        self.expires_ts = self.expires_ts.max(expires_ts);
+        self.settled_below = self.settled_below.max(settled_below);
+        let mut forgotten = 0;
+        while self.outcomes.pop_front_if(|first| first.sequence < settled_below).is_some() {
+            forgotten += 1;
+        }
+        let remembered = Remembered { sequence: txn.sequence, fingerprint, settled };
+        match self.find(txn.sequence) {
+            Ok(_) => unreachable!("{txn:?} has ended twice"),
+            Err(at) if at == self.outcomes.len() => self.outcomes.push_back(remembered),
+            Err(at) => self.outcomes.insert(at, remembered),
+        }
+        forgotten
+    }
+
     fn unite(&mut self, other: &Self) {
         self.settled_below = self.settled_below.min(other.settled_below);
         self.expires_ts = self.expires_ts.max(other.expires_ts);
@@ -505,9 +538,20 @@ mod tests {
         let mut table = OutcomeTable::new();
         record(&mut table, txn(1, 5), 5, 1);
         let has_room =
-            |session, pending| table.has_room_for_decision(SessionId(session), pending, ts(2));
+            |session, pending| table.has_room_for_decision(SessionId(session), (pending, 0), ts(2));
         assert!(has_room(1, MAX_DECIDED_OUTCOMES - 2) && !has_room(1, MAX_DECIDED_OUTCOMES - 1));
         assert!(has_room(2, MAX_DECIDED_OUTCOMES - 1) && !has_room(2, MAX_DECIDED_OUTCOMES));
+    }
+
+    #[test]
+    fn batched_commits_count_until_the_table_would_refuse_them() {
+        let has_room =
+            |counts| OutcomeTable::new().has_room_for_decision(SessionId(1), counts, ts(2));
+        assert!(
+            has_room((MAX_DECIDED_OUTCOMES - 9, 8)) && !has_room((MAX_DECIDED_OUTCOMES - 9, 9))
+        );
+        let reserve = MAX_DECIDED_OUTCOMES - MAX_OUTCOMES;
+        assert!(has_room((reserve - 1, 1 << 30)) && !has_room((reserve, 1 << 30)));
     }
 
     #[test]

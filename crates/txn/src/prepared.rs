@@ -144,6 +144,9 @@ pub struct Until {
     pub ts: Timestamp,
 }
 
+/// Includes every transaction.
+const ALL: Until = Until { index: u64::MAX, ts: Timestamp::MAX };
+
 impl PreparedTable {
     /// Adds a transaction.
     ///
@@ -257,12 +260,17 @@ impl PreparedTable {
 
     /// Returns a transaction that writes a key which a commit checks, writes or deletes.
     pub fn writer_among(&self, commit: &Commit) -> Option<TxnId> {
-        let all = Until { index: u64::MAX, ts: Timestamp::MAX };
-        let of_key = commit.keys().find_map(|key| self.writer_of(key, all));
+        let of_key = commit.keys().find_map(|key| self.writer_of(key, ALL));
         of_key.or_else(|| {
             let mut spans = commit.deleted_spans().iter();
-            spans.find_map(|span| self.writer_within(&span.begin, span.end.as_deref(), all))
+            spans.find_map(|span| self.writer_within(&span.begin, span.end.as_deref(), ALL))
         })
+    }
+
+    /// Returns true if a transaction writes one of some keys.
+    #[inline]
+    pub fn writes_any<'a>(&self, mut keys: impl Iterator<Item = &'a [u8]>) -> bool {
+        !self.is_empty() && keys.any(|key| self.writer_of(key, ALL).is_some())
     }
 
     /// Returns the transaction that writes a key, if it must be waited for.

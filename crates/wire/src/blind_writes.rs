@@ -5,6 +5,7 @@ use bytes::Buf;
 use crate::{
     MAX_COMMIT_BYTES, MAX_COMMIT_PARTS, MAX_PIECE_BYTES, check_key,
     commit::{ABSENT, KNOWS_DEADLINES, MAKES_ROOM, VALUE},
+    take_bytes,
 };
 
 /// The writes of an encoded [`Commit`](crate::Commit) that depends on no stored row: each key with
@@ -47,6 +48,18 @@ impl<'a> BlindWrites<'a> {
         }
         (rest.is_empty() && bytes <= MAX_COMMIT_BYTES).then_some(Self { count, encoded })
     }
+
+    /// Like [`BlindWrites::decode`], for bytes that are known to pass it. For other bytes, the
+    /// writes are arbitrary.
+    ///
+    /// # Panics
+    ///
+    /// If there are fewer than four bytes.
+    #[inline]
+    pub fn of_valid(mut encoded: &'a [u8]) -> Self {
+        encoded.advance(size_of::<u16>());
+        Self { count: encoded.get_u16_le().into(), encoded }
+    }
 }
 
 impl<'a> Iterator for BlindWrites<'a> {
@@ -67,16 +80,10 @@ impl ExactSizeIterator for BlindWrites<'_> {}
 
 #[inline]
 fn take_write<'a>(bytes: &mut &'a [u8]) -> Option<(&'a [u8], Option<&'a [u8]>)> {
-    let key = take_field(bytes)?;
+    let key = take_bytes(bytes)?;
     match bytes.try_get_u8().ok()? {
         ABSENT => Some((key, None)),
-        VALUE => Some((key, Some(take_field(bytes)?))),
+        VALUE => Some((key, Some(take_bytes(bytes)?))),
         _ => None,
     }
-}
-
-#[inline]
-fn take_field<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
-    let len = bytes.try_get_u32_le().ok()?;
-    bytes.split_off(..len as usize)
 }

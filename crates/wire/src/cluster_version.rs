@@ -75,6 +75,7 @@ pub const VERSIONS: &[VersionInfo] = &[
             "queues, relays and leases work in a full database",
             "the renewals of a lease wait for no commit",
             "a key is absent from its deadline on, and a write can keep its expiry",
+            "puts and deletes that arrive together share an entry of the log",
         ],
     },
 ];
@@ -101,6 +102,9 @@ impl ClusterVersion {
     /// A leader may raise the position of a new change feed. An earlier program would answer a
     /// repeated request with less.
     pub const RAISED_POSITIONS: Self = Self(21);
+
+    /// An entry may hold several commands.
+    pub const BATCHES: Self = Self(21);
 
     /// The newest version that this build knows.
     pub const NEWEST: Self = VERSIONS[VERSIONS.len() - 1].version;

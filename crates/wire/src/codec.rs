@@ -1,6 +1,6 @@
 //! The fixed little-endian encoding of the frequent messages.
 
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::{Buf, Bytes, BytesMut};
 use thiserror::Error;
 
 use crate::{MAX_COUNT, MAX_ENTRY_BYTES, shared_copy::shared_copy};
@@ -209,10 +209,23 @@ pub fn decode_cold<'a, T: serde::Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, 
 }
 
 /// Appends bytes preceded by a `u32` length, the encoding that [`Reader::bytes`] reads.
-pub(crate) fn put_bytes(out: &mut BytesMut, bytes: &[u8]) {
+///
+/// # Panics
+///
+/// If they are 4 GiB or more.
+#[inline(always)]
+pub fn put_bytes(out: &mut BytesMut, bytes: &[u8]) {
     let len = u32::try_from(bytes.len()).expect("fields are far below 4 GiB");
-    out.put_u32_le(len);
-    out.put_slice(bytes);
+    out.extend_from_slice(&len.to_le_bytes());
+    out.extend_from_slice(bytes);
+}
+
+/// Removes what [`put_bytes`] has appended from the start of `bytes`, without a copy. Returns
+/// `None` if it is cut short.
+#[inline]
+pub fn take_bytes<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
+    let len = bytes.try_get_u32_le().ok()?;
+    bytes.split_off(..len as usize)
 }
 
 impl Encode for [u8] {

@@ -329,6 +329,19 @@ impl Commit {
         !self.depends_on_state() && !self.is_staged() && !self.wants_results
     }
 
+    /// Returns true if it puts or deletes keys, and does nothing else: see
+    /// [`BlindWrites`](crate::BlindWrites).
+    #[inline]
+    pub fn is_blind(&self) -> bool {
+        let is_blind = |it: &Write| matches!(it.value, NewValue::Bytes(_) | NewValue::Deleted);
+        self.conditions.is_empty()
+            && self.deleted_spans.is_empty()
+            && !self.is_staged()
+            && !self.wants_results
+            && !self.writes.is_empty()
+            && self.writes.iter().all(is_blind)
+    }
+
     /// Returns true if a program of version 19 can decode it.
     pub fn fits_oldest_version(&self) -> bool {
         !self.is_staged() && !self.wants_results && self.lower_bounds() == 0

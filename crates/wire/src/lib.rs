@@ -57,10 +57,12 @@ pub use change_feed::{
     ChangeFeedStep, MAX_CHANGE_FEEDS,
 };
 pub use checks::{check_bounds, check_key, check_transaction_size, check_value};
-pub use clock_status::{ClockProblem, ClockState, ClockStatus, ControlLease};
 pub use checksum::{crc, crc_hasher};
+pub use clock_status::{ClockProblem, ClockState, ClockStatus, ControlLease};
 pub use cluster_version::{ClusterVersion, NodeVersions, VERSIONS, VersionInfo};
-pub use codec::{Decode, Encode, Reader, WireError, decode_cold, decode_exact};
+pub use codec::{
+    Decode, Encode, Reader, WireError, decode_cold, decode_exact, put_bytes, take_bytes,
+};
 pub use commit::{Commit, CommitRequest, Condition, Expected, NewValue, Write, Writes};
 pub use compaction::{CompactionProgress, CompactionState};
 pub use deadline::{Deadline, DeadlineChange, MAX_STORED_VALUE_BYTES, ROW_HEADER_BYTES, RowHeader};

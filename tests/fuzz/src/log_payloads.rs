@@ -6,12 +6,13 @@
 
 use bytes::Bytes;
 use palisade_control::{Bootstrap, Decision, MapUpdate, RangeMap};
-use palisade_txn::{Command, OutcomeTable, PreparedTable};
+use palisade_txn::{BlindCommits, Command, Commands, OutcomeTable, PreparedTable};
 
 use crate::round_trip::{exact, postcard};
 
 /// Checks `data` as a payload of each type. Returns true if it decodes as one of them.
 pub fn check(data: &[u8]) -> bool {
+    blind_commits(data);
     let decoded = [
         exact(data, Command::from_payload, Command::to_payload),
         outcomes(data),
@@ -22,6 +23,17 @@ pub fn check(data: &[u8]) -> bool {
         postcard(data, Bootstrap::from_bytes, Bootstrap::to_bytes),
     ];
     decoded.contains(&true)
+}
+
+/// Checks that each commit that is read in place also decodes.
+fn blind_commits(data: &[u8]) {
+    let Some(commits) = BlindCommits::decode(data) else { return };
+    for (blind, encoded) in commits.zip(Commands::of(data)) {
+        let decoded = Command::from_payload(Bytes::copy_from_slice(encoded.payload));
+        let Ok(Command::Commit(command)) = decoded else { panic!("{decoded:?}") };
+        let keys = command.request.commit.keys().map(|key| &key[..]);
+        assert!(blind.writes.map(|(key, _)| key).eq(keys), "the keys differ");
+    }
 }
 
 /// Checks `data` as the outcomes of one session.

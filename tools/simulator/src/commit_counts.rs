@@ -1,8 +1,8 @@
-//! Counts staged and one-shot commits, to show that a run has had some.
+//! Counts staged, one-shot and batched commits, to show that a run has had some.
 
 use palisade_wire::{Commit, Operation};
 
-/// How often the forms of commits of cluster version 20 have occurred in a run.
+/// How often the forms of commits of cluster versions 20 and 21 have occurred in a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CommitCounts {
     /// Staged commits that were acknowledged.
@@ -13,6 +13,8 @@ pub struct CommitCounts {
     pub one_shot: u64,
     /// Those that had a false condition instead.
     pub failed_one_shot: u64,
+    /// Entries with several commands, in the logs of all replicas.
+    pub batches: u64,
 }
 
 impl CommitCounts {

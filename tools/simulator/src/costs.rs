@@ -11,7 +11,9 @@ pub struct Costs {
     pub replica_runs: u64,
     /// The most replicas that have run in one turn.
     pub most_runs_in_a_turn: u64,
-    /// Bytes of the messages between nodes.
+    /// Messages between nodes.
+    pub messages: u64,
+    /// Their bytes.
     pub sent_bytes: u64,
     /// Messages from a range to one on another node.
     pub range_messages: u64,
@@ -29,6 +31,7 @@ impl Costs {
         for (_, message) in &effects.sends {
             self.range_messages += u64::from(matches!(message.body, PeerBody::Envelope(_)));
             if !matches!(message.body, PeerBody::Hello(_)) {
+                self.messages += 1;
                 message.encode(&mut sent);
             }
         }

@@ -366,6 +366,10 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("switch-without-prepared", "", 5, |p| switches(p, TestFault::SwitchWithoutPrepared)),
     fault("switch-without-outcomes", "", 2, |p| switches(p, TestFault::SwitchWithoutOutcomes)),
     fault("shadow-misses-write", "", 0, |p| plans(p, TestFault::ShadowMissesWrite, &[])),
+    fault("merge-fed-batches", "", 0, |p| {
+        plans(p, TestFault::MergeFedBatches, &[]);
+        (p.transaction_percent, p.read_percent, p.callers, p.think_us) = (0, 20, 16, 1_000);
+    }),
     fault("succeed-without-outcomes", "", 4, |p| {
         plans(p, TestFault::SucceedWithoutOutcomes, &[FaultKind::CutClients]);
     }),
@@ -444,6 +448,10 @@ pub const PLANTED_FAULTS: &[PlantedFault] = &[
     fault("finalize-early", "older programs never", 0, |p| {
         plant(p, TestFault::FinalizeEarly);
         (p.nodes, p.first_version) = (3, ClusterVersion::OLDEST);
+    }),
+    fault("early-batches", "commits have the forms", 0, |p| {
+        plant(p, TestFault::EarlyBatches);
+        p.first_version = ClusterVersion::RECORDED_VERSIONS;
     }),
     fault("leases-without-grace", "renewed survives", 10, |p| reaper(p, ReaperFault::NoGrace)),
     fault("expire-any-version", "a later write", 0, |p| reaper(p, ReaperFault::NoVersionCondition)),

@@ -356,10 +356,11 @@ impl World {
         self.plans.counts()
     }
 
-    /// Returns the numbers of staged and one-shot commits so far.
+    /// Returns the numbers of staged, one-shot and batched commits so far.
     pub fn commit_counts(&self) -> CommitCounts {
         CommitCounts {
             flushed_chunks: self.invariants.chunks.flushed(),
+            batches: self.invariants.forms.batches(),
             ..self.clients.commit_counts()
         }
     }

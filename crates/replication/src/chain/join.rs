@@ -201,7 +201,7 @@ impl Chain {
             self.log.append(entry, cx.now_us, effects);
         }
         self.commit_to(self.log.last_index(), effects);
-        if self.log.last_index() + MAX_LAG_ENTRIES < commit_index {
+        if self.log.last_index() + self.log.short_lag_entries(MAX_LAG_ENTRIES) < commit_index {
             self.learner.caught_up_since_us = None;
         } else {
             self.learner.caught_up_since_us.get_or_insert(cx.now_us);

@@ -515,17 +515,21 @@ impl Protocol for Chain {
         cx: Context<'_>,
         effects: &mut Effects<Message>,
     ) -> Result<(u64, u64), Refusal> {
-        if !self.orders_writes() {
-            return Err(Refusal::NotServing { hint: self.hint() });
-        }
-        if self.uncommitted_bytes + payload.len() > MAX_UNCOMMITTED_BYTES {
-            return Err(Refusal::Overloaded);
-        }
+        let (index, term) = self.check_proposal(payload.len())?;
         self.uncommitted_bytes += payload.len();
-        let (index, term) = (self.log.last_index() + 1, self.membership.epoch);
         let entry = Entry { index, term, kind: EntryKind::Command, payload };
         self.log.append(entry, cx.now_us, effects);
         Ok((index, term))
+    }
+
+    fn check_proposal(&self, bytes: usize) -> Result<(u64, u64), Refusal> {
+        if !self.orders_writes() {
+            return Err(Refusal::NotServing { hint: self.hint() });
+        }
+        if self.uncommitted_bytes + bytes > MAX_UNCOMMITTED_BYTES {
+            return Err(Refusal::Overloaded);
+        }
+        Ok((self.log.last_index() + 1, self.membership.epoch))
     }
 
     fn seal(

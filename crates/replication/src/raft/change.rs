@@ -78,10 +78,10 @@ impl Raft {
     ///
     /// - [`Refusal::NotServing`] if this replica does not lead; retryable.
     /// - [`Refusal::NotNow`] if a change or a transfer is pending, no entry of this term is
-    ///   committed, a new voter is not a learner within 1,000 entries of the commit index, or fewer
-    ///   than a majority of the new voters are live (and as close, if the group shrinks);
-    ///   retryable. Lists without a voter, with a duplicate or with more than 64 replicas, and
-    ///   those of an earlier epoch, are always refused.
+    ///   committed, a new voter is not a learner within 1,000 entries and about 8 MiB of the
+    ///   commit index, or fewer than a majority of the new voters are live (and as close, if the
+    ///   group shrinks); retryable. Lists without a voter, with a duplicate or with more than 64
+    ///   replicas, and those of an earlier epoch, are always refused.
     pub fn change_members(
         &mut self,
         mut target: Members,
@@ -101,7 +101,8 @@ impl Raft {
         // the replica because of an earlier placement.
         let configuration_index = self.configurations.index().max(1);
         let match_index = |peer| leader.progress.get(&peer).map_or(0, |p| p.match_index);
-        let is_close = |peer| match_index(peer) + MAX_BEHIND_ENTRIES >= self.commit_index;
+        let lag_entries = self.log.short_lag_entries(MAX_BEHIND_ENTRIES);
+        let is_close = |peer| match_index(peer) + lag_entries >= self.commit_index;
         let caught_up = |peer| is_close(peer) && match_index(peer) >= configuration_index;
         let ready = target.voters.iter().all(|voter| {
             current.voters.contains(voter) || current.learners.contains(voter) && caught_up(*voter)

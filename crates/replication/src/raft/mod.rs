@@ -501,6 +501,14 @@ impl Protocol for Raft {
         cx: Context<'_>,
         effects: &mut Effects<Message>,
     ) -> Result<(u64, u64), Refusal> {
+        let (index, term) = self.check_proposal(payload.len())?;
+        self.uncommitted_bytes += payload.len();
+        self.append(Entry { index, term, kind: EntryKind::Command, payload }, cx.now_us, effects);
+        Ok((index, term))
+    }
+
+    #[inline]
+    fn check_proposal(&self, bytes: usize) -> Result<(u64, u64), Refusal> {
         let RoleState::Leader(leader) = &self.role else {
             return Err(Refusal::NotServing { hint: self.leader() });
         };
@@ -510,13 +518,10 @@ impl Protocol for Raft {
         if self.seal_at().is_some() {
             return Err(Refusal::NotServing { hint: None });
         }
-        if self.uncommitted_bytes + payload.len() > MAX_UNCOMMITTED_BYTES {
+        if self.uncommitted_bytes + bytes > MAX_UNCOMMITTED_BYTES {
             return Err(Refusal::Overloaded);
         }
-        self.uncommitted_bytes += payload.len();
-        let (index, term) = (self.log.last_index() + 1, self.term);
-        self.append(Entry { index, term, kind: EntryKind::Command, payload }, cx.now_us, effects);
-        Ok((index, term))
+        Ok((self.log.last_index() + 1, self.term))
     }
 
     fn seal(

@@ -25,14 +25,15 @@ impl Raft {
     ///
     /// [`Refusal::NotServing`] if this replica does not lead. [`Refusal::NotNow`] if a transfer is
     /// pending, or if `to` is not another voter, is suspected, is about to stop, or lacks more than
-    /// 1,000 entries. Both are retryable.
+    /// 1,000 entries or about 8 MiB. Both are retryable.
     pub fn transfer(
         &mut self,
         to: PeerAddress,
         cx: Context<'_>,
         effects: &mut Effects<Message>,
     ) -> Result<(), Refusal> {
-        let oldest_index = self.commit_index.saturating_sub(MAX_TRANSFER_LAG_ENTRIES);
+        let lag_entries = self.log.short_lag_entries(MAX_TRANSFER_LAG_ENTRIES);
+        let oldest_index = self.commit_index.saturating_sub(lag_entries);
         if let RoleState::Leader(leader) = &self.role
             && leader.progress.get(&to).is_some_and(|p| p.match_index < oldest_index)
         {
@@ -142,7 +143,8 @@ impl Raft {
             able.retain(|(to, _)| Some(*to) != leader.failed_successor);
         }
         let best = able.iter().map(|(_, match_index)| *match_index).max()?;
-        able.retain(|(_, match_index)| match_index + MAX_TRANSFER_LAG_ENTRIES >= best);
+        let lag_entries = self.log.short_lag_entries(MAX_TRANSFER_LAG_ENTRIES);
+        able.retain(|(_, match_index)| match_index + lag_entries >= best);
         if able.iter().any(|(to, _)| !cx.peers.is_slow_at(*to)) {
             able.retain(|(to, _)| !cx.peers.is_slow_at(*to));
         }

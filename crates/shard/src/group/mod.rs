@@ -8,6 +8,7 @@ use palisade_replication::{
     chain::{self, Chain},
     raft::{self, Raft},
 };
+use palisade_txn::CommitCommand;
 use palisade_wire::{
     Generation, Mode, NodeProblem, PeerAddress, RangeId, RangeStatus, Role, WireError,
 };
@@ -112,7 +113,7 @@ impl Group {
         if self.is_current(message.term)
             && let Self::Raft(running) = self
         {
-            running.protocol.receive(from, message, cx, &mut running.effects);
+            running.call(cx, |it, effects| it.receive(from, message, cx, effects));
         }
     }
 
@@ -126,7 +127,7 @@ impl Group {
         if self.is_current(message.epoch)
             && let Self::Chain(running) = self
         {
-            running.protocol.receive(from, message, cx, &mut running.effects);
+            running.call(cx, |it, effects| it.receive(from, message, cx, effects));
         }
     }
 
@@ -136,13 +137,13 @@ impl Group {
             return;
         }
         either!(self, running => {
-            running.protocol.revoked(from, revocation, cx, &mut running.effects);
+            running.call(cx, |it, effects| it.revoked(from, revocation, cx, effects));
         });
     }
 
     /// Records that the shard's writes up to a number are durable.
     pub(crate) fn durable(&mut self, number: u64, cx: Context<'_>) {
-        either!(self, running => running.protocol.durable(number, cx, &mut running.effects));
+        either!(self, running => running.call(cx, |it, effects| it.durable(number, cx, effects)));
     }
 
     pub(crate) fn propose(
@@ -150,7 +151,23 @@ impl Group {
         payload: Bytes,
         cx: Context<'_>,
     ) -> Result<(u64, u64), Refusal> {
-        either!(self, running => running.protocol.propose(payload, cx, &mut running.effects))
+        either!(self, running => running.call(cx, |it, effects| it.propose(payload, cx, effects)))
+    }
+
+    /// Like [`Group::propose`], for a commit of up to `bytes` bytes that a batch accepts. It may
+    /// share its entry with the commits before and after it.
+    pub(crate) fn propose_in_batch(
+        &mut self,
+        command: &CommitCommand,
+        bytes: usize,
+        cx: Context<'_>,
+    ) -> Result<(u64, u64), Refusal> {
+        either!(self, running => running.propose_in_batch(command, bytes, cx))
+    }
+
+    /// Proposes the open batch, so that [`Group::entry`] has all commits that were ordered.
+    pub(crate) fn close_batch(&mut self, cx: Context<'_>) {
+        either!(self, running => running.close_batch(cx));
     }
 
     /// Lets the entry that was just proposed wait for the next write, message or tick.
@@ -201,17 +218,17 @@ impl Group {
         // The next leader needs all entries.
         self.send_deferred();
         match self {
-            Self::Raft(Running { protocol, effects, .. }) => protocol.transfer(to, cx, effects),
+            Self::Raft(running) => running.call(cx, |it, effects| it.transfer(to, cx, effects)),
             Self::Chain(_) => Err(Refusal::NotNow),
         }
     }
 
     /// Leader of a Raft group that moves: takes the next step towards its placement.
     pub(crate) fn move_on(&mut self, descriptor: &RangeDescriptor, cx: Context<'_>) {
-        if let Self::Raft(Running { protocol, effects, .. }) = self
+        if let Self::Raft(running) = self
             && descriptor.is_moving
         {
-            protocol.move_to(&placed(descriptor), cx, effects);
+            running.call(cx, |it, effects| it.move_to(&placed(descriptor), cx, effects));
         }
     }
 
@@ -316,7 +333,7 @@ impl Group {
 
     /// Rewrites the protocol's durable state, unchanged, at the end of the log.
     pub(crate) fn write_state(&mut self, cx: Context<'_>) {
-        either!(self, running => running.protocol.write_state(cx, &mut running.effects));
+        either!(self, running => running.call(cx, |it, effects| it.write_state(cx, effects)));
     }
 
     /// Returns true if this part of another replica's snapshot may be written.
@@ -331,20 +348,20 @@ impl Group {
         cx: Context<'_>,
     ) {
         either!(self, running => {
-            running.protocol.write_snapshot(part, keep_bytes, cx, &mut running.effects);
+            running.call(cx, |it, effects| it.write_snapshot(part, keep_bytes, cx, effects));
         });
     }
 
     /// Records that a member has durably installed a snapshot up to `index`.
     pub(crate) fn snapshot_installed(&mut self, at: PeerAddress, index: u64, cx: Context<'_>) {
         if let Self::Raft(running) = self {
-            running.protocol.snapshot_installed(at, index, cx, &mut running.effects);
+            running.call(cx, |it, effects| it.snapshot_installed(at, index, cx, effects));
         }
     }
 
     /// Returns how many bytes of payload are proposed here and not committed.
     pub(crate) fn uncommitted_bytes(&self) -> usize {
-        either!(self, running => running.protocol.uncommitted_bytes())
+        either!(self, running => running.protocol.uncommitted_bytes() + running.batch().bytes())
     }
 
     /// Returns at most how many bytes the entries in memory take in the log.
@@ -371,7 +388,7 @@ impl Group {
 
     pub(crate) fn install(&mut self, descriptor: &RangeDescriptor, cx: Context<'_>) {
         if let Self::Chain(running) = self {
-            running.protocol.install(membership(descriptor), cx, &mut running.effects);
+            running.call(cx, |it, effects| it.install(membership(descriptor), cx, effects));
         }
     }
 
@@ -396,7 +413,7 @@ impl Group {
 
     /// Frees the memory that the group keeps for the effects of its next turn.
     pub(crate) fn shrink_effects(&mut self) {
-        either!(self, running => running.effects.shrink_to_fit());
+        either!(self, running => running.shrink_to_fit());
     }
 
     /// Returns the number of the group's last write that is not durable, or 0.
@@ -511,8 +528,9 @@ impl Group {
         either!(self, running => running.protocol.first_index())
     }
 
+    /// Returns the index of the last entry, or that of an open batch. [`Group::entry`] lacks that.
     pub(crate) fn last_index(&self) -> u64 {
-        either!(self, running => running.protocol.last_index())
+        either!(self, it => it.protocol.last_index() + u64::from(!it.batch().is_empty()))
     }
 
     pub(crate) fn durable_index(&self) -> u64 {

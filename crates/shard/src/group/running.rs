@@ -3,10 +3,15 @@
 //! An entry for which no request waits may be *deferred*. It has its place in the log, and is
 //! written and sent with the group's next write or message, or after the next tick. So under load
 //! it causes no message and no sync of its own. To the protocol, this is a turn that takes longer.
+//!
+//! The commits of a batch learn their index at once, but their entry is proposed when the batch is
+//! closed. Invariant: that happens before any call that could append an entry or end the
+//! leadership. Those calls take a [`Context`], and reach the protocol through [`Running::call`].
 
 use std::mem;
 
-use palisade_replication::{Context, Effects, Protocol};
+use palisade_replication::{Context, Effects, Protocol, Refusal};
+use palisade_txn::{BatchBuilder, CommitCommand};
 
 use crate::protocol::messages::PeerBody;
 
@@ -17,11 +22,63 @@ pub(crate) struct Running<P: Protocol> {
     pub(super) effects: Effects<P::Message>,
     /// The number of writes in `effects` that may wait for a later turn.
     deferred: usize,
+    batch: BatchBuilder,
+    /// The index and the term of `batch`, unless that is empty.
+    batch_at: (u64, u64),
 }
 
 impl<P: Protocol> Running<P> {
     pub(super) fn new(protocol: P, effects: Effects<P::Message>) -> Self {
-        Self { protocol, effects, deferred: 0 }
+        Self { protocol, effects, deferred: 0, batch: BatchBuilder::default(), batch_at: (0, 0) }
+    }
+
+    /// Closes the batch, and calls the protocol.
+    #[inline]
+    pub(super) fn call<T>(
+        &mut self,
+        cx: Context<'_>,
+        call: impl FnOnce(&mut P, &mut Effects<P::Message>) -> T,
+    ) -> T {
+        self.close_batch(cx);
+        call(&mut self.protocol, &mut self.effects)
+    }
+
+    pub(super) fn propose_in_batch(
+        &mut self,
+        command: &CommitCommand,
+        bytes: usize,
+        cx: Context<'_>,
+    ) -> Result<(u64, u64), Refusal> {
+        if !self.batch.has_room(&command.request.commit) {
+            self.close_batch(cx);
+        }
+        let at = self.protocol.check_proposal(self.batch.bytes() + bytes)?;
+        assert!(self.batch.is_empty() || at == self.batch_at, "an entry has overtaken a batch");
+        self.batch_at = at;
+        self.batch.push_commit(command);
+        Ok(at)
+    }
+
+    #[inline]
+    pub(super) fn close_batch(&mut self, cx: Context<'_>) {
+        if !self.batch.is_empty() {
+            self.propose_batch(cx);
+        }
+    }
+
+    fn propose_batch(&mut self, cx: Context<'_>) {
+        let at = self.protocol.propose(self.batch.finish(), cx, &mut self.effects);
+        assert_eq!(at, Ok(self.batch_at), "an entry has overtaken a batch");
+    }
+
+    /// Returns the batch that is not closed yet. It may be empty.
+    pub(super) fn batch(&self) -> &BatchBuilder {
+        &self.batch
+    }
+
+    pub(super) fn shrink_to_fit(&mut self) {
+        self.effects.shrink_to_fit();
+        self.batch.shrink_to_fit();
     }
 
     pub(super) fn defer_last_entry(&mut self) {
@@ -34,12 +91,12 @@ impl<P: Protocol> Running<P> {
     }
 
     pub(super) fn has_due_writes(&self) -> bool {
-        self.effects.appends.len() > self.deferred
+        self.effects.appends.len() > self.deferred || !self.batch.is_empty()
     }
 
     pub(super) fn tick(&mut self, cx: Context<'_>) {
         self.send_deferred();
-        self.protocol.tick(cx, &mut self.effects);
+        self.call(cx, |protocol, effects| protocol.tick(cx, effects));
     }
 
     pub(super) fn wants_ticks(&self, cx: Context<'_>) -> bool {
@@ -53,6 +110,7 @@ impl<P: Protocol> Running<P> {
         out: &mut Effects<PeerBody>,
         wrap: impl Fn(P::Message) -> PeerBody,
     ) {
+        self.close_batch(cx);
         if self.deferred > 0 && !self.has_due_writes() {
             self.protocol.flush_urgent(cx, &mut self.effects);
             // A message may contain the entries, or depend on them.

@@ -44,8 +44,7 @@ impl Group {
         payload: Bytes,
         cx: Context<'_>,
     ) {
-        let Running { protocol, effects, .. } = self.of_shadow();
-        protocol.append_alone(entry, payload, cx, effects);
+        self.of_shadow().call(cx, |it, effects| it.append_alone(entry, payload, cx, effects));
     }
 
     fn of_shadow(&mut self) -> &mut Running<Raft> {
@@ -55,7 +54,7 @@ impl Group {
 
     /// Ends the log in the present mode.
     pub(crate) fn seal(&mut self, payload: Bytes, cx: Context<'_>) -> Result<(), Refusal> {
-        either!(self, running => running.protocol.seal(payload, cx, &mut running.effects))
+        either!(self, running => running.call(cx, |it, effects| it.seal(payload, cx, effects)))
     }
 
     /// Returns how the next generation can begin, if the log is sealed and this replica knows that.
@@ -82,7 +81,7 @@ impl Group {
         let planted = config.planted.and_then(TestFault::of_protocol);
         match descriptor.mode {
             Mode::Raft => {
-                let (log, mut effects) = self.end();
+                let (log, mut effects) = self.end(cx);
                 let random_seed = log.random_seed();
                 // The first members are in the log.
                 let members = Members::default();
@@ -101,7 +100,7 @@ impl Group {
                 *self = Self::Raft(Running::new(protocol, effects));
             }
             Mode::Chain => {
-                let (log, mut effects) = self.end();
+                let (log, mut effects) = self.end(cx);
                 let random_seed = log.random_seed();
                 let membership = membership(descriptor);
                 let setup = chain::Setup { range, me, membership, recovered, random_seed, planted };
@@ -114,7 +113,8 @@ impl Group {
     }
 
     /// Ends the protocol. Returns the log, and the effects that the shard still has to carry out.
-    fn end<M>(&mut self) -> (GroupLog, Effects<M>) {
+    fn end<M>(&mut self, cx: Context<'_>) -> (GroupLog, Effects<M>) {
+        self.close_batch(cx);
         match self {
             Self::Raft(Running { protocol, effects, .. }) => {
                 let log = protocol.end(effects);

@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 
 use palisade_replication::{Append, Entry};
 use palisade_storage::{Damaged, LoadedRows};
-use palisade_txn::Command;
+use palisade_txn::{Command, Commands};
 use palisade_wire::TxnId;
 
 use super::{
@@ -24,6 +24,8 @@ const ENTRIES_AHEAD: usize = 64;
 #[derive(Debug, Default)]
 pub(super) struct Backlog {
     committed: VecDeque<Entry>,
+    /// The number of their commands.
+    commands: usize,
     /// Bytes of the entries in the log that are not applied, committed or not, at most.
     unapplied_bytes: u64,
     /// The rows that were loaded for the next entry. They may leave the memory before the last one
@@ -42,6 +44,10 @@ impl Backlog {
 
     pub(super) fn committed(&self) -> &VecDeque<Entry> {
         &self.committed
+    }
+
+    pub(super) fn commands(&self) -> usize {
+        self.commands
     }
 
     pub(super) fn unapplied_bytes(&self) -> u64 {
@@ -77,15 +83,16 @@ impl Backlog {
     }
 
     pub(super) fn extend(&mut self, committed: impl Iterator<Item = Entry>) {
-        self.committed.extend(committed);
+        self.committed.extend(committed.inspect(|entry| self.commands += commands_in(entry)));
     }
 
     pub(super) fn pop(&mut self) -> Option<Entry> {
-        self.committed.pop_front()
+        self.committed.pop_front().inspect(|entry| self.commands -= commands_in(entry))
     }
 
     /// Takes back the entry that was popped last, because it can't be applied.
     pub(super) fn put_back(&mut self, entry: Entry) {
+        self.commands += commands_in(&entry);
         self.committed.push_front(entry);
     }
 
@@ -184,4 +191,8 @@ impl Backlog {
             Err(damaged) => repair.entry_lacks_row(self.next_index(), damaged, member, turn),
         }
     }
+}
+
+fn commands_in(entry: &Entry) -> usize {
+    Commands::of(&entry.payload).count_left()
 }

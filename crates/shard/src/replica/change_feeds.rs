@@ -56,6 +56,7 @@ impl Replica {
         if let Some(data) = self.applied.state.data()
             && turn.version >= ClusterVersion::RAISED_POSITIONS
         {
+            self.group.close_batch(turn.context());
             let unapplied = entries_after(&self.group, self.applied.index);
             let last_ts = last_proposed_ts(unapplied).max(self.engine().last_ts());
             data.change_feeds.limit_position(&mut command, last_ts, self.engine());

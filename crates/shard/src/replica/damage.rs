@@ -41,8 +41,8 @@ const REQUEST_US: u64 = 500_000;
 /// How often the interval doubles at most.
 const MAX_DOUBLINGS: usize = 7;
 
-/// A replica that lacks no more entries than this after its repair may lead again.
-const MAX_LAG_ENTRIES: usize = 1_000;
+/// A replica that lacks no more commands than this after its repair may lead again.
+const MAX_LAG_COMMANDS: usize = 1_000;
 
 /// The repair of a replica that can't read all of its rows, or can't decode an entry.
 #[derive(Debug)]
@@ -217,10 +217,10 @@ impl Repair {
     }
 
     /// Requests a snapshot of the other replicas in turn, until one arrives. Ends the repair once
-    /// few committed entries, `lag_entries`, are left to apply.
+    /// few committed commands, `lag_commands`, are left to apply.
     pub(super) fn tick(
         &mut self,
-        lag_entries: usize,
+        lag_commands: usize,
         is_arriving: bool,
         member: &mut Member<'_>,
         turn: &mut Turn<'_>,
@@ -228,7 +228,7 @@ impl Repair {
         let has_others = self.progress.is_some() && member.has_others();
         let Some(repair) = &mut self.progress else { return };
         let is_over = if repair.catches_up {
-            lag_entries <= MAX_LAG_ENTRIES
+            lag_commands <= MAX_LAG_COMMANDS
         } else {
             // Without another replica, only a delete of all its rows ends the damage.
             !has_others && !repair.slot.is_some_and(|slot| member.applied.engine.reads_slot(slot))

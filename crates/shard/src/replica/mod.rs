@@ -44,7 +44,7 @@ use palisade_clock::Timestamp;
 use palisade_control::{MapUpdate, Plan, RangeDescriptor, ReplicaSurvey};
 use palisade_replication::{Effects, Entry, InvalidMessage, Outgoing};
 use palisade_storage::{Discarded, Disk, Engine};
-use palisade_txn::Prepared;
+use palisade_txn::{Commands, Prepared};
 use palisade_wire::{Outcome, PeerAddress, RangeId, Rejection, ShardId, WireError};
 
 use crate::{
@@ -520,7 +520,6 @@ impl Replica {
             prefetched -= 1;
             // A snapshot that was installed since may include this entry.
             if entry.index > self.applied.index {
-                turn.work.apply(entry.payload.len());
                 self.apply(entry, oldest_ts, turn);
             }
         }
@@ -558,14 +557,10 @@ impl Replica {
         has_entries || self.owes_reads() || self.can_decide() || self.plan_role.is_unfinished()
     }
 
-    /// Returns the number of committed entries for which the shard takes in fewer messages. None
+    /// Returns the number of committed commands for which the shard takes in fewer messages. None
     /// after a repair or behind a chunk, when many may have waited.
     pub(crate) fn backlog(&self) -> usize {
-        if self.repair.catches_up() || self.backlog.is_held() {
-            0
-        } else {
-            self.backlog.committed().len()
-        }
+        if self.repair.catches_up() || self.backlog.is_held() { 0 } else { self.backlog.commands() }
     }
 
     /// Returns true if reads can be answered and were not, because the turn's work was used up.
@@ -594,29 +589,32 @@ impl Replica {
 
     fn apply(&mut self, entry: Entry, oldest_ts: Timestamp, turn: &mut Turn<'_>) {
         let (range, oldest_ts) = (self.descriptor.range, self.oldest_ts(oldest_ts));
-        let mut outcome =
-            self.applied.apply_blind(&entry, oldest_ts, self.config.planted, turn.work);
-        if outcome.is_none() {
-            match self.apply_any(&entry, oldest_ts, turn) {
-                Ok(answer) => outcome = answer,
+        let (at, commands) = ((entry.index, entry.term), Commands::of(&entry.payload).count_left());
+        turn.work.apply(commands, entry.payload.len());
+        let answer = |outcome| self.proposals.answer(range, at, outcome, turn);
+        match self.applied.apply_blind(&entry, oldest_ts, self.config.planted, answer) {
+            Some(read_keys) => turn.work.keys(read_keys, 0),
+            None => match self.apply_any(&entry, oldest_ts, turn) {
+                Ok(None) => {}
+                Ok(Some(outcome)) => self.proposals.answer(range, at, outcome, turn),
                 Err(cause) => {
                     let unreadable = UnreadableEntry { range, index: entry.index, cause };
                     let Parts { mut member, repair, backlog, .. } = self.parts();
                     repair.stop_before(unreadable, &mut member, turn);
                     return backlog.put_back(entry);
                 }
-            }
+            },
         }
+        self.proposals.applied(range, entry.index, turn);
         self.backlog.applied(&entry);
-        turn.metrics.applied += 1;
+        turn.metrics.applied += commands as u64;
         let Parts { mut member, comparison, plan_role, .. } = self.parts();
         plan_role.applied(&mut member);
         comparison.compare_if_due(turn.version, &member);
-        self.proposals.applied(range, (entry.index, entry.term), outcome, turn);
     }
 
     /// Applies an entry of any kind, and carries out what follows from it. Returns the outcome for
-    /// its proposer, or why the entry can't be read.
+    /// the proposer of its last command, or why the entry can't be read.
     #[inline(never)]
     fn apply_any(
         &mut self,
@@ -634,7 +632,12 @@ impl Replica {
             }
             Err(NotApplied::Unreadable(cause)) => return Err(cause),
         };
-        let Some(Effect { outcome, changed, settling, .. }) = effect else { return Ok(None) };
+        let Some(Effect { earlier, outcome, changed, settling, .. }) = effect else {
+            return Ok(None);
+        };
+        for outcome in earlier {
+            self.proposals.answer(range, (entry.index, entry.term), outcome, turn);
+        }
         if let Some((update, decision)) = changed.map(|changed| *changed) {
             turn.effects.installs.push(update);
             turn.effects.decisions.push(decision);

@@ -16,7 +16,7 @@ pub(super) const MAX_WAITING: usize = 64 * 1024;
 /// Requests whose entries are ordered but not applied.
 #[derive(Debug, Default)]
 pub(super) struct Proposals {
-    /// In the order of their indexes.
+    /// In the order of the log. A batch has one for each of its commits, or none.
     pending: VecDeque<Proposal>,
 }
 
@@ -35,6 +35,10 @@ impl Proposals {
         if self.pending.len() >= MAX_WAITING { Err(Rejection::Overloaded) } else { Ok(()) }
     }
 
+    pub(super) fn len(&self) -> usize {
+        self.pending.len()
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.pending.is_empty()
     }
@@ -50,27 +54,29 @@ impl Proposals {
         self.pending.push_back(Proposal { index, term, origin, since_us });
     }
 
-    /// Answers the proposer of an applied entry. Proposals that were replaced by it, or by an
-    /// earlier entry, have an unknown outcome.
-    pub(super) fn applied(
+    /// Answers the proposer of the next command of the entry that is being applied. Proposals that
+    /// were replaced by that entry, or by an earlier one, have an unknown outcome.
+    #[inline]
+    pub(super) fn answer(
         &mut self,
         range: RangeId,
         (index, term): (u64, u64),
-        mut outcome: Option<Outcome>,
+        outcome: Outcome,
         turn: &mut Turn<'_>,
     ) {
-        let now_us = turn.now.monotonic_us;
         while let Some(proposal) = self.pending.pop_front_if(|proposal| proposal.index <= index) {
-            let is_own = proposal.index == index && proposal.term == term;
-            let outcome = outcome.take_if(|_| is_own);
-            let Proposal { origin, since_us, .. } = proposal;
-            turn.metrics.replicate.record(now_us.saturating_sub(since_us));
-            turn.metrics.done(SlowRequest::Commit {
-                range,
-                ordered_after_us: since_us.saturating_sub(origin.since_us),
-                done_after_us: now_us.saturating_sub(origin.since_us),
-            });
-            turn.reply(origin, outcome.unwrap_or(Outcome::Rejected(Rejection::Unknown)));
+            if (proposal.index, proposal.term) == (index, term) {
+                return proposal.reply(range, outcome, turn);
+            }
+            proposal.reply(range, Outcome::Rejected(Rejection::Unknown), turn);
+        }
+    }
+
+    /// Ends the proposals up to an applied entry that it has not answered.
+    #[inline]
+    pub(super) fn applied(&mut self, range: RangeId, index: u64, turn: &mut Turn<'_>) {
+        while let Some(proposal) = self.pending.pop_front_if(|proposal| proposal.index <= index) {
+            proposal.reply(range, Outcome::Rejected(Rejection::Unknown), turn);
         }
     }
 
@@ -79,6 +85,19 @@ impl Proposals {
         for proposal in self.pending.drain(..) {
             turn.reject(proposal.origin, Rejection::Unknown);
         }
+    }
+}
+
+impl Proposal {
+    fn reply(self, range: RangeId, outcome: Outcome, turn: &mut Turn<'_>) {
+        let (Self { origin, since_us, .. }, now_us) = (self, turn.now.monotonic_us);
+        turn.metrics.replicate.record(now_us.saturating_sub(since_us));
+        turn.metrics.done(SlowRequest::Commit {
+            range,
+            ordered_after_us: since_us.saturating_sub(origin.since_us),
+            done_after_us: now_us.saturating_sub(origin.since_us),
+        });
+        turn.reply(origin, outcome);
     }
 }
 

@@ -217,7 +217,7 @@ impl Replica {
             reads.reject_above(member.applied.index, turn);
         }
         let is_arriving = transfers.is_receiving() || checkpoints.is_taking();
-        repair.tick(backlog.committed().len(), is_arriving, &mut member, turn);
+        repair.tick(backlog.commands(), is_arriving, &mut member, turn);
     }
 
     /// Loads the next rows that are only in tables, if there is memory for all of them.

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use palisade_clock::Timestamp;
 use palisade_control::{ControlCommand, Holding, PreparedPart, ReplicaSurvey};
 use palisade_replication::{Entry, EntryKind};
-use palisade_txn::{Command, Footprint, Prepare};
+use palisade_txn::{Command, Commands, Footprint, Prepare};
 use palisade_wire::{RangeId, TxnId};
 
 use crate::{
@@ -94,6 +94,12 @@ fn survey_transactions(applied: &Applied, group: &Group, survey: &mut ReplicaSur
     survey.prepared = prepared.into_values().collect();
 }
 
+/// Returns the number of commands in the entries after an index.
+pub(super) fn commands_after(group: &Group, index: u64) -> usize {
+    entries_after(group, index).map(|entry| Commands::of(&entry.payload).count_left()).sum()
+}
+
+/// Returns the entries after an index. An open batch is not among them.
 pub(super) fn entries_after(group: &Group, index: u64) -> impl Iterator<Item = &Entry> {
     (index + 1..=group.last_index()).filter_map(|index| group.entry(index))
 }

@@ -14,7 +14,7 @@ use crate::{
 /// Part of [`TURN_INPUT_BYTES`] that messages may take, so that requests get a share.
 const MESSAGE_BYTES: u64 = TURN_INPUT_BYTES / 4 * 3;
 
-/// Committed entries at which no further messages are taken until some are applied.
+/// Committed commands at which no further messages are taken until some are applied.
 const MAX_BACKLOG: usize = 4 * 1024;
 
 /// Limit on the inquiries of one turn.

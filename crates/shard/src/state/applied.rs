@@ -10,7 +10,7 @@ use palisade_replication::{Entry, EntryKind};
 use palisade_storage::{
     Disk, Engine, EngineConfig, LoadedRows, MAX_PREFETCHED_KEYS, Miss, StoredData, Ticket, Wanted,
 };
-use palisade_txn::{Attempt, Command, CommitCommand, Settled, Verdict};
+use palisade_txn::{Attempt, Command, Commands, CommitCommand, Settled, Verdict};
 use palisade_wire::{Outcome, Page, RangeId, ScanRequest, Span, TxnId};
 
 use super::{
@@ -191,10 +191,17 @@ impl Applied {
         let applied = match (kind, &mut self.state) {
             (EntryKind::Command, _) if payload.is_empty() => Ok(None),
             (EntryKind::Command, RangeState::Data(data)) => {
-                let apply = |data: &mut DataState, engine: &mut Engine| {
-                    data.apply(engine, (index, payload.clone()), oldest_ts, planted, work)
-                };
-                self.doubts.apply((data, &mut self.engine), payload, apply).map(Some)
+                let lacking = self.doubts.begin_entry((data, &self.engine), payload);
+                let applied = apply_each(payload, |command| {
+                    let apply = |data: &mut DataState, engine: &mut Engine| {
+                        data.apply(engine, (index, command.clone()), oldest_ts, planted, work)
+                    };
+                    let command = (command, lacking.as_deref());
+                    let applied = self.doubts.apply((data, &mut self.engine), command, apply);
+                    self.engine.end_writes();
+                    applied
+                });
+                applied.map(Some)
             }
             (EntryKind::Command, RangeState::Control(control)) => {
                 let mut command = ControlCommand::from_bytes(payload)?;
@@ -224,30 +231,30 @@ impl Applied {
         applied
     }
 
-    /// Applies the next entry like [`Applied::apply`] if it only puts and deletes keys, and returns
-    /// its outcome. Returns `None` if the entry is left to `apply`.
+    /// Applies the next entry like [`Applied::apply`] if it only puts and deletes keys, and passes
+    /// the outcome of each commit to `answer`. Returns how many keys could have been read in the
+    /// same time, or `None` if the entry is left to `apply`.
     #[inline]
     pub(crate) fn apply_blind(
         &mut self,
         entry: &Entry,
         oldest_ts: Timestamp,
         planted: Planted<TestFault>,
-        work: &mut Work,
-    ) -> Option<Outcome> {
+        answer: impl FnMut(Outcome),
+    ) -> Option<usize> {
         let RangeState::Data(data) = &mut self.state else { return None };
         let is_next_command = entry.index == self.index + 1 && entry.kind == EntryKind::Command;
         if !is_next_command || self.doubts.lacks_rows || !self.doubts.is_empty() {
             return None;
         }
-        let outcome =
-            data.apply_blind(&mut self.engine, &entry.payload, oldest_ts, planted, work)?;
+        let read_keys =
+            data.apply_blind(&mut self.engine, &entry.payload, oldest_ts, planted, answer)?;
         self.end_entry(entry);
-        Some(outcome)
+        Some(read_keys)
     }
 
     #[inline]
     fn end_entry(&mut self, Entry { index, term, payload, .. }: &Entry) {
-        self.engine.end_writes();
         (self.index, self.digest) = (*index, digest(self.digest, *index, *term, payload));
     }
 
@@ -294,6 +301,24 @@ impl Applied {
         let at_ts = as_of.or_else(|| self.settled_ts()).ok_or(Miss::Collected)?;
         self.engine.changes(scan, (after_ts, at_ts), work)
     }
+}
+
+/// Calls `apply` with each command of a payload, unless one is unreadable.
+fn apply_each(
+    payload: &Bytes,
+    mut apply: impl FnMut(&Bytes) -> Result<Effect, NotApplied>,
+) -> Result<Effect, NotApplied> {
+    let commands = Commands::of(payload);
+    if !commands.is_batch() {
+        return apply(payload);
+    }
+    Command::from_payload(payload.clone())?;
+    // Copies, because a stored value would otherwise keep the whole batch in memory.
+    let all: Vec<_> = commands.map(|it| apply(&Bytes::copy_from_slice(it.payload))).collect();
+    let outcomes = all.into_iter().map(|applied| applied.map(|effect| effect.outcome));
+    let mut earlier = outcomes.collect::<Result<Vec<_>, _>>()?;
+    let outcome = earlier.pop().expect("a batch has commands");
+    Ok(Effect { earlier, outcome, ..Effect::done() })
 }
 
 fn digest(before: u32, index: u64, term: u64, payload: &[u8]) -> u32 {
@@ -347,30 +372,42 @@ mod tests {
     }
 
     #[test]
-    fn blind_commit_has_the_same_effect_in_place() {
+    fn blind_commits_have_the_same_effect_in_place_and_in_batches() {
         let empty = || Applied::in_memory(RangeState::Data(Box::default()), Default::default(), 0);
-        let (mut decoded, mut in_place, mut random) =
-            (empty(), empty(), fastrand::Rng::with_seed(1));
-        let (mut work, mut work_in_place) = (Work::new(u32::MAX), Work::new(u32::MAX));
-        let mut outcomes = Vec::new();
+        let [mut singly, mut decoded, mut in_place] = [(); 3].map(|()| empty());
+        let (mut random, mut outcomes) = (fastrand::Rng::with_seed(1), Vec::new());
+        let (oldest_ts, planted) = (Timestamp::ZERO, Planted::default());
+        let apply = |state: &mut Applied, payload| {
+            let entry =
+                Entry { index: state.index + 1, term: 1, kind: EntryKind::Command, payload };
+            let mut work = Work::new(u32::MAX);
+            let effect = state.apply(RangeId(1), &entry, oldest_ts, planted, &mut work);
+            let Effect { earlier, outcome, .. } = effect.unwrap().unwrap();
+            ([earlier, vec![outcome]].concat(), work.used())
+        };
         for index in 1..500 {
-            let payload = blind_commit(&mut random, 10 + index / 2).to_payload();
+            let commit = |_| Command::Commit(blind_commit(&mut random, 10 + index / 2));
+            let commits: Vec<_> = (0..=index % 4).map(commit).collect();
+            let expected = commits.iter().flat_map(|it| apply(&mut singly, it.to_payload()).0);
+            let expected: Vec<_> = expected.collect();
+            // A batch of one is that commit.
+            let payload = Command::Batch(commits).to_payload();
             let entry = Entry { index, term: 1, kind: EntryKind::Command, payload };
-            let (oldest_ts, planted) = (decoded.engine.last_ts(), Planted::default());
-            let effect = decoded.apply(RangeId(1), &entry, oldest_ts, planted, &mut work);
-            let outcome = in_place.apply_blind(&entry, oldest_ts, planted, &mut work_in_place);
-            assert_eq!(outcome, effect.unwrap().map(|effect| effect.outcome));
-            outcomes.push(outcome.unwrap());
-            for key in 0..20 {
-                assert_eq!(in_place.engine.newest(&[key]), decoded.engine.newest(&[key]));
-            }
+            let (mut answers, mut work) = (Vec::new(), Work::new(u32::MAX));
+            let keys = in_place.apply_blind(&entry, oldest_ts, planted, |it| answers.push(it));
+            work.keys(keys.unwrap(), 0);
+            assert_eq!(answers, expected);
+            assert_eq!(apply(&mut decoded, entry.payload), (expected, work.used()));
+            outcomes.extend(answers);
+            assert_eq!(in_place.digest, decoded.digest);
             let summary = |it: &Applied| {
+                let newest = |key| it.engine.newest(&[key]).map(|it| (it.ts, it.value.cloned()));
                 let pieces = Vec::from_iter(it.state.data().unwrap().outcomes.to_pieces());
-                (it.digest, it.engine.last_ts(), it.engine.memory(0).all_bytes, pieces)
+                let rows: Vec<_> = (0..20).map(newest).collect();
+                (rows, it.engine.last_ts(), it.engine.memory(0).all_bytes, pieces)
             };
-            assert_eq!(summary(&in_place), summary(&decoded));
+            assert!([&in_place, &decoded].into_iter().all(|it| summary(it) == summary(&singly)));
         }
-        assert_eq!(work_in_place.used(), work.used());
         for refusal in [Rejection::IdReused, Rejection::Expired] {
             assert!(outcomes.contains(&Outcome::Rejected(refusal)), "{refusal:?}");
         }

@@ -4,7 +4,10 @@ use bytes::Bytes;
 use palisade_base::{Planted, Work};
 use palisade_clock::Timestamp;
 use palisade_storage::{Engine, Wanted};
-use palisade_txn::{Attempt, BlindCommit, Command, CommitCommand, OutcomeTable, Settled, Verdict};
+use palisade_txn::{
+    Attempt, BlindCommit, BlindCommits, Command, Commands, CommitCommand, OutcomeTable, Settled,
+    Verdict,
+};
 use palisade_wire::{Commit, Evaluation, Outcome, Rejection, RestoreMark, Write};
 
 use super::{
@@ -13,7 +16,10 @@ use super::{
     distributed::{Distributed, Parts},
     effect::{Effect, NotApplied},
     large_values,
-    writes::{WRITE_KEYS, evaluate, keep, write, write_blind, write_inherited},
+    writes::{
+        WRITE_KEYS, collected_versions, evaluate, keep, prefetch, write, write_blind,
+        write_inherited,
+    },
 };
 use crate::fault::TestFault;
 
@@ -41,7 +47,7 @@ impl Default for DataState {
 }
 
 impl DataState {
-    /// Applies the payload of the entry at `index`. Versions that a read at `oldest_ts` or later
+    /// Applies a command of the entry at `index`. Versions that a read at `oldest_ts` or later
     /// sees are kept.
     ///
     /// # Errors
@@ -60,6 +66,7 @@ impl DataState {
         let parts = Parts { engine, outcomes, distributed, oldest_ts, planted };
         let mut command = match Command::from_payload(payload.clone())? {
             Command::Commit(command) => command,
+            Command::Batch(_) => unreachable!("its commands are applied one by one"),
             Command::Prepare(mut prepare) => {
                 keep(&mut prepare.writes, payload_bytes, work);
                 return parts.prepare(index, prepare);
@@ -132,8 +139,9 @@ impl DataState {
         Ok(Effect { outcome, ..Effect::done() })
     }
 
-    /// Applies a blind commit like [`DataState::apply`], in place. Returns `None` and changes
-    /// nothing for any other payload, or if a prepared transaction may have locked a key.
+    /// Applies blind commits in place: see [`Applied::apply_blind`](super::Applied::apply_blind).
+    /// Returns `None` and changes nothing for any other payload, or if a prepared transaction has
+    /// locked a key.
     #[inline]
     pub(super) fn apply_blind(
         &mut self,
@@ -141,21 +149,25 @@ impl DataState {
         payload: &Bytes,
         oldest_ts: Timestamp,
         planted: Planted<TestFault>,
-        work: &mut Work,
-    ) -> Option<Outcome> {
-        if !self.distributed.prepared.is_empty() {
+        mut answer: impl FnMut(Outcome),
+    ) -> Option<usize> {
+        let commits = BlindCommits::decode(payload)?;
+        if self.distributed.prepared.writes_any(commits.keys()) {
             return None;
         }
-        let BlindCommit { proposed_ts, mut attempt, writes } = BlindCommit::from_payload(payload)?;
-        work.keys(WRITE_KEYS * writes.len(), 0);
-        let (commit_ts, verdict) =
-            begin_commit(engine, &mut self.outcomes, proposed_ts, &mut attempt, planted);
-        if verdict != Verdict::New {
-            return settled(verdict);
+        let written = commits.writes();
+        prefetch(engine, commits.keys(), written);
+        for BlindCommit { proposed_ts, mut attempt, writes } in commits {
+            let commit_ts =
+                begin_commit(engine, &mut self.outcomes, proposed_ts, &mut attempt, planted);
+            let earlier = settled(self.outcomes.record_if_new(&attempt, commit_ts));
+            if earlier.is_none() {
+                write_blind(engine, commit_ts, writes, payload);
+            }
+            answer(earlier.unwrap_or(Outcome::Committed { commit_ts, waited_us: 0 }));
         }
-        self.outcomes.record(&attempt, Settled::Committed(commit_ts));
-        write_blind(engine, commit_ts, writes, payload, oldest_ts);
-        Some(Outcome::Committed { commit_ts, waited_us: 0 })
+        engine.collect(oldest_ts, collected_versions(written));
+        Some(WRITE_KEYS * written)
     }
 
     /// Returns the rows or the chunks that must be loaded before an entry is applied.
@@ -177,7 +189,7 @@ impl DataState {
     }
 
     pub(super) fn missing_keys(&self, engine: &Engine, payload: &Bytes) -> Vec<Bytes> {
-        if engine.is_in_memory() {
+        if engine.is_in_memory() || BlindCommits::decode(payload).is_some() {
             return Vec::new();
         }
         let unread = |commit: &Commit| {
@@ -185,6 +197,10 @@ impl DataState {
         };
         match Command::from_payload(payload.clone()) {
             Ok(Command::Commit(CommitCommand { request, .. })) => unread(&request.commit),
+            Ok(Command::Batch(_)) => {
+                let commands = Commands::of(payload).map(|it| payload.slice_ref(it.payload));
+                commands.flat_map(|command| self.missing_keys(engine, &command)).collect()
+            }
             Ok(Command::Prepare(prepare)) => unread(&prepare.writes),
             Ok(Command::Decide(decide)) => unread(&decide.request.commit),
             Ok(Command::Resolve { txn, commit_ts: Some(commit_ts) }) => {
@@ -238,6 +254,7 @@ impl DataState {
 }
 
 /// Returns the outcome of a commit that must not run, or `None` if it may.
+#[inline]
 pub(crate) fn settled(verdict: Verdict) -> Option<Outcome> {
     match verdict {
         Verdict::New => None,
@@ -254,7 +271,7 @@ pub(crate) fn settled(verdict: Verdict) -> Option<Outcome> {
     }
 }
 
-/// Gives a commit its timestamp, and returns that with what is known of its id.
+/// Gives a commit its timestamp, and returns that.
 #[inline]
 fn begin_commit(
     engine: &mut Engine,
@@ -262,7 +279,7 @@ fn begin_commit(
     proposed_ts: Timestamp,
     attempt: &mut Attempt,
     planted: Planted<TestFault>,
-) -> (Timestamp, Verdict) {
+) -> Timestamp {
     if planted.is(TestFault::RunExpired) {
         attempt.expires_ts = attempt.expires_ts.max(proposed_ts);
     }
@@ -271,7 +288,7 @@ fn begin_commit(
     // Advance even if the commit is refused: outcomes forgotten up to here must stay expired.
     engine.begin(commit_ts);
     outcomes.forget_expired(commit_ts);
-    (commit_ts, outcomes.look_up(attempt, commit_ts))
+    commit_ts
 }
 
 fn apply_commit(
@@ -283,9 +300,9 @@ fn apply_commit(
 ) -> Outcome {
     let CommitCommand { proposed_ts, request } = command;
     let (as_of_ts, mut attempt) = (engine.last_ts(), Attempt::new(&request));
-    let (commit_ts, verdict) = begin_commit(engine, outcomes, proposed_ts, &mut attempt, planted);
+    let commit_ts = begin_commit(engine, outcomes, proposed_ts, &mut attempt, planted);
     let commit = request.commit;
-    if let Some(outcome) = settled(verdict) {
+    if let Some(outcome) = settled(outcomes.look_up(&attempt, commit_ts)) {
         return outcome;
     }
     let rows = RowsAt::new(commit_ts);
@@ -327,14 +344,8 @@ mod tests {
         let [mut decoded, mut in_place] = [(); 2]
             .map(|()| Applied::in_memory(RangeState::Data(Box::default()), Default::default(), 0));
         decoded.apply_command(payload.clone(), Timestamp::ZERO);
-        let (engine, work) = (&mut in_place.engine, &mut Work::new(u32::MAX));
-        DataState::default().apply_blind(
-            engine,
-            &payload,
-            Timestamp::ZERO,
-            Planted::default(),
-            work,
-        );
+        let (engine, planted) = (&mut in_place.engine, Planted::default());
+        DataState::default().apply_blind(engine, &payload, Timestamp::ZERO, planted, drop);
         for state in [decoded, in_place] {
             let shares = |key: &str| {
                 let value = state.engine.newest(key.as_bytes()).unwrap().value.unwrap();

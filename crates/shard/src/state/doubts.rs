@@ -74,7 +74,19 @@ impl Doubts {
         self.keys.iter().map(|span| (span, self.first_ts.unwrap_or_default().previous()))
     }
 
-    /// Applies the payload of the next entry with `apply`, unless its outcome is in doubt.
+    /// Begins the next entry. Returns the keys whose rows it needs and lacks, or `None` if no doubt
+    /// can concern it.
+    pub(crate) fn begin_entry(
+        &mut self,
+        (state, engine): (&DataState, &Engine),
+        payload: &Bytes,
+    ) -> Option<Vec<Bytes>> {
+        let has_doubts = mem::take(&mut self.lacks_rows) || !self.is_empty();
+        has_doubts.then(|| state.missing_keys(engine, payload))
+    }
+
+    /// Applies a command of that entry with `apply`, unless its outcome is in doubt. `lacking` is
+    /// the result of [`Doubts::begin_entry`].
     ///
     /// # Errors
     ///
@@ -82,13 +94,12 @@ impl Doubts {
     pub(crate) fn apply(
         &mut self,
         (state, engine): (&mut DataState, &mut Engine),
-        payload: &Bytes,
+        (payload, lacking): (&Bytes, Option<&[Bytes]>),
         apply: impl FnOnce(&mut DataState, &mut Engine) -> Result<Effect, NotApplied>,
     ) -> Result<Effect, NotApplied> {
-        let mut effect = if !mem::take(&mut self.lacks_rows) && self.is_empty() {
-            apply(state, engine)?
-        } else {
-            self.apply_in_doubt((state, engine), payload, apply)?
+        let mut effect = match lacking {
+            None => apply(state, engine)?,
+            Some(lacking) => self.apply_in_doubt((state, engine), (payload, lacking), apply)?,
         };
         if let Some((commit_ts, spans)) = effect.lost.take() {
             self.add(spans.into_iter(), commit_ts);
@@ -99,10 +110,12 @@ impl Doubts {
     fn apply_in_doubt(
         &mut self,
         (state, engine): (&mut DataState, &mut Engine),
-        payload: &Bytes,
+        (payload, lacking): (&Bytes, &[Bytes]),
         apply: impl FnOnce(&mut DataState, &mut Engine) -> Result<Effect, NotApplied>,
     ) -> Result<Effect, NotApplied> {
-        let missing = state.missing_keys(engine, payload);
+        let mut missing = state.missing_keys(engine, payload);
+        // An earlier command of a batch may have collected the knowledge that a key is absent.
+        missing.retain(|key| lacking.contains(key));
         let DataState { outcomes, distributed, .. } = state;
         self.commits.retain(|_, expires_ts| *expires_ts >= engine.last_ts());
         let mut resolved_ts = None;

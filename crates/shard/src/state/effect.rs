@@ -9,6 +9,8 @@ use palisade_wire::{Evaluation, Outcome, RangeId, Span, TxnId, WireError};
 /// What follows from an entry that was applied.
 #[derive(Debug)]
 pub(crate) struct Effect {
+    /// The outcomes of the commands before the last one, if the entry is a batch.
+    pub(crate) earlier: Vec<Outcome>,
     /// The outcome for the proposer.
     pub(crate) outcome: Outcome,
     /// What has changed in the range map, and why.
@@ -21,7 +23,13 @@ pub(crate) struct Effect {
 
 impl Effect {
     pub(crate) fn done() -> Self {
-        Self { outcome: Outcome::ControlDone, changed: None, settling: None, lost: None }
+        Self {
+            earlier: Vec::new(),
+            outcome: Outcome::ControlDone,
+            changed: None,
+            settling: None,
+            lost: None,
+        }
     }
 
     /// Returns the effect of an entry that [contradicts](NotApplied::Contradiction) the state. The
@@ -61,12 +69,13 @@ pub(crate) enum Settling {
     Resolved { txn: TxnId, coordinator: RangeId },
 }
 
-/// Why an entry has changed nothing.
+/// Why a command has changed nothing.
 #[derive(Debug)]
 pub(crate) enum NotApplied {
     /// The payload is no command of this build. Another build may know it, so the replica stops.
     Unreadable(WireError),
-    /// No correct leader orders this command in this state. All replicas skip it.
+    /// No correct leader orders this command in this state. All replicas skip it, and apply the
+    /// other commands of its batch.
     Contradiction(&'static str),
 }
 

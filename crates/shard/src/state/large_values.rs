@@ -18,7 +18,7 @@ pub(super) fn writes_of(chunks: &[Chunk], engine: &Engine, work: &mut Work) -> O
     let mut requests = Vec::new();
     for chunk in chunks {
         let payload = engine.staged(chunk.index)?;
-        work.apply(payload.len());
+        work.apply(1, payload.len());
         let Command::Stage(request) = Command::of_distributed(&payload)? else { return None };
         requests.push(request);
     }
@@ -51,7 +51,7 @@ pub(super) fn inherit(
     engine.raise(commit_ts);
     let pieces = earlier.clone().map(|id| engine.staged(id)).chain([Some(content)]);
     if let Some(value) = joined(pieces, MAX_STORED_VALUE_BYTES).filter(|_| is_loaded) {
-        work.apply(key.len() + value.len());
+        work.apply(1, key.len() + value.len());
         write_inherited(engine, commit_ts, Commit::new().put(key, value), oldest_ts);
     } else {
         effect.lost = Some((commit_ts, vec![Span::key(&key)]));

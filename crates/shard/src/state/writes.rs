@@ -35,29 +35,35 @@ pub(super) fn write(
     });
 }
 
-/// Like [`write`], for writes that lie in the `payload` of their entry.
+/// Like [`write`], for writes that lie in the `payload` of their entry. The caller prefetches the
+/// keys, and collects garbage.
 #[inline]
 pub(super) fn write_blind(
     engine: &mut Engine,
     commit_ts: Timestamp,
-    mut writes: BlindWrites<'_>,
+    writes: BlindWrites<'_>,
     payload: &Bytes,
-    oldest_ts: Timestamp,
 ) {
-    let collect = collected_versions(writes.len());
     let keep = |value: &[u8]| match shares_payload(value, payload.len()) {
         true => payload.slice_ref(value),
         false => Bytes::copy_from_slice(value),
     };
-    while writes.len() > 0 {
-        if writes.len() > 1 {
-            engine.prefetch(writes.clone().map(|(key, _)| key));
-        }
-        for (key, value) in writes.by_ref().take(MAX_PREFETCHED_KEYS) {
-            write_value(engine, commit_ts, key, value.map(keep));
-        }
+    for (key, value) in writes {
+        write_value(engine, commit_ts, key, value.map(keep));
     }
-    engine.collect(oldest_ts, collect);
+    engine.end_writes();
+}
+
+/// Prefetches `count` keys, unless there is only one: that would save no time.
+#[inline]
+pub(super) fn prefetch<'a>(
+    engine: &Engine,
+    mut keys: impl Iterator<Item = &'a [u8]>,
+    count: usize,
+) {
+    if count > 1 {
+        (0..count.div_ceil(MAX_PREFETCHED_KEYS)).for_each(|_| engine.prefetch(keys.by_ref()));
+    }
 }
 
 /// Writes a value without a deadline, or deletes the key.
@@ -136,7 +142,7 @@ fn write_each(
 /// Returns how much garbage a commit collects. A write leaves up to two pieces: a replaced version
 /// and a tombstone. Its key may have to be looked at once more, if its span is deleted. Two more
 /// than that make a backlog shrink.
-fn collected_versions(parts: usize) -> usize {
+pub(super) fn collected_versions(parts: usize) -> usize {
     3 * parts + 2
 }
 

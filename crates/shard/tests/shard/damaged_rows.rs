@@ -74,6 +74,25 @@ fn logged_commit_that_reads_a_damaged_row_leaves_only_its_writes_in_doubt() {
 }
 
 #[test]
+fn batch_ends_the_doubts_about_its_keys() {
+    let (mut alone, damaged, slot) = cold();
+    let expected = Expected::Value(alone.get(damaged).unwrap());
+    let puts = |commit: Commit| (1..=3).fold(commit, |all, number| all.put(key(number), "new"));
+    retry(|| alone.commit(puts(Commit::new().expect(key(damaged), expected.clone()))));
+    alone.tables().unreadable = Some(slot);
+    let mut alone = alone.restart();
+    let put =
+        |number| alone.operation(SessionId(1), RangeId(1), Commit::new().put(key(number), "later"));
+    let batch = [1, 2, 4].map(put).into();
+    let (outcomes, entries) = alone.request_together(batch);
+    assert_eq!(entries, 1);
+    assert!(outcomes.iter().all(is_committed), "{outcomes:?}");
+    assert!(outcomes.is_sorted_by(|one, next| one.visible_ts() < next.visible_ts()));
+    assert_eq!([1, 2, 4].map(|number| alone.get(number).unwrap()), ["later"; 3]);
+    assert_eq!(alone.try_to_get(3), Err(Rejection::Damaged));
+}
+
+#[test]
 fn retry_of_a_commit_in_doubt_does_not_run_again() {
     let (mut alone, damaged, slot) = cold();
     let expected = Expected::Value(alone.get(damaged).unwrap());

@@ -233,6 +233,11 @@ fn hold(alone: &mut Alone, created_ts: Timestamp) -> Timestamp {
 }
 
 fn hold_for(alone: &mut Alone, name: &str, created_ts: Timestamp) -> Timestamp {
+    let outcome = alone.request(creation(name, created_ts));
+    outcome.visible_ts().unwrap_or_else(|| panic!("{outcome:?}"))
+}
+
+fn creation(name: &str, created_ts: Timestamp) -> Operation {
     let feed = ChangeFeedRecord {
         name: name.to_owned(),
         span: Span::key(b"key"),
@@ -242,8 +247,7 @@ fn hold_for(alone: &mut Alone, name: &str, created_ts: Timestamp) -> Timestamp {
         phase: ChangeFeedPhase::Creating,
     };
     let request = Box::new(ChangeFeedRequest::Change(ChangeFeedStep::Create, feed));
-    let outcome = alone.request(Operation::ChangeFeed { range: RangeId(1), request });
-    outcome.visible_ts().unwrap_or_else(|| panic!("{outcome:?}"))
+    Operation::ChangeFeed { range: RangeId(1), request }
 }
 
 /// The first feed asks for versions that only the memory of this replica has. Its record stays,
@@ -258,6 +262,16 @@ fn refused_start_of_a_feed_is_not_granted_to_the_next_one() {
     assert!(first_ts > rounds[1]);
     overwrite(&mut alone, 1);
     assert_eq!(hold_for(&mut alone, "next", rounds[0]), first_ts);
+}
+
+#[test]
+fn start_of_a_feed_includes_the_open_batch() {
+    let mut alone = Alone::with_tables(MemoryTables::new(10_000), u64::MAX);
+    let rounds = overwrite(&mut alone, 2);
+    let put = alone.operation(SessionId(9), RangeId(1), Commit::new().put("key", "last"));
+    let (outcomes, _) = alone.request_together(vec![put, creation("refused", rounds[0])]);
+    overwrite(&mut alone, 1);
+    assert_eq!(Some(hold_for(&mut alone, "next", rounds[0])), outcomes[1].visible_ts());
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! One shard and its log, without peers.
 #![allow(clippy::disallowed_methods, reason = "reads the transcripts")]
 
+mod batches;
 mod compaction;
 mod cut_logs;
 mod damaged_rows;

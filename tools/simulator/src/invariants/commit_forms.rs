@@ -1,4 +1,5 @@
-//! No staged or one-shot commit is logged or sent before a shard uses cluster version 20.
+//! No staged or one-shot commit is logged or sent before a shard uses cluster version 20, and no
+//! batch before version 21.
 //!
 //! The exception is a client's chunk, which a shard of version 19 refuses.
 
@@ -6,20 +7,26 @@ use std::fmt::Debug;
 
 use palisade_replication::{Append, EntryKind};
 use palisade_shard::{PeerBody, RangeMessage, Shard, ShardEffects};
-use palisade_txn::Command;
+use palisade_txn::{Command, Commands};
 use palisade_wire::{ClusterVersion, Evaluation, Operation, Outcome, RangeId};
 
 #[derive(Debug)]
 pub(crate) struct CommitForms {
     /// The newest version that a shard has used.
     version: ClusterVersion,
+    batches: u64,
 }
 
 impl CommitForms {
     pub(crate) const NAME: &'static str = "commits have the forms of the cluster version";
 
     pub(crate) fn new(version: ClusterVersion) -> Self {
-        Self { version }
+        Self { version, batches: 0 }
+    }
+
+    /// Returns how many batches were written to all logs.
+    pub(crate) fn batches(&self) -> u64 {
+        self.batches
     }
 
     /// Checks the entries, messages and replies of a turn.
@@ -29,6 +36,12 @@ impl CommitForms {
         effects: &ShardEffects,
     ) -> Result<(), String> {
         self.version = self.version.max(shard.versions().cluster);
+        for (range, append) in effects.appends.iter().filter(|(range, it)| is_batch(*range, it)) {
+            if self.version < ClusterVersion::BATCHES {
+                return Err(format!("version {} lacks {append:?} of {range}", self.version));
+            }
+            self.batches += 1;
+        }
         self.check(&effects.appends, |(range, it)| *range != RangeId::CONTROL && is_new_entry(it))?;
         self.check(&effects.relays, |envelope| is_new_message(&envelope.message))?;
         self.check(&effects.sends, |(_, message)| match &message.body {
@@ -56,6 +69,13 @@ impl CommitForms {
         let new = all.iter().find(|it| is_new(it));
         new.map_or(Ok(()), |new| Err(format!("version {} lacks {new:?}", self.version)))
     }
+}
+
+fn is_batch(range: RangeId, append: &Append) -> bool {
+    let Append::Entry(entry) = append else { return false };
+    range != RangeId::CONTROL
+        && entry.kind == EntryKind::Command
+        && Commands::of(&entry.payload).is_batch()
 }
 
 fn is_new_entry(append: &Append) -> bool {

@@ -3,10 +3,10 @@
 #![allow(clippy::print_stdout, reason = "the manual quotes these figures")]
 
 use palisade_simulator::{Costs, Parameters, Trace, World};
-use palisade_wire::{Mode, NodeId, Role};
+use palisade_wire::{Mode, NodeId, Outcome, Role};
 
 use crate::support::{
-    SECOND_US, at, holds,
+    RANGE, SECOND_US, at, holds,
     plans::{Kind, carry_out},
 };
 
@@ -40,6 +40,29 @@ fn time_until(world: &mut World, is_so: impl Fn(&mut World) -> bool) -> u64 {
         assert!(world.now_us() >= until_us, "{:?}", world.verdict());
     }
     world.now_us() - since_us
+}
+
+/// Returns the messages, their bytes, the logged bytes and the runs of replicas for 100 puts.
+fn costs_of_puts(nodes: u16, mode: Mode) -> [u64; 4] {
+    let mut world = idle(nodes, 4 * nodes, Some(mode), u64::MAX);
+    let leader = world.await_sequencer(RANGE);
+    for value in 0..100 {
+        let put = world.put_operation(RANGE, value);
+        assert!(matches!(world.ask(leader, put, SECOND_US), Some(Outcome::Committed { .. })));
+    }
+    let Costs { messages, sent_bytes, logged_bytes, replica_runs, .. } = world.take_costs();
+    holds(world);
+    [messages, sent_bytes, logged_bytes, replica_runs]
+}
+
+#[test]
+fn costs_of_a_put_do_not_grow_with_the_nodes() {
+    for mode in [Mode::Raft, Mode::Chain] {
+        let [few, more @ ..] = [3, 9, 30].map(|nodes| costs_of_puts(nodes, mode));
+        println!("{mode}: {few:?} among 3 nodes, {more:?} among 9 and 30");
+        let is_near = |(few, more): (u64, u64)| few > 0 && few.abs_diff(more) <= few / 5;
+        assert!(more.iter().all(|more| few.into_iter().zip(*more).all(is_near)));
+    }
 }
 
 fn costs_of_a_split(ranges: u16) -> Costs {

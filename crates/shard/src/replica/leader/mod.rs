@@ -39,7 +39,7 @@ use super::{
     },
     restoring::find_unapplied_mark,
     succession::PlanRole,
-    survey::last_proposed_ts,
+    survey::{commands_after, entries_after, last_proposed_ts},
 };
 use crate::{
     TestFault,
@@ -404,9 +404,7 @@ fn last_ordered_ts(applied: &Applied, group: &Group) -> Timestamp {
     if applied.state.distributed().is_none() {
         return applied_ts;
     }
-    let unapplied = applied.index + 1..=group.last_index();
-    let entries = unapplied.clone().filter_map(|index| group.entry(index));
-    let highest_ts = applied_ts.max(last_proposed_ts(entries));
-    // An entry that is applied gets at least the next timestamp after that of the one before.
-    Timestamp::from_bits(highest_ts.to_bits() + unapplied.count() as u64)
+    let highest_ts = applied_ts.max(last_proposed_ts(entries_after(group, applied.index)));
+    // A command that is applied gets at least the next timestamp after that of the one before.
+    Timestamp::from_bits(highest_ts.to_bits() + commands_after(group, applied.index) as u64)
 }

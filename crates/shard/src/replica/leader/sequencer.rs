@@ -7,8 +7,10 @@ use bytes::Bytes;
 use palisade_clock::Timestamp;
 use palisade_control::RangeDescriptor;
 use palisade_replication::MAX_UNCOMMITTED_BYTES;
-use palisade_txn::{Attempt, Command, CommitCommand, Decide, Footprint, Prepared};
-use palisade_wire::{Commit, CommitRequest, RangeId, Rejection, Span, TxnId};
+use palisade_txn::{
+    Attempt, BatchBuilder, Command, CommitCommand, Decide, Footprint, MAX_BATCH_WRITES, Prepared,
+};
+use palisade_wire::{ClusterVersion, Commit, CommitRequest, RangeId, Rejection, Span, TxnId};
 
 use super::{
     commit_timestamps::CommitTimestamps,
@@ -83,14 +85,25 @@ impl Sequencer<'_> {
             return Err(Rejection::Aborted);
         }
         let command = CommitCommand { proposed_ts, request };
-        let payload = command.to_payload_through(turn.scratch);
-        let at = self.propose_new(payload, turn)?;
+        // The outcomes of a batch go to its proposals in their order, so each commit needs one.
+        let at = if origin.is_some() && self.may_batch(&command.request.commit, turn) {
+            let bytes = command.payload_bytes();
+            self.check_new_entry(bytes)?;
+            self.group.propose_in_batch(&command, bytes, turn.context()).map_err(refused)?
+        } else {
+            self.propose_new(command.to_payload_through(turn.scratch), turn)?
+        };
         if let Some(origin) = origin {
             self.proposals.push(at, origin, turn);
         }
         self.commit_timestamps.raise(proposed_ts);
         self.transactions.ordered(at.0, &command.request, owner);
         Ok(Served::Pending)
+    }
+
+    fn may_batch(&self, commit: &Commit, turn: &Turn<'_>) -> bool {
+        let is_early = self.config.planted.is(TestFault::EarlyBatches);
+        (turn.version >= ClusterVersion::BATCHES || is_early) && BatchBuilder::accepts(commit)
     }
 
     pub(super) fn order_decision(
@@ -108,20 +121,25 @@ impl Sequencer<'_> {
         Ok(at)
     }
 
-    /// Appends an entry that begins something, such as a commit. Refuses it while the room that is
-    /// left is for entries that end something: a decision must not wait behind new writes.
+    /// Appends an entry that begins something, such as a commit.
     pub(super) fn propose_new(
         &mut self,
         payload: Bytes,
         turn: &Turn<'_>,
     ) -> Result<(u64, u64), Rejection> {
+        self.check_new_entry(payload.len())?;
+        self.group.propose(payload, turn.context()).map_err(refused)
+    }
+
+    /// Refuses to begin something while the room that is left is for entries that end something: a
+    /// decision must not wait behind new writes.
+    fn check_new_entry(&self, bytes: usize) -> Result<(), Rejection> {
         const RESERVED_BYTES: usize = 1024 * 1024;
         self.repair.check_not_stopped()?;
-        let uncommitted_bytes = self.group.uncommitted_bytes() + payload.len();
-        if uncommitted_bytes > MAX_UNCOMMITTED_BYTES - RESERVED_BYTES {
+        if self.group.uncommitted_bytes() + bytes > MAX_UNCOMMITTED_BYTES - RESERVED_BYTES {
             return Err(Rejection::Overloaded);
         }
-        self.group.propose(payload, turn.context()).map_err(refused)
+        Ok(())
     }
 
     /// Lets the entry that was just ordered wait for the next one, unless the range is to retire.
@@ -197,7 +215,10 @@ impl Sequencer<'_> {
         let data = self.applied.state.data().ok_or(Rejection::WrongRange)?;
         let unapplied = self.group.last_index().saturating_sub(self.applied.index) as usize;
         let pending = unapplied + data.distributed.prepared.len() + voting;
-        let has_room = data.outcomes.has_room_for_decision(txn.session, pending, turn.hlc.last());
+        // Each commit in a batch of this term has a proposal.
+        let inherited = self.transactions.begun_at().saturating_sub(self.applied.index) as usize;
+        let counts = (pending, self.proposals.len() + inherited * MAX_BATCH_WRITES);
+        let has_room = data.outcomes.has_room_for_decision(txn.session, counts, turn.hlc.last());
         if has_room { Ok(()) } else { Err(Rejection::TooManyOutcomes) }
     }
 

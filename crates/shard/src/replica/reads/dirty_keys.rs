@@ -6,14 +6,14 @@
 
 use palisade_base::Work;
 use palisade_replication::chain::Chain;
-use palisade_txn::Command;
+use palisade_txn::{Command, Commands};
 use palisade_wire::Commit;
 
 use crate::replica::pending_writes::PendingWrites;
 
-/// Maximum number of entries that are looked at for one read. After a start, a member may hold
-/// many.
-const MAX_ENTRIES: u64 = 1_024;
+/// Number of commands after which a read looks at no further entry. After a start, a member may
+/// hold many.
+const MAX_COMMANDS: usize = 1_024;
 
 /// The keys of entries that are not known to be committed.
 #[derive(Debug, Default)]
@@ -34,19 +34,24 @@ impl DirtyKeys {
             *self = Self { epoch, ..Self::default() };
         }
         self.keys.applied(chain.commit_index());
-        let from_index = self.seen_index.max(chain.commit_index());
-        self.seen_index = chain.last_index().min(from_index + MAX_ENTRIES);
-        for index in from_index + 1..=self.seen_index {
-            let entry = chain.entry(index).expect("an entry is in memory until it is committed");
-            let writes = match Command::from_payload(entry.payload.clone()) {
-                Ok(Command::Commit(command)) => command.request.commit,
-                Ok(Command::Prepare(prepare)) => prepare.writes,
-                Ok(Command::Decide(decide)) => decide.request.commit,
-                // Reads of what a prepared transaction writes wait for `Resolve` anyway.
-                _ => Commit::new(),
-            };
-            work.keys(writes.parts(), 0);
-            self.keys.push_all_of(index, &writes);
+        self.seen_index = self.seen_index.max(chain.commit_index()).min(chain.last_index());
+        let mut seen = 0;
+        while self.seen_index < chain.last_index() && seen < MAX_COMMANDS {
+            self.seen_index += 1;
+            let entry = chain.entry(self.seen_index);
+            let payload = &entry.expect("an entry is in memory until it is committed").payload;
+            for command in Commands::of(payload) {
+                let writes = match Command::from_payload(payload.slice_ref(command.payload)) {
+                    Ok(Command::Commit(command)) => command.request.commit,
+                    Ok(Command::Prepare(prepare)) => prepare.writes,
+                    Ok(Command::Decide(decide)) => decide.request.commit,
+                    // Reads of what a prepared transaction writes wait for `Resolve` anyway.
+                    _ => Commit::new(),
+                };
+                work.keys(writes.parts(), 0);
+                self.keys.push_all_of(self.seen_index, &writes);
+                seen += 1;
+            }
         }
         self.seen_index < chain.last_index() || self.keys.last_of_key(key) > 0
     }

@@ -43,8 +43,20 @@ pub(super) fn entries_of(
     }
 }
 
-/// Returns the payload with those writes of one commit that lie within some bounds.
+/// Returns the payload with those writes of one entry that lie within some bounds. Only a batch has
+/// writes of several timestamps, and only then the payload is a batch.
 fn entry_of(applied: &[AppliedWrite], bounds: &Span) -> Bytes {
+    let commits = applied.chunk_by(|write, next| write.ts() == next.ts());
+    let commands: Vec<_> = commits.filter_map(|commit| command_of(commit, bounds)).collect();
+    match &commands[..] {
+        [] => Bytes::new(),
+        [only] => only.to_payload(),
+        _ => Command::Batch(commands).to_payload(),
+    }
+}
+
+/// Returns the command with those writes of one commit that lie within some bounds, if any.
+fn command_of(applied: &[AppliedWrite], bounds: &Span) -> Option<Command> {
     let mut writes = Commit::new();
     for write in applied {
         match write {
@@ -60,10 +72,7 @@ fn entry_of(applied: &[AppliedWrite], bounds: &Span) -> Bytes {
             }
         }
     }
-    if writes.is_empty() {
-        return Bytes::new();
-    }
-    Command::InheritWrites { commit_ts: applied[0].ts(), writes }.to_payload()
+    (!writes.is_empty()).then(|| Command::InheritWrites { commit_ts: applied[0].ts(), writes })
 }
 
 #[cfg(test)]

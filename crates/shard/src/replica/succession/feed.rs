@@ -11,7 +11,7 @@
 use bytes::Bytes;
 use palisade_clock::{Now, Timestamp};
 use palisade_control::{FeedProgress, Finding, Plan, PlanFailure, RangeReport, ShardReport};
-use palisade_storage::{Engine, SeedPart, SeedTarget};
+use palisade_storage::{AppliedWrite, Engine, SeedPart, SeedTarget};
 use palisade_txn::{Command, OutcomePieces};
 use palisade_wire::{MAX_ENTRY_BYTES, MAX_VALUE_BYTES, RangeId, ShardId, Span};
 
@@ -175,6 +175,12 @@ impl Feed {
         let mut writes = member.applied.engine.take_fed_writes();
         if member.config.planted.is(TestFault::ShadowMissesWrite) {
             writes.pop();
+        }
+        if member.config.planted.is(TestFault::MergeFedBatches) {
+            let first_ts = writes.first().map(AppliedWrite::ts).unwrap_or_default();
+            for AppliedWrite::Key(ts, ..) | AppliedWrite::DeletedSpan(ts, _) in &mut writes {
+                *ts = first_ts;
+            }
         }
         let passes_hold = passes_hold(member);
         for target in &mut self.targets {

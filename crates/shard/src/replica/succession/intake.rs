@@ -11,16 +11,21 @@ use palisade_clock::Timestamp;
 use palisade_control::{PlanFailure, SHADOW_TERM};
 use palisade_replication::EntryKind;
 use palisade_storage::{Damaged, Engine, SeedError};
+use palisade_txn::Commands;
 use palisade_wire::{PeerAddress, RangeId, ShardId};
 
 use super::{
     failure::{STALLED_US, failure_of},
     stream::ItemQueue,
 };
-use crate::{FeedItem, FeedMessage, PeerBody, TestFault, replica::member::Member, turn::Turn};
+use crate::{
+    FeedItem, FeedMessage, PeerBody, TestFault,
+    replica::{member::Member, survey::commands_after},
+    turn::Turn,
+};
 
-/// Entries in the log of a shadow that are not applied, at most.
-const MAX_UNAPPLIED: u64 = 1024;
+/// A shadow takes no entry while this many commands in its log are not applied.
+const MAX_UNAPPLIED: usize = 1024;
 
 /// Messages of the group that wait for this replica to begin, at most.
 const MAX_EARLY_MESSAGES: usize = 16;
@@ -187,12 +192,12 @@ impl Intake {
         let mut logged_bytes: u64 = turn.effects.appends.iter().map(|(_, it)| it.bytes()).sum();
         // The other half is for applying them.
         let kept_work = turn.work.left() / 2;
+        let mut unapplied = commands_after(member.group, member.applied.index);
         let has_entry = |it: &&mut Source| matches!(it.items.front(), Some(FeedItem::Entry(_)));
         while let Some(source) =
             self.sources.iter_mut().filter(has_entry).max_by_key(|it| it.items.bytes())
             && turn.log_room.without(logged_bytes).accepts_peers(turn.log_reserve)
         {
-            let unapplied = member.group.last_index() - member.applied.index;
             if turn.work.left() <= kept_work || unapplied >= MAX_UNAPPLIED {
                 self.is_unfinished = true;
                 return;
@@ -201,6 +206,7 @@ impl Intake {
             logged_bytes += item.bytes();
             turn.work.input(item.bytes());
             if let FeedItem::Entry(payload) = item {
+                unapplied += Commands::of(&payload).count_left();
                 member.group.append_alone(
                     (EntryKind::Command, member.group.term()),
                     payload,

@@ -242,6 +242,23 @@ impl Alone {
         self.sequence
     }
 
+    /// Starts requests in one turn. Returns their outcomes, and their number of entries in range 1.
+    pub(crate) fn request_together(&mut self, operations: Vec<Operation>) -> (Vec<Outcome>, u64) {
+        let last_index = |this: &Self| {
+            let mut views = this.runtime.shard().views();
+            views.find(|view| view.range() == RangeId(1)).unwrap().last_index()
+        };
+        let before = last_index(self);
+        let ids = self.sequence + 1..=self.sequence + operations.len() as u64;
+        self.sequence = *ids.end();
+        let requests = ids.clone().zip(operations).map(|(id, it)| Request::new(id, it));
+        let connection = ConnectionId(1);
+        self.tick(requests.map(|request| Input::Request { connection, request }).collect());
+        self.run_for(20 * TICK_US);
+        let outcomes = ids.map(|id| self.take_answer(id).expect("a request is answered"));
+        (outcomes.collect(), last_index(self) - before)
+    }
+
     /// Returns the answer to a request once, if it has arrived.
     pub(crate) fn take_answer(&mut self, id: u64) -> Option<Outcome> {
         self.answers.remove(&id)

@@ -1,0 +1,83 @@
+//! Commits of one turn that share an entry.
+
+use palisade_clock::Timestamp;
+use palisade_txn::MAX_BATCH_WRITES;
+use palisade_wire::{
+    Commit, CommitRequest, Expected, Operation, Outcome, RangeId, ReadKind, Rejection, SessionId,
+    TxnId,
+};
+
+use crate::support::alone::{Alone, is_committed};
+
+const RANGE: RangeId = RangeId(1);
+
+fn key(number: u64) -> String {
+    format!("key {number:08}")
+}
+
+fn commit(sequence: u64, commit: Commit) -> Operation {
+    let txn = TxnId { session: SessionId(2), sequence };
+    // The clock of the shard starts at 1,000 s.
+    let expires_ts = Timestamp::from_physical_us(1_100_000_000);
+    let request = CommitRequest { txn, settled_below: 0, expires_ts, commit };
+    Operation::Commit { range: RANGE, request, claim: None }
+}
+
+fn put(sequence: u64, number: u64, value: &'static str) -> Operation {
+    commit(sequence, Commit::new().put(key(number), value))
+}
+
+#[test]
+fn each_commit_has_its_own_version() {
+    let mut alone = Alone::new();
+    let delete = commit(3, Commit::new().delete(key(1)));
+    let (outcomes, entries) =
+        alone.request_together(vec![put(1, 1, "a"), put(2, 1, "b"), delete, put(4, 1, "c")]);
+    assert_eq!(entries, 1);
+    for (outcome, value) in outcomes.iter().zip([Some("a"), Some("b"), None, Some("c")]) {
+        let found = alone.read(1, ReadKind::AsOf(outcome.visible_ts().unwrap()));
+        assert_eq!(found, Ok(value.map(Into::into)));
+    }
+    assert_eq!(alone.restart().get(1).unwrap(), "c");
+}
+
+#[test]
+fn copies_of_a_commit_in_one_batch_run_once() {
+    let mut alone = Alone::new();
+    let all = || vec![put(1, 1, "a"), put(2, 1, "b"), put(1, 1, "a"), put(2, 1, "other")];
+    let (outcomes, entries) = alone.request_together(all());
+    assert_eq!(entries, 1);
+    assert!(outcomes[..3].iter().all(is_committed));
+    assert_eq!(outcomes[2].visible_ts(), outcomes[0].visible_ts());
+    assert_eq!(outcomes[3], Outcome::Rejected(Rejection::IdReused));
+    let mut alone = alone.restart();
+    let (again, entries) = alone.request_together(all());
+    assert!(again.iter().map(Outcome::visible_ts).eq(outcomes.iter().map(Outcome::visible_ts)));
+    assert_eq!((entries, alone.get(1).unwrap()), (0, "b".into()));
+}
+
+#[test]
+fn condition_sees_the_batch_before_it_and_a_read_ends_no_batch() {
+    let mut alone = Alone::new();
+    let get = Operation::Get { range: RANGE, key: key(1).into(), kind: ReadKind::Latest };
+    let (outcomes, entries) = alone.request_together(vec![put(1, 1, "a"), get, put(2, 2, "b")]);
+    assert!(matches!(&outcomes[1], Outcome::Value { value: Some(value), .. } if value == "a"));
+    assert_eq!(entries, 1);
+    let swap = Commit::new().expect(key(1), Expected::Value("d".into())).put(key(2), "e");
+    let all = vec![put(3, 1, "c"), put(4, 1, "d"), commit(5, swap), put(6, 1, "f"), put(7, 3, "g")];
+    let (outcomes, entries) = alone.request_together(all);
+    assert!(outcomes.iter().all(is_committed) && outcomes.is_sorted_by_key(Outcome::visible_ts));
+    assert_eq!((entries, alone.get(2).unwrap()), (3, "e".into()));
+}
+
+#[test]
+fn full_batch_is_followed_by_another() {
+    let mut alone = Alone::new();
+    let count = 2 * MAX_BATCH_WRITES as u64 + 1;
+    let (outcomes, entries) =
+        alone.request_together((1..=count).map(|it| put(it, it, "a")).collect());
+    assert!(outcomes.iter().all(is_committed));
+    assert!(outcomes.is_sorted_by(|one, next| one.visible_ts() < next.visible_ts()));
+    assert_eq!(entries, 3);
+    assert!((1..=count).step_by(32).all(|number| alone.get(number).is_some()));
+}
